@@ -50,31 +50,40 @@ impl Isa {
     /// the code of the lowest level.
     #[inline(always)]
     pub(crate) fn run<R>(self, body: impl FnOnce() -> R) -> R {
+        self.write::<(), R>(
+            &mut [],
+            #[inline(always)]
+            |_| body(),
+        )
+    }
+
+    /// As [`Isa::run`], for a body that writes a slice. As an argument the slice is known to overlap nothing that the body has
+    /// captured, so that captured values stay in registers.
+    #[inline(always)]
+    pub(crate) fn write<T, R>(self, out: &mut [T], body: impl FnOnce(&mut [T]) -> R) -> R {
         match self.usable() {
-            Isa::Scalar => body(),
             // SAFETY: `usable` returns a level only if the CPU has all of its features.
             #[cfg(target_arch = "x86_64")]
-            Isa::Avx2 => unsafe { run_avx2(body) },
+            Isa::Avx2 => unsafe { run_avx2(out, body) },
             // SAFETY: as above.
             #[cfg(target_arch = "x86_64")]
-            Isa::Avx512 => unsafe { run_avx512(body) },
-            #[cfg(not(target_arch = "x86_64"))]
-            _ => body(),
+            Isa::Avx512 => unsafe { run_avx512(out, body) },
+            _ => body(out),
         }
     }
 }
 
 #[cfg(target_arch = "x86_64")]
 #[target_feature(enable = "avx2,bmi1,bmi2,lzcnt,popcnt")]
-fn run_avx2<R>(body: impl FnOnce() -> R) -> R {
-    body()
+fn run_avx2<T, R>(out: &mut [T], body: impl FnOnce(&mut [T]) -> R) -> R {
+    body(out)
 }
 
 #[cfg(target_arch = "x86_64")]
 #[target_feature(enable = "avx512f,avx512bw,avx512cd,avx512dq,avx512vl,avx512vbmi,avx512vbmi2,avx512vpopcntdq")]
 #[target_feature(enable = "avx2,bmi1,bmi2,lzcnt,popcnt")]
-fn run_avx512<R>(body: impl FnOnce() -> R) -> R {
-    body()
+fn run_avx512<T, R>(out: &mut [T], body: impl FnOnce(&mut [T]) -> R) -> R {
+    body(out)
 }
 
 /// The level that kernels use, found once.

@@ -1,7 +1,7 @@
 //! SIMD kernels of Stoa: slices in, slices out.
 //!
 //! This crate is the only home of intrinsics and of the choice between instruction sets. It knows no files, no Arrow and
-//! no SQL, and its hot paths allocate nothing (results are appended to vectors that the caller reuses).
+//! no SQL, and nothing in it allocates per value.
 //!
 //! Conventions that hold for every kernel:
 //!
@@ -18,11 +18,14 @@
 
 pub mod bitpack;
 pub mod compare;
+pub mod divide;
+pub mod elementwise;
 pub mod filter;
 pub mod grouped;
 pub mod hash;
 pub mod isa;
 pub mod mask;
 pub mod probe;
+pub mod views;
 
 pub use isa::{Isa, isa};

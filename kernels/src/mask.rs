@@ -46,6 +46,21 @@ pub fn all(mask: &[u64], rows: usize) -> bool {
     mask[..full].iter().all(|word| *word == u64::MAX) && (rows.is_multiple_of(64) || mask[full] & tail(rows) == tail(rows))
 }
 
+/// Whether each row of a selection is behind the one before it.
+pub fn ascends(selection: &[u32]) -> bool {
+    let after = selection.get(1..).unwrap_or_default();
+    isa().run(
+        #[inline(always)]
+        || {
+            let mut wrong = 0;
+            for (a, b) in selection.iter().zip(after) {
+                wrong |= u32::from(a >= b);
+            }
+            wrong == 0
+        },
+    )
+}
+
 /// Appends the rows that are set to `selection`, ascending.
 pub fn to_selection(mask: &[u64], selection: &mut Vec<u32>) {
     to_selection_with(isa(), mask, selection);

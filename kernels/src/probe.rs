@@ -1,5 +1,6 @@
 //! Run-time join filters: keys looked up in a bit set.
 
+use crate::compare::bits::{Level, run_level};
 use crate::isa::{Isa, isa};
 use crate::mask::words;
 
@@ -31,33 +32,49 @@ pub fn bitset_probe<K: Key>(keys: &[K], base: i64, bits: &[u64], mask: &mut [u64
 /// [`bitset_probe`] at a given level.
 pub fn bitset_probe_with<K: Key>(isa: Isa, keys: &[K], base: i64, bits: &[u64], mask: &mut [u64]) {
     assert!(mask.len() >= words(keys.len()), "mask too short");
-    isa.run(
-        #[inline(always)]
-        || {
-            for (word, keys) in mask.iter_mut().zip(keys.chunks(64)) {
-                match word.count_ones() {
-                    0 => {}
-                    1..=24 => *word = probe_sparse(*word, keys, base, bits),
-                    _ => *word &= probe_all(keys, base, bits),
+    run_level!(isa, level => {
+        for (word, keys) in mask.iter_mut().zip(keys.chunks(64)) {
+            match <&[K; 64]>::try_from(keys) {
+                Ok(keys) if word.count_ones() > 16 && (1..MOST_WORDS).contains(&bits.len()) => {
+                    let mut places = [0; 64];
+                    for (place, key) in places.iter_mut().zip(keys) {
+                        *place = key.distance(base).min(u32::MAX.into()) as u32;
+                    }
+                    *word &= members(level, &places, bits);
                 }
+                _ => *word = probe_sparse(*word, keys, base, bits),
             }
-        },
-    );
+        }
+    });
+}
+
+/// Words of a set whose places all have 32 bits.
+const MOST_WORDS: usize = 1 << 26;
+
+/// Which of 64 places are set in `bits`, which has some words and fewer than [`MOST_WORDS`]. Only the loads are scalar, and nothing
+/// branches on whether a place is inside.
+#[inline(always)]
+pub(crate) fn members(level: impl Level, places: &[u32; 64], bits: &[u64]) -> u64 {
+    assert!((1..MOST_WORDS).contains(&bits.len()), "a set of {} words", bits.len());
+    let last = (bits.len() * 64 - 1) as u32;
+    let mut found = [0u32; 64];
+    for (half, place) in found.iter_mut().zip(places) {
+        *half = ((*place).min(last) / 32) ^ u32::from(cfg!(target_endian = "big"));
+    }
+    for half in std::hint::black_box(&mut found) {
+        // SAFETY: the place is at most that of the last bit, so that its half of a word is in the set.
+        *half = unsafe { *bits.as_ptr().cast::<u32>().add(*half as usize) };
+    }
+    for (half, place) in std::hint::black_box(&mut found).iter_mut().zip(places) {
+        *half = *half >> (place % 32) & u32::from(*place <= last);
+    }
+    level.in_range(&found, 1, 0)
 }
 
 #[inline(always)]
 fn member<K: Key>(key: K, base: i64, bits: &[u64]) -> u64 {
     let distance = key.distance(base);
     if distance < 64 * bits.len() as u64 { bits[(distance / 64) as usize] >> (distance % 64) & 1 } else { 0 }
-}
-
-#[inline(always)]
-fn probe_all<K: Key>(keys: &[K], base: i64, bits: &[u64]) -> u64 {
-    let mut found = 0;
-    for (index, key) in keys.iter().enumerate() {
-        found |= member(*key, base, bits) << index;
-    }
-    found
 }
 
 #[inline(always)]

@@ -45,22 +45,16 @@ impl BitPacked {
     pub(super) fn read<T: Integer>(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<T> {
         let frame = &self.frame;
         let get = |block: usize, picks: &[u32], out: &mut Vec<T>| {
-            self.blocks.gather(block, picks, |residual| out.push(value(frame, residual)));
+            self.blocks.gather(block, picks, out, |residual| value(frame, residual));
         };
-        span::collect(
-            first_row,
-            rows,
-            selection,
-            |block, out| {
-                if frame.divisor == 1 {
-                    return T::decode(&self.blocks, block, frame.base, out);
-                }
-                let mut residuals = [0; 1024];
-                self.blocks.decode(block, &mut residuals);
-                out.iter_mut().zip(residuals).for_each(|(out, r)| *out = value(frame, r));
-            },
-            Some(&get),
-        )
+        span::collect(first_row, rows, selection, |block, out| T::decode(&self.blocks, block, frame, out), Some(&get))
+    }
+
+    /// No value of these blocks is further from zero.
+    pub(super) fn magnitude(&self, blocks: std::ops::Range<usize>) -> i128 {
+        let Frame { base, divisor } = self.frame;
+        let highest = |block| base.saturating_add(i128::from(self.blocks.max(block)).saturating_mul(divisor.into()));
+        blocks.map(highest).fold(base.saturating_abs(), i128::max)
     }
 
     /// A condition in this column's domain.

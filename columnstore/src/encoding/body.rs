@@ -7,7 +7,7 @@ use arrow::datatypes::DataType;
 use super::Encoding;
 use super::bitpacked::BitPacked;
 use super::compressed::{Codec, Compressed};
-use super::condition::{BytesCondition, Condition, Kind};
+use super::condition::{BytesCondition, Condition, IntCondition, Kind};
 use super::constant::Constant;
 use super::delta::Delta;
 use super::dictionary::Dictionary;
@@ -154,6 +154,9 @@ impl Body {
         Ok(match (self, condition) {
             (Body::BitPacked(body), Condition::Int(c)) => FilterPlan::Residuals(body.condition(c)),
             (Body::Delta(body), Condition::Int(c)) => FilterPlan::Residuals(body.condition(c)),
+            (Body::ScaledFloat(body), Condition::Float(IntCondition::Range(low, high))) => {
+                FilterPlan::Residuals(body.range(*low, *high))
+            }
             (Body::Plain(_) | Body::ScaledFloat(_), Condition::Int(_) | Condition::Float(_)) => FilterPlan::Values,
             (_, Condition::Bytes(c)) if self.framing().is_some() => lengths(c).unwrap_or(FilterPlan::Read),
             _ => FilterPlan::Read,
@@ -195,6 +198,7 @@ impl Body {
             (Body::BitPacked(body), FilterPlan::Residuals(c), _) => body.mask(c, block, current, out),
             (Body::Delta(body), FilterPlan::Residuals(c), _) => body.mask(c, block, out),
             (Body::Plain(body), FilterPlan::Values, _) => body.mask(kind, condition, block, out),
+            (Body::ScaledFloat(body), FilterPlan::Residuals(r), Condition::Float(c)) => body.packed_mask(c, r, block, out),
             (Body::ScaledFloat(body), FilterPlan::Values, Condition::Float(c)) => body.mask(c, block, rows, out),
             (_, FilterPlan::Lengths { low, high, .. }, _) => match self.framing() {
                 Some(framing) => framing.lengths().range(block, *low, *high, out),
@@ -256,9 +260,7 @@ fn lengths(condition: &BytesCondition) -> Option<FilterPlan> {
     let (low, high, decide) = match condition {
         BytesCondition::NotEqual(value) if value.is_empty() => (1, u64::MAX, true),
         BytesCondition::Range(Some((low, false)), None) if low.is_empty() => (1, u64::MAX, true),
-        BytesCondition::Range(Some((low, true)), Some((high, true))) if low == high => {
-            (low.len() as u64, low.len() as u64, low.is_empty())
-        }
+        _ if let Some(value) = condition.only() => (value.len() as u64, value.len() as u64, value.is_empty()),
         BytesCondition::In(set) => {
             let lengths = || set.iter().map(|value| value.len() as u64);
             let high = lengths().max().unwrap_or(0);

@@ -5,6 +5,8 @@
 //! lz4, zstd = text-framing bytes        a group is a block of 1024 rows: one LZ4 block without size prefix, or one zstd frame
 //! ```
 
+use std::cell::RefCell;
+
 use arrow::buffer::Buffer;
 
 use super::layout::Reader;
@@ -14,6 +16,11 @@ use crate::{Error, Result};
 
 /// zstd's level: beyond it, sizes of text of 30 KB a block hardly fall.
 const LEVEL: i32 = 3;
+
+thread_local! {
+    /// A context costs as much as a small block does.
+    static ZSTD: RefCell<zstd::bulk::Decompressor<'static>> = RefCell::default();
+}
 
 /// The compressor of blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,12 +75,9 @@ impl Store for Codec {
                 out.truncate(at + decoded);
             }
             Codec::Zstd => {
-                let mut decoded = Vec::new();
-                decoded.try_reserve_exact(length).map_err(|e| e.to_string())?;
-                zstd::bulk::Decompressor::new()
-                    .and_then(|mut zstd| zstd.decompress_to_buffer(stored, &mut decoded))
-                    .map_err(|e| format!("zstd: {e}"))?;
-                out.extend(decoded);
+                let mut end = std::io::Cursor::new(out);
+                end.set_position(at as u64);
+                ZSTD.with_borrow_mut(|zstd| zstd.decompress_to_buffer(stored, &mut end)).map_err(|e| format!("zstd: {e}"))?;
             }
         }
         Ok(())

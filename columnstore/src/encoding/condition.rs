@@ -143,6 +143,14 @@ pub(super) fn key_passes(keys: &KeySet, value: i64) -> bool {
 }
 
 impl BytesCondition {
+    /// The value of an equality.
+    pub(super) fn only(&self) -> Option<&[u8]> {
+        match self {
+            BytesCondition::Range(Some((low, true)), Some((high, true))) if low == high => Some(low),
+            _ => None,
+        }
+    }
+
     /// Whether a value passes.
     pub(super) fn passes(&self, value: &[u8]) -> bool {
         match self {

@@ -77,7 +77,7 @@ impl Delta {
     pub(super) fn read<T: Integer>(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<T> {
         let mut residuals = [0; PACKED];
         // Steps that are all equal need no sum.
-        let equal_steps = (0..self.steps.blocks()).all(|block| self.steps.width(block) == 0);
+        let equal_steps = (first_row / PACKED..(first_row + rows).div_ceil(PACKED)).all(|block| self.steps.width(block) == 0);
         let get = |block: usize, picks: &[u32], out: &mut Vec<T>| {
             let (first, step) = (self.firsts[block], self.steps.base(block));
             out.extend(picks.iter().map(|&i| value::<T>(&self.frame, first.wrapping_add(step.wrapping_mul(i.into())))));
@@ -88,7 +88,7 @@ impl Delta {
             selection,
             |block, out| {
                 self.decode(block, &mut residuals);
-                out.iter_mut().zip(residuals).for_each(|(out, r)| *out = value(&self.frame, r));
+                stoa_kernels::elementwise::update_by(out, &residuals, |_, residual| value(&self.frame, residual));
             },
             if equal_steps { Some(&get) } else { None },
         )

@@ -137,7 +137,7 @@ impl Dictionary {
         nulls: Option<NullBuffer>,
     ) -> Result<ArrayRef> {
         let get = |block: usize, picks: &[u32], out: &mut Vec<u32>| {
-            self.codes.gather(block, picks, |code| out.push(code as u32));
+            self.codes.gather(block, picks, out, |code| code as u32);
         };
         let codes = span::collect(first_row, rows, selection, |block, out| self.codes.decode_u32(block, out), Some(&get));
         if kind == Kind::Utf8 {

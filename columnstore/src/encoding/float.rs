@@ -7,11 +7,12 @@
 //! Value = (integer as f64) / 10^exponent, which is the double nearest to the decimal as long as the integer is below 2^53. Rows of which
 //! this is not true to the last bit are exceptions: their rows, ascending, and their bits.
 
+use stoa_kernels::elementwise;
+
 use super::bitpacked::{self, BitPacked};
 use super::condition::{IntCondition, float_key};
 use super::layout::Reader;
-use super::packed::kernel_mask;
-use super::residual::Residuals;
+use super::residual::{ResidualCondition, Residuals};
 use super::span::spans;
 use super::width::{PACKED, WORDS};
 
@@ -111,8 +112,8 @@ impl ScaledFloat {
 
     /// Reads rows.
     pub(super) fn read(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<f64> {
-        let mut out: Vec<f64> =
-            self.integers.read::<i64>(first_row, rows, selection).into_iter().map(|v| v as f64 / self.power).collect();
+        let most = self.integers.magnitude(first_row / PACKED..(first_row + rows).div_ceil(PACKED));
+        let mut out = elementwise::to_floats(&self.integers.read(first_row, rows, selection), most, self.power);
         if self.rows.is_empty() {
             return out;
         }
@@ -145,18 +146,41 @@ impl ScaledFloat {
         (low, high)
     }
 
+    /// A range of total-order keys as a condition on the residuals: values ascend with their integers.
+    pub(super) fn range(&self, low: i128, high: i128) -> ResidualCondition {
+        let first_beyond = |is_beyond: &dyn Fn(i128) -> bool| {
+            let (mut from, mut to) = (i128::from(i64::MIN), i128::from(i64::MAX) + 1);
+            while from < to {
+                let middle = (from + to) >> 1;
+                (from, to) = if is_beyond(float_key(middle as i64 as f64 / self.power).into()) {
+                    (from, middle)
+                } else {
+                    (middle + 1, to)
+                };
+            }
+            from
+        };
+        self.integers.condition(&IntCondition::Range(first_beyond(&|key| key >= low), first_beyond(&|key| key > high) - 1))
+    }
+
+    /// Which rows of a block pass a condition that [`ScaledFloat::range`] has made `residuals` of.
+    pub(super) fn packed_mask(
+        &self,
+        condition: &IntCondition,
+        residuals: &ResidualCondition,
+        block: usize,
+        out: &mut [u64; WORDS],
+    ) {
+        self.integers.mask(residuals, block, &[u64::MAX; WORDS], out);
+        let (low, high) = self.exceptions(block);
+        for (row, bits) in self.rows[low..high].iter().zip(&self.values[low..high]) {
+            let (word, bit) = (&mut out[*row as usize % PACKED / 64], row % 64);
+            *word = *word & !(1 << bit) | u64::from(condition.passes(float_key(f64::from_bits(*bits)).into())) << bit;
+        }
+    }
+
     /// Which rows of a block of `rows` rows pass a condition on total-order keys.
     pub(super) fn mask(&self, condition: &IntCondition, block: usize, rows: usize, out: &mut [u64; WORDS]) {
-        let values = self.read(block * PACKED, rows, None);
-        if let IntCondition::Range(low, high) = condition {
-            let bounds = (i64::try_from((*low).max(i64::MIN.into())), i64::try_from((*high).min(i64::MAX.into())));
-            let (Ok(low), Ok(high)) = bounds else {
-                *out = [0; WORDS];
-                return;
-            };
-            kernel_mask(&values, out, |v| (low <= float_key(v)) & (float_key(v) <= high));
-        } else {
-            kernel_mask(&values, out, |v| condition.passes(float_key(v).into()));
-        }
+        elementwise::test(&self.read(block * PACKED, rows, None), out, |v| condition.passes(float_key(v).into()));
     }
 }

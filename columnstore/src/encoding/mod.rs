@@ -289,21 +289,32 @@ impl EncodedColumn {
         }
     }
 
-    /// Reads the rows that are still selected and looks at each: one call of a function.
+    /// Reads the rows that are still selected and looks at each, as many at a time as stay in the cache.
     fn filter_read(&self, prepared: &PreparedPredicate, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
-        let mut selection = Vec::new();
+        let pieces = kernels::popcount(mask).div_ceil(4 * BLOCK_ROWS).max(1);
+        let step = rows.div_ceil(pieces).max(1).next_multiple_of(BLOCK_ROWS);
+        let mut pieces = (0..rows).step_by(step).zip(mask.chunks_mut(step / 64));
+        pieces.try_for_each(|(at, mask)| self.filter_piece(prepared, first_row + at, step.min(rows - at), mask))
+    }
+
+    fn filter_piece(&self, prepared: &PreparedPredicate, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
+        let (mut selection, all) = (Vec::new(), kernels::all(mask, rows));
         kernels::to_selection(mask, &mut selection);
         if selection.is_empty() {
             return Ok(());
         }
-        let all = selection.len() == rows;
         let values = self.read(first_row, rows, if all { None } else { Some(&selection) })?;
         if all && let Condition::Function(function) = &prepared.condition {
             let passes = values::call(function, &values)?;
             mask.iter_mut().zip(passes.bit_chunks().iter_padded()).for_each(|(word, passes)| *word &= passes);
             return Ok(());
         }
-        for (&row, pass) in selection.iter().zip(values::evaluate(&prepared.condition, &values)?) {
+        let passes = values::evaluate(&prepared.condition, &values)?;
+        if all {
+            stoa_kernels::elementwise::test(&passes, mask, |pass| pass);
+            return Ok(());
+        }
+        for (&row, pass) in selection.iter().zip(passes) {
             mask[row as usize / 64] &= !(u64::from(!pass) << (row % 64));
         }
         Ok(())
@@ -316,12 +327,7 @@ impl EncodedColumn {
     /// [`Error::Invalid`] if the rows are not the column's, or the blob is damaged in a way that only reading shows.
     pub fn read(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
         self.check_range(first_row, rows)?;
-        // Without an early exit, so that it vectorizes: it is true.
-        let ascends = |s: &[u32]| {
-            let (before, after) = (&s[..s.len().saturating_sub(1)], &s[s.len().min(1)..]);
-            s.last().is_none_or(|&last| (last as usize) < rows)
-                && before.iter().zip(after).fold(true, |all, (a, b)| all & (a < b))
-        };
+        let ascends = |s: &[u32]| s.last().is_none_or(|&last| (last as usize) < rows) && kernels::ascends(s);
         if !selection.is_none_or(ascends) {
             return Err(Error::Invalid(format!("a selection that does not ascend within {rows} rows")));
         }

@@ -122,9 +122,9 @@ impl Nulls {
 
 /// Eight bytes as a word; bytes past the end are 0.
 fn word_at(bytes: &[u8], at: usize) -> u64 {
-    let mut raw = [0; 8];
     let tail = bytes.get(at..).unwrap_or_default();
-    let n = tail.len().min(8);
-    raw[..n].copy_from_slice(&tail[..n]);
-    u64::from_le_bytes(raw)
+    match tail.first_chunk() {
+        Some(word) => u64::from_le_bytes(*word),
+        None => tail.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)),
+    }
 }

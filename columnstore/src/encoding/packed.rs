@@ -10,6 +10,7 @@ use arrow::buffer::Buffer;
 use super::layout::Reader;
 use super::width::{PACKED, WORDS, width_max};
 use stoa_kernels::bitpack::{self, packed_block_bytes};
+use stoa_kernels::elementwise;
 
 /// Packed blocks, checked.
 #[derive(Debug)]
@@ -101,14 +102,14 @@ impl PackedBlocks {
         self.bases[block].wrapping_add(bitpack::get(self.packed(block), self.widths[block].into(), i))
     }
 
-    /// Calls with each of the given values of a block.
+    /// Appends a function of some values of a block.
     #[inline]
-    pub(super) fn gather(&self, block: usize, picks: &[u32], mut visit: impl FnMut(u64)) {
-        let mut values = [0; 64];
+    pub(super) fn gather<T>(&self, block: usize, picks: &[u32], out: &mut Vec<T>, convert: impl Fn(u64) -> T) {
+        let (mut values, base) = ([0; 64], self.bases[block]);
         for picks in picks.chunks(64) {
             let values = &mut values[..picks.len()];
             bitpack::gather_u64(self.packed(block), self.widths[block].into(), picks, values);
-            values.iter().for_each(|&value| visit(self.bases[block].wrapping_add(value)));
+            out.extend(values.iter().map(|&value| convert(base.wrapping_add(value))));
         }
     }
 
@@ -117,7 +118,7 @@ impl PackedBlocks {
         bitpack::unpack_u64(self.packed(block), self.widths[block].into(), out);
         let base = self.bases[block];
         if base != 0 {
-            out.iter_mut().for_each(|v| *v = v.wrapping_add(base));
+            elementwise::update(out, |v| v.wrapping_add(base));
         }
     }
 
@@ -148,7 +149,7 @@ impl PackedBlocks {
             out.iter_mut().zip(wide).for_each(|(to, from)| *to = from as u32);
         }
         if base != 0 {
-            out.iter_mut().for_each(|v| *v = v.wrapping_add(base));
+            elementwise::update(out, |v| v.wrapping_add(base));
         }
     }
 
@@ -174,19 +175,6 @@ impl PackedBlocks {
         }
         let mut values = [0; PACKED];
         self.decode(block, &mut values);
-        kernel_mask(&values, out, |v| set.get((v / 64) as usize).is_some_and(|w| w >> (v % 64) & 1 == 1));
-    }
-}
-
-/// A mask of the values that pass.
-#[inline]
-pub(super) fn kernel_mask<T: Copy>(values: &[T], out: &mut [u64; WORDS], passes: impl Fn(T) -> bool) {
-    *out = [0; WORDS];
-    for (word, values) in out.iter_mut().zip(values.chunks(64)) {
-        let mut bits = 0;
-        for (i, &value) in values.iter().enumerate() {
-            bits |= u64::from(passes(value)) << i;
-        }
-        *word = bits;
+        elementwise::test(&values, out, |v| set.get((v / 64) as usize).is_some_and(|w| w >> (v % 64) & 1 == 1));
     }
 }

@@ -11,11 +11,11 @@ use arrow::array::BooleanArray;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 use arrow::datatypes::DataType;
+use stoa_kernels::elementwise;
 
 use super::condition::{Condition, IntCondition, Kind, float_key};
 use super::fsst::GROUP;
 use super::layout::{self, Reader};
-use super::packed::kernel_mask;
 use super::text::{self, Framing};
 use super::values::{damaged, fixed_array, text_array};
 use super::width::{PACKED, WORDS};
@@ -143,10 +143,9 @@ impl Plain {
         match self {
             Plain::Bits(bits) => {
                 let rows = (bits.len() - block * PACKED).min(PACKED);
-                let (zero, one) = (c.passes(0), c.passes(1));
-                for i in 0..rows {
-                    let pass = if bits.value(block * PACKED + i) { one } else { zero };
-                    out[i / 64] |= u64::from(pass) << (i % 64);
+                let [zero, one] = [0, 1].map(|value| if c.passes(value) { u64::MAX } else { 0 });
+                for (out, word) in out.iter_mut().zip(bits.slice(block * PACKED, rows).bit_chunks().iter_padded()) {
+                    *out = (word & one) | (!word & zero);
                 }
             }
             Plain::Fixed(values, width) => {
@@ -175,9 +174,9 @@ fn fixed_mask(bytes: &[u8], kind: Kind, c: &IntCondition, out: &mut [u64; WORDS]
         Kind::Float32 => mask!(f32, |v| float_key(f64::from(v))),
         Kind::Float64 => mask!(f64, float_key),
         Kind::Int { bytes: 8, signed: false } => {
-            kernel_mask(bytes.as_chunks().0, out, |raw| c.passes(u64::from_le_bytes(raw).into()));
+            elementwise::test(bytes.as_chunks().0, out, |raw| c.passes(u64::from_le_bytes(raw).into()));
         }
-        _ => kernel_mask(bytes.as_chunks().0, out, |raw| c.passes(i128::from_le_bytes(raw))),
+        _ => elementwise::test(bytes.as_chunks().0, out, |raw| c.passes(i128::from_le_bytes(raw))),
     }
 }
 
@@ -191,10 +190,10 @@ fn narrow_mask<T: Copy>(values: &[T], key: impl Fn(T) -> i64, c: &IntCondition, 
             };
             if low <= high {
                 let width = high.wrapping_sub(low) as u64;
-                kernel_mask(values, out, |v| key(v).wrapping_sub(low) as u64 <= width);
+                elementwise::test(values, out, |v| key(v).wrapping_sub(low) as u64 <= width);
             }
         }
-        other => kernel_mask(values, out, |v| other.passes(key(v).into())),
+        other => elementwise::test(values, out, |v| other.passes(key(v).into())),
     }
 }
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use arrow::datatypes::ArrowNativeType;
+use stoa_kernels::elementwise;
 
 use super::condition::{IntCondition, key_passes};
 use super::layout::Reader;
-use super::packed::{PackedBlocks, kernel_mask};
+use super::packed::PackedBlocks;
 use super::width::{PACKED, WORDS};
 use crate::KeySet;
 use crate::predicate::KeyMembers;
@@ -114,6 +115,11 @@ impl Frame {
                     [] => ResidualCondition::Nothing,
                     [one] => ResidualCondition::Range(one, one),
                     [first, .., last] if last - first == list.len() as u64 - 1 => ResidualCondition::Range(first, last),
+                    [first, .., last] if list.len() > PACKED_COMPARES && last - first < MOST_BITS => {
+                        let mut bits = vec![0; (last - first) as usize / 64 + 1];
+                        list.iter().for_each(|value| bits[(value - first) as usize / 64] |= 1 << ((value - first) % 64));
+                        ResidualCondition::Bits(first, bits)
+                    }
                     _ => ResidualCondition::In(list),
                 }
             }
@@ -133,6 +139,8 @@ pub(super) enum ResidualCondition {
     NotEqual(u64),
     /// Sorted.
     In(Vec<u64>),
+    /// A bit for each residual from the first on.
+    Bits(u64, Vec<u64>),
     /// Join keys, on values.
     Keys(Arc<KeySet>),
 }
@@ -145,6 +153,7 @@ impl ResidualCondition {
             ResidualCondition::Range(..) | ResidualCondition::NotEqual(_) => "compare_packed",
             ResidualCondition::In(list) if list.len() <= PACKED_COMPARES => "compare_packed",
             ResidualCondition::In(_) => "unpacked, binary search",
+            ResidualCondition::Bits(..) => "unpacked, bitmap",
             ResidualCondition::Keys(keys) => match &keys.members {
                 KeyMembers::All => "unpacked, range",
                 KeyMembers::Bits(_) => "unpacked, bitmap",
@@ -163,6 +172,11 @@ impl ResidualCondition {
                 out.iter_mut().for_each(|word| *word = !*word);
             }
             ResidualCondition::In(list) => packed_list(list, blocks, block, out),
+            ResidualCondition::Bits(..) => {
+                let mut values = [0; PACKED];
+                blocks.decode(block, &mut values);
+                self.decoded(frame, &values, out);
+            }
             ResidualCondition::Keys(keys) => packed_keys(keys, frame, blocks, block, current, out),
         }
     }
@@ -174,11 +188,15 @@ impl ResidualCondition {
             ResidualCondition::Range(low, high) => {
                 stoa_kernels::compare::range(values, *low, *high, out);
             }
-            ResidualCondition::NotEqual(value) => kernel_mask(values, out, |v| v != *value),
-            ResidualCondition::In(list) => kernel_mask(values, out, |v| list.binary_search(&v).is_ok()),
+            ResidualCondition::NotEqual(value) => elementwise::test(values, out, |v| v != *value),
+            ResidualCondition::In(list) => elementwise::test(values, out, |v| list.binary_search(&v).is_ok()),
+            ResidualCondition::Bits(first, bits) => {
+                *out = [u64::MAX; WORDS];
+                stoa_kernels::probe::bitset_probe(values, first.cast_signed(), bits, out);
+            }
+            ResidualCondition::Keys(keys) if keys.is_empty() => *out = [0; WORDS],
             ResidualCondition::Keys(keys) => {
-                let base = frame.base as i64;
-                kernel_mask(values, out, |v| key_passes(keys, base.wrapping_add(v.wrapping_mul(frame.divisor) as i64)));
+                probe(keys, &elementwise::map(values, |residual| value(frame, residual)), &[u64::MAX; WORDS], out);
             }
         }
     }
@@ -186,6 +204,8 @@ impl ResidualCondition {
 
 /// Lists up to this long are compared one by one in the packed form.
 const PACKED_COMPARES: usize = 4;
+/// Longer lists are bitmaps if their values are no further apart.
+const MOST_BITS: u64 = 1 << 22;
 
 fn packed_list(list: &[u64], blocks: &PackedBlocks, block: usize, out: &mut [u64; WORDS]) {
     let (base, max) = (blocks.base(block), blocks.max(block));
@@ -201,7 +221,7 @@ fn packed_list(list: &[u64], blocks: &PackedBlocks, block: usize, out: &mut [u64
     }
     let mut values = [0; PACKED];
     blocks.decode(block, &mut values);
-    kernel_mask(&values, out, |v| list.binary_search(&v).is_ok());
+    elementwise::test(&values, out, |v| list.binary_search(&v).is_ok());
 }
 
 fn packed_keys(keys: &KeySet, frame: &Frame, blocks: &PackedBlocks, block: usize, current: &[u64], out: &mut [u64; WORDS]) {
@@ -215,8 +235,7 @@ fn packed_keys(keys: &KeySet, frame: &Frame, blocks: &PackedBlocks, block: usize
     {
         return;
     }
-    let selected: u32 = current.iter().map(|w| w.count_ones()).sum();
-    if (selected as usize) < PACKED / 8 {
+    if stoa_kernels::mask::popcount(current) < PACKED / 16 {
         for (word, (out, &current)) in out.iter_mut().zip(current).enumerate() {
             let mut left = current;
             while left != 0 {
@@ -229,17 +248,12 @@ fn packed_keys(keys: &KeySet, frame: &Frame, blocks: &PackedBlocks, block: usize
         return;
     }
     let mut values = [0i64; PACKED];
-    if divisor == 1 {
-        blocks.decode_i64(block, base, &mut values);
-    } else {
-        blocks.decode_i64(block, 0, &mut values);
-        values.iter_mut().for_each(|v| *v = value(*v as u64));
-    }
+    i64::decode(blocks, block, frame, &mut values);
     probe(keys, &values, current, out);
 }
 
 /// Which keys may be in the set; only those of `current` matter.
-fn probe(keys: &KeySet, values: &[i64; PACKED], current: &[u64], out: &mut [u64; WORDS]) {
+fn probe(keys: &KeySet, values: &[i64], current: &[u64], out: &mut [u64; WORDS]) {
     match &keys.members {
         KeyMembers::All => stoa_kernels::compare::range(values, keys.min, keys.max, out),
         KeyMembers::Bits(bits) => {
@@ -248,7 +262,10 @@ fn probe(keys: &KeySet, values: &[i64; PACKED], current: &[u64], out: &mut [u64;
             out[..current.len()].copy_from_slice(current);
             stoa_kernels::probe::bitset_probe(values, keys.min, &bits[..words], out);
         }
-        KeyMembers::Bloom(_) => kernel_mask(values, out, |v| key_passes(keys, v)),
+        KeyMembers::Bloom(words) => elementwise::test(values, out, |key| {
+            let (word, bits) = KeySet::bloom_bits(key, words.len());
+            (words[word] & bits == bits) & (keys.min <= key) & (key <= keys.max)
+        }),
     }
 }
 
@@ -257,12 +274,8 @@ pub(super) trait Integer: ArrowNativeType + Default {
     /// base + scaled, wrapping.
     fn value(base: i128, scaled: u64) -> Self;
 
-    /// Decodes a block of residuals with divisor 1.
-    fn decode(blocks: &PackedBlocks, block: usize, base: i128, out: &mut [Self; PACKED]) {
-        let mut residuals = [0; PACKED];
-        blocks.decode(block, &mut residuals);
-        out.iter_mut().zip(residuals).for_each(|(out, r)| *out = Self::value(base, r));
-    }
+    /// Decodes the values of a block.
+    fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]);
 }
 
 macro_rules! narrow {
@@ -271,6 +284,12 @@ macro_rules! narrow {
             #[inline]
             fn value(base: i128, scaled: u64) -> Self {
                 (base as u64).wrapping_add(scaled) as $ty
+            }
+
+            fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
+                let mut wide = [0; PACKED];
+                i32::decode(blocks, block, frame, &mut wide);
+                elementwise::update_by(out, &wide, |_, value| value as $ty);
             }
         }
     )*};
@@ -283,8 +302,13 @@ impl Integer for i32 {
         (base as u64).wrapping_add(scaled) as i32
     }
 
-    fn decode(blocks: &PackedBlocks, block: usize, base: i128, out: &mut [Self; PACKED]) {
-        blocks.decode_i32(block, base as i32, out);
+    fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
+        let (base, divisor) = (frame.base as i32, frame.divisor as i32);
+        if divisor == 1 {
+            return blocks.decode_i32(block, base, out);
+        }
+        blocks.decode_i32(block, 0, out);
+        elementwise::update(out, |residual| residual.wrapping_mul(divisor).wrapping_add(base));
     }
 }
 
@@ -294,8 +318,13 @@ impl Integer for i64 {
         (base as u64).wrapping_add(scaled) as i64
     }
 
-    fn decode(blocks: &PackedBlocks, block: usize, base: i128, out: &mut [Self; PACKED]) {
-        blocks.decode_i64(block, base as i64, out);
+    fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
+        let (base, divisor) = (frame.base as i64, frame.divisor as i64);
+        if divisor == 1 {
+            return blocks.decode_i64(block, base, out);
+        }
+        blocks.decode_i64(block, 0, out);
+        elementwise::update(out, |residual| residual.wrapping_mul(divisor).wrapping_add(base));
     }
 }
 
@@ -303,6 +332,12 @@ impl Integer for i128 {
     #[inline]
     fn value(base: i128, scaled: u64) -> Self {
         base.wrapping_add(i128::from(scaled))
+    }
+
+    fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
+        let mut residuals = [0; PACKED];
+        blocks.decode(block, &mut residuals);
+        out.iter_mut().zip(&residuals).for_each(|(out, residual)| *out = value(frame, *residual));
     }
 }
 

@@ -23,9 +23,18 @@ impl BlockSpan<'_> {
         self.picks.map_or(self.rows, <[u32]>::len)
     }
 
-    /// Whether enough rows are wanted for decoding the whole block to pay.
-    pub(super) fn dense(&self) -> bool {
-        self.picks.is_none_or(|picks| picks.len() * 4 >= PACKED.min(self.skip + self.rows))
+    /// Whether at least one row in so many is wanted.
+    pub(super) fn has_one_in(&self, rows: usize) -> bool {
+        self.picks.is_none_or(|picks| picks.len() * rows >= PACKED.min(self.skip + self.rows))
+    }
+
+    /// Replaces `out` by the positions of the wanted rows within the block.
+    pub(super) fn positions(&self, out: &mut Vec<u32>) {
+        out.clear();
+        match self.picks {
+            None => out.extend(self.skip as u32..(self.skip + self.rows) as u32),
+            Some(picks) => out.extend(picks.iter().map(|&pick| self.position(pick) as u32)),
+        }
     }
 
     /// Calls with each wanted row, as its position within the block.
@@ -69,6 +78,9 @@ pub(super) fn spans<'a>(first_row: usize, rows: usize, selection: Option<&'a [u3
     })
 }
 
+/// Values of a whole block that are unpacked in the time of a single one.
+const SPARSE: usize = 12;
+
 /// Appends the values of some rows of a block.
 pub(super) type Gather<'a, T> = &'a dyn Fn(usize, &[u32], &mut Vec<T>);
 
@@ -83,10 +95,13 @@ pub(super) fn collect<T: Copy + Default>(
 ) -> Vec<T> {
     let total = selection.map_or(rows, <[u32]>::len);
     if selection.is_none() && first_row.is_multiple_of(PACKED) {
-        let mut out = vec![T::default(); rows.next_multiple_of(PACKED)];
-        for (block, chunk) in out.as_chunks_mut::<PACKED>().0.iter_mut().enumerate() {
-            decode(first_row / PACKED + block, chunk);
+        let mut out: Vec<[T; PACKED]> = Vec::with_capacity(rows.div_ceil(PACKED));
+        for block in 0..rows.div_ceil(PACKED) {
+            // Cleared block by block, so that it is in the first-level cache when it is written.
+            out.resize_with(block + 1, || [T::default(); PACKED]);
+            decode(first_row / PACKED + block, &mut out[block]);
         }
+        let mut out = out.into_flattened();
         out.truncate(rows);
         return out;
     }
@@ -95,9 +110,8 @@ pub(super) fn collect<T: Copy + Default>(
     let mut picks = Vec::new();
     for span in spans(first_row, rows, selection) {
         match get {
-            Some(get) if !span.dense() => {
-                picks.clear();
-                span.each(|i| picks.push(i as u32));
+            Some(get) if !span.has_one_in(SPARSE) => {
+                span.positions(&mut picks);
                 get(span.block, &picks, &mut out);
             }
             _ => {

@@ -10,7 +10,7 @@ use arrow::buffer::Buffer;
 
 use super::layout::Reader;
 use super::packed::{self, PackedBlocks};
-use super::span::{BlockSpan, spans};
+use super::span::spans;
 use super::width::PACKED;
 
 /// Lengths and starts, checked.
@@ -134,56 +134,55 @@ impl Framing {
         places: &mut Vec<(u32, u32)>,
         mut place: impl FnMut(usize, usize, usize) -> Result<usize, String>,
     ) -> Result<(), String> {
-        let mut lengths = [0; PACKED];
+        let mut offsets = [0; PACKED + 1];
         let mut wanted = Vec::with_capacity(PACKED);
+        let bits = self.group.trailing_zeros();
         for span in spans(first_row, rows, selection) {
-            self.lengths.decode(span.block, &mut lengths);
-            wanted.clear();
-            span.each(|i| wanted.push(i as u32));
-            if streams && span.dense() {
-                self.run(&span, &lengths, &wanted, places, &mut place)?;
-                continue;
-            }
-            for run in wanted.chunk_by(|a, b| *a as usize / self.group == *b as usize / self.group) {
-                self.run(&span, &lengths, run, places, &mut place)?;
+            let in_block = self.offsets(span.block, &mut offsets)?;
+            span.positions(&mut wanted);
+            let mut run = |wanted: &[u32]| {
+                let (Some(&first), Some(&last)) = (wanted.first(), wanted.last()) else { return Ok(()) };
+                let groups = (first >> bits) as usize..(last >> bits) as usize + 1;
+                let starts = &self.starts[(span.block * PACKED) >> bits..];
+                let low = offsets[groups.start << bits];
+                let total = u32::try_from(offsets[(groups.end << bits).min(in_block)] - low).map_err(|_| TOO_LONG)?;
+                // The sum of the run's lengths is below 2^32, and so is the end of the run's place.
+                let at = place(starts[groups.start] as usize, starts[groups.end] as usize, total as usize)? as u64;
+                places.extend(wanted.iter().map(|row| {
+                    let row = *row as usize % PACKED;
+                    ((at + offsets[row] - low) as u32, (offsets[row + 1] - offsets[row]) as u32)
+                }));
+                Ok::<(), String>(())
+            };
+            // Most groups have a wanted row then, or the others are mostly empty.
+            let bytes = || wanted.iter().map(|row| offsets[*row as usize + 1] - offsets[*row as usize]).sum::<u64>();
+            if streams && (span.has_one_in(DENSE) || bytes() * DENSE as u64 >= offsets[in_block]) {
+                run(&wanted)?;
+            } else {
+                wanted.chunk_by(|a, b| a >> bits == b >> bits).try_for_each(run)?;
             }
         }
         Ok(())
     }
 
-    fn run(
-        &self,
-        span: &BlockSpan<'_>,
-        lengths: &[u64; PACKED],
-        wanted: &[u32],
-        places: &mut Vec<(u32, u32)>,
-        place: &mut impl FnMut(usize, usize, usize) -> Result<usize, String>,
-    ) -> Result<(), String> {
-        let (Some(&first), Some(&last)) = (wanted.first(), wanted.last()) else { return Ok(()) };
-        let block_start = span.block * PACKED;
-        let in_block = (self.rows - block_start).min(PACKED);
-        let low = first as usize / self.group * self.group;
-        let high = ((last as usize / self.group + 1) * self.group).min(in_block);
-        let total =
-            lengths[low..high].iter().try_fold(0u64, |sum, &length| sum.checked_add(length)).ok_or("a string is too long")?;
-        if total > u64::from(u32::MAX) {
-            return Err(TOO_LONG.into());
+    /// Where each string of a block begins among its decoded bytes, and where the last one ends; returns the rows of the block.
+    fn offsets(&self, block: usize, offsets: &mut [u64; PACKED + 1]) -> Result<usize, String> {
+        if self.lengths.max(block) >> 40 != 0 {
+            return Err("a string is too long".into());
         }
-        let groups = (block_start + low) / self.group..(block_start + high).div_ceil(self.group);
-        let (from, to) = (self.starts[groups.start] as usize, self.starts[groups.end] as usize);
-        // The sum of the run's lengths is below 2^32, and so is the end of the run's place.
-        let mut at = place(from, to, total as usize)? as u32;
-        let mut row = low;
-        for &wanted in wanted {
-            while row < wanted as usize {
-                at = at.wrapping_add(lengths[row] as u32);
-                row += 1;
-            }
-            places.push((at, lengths[row] as u32));
+        let [_, ends @ ..] = offsets;
+        self.lengths.decode(block, ends);
+        let mut sum = 0;
+        for end in ends {
+            sum += *end;
+            *end = sum;
         }
-        Ok(())
+        Ok((self.rows - block * PACKED).min(PACKED))
     }
 }
+
+/// A block is decoded whole if one string in so many is wanted.
+const DENSE: usize = 8;
 
 /// The error of a read that is too large for one array.
 pub(super) const TOO_LONG: &str = "more than 4 GiB of strings at once";

@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
-use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BinaryArray, StringViewArray, make_array, make_view};
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BinaryArray, StringViewArray, make_array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow::datatypes::{ArrowNativeType, DataType, Float32Type, Float64Type};
+use stoa_kernels::views::view;
 
 use super::condition::{Condition, Kind, float_key};
 use super::text::Slices;
@@ -27,11 +28,8 @@ pub(super) fn text_array(kind: Kind, slices: Slices, nulls: Option<NullBuffer>) 
     let bytes = buffer.as_slice();
     if kind == Kind::Utf8 {
         check_utf8(bytes, &places)?;
-        let mut views = Vec::with_capacity(places.len());
-        for &(at, length) in &places {
-            views.push(make_view(slice(bytes, at, length)?, 0, at));
-        }
-        // SAFETY: every view is of a slice of the one buffer, made by `make_view` from that slice, and the slice is UTF-8.
+        let views: Vec<u128> = places.iter().map(|&(at, length)| view(bytes, 0, at, length)).collect();
+        // SAFETY: every view is of a slice of the one buffer, made from that slice, and the slice is UTF-8.
         let array = unsafe { StringViewArray::new_unchecked(ScalarBuffer::from(views), vec![buffer.clone()], nulls) };
         return Ok(std::sync::Arc::new(array));
     }
@@ -54,15 +52,22 @@ fn slice(bytes: &[u8], at: u32, length: u32) -> Result<&[u8]> {
     bytes.get(at as usize..end).ok_or_else(|| damaged("a string past the end"))
 }
 
-/// Checks every string: all at once if what they span is ASCII and not much more than they are, else one by one.
+/// Checks that every string is in the buffer and UTF-8: all at once if what they span is not much more than they are, else one by one.
 fn check_utf8(bytes: &[u8], places: &[(u32, u32)]) -> Result<()> {
-    let (Some(&(first, _)), Some(&(last, length))) = (places.first(), places.last()) else { return Ok(()) };
-    let (first, end) = (first as usize, last as usize + length as usize);
-    if end.saturating_sub(first) <= 64 * places.len() + 4096 && bytes.get(first..end).is_some_and(<[u8]>::is_ascii) {
-        return Ok(());
+    let (first, end, total) = stoa_kernels::elementwise::fold(places, (u32::MAX, 0, 0), |(first, end, total), (at, length)| {
+        (first.min(at), (at as usize + length as usize).max(end), total + length as usize)
+    });
+    if let Some(all) = bytes.get(first as usize..end).filter(|all| all.len() <= 2 * total + 64 * places.len() + 4096) {
+        let are_whole = |text: &str| {
+            let is_boundary = |at: u32, length: u32| text.is_char_boundary((at - first) as usize + length as usize);
+            places.iter().all(|&(at, length)| is_boundary(at, 0) && is_boundary(at, length))
+        };
+        if all.is_ascii() || simdutf8::basic::from_utf8(all).is_ok_and(are_whole) {
+            return Ok(());
+        }
     }
     for &(at, length) in places {
-        std::str::from_utf8(slice(bytes, at, length)?).map_err(|_| damaged("a string is not UTF-8"))?;
+        simdutf8::basic::from_utf8(slice(bytes, at, length)?).map_err(|_| damaged("a string is not UTF-8"))?;
     }
     Ok(())
 }
@@ -230,6 +235,12 @@ pub(super) fn evaluate(condition: &Condition, values: &ArrayRef) -> Result<Vec<b
             c.passing(&keys)
         }
         Condition::Bytes(c) => match values.data_type() {
+            DataType::Utf8View if let Some(value) = c.only() => {
+                // Length and first bytes, which a view has, decide nearly all rows.
+                let (strings, head) = (values.as_string_view(), view(value, 0, 0, value.len() as u32) as u64);
+                let is_equal = |(i, view): (usize, &u128)| *view as u64 == head && strings.value(i).as_bytes() == value;
+                strings.views().iter().enumerate().map(is_equal).collect()
+            }
             DataType::Utf8View => {
                 let strings = values.as_string_view();
                 (0..rows).map(|i| c.passes(strings.value(i).as_bytes())).collect()

@@ -2,9 +2,10 @@
 //! and forgotten.
 
 use super::lane::{Lane, LaneType, row};
-use super::{BLOCK, packed_block_bytes, width_of};
+use super::{BLOCK, packed_block_bytes};
 use crate::compare::bits::{Bits, Level};
 use crate::isa::{Isa, isa};
+use crate::probe::members;
 
 /// Words of the mask of a block.
 const WORDS: usize = BLOCK / 64;
@@ -82,8 +83,8 @@ pub fn in_packed(packed: &[u8], width: usize, set: &[u64], mask: &mut [u64; WORD
 /// [`in_packed`] at a given level.
 pub fn in_packed_with(isa: Isa, packed: &[u8], width: usize, set: &[u64], mask: &mut [u64; WORDS]) {
     assert!(width <= 64 && packed.len() >= packed_block_bytes(width), "packed block too short");
-    if let Some((low, high)) = single_run(set) {
-        return compare_packed_with(isa, packed, width, low, high, mask);
+    if set.is_empty() {
+        return mask.fill(0);
     }
     match LaneType::of(width) {
         LaneType::None => mask.fill(if set.first().is_some_and(|word| word & 1 != 0) { u64::MAX } else { 0 }),
@@ -92,18 +93,6 @@ pub fn in_packed_with(isa: Isa, packed: &[u8], width: usize, set: &[u64], mask: 
         LaneType::U32 => in_lanes::<u32>(isa, packed, width, set, mask),
         LaneType::U64 => in_lanes::<u64>(isa, packed, width, set, mask),
     }
-}
-
-/// The first and the last member, if all between them are members; an empty set is the empty range 1..=0.
-fn single_run(set: &[u64]) -> Option<(u64, u64)> {
-    let Some(first_word) = set.iter().position(|word| *word != 0) else {
-        return Some((1, 0));
-    };
-    let last_word = set.iter().rposition(|word| *word != 0)?;
-    let first = first_word * 64 + set[first_word].trailing_zeros() as usize;
-    let last = last_word * 64 + width_of(set[last_word]) - 1;
-    let members = set[first_word..=last_word].iter().map(|word| word.count_ones() as usize).sum::<usize>();
-    (members == last - first + 1).then_some((first as u64, last as u64))
 }
 
 fn in_bytes(isa: Isa, packed: &[u8], width: usize, set: &[u64], mask: &mut [u64; WORDS]) {
@@ -124,21 +113,15 @@ fn in_bytes(isa: Isa, packed: &[u8], width: usize, set: &[u64], mask: &mut [u64;
 #[inline(always)]
 fn in_lanes<T: Lane>(isa: Isa, packed: &[u8], width: usize, set: &[u64], mask: &mut [u64; WORDS]) {
     let usable = isa.usable();
-    usable.run(
-        #[inline(always)]
-        || {
-            for (word, into) in mask.iter_mut().enumerate() {
-                let mut values = [T::default(); 64];
-                // SAFETY: `in_packed_with` checked the block and chose the lane type of the width.
-                unsafe { unpack_word::<T>(usable, packed.as_ptr(), width, word, &mut values) };
-                let mut bits = 0;
-                for (index, value) in values.iter().enumerate() {
-                    let value: u64 = (*value).into();
-                    let member = set.get((value / 64) as usize).map_or(0, |word| word >> (value % 64) & 1);
-                    bits |= member << index;
-                }
-                *into = bits;
+    crate::compare::bits::run_level!(usable, level => {
+        for (word, into) in mask.iter_mut().enumerate() {
+            let (mut values, mut places) = ([T::default(); 64], [0; 64]);
+            // SAFETY: `in_packed_with` checked the block and chose the lane type of the width.
+            unsafe { unpack_word::<T>(usable, packed.as_ptr(), width, word, &mut values) };
+            for (place, value) in places.iter_mut().zip(&values) {
+                *place = Into::<u64>::into(*value).min(u32::MAX.into()) as u32;
             }
-        },
-    );
+            *into = members(level, &places, set);
+        }
+    });
 }

@@ -60,5 +60,9 @@ fn gather<O>(packed: &[u8], width: usize, selection: &[u32], out: &mut [O], conv
 
 /// The values at the given rows of a block (each modulo 1024).
 pub fn gather_u64(packed: &[u8], width: usize, selection: &[u32], out: &mut [u64]) {
-    gather(packed, width, selection, out, |value| value);
+    crate::isa().write(
+        out,
+        #[inline(always)]
+        |out| gather(packed, width, selection, out, |value| value),
+    );
 }

@@ -7,14 +7,11 @@ use crate::isa::{Isa, isa};
 #[inline(always)]
 fn unpack_lanes<T: Lane, O: Target<T>>(isa: Isa, packed: &[u8], width: usize, base: O, out: &mut [O; BLOCK]) {
     assert!(packed.len() >= packed_block_bytes(width) && width >= 1 && width <= T::BITS, "packed block too short");
-    // Rows of 32-bit and 64-bit lanes are not faster with 256-bit vectors than at the lowest level.
-    let level = match isa.usable() {
-        Isa::Avx2 if T::BITS >= 32 => Isa::Scalar,
-        level => level,
-    };
-    level.run(
+    let level = isa.usable();
+    level.write(
+        out,
         #[inline(always)]
-        || {
+        move |out| {
             for position in 0..T::BITS {
                 let into = &mut out[position * T::LANES..][..T::LANES];
                 #[cfg(target_arch = "x86_64")]

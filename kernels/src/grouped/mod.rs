@@ -6,6 +6,7 @@
 //!
 //! A group number past the accumulators panics, like indexing. Rows that a mask excludes need a valid number too.
 
+pub mod columns;
 pub mod small_groups;
 
 use crate::isa::{Isa, isa};

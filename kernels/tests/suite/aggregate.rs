@@ -72,3 +72,25 @@ fn groups() {
         }
     }
 }
+
+#[test]
+fn sums_of_several_columns() {
+    for (length, count) in LENGTHS.into_iter().flat_map(|length| [1, 5, 64, 65, 100, 256, 257].map(|count| (length, count))) {
+        let mut numbers = Numbers(length as u64);
+        let groups: Vec<u32> = numbers.take(length).into_iter().map(|value| (value % count as u64) as u32).collect();
+        let values: Vec<Vec<i64>> = (0..7).map(|_| numbers.take(length).into_iter().map(u64::cast_signed).collect()).collect();
+        let mut expected = vec![vec![3i64; count]; values.len()];
+        for (sums, values) in expected.iter_mut().zip(&values) {
+            groups
+                .iter()
+                .zip(values)
+                .for_each(|(group, value)| sums[*group as usize] = sums[*group as usize].wrapping_add(*value));
+        }
+        for (isa, width) in levels().flat_map(|isa| [2, 5, 7].map(|width| (isa, width))) {
+            let mut sums = vec![vec![3i64; count]; width];
+            let mut columns: Vec<_> = values.iter().zip(&mut sums).map(|(values, sums)| (&values[..], &mut sums[..])).collect();
+            stoa_kernels::grouped::columns::wrapping_sums_with(isa, &groups, &mut columns);
+            assert_eq!(sums, expected[..width]);
+        }
+    }
+}
