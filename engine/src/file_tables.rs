@@ -7,7 +7,7 @@ use arrow::array::RecordBatch;
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::{ExternalRows, ExternalTable};
 use stoa_files::{Files, Filters, Note, Options, SharedTable, Stream, write_share};
-use stoa_plan::{ColumnStatistics, DataType, EXTERNAL, ON_LEAVES, Query, Scan, StatisticsSource, TableStatistics};
+use stoa_plan::{DataType, EXTERNAL, ON_LEAVES, Query, Scan, StatisticsSource, TableStatistics};
 use stoa_sql::{Catalog, FileOptions, FileTable, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted};
 
 use crate::file_access::FileAccess;
@@ -202,6 +202,10 @@ impl ExternalRows for Reading {
     fn next(&self) -> stoa_exec::Result<Option<RecordBatch>> {
         self.0.next().map_err(|error| stoa_exec::Error::Known(error.cause(), error.to_string()))
     }
+
+    fn any(&self) -> stoa_exec::Result<Option<RecordBatch>> {
+        self.0.any().map_err(|error| stoa_exec::Error::Known(error.cause(), error.to_string()))
+    }
 }
 
 /// The tables of a store and those of files, as the front end and the optimizer see them.
@@ -256,7 +260,6 @@ impl StatisticsSource for WithFiles<'_> {
             return given.statistics();
         }
         let Some(table) = self.files.opened(name) else { return StatisticsSource::table(&self.view, name) };
-        let columns = vec![ColumnStatistics::default(); table.files.columns().len()];
-        table.shared.as_ref().map(|shared| TableStatistics { rows: shared.rows(), columns, partitions: 1 })
+        Some(table.files.statistics())
     }
 }

@@ -24,6 +24,11 @@ enum Content {
     Delimited(Box<delimited::File>),
 }
 
+/// Whether a file is taken for one of Parquet without a look at it.
+pub(crate) fn is_named_parquet(path: &Path, options: &Options) -> bool {
+    options.format == Some(Format::Parquet) || path.extension().is_some_and(|end| end.eq_ignore_ascii_case("parquet"))
+}
+
 impl Source {
     /// Opens a file, or standard input where its name is `-`, and finds out what it holds as far as the options do not say it. `table`: the
     /// one that its rows are for, if it is there already.
@@ -31,9 +36,7 @@ impl Source {
     /// # Errors
     /// If it cannot be read, it holds something else, or it can be understood in two ways.
     pub fn open(path: &Path, options: &Options, table: Option<&Table>, progress: Progress) -> Result<Source> {
-        let is_parquet =
-            options.format == Some(Format::Parquet) || path.extension().is_some_and(|end| end.eq_ignore_ascii_case("parquet"));
-        let input = if is_parquet { Input::Parquet } else { input::open(path, options, &progress)? };
+        let input = if is_named_parquet(path, options) { Input::Parquet } else { input::open(path, options, &progress)? };
         Source::of_input(input, path, options, table, progress)
     }
 
@@ -105,9 +108,14 @@ impl Source {
         Some(self)
     }
 
-    /// About how many rows the file has, if it says that.
-    pub(crate) fn rows(&self) -> Option<u64> {
-        if let Content::Parquet(file) = &self.content { Some(file.rows()) } else { None }
+    /// The file, if it is one of Parquet.
+    pub(crate) fn parquet(&self) -> Option<&parquet::File> {
+        if let Content::Parquet(file) = &self.content { Some(file) } else { None }
+    }
+
+    /// The same, to keep.
+    pub(crate) fn into_parquet(self) -> Option<parquet::File> {
+        if let Content::Parquet(file) = self.content { Some(file) } else { None }
     }
 
     /// How the file is written, as options that say so; `None` if it says that itself.

@@ -33,6 +33,7 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
     }
     match (from, to) {
         (DataType::Null, _) => Ok(new_null_array(to, array.len())),
+        _ if let Some(same) = in_another_width(array, to) => Ok(same),
         (DataType::Dictionary(_, values), _) if values.as_ref() != to => cast(&by_arrow(array, values, safe)?, to, safe),
         (text, DataType::Date32) if is_text(text) => Ok(Arc::new(days(array, safe)?)),
         (text, DataType::Time64(_)) if is_text(text) => by_arrow(&(Arc::new(clocks(array, safe)?) as ArrayRef), to, safe),
@@ -59,6 +60,26 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
             by_arrow(&(Arc::new(values.with_precision_and_scale(38, *scale)?) as ArrayRef), to, safe)
         }
         _ => by_arrow(array, to, safe),
+    }
+}
+
+/// DECIMALs as those of the same scale, if they all fit.
+fn in_another_width(array: &ArrayRef, to: &DataType) -> Option<ArrayRef> {
+    match (array.data_type(), to) {
+        (DataType::Decimal64(digits, from), DataType::Decimal128(room, scale)) if from == scale && digits <= room => {
+            let wide: Decimal128Array = array.as_primitive::<Decimal64Type>().unary(i128::from);
+            Some(Arc::new(wide.with_data_type(to.clone())))
+        }
+        (DataType::Decimal128(_, from), DataType::Decimal64(room, scale) | DataType::Decimal128(room, scale))
+            if from == scale =>
+        {
+            let (wide, limit) = (array.as_primitive::<Decimal128Type>(), 10u128.checked_pow((*room).into())?);
+            wide.values().iter().all(|value| value.unsigned_abs() < limit).then(|| match to {
+                DataType::Decimal128(..) => Arc::new(wide.clone().with_data_type(to.clone())) as ArrayRef,
+                _ => Arc::new(wide.unary::<_, Decimal64Type>(|value| value as i64).with_data_type(to.clone())),
+            })
+        }
+        _ => None,
     }
 }
 

@@ -2,11 +2,11 @@
 
 use arrow::array::{Array, ArrayRef, BooleanArray};
 use arrow::compute::kernels::cmp::{eq, gt, lt};
-use arrow::compute::kernels::zip::zip;
 use arrow::compute::{and, is_not_null, is_null, nullif, or_kleene};
 use stoa_plan::functions::ConditionFunction;
 
 use crate::arguments::Arguments;
+use crate::masks::replaced;
 use crate::{Result, by_length};
 
 pub(crate) fn evaluate(function: ConditionFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
@@ -32,7 +32,7 @@ fn choose(values: &[ArrayRef], is_better: impl Fn(&ArrayRef, &ArrayRef) -> Resul
             None => missing,
         };
         let chosen = and(&certain(&chosen), &is_not_null(value)?)?;
-        best = zip(&chosen, value, &best)?;
+        best = replaced(&best, chosen.values(), value)?;
     }
     Ok(best)
 }

@@ -13,6 +13,7 @@ mod hash;
 mod interpreter;
 mod interval;
 pub mod json;
+pub mod masks;
 mod number;
 mod operator;
 mod parse;

@@ -59,4 +59,8 @@ impl ExternalRows for Reading {
     fn next(&self) -> stoa_exec::Result<Option<RecordBatch>> {
         self.0.next().map_err(|error| stoa_exec::Error::Known(error.cause(), error.to_string()))
     }
+
+    fn any(&self) -> stoa_exec::Result<Option<RecordBatch>> {
+        self.0.any().map_err(|error| stoa_exec::Error::Known(error.cause(), error.to_string()))
+    }
 }

@@ -1,4 +1,4 @@
-//! Statistics of tables, as the segments know them, for the optimizer and for narrow arithmetic.
+//! Statistics of tables, as segments and files know them. Only estimates of the optimizer depend on them.
 
 use crate::Value;
 
@@ -22,13 +22,13 @@ pub struct TableStatistics {
 /// Statistics of one column.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ColumnStatistics {
-    /// Exact lower bound of the non-NULL values, if known. It holds for every row: arithmetic is narrowed on its strength.
+    /// Lower bound of the non-NULL values, if known.
     pub min: Option<Value>,
-    /// Exact upper bound of the non-NULL values, if known.
+    /// Upper bound of the non-NULL values, if known.
     pub max: Option<Value>,
     /// Estimated number of distinct non-NULL values.
     pub distinct: Option<f64>,
-    /// Exact number of NULLs.
+    /// Number of NULLs.
     pub nulls: u64,
     /// Average length in bytes of strings.
     pub average_length: Option<f64>,

@@ -105,5 +105,9 @@ impl Layout {
 /// If the array is of no encoding of `ty`.
 pub fn canonical(array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
     let target = ty.to_arrow();
-    if *array.data_type() == target { Ok(array.clone()) } else { Ok(cast(array, &target)?) }
+    match array.data_type() {
+        own if *own == target => Ok(array.clone()),
+        own if own.is_decimal() && target.is_decimal() => Ok(stoa_functions::cast(array, &target, true)?),
+        _ => Ok(cast(array, &target)?),
+    }
 }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, DictionaryArray, PrimitiveArray, StringViewArray,
 };
-use arrow::buffer::{Buffer, ScalarBuffer};
+use arrow::buffer::{Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::filter;
 use arrow::datatypes::{ArrowNativeType, DataType as Arrow, UInt32Type};
 use arrow::downcast_primitive_array;
+use stoa_functions::masks::{flags_of, passing, words_of};
 use stoa_kernels::filter::Fixed;
 
 use crate::Result;
@@ -24,9 +25,8 @@ pub(crate) struct Kept<'a> {
 impl<'a> Kept<'a> {
     /// The rows for which `mask`, which has no NULLs, is true.
     pub fn new(mask: &'a BooleanArray) -> Kept<'a> {
-        let mut words: Vec<u64> = mask.values().bit_chunks().iter_padded().collect();
-        words.truncate(mask.len().div_ceil(64));
-        Kept { mask, words, count: mask.true_count() }
+        let words = words_of(mask.values());
+        Kept { mask, count: stoa_kernels::mask::popcount(&words), words }
     }
 
     /// The rows of a column that are kept.
@@ -47,9 +47,9 @@ impl<'a> Kept<'a> {
         kept
     }
 
-    /// The rows of a column without NULLs whose values are of fixed width.
+    /// The rows of a column whose values are of fixed width.
     fn compressed(&self, column: &ArrayRef) -> Option<ArrayRef> {
-        if column.null_count() > 0 || column.len() != self.mask.len() {
+        if column.len() != self.mask.len() {
             return None;
         }
         let column: &dyn Array = column;
@@ -58,7 +58,9 @@ impl<'a> Kept<'a> {
                 let strings = column.as_string_view();
                 let views = self.values(strings.views());
                 // SAFETY: each view is a view of the input, whose buffers are the same.
-                Some(Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), strings.data_buffers().to_vec(), None) }))
+                Some(Arc::new(unsafe {
+                    StringViewArray::new_unchecked(views.into(), strings.data_buffers().to_vec(), self.nulls(column))
+                }))
             }
             Arrow::Dictionary(..) => {
                 let dictionary = column.as_dictionary_opt::<UInt32Type>()?;
@@ -73,6 +75,11 @@ impl<'a> Kept<'a> {
         }
     }
 
+    fn nulls(&self, column: &dyn Array) -> Option<NullBuffer> {
+        let flags = flags_of(column.nulls().filter(|nulls| nulls.null_count() > 0)?.inner());
+        Some(NullBuffer::new(passing(&self.values(&flags), |flag| flag != 0))).filter(|nulls| nulls.null_count() > 0)
+    }
+
     fn primitive<T: ArrowPrimitiveType>(&self, column: &PrimitiveArray<T>) -> Option<PrimitiveArray<T>> {
         let buffer = column.values().inner().clone();
         let kept = match size_of::<T::Native>() {
@@ -84,7 +91,7 @@ impl<'a> Kept<'a> {
             _ => return None,
         };
         let values = ScalarBuffer::<T::Native>::new(kept, 0, self.count);
-        Some(PrimitiveArray::<T>::new(values, None).with_data_type(column.data_type().clone()))
+        Some(PrimitiveArray::<T>::new(values, self.nulls(column)).with_data_type(column.data_type().clone()))
     }
 
     fn buffer<T: Fixed + ArrowNativeType>(&self, values: Buffer) -> Buffer {

@@ -1,20 +1,25 @@
 //! Arithmetic on integers, decimals and floats.
 //!
 //! Integers and decimals: operands are brought to the working scale, combined, and brought to the scale of the result. Where the
-//! bounds prove that every step fits an `i64` the loops wrap without checks; otherwise each step is checked in `i128`.
+//! bounds of the columns, or else the extremes of a batch, prove that every step fits an `i64`, the loops wrap without checks; otherwise
+//! each step is checked in `i128`.
 
 use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, Float64Array};
-use arrow::buffer::NullBuffer;
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::cast;
 use arrow::compute::kernels::numeric;
 use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type};
+use stoa_functions::masks::passing;
+use stoa_kernels::divide::Divisor;
+use stoa_kernels::elementwise;
 use stoa_plan::{BinaryOp, DataType};
 
 use super::bounds::{self, Range};
 use super::node::{Compiled, Node};
 use super::value::{Data, Evaluated, Ints, from_i64, from_i128};
+use crate::batch::canonical;
 use crate::{Batch, Bounds, Error, Result};
 
 /// Integer or decimal arithmetic.
@@ -30,6 +35,8 @@ pub(crate) struct Arithmetic {
     divisor: i128,
     /// Whether the bounds prove that every step fits.
     proven: bool,
+    /// Whether they prove that both operands have 32 bits, whose product is one instruction on vectors.
+    short: bool,
 }
 
 impl Arithmetic {
@@ -56,10 +63,11 @@ impl Arithmetic {
         let limits = bounds::of_type(ty).ok_or_else(|| Error::Internal(format!("arithmetic of type {ty:?}")))?;
         let steps = Steps::of(op, l, r, factors, divisor);
         let divides = matches!(op, BinaryOp::Div | BinaryOp::Mod);
-        let proven = steps.as_ref().is_some_and(|s| s.small && bounds::within(s.result, limits) && bounds::narrow(ty, s.result));
+        let proven = steps.as_ref().is_some_and(|s| s.fit(ty));
         let range = steps.map_or(limits, |s| (s.result.0.max(limits.0).min(limits.1), s.result.1.min(limits.1).max(limits.0)));
         let safe = proven && !(divides && r.0 <= 0 && r.1 >= 0);
-        let node = Arithmetic { op, left, right, ty, factors, divisor, proven };
+        let short = factors == (1, 1) && bounds::within(bounds::union(l, r), (i32::MIN.into(), i32::MAX.into()));
+        let node = Arithmetic { op, left, right, ty, factors, divisor, proven, short };
         Ok((Node::Arithmetic(Box::new(node)), Bounds { range: Some(range) }, !safe))
     }
 
@@ -72,40 +80,64 @@ impl Arithmetic {
         let right = self.right.evaluate(batch)?;
         let scalar = left.is_scalar() && right.is_scalar();
         let rows = if scalar { 1 } else { batch.rows };
-        let array = if self.proven { self.small(&left, &right, rows)? } else { self.wide(&left, &right, rows)? };
+        let nulls = both_nulls(&left.array().logical_nulls(), &left, &right.array().logical_nulls(), &right, rows);
+        let array = match nulls {
+            None => nothing(self.ty, rows)?,
+            Some(nulls) if self.proven => self.small(Ints::<i64>::of(&left)?, Ints::<i64>::of(&right)?, nulls, rows)?,
+            Some(nulls) => match self.measured(&left, &right) {
+                Some((l, r)) => canonical(&self.small(l, r, nulls, rows)?, self.ty)?,
+                None => self.wide(&left, &right, nulls, rows)?,
+            },
+        };
         Ok(if scalar { Evaluated::Scalar(array) } else { Evaluated::Array(array) })
     }
 
-    fn small(&self, left: &Evaluated, right: &Evaluated, rows: usize) -> Result<arrow::array::ArrayRef> {
-        let mut l = Ints::<i64>::of(left)?;
-        let mut r = Ints::<i64>::of(right)?;
-        let Some(nulls) = both_nulls(&l.nulls, left, &r.nulls, right, rows) else { return nothing(self.ty, rows) };
+    /// The operands in 64 bits, if their extremes prove that every step fits.
+    fn measured(&self, left: &Evaluated, right: &Evaluated) -> Option<(Ints<i64>, Ints<i64>)> {
+        let ((l, of_left), (r, of_right)) = (Ints::measured(left)?, Ints::measured(right)?);
+        Steps::of(self.op, of_left, of_right, self.factors, self.divisor)?.fit(self.ty).then_some((l, r))
+    }
+
+    fn small(
+        &self,
+        mut l: Ints<i64>,
+        mut r: Ints<i64>,
+        nulls: Option<NullBuffer>,
+        rows: usize,
+    ) -> Result<arrow::array::ArrayRef> {
         scale_up(&mut l, self.factors.0 as i64);
         scale_up(&mut r, self.factors.1 as i64);
+        let (l, r) = (l.all(), r.all());
         let mut out = match self.op {
-            BinaryOp::Add => zip(l, r, rows, i64::wrapping_add),
-            BinaryOp::Sub => zip(l, r, rows, i64::wrapping_sub),
-            BinaryOp::Mul => zip(l, r, rows, i64::wrapping_mul),
+            BinaryOp::Add => zip(l, r, i64::wrapping_add),
+            BinaryOp::Sub => zip(l, r, i64::wrapping_sub),
+            BinaryOp::Mul if self.short => zip(l, r, |a, b| i64::from(a as i32) * i64::from(b as i32)),
+            BinaryOp::Mul => zip(l, r, i64::wrapping_mul),
             _ => {
-                divisor_check(&r, nulls.as_ref(), rows)?;
-                if self.op == BinaryOp::Div {
-                    zip(l, r, rows, |a, b| if b == 0 { 0 } else { a.wrapping_div(b) })
-                } else {
-                    zip(l, r, rows, |a, b| if b == 0 { 0 } else { a.wrapping_rem(b) })
+                divisor_check(&passing(r, |v| v == 0), nulls.as_ref(), rows)?;
+                match (self.op, if let [one] = r { Divisor::new(*one) } else { None }) {
+                    (BinaryOp::Div, Some(by)) => l.iter().map(|v| by.quotient(*v)).collect(),
+                    (_, Some(by)) => l.iter().map(|v| by.remainder(*v)).collect(),
+                    (BinaryOp::Div, None) => zip(l, r, |a, b| if b == 0 { 0 } else { a.wrapping_div(b) }),
+                    (_, None) => zip(l, r, |a, b| if b == 0 { 0 } else { a.wrapping_rem(b) }),
                 }
             }
         };
-        if self.divisor != 1 {
-            let d = self.divisor as i64;
-            out.iter_mut().for_each(|v| *v = round_div_i64(*v, d));
+        if let Some(by) = Divisor::new(self.divisor as i64).filter(|_| self.divisor != 1) {
+            out.iter_mut().for_each(|v| *v = by.nearest(*v));
         }
         from_i64(out, nulls, self.ty)
     }
 
-    fn wide(&self, left: &Evaluated, right: &Evaluated, rows: usize) -> Result<arrow::array::ArrayRef> {
+    fn wide(
+        &self,
+        left: &Evaluated,
+        right: &Evaluated,
+        nulls: Option<NullBuffer>,
+        rows: usize,
+    ) -> Result<arrow::array::ArrayRef> {
         let l = Ints::<i128>::of(left)?;
         let r = Ints::<i128>::of(right)?;
-        let Some(nulls) = both_nulls(&l.nulls, left, &r.nulls, right, rows) else { return nothing(self.ty, rows) };
         let limits = bounds::of_type(self.ty).unwrap_or((0, 0));
         let overflow = || Error::overflow(format!("overflow in {} of {}", word(self.op), name(self.ty)));
         let mut out = vec![0i128; rows];
@@ -137,6 +169,13 @@ struct Steps {
 }
 
 impl Steps {
+    /// Whether all have 64 bits, and the result is one of this type.
+    fn fit(&self, ty: DataType) -> bool {
+        self.small
+            && bounds::of_type(ty).is_some_and(|limits| bounds::within(self.result, limits))
+            && bounds::narrow(ty, self.result)
+    }
+
     fn of(op: BinaryOp, l: Range, r: Range, factors: (i128, i128), divisor: i128) -> Option<Steps> {
         let mut small = bounds::fits_i64(l) && bounds::fits_i64(r);
         let l = bounds::mul(l, (factors.0, factors.0))?;
@@ -163,19 +202,12 @@ pub(crate) fn round_div(value: i128, divisor: i128) -> i128 {
     if r.abs() >= divisor - r.abs() { q + value.signum() } else { q }
 }
 
-fn round_div_i64(value: i64, divisor: i64) -> i64 {
-    let (q, r) = (value / divisor, value % divisor);
-    if r.abs() >= divisor - r.abs() { q + value.signum() } else { q }
-}
-
-fn scale_up(ints: &mut Ints<i64>, factor: i64) {
-    if factor == 1 {
-        return;
-    }
+/// Multiplies integers whose products fit.
+pub(super) fn scale_up(ints: &mut Ints<i64>, factor: i64) {
     match &mut ints.values {
+        _ if factor == 1 => {}
         Data::One(v) => *v = v.wrapping_mul(factor),
-        Data::Own(values) => values.iter_mut().for_each(|v| *v = v.wrapping_mul(factor)),
-        Data::Shared(values) => ints.values = Data::Own(values.iter().map(|v| v.wrapping_mul(factor)).collect()),
+        _ => ints.values = Data::Own(elementwise::map(ints.all(), |v| v.wrapping_mul(factor))),
     }
 }
 
@@ -187,42 +219,22 @@ fn at(ints: &Ints<i128>, row: usize) -> i128 {
     }
 }
 
-/// Combines row by row, in place where an operand owns its values.
-fn zip(l: Ints<i64>, r: Ints<i64>, rows: usize, f: impl Fn(i64, i64) -> i64) -> Vec<i64> {
-    match (l.values, r.values) {
-        (Data::One(a), Data::One(b)) => vec![f(a, b); rows],
-        (Data::Own(mut a), Data::One(b)) => {
-            a.iter_mut().for_each(|v| *v = f(*v, b));
-            a
-        }
-        (Data::One(a), Data::Own(mut b)) => {
-            b.iter_mut().for_each(|v| *v = f(a, *v));
-            b
-        }
-        (Data::Shared(a), Data::One(b)) => a.iter().map(|v| f(*v, b)).collect(),
-        (Data::One(a), Data::Shared(b)) => b.iter().map(|v| f(a, *v)).collect(),
-        (Data::Own(mut a), Data::Own(b)) => {
-            a.iter_mut().zip(&b).for_each(|(v, b)| *v = f(*v, *b));
-            a
-        }
-        (Data::Own(mut a), Data::Shared(b)) => {
-            a.iter_mut().zip(b.iter()).for_each(|(v, b)| *v = f(*v, *b));
-            a
-        }
-        (Data::Shared(a), Data::Own(mut b)) => {
-            b.iter_mut().zip(a.iter()).for_each(|(v, a)| *v = f(*a, *v));
-            b
-        }
-        (Data::Shared(a), Data::Shared(b)) => a.iter().zip(b.iter()).map(|(a, b)| f(*a, *b)).collect(),
+/// Combines row by row; a single value stands for all rows.
+fn zip(l: &[i64], r: &[i64], f: impl Fn(i64, i64) -> i64) -> Vec<i64> {
+    match (l, r) {
+        (_, &[b]) => elementwise::map(l, move |a| f(a, b)),
+        (&[a], _) => elementwise::map(r, move |b| f(a, b)),
+        _ => elementwise::zip(l, r, f),
     }
 }
 
-fn divisor_check(r: &Ints<i64>, nulls: Option<&NullBuffer>, rows: usize) -> Result<()> {
-    let zero = match r.slice() {
-        None => matches!(r.values, Data::One(0)) && rows > nulls.map_or(0, NullBuffer::null_count),
-        Some(values) => values.iter().enumerate().any(|(row, v)| *v == 0 && nulls.is_none_or(|n| n.is_valid(row))),
+/// Fails if a row that is not NULL has a divisor of zero; a single bit stands for all rows.
+fn divisor_check(zeros: &BooleanBuffer, nulls: Option<&NullBuffer>, rows: usize) -> Result<()> {
+    let divides = match nulls {
+        Some(nulls) if zeros.len() == rows => (zeros & nulls.inner()).count_set_bits() > 0,
+        _ => zeros.count_set_bits() > 0 && rows > nulls.map_or(0, NullBuffer::null_count),
     };
-    if zero { Err(Error::division_by_zero()) } else { Ok(()) }
+    if divides { Err(Error::division_by_zero()) } else { Ok(()) }
 }
 
 /// The NULLs of a result: outer `None` if a NULL constant makes every row NULL.
@@ -294,12 +306,12 @@ impl FloatArithmetic {
         let right = to_float(self.right.evaluate(batch)?, self.right.ty, &target)?;
         if matches!(self.op, BinaryOp::Div | BinaryOp::Mod) {
             let divisor = right.array();
-            let zero = match &target {
-                Arrow::Float32 => divisor.as_primitive::<Float32Type>().iter().any(|v| v == Some(0.0)),
-                _ => divisor.as_primitive::<Float64Type>().iter().any(|v| v == Some(0.0)),
+            let zeros = match &target {
+                Arrow::Float32 => passing(divisor.as_primitive::<Float32Type>().values(), |v| v == 0.0),
+                _ => passing(divisor.as_primitive::<Float64Type>().values(), |v| v == 0.0),
             };
-            if zero && batch.rows > 0 {
-                return Err(Error::division_by_zero());
+            if let Some(nulls) = both_nulls(&left.array().logical_nulls(), &left, &divisor.logical_nulls(), &right, batch.rows) {
+                divisor_check(&zeros, nulls.as_ref(), batch.rows)?;
             }
         }
         let scalar = left.is_scalar() && right.is_scalar();
@@ -321,18 +333,18 @@ pub(crate) fn to_float(value: Evaluated, ty: DataType, target: &Arrow) -> Result
     if value.array().data_type() == target {
         return Ok(value);
     }
-    let DataType::Decimal { scale, .. } = ty else {
-        let array = cast(value.array(), target)?;
-        return Ok(value.with(array));
-    };
-    let divisor = 10f64.powi(i32::from(scale));
+    let is_decimal = matches!(ty, DataType::Decimal { .. });
+    let small =
+        (is_decimal || value.array().data_type().is_integer() && *target == Arrow::Float64).then(|| Ints::measured(&value));
+    let divisor = 10f64.powi(bounds::scale(ty));
     let nulls = value.array().logical_nulls();
-    let floats: Vec<f64> = if matches!(value.array().data_type(), Arrow::Decimal128(..)) {
-        let array = Evaluated::Array(value.array().clone());
-        Ints::<i128>::of(&array)?.slice().unwrap_or_default().iter().map(|v| *v as f64 / divisor).collect()
-    } else {
-        let array = Evaluated::Array(value.array().clone());
-        Ints::<i64>::of(&array)?.slice().unwrap_or_default().iter().map(|v| *v as f64 / divisor).collect()
+    let floats: Vec<f64> = match small.flatten() {
+        Some((ints, range)) => elementwise::to_floats(ints.all(), range.0.abs().max(range.1), divisor),
+        None if is_decimal => {
+            let array = Evaluated::Array(value.array().clone());
+            Ints::<i128>::of(&array)?.slice().unwrap_or_default().iter().map(|v| *v as f64 / divisor).collect()
+        }
+        None => return Ok(value.with(cast(value.array(), target)?)),
     };
     let array: arrow::array::ArrayRef = Arc::new(Float64Array::new(floats.into(), nulls));
     Ok(value.with(if *target == Arrow::Float64 { array } else { cast(&array, target)? }))

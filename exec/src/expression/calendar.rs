@@ -4,7 +4,9 @@ use arrow::array::{Array, ArrayRef, AsArray, Int32Array, IntervalMonthDayNanoArr
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{DataType as Arrow, IntervalMonthDayNano, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use stoa_functions::calendar::{DAY, civil, days_of, iso_week, moved, weekday};
+use stoa_functions::masks::extremes;
 use stoa_functions::unit::Unit;
+use stoa_kernels::divide::Divisor;
 use stoa_plan::DataType;
 
 use super::arithmetic::{both_nulls, nothing};
@@ -134,11 +136,7 @@ impl DatePart {
             return self.of_type(&value, Int32Array::new(out.into(), nulls));
         }
         let ints = Ints::<i64>::of(&value)?;
-        let out = match &ints.values {
-            Data::One(value) => self.values(std::slice::from_ref(value)),
-            Data::Shared(values) => self.values(values),
-            Data::Own(values) => self.values(values),
-        };
+        let out = self.values(ints.all());
         self.of_type(&value, Int32Array::new(out.into(), nulls))
     }
 
@@ -149,16 +147,16 @@ impl DatePart {
 
     /// The part of each day or time.
     fn values(&self, values: &[i64]) -> Vec<i32> {
-        let unit = if self.input.ty == DataType::Timestamp { DAY } else { 1 };
+        let day = |value: &i64| if self.input.ty == DataType::Timestamp { value.div_euclid(DAY) } else { *value };
         match (self.part, &self.table) {
             (Part::Hour, _) => clock::<3_600_000_000, 24>(values),
             (Part::Minute, _) => clock::<60_000_000, 60>(values),
             (Part::Second, _) => clock::<1_000_000, 60>(values),
             (_, Some((first, table))) => {
-                let of_day = |v: &i64| table.get((v.div_euclid(unit) - first) as usize).copied().unwrap_or(0);
+                let of_day = |v: &i64| table.get((day(v) - first) as usize).copied().unwrap_or(0);
                 values.iter().map(of_day).collect()
             }
-            (part, None) => values.iter().map(|v| part.of_day(v.div_euclid(unit)) as i32).collect(),
+            (part, None) => values.iter().map(|v| part.of_day(day(v)) as i32).collect(),
         }
     }
 }
@@ -173,9 +171,23 @@ fn starts(unit: Unit, value: &Evaluated) -> Result<Evaluated> {
     let timestamps = value.array().as_primitive::<TimestampMicrosecondType>();
     let start =
         |micros: i64| unit.start(unit.number(micros)).ok_or_else(|| Error::overflow("overflow: the time is out of range"));
-    let out = match timestamps.nulls() {
-        None => timestamps.values().iter().map(|micros| start(*micros)).collect::<Result<Vec<i64>>>()?,
-        Some(_) => timestamps.iter().map(|micros| micros.map_or(Ok(0), start)).collect::<Result<Vec<i64>>>()?,
+    let (low, high) = extremes(timestamps.values(), timestamps.nulls()).unwrap_or_default();
+    // What stands under a NULL is brought into the range, all of whose starts exist if the first one does.
+    let (first, values) = (start(low)?, timestamps.values().iter().map(|micros| (*micros).clamp(low, high)));
+    let out: Vec<i64> = match (unit, high.checked_sub(first)) {
+        (Unit::Fixed(length, _), Some(_)) if let Some(by) = Divisor::new(length) => {
+            values.map(|micros| first + by.floor(micros - first) * length).collect()
+        }
+        (Unit::Months(..), Some(span)) if span / DAY < 8 * values.len() as i64 => {
+            let (mut by_day, mut number) = (Vec::new(), unit.number(low));
+            while let Some(begin) = unit.start(number).filter(|begin| *begin <= high) {
+                number += 1;
+                let last = unit.start(number).map_or(high, |next| high.min(next - 1));
+                by_day.resize(((last - first) / DAY) as usize + 1, begin);
+            }
+            values.map(|micros| by_day[((micros - first) as u64 / DAY as u64) as usize]).collect()
+        }
+        _ => values.map(start).collect::<Result<_>>()?,
     };
     Ok(value.with(std::sync::Arc::new(TimestampMicrosecondArray::new(out.into(), timestamps.nulls().cloned()))))
 }
@@ -226,6 +238,19 @@ impl IntervalArithmetic {
         let unit = if left_ty == DataType::Date { DAY } else { 1 };
         let back = if self.ty == DataType::Date { DAY } else { 1 };
         let sign = if self.subtract { -1 } else { 1 };
+        // Without months an interval is one step for all rows, which fails for none if it does not for the extremes.
+        if right.is_scalar()
+            && let Some(step) = moved(0, spans.value(0), sign).filter(|_| spans.value(0).months == 0)
+            && let Some(ends) = stoa_kernels::elementwise::extremes(ints.all())
+            && [ends.0, ends.1].iter().all(|end| end.checked_mul(unit).and_then(|time| time.checked_add(step)).is_some())
+        {
+            let times = ints.all().iter().map(|value| value * unit + step);
+            return from_i64(
+                if back == 1 { times.collect() } else { times.map(|time| time.div_euclid(DAY)).collect() },
+                nulls,
+                self.ty,
+            );
+        }
         let mut out = vec![0; rows];
         for (row, slot) in out.iter_mut().enumerate() {
             if nulls.as_ref().is_some_and(|n| n.is_null(row)) {

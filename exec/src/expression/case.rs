@@ -1,14 +1,18 @@
-//! CASE, COALESCE, NULLIF: a branch is evaluated only for the rows that take it where that matters.
+//! CASE and COALESCE: a branch is evaluated only for the rows that take it, unless it is cheap and cannot fail.
 
-use arrow::array::{Array, ArrayRef, BooleanArray};
-use arrow::buffer::{BooleanBuffer, NullBuffer};
-use arrow::compute::kernels::zip::zip;
-use arrow::compute::{interleave, is_not_null};
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, BooleanArray, DictionaryArray, UInt32Array, new_null_array};
+use arrow::buffer::BooleanBuffer;
+use arrow::compute::is_null;
+use stoa_functions::masks::{replaced, rows_of};
 use stoa_plan::DataType;
 
-use super::logic::truths;
+use super::logic::{scattered, truths};
 use super::node::{Compiled, select};
-use super::value::{Data, Evaluated, Ints, from_i64};
+use super::value::{Evaluated, Ints, from_i64};
+use crate::batch::canonical;
+use crate::batch::columns::{concat_arrays, gather};
 use crate::{Batch, Result};
 
 /// `CASE WHEN ... THEN ... ELSE ... END`.
@@ -16,176 +20,135 @@ use crate::{Batch, Result};
 pub(crate) struct Case {
     pub(crate) branches: Vec<(Compiled, Compiled)>,
     pub(crate) otherwise: Compiled,
-    pub(crate) ty: DataType,
-    /// Whether every result is kept in 64 bits, and conditions and results are cheap and cannot fail.
-    pub(crate) blend: bool,
+    form: Form,
+    /// The results, if all are constant strings: rows get codes of this dictionary.
+    entries: Option<ArrayRef>,
 }
+
+/// The form that the values of all branches are brought to.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Form {
+    pub(crate) ty: DataType,
+    /// Whether they are decimals of more than 18 digits whose bounds prove that they fit 64 bits.
+    pub(crate) narrow: bool,
+    /// Whether cheap branches are evaluated for all rows.
+    pub(crate) eager: bool,
+}
+
+/// Branches up to which each overwrites the rows that it takes; the values of more are gathered.
+const BLENDED: usize = 4;
 
 impl Case {
+    pub(crate) fn new(branches: Vec<(Compiled, Compiled)>, otherwise: Compiled, form: Form) -> Case {
+        let results = branches.iter().map(|(_, result)| result).chain([&otherwise]);
+        let constants: Option<Vec<ArrayRef>> = results.map(|result| result.constant().cloned()).collect();
+        let entries =
+            constants.filter(|_| form.ty == DataType::Utf8 && form.eager).and_then(|all| concat_arrays(&all, form.ty).ok());
+        Case { branches, otherwise, form, entries: entries.filter(|entries| entries.null_count() == 0) }
+    }
+
     pub(crate) fn evaluate(&self, batch: &Batch) -> Result<Evaluated> {
-        if self.blend {
-            return self.blended(batch);
-        }
         let mut open = BooleanBuffer::new_set(batch.rows);
-        let mut pieces = Pieces::new(batch.rows);
+        let mut taken = Vec::with_capacity(self.branches.len() + 1);
         for (condition, result) in &self.branches {
-            if open.count_set_bits() == 0 {
-                break;
-            }
-            let hit = if open.count_set_bits() == batch.rows {
-                truths(&condition.boolean(batch)?)
-            } else {
-                truths(&super::logic::scattered(condition, batch, &open)?)
+            let hit = match open.count_set_bits() {
+                0 => open.clone(),
+                left if left == batch.rows || self.form.is_eager(condition) => &truths(&condition.boolean(batch)?) & &open,
+                _ => truths(&scattered(condition, batch, &open)?),
             };
-            let hit = &hit & &open;
-            pieces.add(result, batch, &hit, self.ty)?;
-            open = &open & &!&hit;
+            open = &open ^ &hit;
+            taken.push((result, hit));
         }
-        pieces.add(&self.otherwise, batch, &open, self.ty)?;
-        pieces.finish(self.ty)
-    }
-
-    /// From the last branch to the first, each overwrites the rows that it takes.
-    fn blended(&self, batch: &Batch) -> Result<Evaluated> {
-        let rows = batch.rows;
-        let (mut out, mut valid) = expand(&self.otherwise.evaluate(batch)?, rows)?;
-        for (condition, result) in self.branches.iter().rev() {
-            let mask = truths(&condition.boolean(batch)?);
-            let ints = Ints::<i64>::of(&result.evaluate(batch)?)?;
-            match &ints.values {
-                Data::One(v) => overwrite(&mut out, &mask, |_| *v),
-                Data::Shared(values) => overwrite(&mut out, &mask, |row| values[row]),
-                Data::Own(values) => overwrite(&mut out, &mask, |row| values[row]),
+        taken.push((&self.otherwise, open));
+        if let Some(entries) = &self.entries {
+            let mut codes = vec![0; batch.rows];
+            for (code, (_, rows)) in taken.iter().enumerate().skip(1) {
+                rows_of(rows).iter().for_each(|row| codes[*row as usize] = code as u32);
             }
-            if ints.nulls.is_some() || valid.is_some() {
-                let theirs = match &ints.nulls {
-                    Some(n) if n.len() == rows => n.inner().clone(),
-                    Some(n) if n.null_count() > 0 => BooleanBuffer::new_unset(rows),
-                    _ => BooleanBuffer::new_set(rows),
-                };
-                let ours = valid.take().unwrap_or_else(|| BooleanBuffer::new_set(rows));
-                valid = Some(&(&theirs & &mask) | &(&ours & &!&mask));
-            }
+            // SAFETY: each code is the number of a branch, which has an entry.
+            return Ok(Evaluated::Array(Arc::new(unsafe {
+                DictionaryArray::new_unchecked(UInt32Array::from(codes), entries.clone())
+            })));
         }
-        Ok(Evaluated::Array(from_i64(out, valid.map(NullBuffer::new), self.ty)?))
+        taken.retain(|(_, rows)| rows.count_set_bits() > 0);
+        let blends = taken.len() <= BLENDED && self.form.is_fixed() && taken.iter().all(|(result, _)| self.form.is_eager(result));
+        if !blends || taken.is_empty() {
+            return self.form.gathered(batch, None, &taken).map(Evaluated::Array);
+        }
+        // A constant is better written over a column than expanded to one.
+        taken.sort_by_key(|(result, _)| result.columns.is_empty());
+        let mut values = self.form.of(taken[0].0, batch)?.into_array(batch.rows)?;
+        for (result, rows) in &taken[1..] {
+            values = replaced(&values, rows, self.form.of(result, batch)?.array())?;
+        }
+        Ok(Evaluated::Array(values))
     }
 }
 
-/// Writes the rows of the mask, 64 at a time.
-fn overwrite(out: &mut [i64], mask: &BooleanBuffer, value: impl Fn(usize) -> i64) {
-    for (chunk, word) in mask.bit_chunks().iter_padded().enumerate() {
-        let first = chunk * 64;
-        let end = out.len().min(first + 64);
-        if word == 0 || first >= end {
-            continue;
-        }
-        for (bit, slot) in out[first..end].iter_mut().enumerate() {
-            let keep = (word >> bit & 1).wrapping_neg() as i64;
-            *slot = (value(first + bit) & keep) | (*slot & !keep);
-        }
-    }
-}
-
-fn expand(value: &Evaluated, rows: usize) -> Result<(Vec<i64>, Option<BooleanBuffer>)> {
-    let ints = Ints::<i64>::of(value)?;
-    let valid = match &ints.nulls {
-        Some(n) if value.is_scalar() => (n.null_count() > 0).then(|| BooleanBuffer::new_unset(rows)),
-        other => other.as_ref().map(|n| n.inner().clone()),
-    };
-    let values = match ints.values {
-        Data::One(v) => vec![v; rows],
-        Data::Shared(values) => values.to_vec(),
-        Data::Own(values) => values,
-    };
-    Ok((values, valid))
-}
-
-/// Results of branches for disjoint sets of rows.
-struct Pieces {
-    arrays: Vec<ArrayRef>,
-    /// Piece and position within it of every row.
-    places: Vec<(usize, usize)>,
-    whole: bool,
-}
-
-impl Pieces {
-    fn new(rows: usize) -> Pieces {
-        Pieces { arrays: Vec::new(), places: vec![(0, 0); rows], whole: false }
+impl Form {
+    fn is_eager(self, part: &Compiled) -> bool {
+        self.eager && part.is_cheap()
     }
 
-    fn add(&mut self, result: &Compiled, batch: &Batch, rows: &BooleanBuffer, ty: DataType) -> Result<()> {
-        let count = rows.count_set_bits();
-        if count == 0 && (batch.rows > 0 || !self.arrays.is_empty()) {
-            return Ok(());
-        }
-        let value = if count == batch.rows {
-            self.whole = true;
-            result.evaluate(batch)?
-        } else {
-            result.evaluate(&select(batch, &result.columns, &BooleanArray::new(rows.clone(), None))?)?
+    fn is_fixed(self) -> bool {
+        self.ty.to_arrow().is_primitive()
+    }
+
+    /// The value of a branch for all rows.
+    fn of(self, part: &Compiled, batch: &Batch) -> Result<Evaluated> {
+        let value = part.evaluate(batch)?;
+        let array = match value.array().data_type() {
+            arrow::datatypes::DataType::Decimal64(18, _) if self.narrow => return Ok(value),
+            _ if self.narrow => Ints::<i64>::of(&value).and_then(|ints| from_i64(ints.all().to_vec(), ints.nulls, self.ty))?,
+            _ => canonical(value.array(), self.ty)?,
         };
-        let piece = self.arrays.len();
-        let scalar = value.is_scalar();
-        self.arrays.push(crate::batch::canonical(value.array(), ty)?);
-        for (at, row) in rows.set_indices().enumerate() {
-            self.places[row] = (piece, if scalar { 0 } else { at });
-        }
-        if self.whole && scalar {
-            self.whole = false;
-        }
-        Ok(())
+        Ok(value.with(array))
     }
 
-    fn finish(self, ty: DataType) -> Result<Evaluated> {
-        if let [only] = self.arrays.as_slice()
-            && self.whole
-        {
-            return Ok(Evaluated::Array(only.clone()));
+    /// The values of branches, each evaluated for the rows that take it; the other rows keep what they have `before`.
+    fn gathered(self, batch: &Batch, before: Option<ArrayRef>, taken: &[(&Compiled, BooleanBuffer)]) -> Result<ArrayRef> {
+        let (mut pieces, mut places): (Vec<ArrayRef>, Vec<u32>) =
+            (before.into_iter().collect(), (0..batch.rows as u32).collect());
+        let mut first = pieces.first().map_or(0, Array::len);
+        for (result, rows) in taken {
+            let selected = select(batch, &result.columns, &BooleanArray::from(rows.clone()))?;
+            let value = self.of(result, &selected)?;
+            if selected.rows == batch.rows {
+                return value.into_array(batch.rows);
+            }
+            let step = usize::from(!value.is_scalar());
+            rows_of(rows).iter().enumerate().for_each(|(at, row)| places[*row as usize] = (first + at * step) as u32);
+            first += value.array().len();
+            pieces.push(value.array().clone());
         }
-        if ty == DataType::Null || self.arrays.is_empty() {
-            return Ok(Evaluated::Array(arrow::array::new_null_array(&ty.to_arrow(), self.places.len())));
-        }
-        let arrays: Vec<&dyn Array> = self.arrays.iter().map(AsRef::as_ref).collect();
-        Ok(Evaluated::Array(interleave(&arrays, &self.places)?))
+        gather(&concat_arrays(&pieces, self.ty)?, &places.into())
     }
 }
 
-/// `COALESCE(a, b, ...)`: an argument is evaluated only for the rows where all before are NULL.
+/// `COALESCE(a, b, ...)`: an argument counts only for the rows where all before are NULL.
 #[derive(Debug)]
 pub(crate) struct Coalesce {
     pub(crate) parts: Vec<Compiled>,
-    pub(crate) ty: DataType,
+    pub(crate) form: Form,
 }
 
 impl Coalesce {
     pub(crate) fn evaluate(&self, batch: &Batch) -> Result<Evaluated> {
-        let mut open = BooleanBuffer::new_set(batch.rows);
-        let mut result: Option<ArrayRef> = None;
-        for part in &self.parts {
-            if open.count_set_bits() == 0 {
+        let ([first, others @ ..], 1..) = (self.parts.as_slice(), batch.rows) else {
+            return Ok(Evaluated::Array(new_null_array(&self.form.ty.to_arrow(), batch.rows)));
+        };
+        let mut values = self.form.of(first, batch)?.into_array(batch.rows)?;
+        for part in others {
+            if values.logical_null_count() == 0 {
                 break;
             }
-            let Some(known) = result else {
-                let first = crate::batch::canonical(&part.evaluate(batch)?.into_array(batch.rows)?, self.ty)?;
-                open = !is_not_null(&first)?.values();
-                result = Some(first);
-                continue;
-            };
-            let next = if part.columns.is_empty() {
-                let value = part.evaluate(batch)?;
-                value.with(crate::batch::canonical(value.array(), self.ty)?)
+            let (open, _) = is_null(&values)?.into_parts();
+            values = if self.form.is_eager(part) && self.form.is_fixed() {
+                replaced(&values, &open, self.form.of(part, batch)?.array())?
             } else {
-                let mut pieces = Pieces::new(batch.rows);
-                pieces.add(part, batch, &open, self.ty)?;
-                pieces.finish(self.ty)?
+                self.form.gathered(batch, Some(values), &[(part, open)])?
             };
-            let mask = BooleanArray::new(open.clone(), None);
-            let merged = next.datum(|n| zip(&mask, n, &known))?;
-            open = &open & &!is_not_null(&merged)?.values();
-            result = Some(merged);
         }
-        let rows = batch.rows;
-        let array = result.unwrap_or_else(|| arrow::array::new_null_array(&self.ty.to_arrow(), rows));
-        Ok(Evaluated::Array(array))
+        Ok(Evaluated::Array(values))
     }
 }

@@ -5,9 +5,11 @@
 use arrow::array::{Array, ArrayRef};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::DataType as Arrow;
+use stoa_functions::calendar::DAY;
+use stoa_kernels::divide::Divisor;
 use stoa_plan::DataType;
 
-use super::arithmetic::{name, round_div, to_float};
+use super::arithmetic::{name, round_div, scale_up, to_float};
 use super::bounds;
 use super::node::{Compiled, Node};
 use super::value::{Data, Evaluated, Ints, from_i64, from_i128};
@@ -51,29 +53,38 @@ fn exact(ty: DataType) -> bool {
 
 impl Cast {
     pub(crate) fn compile(input: Compiled, ty: DataType, safe: bool) -> (Node, Bounds, bool) {
-        let (how, range, fallible) = Cast::choose(&input, ty);
+        let (how, range, fallible) = Cast::choose((input.ty, input.bounds), ty);
         (Node::Cast(Box::new(Cast { input, ty, safe, how })), Bounds { range }, fallible && !safe)
     }
 
-    fn choose(input: &Compiled, ty: DataType) -> (How, Option<bounds::Range>, bool) {
+    fn choose((own, known): (DataType, Bounds), ty: DataType) -> (How, Option<bounds::Range>, bool) {
         let float = matches!(ty, DataType::Float32 | DataType::Float64);
-        if float && (exact(input.ty) || matches!(input.ty, DataType::Float32 | DataType::Float64)) {
+        if float && (exact(own) || matches!(own, DataType::Float32 | DataType::Float64)) {
             return (How::Float, None, false);
         }
-        let from = bounds::effective(input.bounds, input.ty);
+        let from = bounds::effective(known, own);
         let limits = bounds::of_type(ty);
         let days = |a, b| a == DataType::Date && exact(b) && !matches!(b, DataType::Decimal { .. });
-        let numbers = (exact(input.ty) && exact(ty)) || days(input.ty, ty) || days(ty, input.ty);
+        let truth = own == DataType::Bool && ty.to_arrow().is_integer();
+        let numbers = truth || (exact(own) && exact(ty)) || days(own, ty) || days(ty, own);
         let (Some(from), Some(limits), true) = (from, limits, numbers) else {
             let widening = ty == DataType::Utf8
                 || matches!(
-                    (input.ty, ty),
-                    (DataType::Date | DataType::Time, DataType::Timestamp) | (DataType::Timestamp, DataType::Time)
+                    (own, ty),
+                    (DataType::Date | DataType::Time, DataType::Timestamp)
+                        | (DataType::Timestamp, DataType::Date | DataType::Time)
                 );
-            let range = (input.ty == ty).then_some(from).flatten();
+            let day = i128::from(DAY);
+            let range = match (own, ty) {
+                (DataType::Timestamp, DataType::Date) => from.map(|(low, high)| (low.div_euclid(day), high.div_euclid(day))),
+                (DataType::Date, DataType::Timestamp) => {
+                    from.map(|(low, high)| (low * day, high * day)).filter(|range| bounds::fits_i64(*range))
+                }
+                _ => from.filter(|_| own == ty),
+            };
             return (How::Library, range.or(if ty == DataType::Bool { Some((0, 1)) } else { None }), !widening);
         };
-        let (a, b) = (bounds::scale(input.ty), bounds::scale(ty));
+        let (a, b) = (bounds::scale(own), bounds::scale(ty));
         let power = |n: i32| u32::try_from(n).ok().and_then(bounds::power_of_ten).unwrap_or(1);
         let (factor, divisor) = (power(b - a), power(a - b));
         let round = matches!(ty, DataType::Decimal { .. });
@@ -125,25 +136,25 @@ impl Cast {
     }
 
     fn rescale(&self, value: &Evaluated, factor: i128, divisor: i128, round: bool, proven: bool) -> Result<ArrayRef> {
+        let small = |mut ints: Ints<i64>| {
+            scale_up(&mut ints, factor as i64);
+            let out = match Divisor::new(divisor as i64).filter(|_| divisor != 1) {
+                Some(by) if round => ints.all().iter().map(|v| by.nearest(*v)).collect(),
+                Some(by) => ints.all().iter().map(|v| by.quotient(*v)).collect(),
+                None => ints.all().to_vec(),
+            };
+            from_i64(out, ints.nulls, self.ty)
+        };
         if proven {
-            let ints = Ints::<i64>::of(value)?;
-            let (factor, half) = (factor as i64, divisor);
-            let step = |v: i64| {
-                let v = v.wrapping_mul(factor);
-                if half == 1 {
-                    v
-                } else if round {
-                    round_div(i128::from(v), half) as i64
-                } else {
-                    v / half as i64
-                }
-            };
-            let out = match ints.values {
-                Data::One(v) => vec![step(v)],
-                Data::Shared(values) => values.iter().map(|v| step(*v)).collect(),
-                Data::Own(values) => values.into_iter().map(step).collect(),
-            };
-            return from_i64(out, ints.nulls, self.ty);
+            return small(Ints::<i64>::of(value)?);
+        }
+        // The extremes of this batch may prove what the bounds of its column do not.
+        if let Some((ints, range)) = Ints::measured(value)
+            && bounds::of_type(self.input.ty).is_some_and(|limits| bounds::within(range, limits))
+            && let (How::Keep | How::Rescale { proven: true, .. }, ..) =
+                Cast::choose((self.input.ty, Bounds { range: Some(range) }), self.ty)
+        {
+            return crate::batch::canonical(&small(ints)?, self.ty);
         }
         let ints = Ints::<i128>::of(value)?;
         let limits = bounds::of_type(self.ty).unwrap_or((0, 0));

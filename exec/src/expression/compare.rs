@@ -1,18 +1,21 @@
 //! Comparisons, also of decimals of different scale and of narrow with wide ones.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, BooleanArray, Decimal128Array, Int64Array};
-use arrow::buffer::NullBuffer;
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::cast;
 use arrow::compute::kernels::cmp;
-use arrow::datatypes::DataType as Arrow;
+use arrow::datatypes::{ArrowNativeType, DataType as Arrow};
+use stoa_functions::masks::bits_of;
+use stoa_kernels::elementwise;
 use stoa_plan::{BinaryOp, DataType};
 
-use super::arithmetic::to_float;
+use super::arithmetic::{scale_up, to_float};
 use super::bounds;
 use super::node::{Compiled, Node};
-use super::value::{Data, Evaluated, Ints};
+use super::value::{Data, Evaluated, Ints, total_order};
 use crate::{Batch, Error, Result};
 
 /// `left op right`.
@@ -107,6 +110,9 @@ pub(crate) fn compare(op: BinaryOp, left: &Evaluated, right: &Evaluated, rows: u
     if matches!(left.array().data_type(), Arrow::Null) {
         return compare_nulls(op, right, rows);
     }
+    if let Some(result) = of_numbers(op, left, right) {
+        return Ok(result);
+    }
     let run = match op {
         BinaryOp::Eq => cmp::eq,
         BinaryOp::NotEq => cmp::neq,
@@ -131,19 +137,56 @@ fn compare_nulls(op: BinaryOp, right: &Evaluated, rows: usize) -> Result<Boolean
     Ok(null)
 }
 
-fn small(value: &Evaluated, factor: i64) -> Result<Evaluated> {
-    let ints = Ints::<i64>::of(value)?;
-    let nulls = ints.nulls;
-    let array = match ints.values {
-        Data::One(v) => one::<Int64Array>(v.wrapping_mul(factor), nulls.as_ref()),
-        Data::Shared(values) if factor == 1 => Arc::new(Int64Array::new(values, nulls)),
-        Data::Shared(values) => Arc::new(Int64Array::new(values.iter().map(|v| v.wrapping_mul(factor)).collect(), nulls)),
-        Data::Own(mut values) => {
-            values.iter_mut().for_each(|v| *v = v.wrapping_mul(factor));
-            Arc::new(Int64Array::new(values.into(), nulls))
-        }
+/// Compares a column of numbers of up to 64 bits by the kernels; `None` declines.
+fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<BooleanArray> {
+    if left.is_scalar() {
+        return if right.is_scalar() { None } else { of_numbers(op.mirrored()?, right, left) };
+    }
+    let (l, r) = (left.array(), right.array());
+    let (wanted, negated) = match op {
+        _ if l.data_type() != r.data_type() || r.null_count() == r.len() => return None,
+        BinaryOp::Eq | BinaryOp::NotEq => (Ordering::Equal, op == BinaryOp::NotEq),
+        BinaryOp::Lt | BinaryOp::GtEq => (Ordering::Less, op == BinaryOp::GtEq),
+        BinaryOp::Gt | BinaryOp::LtEq => (Ordering::Greater, op == BinaryOp::LtEq),
+        _ => return None,
     };
-    Ok(value.with(array))
+    let bits = match l.data_type() {
+        Arrow::Int32 | Arrow::Date32 => in_order(wanted, l, r, |value: i32| value),
+        Arrow::Int64 | Arrow::Timestamp(..) | Arrow::Time64(_) => in_order(wanted, l, r, |value: i64| value),
+        Arrow::Float64 => in_order(wanted, l, r, total_order),
+        _ => return None,
+    };
+    let nulls = NullBuffer::union(l.nulls(), r.nulls().filter(|_| !right.is_scalar()));
+    Some(BooleanArray::new(if negated { !&bits } else { bits }, nulls))
+}
+
+/// The rows whose keys are in this order; a single right value stands for all rows.
+fn in_order<T: ArrowNativeType + Ord>(
+    wanted: Ordering,
+    left: &ArrayRef,
+    right: &ArrayRef,
+    key: impl Fn(T) -> T,
+) -> BooleanBuffer {
+    let (left, right) = (left.to_data(), right.to_data());
+    let (l, r) = (&left.buffer::<T>(0)[..left.len()], &right.buffer::<T>(0)[..right.len()]);
+    let mut words = vec![0; l.len().div_ceil(64)];
+    let less = |a, b| key(a) < key(b);
+    match (wanted, r) {
+        (Ordering::Equal, &[b]) => elementwise::test(l, &mut words, move |a| a == b),
+        (Ordering::Less, &[b]) => elementwise::test(l, &mut words, move |a| less(a, b)),
+        (Ordering::Greater, &[b]) => elementwise::test(l, &mut words, move |a| less(b, a)),
+        (Ordering::Equal, _) => elementwise::test_pairs(l, r, &mut words, |a, b| a == b),
+        (Ordering::Less, _) => elementwise::test_pairs(l, r, &mut words, less),
+        (Ordering::Greater, _) => elementwise::test_pairs(r, l, &mut words, less),
+    }
+    bits_of(words, l.len())
+}
+
+fn small(value: &Evaluated, factor: i64) -> Result<Evaluated> {
+    let mut ints = Ints::<i64>::of(value)?;
+    scale_up(&mut ints, factor);
+    let nulls = ints.nulls.take();
+    Ok(value.with(Arc::new(Int64Array::new(ints.into_buffer(), nulls))))
 }
 
 /// Saturates: a value past the limit still compares as it should with every decimal.
@@ -161,9 +204,4 @@ fn wide(value: &Evaluated, factor: i128) -> Result<Evaluated> {
         }
     };
     Ok(value.with(array))
-}
-
-fn one<A: Array + FromIterator<Option<i64>> + 'static>(value: i64, nulls: Option<&NullBuffer>) -> ArrayRef {
-    let valid = nulls.is_none_or(|n| n.is_valid(0));
-    Arc::new(std::iter::once(valid.then_some(value)).collect::<A>())
 }

@@ -1,13 +1,13 @@
 //! From plan expressions to physical nodes.
 
 use stoa_functions::unit::Unit;
-use stoa_plan::functions::{Function, TextFunction, TimeFunction};
+use stoa_plan::functions::{Function, NumberFunction, TextFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 use super::arithmetic::{Arithmetic, FloatArithmetic};
 use super::bits::Bits;
 use super::calendar::{DatePart, IntervalArithmetic, Part};
-use super::case::{Case, Coalesce};
+use super::case::{Case, Coalesce, Form};
 use super::cast::Cast;
 use super::compare::Compare;
 use super::entries::PerEntry;
@@ -86,6 +86,11 @@ impl Compiler<'_> {
                 let language = Language::Like { escape: *escape, case_insensitive: *case_insensitive };
                 pattern_match(below(input)?, below(pattern)?, language, *negated)
             }
+            Expr::Function { function: Function::COALESCE, args, ty } => {
+                let parts = args.iter().map(|arg| coerced(below(arg)?, *ty)).collect::<Result<Vec<_>>>()?;
+                let (form, bounds) = self.one_of(parts.iter(), *ty);
+                Ok(Compiled { bounds, ..inner(parts, *ty, 2, |parts| Node::Coalesce(Box::new(Coalesce { parts, form }))) })
+            }
             Expr::Function { function, args, ty } => {
                 let args = args.iter().map(below).collect::<Result<Vec<_>>>()?;
                 call(*function, args, *ty)
@@ -153,19 +158,7 @@ impl Compiler<'_> {
             Some(otherwise) => coerced(self.compile(otherwise, depth + 1)?, ty)?,
             None => constant(&Literal { ty, value: Value::Null })?,
         });
-        let results = || parts.iter().skip(1).step_by(2).chain(parts.last());
-        let mut range = None;
-        let mut blend = !self.settings.no_fast_paths && ty != DataType::Bool && branches.len() <= 4;
-        for result in results().filter(|r| r.constant().is_none_or(|c| c.null_count() == 0)) {
-            let Some(known) = bounds::effective(result.bounds, ty) else {
-                (blend, range) = (false, None);
-                break;
-            };
-            range = Some(range.map_or(known, |r| bounds::union(r, known)));
-            blend &= bounds::narrow(ty, known) && (bounds::fits_i64(known));
-        }
-        blend &= bounds::of_type(ty).is_some() && range.is_some_and(|r| bounds::narrow(ty, r));
-        blend &= parts.iter().all(|p| !p.fallible && !p.volatile && p.cost <= 60);
+        let (form, known) = self.one_of(parts.iter().skip(1).step_by(2).chain(parts.last()), ty);
         let mut node = inner(parts, ty, 3, |mut parts| {
             let otherwise = parts.pop().unwrap_or_else(|| leaf(Node::Column(0), ty, Bounds::default(), vec![]));
             let mut branches = Vec::new();
@@ -173,10 +166,21 @@ impl Compiler<'_> {
             while let (Some(condition), Some(result)) = (parts.next(), parts.next()) {
                 branches.push((condition, result));
             }
-            Node::Case(Box::new(Case { branches, otherwise, ty, blend }))
+            Node::Case(Box::new(Case::new(branches, otherwise, form)))
         });
-        node.bounds = Bounds { range };
+        node.bounds = known;
         Ok(node)
+    }
+
+    /// Form and bounds of a value that is one of these.
+    fn one_of<'c>(&self, results: impl Iterator<Item = &'c Compiled>, ty: DataType) -> (Form, Bounds) {
+        let values = results.filter(|result| result.constant().is_none_or(|value| value.null_count() == 0));
+        let range = values.filter_map(|result| bounds::effective(result.bounds, ty)).reduce(bounds::union);
+        let eager = !self.settings.no_fast_paths;
+        let narrow = eager
+            && matches!(ty, DataType::Decimal { precision: 19.., .. })
+            && range.is_some_and(|range| bounds::narrow(ty, range));
+        (Form { ty, narrow, eager }, Bounds { range })
     }
 
     /// Wraps the highest nodes that read one string column only.
@@ -258,7 +262,7 @@ fn coerced(compiled: Compiled, ty: DataType) -> Result<Compiled> {
 }
 
 fn cast(input: Compiled, ty: DataType, safe: bool) -> Result<Compiled> {
-    let numbers = bounds::of_type(input.ty).is_some() && bounds::of_type(ty).is_some();
+    let numbers = [input.ty, ty].iter().all(|ty| bounds::of_type(*ty).is_some() || *ty == DataType::Float64);
     let (mut known, mut fails) = (Bounds::default(), false);
     let mut compiled = try_inner(vec![input], ty, if numbers { 1 } else { 30 }, |mut parts| {
         let input = parts.pop().ok_or_else(|| Error::Internal("a cast of nothing".into()))?;
@@ -357,12 +361,17 @@ fn pattern_match(input: Compiled, pattern: Compiled, language: Language, negated
     Ok(node)
 }
 
-fn call(function: Function, args: Vec<Compiled>, ty: DataType) -> Result<Compiled> {
+fn call(function: Function, mut args: Vec<Compiled>, ty: DataType) -> Result<Compiled> {
     use arrow::array::{Array, AsArray};
+    let int =
+        |c: &Compiled| c.constant().filter(|c| c.is_valid(0)).and_then(|c| int_at(c, 0).ok()).and_then(|v| i64::try_from(v).ok());
     match (function, args.as_slice()) {
-        (Function::COALESCE, [_, ..]) => {
-            let parts = args.into_iter().map(|a| coerced(a, ty)).collect::<Result<Vec<_>>>()?;
-            return Ok(inner(parts, ty, 4, |parts| Node::Coalesce(Box::new(Coalesce { parts, ty }))));
+        // To the digits that its type has, a DECIMAL is rounded as by a cast.
+        (Function::Number(NumberFunction::Round), [input, digits @ ..])
+            if let (DataType::Decimal { .. }, DataType::Decimal { scale, .. }) = (input.ty, ty)
+                && digits.first().map_or(Some(0), int) == Some(scale.into()) =>
+        {
+            return cast(args.swap_remove(0), ty, false);
         }
         (Function::Time(function), [part, input]) if matches!(input.ty, DataType::Date | DataType::Timestamp) => {
             let name = part.constant().and_then(|c| c.as_string_view_opt()).filter(|c| c.is_valid(0)).map(|c| c.value(0));
@@ -376,9 +385,6 @@ fn call(function: Function, args: Vec<Compiled>, ty: DataType) -> Result<Compile
             }
         }
         (Function::Text(TextFunction::Substring), [input, start, rest @ ..]) if input.ty == DataType::Utf8 && rest.len() <= 1 => {
-            let int = |c: &Compiled| {
-                c.constant().filter(|c| c.is_valid(0)).and_then(|c| int_at(c, 0).ok()).and_then(|v| i64::try_from(v).ok())
-            };
             let length = rest.first().map(int);
             if let Some(start) = int(start)
                 && length.is_none_or(|n| n.is_some_and(|n| n >= 0))

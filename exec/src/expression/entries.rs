@@ -3,14 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, Scalar, UInt32Array, new_null_array};
-use arrow::compute::kernels::zip::zip;
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, UInt32Array, new_null_array};
 use arrow::compute::{concat, is_null, take};
 use arrow::datatypes::{DataType as Arrow, UInt32Type};
 use parking_lot::Mutex;
+use stoa_functions::masks::{bits_of, or_else, replaced, words_of};
 use stoa_plan::DataType;
 
-use super::node::Compiled;
+use super::node::{Compiled, booleans};
 use super::value::Evaluated;
 use crate::{Batch, Result};
 
@@ -51,9 +51,14 @@ impl PerEntry {
             let keys = if known.with_null { without_nulls(keys, results.len() - 1) } else { keys.clone() };
             return Ok(Evaluated::Array(Arc::new(DictionaryArray::<UInt32Type>::new(keys, results))));
         }
+        if let Some(truths) = results.as_boolean_opt().filter(|truths| truths.null_count() == 0 && known.for_null.is_none()) {
+            let mut words = vec![u64::MAX; keys.len().div_ceil(64)];
+            stoa_kernels::probe::bitset_probe(keys.values(), 0, &words_of(truths.values()), &mut words);
+            return Ok(booleans(BooleanArray::new(bits_of(words, keys.len()), keys.nulls().cloned())));
+        }
         let mut result = take(&results, keys, None)?;
         if let (Some(value), true) = (known.for_null, keys.null_count() > 0) {
-            result = zip(&is_null(keys)?, &Scalar::new(value), &result)?;
+            result = replaced(&result, is_null(keys)?.values(), &value)?;
         }
         Ok(Evaluated::Array(result))
     }
@@ -98,7 +103,7 @@ fn without_nulls(keys: &UInt32Array, code: usize) -> UInt32Array {
     if keys.null_count() == 0 {
         return keys.clone();
     }
-    keys.iter().map(|key| key.unwrap_or(code as u32)).collect::<Vec<_>>().into()
+    or_else(keys.values(), keys.nulls(), code as u32).into_owned().into()
 }
 
 /// Whether two dictionaries are one object.

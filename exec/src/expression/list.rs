@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use hashbrown::HashSet;
+use stoa_functions::masks::{bits_of, passing};
 
 use super::bounds;
 use super::node::Compiled;
@@ -92,11 +93,12 @@ impl InList {
                 let values = ints.slice().unwrap_or_default();
                 BooleanBuffer::collect_bool(rows, |row| set.contains(&values[row]))
             }
-            Set::Small(set) => self.small(&value, |v| set.contains(&v))?,
-            Set::Bits { first, bits } => self.small(&value, |v| {
-                let i = v.wrapping_sub(*first) as u64;
-                bits.get((i / 64) as usize).is_some_and(|word| word >> (i % 64) & 1 == 1)
-            })?,
+            Set::Small(set) => passing(Ints::<i64>::of(&value)?.all(), |v| set.contains(&v)),
+            Set::Bits { first, bits } => {
+                let mut words = vec![u64::MAX; rows.div_ceil(64)];
+                stoa_kernels::probe::bitset_probe(Ints::<i64>::of(&value)?.all(), *first, bits, &mut words);
+                bits_of(words, rows)
+            }
         };
         let mut nulls = value.array().logical_nulls();
         if self.has_null {
@@ -104,12 +106,5 @@ impl InList {
         }
         let result = BooleanArray::new(if self.negated { !&found } else { found }, nulls);
         Ok(value.with(Arc::new(result)))
-    }
-
-    fn small(&self, value: &Evaluated, contains: impl Fn(i64) -> bool) -> Result<BooleanBuffer> {
-        let array = Evaluated::Array(value.array().clone());
-        let ints = Ints::<i64>::of(&array)?;
-        let values = ints.slice().unwrap_or_default();
-        Ok(BooleanBuffer::collect_bool(values.len(), |row| contains(values[row])))
     }
 }

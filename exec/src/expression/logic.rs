@@ -8,6 +8,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, BooleanArray};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::kernels::boolean;
+use stoa_functions::masks::{flags_of, passing, rows_of};
 use stoa_plan::UnaryOp;
 
 use super::node::{Compiled, booleans, select};
@@ -64,14 +65,13 @@ fn fill(rows: usize, value: bool) -> BooleanBuffer {
 pub(crate) fn scattered(part: &Compiled, batch: &Batch, open: &BooleanBuffer) -> Result<BooleanArray> {
     let selected = select(batch, &part.columns, &BooleanArray::new(open.clone(), None))?;
     let value = part.boolean(&selected)?;
-    let mut values = vec![false; batch.rows];
-    let mut valid = vec![true; batch.rows];
-    for (from, to) in open.set_indices().enumerate() {
-        values[to] = value.value(from) && value.is_valid(from);
-        valid[to] = value.is_valid(from);
-    }
-    let nulls = (value.null_count() > 0).then(|| NullBuffer::from(valid));
-    Ok(BooleanArray::new(values.into(), nulls))
+    let spread = |bits: &BooleanBuffer| {
+        let mut flags = vec![0; batch.rows];
+        rows_of(open).iter().zip(flags_of(bits)).for_each(|(row, flag)| flags[*row as usize] = flag);
+        passing(&flags, |flag| flag != 0)
+    };
+    let nulls = value.nulls().filter(|nulls| nulls.null_count() > 0).map(|nulls| NullBuffer::new(!&spread(&!nulls.inner())));
+    Ok(BooleanArray::new(spread(&truths(&value)), nulls))
 }
 
 /// The rows where a condition is true, without NULLs.

@@ -18,6 +18,7 @@ mod entries;
 mod function;
 mod list;
 mod logic;
+mod monotonic;
 mod node;
 mod pattern;
 mod predicate;
@@ -32,10 +33,10 @@ use arrow::array::{ArrayRef, BooleanArray, new_empty_array};
 use stoa_plan::{DataType, Expr, Literal, ParameterId};
 
 pub(crate) use entries::same;
-pub(crate) use predicate::datum;
+pub(crate) use predicate::{datum, intersect};
 pub use predicate::{native_predicate, scan_predicate};
 pub use value::literal;
-pub(crate) use value::{Evaluated, Ints, from_i64, from_i128, int_at, integer};
+pub(crate) use value::{Evaluated, Ints, from_i64, from_i128, int_at, integer, total_order};
 
 use crate::{Batch, Bounds, Layout, Result, Settings};
 
@@ -68,6 +69,11 @@ impl Expression {
             return Ok(new_empty_array(&self.root.ty.to_arrow()));
         }
         self.root.evaluate(batch)?.into_array(batch.rows)
+    }
+
+    /// The value for the rows of a mask, which has no NULLs.
+    pub(crate) fn evaluate_where(&self, batch: &Batch, rows: &BooleanArray) -> Result<ArrayRef> {
+        self.evaluate(&node::select(batch, &self.root.columns, rows)?)
     }
 
     /// The rows for which a boolean expression is true (no NULLs in the result).

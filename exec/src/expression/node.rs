@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, BooleanArray};
-use arrow::compute::filter;
 use stoa_plan::DataType;
 
 use super::arithmetic::{Arithmetic, FloatArithmetic};
@@ -19,6 +18,7 @@ use super::logic::{Is, Logic};
 use super::pattern::Pattern;
 use super::text::{Concat, Substring};
 use super::value::Evaluated;
+use crate::batch::selected::Kept;
 use crate::{Batch, Bounds, Result};
 
 /// A compiled node with what is known of it.
@@ -116,6 +116,11 @@ impl Compiled {
         Ok(value)
     }
 
+    /// Whether evaluating it for rows that do not need it is harmless, and costs less than selecting the others.
+    pub(crate) fn is_cheap(&self) -> bool {
+        !self.fallible && !self.volatile && self.cost <= 8
+    }
+
     /// The constant, if it is one.
     pub(crate) fn constant(&self) -> Option<&ArrayRef> {
         if let Node::Constant(array) = &self.node { Some(array) } else { None }
@@ -124,11 +129,11 @@ impl Compiled {
 
 /// The rows of `batch` where `keep` is true; only `columns` are filtered, the others must not be read.
 pub(crate) fn select(batch: &Batch, columns: &[usize], keep: &BooleanArray) -> Result<Batch> {
-    let mut selected = batch.columns.clone();
+    let (mut selected, kept) = (batch.columns.clone(), Kept::new(keep));
     for column in columns {
-        selected[*column] = filter(&batch.columns[*column], keep)?;
+        selected[*column] = kept.column(&batch.columns[*column])?;
     }
-    Ok(Batch { columns: selected, rows: keep.true_count() })
+    Ok(Batch { columns: selected, rows: kept.count })
 }
 
 /// A boolean array as a value.

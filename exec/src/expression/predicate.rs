@@ -10,6 +10,7 @@ use stoa_error::FailureKind;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, ScanColumn, UnaryOp};
 
 use super::compile::Compiler;
+use super::monotonic::first_at_least;
 use super::{Expression, Parameters, bounds, value};
 use crate::{Batch, Bounds, Layout, LayoutColumn, Result, Settings};
 
@@ -93,7 +94,7 @@ impl Maker<'_> {
             },
             Expr::Binary { op: BinaryOp::And, left, right, .. } => {
                 let both = self.native(left)?.zip(self.native(right)?);
-                both.and_then(|(a, b)| intersect(a, b))
+                both.and_then(|(a, b)| intersect(&a, &b))
             }
             Expr::Binary { op: BinaryOp::Or, left, right, .. } => {
                 let both = self.native(left)?.zip(self.native(right)?);
@@ -104,6 +105,11 @@ impl Maker<'_> {
                 let Some(op) = op.mirrored() else { return Ok(None) };
                 self.constant(left)?.and_then(|c| compare(op, c))
             }
+            Expr::Binary { op, left, right, .. } if !self.settings.no_fast_paths => match op.mirrored() {
+                Some(mirrored) if left.columns().is_empty() => self.of_function(mirrored, right, left)?,
+                Some(_) => self.of_function(*op, left, right)?,
+                None => None,
+            },
             Expr::InList { input, list, negated: false } if self.is_column(input) => {
                 let mut values = Vec::new();
                 for item in list {
@@ -123,6 +129,25 @@ impl Maker<'_> {
             }
             _ => None,
         })
+    }
+
+    /// The comparison of a monotonic function of the column with a constant, as a range of the column.
+    fn of_function(&self, op: BinaryOp, function: &Expr, constant: &Expr) -> Result<Option<Predicate>> {
+        if function.columns() != [self.id] || first_at_least(function, 0).is_none() {
+            return Ok(None);
+        }
+        let place = Maker { ty: function.data_type(), ..*self }.constant(constant)?;
+        let Some(Predicate::Range { low, high }) = place.and_then(|place| compare(op, place)) else { return Ok(None) };
+        // From the first value that is inside to the first one that is behind.
+        let bound = |bound: Option<(Datum, bool)>, is_low: bool| match bound {
+            None => Some(None),
+            Some((Datum::Int(value), included)) => {
+                let first = first_at_least(function, value.checked_add(i128::from(included != is_low))?)?;
+                Some(Some((Datum::Int(first), is_low)))
+            }
+            Some(_) => None,
+        };
+        Ok(bound(low, true).zip(bound(high, false)).map(|(low, high)| Predicate::Range { low, high }))
     }
 
     fn is_column(&self, expr: &Expr) -> bool {
@@ -230,10 +255,12 @@ fn compare(op: BinaryOp, place: DomainValue) -> Option<Predicate> {
 }
 
 /// `BETWEEN`: one range open above, the other below.
-fn intersect(a: Predicate, b: Predicate) -> Option<Predicate> {
+pub(crate) fn intersect(a: &Predicate, b: &Predicate) -> Option<Predicate> {
     match (a, b) {
         (Predicate::Range { low, high: None }, Predicate::Range { low: None, high })
-        | (Predicate::Range { low: None, high }, Predicate::Range { low, high: None }) => Some(Predicate::Range { low, high }),
+        | (Predicate::Range { low: None, high }, Predicate::Range { low, high: None }) => {
+            Some(Predicate::Range { low: low.clone(), high: high.clone() })
+        }
         _ => None,
     }
 }

@@ -35,9 +35,11 @@ impl Substring {
             let bytes =
                 if len <= 12 { &inline[4..4 + len] } else { &data[index as usize][offset as usize..offset as usize + len] };
             let (from, to) = cut(bytes, skip, end);
-            views.push(make_view(&bytes[from..to], index, offset + from as u32));
+            views.push(make_view(&bytes[from..to], index, offset.wrapping_add(from as u32)));
         }
-        let result = StringViewArray::try_new(views.into(), strings.data_buffers().to_vec(), strings.nulls().cloned())?;
+        // SAFETY: each view is of a part of a string in the same buffer, which is cut between characters.
+        let result =
+            unsafe { StringViewArray::new_unchecked(views.into(), strings.data_buffers().to_vec(), strings.nulls().cloned()) };
         Ok(value.with(Arc::new(result)))
     }
 }
@@ -45,7 +47,7 @@ impl Substring {
 /// The bytes of the characters `skip..end`.
 fn cut(bytes: &[u8], skip: usize, end: Option<usize>) -> (usize, usize) {
     let end = end.unwrap_or(usize::MAX).max(skip);
-    if bytes.is_ascii() {
+    if bytes[..end.min(bytes.len())].is_ascii() {
         return (skip.min(bytes.len()), end.min(bytes.len()));
     }
     let place = |n: usize| {

@@ -14,6 +14,8 @@ use arrow::datatypes::{
     IntervalMonthDayNanoType, Time64MicrosecondType, TimeUnit, TimestampMicrosecondType, UInt8Type, UInt16Type, UInt32Type,
     UInt64Type,
 };
+use stoa_functions::masks::flags_of;
+use stoa_kernels::elementwise;
 use stoa_plan::{DataType, Literal, Value};
 
 use crate::{Error, Result};
@@ -114,20 +116,48 @@ impl Ints<i64> {
             Arrow::Date32 => Data::Own(widen::<Date32Type, _>(array, i64::from)),
             Arrow::Decimal32(..) => Data::Own(widen::<Decimal32Type, _>(array, i64::from)),
             Arrow::Decimal128(..) => Data::Own(widen::<Decimal128Type, _>(array, |v| v as i64)),
-            Arrow::Boolean => Data::Own(array.as_boolean().values().iter().map(i64::from).collect()),
+            Arrow::Boolean => Data::Own(elementwise::map(&flags_of(array.as_boolean().values()), i64::from)),
             Arrow::Null => Data::Own(vec![0; array.len()]),
             other => return Err(not_integer(other)),
         };
         Ok(Ints { values, nulls })
     }
 
+    /// The view of a value with the range of its elements, if these fit.
+    pub(crate) fn measured(value: &Evaluated) -> Option<(Ints<i64>, (i128, i128))> {
+        let array = value.array();
+        let fits = match array.data_type() {
+            Arrow::Decimal128(..) => array.as_primitive::<Decimal128Type>().values().iter().all(|v| i64::try_from(*v).is_ok()),
+            Arrow::UInt64 => array.as_primitive::<UInt64Type>().values().iter().all(|v| i64::try_from(*v).is_ok()),
+            _ => true,
+        };
+        let ints = fits.then(|| Ints::<i64>::of(value).ok())??;
+        // What stands under a NULL can only widen the range.
+        let (low, high) = elementwise::extremes(ints.all())?;
+        Some((ints, (low.into(), high.into())))
+    }
+
+    /// The values: one, or one per row.
+    pub(crate) fn all(&self) -> &[i64] {
+        match &self.values {
+            Data::One(value) => std::slice::from_ref(value),
+            Data::Shared(values) => values,
+            Data::Own(values) => values,
+        }
+    }
+
+    /// The same in a buffer.
+    pub(crate) fn into_buffer(self) -> ScalarBuffer<i64> {
+        match self.values {
+            Data::One(value) => vec![value].into(),
+            Data::Shared(values) => values,
+            Data::Own(values) => values.into(),
+        }
+    }
+
     /// The values, if there is one per row.
     pub(crate) fn slice(&self) -> Option<&[i64]> {
-        match &self.values {
-            Data::One(_) => None,
-            Data::Shared(values) => Some(values),
-            Data::Own(values) => Some(values),
-        }
+        (!matches!(self.values, Data::One(_))).then(|| self.all())
     }
 }
 
@@ -160,7 +190,7 @@ impl Ints<i128> {
 }
 
 fn widen<P: ArrowPrimitiveType, T>(array: &ArrayRef, convert: impl Fn(P::Native) -> T) -> Vec<T> {
-    array.as_primitive::<P>().values().iter().map(|v| convert(*v)).collect()
+    elementwise::map(array.as_primitive::<P>().values(), convert)
 }
 
 fn not_integer(ty: &Arrow) -> Error {
@@ -197,7 +227,7 @@ pub(crate) fn int_at(array: &ArrayRef, row: usize) -> Result<i128> {
 /// An array of `ty` from integers that are in its range. A `DECIMAL` of more than 18 digits becomes narrow.
 pub(crate) fn from_i64(values: Vec<i64>, nulls: Option<NullBuffer>, ty: DataType) -> Result<ArrayRef> {
     fn cast<P: ArrowPrimitiveType>(values: &[i64], nulls: Option<NullBuffer>, convert: impl Fn(i64) -> P::Native) -> ArrayRef {
-        Arc::new(PrimitiveArray::<P>::new(values.iter().map(|v| convert(*v)).collect(), nulls))
+        Arc::new(PrimitiveArray::<P>::new(elementwise::map(values, convert).into(), nulls))
     }
     Ok(match ty {
         DataType::Int8 => cast::<Int8Type>(&values, nulls, |v| v as i8),
@@ -275,4 +305,10 @@ pub(crate) fn integer(value: &Value) -> Option<i128> {
 /// Type without data, of the date type that arrow's kernels want.
 pub(crate) fn dates(values: Vec<i32>, nulls: Option<NullBuffer>) -> ArrayRef {
     Arc::new(Date32Array::new(values.into(), nulls))
+}
+
+/// The bits of a float as an integer that compares as floats do in their total order, and back.
+#[inline]
+pub(crate) fn total_order(bits: i64) -> i64 {
+    bits ^ ((bits >> 63) as u64 >> 1) as i64
 }

@@ -2,11 +2,12 @@
 
 use std::time::Instant;
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch};
+use parking_lot::Mutex;
 use stoa_plan::{DataType, NodeId, Scan};
 
-use super::Each;
 use crate::batch::canonical;
+use crate::batch::codes::is_coded;
 use crate::context::OperatorContext;
 use crate::context::profile::LocalCounts;
 use crate::{Batch, Error, Result};
@@ -36,35 +37,53 @@ pub trait ExternalRows: Send + Sync {
     /// # Errors
     /// If they cannot be read.
     fn next(&self) -> Result<Option<RecordBatch>>;
+
+    /// The same for threads that take rows in any order, and never ask for the next ones. `None`: there are no more but those that
+    /// threads get which are reading and will ask again.
+    ///
+    /// # Errors
+    /// If they cannot be read.
+    fn any(&self) -> Result<Option<RecordBatch>> {
+        self.next()
+    }
 }
 
 /// The rows as a source of a pipeline.
-pub(crate) struct LaterExternal {
-    pub rows: Box<dyn ExternalRows>,
+pub(crate) struct ExternalSource {
+    rows: Box<dyn ExternalRows>,
     /// Types of the columns.
-    pub types: Vec<DataType>,
+    types: Vec<DataType>,
     /// The scan.
-    pub node: NodeId,
-    /// Workers that read at once.
-    pub workers: usize,
+    node: NodeId,
+    /// Batches that were taken in order.
+    taken: Mutex<usize>,
 }
 
-impl LaterExternal {
-    /// Hands rows on until none are left: every part takes the next ones.
-    pub fn part(&self, context: OperatorContext<'_>, each: &mut Each<'_>) -> Result<()> {
-        loop {
-            let started = Instant::now();
-            let Some(rows) = self.rows.next()? else { return Ok(()) };
-            if rows.num_columns() != self.types.len() {
-                return Err(Error::Internal("an external table has other columns than were asked for".into()));
-            }
-            let columns = rows.columns().iter().zip(&self.types).map(|(column, ty)| canonical(column, *ty));
-            let batch = Batch { columns: columns.collect::<Result<_>>()?, rows: rows.num_rows() };
-            let nanos = started.elapsed().as_nanos() as u64;
-            context.recorder.add(self.node, &LocalCounts { rows: batch.rows as u64, batches: 1, nanos });
-            if !each(batch)? {
-                return Ok(());
-            }
+impl ExternalSource {
+    pub fn new(rows: Box<dyn ExternalRows>, types: Vec<DataType>, node: NodeId) -> ExternalSource {
+        ExternalSource { rows, types, node, taken: Mutex::new(0) }
+    }
+
+    /// Some rows; `in_order`: the next ones, with the number of their batch.
+    pub fn next(&self, context: OperatorContext<'_>, in_order: bool) -> Result<Option<(usize, Batch)>> {
+        let started = Instant::now();
+        let (number, rows) = if in_order {
+            let mut taken = self.taken.lock();
+            *taken += 1;
+            (*taken, self.rows.next()?)
+        } else {
+            (0, self.rows.any()?)
+        };
+        let Some(rows) = rows else { return Ok(None) };
+        if rows.num_columns() != self.types.len() {
+            return Err(Error::Internal("an external table has other columns than were asked for".into()));
         }
+        let column = |(column, ty): (&ArrayRef, &DataType)| {
+            if *ty == DataType::Utf8 && is_coded(column) { Ok(column.clone()) } else { canonical(column, *ty) }
+        };
+        let columns = rows.columns().iter().zip(&self.types).map(column).collect::<Result<_>>()?;
+        let nanos = started.elapsed().as_nanos() as u64;
+        context.recorder.add(self.node, &LocalCounts { rows: rows.num_rows() as u64, batches: 1, nanos });
+        Ok(Some((number, Batch { columns, rows: rows.num_rows() })))
     }
 }

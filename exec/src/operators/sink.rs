@@ -15,6 +15,9 @@ pub(crate) trait Sink: Sync {
     /// What one worker gathers.
     type Local: Send;
 
+    /// Whether the order of the source's rows shows in what it makes of them.
+    const KEEPS_ORDER: bool = true;
+
     /// An empty local state.
     fn local(&self) -> Result<Self::Local>;
 
@@ -95,6 +98,7 @@ pub(crate) struct AggregateSink<'a> {
 
 impl Sink for AggregateSink<'_> {
     type Local = AggregateState;
+    const KEEPS_ORDER: bool = false;
 
     fn local(&self) -> Result<AggregateState> {
         let left = self.left.lock().pop();

@@ -10,7 +10,6 @@ use crate::context::OperatorContext;
 use crate::context::profile::LocalCounts;
 use crate::operators::Each;
 use crate::operators::aggregate::{GroupedAggregation, MergedParts};
-use crate::operators::external::LaterExternal;
 use crate::operators::generate::LaterSeries;
 use crate::operators::join::parted::LaterJoin;
 use crate::operators::radix::PARTS;
@@ -24,7 +23,6 @@ pub(crate) enum Later {
     Join(LaterJoin),
     Series(LaterSeries),
     Window(Box<LaterWindow>),
-    External(LaterExternal),
 }
 
 impl Later {
@@ -36,7 +34,6 @@ impl Later {
             Later::Join(_) => PARTS,
             Later::Series(series) => series.parts(),
             Later::Window(window) => window.parts(),
-            Later::External(external) => external.workers,
         }
     }
 
@@ -48,7 +45,6 @@ impl Later {
             Later::Join(_) => usize::MAX,
             Later::Series(series) => series.rows(),
             Later::Window(window) => window.rows(),
-            Later::External(_) => usize::MAX,
         }
     }
 
@@ -60,7 +56,6 @@ impl Later {
             Later::Join(join) => join.part(context, index, each),
             Later::Series(series) => series.part(context, index, each),
             Later::Window(window) => window.part(context, index, each),
-            Later::External(external) => external.part(context, each),
         }
     }
 }

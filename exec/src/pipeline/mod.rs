@@ -16,6 +16,7 @@ use std::sync::Arc;
 use stoa_plan::{DataType, NodeId, Plan};
 
 use crate::expression::Expression;
+use crate::operators::external::ExternalSource;
 use crate::operators::generate::Generator;
 use crate::operators::join::probe::{Probe, Tail};
 use crate::operators::project::Output;
@@ -69,17 +70,22 @@ pub(crate) enum Source {
     Batches(BatchSource),
     /// Rows that are made when they are read.
     Later(Box<Later>),
+    /// Rows that are not in storage, as many as come.
+    External(ExternalSource),
 }
 
 impl Pipeline {
     /// Whether its rows are made when they are read.
     pub fn is_later(&self) -> bool {
-        matches!(self.source, Source::Later(_))
+        matches!(self.source, Source::Later(_) | Source::External(_))
     }
 
-    /// Whether it begins with a series.
-    pub fn is_series(&self) -> bool {
-        matches!(&self.source, Source::Later(later) if matches!(**later, Later::Series(_)))
+    /// Whether its source has rows that are the first ones: a series, a file.
+    pub fn has_first_rows(&self) -> bool {
+        match &self.source {
+            Source::Later(later) => matches!(**later, Later::Series(_)),
+            source => matches!(source, Source::External(_)),
+        }
     }
 
     /// The rows of stage `k` that are there once it has seen all input.
@@ -131,7 +137,7 @@ impl Pipeline {
         }
         match &mut self.source {
             Source::Scan(scan) => scan.set_top(at, threshold.clone(), is_direct),
-            Source::Batches(_) | Source::Later(_) => Ok(()),
+            Source::Batches(_) | Source::Later(_) | Source::External(_) => Ok(()),
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::batch::columns::{filter_batch, gather_batch};
 use crate::context::OperatorContext;
 use crate::context::profile::{LocalCounts, ScanCounters};
 use crate::operators::coalesce::Coalescer;
+use crate::operators::external::ExternalSource;
 use crate::operators::join::probe::{Probe, ProbeState};
 use crate::operators::project::project;
 use crate::operators::repeat::Repeats;
@@ -146,8 +147,9 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
         next: &AtomicUsize,
         slot: &mut Option<Worker<S::Local>>,
     ) -> Result<()> {
+        let is_external = matches!(input, Input::Source(Source::External(_)));
         while !self.over.is_some_and(|over| over()) {
-            let index = next.fetch_add(1, Ordering::Relaxed);
+            let index = if is_external { 0 } else { next.fetch_add(1, Ordering::Relaxed) };
             if index >= morsels || self.state.stop.load(Ordering::Relaxed) {
                 break;
             }
@@ -156,8 +158,11 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
                 Some(worker) => worker,
                 None => slot.insert(self.worker()?),
             };
-            self.morsel(worker, first, input, index)?;
-            self.context.progress.add_done(1);
+            if !self.morsel(worker, first, input, index)? {
+                self.context.progress.add_done((morsels - next.swap(morsels, Ordering::Relaxed)) as u64);
+                break;
+            }
+            self.context.progress.add_done(u64::from(!is_external));
         }
         if let (Some(worker), false) = (slot, self.flush_late) {
             for k in first..self.pipeline.stages.len() {
@@ -189,8 +194,10 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
         })
     }
 
-    fn morsel(&self, worker: &mut Worker<S::Local>, first: usize, input: &Input<'_>, index: usize) -> Result<()> {
-        match input {
+    /// Drives a morsel through the stages. False if there is none, which only an external source finds out so late.
+    fn morsel(&self, worker: &mut Worker<S::Local>, first: usize, input: &Input<'_>, index: usize) -> Result<bool> {
+        let driven = match input {
+            Input::Source(Source::External(source)) => return self.external(worker, source),
             Input::Source(Source::Batches(batches)) => self.push(worker, first, batches.morsel(index)?, index).map(drop),
             Input::Source(Source::Later(later)) => later.part(self.context, index, &mut |batch| {
                 self.context.query.cancel.check()?;
@@ -211,7 +218,19 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
                 count(&mut worker.counts[*stage], &batch, started);
                 if batch.rows > 0 { self.push(worker, first, batch, index).map(drop) } else { Ok(()) }
             }
+        };
+        driven.map(|()| true)
+    }
+
+    /// Drives the next rows of an external source through the stages; false if there are none.
+    fn external(&self, worker: &mut Worker<S::Local>, source: &ExternalSource) -> Result<bool> {
+        let Some((order, batch)) = source.next(self.context, S::KEEPS_ORDER)? else { return Ok(false) };
+        // Rows in order stay together, so that a limit which another worker reaches leaves no gap in them.
+        let size = if S::KEEPS_ORDER { batch.rows } else { 2 * self.context.query.settings.vector_size }.max(1);
+        for start in (0..batch.rows).step_by(size) {
+            self.push(worker, 0, batch.slice(start, size.min(batch.rows - start)), order)?;
         }
+        Ok(true)
     }
 
     fn scan(&self, worker: &mut Worker<S::Local>, scan: &ScanSource, state: &mut ScanState, index: usize) -> Result<()> {

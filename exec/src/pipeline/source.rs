@@ -65,6 +65,8 @@ impl Input<'_> {
             Input::Source(Source::Scan(scan)) => scan.morsels(),
             Input::Source(Source::Batches(batches)) => batches.morsels.len(),
             Input::Source(Source::Later(later)) => later.parts(),
+            // One for each worker; all are done when its rows end.
+            Input::Source(Source::External(_)) => rayon::current_num_threads(),
             Input::Tail(_, tail) => tail.morsels(),
         }
     }
@@ -75,6 +77,7 @@ impl Input<'_> {
             Input::Source(Source::Scan(scan)) => scan.rows(),
             Input::Source(Source::Batches(batches)) => batches.rows,
             Input::Source(Source::Later(later)) => later.rows(),
+            Input::Source(Source::External(_)) => usize::MAX,
             Input::Tail(_, tail) => tail.rows(),
         }
     }

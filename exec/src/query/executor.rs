@@ -334,8 +334,7 @@ impl<'a> Executor<'a> {
         let wanted = read_by(fetch, skip);
         self.passing.read_at_most(input, wanted);
         let mut pipeline = self.open(input, scope)?;
-        // The first values of a series are those that it begins with.
-        pipeline.ordered |= pipeline.is_series();
+        pipeline.ordered |= pipeline.has_first_rows();
         let ordered = pipeline.ordered;
         let (mut batches, reservations) = if wanted == 0 {
             (vec![], vec![])

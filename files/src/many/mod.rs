@@ -2,8 +2,10 @@
 
 mod paths;
 mod reading;
+mod row_groups;
 mod schema;
 mod share;
+mod statistics;
 mod stream;
 
 use std::path::{Path, PathBuf};

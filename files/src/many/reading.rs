@@ -1,16 +1,15 @@
 //! Rows of several files, in the order of the files: workers read the next ones while the rows of the first are taken.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{Field, Schema};
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow::datatypes::DataType;
 use parking_lot::Mutex;
 
 use super::Files;
 use crate::filter::{Bounds, Filters, fitted};
-use crate::{BadRow, Error, Place, Result, Sink, Table};
+use crate::{BadRow, Column, Error, Place, Result, Sink, Source, Table};
 
 /// Batches of a file that wait to be taken.
 const WAITING: usize = 2;
@@ -63,25 +62,33 @@ impl<S: Sink> Sink for Fitted<'_, S> {
     type Error = S::Error;
 
     fn rows(&mut self, rows: &RecordBatch, place: Place) -> std::result::Result<(), S::Error> {
-        let fits = |(array, column): (&arrow::array::ArrayRef, &crate::Column)| *array.data_type() == column.ty;
-        if rows.columns().iter().zip(&self.table.columns).all(fits) {
-            return self.sink.rows(rows, place);
-        }
-        let column = |(array, column): (&arrow::array::ArrayRef, &crate::Column)| {
-            let what = |error| Error::content(self.path, format!("column '{}', from row {} on: {error}", column.name, place.row));
-            fitted(array, &column.ty).map_err(what)
-        };
-        let arrays = rows.columns().iter().zip(&self.table.columns).map(column).collect::<Result<Vec<_>>>()?;
-        let fields = self.table.columns.iter().map(|column| Field::new(&column.name, column.ty.clone(), true));
-        let (schema, options) =
-            (Schema::new(fields.collect::<Vec<_>>()), RecordBatchOptions::new().with_row_count(Some(rows.num_rows())));
-        let rows = RecordBatch::try_new_with_options(Arc::new(schema), arrays, &options);
-        self.sink.rows(&rows.map_err(|error| Error::content(self.path, error.to_string()))?, place)
+        self.sink.rows(&in_types_of(self.table, rows, self.path, place.row)?, place)
     }
 
     fn bad_row(&mut self, path: &Path, bad: &BadRow) -> std::result::Result<(), S::Error> {
         self.sink.bad_row(path, bad)
     }
+}
+
+/// Rows of a file, from the one with the number `first` on, in the types of a table. Codes of a dictionary are strings too.
+pub(super) fn in_types_of(table: &Table, rows: &RecordBatch, path: &Path, first: u64) -> Result<RecordBatch> {
+    let fits = |(array, column): (&ArrayRef, &Column)| match array.data_type() {
+        DataType::Dictionary(_, entries) => **entries == DataType::Utf8View && column.ty == DataType::Utf8View,
+        ty => *ty == column.ty,
+    };
+    if rows.columns().iter().zip(&table.columns).all(fits) {
+        return Ok(rows.clone());
+    }
+    let column = |(array, column): (&ArrayRef, &Column)| {
+        let what = |error| Error::content(path, format!("column '{}', from row {first} on: {error}", column.name));
+        Ok((
+            column.name.clone(),
+            if fits((array, column)) { array.clone() } else { fitted(array, &column.ty).map_err(what)? },
+            true,
+        ))
+    };
+    let columns = rows.columns().iter().zip(&table.columns).map(column).collect::<Result<Vec<_>>>()?;
+    RecordBatch::try_from_iter_with_nullable(columns).map_err(|error| Error::content(path, error.to_string()))
 }
 
 impl Files {
@@ -139,7 +146,7 @@ impl Files {
     }
 
     /// The files that the filters do not exclude by the columns that each has one value of.
-    fn wanted(&self, filters: &Filters) -> Vec<usize> {
+    pub(super) fn wanted(&self, filters: &Filters) -> Vec<usize> {
         let bounds = |name: &str| {
             let at = self.columns[self.own()..].iter().position(|(known, _)| known == name)?;
             let values = &self.constants[at];
@@ -149,7 +156,16 @@ impl Files {
         (0..self.paths.len()).filter(|file| kept[*file]).collect()
     }
 
-    fn read_one<S: Sink>(
+    /// What is read of a file; `None`: nothing.
+    pub(super) fn wanted_of(&self, file: usize, filters: &Filters) -> Result<Option<Source>> {
+        let source = self.source(file)?.filtered(filters);
+        Ok(match self.parts.get(file) {
+            Some(part) => source.part(part),
+            None => Some(source),
+        })
+    }
+
+    pub(super) fn read_one<S: Sink>(
         &self,
         file: usize,
         columns: &[u32],
@@ -158,12 +174,7 @@ impl Files {
         sink: &mut S,
     ) -> std::result::Result<(), S::Error> {
         let table = self.table(columns.iter().map(|at| *at as usize), file);
-        let source = self.source(file)?.filtered(filters);
-        let source = match self.parts.get(file) {
-            Some(part) => source.part(part),
-            None => Some(source),
-        };
-        let Some(source) = source else { return Ok(()) };
+        let Some(source) = self.wanted_of(file, filters)? else { return Ok(()) };
         source.read(&table, threads, &mut Fitted { table: &table, path: &self.paths[file], sink })
     }
 }

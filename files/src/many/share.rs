@@ -143,16 +143,6 @@ impl SharedTable {
         self.seen.iter().map(|file| file.bytes).sum()
     }
 
-    /// About how many rows the files have.
-    #[must_use]
-    pub fn rows(&self) -> u64 {
-        /// Bytes of a value in a text, about.
-        const VALUE: usize = 8;
-        let first = self.files.first.lock().as_ref().and_then(crate::Source::rows).zip(self.seen.first());
-        let (rows, bytes) = first.map_or((1, (VALUE * self.files.columns.len()) as u64), |(rows, seen)| (rows, seen.bytes));
-        u64::try_from(u128::from(self.bytes()) * u128::from(rows) / u128::from(bytes.max(1))).unwrap_or(u64::MAX)
-    }
-
     fn write(&self, share: usize, of: usize, mut to: wire::table::Builder<'_>) -> Result<()> {
         let parts = parts(self.seen.iter().map(|file| file.bytes), share, of);
         let files: Vec<usize> = parts.iter().map(|(file, _)| *file).collect();

@@ -1,22 +1,37 @@
-//! Rows of files for readers that ask for them: a thread reads the files while others take what it has read.
+//! Rows of files for readers that ask for them: in order, which a thread reads meanwhile, or in any order.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 
 use super::Files;
+use super::row_groups::RowGroups;
+use crate::source::is_named_parquet;
 use crate::{BadRow, Error, Filters, Place, Result, Sink};
 
 /// Batches that wait to be taken.
 const WAITING: usize = 4;
 
-/// Rows that come one after the other. Several threads may take them.
+/// Rows that several threads may take. The first call decides how the files are read.
 pub struct Stream {
-    /// Whether the end has come.
-    parts: Mutex<(Receiver<Part>, bool)>,
+    wanted: Arc<Wanted>,
+    threads: usize,
+    reading: OnceLock<Reading>,
+}
+
+struct Wanted {
+    files: Arc<Files>,
+    columns: Vec<u32>,
+    filters: Filters,
+}
+
+enum Reading {
+    /// What threads have read, and how many of them have not ended.
+    Threads(Mutex<(Receiver<Part>, usize)>),
+    RowGroups(RowGroups),
 }
 
 /// What the thread hands on.
@@ -58,23 +73,11 @@ impl Sink for Out {
 }
 
 impl Files {
-    /// Begins to read some columns, by their positions, with so many threads; see [`Files::read`].
+    /// The rows of some columns, by their positions, read with so many threads; see [`Files::read`].
     #[must_use]
     pub fn stream(self: &Arc<Self>, columns: &[u32], filters: Filters, threads: usize) -> Stream {
-        let (files, columns) = (self.clone(), columns.to_vec());
-        let (sender, receiver) = sync_channel(WAITING);
-        // It ends with the last file, or when the stream is dropped.
-        std::thread::spawn(move || {
-            let mut out = Out { sender };
-            let last = match files.read(&columns, &filters, threads, &mut out) {
-                Ok(()) => Part::End,
-                Err(Stop::Gone) => return,
-                Err(Stop::Failed(error)) => Part::Failed(error),
-            };
-            // The receiver may be gone.
-            let _ = out.sender.send(last);
-        });
-        Stream { parts: Mutex::new((receiver, false)) }
+        let wanted = Arc::new(Wanted { files: self.clone(), columns: columns.to_vec(), filters });
+        Stream { wanted, threads, reading: OnceLock::new() }
     }
 }
 
@@ -84,18 +87,69 @@ impl Stream {
     /// # Errors
     /// Those of [`Files::read`].
     pub fn next(&self) -> Result<Option<RecordBatch>> {
-        let mut parts = self.parts.lock();
-        if parts.1 {
-            return Ok(None);
-        }
-        match parts.0.recv() {
-            Ok(Part::Rows(rows)) => Ok(Some(rows)),
-            Ok(Part::Failed(error)) => Err(error),
-            Ok(Part::End) => {
-                parts.1 = true;
-                Ok(None)
+        let threads = self.threads;
+        self.take(|| self.spawn(1, move |wanted, out| wanted.files.read(&wanted.columns, &wanted.filters, threads, out)))
+    }
+
+    /// Rows in any order, whose strings may be codes of a dictionary. Each thread that asks goes on until it gets `None`.
+    ///
+    /// # Errors
+    /// Those of [`Files::read`].
+    pub fn any(&self) -> Result<Option<RecordBatch>> {
+        self.take(|| {
+            let Wanted { files, filters, .. } = &*self.wanted;
+            let numbers = files.wanted(filters);
+            if numbers.iter().all(|file| is_named_parquet(&files.paths[*file], &files.options)) {
+                return Reading::RowGroups(RowGroups::new(numbers));
             }
-            Err(_) => Err(Error::content(Path::new("a file"), "it was not read to its end")),
+            let readers = self.threads.clamp(1, numbers.len());
+            let (each, left) = (self.threads.div_ceil(readers), Arc::new(Mutex::new(numbers.into_iter())));
+            self.spawn(readers, move |Wanted { files, columns, filters }, out| {
+                std::iter::from_fn(|| left.lock().next()).try_for_each(|file| files.read_one(file, columns, filters, each, out))
+            })
+        })
+    }
+
+    /// Starts threads, which end with their last file or when the stream is dropped.
+    fn spawn(
+        &self,
+        threads: usize,
+        read: impl Fn(&Wanted, &mut Out) -> std::result::Result<(), Stop> + Clone + Send + 'static,
+    ) -> Reading {
+        let (sender, receiver) = sync_channel(WAITING);
+        for _ in 0..threads {
+            let (wanted, read, mut out) = (self.wanted.clone(), read.clone(), Out { sender: sender.clone() });
+            std::thread::spawn(move || {
+                let last = match read(&wanted, &mut out) {
+                    Ok(()) => Part::End,
+                    Err(Stop::Gone) => return,
+                    Err(Stop::Failed(error)) => Part::Failed(error),
+                };
+                // The receiver may be gone.
+                let _ = out.sender.send(last);
+            });
         }
+        Reading::Threads(Mutex::new((receiver, threads)))
+    }
+
+    fn take(&self, begin: impl FnOnce() -> Reading) -> Result<Option<RecordBatch>> {
+        let Wanted { files, columns, filters } = &*self.wanted;
+        let (parts, running) = &mut *match self.reading.get_or_init(begin) {
+            Reading::RowGroups(groups) => return groups.any(files, columns, filters),
+            Reading::Threads(threads) => threads.lock(),
+        };
+        while *running > 0 {
+            match parts.recv() {
+                Ok(Part::Rows(rows)) => return Ok(Some(rows)),
+                Ok(Part::End) => *running -= 1,
+                Ok(Part::Failed(error)) => {
+                    // The reader that gets the error ends the query with it; the others must not find one of their own first.
+                    *running = 0;
+                    return Err(error);
+                }
+                Err(_) => return Err(Error::content(Path::new("a file"), "it was not read to its end")),
+            }
+        }
+        Ok(None)
     }
 }

@@ -2,7 +2,10 @@
 //! columns that the table has are read, a page at a time, so that memory does not grow with the size of a row group. Row groups and pages whose
 //! statistics exclude every row that a query wants are left out.
 
+mod codes;
+mod decoder;
 mod pruning;
+mod statistics;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,26 +14,20 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DECIMAL64_MAX_PRECISION, DataType as ArrowType, Field, Schema, TimeUnit};
 use parking_lot::Mutex;
-use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{
-    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder, RowSelection,
-};
+use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions, RowSelection};
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::PageIndexPolicy;
 use parquet::schema::types::Type;
-use stoa_plan::DataType;
+use stoa_plan::{ColumnStatistics, DataType};
 
-use crate::arrays::{Arranged, Meaning, Stored};
+pub(crate) use self::decoder::{Decoder, Projected, Purpose};
+use crate::arrays::{Meaning, Stored};
 use crate::filter::Filters;
 use crate::input::Progress;
 use crate::remote::Bytes;
 use crate::{Error, Place, Result, Sink, Table, many};
 
-/// Rows of a decoded batch, at most.
-const BATCH_ROWS: usize = 32 * 1024;
-/// Bytes of a decoded batch, about.
-const BATCH_BYTES: usize = 8 << 20;
 /// Batches of a row group that wait to be loaded.
 const WAITING: usize = 2;
 
@@ -83,7 +80,7 @@ fn decoded(field: &Field, stored: &Type) -> Field {
 }
 
 /// A row group, or some pages of it.
-struct Part {
+pub(crate) struct Part {
     group: usize,
     /// The rows that may pass the filters; `None`: all.
     selection: Option<RowSelection>,
@@ -109,31 +106,49 @@ impl File {
         self.stored.iter().map(|stored| (stored.field.name().clone(), stored.sql_type())).collect()
     }
 
+    /// Estimates of the columns.
+    pub fn statistics(&self) -> Vec<ColumnStatistics> {
+        let (schema, mut all) = (self.metadata.parquet_schema(), vec![ColumnStatistics::default(); self.stored.len()]);
+        for leaf in 0..schema.num_columns() {
+            let at = schema.get_column_root_idx(leaf);
+            if let Some(stored) = self.stored.get(at).filter(|stored| !stored.field.data_type().is_nested()) {
+                all[at] = statistics::of_column(self.metadata.metadata().row_groups(), leaf, stored.field.data_type());
+            }
+        }
+        all
+    }
+
+    /// The file for the rows of a table, and the parts of it that are to be read.
+    pub fn projected(mut self, table: Table) -> Result<(Arc<Projected>, Vec<Part>)> {
+        let names: Vec<String> = self.stored.iter().map(|stored| stored.field.name().clone()).collect();
+        let columns = table.match_columns(&self.path, &names)?;
+        let parts = self.parts()?;
+        Ok((Arc::new(Projected { file: self, table, columns }), parts))
+    }
+
     /// Hands all rows to the sink; up to `threads` row groups are decoded at once.
     pub fn read<S: Sink>(
-        mut self,
+        self,
         table: &Table,
         threads: usize,
         progress: &Progress,
         sink: &mut S,
     ) -> std::result::Result<(), S::Error> {
-        let names: Vec<String> = self.stored.iter().map(|stored| stored.field.name().clone()).collect();
-        let columns = table.match_columns(&self.path, &names)?;
-        let parts = self.parts()?;
+        let (projected, parts) = self.projected(table.clone())?;
         let (senders, receivers): (Vec<_>, Vec<_>) = parts.iter().map(|_| sync_channel(WAITING)).unzip();
         // They are taken in order, so that the one that is loaded is always being decoded.
         let waiting = Mutex::new(parts.iter().zip(senders));
         let work = || {
             let next = || waiting.lock().next();
             while let Some((part, sender)) = next() {
-                if !self.decode(part, table, &columns, &sender) {
+                if !decode(&projected, part, &sender) {
                     return;
                 }
             }
         };
         std::thread::scope(|scope| {
             let workers: Vec<_> = (0..threads.clamp(1, parts.len().max(1))).map(|_| scope.spawn(work)).collect();
-            let loaded = self.load(&parts, receivers, progress, sink);
+            let loaded = projected.file.load(&parts, receivers, progress, sink);
             // A defect of the decoder shows as rows that are missing.
             workers.into_iter().for_each(|worker| drop(worker.join()));
             loaded
@@ -200,47 +215,16 @@ impl File {
         }
         Ok(())
     }
+}
 
-    /// Decodes the wanted columns of a part, in the table's order; false if the receiver is gone.
-    fn decode(&self, part: &Part, table: &Table, columns: &[Option<usize>], out: &SyncSender<Result<RecordBatch>>) -> bool {
-        let batches = match self.batches(part, columns) {
-            Ok(batches) => batches,
-            Err(error) => return out.send(Err(error)).is_ok(),
-        };
-        let groups = self.metadata.metadata().row_groups();
-        // Only the wanted columns are there, in the order of the file.
-        let mut read: Vec<usize> = columns.iter().flatten().copied().collect();
-        read.sort_unstable();
-        read.dedup();
-        let arranged = Arranged { table, stored: &self.stored, columns };
-        let mut first = 1 + groups[..part.group].iter().map(|group| group.num_rows().unsigned_abs()).sum::<u64>();
-        for batch in batches {
-            let batch = batch.map_err(|e| e.to_string()).and_then(|batch| arranged.rows(&batch, &read, first));
-            let batch = batch.map_err(|what| self.error(&what));
-            first += batch.as_ref().map_or(0, RecordBatch::num_rows) as u64;
-            if out.send(batch).is_err() {
-                return false;
-            }
-        }
-        true
-    }
-
-    fn batches(&self, part: &Part, columns: &[Option<usize>]) -> Result<ParquetRecordBatchReader> {
-        let schema = self.metadata.parquet_schema();
-        let wanted = |leaf: usize| columns.contains(&Some(schema.get_column_root_idx(leaf)));
-        let about = self.metadata.metadata().row_group(part.group);
-        let sizes = about.columns().iter().enumerate().filter(|(leaf, _)| wanted(*leaf));
-        let bytes: u64 = sizes.map(|(_, column)| column.uncompressed_size().unsigned_abs()).sum();
-        let row = usize::try_from(bytes / about.num_rows().unsigned_abs().max(1)).unwrap_or(usize::MAX);
-        let file = self.bytes.again(&self.path).map_err(Error::file(&self.path))?;
-        let mut reader = ParquetRecordBatchReaderBuilder::new_with_metadata(file, self.metadata.clone())
-            .with_projection(ProjectionMask::roots(schema, columns.iter().flatten().copied()))
-            .with_row_groups(vec![part.group])
-            .with_batch_size((BATCH_BYTES / row.max(1)).clamp(1, BATCH_ROWS));
-        if let Some(selection) = &part.selection {
-            reader = reader.with_row_selection(selection.clone());
-        }
-        reader.build().map_err(|e| self.error(&e.to_string()))
+/// Decodes a part; false if the receiver is gone.
+fn decode(of: &Arc<Projected>, part: &Part, out: &SyncSender<Result<RecordBatch>>) -> bool {
+    match Decoder::new(of, part, Purpose::HandedOn) {
+        Ok(mut decoder) => std::iter::from_fn(|| decoder.next().transpose()).all(|batch| {
+            let goes_on = batch.is_ok();
+            out.send(batch).is_ok() && goes_on
+        }),
+        Err(error) => out.send(Err(error)).is_ok(),
     }
 }
 

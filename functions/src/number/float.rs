@@ -13,12 +13,18 @@ pub(super) fn singles(arguments: &Arguments<'_>, compute: impl Fn(f64) -> f64) -
     Ok(Arc::new(result))
 }
 
+/// A function of DOUBLEs for which newer processors have an instruction.
+pub(super) fn mapped(numbers: &ArrayRef, compute: impl Fn(f64) -> f64) -> ArrayRef {
+    let values = stoa_kernels::elementwise::map(numbers.as_primitive::<Float64Type>().values(), compute);
+    Arc::new(Float64Array::new(values.into(), numbers.nulls().cloned()))
+}
+
 pub(super) fn sqrt(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let numbers = arguments.values::<Float64Type>(0);
     if let Some(row) = (0..arguments.rows).find(|row| numbers.at(*row) < 0.0 && arguments.is_valid(*row)) {
         return refused(format!("cannot take the square root of a negative number: {}", numbers.at(row)));
     }
-    singles(arguments, f64::sqrt)
+    Ok(mapped(arguments.array(0), f64::sqrt))
 }
 
 pub(super) fn pairs(arguments: &Arguments<'_>, compute: impl Fn(f64, f64) -> f64) -> Result<ArrayRef> {

@@ -2,39 +2,15 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, Decimal128Array, Float64Array, PrimitiveArray};
+use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, Decimal128Array, PrimitiveArray};
 use arrow::datatypes::{DataType, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type};
 
+use super::float::mapped;
 use crate::arguments::{Argument, Arguments, Values};
 use crate::{Result, cast, overflow};
 
-/// From here on all DOUBLEs are whole.
-const WHOLE: f64 = (1u64 << 52) as f64;
-
-/// `step` of a number and its whole part. What the standard library does is a call for each number on processors of unknown age.
-fn stepped(x: f64, step: impl Fn(f64, f64) -> f64) -> f64 {
-    if x.abs() < WHOLE { step(x, x as i64 as f64).copysign(x) } else { x }
-}
-
-pub(super) fn floor(x: f64) -> f64 {
-    stepped(x, |x, whole| whole - f64::from(u8::from(whole > x)))
-}
-
-pub(super) fn ceil(x: f64) -> f64 {
-    stepped(x, |x, whole| whole + f64::from(u8::from(whole < x)))
-}
-
-fn toward_zero(x: f64) -> f64 {
-    stepped(x, |_, whole| whole)
-}
-
-/// Halves go away from zero.
-fn nearest(x: f64) -> f64 {
-    stepped(x, |x, whole| whole + f64::from(u8::from((x - whole).abs() >= 0.5)).copysign(x))
-}
-
 pub(super) fn abs(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    fn checked<P: ArrowPrimitiveType>(array: &ArrayRef, abs: fn(P::Native) -> Option<P::Native>) -> Result<ArrayRef> {
+    fn checked<P: ArrowPrimitiveType>(array: &ArrayRef, abs: impl Fn(P::Native) -> Option<P::Native>) -> Result<ArrayRef> {
         let absolute = array.as_primitive::<P>().try_unary(|x| match abs(x) {
             Some(x) => Ok(x),
             None => overflow(format!("integer overflow in abs({x:?})")),
@@ -60,18 +36,18 @@ pub(super) fn abs(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 pub(super) fn round(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    digits(arguments, nearest, |x, unit| x + if x < 0 { -unit / 2 } else { unit / 2 }, false)
+    digits(arguments, f64::round, |x, unit| x + if x < 0 { -unit / 2 } else { unit / 2 }, false)
 }
 
 pub(super) fn truncate(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    digits(arguments, toward_zero, |x, _| x, true)
+    digits(arguments, f64::trunc, |x, _| x, true)
 }
 
 /// A number to a number of digits behind the point. `prepare` is what is done to a DECIMAL before the digits behind it, below the unit, are
 /// cut off; its scale stays or is that of the digits, if they are the same for all rows.
 fn digits(
     arguments: &Arguments<'_>,
-    float: fn(f64) -> f64,
+    float: impl Fn(f64) -> f64 + Copy,
     prepare: fn(i128, i128) -> i128,
     keeps_scale: bool,
 ) -> Result<ArrayRef> {
@@ -81,6 +57,10 @@ fn digits(
     match array.data_type() {
         DataType::Float32 | DataType::Float64 => {
             let wide = cast(array, &DataType::Float64, false)?;
+            if (arguments.len() == 1 || !arguments.is_column(1)) && digits(0) >= 0 {
+                let unit = unit_of(digits(0));
+                return Ok(mapped(&wide, move |value| to_fraction(value, unit, float)));
+            }
             let numbers = Values::of(wide.as_primitive::<Float64Type>(), arguments.is_column(0));
             arguments.compute::<Float64Type>(|row| to_digits(numbers.at(row), digits(row), float))
         }
@@ -127,11 +107,20 @@ const POWERS: [i128; 39] = {
     powers
 };
 
-fn to_digits(value: f64, digits: i64, run: fn(f64) -> f64) -> f64 {
-    let unit = 10f64.powi(digits.unsigned_abs().min(400) as i32);
+fn unit_of(digits: i64) -> f64 {
+    10f64.powi(digits.unsigned_abs().min(400) as i32)
+}
+
+fn to_digits(value: f64, digits: i64, run: impl Fn(f64) -> f64) -> f64 {
+    let unit = unit_of(digits);
     if digits < 0 {
         return if unit.is_finite() { run(value / unit) * unit } else { 0.0 };
     }
+    to_fraction(value, unit, run)
+}
+
+#[inline]
+fn to_fraction(value: f64, unit: f64, run: impl Fn(f64) -> f64) -> f64 {
     // From 2^52 on there is no fraction to round.
     let scaled = value * unit;
     if scaled.abs() < 4_503_599_627_370_496.0 { run(scaled) / unit } else { value }
@@ -139,7 +128,7 @@ fn to_digits(value: f64, digits: i64, run: fn(f64) -> f64) -> f64 {
 
 /// The next whole number below or above: `float` for floating-point numbers, and for DECIMALs what is added before the division by their
 /// unit, which rounds down.
-pub(super) fn whole(arguments: &Arguments<'_>, float: fn(f64) -> f64, added: fn(i128) -> i128) -> Result<ArrayRef> {
+pub(super) fn whole(arguments: &Arguments<'_>, float: impl Fn(f64) -> f64 + Copy, added: fn(i128) -> i128) -> Result<ArrayRef> {
     let array = arguments.array(0);
     match array.data_type() {
         DataType::Decimal128(_, scale) => {
@@ -148,28 +137,6 @@ pub(super) fn whole(arguments: &Arguments<'_>, float: fn(f64) -> f64, added: fn(
             let result: Decimal128Array = array.as_primitive::<Decimal128Type>().unary(whole);
             Ok(Arc::new(result.with_precision_and_scale(38, *scale)?))
         }
-        ty => {
-            let result: Float64Array = cast(array, &DataType::Float64, false)?.as_primitive::<Float64Type>().unary(float);
-            cast(&(Arc::new(result) as ArrayRef), ty, false)
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn whole_numbers_are_those_of_the_standard_library() {
-        let near =
-            (-40..40).map(|n| f64::from(n) / 8.0).chain([0.49999999999999994, -0.49999999999999994, 1e15 + 0.5, -1e15 - 0.5]);
-        let far = [WHOLE - 0.5, WHOLE, -WHOLE + 0.5, 1e300, f64::INFINITY, f64::NEG_INFINITY, f64::MIN_POSITIVE, -0.0];
-        for x in near.chain(far) {
-            for (own, other) in [(floor(x), x.floor()), (ceil(x), x.ceil()), (toward_zero(x), x.trunc()), (nearest(x), x.round())]
-            {
-                assert_eq!(own.to_bits(), other.to_bits(), "{x}");
-            }
-        }
-        assert!(floor(f64::NAN).is_nan());
+        ty => cast(&mapped(&cast(array, &DataType::Float64, false)?, float), ty, false),
     }
 }

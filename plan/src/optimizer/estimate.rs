@@ -47,6 +47,8 @@ pub struct ColumnEstimate {
     pub mean: Option<f64>,
     /// The scan that it comes from.
     pub origin: Option<Origin>,
+    /// Nothing is known of its values, as of those in a text file: `distinct` and `domain` are upper bounds, the rows of its table.
+    pub unknown: bool,
 }
 
 /// The scan of a column.
@@ -72,6 +74,7 @@ impl ColumnEstimate {
             nulls: 0.0,
             mean: None,
             origin: None,
+            unknown: false,
         }
     }
 
@@ -105,6 +108,14 @@ impl Estimate {
             other => other.columns().iter().map(|id| self.columns.get(id).map_or(self.rows, |c| c.distinct)).product(),
         };
         own.clamp(1.0, self.rows.max(1.0))
+    }
+
+    /// Whether an expression reads a column of whose values nothing is known.
+    pub fn is_unknown(&self, expr: &Expr) -> bool {
+        match expr {
+            Expr::Column(id, _) => self.columns.get(id).is_some_and(|column| column.unknown),
+            other => other.children().into_iter().any(|child| self.is_unknown(child)),
+        }
     }
 
     /// The domain of an expression: distinct values where nothing is filtered out.
@@ -287,10 +298,12 @@ impl<'a> Estimator<'a> {
             let texts = ends.and_then(|(min, max)| Some(TextScale::between(bytes(min)?, bytes(max)?)));
             let min = known.and_then(|c| c.min.as_ref()).and_then(|v| place(v, ty, texts.as_ref()));
             let max = known.and_then(|c| c.max.as_ref()).and_then(|v| place(v, ty, texts.as_ref()));
+            let unknown = known.is_some_and(|c| c.distinct.is_none() && ends.is_none());
             let span = match (min, max, ty) {
                 (Some(_), Some(_), DataType::Float32 | DataType::Float64 | DataType::Utf8 | DataType::Binary) => rows,
                 (Some(min), Some(max), DataType::Decimal { scale, .. }) => (max - min) * 10f64.powi(i32::from(scale)) + 1.0,
                 (Some(min), Some(max), _) => max - min + 1.0,
+                _ if known.is_some() => rows,
                 _ => rows / 10.0,
             };
             let distinct = known.and_then(|c| c.distinct).unwrap_or(span).min(span.max(1.0)).clamp(1.0, rows.max(1.0));
@@ -298,7 +311,7 @@ impl<'a> Estimator<'a> {
             // The strings of two columns have no scale in common.
             let density = min.zip(max).filter(|_| texts.is_none()).map(|(min, max)| distinct / (max - min + 1.0));
             let all = ColumnEstimate::of(distinct);
-            columns.insert(column.field.id, ColumnEstimate { density, min, max, texts, nulls, ..all });
+            columns.insert(column.field.id, ColumnEstimate { density, min, max, texts, nulls, unknown, ..all });
         }
         let mut out = Estimate { rows, unfiltered: rows, columns };
         selectivity::apply(&scan.filters, &mut out);

@@ -13,6 +13,8 @@ const COMPARE_COLUMNS: f64 = 0.5;
 const CONTAINS: f64 = 0.06;
 /// Anything else.
 const UNKNOWN: f64 = 0.3;
+/// Values of a column of which nothing is known: too few cost less than too many.
+const UNKNOWN_VALUES: f64 = 20.0;
 /// No predicate keeps less.
 const LEAST: f64 = 1e-7;
 
@@ -151,7 +153,7 @@ pub fn of(expr: &Expr, estimate: &Estimate) -> f64 {
         Expr::Unary { op: UnaryOp::Not, input } => 1.0 - of(input, estimate),
         Expr::Unary { op, input } => null_test(*op, input, estimate),
         Expr::InList { input, list, negated } => {
-            let one = 1.0 / estimate.distinct(input);
+            let one = 1.0 / values(input, estimate);
             let share = (one * list.len() as f64).min(0.9);
             if *negated { 1.0 - share } else { share }
         }
@@ -164,10 +166,15 @@ pub fn of(expr: &Expr, estimate: &Estimate) -> f64 {
     share.clamp(LEAST, 1.0)
 }
 
+/// Distinct values of an expression that is compared.
+fn values(expr: &Expr, estimate: &Estimate) -> f64 {
+    estimate.distinct(expr).min(if estimate.is_unknown(expr) { UNKNOWN_VALUES } else { f64::MAX })
+}
+
 fn compare(op: BinaryOp, left: &Expr, right: &Expr, whole: &Expr, estimate: &Estimate) -> f64 {
     let columns = (!left.columns().is_empty(), !right.columns().is_empty());
     let equal = || {
-        let widest = estimate.distinct(left).max(estimate.distinct(right));
+        let widest = values(left, estimate).max(values(right, estimate));
         1.0 / widest.max(1.0)
     };
     match op {

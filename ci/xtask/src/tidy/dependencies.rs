@@ -12,7 +12,7 @@ const LAYERS: [(&str, &[&str]); 29] = [
     ("replication", &[]),
     ("columnstore", &["kernels", "schema", "error"]),
     ("plan", &["schema"]),
-    ("functions", &["error", "plan"]),
+    ("functions", &["kernels", "error", "plan"]),
     ("files", &["schema", "error", "plan"]),
     ("sql", &["error", "admin", "plan", "functions"]),
     ("exec", &["kernels", "error", "columnstore", "plan", "functions"]),

@@ -1,8 +1,7 @@
 //! Distinct byte strings, numbered from 0 in order of appearance.
 
 use hashbrown::HashTable;
-
-use super::hash::hash_bytes;
+use stoa_kernels::hash::hash_bytes;
 
 /// Bytes of a block, unless one string is longer.
 const BLOCK: usize = 1 << 20;

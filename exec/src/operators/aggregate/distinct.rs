@@ -4,8 +4,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, BooleanArray};
+use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::filter;
+use stoa_functions::masks::nulls_of;
 use stoa_plan::DataType;
 
 use super::GroupedAggregation;
@@ -14,7 +15,8 @@ use super::groups::{Choice, Groups};
 use super::inputs::Inputs;
 use super::slot::SlotKind;
 use super::state::AggregateState;
-use crate::{Bounds, Result};
+use crate::batch::columns::filter_batch;
+use crate::{Batch, Bounds, Result};
 
 /// The distinct rows of some arguments.
 #[derive(Debug)]
@@ -65,11 +67,8 @@ impl DistinctList {
     /// Adds rows of keys and arguments.
     pub(super) fn add_rows(&self, state: &mut AggregateState, mut columns: Vec<ArrayRef>, mut rows: usize) -> Result<()> {
         let required = &columns[self.keys..self.keys + self.required];
-        if required.iter().any(|arg| arg.logical_null_count() > 0) {
-            let nulls: Vec<_> = required.iter().filter_map(Array::logical_nulls).collect();
-            let keep: BooleanArray = (0..rows).map(|row| Some(nulls.iter().all(|n| n.is_valid(row)))).collect();
-            rows = keep.true_count();
-            columns = columns.iter().map(|column| Ok(filter(column, &keep)?)).collect::<Result<_>>()?;
+        if let Some(nulls) = nulls_of(required).filter(|nulls| nulls.null_count() > 0) {
+            Batch { columns, rows } = filter_batch(&Batch { columns, rows }, &BooleanArray::new(nulls.into_inner(), None))?;
         }
         state.add(&columns, rows, &Inputs::default())
     }

@@ -3,6 +3,7 @@
 
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray};
 use arrow::datatypes::UInt32Type;
+use stoa_kernels::elementwise;
 
 use crate::expression::same;
 
@@ -53,7 +54,7 @@ impl EntryGroups {
             if at == 0 {
                 out.extend_from_slice(entries);
             } else {
-                out.iter_mut().zip(entries.iter()).for_each(|(number, entry)| *number = *number << bits | entry);
+                elementwise::update_by(out, entries, |number, entry| number << bits | entry);
             }
         }
     }
@@ -62,13 +63,9 @@ impl EntryGroups {
     pub(crate) fn assign(&self, keys: &[ArrayRef], ids: &mut Vec<u32>) -> bool {
         self.numbers(keys, ids);
         let groups = self.groups.as_slice();
-        let mut least = u32::MAX;
-        for id in ids.iter_mut() {
-            let group = groups[*id as usize & (groups.len() - 1)];
-            least = least.min(group);
-            *id = group.wrapping_sub(1);
-        }
-        least > 0
+        let last = groups.len() - 1;
+        ids.iter_mut().for_each(|id| *id = groups[*id as usize & last].wrapping_sub(1));
+        elementwise::fold(ids, 0, u32::max) != u32::MAX
     }
 
     /// Remembers the groups of the rows of a batch that was entered.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, BinaryArray, Float64Array, StringViewBuilder};
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
+use stoa_functions::masks::{or_else, passing};
 use stoa_plan::{AggregateFunction as F, DataType};
 
 use super::by_group::ByGroup;
@@ -12,6 +13,7 @@ use super::calls::CallPlan;
 use super::moments::Moments;
 use super::percentiles::percentiles;
 use super::slot::Slot;
+use crate::batch::canonical;
 use crate::expression::{bounds, from_i64, from_i128};
 use crate::{CancelToken, Error, Result};
 
@@ -26,13 +28,17 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
     match (call.function, slots) {
         (_, [Slot::Count(counts)]) => from_i64(counts.0.clone(), None, ty),
         (F::Avg, [sums, Slot::Count(counts)]) => average(call, sums, &counts.0),
+        (_, [Slot::Ints(ints), Slot::Count(counts)]) if let Some(values) = ints.small().filter(|_| takes_64_bits(call)) => {
+            let nulls = empty(&counts.0);
+            canonical(&from_i64(or_else(values, nulls.as_ref(), 0).into_owned(), nulls, ty)?, ty)
+        }
         (_, [Slot::Ints(ints), Slot::Count(counts)]) => {
             let values: Vec<Option<i128>> = counts.0.iter().enumerate().map(|(g, n)| (*n > 0).then(|| ints.get(g))).collect();
             integers(values, call.arg_types[0], ty, call.function)
         }
         (_, [Slot::Floats(floats), Slot::Count(counts)]) => {
-            let array = floats.values.iter().zip(&counts.0).map(|(v, n)| (*n > 0).then_some(*v));
-            as_type(Arc::new(array.collect::<Float64Array>()), ty)
+            let nulls = empty(&counts.0);
+            as_type(Arc::new(Float64Array::new(or_else(&floats.values, nulls.as_ref(), 0.0).into_owned().into(), nulls)), ty)
         }
         (_, [Slot::Bytes(bytes)]) => {
             if call.arg_types[0] == DataType::Utf8 {
@@ -58,6 +64,19 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
         (_, [Slot::Collect(rows)]) => percentiles(call, rows, groups, cancel),
         _ => Err(mismatch()),
     }
+}
+
+/// NULL for the groups without a value.
+fn empty(counts: &[i64]) -> Option<NullBuffer> {
+    Some(NullBuffer::new(passing(counts, |count| count > 0))).filter(|nulls| nulls.null_count() > 0)
+}
+
+/// Whether what a slot has in 64 bits is the value of its call as it is.
+fn takes_64_bits(call: &CallPlan) -> bool {
+    let (from, all) = (call.arg_types[0], (i64::MIN.into(), i64::MAX.into()));
+    let is_one_of_them = matches!(call.function, F::Min | F::Max) && from == call.ty;
+    let fits = is_one_of_them || bounds::of_type(call.ty).is_some_and(|limits| bounds::within(all, limits));
+    fits && bounds::scale(from) == bounds::scale(call.ty) && bounds::narrow(call.ty, all)
 }
 
 pub(crate) fn as_type(array: ArrayRef, ty: DataType) -> Result<ArrayRef> {
@@ -90,8 +109,8 @@ pub(crate) fn integers(values: Vec<Option<i128>>, from: DataType, ty: DataType, 
 fn average(call: &CallPlan, sums: &Slot, counts: &[i64]) -> Result<ArrayRef> {
     let ints = match sums {
         Slot::Floats(floats) => {
-            let values = floats.values.iter().zip(counts).map(|(v, n)| (*n > 0).then(|| v / *n as f64));
-            return as_type(Arc::new(values.collect::<Float64Array>()), call.ty);
+            let values = floats.values.iter().zip(counts).map(|(sum, n)| sum / (*n).max(1) as f64);
+            return as_type(Arc::new(Float64Array::new(values.collect(), empty(counts))), call.ty);
         }
         Slot::Ints(ints) => ints,
         _ => return Err(mismatch()),
@@ -107,8 +126,9 @@ fn average(call: &CallPlan, sums: &Slot, counts: &[i64]) -> Result<ArrayRef> {
         return integers(values, call.ty, call.ty, F::Avg);
     }
     let unit = 10f64.powi(scale);
-    let values = counts.iter().enumerate().map(|(group, n)| (*n > 0).then(|| ints.get(group) as f64 / (unit * *n as f64)));
-    as_type(Arc::new(values.collect::<Float64Array>()), call.ty)
+    let sum = |group: usize| ints.small().map_or_else(|| ints.get(group) as f64, |sums| sums[group] as f64);
+    let values = counts.iter().enumerate().map(|(group, n)| sum(group) / (unit * (*n).max(1) as f64));
+    as_type(Arc::new(Float64Array::new(values.collect(), empty(counts))), call.ty)
 }
 
 /// A statistic; for two variables the first is the dependent one, `y`, as SQL's regression functions have it.

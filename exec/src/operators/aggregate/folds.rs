@@ -3,12 +3,12 @@
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{DataType, Float64Type};
-
-use stoa_kernels::grouped;
+use stoa_functions::masks::{or_else, words_of};
+use stoa_kernels::{elementwise, grouped};
 
 use super::slot::Ids;
 use super::values::{Cursor, put_float, put_int};
-use crate::expression::{Evaluated, Ints};
+use crate::expression::{Evaluated, Ints, total_order};
 use crate::{Error, Result};
 
 /// Rows per group.
@@ -21,11 +21,7 @@ impl Counts {
         match (ids, nulls) {
             (Ids::One(rows), _) => self.0[0] += (rows - nulls.map_or(0, NullBuffer::null_count)) as i64,
             (Ids::Many(ids), None) => grouped::count(ids, None, &mut self.0),
-            (Ids::Many(ids), Some(nulls)) => {
-                for (id, valid) in ids.iter().zip(nulls.iter()) {
-                    self.0[*id as usize] += i64::from(valid);
-                }
-            }
+            (Ids::Many(ids), Some(nulls)) => grouped::count(ids, Some(&words_of(nulls.inner())), &mut self.0),
         }
     }
 }
@@ -134,12 +130,28 @@ impl IntFold {
         }
     }
 
+    /// The values of all groups, while they have 64 bits.
+    pub(crate) fn small(&self) -> Option<&[i64]> {
+        self.wide.is_none().then_some(&self.small)
+    }
+
+    /// Whether these are sums that still have 64 bits after `rows` more inputs.
+    pub(crate) fn has_room(&self, rows: usize) -> bool {
+        self.fold == Fold::Sum && self.wide.is_none() && (self.rows + rows as i128).saturating_mul(self.most) <= i64::MAX.into()
+    }
+
+    /// The sums, to which the caller adds `rows` inputs that there is room for.
+    pub(crate) fn sums_for(&mut self, rows: usize) -> &mut [i64] {
+        self.rows += rows as i128;
+        &mut self.small
+    }
+
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) -> Result<()> {
         self.expect(values.len() as i128, 0);
         let value = Evaluated::Array(values.clone());
         if let (Some(wide), Fold::Sum, false) = (&mut self.wide, self.fold, is_wide(values)) {
             let ints = Ints::<i64>::of(&value)?;
-            sum_wide(wide, ids, ints.slice().unwrap_or_default(), ints.nulls.as_ref().filter(|n| n.null_count() > 0));
+            sum_wide(wide, ids, &or_else(ints.slice().unwrap_or_default(), ints.nulls.as_ref(), 0));
             return Ok(());
         }
         if let Some(wide) = &mut self.wide {
@@ -154,24 +166,32 @@ impl IntFold {
             return Ok(());
         }
         let ints = Ints::<i64>::of(&value)?;
-        let values = ints.slice().unwrap_or_default();
-        let nulls = ints.nulls.as_ref().filter(|n| n.null_count() > 0);
+        // In place of NULL stands the value that changes nothing.
+        self.update_small(ids, &or_else(ints.slice().unwrap_or_default(), ints.nulls.as_ref(), self.fold.start()));
+        Ok(())
+    }
+
+    fn update_small(&mut self, ids: &Ids<'_>, values: &[i64]) {
         let small = &mut self.small;
         match self.fold {
-            Fold::Sum => sum(small, ids, values, nulls),
-            Fold::Min => each(small, ids, values, nulls, i64::min),
-            Fold::Max => each(small, ids, values, nulls, i64::max),
-            Fold::And => each(small, ids, values, nulls, |a, b| a & b),
-            Fold::Or => each(small, ids, values, nulls, |a, b| a | b),
-            Fold::Xor => each(small, ids, values, nulls, |a, b| a ^ b),
+            Fold::Sum => sum(small, ids, values),
+            Fold::Min => each(small, ids, values, i64::min),
+            Fold::Max => each(small, ids, values, i64::max),
+            Fold::And => each(small, ids, values, |a, b| a & b),
+            Fold::Or => each(small, ids, values, |a, b| a | b),
+            Fold::Xor => each(small, ids, values, |a, b| a ^ b),
         }
-        Ok(())
     }
 
     pub(crate) fn merge(&mut self, other: &IntFold, pairs: &[(u32, u32)]) -> Result<()> {
         self.expect(other.rows, other.most);
         if other.wide.is_some() {
             self.promote();
+        }
+        if self.wide.is_none() {
+            let (ids, values): (Vec<u32>, Vec<i64>) = pairs.iter().map(|(from, to)| (*to, other.small[*from as usize])).unzip();
+            self.update_small(&Ids::Many(&ids), &values);
+            return Ok(());
         }
         for (from, to) in pairs {
             self.add(*to as usize, other.get(*from as usize), other.fold.start().into(), other.wide.is_none())?;
@@ -216,47 +236,37 @@ fn is_wide(values: &ArrayRef) -> bool {
 }
 
 /// Adds 64-bit values to 128-bit sums.
-fn sum_wide(sums: &mut [i128], ids: &Ids<'_>, values: &[i64], nulls: Option<&NullBuffer>) {
-    match (ids, nulls) {
-        (Ids::One(_), None) => {
+fn sum_wide(sums: &mut [i128], ids: &Ids<'_>, values: &[i64]) {
+    match ids {
+        Ids::One(_) => {
             // The halves of so few values fit 64 bits in sum, and their loop vectorizes.
             for values in values.chunks(1 << 30) {
                 let (high, low) =
-                    values.iter().fold((0i64, 0u64), |(high, low), v| (high + (v >> 32), low + u64::from(*v as u32)));
+                    elementwise::fold(values, (0i64, 0u64), |(high, low), v| (high + (v >> 32), low + u64::from(v as u32)));
                 sums[0] += (i128::from(high) << 32) + i128::from(low);
             }
         }
-        (Ids::Many(ids), None) => ids.iter().zip(values).for_each(|(id, v)| sums[*id as usize] += i128::from(*v)),
-        (ids, Some(nulls)) => nulls.valid_indices().for_each(|row| sums[ids.at(row)] += i128::from(values[row])),
+        Ids::Many(ids) => ids.iter().zip(values).for_each(|(id, v)| sums[*id as usize] += i128::from(*v)),
     }
 }
 
 /// A branch-free fold for each row.
-fn each(out: &mut [i64], ids: &Ids<'_>, values: &[i64], nulls: Option<&NullBuffer>, f: impl Fn(i64, i64) -> i64) {
-    match (ids, nulls) {
-        (Ids::One(_), None) => out[0] = values.iter().fold(out[0], |a, b| f(a, *b)),
-        (Ids::Many(ids), None) => {
+fn each(out: &mut [i64], ids: &Ids<'_>, values: &[i64], f: impl Fn(i64, i64) -> i64) {
+    match ids {
+        Ids::One(_) => out[0] = elementwise::fold(values, out[0], f),
+        Ids::Many(ids) => {
             for (id, v) in ids.iter().zip(values) {
                 let slot = &mut out[*id as usize];
                 *slot = f(*slot, *v);
             }
         }
-        (ids, Some(nulls)) => {
-            for (row, v) in values.iter().enumerate() {
-                if nulls.is_valid(row) {
-                    let slot = &mut out[ids.at(row)];
-                    *slot = f(*slot, *v);
-                }
-            }
-        }
     }
 }
 
-fn sum(sums: &mut [i64], ids: &Ids<'_>, values: &[i64], nulls: Option<&NullBuffer>) {
-    match (ids, nulls) {
-        (Ids::One(_), None) => sums[0] = values.iter().fold(sums[0], |a, b| a.wrapping_add(*b)),
-        (Ids::Many(ids), None) => grouped::wrapping_sum(ids, values, None, sums),
-        _ => each(sums, ids, values, nulls, i64::wrapping_add),
+fn sum(sums: &mut [i64], ids: &Ids<'_>, values: &[i64]) {
+    match ids {
+        Ids::One(_) => each(sums, ids, values, i64::wrapping_add),
+        Ids::Many(ids) => grouped::wrapping_sum(ids, values, None, sums),
     }
 }
 
@@ -288,16 +298,20 @@ impl FloatFold {
 
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) {
         let array = values.as_primitive::<Float64Type>();
-        let fold = self.fold;
-        let nulls = array.nulls().filter(|n| n.null_count() > 0);
-        if let (Fold::Sum, None) = (fold, nulls) {
-            return self.sum(ids, array.values());
+        let values = or_else(array.values(), array.nulls(), self.start());
+        if self.fold == Fold::Sum {
+            return self.sum(ids, &values);
         }
-        for (row, v) in array.values().iter().enumerate() {
-            if nulls.is_none_or(|n| n.is_valid(row)) {
-                let slot = &mut self.values[ids.at(row)];
-                *slot = fold.float(*slot, *v);
-            }
+        // With all bits flipped, the largest key is the smallest.
+        let flip = -i64::from(self.fold == Fold::Max);
+        let keys = elementwise::map(&values, |value| total_order(value.to_bits() as i64) ^ flip);
+        let take = |slot: &mut f64, key: i64| {
+            let least = key.min(total_order(slot.to_bits() as i64) ^ flip);
+            *slot = f64::from_bits(total_order(least ^ flip) as u64);
+        };
+        match ids {
+            Ids::One(_) => take(&mut self.values[0], elementwise::fold(&keys, i64::MAX, i64::min)),
+            Ids::Many(ids) => ids.iter().zip(keys).for_each(|(id, key)| take(&mut self.values[*id as usize], key)),
         }
     }
 
@@ -312,7 +326,15 @@ impl FloatFold {
                 }
                 self.values[0] += sums.iter().chain(rest).sum::<f64>();
             }
-            Ids::Many(ids) => ids.iter().zip(values).for_each(|(id, v)| self.values[*id as usize] += v),
+            Ids::Many(ids) if self.values.len() <= 16 && ids.len() >= 1024 => {
+                let mut copies = [[0.0; 8]; 16];
+                ids.iter().zip(values).enumerate().for_each(|(row, (id, v))| copies[*id as usize % 16][row % 8] += v);
+                self.values.iter_mut().zip(copies).for_each(|(sum, copies)| *sum += copies.iter().sum::<f64>());
+            }
+            Ids::Many(ids) => {
+                let sums = self.values.as_mut_slice();
+                ids.iter().zip(values).for_each(|(id, v)| sums[*id as usize] += v);
+            }
         }
     }
 

@@ -26,16 +26,14 @@ fn fold(a: u64, b: u64) -> u64 {
     (product as u64) ^ (product >> 64) as u64
 }
 
-/// Hash of bytes, eight at a time.
-pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
+/// Hash of bytes, eight at a time. Sketches that nodes of two versions merge are made of it, so that it does not change.
+fn hash_bytes(bytes: &[u8]) -> u64 {
     let mut hash = hash_u64(bytes.len() as u64);
     let mut chunks = bytes.chunks_exact(8);
     for chunk in &mut chunks {
         hash = combine(hash, u64::from_le_bytes(chunk.try_into().unwrap_or_default()));
     }
-    let mut last = [0; 8];
-    last[..chunks.remainder().len()].copy_from_slice(chunks.remainder());
-    combine(hash, u64::from_le_bytes(last))
+    combine(hash, chunks.remainder().iter().rev().fold(0, |last, byte| last << 8 | u64::from(*byte)))
 }
 
 /// One hash per row over all columns; equal values hash alike whatever their encoding.

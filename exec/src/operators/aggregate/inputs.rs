@@ -50,16 +50,14 @@ impl Inputs {
 
     pub(super) fn of(plan: &GroupedAggregation, batch: &Batch) -> Result<Inputs> {
         let masks = plan.calls.filters.iter().map(|f| f.filter(batch)).collect::<Result<Vec<_>>>()?;
-        let mut selected: Vec<Batch> = Vec::new();
-        for mask in &masks {
-            let columns = batch.columns.iter().map(|c| Ok(filter(c, mask)?)).collect::<Result<_>>()?;
-            selected.push(Batch { columns, rows: mask.true_count() });
-        }
         let mut all = batch.clone();
         let mut computed = Vec::with_capacity(plan.calls.computed.len());
         for Computed { expression, filter, .. } in &plan.calls.computed {
             let expression = expression.as_ref().ok_or_else(|| Error::Internal("an aggregation without expressions".into()))?;
-            let array = expression.evaluate(filter.map_or(&all, |f| &selected[f]))?;
+            let array = match filter {
+                Some(filter) => expression.evaluate_where(batch, &masks[*filter])?,
+                None => expression.evaluate(&all)?,
+            };
             if filter.is_none() {
                 all.columns.push(array.clone());
             }

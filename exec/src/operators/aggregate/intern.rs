@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, StringViewBuilder};
 use arrow::datatypes::UInt32Type;
+use stoa_functions::masks::or_else;
 
 use super::bytes::ByteSet;
 use crate::expression::same;
@@ -13,7 +14,7 @@ use crate::{CancelToken, Result};
 #[derive(Debug, Default)]
 pub(crate) struct Interner {
     set: ByteSet,
-    /// Codes of the entries of dictionaries seen.
+    /// Codes of the entries of dictionaries seen, and behind them that of NULL.
     dictionaries: Vec<(ArrayRef, Vec<u32>)>,
 }
 
@@ -38,14 +39,8 @@ impl Interner {
         let entries = dictionary.values();
         let keys = dictionary.keys();
         let mut map = self.take_map(entries);
-        match keys.nulls().filter(|n| n.null_count() > 0) {
-            None => out.extend(keys.values().iter().map(|key| map[*key as usize])),
-            Some(nulls) => {
-                let code = |(key, valid): (&u32, bool)| if valid { map[*key as usize] } else { 0 };
-                out.extend(keys.values().iter().zip(nulls.iter()).map(code));
-            }
-        }
-        if out.iter().fold(0, |most, code| most.max(*code)) == UNKNOWN {
+        out.extend(or_else(keys.values(), keys.nulls(), entries.len() as u32).iter().map(|key| map[*key as usize]));
+        if stoa_kernels::elementwise::fold(out, 0, u32::max) == UNKNOWN {
             let strings = crate::batch::canonical(entries, stoa_plan::DataType::Utf8)?;
             let strings = strings.as_string_view();
             for (code, key) in out.iter_mut().zip(keys.values()).filter(|(code, _)| **code == UNKNOWN) {
@@ -69,7 +64,7 @@ impl Interner {
         if self.dictionaries.len() >= REMEMBERED {
             self.dictionaries.remove(0);
         }
-        vec![UNKNOWN; entries.len()]
+        std::iter::repeat_n(UNKNOWN, entries.len()).chain([0]).collect()
     }
 
     /// All strings, by number.

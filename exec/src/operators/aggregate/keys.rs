@@ -6,14 +6,17 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, Float32Array, Float64Array, IntervalMonthDayNanoArray, UInt32Array};
 use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type, IntervalMonthDayNanoType};
+use stoa_functions::masks::{fill_nulls, flags_of};
+use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
+use super::fields::{BitField, pack, unpack};
 use super::hash::combine;
 use super::numbers::StringNumbers;
 use super::texts::{Texts, Views, as_views};
 use crate::batch::columns::gather;
 use crate::expression::{Evaluated, Ints, bounds, from_i64, from_i128};
-use crate::{Bounds, Error, Result};
+use crate::{Bounds, Result};
 
 /// Bits of the number of a string.
 const NUMBER_BITS: u32 = 32;
@@ -22,8 +25,7 @@ const NUMBER_BITS: u32 = 32;
 #[derive(Clone, Copy, Debug)]
 struct Bits {
     word: usize,
-    shift: u32,
-    bits: u32,
+    field: BitField,
 }
 
 /// Where a key is.
@@ -69,6 +71,23 @@ pub(crate) struct KeyRows {
 }
 
 impl KeyRows {
+    pub(crate) fn slice(&self, start: usize, rows: usize) -> KeyRows {
+        let words = self.words.iter().map(|word| word.slice(start, rows)).collect();
+        KeyRows { words, texts: self.texts.iter().map(|text| text.slice(start, rows)).collect() }
+    }
+
+    /// A hash of the keys of each row.
+    pub(crate) fn hashes(&self, rows: usize) -> Result<Vec<u64>> {
+        let mut hashes = vec![0; rows];
+        for word in &self.words {
+            hashes.iter_mut().zip(word.iter()).for_each(|(hash, word)| *hash = combine(*hash, *word));
+        }
+        for text in &self.texts {
+            Views::of(text)?.hash(&mut hashes);
+        }
+        Ok(hashes)
+    }
+
     pub(crate) fn gather(&self, order: &UInt32Array) -> Result<KeyRows> {
         let word = |word: &ScalarBuffer<u64>| order.values().iter().map(|row| word[*row as usize]).collect();
         let texts = self.texts.iter().map(|text| gather(text, order)).collect::<Result<_>>()?;
@@ -98,7 +117,7 @@ impl Room {
         });
         let shift = 64 - self.free[at];
         self.free[at] -= bits;
-        Bits { word: self.words + at, shift, bits }
+        Bits { word: self.words + at, field: BitField { shift, bits } }
     }
 }
 
@@ -164,22 +183,21 @@ impl KeyFormat {
         let (mut out, mut texts) = (vec![vec![0; rows]; self.words], Vec::with_capacity(self.texts));
         for (key, (ty, place)) in keys.iter().zip(&self.keys) {
             match place {
-                KeyEncoding::Packed { base, at } => pack(key, *base, *at, &mut out[at.word])?,
+                KeyEncoding::Packed { base, at } => pack(key, *base, at.field, &mut out[at.word])?,
                 KeyEncoding::Whole { first, words, valid } => {
                     let (values, nulls) = whole_words(key, *words)?;
                     for (word, values) in out[*first..].iter_mut().zip(values) {
                         *word = values;
-                        for row in nulls.iter().flat_map(|nulls| (0..rows).filter(|row| nulls.is_null(*row))) {
-                            word[row] = 0;
-                        }
+                        fill_nulls(word, nulls.as_ref(), 0);
                     }
-                    for (row, word) in out[valid.word].iter_mut().enumerate() {
-                        *word |= u64::from(nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row))) << valid.shift;
-                    }
+                    let flags = nulls.map_or_else(|| vec![1; rows], |nulls| flags_of(nulls.inner()));
+                    elementwise::update_by(&mut out[valid.word], &flags, |word, flag| {
+                        word | u64::from(flag) << valid.field.shift
+                    });
                 }
                 KeyEncoding::Numbered { strings, at } => {
                     let numbers = strings.of(key)?;
-                    out[at.word].iter_mut().zip(numbers).for_each(|(word, number)| *word |= u64::from(number) << at.shift);
+                    out[at.word].iter_mut().zip(numbers).for_each(|(word, number)| *word |= u64::from(number) << at.field.shift);
                 }
                 KeyEncoding::Text(_) => texts.push(as_views(key, *ty)?),
                 KeyEncoding::Nothing => {}
@@ -188,74 +206,28 @@ impl KeyFormat {
         Ok(KeyRows { words: out.into_iter().map(ScalarBuffer::from).collect(), texts })
     }
 
-    /// A hash of the keys of each row: the same for the same keys on every worker and node.
+    /// A hash of the keys of each row: the same for the same keys on every worker.
     pub(crate) fn hashes(&self, rows: &KeyRows, count: usize) -> Result<Vec<u64>> {
-        let mut hashes = vec![0; count];
-        if self.hash_zero {
-            return Ok(hashes);
-        }
-        for word in &rows.words {
-            hashes.iter_mut().zip(word.iter()).for_each(|(hash, word)| *hash = combine(*hash, *word));
-        }
-        for text in &rows.texts {
-            Views::of(text)?.hash(&mut hashes);
-        }
-        Ok(hashes)
+        if self.hash_zero { Ok(vec![0; count]) } else { rows.hashes(count) }
     }
 
     /// Some of the keys of groups as columns.
     pub(crate) fn columns(&self, store: &KeyStore, groups: usize, wanted: Range<usize>) -> Result<Vec<ArrayRef>> {
         let column = |(ty, place): &(DataType, KeyEncoding)| match place {
-            KeyEncoding::Packed { base, at } => {
-                let values = || store.words[at.word][..groups].iter().map(|word| field(*word, *at));
-                let nulls = some_null(values().map(|value| value != 0));
-                let values = values().map(|value| (value.wrapping_sub(1) as i64).wrapping_add(*base));
-                from_i64(values.collect(), nulls, *ty)
-            }
+            KeyEncoding::Packed { base, at } => unpack(&store.words[at.word][..groups], *base, at.field, *ty),
             KeyEncoding::Whole { first, words, valid } => {
-                let nulls = some_null(store.words[valid.word][..groups].iter().map(|word| field(*word, *valid) != 0));
+                let nulls = valid.field.nulls(&store.words[valid.word][..groups]);
                 let words: Vec<&[u64]> = store.words[*first..first + words].iter().map(|word| &word[..groups]).collect();
                 from_words(&words, nulls, *ty)
             }
             KeyEncoding::Numbered { strings, at } => {
-                strings.column(store.words[at.word][..groups].iter().map(|word| field(*word, *at) as u32))
+                strings.column(store.words[at.word][..groups].iter().map(|word| at.field.of(*word) as u32))
             }
             KeyEncoding::Text(at) => store.texts[*at].array(groups, *ty),
             KeyEncoding::Nothing => Ok(arrow::array::new_null_array(&ty.to_arrow(), groups)),
         };
         self.keys[wanted].iter().map(column).collect()
     }
-}
-
-fn some_null(valid: impl Iterator<Item = bool> + Clone) -> Option<NullBuffer> {
-    if valid.clone().all(|valid| valid) { None } else { Some(NullBuffer::from_iter(valid)) }
-}
-
-fn field(word: u64, at: Bits) -> u64 {
-    word >> at.shift & (u64::MAX >> (64 - at.bits.max(1)))
-}
-
-fn pack(key: &ArrayRef, base: i64, at: Bits, words: &mut [u64]) -> Result<()> {
-    let ints = Ints::<i64>::of(&Evaluated::Array(key.clone()))?;
-    let values = ints.slice().unwrap_or_default();
-    let limit = u64::MAX >> (64 - at.bits.max(1));
-    let mut outside = false;
-    let code = |value: &i64| (value.wrapping_sub(base) as u64).wrapping_add(1);
-    match ints.nulls.as_ref().filter(|nulls| nulls.null_count() > 0) {
-        None => {
-            for (word, value) in words.iter_mut().zip(values) {
-                outside |= code(value).wrapping_sub(1) >= limit;
-                *word |= code(value) << at.shift;
-            }
-        }
-        Some(nulls) => {
-            for ((word, value), valid) in words.iter_mut().zip(values).zip(nulls.iter()) {
-                outside |= valid && code(value).wrapping_sub(1) >= limit;
-                *word |= if valid { code(value) } else { 0 } << at.shift;
-            }
-        }
-    }
-    if outside { Err(Error::Internal("a group key is outside its bounds".into())) } else { Ok(()) }
 }
 
 /// Values as one or two words each. Floats have one zero and one NaN, and intervals are by their length, so that equal keys have equal

@@ -4,24 +4,24 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, DictionaryArray, UInt32Array};
-use arrow::buffer::NullBuffer;
 use arrow::datatypes::UInt32Type;
+use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
 use super::MOST_DENSE_BITS;
 use super::entries::EntryGroups;
+use super::fields::{BitField, pack, unpack};
 use super::groups::Choice;
 use super::intern::Interner;
 use super::table::{FREE, GroupTable};
-use crate::expression::{Evaluated, Ints, bounds, from_i64};
-use crate::{CancelToken, Error, Result};
+use crate::expression::bounds;
+use crate::{CancelToken, Result};
 
 /// How one key takes part in the code: `(value - base + 1) << shift`, 0 for NULL.
 #[derive(Debug)]
 struct PackedKey {
     ty: DataType,
-    shift: u32,
-    bits: u32,
+    field: BitField,
     base: i64,
     /// Of a string key.
     strings: Option<Interner>,
@@ -69,10 +69,10 @@ impl PackedGroups {
                 }
                 (128 - (high - low + 1).leading_zeros(), low as i64, None)
             };
-            parts.push(PackedKey { ty: *ty, shift, bits, base, strings });
+            parts.push(PackedKey { ty: *ty, field: BitField { shift, bits }, base, strings });
             shift += bits;
         }
-        let widest: u32 = parts.iter().map(|p| if p.strings.is_some() { p.bits + 10 } else { p.bits }).sum();
+        let widest: u32 = parts.iter().map(|p| if p.strings.is_some() { p.field.bits + 10 } else { p.field.bits }).sum();
         if widest > 64 {
             return None;
         }
@@ -96,7 +96,7 @@ impl PackedGroups {
     }
 
     fn total_bits(&self) -> u32 {
-        self.parts.iter().map(|p| p.bits).sum()
+        self.parts.iter().map(|p| p.field.bits).sum()
     }
 
     pub(crate) fn describe(&self) -> String {
@@ -155,12 +155,10 @@ impl PackedGroups {
         for (part, key) in self.parts.iter().zip(keys) {
             if part.strings.is_some() {
                 let codes = texts.next().unwrap_or_default();
-                for (code, id) in self.scratch.iter_mut().zip(&codes) {
-                    *code |= u64::from(*id) << part.shift;
-                }
+                elementwise::update_by(&mut self.scratch, &codes, |code, id| code | u64::from(id) << part.field.shift);
                 self.text = codes;
             } else {
-                pack(part, key, &mut self.scratch)?;
+                pack(key, part.base, part.field, &mut self.scratch)?;
             }
         }
         ids.clear();
@@ -175,24 +173,25 @@ impl PackedGroups {
 
     /// Gives string keys the bits that they need now.
     fn widen(&mut self) -> Result<bool> {
-        let needed = |p: &PackedKey| p.strings.as_ref().map_or(p.bits, |s| (s.len() as u64).checked_ilog2().map_or(1, |n| n + 1));
-        if self.parts.iter().all(|p| needed(p) <= p.bits) {
+        let needed =
+            |p: &PackedKey| p.strings.as_ref().map_or(p.field.bits, |s| (s.len() as u64).checked_ilog2().map_or(1, |n| n + 1));
+        if self.parts.iter().all(|p| needed(p) <= p.field.bits) {
             return Ok(true);
         }
-        let bits: Vec<u32> = self.parts.iter().map(|p| if needed(p) > p.bits { needed(p) + 2 } else { p.bits }).collect();
+        let bits: Vec<u32> =
+            self.parts.iter().map(|p| if needed(p) > p.field.bits { needed(p) + 2 } else { p.field.bits }).collect();
         if bits.iter().sum::<u32>() > 64 {
             return Ok(false);
         }
-        let old: Vec<(u32, u32)> = self.parts.iter().map(|p| (p.shift, p.bits)).collect();
+        let old: Vec<BitField> = self.parts.iter().map(|p| p.field).collect();
         let mut shift = 0;
         for (part, bits) in self.parts.iter_mut().zip(bits) {
-            (part.shift, part.bits) = (shift, bits);
+            part.field = BitField { shift, bits };
             shift += bits;
         }
         for code in &mut self.codes {
             let was = *code;
-            *code =
-                old.iter().zip(&self.parts).fold(0, |new, ((shift, bits), part)| new | field(was, *shift, *bits) << part.shift);
+            *code = old.iter().zip(&self.parts).fold(0, |new, (old, part)| new | old.of(was) << part.field.shift);
         }
         self.reindex()?;
         Ok(true)
@@ -218,49 +217,14 @@ impl PackedGroups {
 
     fn key(&self, part: &PackedKey) -> Result<ArrayRef> {
         self.cancel.check()?;
-        let values = || self.codes.iter().map(|code| field(*code, part.shift, part.bits));
-        let valid: Vec<bool> = values().map(|v| v != 0).collect();
-        let nulls = if valid.iter().all(|v| *v) { None } else { Some(NullBuffer::from(valid)) };
-        if let Some(strings) = &part.strings {
-            let keys = UInt32Array::new(values().map(|v| (v as u32).saturating_sub(1)).collect(), nulls);
-            if strings.len() == 0 {
-                return Ok(arrow::array::new_null_array(&part.ty.to_arrow(), keys.len()));
-            }
-            return Ok(Arc::new(DictionaryArray::try_new(keys, strings.strings(&self.cancel)?)?));
+        let Some(strings) = &part.strings else { return unpack(&self.codes, part.base, part.field, part.ty) };
+        if strings.len() == 0 {
+            return Ok(arrow::array::new_null_array(&part.ty.to_arrow(), self.codes.len()));
         }
-        from_i64(values().map(|v| (v.wrapping_sub(1) as i64).wrapping_add(part.base)).collect(), nulls, part.ty)
+        let keys = self.codes.iter().map(|code| (part.field.of(*code) as u32).saturating_sub(1));
+        let keys = UInt32Array::new(keys.collect(), part.field.nulls(&self.codes));
+        Ok(Arc::new(DictionaryArray::try_new(keys, strings.strings(&self.cancel)?)?))
     }
-}
-
-fn field(code: u64, shift: u32, bits: u32) -> u64 {
-    if bits == 0 {
-        return 0;
-    }
-    code >> shift & (u64::MAX >> (64 - bits))
-}
-
-fn pack(part: &PackedKey, key: &ArrayRef, codes: &mut [u64]) -> Result<()> {
-    let ints = Ints::<i64>::of(&Evaluated::Array(key.clone()))?;
-    let values = ints.slice().unwrap_or_default();
-    let limit = u64::MAX >> (64 - part.bits.max(1));
-    let mut outside = false;
-    match ints.nulls.as_ref().filter(|n| n.null_count() > 0) {
-        None => {
-            for (code, v) in codes.iter_mut().zip(values) {
-                let part_code = (v.wrapping_sub(part.base) as u64).wrapping_add(1);
-                outside |= part_code > limit || part_code == 0;
-                *code |= part_code << part.shift;
-            }
-        }
-        Some(nulls) => {
-            for ((code, v), valid) in codes.iter_mut().zip(values).zip(nulls.iter()) {
-                let part_code = if valid { (v.wrapping_sub(part.base) as u64).wrapping_add(1) } else { 0 };
-                outside |= part_code > limit || (valid && part_code == 0);
-                *code |= part_code << part.shift;
-            }
-        }
-    }
-    if outside { Err(Error::Internal("a group key is outside its bounds".into())) } else { Ok(()) }
 }
 
 /// Codes up to which a direct array grows with its largest code; then it gets its full size at once, of pages that are zero anyway.
@@ -279,18 +243,14 @@ fn make_room(map: &mut Vec<u32>, bits: u32, code: usize) {
 }
 
 fn dense(map: &mut Vec<u32>, bits: u32, known: &mut Vec<u64>, codes: &[u64], ids: &mut [u32]) {
-    let most = codes.iter().fold(0, |most, code| most.max(*code)) as usize;
+    let most = elementwise::fold(codes, 0, |all, code| all | code) as usize;
     if most >= map.len() && !codes.is_empty() {
         make_room(map, bits, most);
     }
     let map = map.as_mut_slice();
     // First what is known, without branches, so that cache misses overlap; then, if there are new groups, all rows once more.
-    let mut missing = 0;
-    for (id, code) in ids.iter_mut().zip(codes) {
-        *id = map[*code as usize].wrapping_sub(1);
-        missing |= u32::from(*id == FREE);
-    }
-    if missing == 0 {
+    ids.iter_mut().zip(codes).for_each(|(id, code)| *id = map[*code as usize].wrapping_sub(1));
+    if elementwise::fold(ids, 0, u32::max) != FREE {
         return;
     }
     // New groups come at random among the rows: the code of each row is written as that of the next group, which stays if it is new.

@@ -3,7 +3,7 @@
 //! A call is one or more slots (AVG is a sum and a count), and calls share equal slots.
 
 use arrow::array::{Array, ArrayRef};
-use arrow::buffer::NullBuffer;
+use stoa_functions::masks::nulls_of;
 use stoa_plan::DataType;
 
 use super::folds::{BytesFold, Counts, FloatFold, Fold, IntFold};
@@ -117,13 +117,7 @@ impl Slot {
     pub(crate) fn update(&mut self, ids: &Ids<'_>, args: &[ArrayRef]) -> Result<()> {
         let first = || args.first().ok_or_else(mismatch);
         match self {
-            Slot::Count(slot) => {
-                let mut nulls: Option<NullBuffer> = None;
-                for arg in args {
-                    nulls = NullBuffer::union(nulls.as_ref(), arg.logical_nulls().as_ref());
-                }
-                slot.add(ids, nulls.as_ref());
-            }
+            Slot::Count(slot) => slot.add(ids, nulls_of(args).as_ref()),
             Slot::Ints(slot) => slot.update(ids, first()?)?,
             Slot::Floats(slot) => slot.update(ids, first()?),
             Slot::Bytes(slot) => slot.update(ids, &flat(first()?)?),

@@ -13,11 +13,15 @@ use super::inputs::Inputs;
 use super::one_row;
 use super::parts::{Overflow, RadixPartitions};
 use super::slot::{Ids, Slot};
+use super::sums;
 use super::waiting::EncodedRows;
+use crate::batch::selected::Kept;
 use crate::{Batch, Error, Result};
 
 /// Rows that a call keeps at least before those that it will not pick are left out.
 const MANY: usize = 64 * 1024;
+/// Rows of a batch for each group from which on sums are taken together.
+const ROWS_A_GROUP: usize = 8;
 
 /// The groups seen so far by one worker.
 #[derive(Debug)]
@@ -178,6 +182,7 @@ impl AggregateState {
         let one = self.groups.is_one();
         let count = self.groups.len();
         let mut filtered: Vec<Option<Vec<u32>>> = vec![None; inputs.masks.len()];
+        let (few, mut together) = (!one && self.plan.choice.pack && count * ROWS_A_GROUP <= rows, vec![]);
         for (slot, plan) in self.slots.iter_mut().zip(&self.plan.calls.slots) {
             slot.resize(count);
             if plan.list.is_some() {
@@ -186,14 +191,21 @@ impl AggregateState {
             let args: Vec<ArrayRef> = plan.args.iter().map(|a| inputs.computed[*a].clone()).collect();
             let ids = match plan.filter {
                 None if one => Ids::One(rows),
+                None if few && sums::is_sum(slot, rows) => {
+                    together.push((slot, args));
+                    continue;
+                }
                 None => Ids::Many(&self.ids),
                 Some(f) if one => Ids::One(inputs.masks[f].true_count()),
                 Some(f) => {
-                    let kept = || inputs.masks[f].values().set_indices().map(|row| self.ids[row]).collect();
+                    let kept = || Kept::new(&inputs.masks[f]).values(&self.ids);
                     Ids::Many(filtered[f].get_or_insert_with(kept))
                 }
             };
             slot.update(&ids, &args)?;
+        }
+        if few {
+            sums::update(&self.ids, count, together)?;
         }
         self.thin(count)
     }

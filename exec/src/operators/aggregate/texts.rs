@@ -7,14 +7,18 @@ use arrow::array::{Array, ArrayRef, AsArray, BinaryViewArray, StringViewArray};
 use arrow::buffer::{Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::cast;
 use arrow::datatypes::DataType as Arrow;
+use stoa_kernels::hash::hash_bytes;
 use stoa_plan::DataType;
 
+use super::hash::combine;
 use crate::{Error, Result};
 
 /// The view of NULL; no string is that long.
 const NULL: u128 = u128::MAX;
 /// Bytes that buffers may hold besides the strings of groups before the strings are copied out of them.
 const SLACK: usize = 64 << 20;
+/// Bytes of strings that are in the cache.
+const CACHED: usize = 1 << 20;
 
 /// One string or byte string per group.
 #[derive(Debug, Default)]
@@ -51,6 +55,21 @@ fn bytes(view: u128, buffers: &[Buffer]) -> Option<&[u8]> {
     buffers.get(buffer_of(view))?.as_slice().get(start..start + length(view))
 }
 
+/// Loads long strings into the cache. Nothing waits for one of these loads, where a comparison would.
+fn touch(views: &[u128], buffers: &[Buffer]) {
+    let strings = views.iter().filter(|view| is_long(**view)).filter_map(|view| bytes(*view, buffers));
+    std::hint::black_box(strings.fold(0, |all, bytes| all ^ bytes[0] ^ bytes[bytes.len() - 1]));
+}
+
+/// Whether two views, each with its buffers, are of the same string.
+#[inline]
+fn are_equal((a, of_a): (u128, &[Buffer]), (b, of_b): (u128, &[Buffer])) -> bool {
+    if !is_long(a) {
+        return a == b;
+    }
+    a as u64 == b as u64 && bytes(a, of_a).zip(bytes(b, of_b)).is_some_and(|(a, b)| std::ptr::eq(a, b) || a == b)
+}
+
 /// A buffer of a batch that is none of ours.
 const FOREIGN: u32 = u32::MAX;
 
@@ -84,9 +103,18 @@ impl<'a> Views<'a> {
         if self.nulls.is_some_and(|nulls| nulls.is_null(row)) { NULL } else { self.views[row] }
     }
 
+    /// Clears the flag of each pair of one of these rows and one of `other` whose strings differ. The views of `other` are loaded first,
+    /// then a byte of each string, so that cache misses overlap.
+    pub(crate) fn compare(&self, other: &Views<'_>, pairs: &[(u32, u32)], equal: &mut [bool]) {
+        let known: Vec<u128> = pairs.iter().map(|(_, row)| other.at(*row as usize)).collect();
+        touch(&known, other.buffers);
+        for ((equal, (row, _)), known) in equal.iter_mut().zip(pairs).zip(known) {
+            *equal &= are_equal((self.at(*row as usize), self.buffers), (known, other.buffers));
+        }
+    }
+
     /// A hash of the string of each row, combined with those so far.
     pub(crate) fn hash(&self, hashes: &mut [u64]) {
-        use super::hash::{combine, hash_bytes};
         for (row, hash) in hashes.iter_mut().enumerate() {
             let view = self.at(row);
             let long = if is_long(view) { bytes(view, self.buffers) } else { None };
@@ -132,12 +160,17 @@ impl Texts {
 
     /// Calls `differs` with each row whose string is not that of its group, until it returns false.
     pub(crate) fn differing(&self, strings: &Views<'_>, ids: &[u32], mut differs: impl FnMut(usize) -> bool) {
-        let number = |b: &Buffer| self.numbers.get(&(b.as_ptr() as usize, b.len())).copied().unwrap_or(FOREIGN);
-        let ours: Vec<u32> = strings.buffers.iter().map(number).collect();
-        for (row, id) in ids.iter().enumerate() {
-            let (view, known) = (strings.at(row), self.views[*id as usize]);
-            let same = view == known && !is_long(view) || is_long(view) && self.same(known, view, &ours, strings.buffers);
-            if !same && !differs(row) {
+        let known: Vec<u128> = ids.iter().map(|id| self.views[*id as usize]).collect();
+        if self.held > CACHED {
+            // A row that has just made its group is not compared.
+            let far = |(row, known): &(usize, &u128)| strings.views[*row] >> 96 != **known >> 96;
+            let (ours, theirs): (Vec<u128>, Vec<u128>) =
+                known.iter().enumerate().filter(far).map(|(row, known)| (*known, strings.at(row))).unzip();
+            touch(&ours, &self.buffers);
+            touch(&theirs, strings.buffers);
+        }
+        for (row, known) in known.into_iter().enumerate() {
+            if !are_equal((strings.at(row), strings.buffers), (known, &self.buffers)) && !differs(row) {
                 return;
             }
         }
@@ -145,20 +178,7 @@ impl Texts {
 
     /// Whether the string of a row is that of a group.
     pub(crate) fn is(&self, group: u32, strings: &Views<'_>, row: usize) -> bool {
-        let (view, known) = (strings.at(row), self.views[group as usize]);
-        if !is_long(view) {
-            view == known
-        } else {
-            self.same(known, view, &vec![FOREIGN; strings.buffers.len()], strings.buffers)
-        }
-    }
-
-    /// Whether a long view of a batch is of the same string as one of ours: mostly it is of the same place in the same buffer.
-    #[inline]
-    fn same(&self, known: u128, view: u128, ours: &[u32], theirs: &[Buffer]) -> bool {
-        known as u64 == view as u64
-            && known != NULL
-            && (known == with_buffer(view, ours[buffer_of(view)]) || bytes(known, &self.buffers) == bytes(view, theirs))
+        are_equal((strings.at(row), strings.buffers), (self.views[group as usize], &self.buffers))
     }
 
     fn keep(&mut self, buffer: &Buffer) -> u32 {

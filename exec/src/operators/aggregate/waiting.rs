@@ -76,12 +76,11 @@ impl EncodedRows {
     }
 
     pub(super) fn slice(&self, start: usize, rows: usize) -> EncodedRows {
-        let words = self.keys.words.iter().map(|word| word.slice(start, rows)).collect();
         let sliced = |arrays: &[ArrayRef]| arrays.iter().map(|array| array.slice(start, rows)).collect();
         let masks = self.inputs.masks.iter().map(|mask| mask.slice(start, rows)).collect();
         EncodedRows {
             rows,
-            keys: KeyRows { words, texts: sliced(&self.keys.texts) },
+            keys: self.keys.slice(start, rows),
             hashes: self.hashes.slice(start, rows),
             inputs: Inputs { computed: sliced(&self.inputs.computed), masks },
         }

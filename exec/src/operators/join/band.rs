@@ -4,13 +4,14 @@
 //! up to a value of `first`; and as the largest `last` so far never falls, for those from a row on.
 
 use std::borrow::Cow;
+use std::hint::select_unpredictable;
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{Float32Type, Float64Type};
 
 use super::index::Index;
 use super::keys::{Integers, integers};
-use crate::expression::Expression;
+use crate::expression::{Expression, total_order};
 use crate::operators::sort::order::sort_parts;
 use crate::{Batch, CancelToken, Result};
 
@@ -57,15 +58,12 @@ pub(crate) struct Span {
     end: i64,
 }
 
-/// An entry of an index: code, value and row.
-type Entry = (u64, i64, u32);
+/// An entry of an index: value and row.
+type Entry = (i64, u32);
 
 /// Numbers that compare as the values do.
 fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
-    let of_float = |value: f64| {
-        let bits = if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits() as i64;
-        bits ^ ((bits >> 63) as u64 >> 1) as i64
-    };
+    let of_float = |value: f64| total_order(if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits() as i64);
     let valid = || array.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
     if let Some(floats) = array.as_primitive_opt::<Float64Type>() {
         return Some(Integers { values: Cow::Owned(floats.values().iter().map(|v| of_float(*v)).collect()), valid: valid() });
@@ -86,23 +84,18 @@ impl Band {
         let Some(values) = ordered(&rows.columns[columns.value]) else { return Ok(None) };
         let ends = columns.end.map(|end| ordered(&rows.columns[end]));
         let Some(ends) = ends.map_or(Some(None), |ends| ends.map(Some)) else { return Ok(None) };
-        let Some((starts, codes, rows)) = index.entries().filter(|(starts, _, rows)| rows.len() >= starts.len() * ROWS_PER_KEY)
-        else {
+        let Some((starts, rows)) = index.entries().filter(|(starts, rows)| rows.len() >= starts.len() * ROWS_PER_KEY) else {
             return Ok(None);
         };
         let value = |row: u32| {
             if values.valid.as_ref().is_none_or(|v| v.is_valid(row as usize)) { values.values[row as usize] } else { i64::MIN }
         };
-        let code = |at: usize| codes.as_ref().map_or(0, |codes| codes[at]);
-        let mut entries: Vec<Entry> = rows.iter().enumerate().map(|(at, row)| (code(at), value(*row), *row)).collect();
+        let mut entries: Vec<Entry> = rows.iter().map(|row| (value(*row), *row)).collect();
         sort_parts(&starts, &mut entries, &Ord::cmp, cancel)?;
-        rows.iter_mut().zip(&entries).for_each(|(row, entry)| *row = entry.2);
-        if let Some(codes) = codes {
-            codes.iter_mut().zip(&entries).for_each(|(code, entry)| *code = entry.0);
-        }
+        rows.iter_mut().zip(&entries).for_each(|(row, entry)| *row = entry.1);
         let complete = values.valid.is_none() && ends.is_none();
         let ends = ends.map_or(vec![], |ends| largest(&starts, &entries, &ends));
-        Ok(Some(Band { values: entries.into_iter().map(|entry| entry.1).collect(), ends, complete }))
+        Ok(Some(Band { values: entries.into_iter().map(|entry| entry.0).collect(), ends, complete }))
     }
 
     /// Bytes that it holds.
@@ -110,32 +103,51 @@ impl Band {
         (self.values.len() + self.ends.len()) * 8
     }
 
-    /// The entries of a key that are in a span, and others where ends overlap.
-    #[inline]
-    pub fn narrowed(&self, (start, end): (usize, usize), span: &Span) -> (usize, usize) {
-        let values = &self.values[start..end];
-        let mut from = if span.low == i64::MIN { 0 } else { values.partition_point(|value| *value < span.low) };
-        let to = values.partition_point(|value| *value <= span.high);
-        if !self.ends.is_empty() {
-            from = from.max(self.ends[start..end].partition_point(|end| *end < span.end));
+    /// Narrows the entries of each probe row's key to those that are in its span, and others where ends overlap.
+    pub fn narrow(&self, ranges: &mut [(u32, u32)], spans: &[Span]) {
+        for (ranges, spans) in ranges.chunks_mut(SEARCHES).zip(spans.chunks(SEARCHES)) {
+            let ends = partition_points(&self.values, ranges, |row, value| value <= spans[row].high);
+            ranges.iter_mut().zip(ends).for_each(|(range, end)| range.1 = end);
+            if spans.iter().any(|span| span.low > i64::MIN) {
+                let starts = partition_points(&self.values, ranges, |row, value| value < spans[row].low);
+                ranges.iter_mut().zip(starts).for_each(|(range, start)| range.0 = start);
+            }
+            if !self.ends.is_empty() {
+                let starts = partition_points(&self.ends, ranges, |row, end| end < spans[row].end);
+                ranges.iter_mut().zip(starts).for_each(|(range, start)| range.0 = start);
+            }
         }
-        (start + from, start + to.max(from))
     }
+}
+
+/// Binary searches that take their steps together, so that their cache misses overlap.
+const SEARCHES: usize = 32;
+
+/// In each range the first entry that is not before what its row looks for.
+fn partition_points(values: &[i64], ranges: &[(u32, u32)], is_before: impl Fn(usize, i64) -> bool) -> [u32; SEARCHES] {
+    let mut open = [(0, 0); SEARCHES];
+    open[..ranges.len()].copy_from_slice(ranges);
+    let longest = ranges.iter().map(|(start, end)| end - start).max().unwrap_or(0);
+    for _ in 0..u32::BITS - longest.leading_zeros() {
+        for (row, (start, end)) in open[..ranges.len()].iter_mut().enumerate() {
+            let middle = start.midpoint(*end);
+            let before = (middle < *end) & is_before(row, values[(middle as usize).min(values.len() - 1)]);
+            (*start, *end) = (select_unpredictable(before, middle + 1, *start), select_unpredictable(before, *end, middle));
+        }
+    }
+    open.map(|(start, _)| start)
 }
 
 /// The largest end up to each entry of its key.
 fn largest(starts: &[usize], entries: &[Entry], ends: &Integers<'_>) -> Vec<i64> {
     let mut largest = Vec::with_capacity(entries.len());
     for key in starts.array_windows().map(|[start, end]| &entries[*start..*end]) {
-        // Where ends are NULL nothing is known; codes that share a bucket each begin again.
-        for same in key.chunk_by(|a, b| a.0 == b.0) {
-            largest.extend(same.iter().scan(i64::MIN, |most, (_, _, row)| {
-                let row = *row as usize;
-                *most =
-                    (*most).max(if ends.valid.as_ref().is_none_or(|v| v.is_valid(row)) { ends.values[row] } else { i64::MIN });
-                Some(*most)
-            }));
-        }
+        // Where ends are NULL nothing is known.
+        largest.extend(key.iter().scan(i64::MIN, |most, (_, row)| {
+            let row = *row as usize;
+            *most = (*most).max(if ends.valid.as_ref().is_none_or(|v| v.is_valid(row)) { ends.values[row] } else { i64::MIN });
+            Some(*most)
+        }));
     }
     largest
 }

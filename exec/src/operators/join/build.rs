@@ -3,15 +3,16 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
-use arrow::buffer::NullBuffer;
 use arrow::datatypes::UInt32Type;
 use rayon::iter::{IntoParallelIterator, ParallelIterator};
+use stoa_functions::masks::nulls_of;
 use stoa_plan::DataType;
 
 use super::band::{Band, BandColumns};
 use super::extremes::Comparison;
+use super::hashed::KeyTable;
 use super::index::{Index, Question};
-use super::keys::{BatchKeys, KeyForm, integers};
+use super::keys::{KeyForm, integers};
 use super::members::Members;
 use super::parted::{Gathered, StoredSide, room};
 use super::table::{Bits, JoinTable};
@@ -19,7 +20,7 @@ use super::{Fate, Shape};
 use crate::batch::canonical;
 use crate::batch::columns::{concat_column, distinct_bytes};
 use crate::operators::sink::{Collected, Sink, in_order};
-use crate::{Batch, CancelToken, Layout, QueryContext, Reservation, Result};
+use crate::{Batch, CancelToken, Error, Layout, QueryContext, Reservation, Result};
 
 /// Bits of the numbers of dictionary entries that are grouped by directly.
 const FEW_BITS: u32 = 12;
@@ -81,20 +82,18 @@ impl TablePlan {
         let held = distinct_bytes(&all);
         let types: Vec<DataType> = self.keys.iter().map(|(_, ty)| *ty).collect();
         let keys = self.keys(&all);
-        let form = KeyForm::choose(&keys, &types, self.null_equals_null)?;
-        let nulls = keys.iter().fold(None, |n, k| NullBuffer::union(n.as_ref(), k.logical_nulls().as_ref()));
-        let row_keys = form.keys(&keys, all.rows, &ctx.cancel)?;
-        drop(keys);
-        ctx.cancel.check()?;
-        let (mut index, ranks) = self.index(ctx, &form, row_keys, &all)?;
-        let form = if matches!(index, Index::All(_)) { KeyForm::None } else { form };
+        let rows = u32::try_from(all.rows).ok().filter(|rows| *rows < u32::MAX);
+        let rows = rows.ok_or_else(|| Error::Unsupported("join build sides of more than 4 billion rows".into()))?;
+        let (form, codes, slots) = KeyForm::new(&keys, &types, rows, self.null_equals_null, ctx)?;
+        let nulls = nulls_of(&keys);
+        let (mut index, ranks) = if keys.is_empty() { (Index::All(rows), None) } else { self.index(ctx, codes, slots, &all)? };
         let band = match self.band.filter(|_| !ctx.settings.no_fast_paths) {
             Some(columns) => Band::new(&mut index, columns, &all, &ctx.cancel)?,
             None => None,
         };
         all.columns.truncate(if matches!(index, Index::Members(_) | Index::Extremes(_)) { 0 } else { self.kept });
         let more = ranks.as_ref().map_or(0, Members::memory) + band.as_ref().map_or(0, Band::memory);
-        reservation.resize(held + index.memory() + more)?;
+        reservation.resize(held + index.memory() + form.table().map_or(0, KeyTable::memory) + more)?;
         Ok(JoinTable {
             columns: all.columns,
             by_row: vec![],
@@ -133,20 +132,16 @@ impl TablePlan {
     }
 
     /// The index over the keys, as far as the join asks for it.
-    fn index(&self, ctx: &QueryContext, form: &KeyForm, keys: BatchKeys, rows: &Batch) -> Result<(Index, Option<Members>)> {
-        let (settings, cancel) = (&ctx.settings, &ctx.cancel);
-        let mut codes = match keys {
-            BatchKeys::Codes(codes) => codes,
-            BatchKeys::Rows(rows, valid) => return Ok((Index::of_bytes(rows, valid.as_ref(), settings, cancel)?, None)),
-        };
+    fn index(&self, ctx: &QueryContext, mut codes: Vec<u64>, slots: usize, rows: &Batch) -> Result<(Index, Option<Members>)> {
         let comparison = self.comparison.filter(|_| self.shape.first_match_only());
         let values = comparison.and_then(|c| Some((c, integers(&rows.columns[c.build], false)?)));
         let question = match &values {
+            _ if ctx.settings.no_fast_paths => Question::Rows,
             Some((comparison, values)) => Question::Compares(*comparison, values),
             None if self.shape.first_match_only() && !self.has_residual => Question::Any,
             None => Question::Rows,
         };
-        Index::of_codes(&mut codes, form.codes(), question, settings, cancel)
+        Index::new(&mut codes, slots, question, &ctx.cancel)
     }
 }
 
@@ -194,6 +189,7 @@ impl<'a> BuildSink<'a> {
 
 impl Sink for BuildSink<'_> {
     type Local = Building;
+    const KEEPS_ORDER: bool = false;
 
     fn local(&self) -> Result<Building> {
         let reservation = self.ctx.memory.reserve("a join");

@@ -1,23 +1,26 @@
-//! Join keys in a form that compares fast.
+//! Join keys as dense codes, by which an index finds their rows.
 //!
 //! Keys that are integers at heart (integers, dates, timestamps, decimals of 64 bits, booleans, floats by their bits) are packed into
 //! one `u64` code a row: each key's distance from the build side's minimum, side by side. A probe row whose key is outside the build
-//! side's range has no code, nor has one with a NULL unless NULLs are equal. Everything else is compared in arrow's row format.
+//! side's range has no code, nor has one with a NULL unless NULLs are equal. Packed codes that are too sparse, and all other keys,
+//! get their codes from a hash table.
 
 use std::borrow::Cow;
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray, new_null_array};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{
     DataType as Arrow, Date32Type, Decimal64Type, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type,
     Int64Type, Time64MicrosecondType, TimestampMicrosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
-use arrow::row::{RowConverter, Rows, SortField};
-use stoa_functions::by_length;
+use stoa_functions::masks::{fill_nulls, nulls_of, or_else, passing};
+use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
-use crate::batch::canonical;
-use crate::{CancelToken, Result};
+use super::hashed::KeyTable;
+use crate::expression::same;
+use crate::operators::aggregate::{KeyFormat, KeyRows};
+use crate::{Bounds, Error, QueryContext, Result};
 
 /// The code of a row that matches nothing.
 pub(crate) const NO_CODE: u64 = u64::MAX;
@@ -37,14 +40,35 @@ pub(crate) fn common_type(a: DataType, b: DataType) -> DataType {
     }
 }
 
-/// How keys are compared, chosen by the build side.
+/// Packed codes are dense if there are at most so many for each build row: as bits with ranks they take what a hash table does;
+const DENSE_CODES_PER_ROW: u64 = 256;
+/// or so many in any case: a megabyte of bits.
+const DENSE_CODES_ANYWAY: u64 = 1 << 23;
+
+/// How keys get their codes, chosen by the build side.
 pub(crate) enum KeyForm {
-    /// No equality: every pair is a candidate.
-    None,
-    /// Codes of integers.
+    /// Packed integers are the codes. Without keys, all rows have the code 0.
+    Dense(Vec<KeyCode>),
+    /// A hash table has them.
+    Hashed(HashedKeys, KeyTable),
+}
+
+/// The form of keys in a hash table.
+pub(crate) enum HashedKeys {
+    /// Integers in one word.
     Packed(Vec<KeyCode>),
-    /// Row format.
-    Rows { converter: RowConverter, types: Vec<DataType>, null_equals_null: bool },
+    /// Words and strings.
+    Wide { format: KeyFormat, null_equals_null: bool },
+}
+
+/// The codes of the entries of the dictionary that a worker has probed with last.
+#[derive(Default)]
+pub(crate) struct EntryCodes {
+    entries: Option<ArrayRef>,
+    /// Rows that have come with it.
+    rows: usize,
+    /// One for each entry, then that of NULL; empty until enough rows have come.
+    codes: Vec<u64>,
 }
 
 /// One key of a packed code.
@@ -60,14 +84,6 @@ pub(crate) struct KeyCode {
     pub null: Option<u64>,
 }
 
-/// Keys of the rows of a batch.
-pub(crate) enum BatchKeys {
-    /// One code a row, or [`NO_CODE`].
-    Codes(Vec<u64>),
-    /// One byte string a row; false in the mask: matches nothing.
-    Rows(Rows, Option<NullBuffer>),
-}
-
 /// Integer values of an array, and which of them are there.
 pub(crate) struct Integers<'a> {
     pub values: Cow<'a, [i64]>,
@@ -78,7 +94,7 @@ pub(crate) struct Integers<'a> {
 pub(crate) fn integers(array: &ArrayRef, wrap: bool) -> Option<Integers<'_>> {
     macro_rules! widen {
         ($ty:ty) => {
-            Cow::Owned(array.as_primitive::<$ty>().values().iter().map(|v| *v as i64).collect())
+            Cow::Owned(elementwise::map(array.as_primitive::<$ty>().values(), |v| v as i64))
         };
     }
     let mut valid = array.nulls().filter(|n| n.null_count() > 0).cloned();
@@ -130,89 +146,117 @@ fn too_wide(array: &ArrayRef) -> Vec<usize> {
 }
 
 impl KeyForm {
-    /// Chooses the form for the build side's key columns.
-    pub fn choose(columns: &[ArrayRef], types: &[DataType], null_equals_null: bool) -> Result<KeyForm> {
-        if columns.is_empty() {
-            return Ok(KeyForm::None);
-        }
-        if let Some(parts) = packed_parts(columns, null_equals_null) {
-            return Ok(KeyForm::Packed(parts));
-        }
-        let fields = types.iter().map(|ty| SortField::new(ty.to_arrow())).collect();
-        Ok(KeyForm::Rows { converter: RowConverter::new(fields)?, types: types.to_vec(), null_equals_null })
+    /// The form for the build side's key columns, the code of each of its rows, and the number that all codes are below.
+    pub fn new(
+        columns: &[ArrayRef],
+        types: &[DataType],
+        rows: u32,
+        null_equals_null: bool,
+        ctx: &QueryContext,
+    ) -> Result<(KeyForm, Vec<u64>, usize)> {
+        let hash_zero = ctx.settings.hash_zero;
+        let most = (u64::from(rows) * DENSE_CODES_PER_ROW).max(DENSE_CODES_ANYWAY);
+        let count = |parts: &[KeyCode]| parts.last().map_or(1, |p| (p.null.unwrap_or(p.range) + 1) << p.shift);
+        let form = match packed_parts(columns, null_equals_null) {
+            Some(parts) if parts.is_empty() || count(&parts) <= most && !ctx.settings.no_fast_paths && !hash_zero => {
+                let (codes, count) = (packed(&parts, columns, rows as usize)?, count(&parts) as usize);
+                return Ok((KeyForm::Dense(parts), codes, count));
+            }
+            Some(parts) => HashedKeys::Packed(parts),
+            None => {
+                let types: Vec<_> = types.iter().map(|ty| (*ty, Bounds::default())).collect();
+                HashedKeys::Wide { format: KeyFormat::new(&types, hash_zero), null_equals_null }
+            }
+        };
+        let (keys, valid) = form.encode(columns, rows as usize)?;
+        let (table, codes) = KeyTable::new(keys, rows, valid.as_ref(), hash_zero, &ctx.cancel)?;
+        Ok((KeyForm::Hashed(form, table), codes, rows as usize))
     }
 
-    /// The keys of a batch; `columns` are its key columns.
-    pub fn keys(&self, columns: &[ArrayRef], rows: usize, cancel: &CancelToken) -> Result<BatchKeys> {
+    /// The code of each row of a probing batch, or [`NO_CODE`]. The entries of a dictionary are looked up once, when its rows have
+    /// cost a good part of that.
+    pub fn codes(&self, columns: &[ArrayRef], rows: usize, known: &mut EntryCodes) -> Result<Vec<u64>> {
+        let [column] = columns else { return self.look_up(columns, rows) };
+        let Some(dictionary) = column.as_dictionary_opt::<UInt32Type>() else { return self.look_up(columns, rows) };
+        let entries = dictionary.values();
+        if !known.entries.as_ref().is_some_and(|known| same(known, entries)) {
+            *known = EntryCodes { entries: Some(entries.clone()), rows: 0, codes: vec![] };
+        }
+        known.rows += rows;
+        if known.rows * 2 < entries.len() {
+            return self.look_up(columns, rows);
+        }
+        if known.codes.is_empty() {
+            known.codes = self.look_up(std::slice::from_ref(entries), entries.len())?;
+            known.codes.extend(self.look_up(&[new_null_array(entries.data_type(), 1)], 1)?);
+        }
+        let keys = or_else(dictionary.keys().values(), dictionary.nulls(), entries.len() as u32);
+        Ok(keys.iter().map(|key| known.codes[*key as usize]).collect())
+    }
+
+    fn look_up(&self, columns: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
         match self {
-            KeyForm::None => Ok(BatchKeys::Codes(vec![0; rows])),
-            KeyForm::Packed(parts) => {
-                let mut codes = vec![0; rows];
-                for (part, column) in parts.iter().zip(columns) {
-                    let Some(integers) = integers(column, true) else {
-                        return Err(crate::Error::Internal(format!("a join key of type {}", column.data_type())));
-                    };
-                    part.add(&integers, &mut codes);
-                    for i in too_wide(column).into_iter().filter(|i| column.is_valid(*i)) {
-                        codes[i] = NO_CODE;
-                    }
-                }
-                Ok(BatchKeys::Codes(codes))
-            }
-            KeyForm::Rows { converter, types, null_equals_null } => {
-                let columns =
-                    columns.iter().zip(types).map(|(c, ty)| Ok(by_length(canonical(c, *ty)?))).collect::<Result<Vec<_>>>()?;
-                let mut converted = converter.empty_rows(rows, 0);
-                for piece in cancel.pieces(rows) {
-                    let piece = piece?;
-                    let part: Vec<ArrayRef> = columns.iter().map(|c| c.slice(piece.start, piece.len())).collect();
-                    converter.append(&mut converted, &part)?;
-                    if piece.start == 0 && rows > piece.len() {
-                        // All of it now, instead of copies of what is there whenever it has doubled.
-                        let bytes: usize = converted.lengths().sum();
-                        converted.reserve(rows, bytes.saturating_mul(rows / piece.len() + 1));
-                    }
-                }
-                let valid = if *null_equals_null {
-                    None
-                } else {
-                    columns.iter().fold(None, |all, c| NullBuffer::union(all.as_ref(), c.logical_nulls().as_ref()))
-                };
-                Ok(BatchKeys::Rows(converted, valid))
+            KeyForm::Dense(parts) => packed(parts, columns, rows),
+            KeyForm::Hashed(form, table) => {
+                let (keys, valid) = form.encode(columns, rows)?;
+                table.codes(&keys, rows, valid.as_ref())
             }
         }
     }
 
-    /// Number of codes if the keys are packed: all codes are below it.
-    pub fn codes(&self) -> Option<u64> {
-        match self {
-            KeyForm::None | KeyForm::Rows { .. } => None,
-            KeyForm::Packed(parts) => {
-                parts.last().and_then(|p| (p.range + u64::from(p.null.is_some())).checked_add(1)?.checked_mul(1 << p.shift))
-            }
-        }
+    /// The hash table, if there is one.
+    pub fn table(&self) -> Option<&KeyTable> {
+        if let KeyForm::Hashed(_, table) = self { Some(table) } else { None }
     }
 }
 
-impl KeyCode {
-    /// Adds this key to the codes of rows.
-    fn add(&self, integers: &Integers<'_>, codes: &mut [u64]) {
-        let (min, range, shift) = (self.min as u64, self.range, self.shift);
-        let absent: Vec<(usize, u64)> = match &integers.valid {
-            Some(valid) => (!valid.inner()).set_indices().map(|i| (i, codes[i])).collect(),
-            None => vec![],
+impl HashedKeys {
+    /// The keys of rows, and which of them may have a match.
+    fn encode(&self, columns: &[ArrayRef], rows: usize) -> Result<(KeyRows, Option<NullBuffer>)> {
+        let (keys, valid) = match self {
+            HashedKeys::Packed(parts) => {
+                let codes = packed(parts, columns, rows)?;
+                let valid = NullBuffer::new(passing(&codes, |code| code != NO_CODE));
+                (KeyRows { words: vec![codes.into()], texts: vec![] }, Some(valid))
+            }
+            HashedKeys::Wide { format, null_equals_null } => {
+                (format.encode(columns, rows)?, nulls_of(columns).filter(|_| !null_equals_null))
+            }
         };
-        for (code, value) in codes.iter_mut().zip(integers.values.iter()) {
-            let distance = (*value as u64).wrapping_sub(min);
-            let added = *code | (distance << shift);
-            *code = if distance <= range && *code != NO_CODE { added } else { NO_CODE };
+        Ok((keys, valid.filter(|valid| valid.null_count() > 0)))
+    }
+}
+
+/// Integer keys side by side, or [`NO_CODE`].
+fn packed(parts: &[KeyCode], columns: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
+    let mut codes: Option<Vec<u64>> = None;
+    for (part, column) in parts.iter().zip(columns) {
+        let mut own = part.codes(column)?;
+        if let Some(before) = codes {
+            // All bits of no code are set, and stay so.
+            elementwise::update_by(&mut own, &before, |own, before| own | before);
         }
-        for (i, before) in absent {
-            codes[i] = match self.null {
-                Some(null) if before != NO_CODE => before | (null << shift),
-                _ => NO_CODE,
-            };
-        }
+        codes = Some(own);
+    }
+    Ok(codes.unwrap_or_else(|| vec![0; rows]))
+}
+
+impl KeyCode {
+    /// The part of this key in the code of each row.
+    fn codes(self, column: &ArrayRef) -> Result<Vec<u64>> {
+        let code = move |value: i64| {
+            let distance = value.wrapping_sub(self.min) as u64;
+            if distance <= self.range { distance << self.shift } else { NO_CODE }
+        };
+        let mut codes = if let Some(narrow) = column.as_primitive_opt::<Int32Type>() {
+            elementwise::map(narrow.values(), |value| code(value.into()))
+        } else {
+            let wrong = || Error::Internal(format!("a join key of type {}", column.data_type()));
+            elementwise::map(&integers(column, true).ok_or_else(wrong)?.values, code)
+        };
+        too_wide(column).into_iter().for_each(|row| codes[row] = NO_CODE);
+        fill_nulls(&mut codes, column.nulls(), self.null.map_or(NO_CODE, |null| null << self.shift));
+        Ok(codes)
     }
 }
 
@@ -241,15 +285,5 @@ fn packed_parts(columns: &[ArrayRef], null_equals_null: bool) -> Option<Vec<KeyC
 
 /// Smallest and largest value that is there.
 pub(crate) fn extremes(integers: &Integers<'_>) -> Option<(i64, i64)> {
-    let values = &integers.values;
-    match &integers.valid {
-        None => {
-            let first = *values.first()?;
-            Some(values.iter().fold((first, first), |(low, high), v| (low.min(*v), high.max(*v))))
-        }
-        Some(valid) => valid.valid_indices().map(|i| values[i]).fold(None, |all, v| match all {
-            None => Some((v, v)),
-            Some((low, high)) => Some((low.min(v), high.max(v))),
-        }),
-    }
+    stoa_functions::masks::extremes(&integers.values, integers.valid.as_ref())
 }

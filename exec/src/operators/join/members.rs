@@ -3,6 +3,8 @@
 //! A semi, anti or mark join without a further condition asks no more than that, so it keeps neither rows nor their numbers. With
 //! ranks, a code that is there also has a position among those that are: sparse codes become dense ones, of which an array is short.
 
+use stoa_kernels::{elementwise, probe};
+
 /// A set of codes.
 #[derive(Debug, Default)]
 pub(crate) struct Members {
@@ -26,18 +28,18 @@ impl Members {
     /// Counts the codes before each word, so that [`Members::rank`] answers: how many codes there are.
     pub fn count(&mut self) -> usize {
         let mut sum = 0;
-        let before = |word: &u64| {
-            sum += word.count_ones();
-            sum - word.count_ones()
+        let before = |count: u32| {
+            sum += count;
+            sum - count
         };
-        self.ranks = self.words.iter().map(before).collect();
+        self.ranks = elementwise::map(&self.words, u64::count_ones).into_iter().map(before).collect();
         sum as usize
     }
 
-    /// 1 if a code is there, else 0.
-    #[inline]
-    pub fn contains(&self, code: u64) -> u64 {
-        self.words.get((code / 64) as usize).map_or(0, |word| word >> (code % 64) & 1)
+    /// Writes the mask of the rows whose code is there.
+    pub fn mark(&self, codes: &[u64], matched: &mut [u64]) {
+        matched.fill(u64::MAX);
+        probe::bitset_probe(codes, 0, &self.words, matched);
     }
 
     /// The position of a code among those that are there.
@@ -51,13 +53,14 @@ impl Members {
 
     /// Replaces codes by their positions among those that are there, others by [`NO_CODE`](super::keys::NO_CODE).
     pub fn replace(&self, codes: &mut [u64]) {
-        for code in codes {
-            let at = (*code / 64) as usize;
-            let (word, before) = self.words.get(at).zip(self.ranks.get(at)).map_or((0, 0), |(word, before)| (*word, *before));
-            let below = word & ((1 << (*code % 64)) - 1);
-            let absent = (word >> (*code % 64) & 1).wrapping_sub(1);
-            *code = absent | u64::from(before + below.count_ones());
-        }
+        let (words, ranks) = (self.words.as_slice(), &self.ranks[..self.words.len()]);
+        let Some(last) = words.len().checked_sub(1) else { return codes.fill(u64::MAX) };
+        elementwise::update(codes, |code| {
+            let at = (code / 64) as usize;
+            let (word, before) = (words[at.min(last)], ranks[at.min(last)]);
+            let absent = (word >> (code % 64) & u64::from(at <= last)).wrapping_sub(1);
+            absent | u64::from(before + (word & ((1 << (code % 64)) - 1)).count_ones())
+        });
     }
 
     /// Bytes that it holds.
@@ -90,7 +93,7 @@ mod tests {
         let codes = [5, 64, 5, NO_CODE, 700, 63, 127, 3];
         let mut members = Members::new(&codes, 701, |row| row != 7);
         assert_eq!(members.count(), 5);
-        let found: Vec<u64> = (0..800).filter(|c| members.contains(*c) == 1).collect();
+        let found: Vec<u64> = (0..800).filter(|c| members.rank(*c).is_some()).collect();
         assert_eq!(found, [5, 63, 64, 127, 700]);
         for (i, code) in found.iter().enumerate() {
             assert_eq!(members.rank(*code), Some(i));
@@ -99,15 +102,15 @@ mod tests {
         members.replace(&mut replaced);
         let there = replaced.iter().enumerate().filter(|(_, rank)| **rank != NO_CODE).map(|(code, rank)| (code as u64, *rank));
         assert!(there.eq(found.iter().zip(0..).map(|(code, rank)| (*code, rank))));
-        assert_eq!((members.rank(3), members.rank(NO_CODE), members.contains(NO_CODE)), (None, None, 0));
+        assert_eq!((members.rank(3), members.rank(NO_CODE)), (None, None));
     }
 
     #[test]
     fn marks_are_bits_of_rows() {
         let members = Members::new(&[1, 3], 4, |_| true);
-        let codes: Vec<u64> = (0..130).map(|i| i % 5).collect();
+        let codes: Vec<u64> = (0..130).map(|i| if i % 5 == 4 { NO_CODE } else { i % 5 }).collect();
         let mut matched = [0; 3];
-        mark(&codes, &mut matched, |_, code| members.contains(code));
+        members.mark(&codes, &mut matched);
         assert!((0..130).all(|i| (matched[i / 64] >> (i % 64) & 1 == 1) == matches!(i % 5, 1 | 3)));
     }
 }

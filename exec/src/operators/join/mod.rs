@@ -7,6 +7,7 @@
 pub(crate) mod band;
 pub(crate) mod build;
 pub(crate) mod extremes;
+pub(crate) mod hashed;
 pub(crate) mod index;
 pub(crate) mod keys;
 pub(crate) mod members;

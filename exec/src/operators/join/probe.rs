@@ -6,14 +6,16 @@ use std::sync::atomic::Ordering;
 use arrow::array::{Array, ArrayRef, BooleanArray, DictionaryArray, UInt32Array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::DataType as Arrow;
+use stoa_functions::masks::{bits_of, nulls_of};
 use stoa_plan::DataType;
 
 use super::band::{Limits, Span};
 use super::index::{Cursor, Index, Pairs, Wanted};
-use super::keys::{BatchKeys, integers};
+use super::keys::{EntryCodes, integers};
 use super::table::JoinTable;
 use super::{Fate, Shape};
 use crate::batch::columns::{SameCodes, filter_batch, gather, null_columns};
+use crate::batch::selected::Kept;
 use crate::expression::Expression;
 use crate::{Batch, CancelToken, Error, Result};
 
@@ -67,7 +69,8 @@ pub(crate) struct Probe {
 #[derive(Default)]
 pub(crate) struct ProbeState {
     batch: Option<Batch>,
-    keys: Option<BatchKeys>,
+    codes: Vec<u64>,
+    entries: EntryCodes,
     nulls: Option<NullBuffer>,
     spans: Option<Vec<Span>>,
     cursor: Cursor,
@@ -105,7 +108,7 @@ impl Probe {
             return Ok(());
         }
         let keys = self.how.keys.iter().map(|k| k.evaluate(&batch)).collect::<Result<Vec<ArrayRef>>>()?;
-        state.nulls = keys.iter().fold(None, |n, k| NullBuffer::union(n.as_ref(), k.logical_nulls().as_ref()));
+        state.nulls = nulls_of(&keys);
         if self.how.shape.build == Fate::Mark {
             self.table.probed.store(true, Ordering::Relaxed);
             if state.nulls.as_ref().is_some_and(|n| n.null_count() > 0) {
@@ -116,11 +119,10 @@ impl Probe {
             (Some(_), Some(limits)) => limits.spans(&batch),
             _ => None,
         };
-        let mut keys = self.table.form.keys(&keys, batch.rows, &self.how.cancel)?;
-        if let (Some(ranks), BatchKeys::Codes(codes)) = (&self.table.ranks, &mut keys) {
-            ranks.replace(codes);
+        state.codes = self.table.form.codes(&keys, batch.rows, &mut state.entries)?;
+        if let Some(ranks) = &self.table.ranks {
+            ranks.replace(&mut state.codes);
         }
-        state.keys = Some(keys);
         if self.how.shape.probe != Fate::Drop {
             state.matched.clear();
             state.matched.resize(batch.rows.div_ceil(64), 0);
@@ -159,11 +161,11 @@ impl Probe {
 
     /// Handles some candidate pairs.
     fn pairs(&self, state: &mut ProbeState) -> Result<Option<Batch>> {
-        let (Some(batch), Some(keys)) = (&state.batch, &state.keys) else {
+        let Some(batch) = &state.batch else {
             state.phase = Phase::Done;
             return Ok(None);
         };
-        if self.how.shape.first_match_only() && self.mark_at_once(batch, keys, &mut state.matched)? {
+        if self.how.shape.first_match_only() && self.mark_at_once(batch, &state.codes, &mut state.matched)? {
             state.phase = Phase::Rest;
             return Ok(None);
         }
@@ -172,8 +174,7 @@ impl Probe {
         let band = self.table.band.as_ref().zip(state.spans.as_deref());
         let checked = self.in_band && band.is_some();
         let wanted = Wanted { limit: limit.max(1), first_only: self.first_only && (checked || self.how.residual.is_none()) };
-        let mut pairs = Pairs::default();
-        let more = self.table.index.pairs(keys, band, &mut state.cursor, wanted, &mut pairs);
+        let (mut pairs, more) = self.table.index.pairs(&state.codes, band, &mut state.cursor, wanted);
         if !more {
             state.phase = if self.how.shape.probe == Fate::Drop { Phase::Done } else { Phase::Rest };
         }
@@ -187,7 +188,9 @@ impl Probe {
             pairs.build.iter().for_each(|row| self.table.matched.set(*row as usize));
         }
         if self.how.shape.probe != Fate::Drop {
-            pairs.probe.iter().for_each(|row| state.matched[*row as usize / 64] |= 1 << (row % 64));
+            for rows in pairs.probe.chunk_by(|a, b| a / 64 == b / 64) {
+                state.matched[rows[0] as usize / 64] |= rows.iter().fold(0, |word, row| word | 1 << (row % 64));
+            }
         }
         if !self.how.shape.pairs || pairs.probe.is_empty() {
             return Ok(None);
@@ -197,10 +200,12 @@ impl Probe {
     }
 
     /// Finds which probe rows have a match without pairs, where the index can. False if it cannot.
-    fn mark_at_once(&self, batch: &Batch, keys: &BatchKeys, matched: &mut [u64]) -> Result<bool> {
-        let (Index::Extremes(extremes), BatchKeys::Codes(codes)) = (&self.table.index, keys) else {
-            return Ok(self.how.residual.is_none() && self.table.index.mark(keys, matched));
-        };
+    fn mark_at_once(&self, batch: &Batch, codes: &[u64], matched: &mut [u64]) -> Result<bool> {
+        if let Index::Members(members) = &self.table.index {
+            members.mark(codes, matched);
+            return Ok(true);
+        }
+        let Index::Extremes(extremes) = &self.table.index else { return Ok(false) };
         let origins = self.how.residual.iter().flat_map(|r| &r.origins);
         let mut columns = origins.filter_map(|o| if let Origin::Probe(i) = o { batch.columns.get(*i) } else { None });
         let values = columns.next().and_then(|column| integers(column, false));
@@ -221,13 +226,8 @@ impl Probe {
             });
         }
         let keep = residual.expression.filter(&Batch { columns, rows: probe.len() })?;
-        let kept = keep.true_count();
-        let select = |from: &UInt32Array| {
-            let mut to = Vec::with_capacity(kept);
-            to.extend(keep.values().set_indices().map(|i| from.value(i)));
-            to
-        };
-        Ok(Pairs { probe: select(&probe), build: select(&build) })
+        let kept = Kept::new(&keep);
+        Ok(Pairs { probe: kept.values(probe.values()), build: kept.values(build.values()) })
     }
 
     /// The output rows of pairs; `in_place` if they are all rows of the batch, each once.
@@ -249,7 +249,7 @@ impl Probe {
 
     /// The rows of a batch that are output once all their pairs are known.
     fn rest(&self, state: &ProbeState, batch: &Batch) -> Result<Batch> {
-        let matched = BooleanBuffer::collect_bool(batch.rows, |i| state.matched[i / 64] >> (i % 64) & 1 == 1);
+        let matched = bits_of(state.matched.clone(), batch.rows);
         let fate = self.how.shape.probe;
         let mark = (fate == Fate::Mark).then(|| {
             let unknown = |i: usize| self.table.null_keys || state.nulls.as_ref().is_some_and(|n| n.is_null(i));

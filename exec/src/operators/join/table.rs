@@ -44,6 +44,20 @@ pub(crate) struct JoinTable {
     pub reservation: Reservation,
 }
 
+impl JoinTable {
+    /// For people.
+    pub fn description(&self) -> String {
+        let form = match self.form.table() {
+            Some(table) if self.index.is_unique() => format!("hash join, unique keys, {} slots", table.slots()),
+            Some(table) => format!("hash join, {} slots", table.slots()),
+            None => self.index.description(),
+        };
+        let by_rank = if self.ranks.is_some() { ", by rank" } else { "" };
+        let in_order = if self.band.is_some() { ", in the order of a value" } else { "" };
+        format!("{form}{by_rank}{in_order}")
+    }
+}
+
 /// Bits that several workers set.
 #[derive(Debug, Default)]
 pub(crate) struct Bits(Vec<AtomicU64>);

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use stoa_columnstore::{BLOCK_ROWS, Datum, KeySet, Scanned, Table};
-use stoa_plan::{ColumnId, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
+use stoa_plan::{ColumnId, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::{Recorder, ScanCounters};
 use crate::expression::{Expression, Parameters};
@@ -103,7 +103,7 @@ impl ScanSource {
         for filter in &scan.filters {
             match crate::expression::scan_predicate(filter, &every, parameters, settings)? {
                 Some((id, predicate)) if ordinal(&every, id)? != ROW_ADDRESS as usize => {
-                    predicates.push(ScanPredicate::new(ordinal(&every, id)?, predicate));
+                    ScanPredicate::add(&mut predicates, ordinal(&every, id)?, predicate);
                 }
                 _ => rest.push(filter),
             }
@@ -227,9 +227,11 @@ fn ordinal(columns: &[ScanColumn], id: ColumnId) -> Result<usize> {
     found.map(|c| c.ordinal as usize).ok_or_else(|| Error::Internal(format!("a scan does not read column {}", id.0)))
 }
 
-/// A column of the scan's layout, with the table's bounds.
+/// A column of the scan's layout, with the table's bounds. It is nullable only if it has a NULL.
 fn layout_column(table: &Table, column: &ScanColumn) -> LayoutColumn {
-    LayoutColumn::new(column.field.clone(), bounds(table, column.ordinal as usize))
+    let known = table.statistics().columns.get(column.ordinal as usize);
+    let nullable = column.field.nullable && known.is_none_or(|known| known.nulls > 0 || known.min.is_none());
+    LayoutColumn::new(Field { nullable, ..column.field.clone() }, bounds(table, column.ordinal as usize))
 }
 
 /// What the segments know of a column's values.

@@ -21,9 +21,15 @@ pub(super) struct ScanPredicate {
 }
 
 impl ScanPredicate {
-    /// A conjunct of the query.
-    pub fn new(ordinal: usize, predicate: Predicate) -> ScanPredicate {
-        ScanPredicate { ordinal, predicate, optional: false }
+    /// Adds a conjunct of the query. A lower and an upper bound of one column become one range.
+    pub fn add(all: &mut Vec<ScanPredicate>, ordinal: usize, predicate: Predicate) {
+        for known in all.iter_mut().filter(|known| known.ordinal == ordinal) {
+            if let Some(both) = crate::expression::intersect(&known.predicate, &predicate) {
+                known.predicate = both;
+                return;
+            }
+        }
+        all.push(ScanPredicate { ordinal, predicate, optional: false });
     }
 
     /// A run-time filter; nothing if it excludes few of the values within `bounds`.

@@ -196,6 +196,7 @@ pub(crate) struct Candidates {
 }
 
 impl Sink for TopK<'_> {
+    const KEEPS_ORDER: bool = false;
     type Local = Candidates;
 
     fn local(&self) -> Result<Candidates> {

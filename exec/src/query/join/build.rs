@@ -55,9 +55,7 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
     for position in table_plan.by_row(&mut table, plan.rows)? {
         layout.columns[position].numbered = true;
     }
-    let by_rank = if table.ranks.is_some() { ", by rank" } else { "" };
-    let in_order = if table.band.is_some() { ", in the order of a value" } else { "" };
-    exec.recorder.note(plan.id, format!("{}{by_rank}{in_order}", table.index.description()));
+    exec.recorder.note(plan.id, table.description());
     exec.recorder.note(plan.id, format!("build rows={} time={:.3?}", table.rows, started.elapsed()));
     exec.recorder.memory(plan.id, table.reservation.bytes());
     exec.recorder.add(plan.id, &LocalCounts { nanos: started.elapsed().as_nanos() as u64, ..LocalCounts::default() });

@@ -10,7 +10,7 @@ pub fn equalities(on: &[(Expr, Expr)], left: &Estimate, right: &Estimate, tables
     let (mut left_key, mut right_key) = (1.0, 1.0);
     for (l, r) in on {
         let reach = left.reach(l, right, r).max(right.reach(r, left, l));
-        product /= left.distinct(l).max(right.distinct(r)).max(reach).max(1.0);
+        product /= foreign_key(l, r, left, right).unwrap_or_else(|| left.distinct(l).max(right.distinct(r)).max(reach)).max(1.0);
         left_key *= left.domain(l);
         right_key *= right.domain(r);
     }
@@ -22,12 +22,18 @@ pub fn equalities(on: &[(Expr, Expr)], left: &Estimate, right: &Estimate, tables
     product.max(1.0 / key)
 }
 
+/// The values of an equality of which one side is not known: the larger table is thought to refer to a key of the smaller one.
+fn foreign_key(l: &Expr, r: &Expr, left: &Estimate, right: &Estimate) -> Option<f64> {
+    (left.is_unknown(l) || right.is_unknown(r)).then(|| left.domain(l).min(right.domain(r)))
+}
+
 /// The fraction of the left rows that have a match.
 pub fn matching(on: &[(Expr, Expr)], left: &Estimate, right: &Estimate) -> f64 {
     if on.is_empty() {
         return if right.rows >= 1.0 { 1.0 } else { 0.5 };
     }
-    let shares = on.iter().map(|(l, r)| (right.distinct(r) / left.domain(l).max(left.reach(l, right, r))).min(1.0));
+    let values = |l, r| foreign_key(l, r, left, right).unwrap_or_else(|| left.domain(l).max(left.reach(l, right, r)));
+    let shares = on.iter().map(|(l, r)| (right.distinct(r) / values(l, r)).min(1.0));
     let least = shares.fold(1.0, f64::min);
     let domain: f64 = on.iter().map(|(l, _)| left.domain(l)).product::<f64>().min(left.unfiltered).max(1.0);
     if on.len() > 1 { least.min(right.rows / domain) } else { least }

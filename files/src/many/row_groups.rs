@@ -1,0 +1,67 @@
+//! Parquet files that the workers of a query decode themselves, a row group each: no thread waits for another, and rows are in the
+//! cache of the one that goes on with them.
+
+use std::sync::Arc;
+use std::thread::ThreadId;
+
+use arrow::array::RecordBatch;
+use parking_lot::Mutex;
+
+use super::Files;
+use super::reading::in_types_of;
+use crate::parquet::{Decoder, Part, Projected, Purpose};
+use crate::{Filters, Result, Source};
+
+/// The row groups that are left, each with the number of its file.
+pub(super) struct RowGroups {
+    left: Mutex<Left>,
+    /// Those that are begun, by the thread that has read them last.
+    begun: Mutex<Vec<(ThreadId, usize, Decoder)>>,
+}
+
+struct Left {
+    files: std::vec::IntoIter<usize>,
+    /// Of the file that was opened last, the last one first.
+    parts: Vec<(usize, Arc<Projected>, Part)>,
+}
+
+impl RowGroups {
+    /// Those of the files with these numbers.
+    pub fn new(files: Vec<usize>) -> RowGroups {
+        RowGroups { left: Mutex::new(Left { files: files.into_iter(), parts: vec![] }), begun: Mutex::default() }
+    }
+
+    /// Some rows of some columns; `None`: all that are left are of row groups that other threads have begun.
+    pub fn any(&self, files: &Files, columns: &[u32], filters: &Filters) -> Result<Option<RecordBatch>> {
+        let thread = std::thread::current().id();
+        loop {
+            let own = self.begun.lock().extract_if(.., |(of, ..)| *of == thread).next();
+            let (file, mut decoder) = match own {
+                Some((_, file, decoder)) => (file, decoder),
+                None => match self.next_part(files, columns, filters)? {
+                    Some((file, projected, part)) => (file, Decoder::new(&projected, &part, Purpose::Operators)?),
+                    None => return Ok(None),
+                },
+            };
+            let first = decoder.rows.start;
+            if let Some(rows) = decoder.next()? {
+                let rows = in_types_of(&decoder.of.table, &rows, &files.paths[file], first)?;
+                self.begun.lock().push((thread, file, decoder));
+                return Ok(Some(rows));
+            }
+        }
+    }
+
+    fn next_part(&self, files: &Files, columns: &[u32], filters: &Filters) -> Result<Option<(usize, Arc<Projected>, Part)>> {
+        let mut left = self.left.lock();
+        while left.parts.is_empty()
+            && let Some(file) = left.files.next()
+        {
+            if let Some(parquet) = files.wanted_of(file, filters)?.and_then(Source::into_parquet) {
+                let (projected, parts) = parquet.projected(files.table(columns.iter().map(|at| *at as usize), file))?;
+                left.parts.extend(parts.into_iter().rev().map(|part| (file, projected.clone(), part)));
+            }
+        }
+        Ok(left.parts.pop())
+    }
+}

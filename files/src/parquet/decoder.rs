@@ -1,0 +1,139 @@
+//! Decodes a row group batch by batch, a page at a time, so that memory does not grow with its size.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use arrow::array::{RecordBatch, RecordBatchReader};
+use arrow::datatypes::{DataType as ArrowType, Field, Schema};
+use arrow::error::ArrowError;
+use parquet::arrow::ProjectionMask;
+use parquet::arrow::arrow_reader::{
+    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
+};
+
+use super::codes::{Entries, coded, has_few_entries};
+use super::{File, Part};
+use crate::arrays::Arranged;
+use crate::{Error, Result, Table};
+
+/// Bytes of a decoded batch, about.
+const BATCH_BYTES: usize = 8 << 20;
+
+/// What rows are decoded for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// Another thread takes them: large batches.
+    HandedOn,
+    /// The operators of a query on the same thread: batches that stay in the cache, strings as codes.
+    Operators,
+}
+
+/// A file with the table that its rows are for.
+pub(crate) struct Projected {
+    pub(super) file: File,
+    pub table: Table,
+    /// Where each column of the table is in the file.
+    pub(super) columns: Vec<Option<usize>>,
+}
+
+/// A part of a file that is being decoded.
+pub(crate) struct Decoder {
+    pub of: Arc<Projected>,
+    batches: ParquetRecordBatchReader,
+    /// Positions in the file of the columns of the batches, with the dictionaries of those that stay codes.
+    read: Vec<usize>,
+    entries: Vec<Option<Entries>>,
+    /// The number of the next row in the file, and of the one behind the last.
+    pub rows: std::ops::Range<u64>,
+}
+
+impl Projected {
+    /// The metadata with which the strings of a row group that repeat are decoded as codes.
+    fn with_codes(&self, group: usize) -> Option<ArrowReaderMetadata> {
+        let metadata = &self.file.metadata;
+        let mut fields = metadata.schema().fields().to_vec();
+        let is_text = |at| {
+            self.columns.iter().zip(&self.table.columns).any(|(of, column)| *of == Some(at) && column.ty == ArrowType::Utf8View)
+        };
+        for (leaf, chunk) in metadata.metadata().row_group(group).columns().iter().enumerate() {
+            let at = metadata.parquet_schema().get_column_root_idx(leaf);
+            if *fields[at].data_type() == ArrowType::Utf8View && is_text(at) && has_few_entries(chunk) {
+                fields[at] = Arc::new(Field::clone(&fields[at]).with_data_type(coded()));
+            }
+        }
+        let schema = (fields != metadata.schema().fields()[..]).then(|| Schema::new(fields))?;
+        ArrowReaderMetadata::try_new(metadata.metadata().clone(), ArrowReaderOptions::default().with_schema(Arc::new(schema)))
+            .ok()
+    }
+
+    fn batches(&self, part: &Part, purpose: Purpose) -> Result<ParquetRecordBatchReader> {
+        let Projected { file, columns, .. } = self;
+        let schema = file.metadata.parquet_schema();
+        let wanted = |leaf: usize| columns.contains(&Some(schema.get_column_root_idx(leaf)));
+        let about = file.metadata.metadata().row_group(part.group);
+        let sizes = about.columns().iter().enumerate().filter(|(leaf, _)| wanted(*leaf));
+        let bytes: u64 = sizes.map(|(_, column)| column.uncompressed_size().unsigned_abs()).sum();
+        let row = usize::try_from(bytes / about.num_rows().unsigned_abs().max(1)).unwrap_or(usize::MAX);
+        let (most, metadata) = match purpose {
+            Purpose::HandedOn => (32 * 1024, None),
+            Purpose::Operators => (8 * 1024, self.with_codes(part.group)),
+        };
+        let bytes = file.bytes.again(&file.path).map_err(Error::file(&file.path))?;
+        let mut reader =
+            ParquetRecordBatchReaderBuilder::new_with_metadata(bytes, metadata.unwrap_or_else(|| file.metadata.clone()))
+                .with_projection(ProjectionMask::roots(schema, columns.iter().flatten().copied()))
+                .with_row_groups(vec![part.group])
+                .with_batch_size((BATCH_BYTES / row.max(1)).clamp(1, most));
+        if let Some(selection) = &part.selection {
+            reader = reader.with_row_selection(selection.clone());
+        }
+        reader.build().map_err(|e| file.error(&e.to_string()))
+    }
+
+    fn damaged(&self, row: u64) -> Error {
+        self.file.error(&format!("the file cannot be decoded from row {row} on"))
+    }
+}
+
+impl Decoder {
+    /// Begins on a part. The library panics on some damaged files, which is an error here.
+    pub fn new(of: &Arc<Projected>, part: &Part, purpose: Purpose) -> Result<Decoder> {
+        let groups = of.file.metadata.metadata().row_groups();
+        let first = groups[..part.group].iter().map(|group| group.num_rows().unsigned_abs()).fold(1, u64::saturating_add);
+        let batches = catch_unwind(AssertUnwindSafe(|| of.batches(part, purpose))).map_err(|_| of.damaged(first))??;
+        // Only the wanted columns are there, in the order of the file.
+        let mut read: Vec<usize> = of.columns.iter().flatten().copied().collect();
+        read.sort_unstable();
+        read.dedup();
+        let schema = batches.schema();
+        let are_coded = schema.fields().iter().map(|field| purpose == Purpose::Operators && *field.data_type() == coded());
+        let entries = are_coded.map(|is_coded| is_coded.then(Entries::default)).collect();
+        Ok(Decoder { of: of.clone(), batches, read, entries, rows: first..first.saturating_add(part.rows) })
+    }
+
+    /// The next rows, with the columns of the table.
+    pub fn next(&mut self) -> Result<Option<RecordBatch>> {
+        let batch = match catch_unwind(AssertUnwindSafe(|| self.batches.next())) {
+            Ok(Some(batch)) => batch.and_then(|batch| self.with_shared_entries(batch)),
+            Ok(None) if self.rows.start == self.rows.end => return Ok(None),
+            _ => return Err(self.of.damaged(self.rows.start)),
+        };
+        let Projected { file, table, columns } = &*self.of;
+        let arranged = Arranged { table, stored: &file.stored, columns };
+        let batch = batch.map_err(|e| e.to_string()).and_then(|batch| arranged.rows(&batch, &self.read, self.rows.start));
+        let batch = batch.map_err(|what| file.error(&what))?;
+        self.rows.start += batch.num_rows() as u64;
+        Ok(Some(batch))
+    }
+
+    fn with_shared_entries(&mut self, batch: RecordBatch) -> std::result::Result<RecordBatch, ArrowError> {
+        if self.entries.iter().all(Option::is_none) {
+            return Ok(batch);
+        }
+        let mut columns = Vec::with_capacity(self.entries.len());
+        for (column, entries) in batch.columns().iter().zip(&mut self.entries) {
+            columns.push(("", entries.as_mut().map_or_else(|| Ok(column.clone()), |entries| entries.shared(column))?));
+        }
+        RecordBatch::try_from_iter(columns)
+    }
+}
