@@ -69,6 +69,7 @@ fn gives_rows(statement: &Statement) -> bool {
         Statement::Insert(insert) => insert.returning,
         Statement::Update(update) => update.returning,
         Statement::Delete(delete) => delete.returning,
+        Statement::Merge(merge) => merge.returning,
         Statement::Query(_) | Statement::Explain { .. } | Statement::Describe { .. } => true,
         Statement::DescribeFile(_) | Statement::DescribeQuery(_) => true,
         Statement::ShowTables | Statement::Show(_) | Statement::ShowMergeStatus { .. } | Statement::Admin(_) => true,

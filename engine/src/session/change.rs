@@ -120,9 +120,7 @@ pub(super) fn delete(session: &Session, delete: &Delete, cancel: &CancelToken) -
         let returned = match &returning {
             Some(returning) => {
                 check_same(transaction, &def)?;
-                let rows = transaction.read(&def.name, &addresses)?;
-                let rows = RecordBatch::try_new(def.schema(), rows).map_err(stoa_exec::Error::from)?;
-                Some(returning.run(session, &def, &[rows], cancel)?)
+                Some(returning.run(session, &def, &[returning::rows_at(transaction, &def, &addresses)?], cancel)?)
             }
             None => None,
         };

@@ -6,11 +6,12 @@ use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_sql::{Merge, MergeStep};
 
-use super::Session;
 use super::cast_errors::CastQuery;
 use super::change::{address_column, check_assigned, check_same, insert_all, within};
+use super::returning::{self, Returning};
 use super::rules::{self, Rules};
 use super::upsert::without_address;
+use super::{Outcome, Session};
 use crate::{Error, Result, count};
 
 /// A planned [`MergeStep`].
@@ -20,7 +21,7 @@ enum Step {
     Insert(CastQuery),
 }
 
-pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> Result<String> {
+pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> Result<Outcome> {
     let def = session.existing(&merge.table)?;
     check_assigned(&def, &merge.assigned)?;
     let steps = stoa_sql::bind_merge(merge, &session.view())?.into_iter().map(|step| {
@@ -32,10 +33,11 @@ pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> R
     });
     let steps = steps.collect::<Result<Vec<Step>>>()?;
     let rules = Rules::of(&def);
-    let [inserted, updated, deleted] = within(session, &def.name, cancel, &|transaction| {
+    let returning = Returning::plan(session, merge.returning, None, || Ok(merge.bind_returning(&session.view())?))?;
+    let ([inserted, updated, deleted], returned) = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, &def)?;
         let run = |plan: &Query| transaction.execute(plan, cancel);
-        let (mut addresses, mut rows) = (Vec::new(), Vec::new());
+        let (mut addresses, mut rows, mut gone) = (Vec::new(), Vec::new(), Vec::new());
         let (mut inserted, mut updated) = (0, 0);
         let mut named = merge.inserted.iter();
         for step in &steps {
@@ -61,19 +63,23 @@ pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> R
                 }
                 Step::Delete(query) => {
                     for batch in &run(query)?.batches {
-                        addresses.extend(address_column(batch)?);
+                        gone.extend(address_column(batch)?);
                     }
                 }
             }
         }
+        addresses.extend(&gone);
         if addresses.iter().copied().collect::<HashSet<u64>>().len() < addresses.len() {
             let way_out = "let its source have one row for each";
             return Err(Error::Invalid(format!("MERGE would change a row of table '{}' twice: {way_out}", def.name)));
         }
+        let gone = returning.as_ref().map(|_| returning::rows_at(transaction, &def, &gone)).transpose()?;
         let changed = transaction.delete(&def.name, &addresses)?;
         insert_all(transaction, &def.name, &rows)?;
-        Ok([inserted, updated, changed - updated])
+        rows.extend(gone);
+        let returned = returning.as_ref().map(|returning| returning.run(session, &def, &rows, cancel)).transpose()?;
+        Ok(([inserted, updated, changed - updated], returned))
     })?;
     session.set_changed_rows(inserted + updated + deleted);
-    Ok(format!("{} inserted, {updated} updated, {deleted} deleted", count(inserted, "row")))
+    Ok(returning::outcome((format!("{} inserted, {updated} updated, {deleted} deleted", count(inserted, "row")), returned)))
 }

@@ -409,7 +409,7 @@ impl Session {
             Statement::Admin(command) => self.store.administer(command, cancel),
             Statement::Update(update) => change::update(self, update, cancel),
             Statement::Delete(delete) => change::delete(self, delete, cancel),
-            Statement::Merge(merge) => done(merge::merge(self, merge, cancel)?),
+            Statement::Merge(merge) => merge::merge(self, merge, cancel),
             Statement::Begin { .. } | Statement::Commit | Statement::Rollback => done(open::statement(self, statement, cancel)?),
             Statement::Savepoint(savepoint) => done(open::savepoint(self, savepoint)?),
             Statement::Truncate { table } => done(ddl::truncate(self, table, cancel)?),

@@ -86,7 +86,7 @@ fn changes_rows(statement: &Statement) -> Option<bool> {
         Statement::Insert(insert) => Some(insert.returning),
         Statement::Update(update) => Some(update.returning),
         Statement::Delete(delete) => Some(delete.returning),
-        Statement::Merge(_) => Some(false),
+        Statement::Merge(merge) => Some(merge.returning),
         _ => None,
     }
 }

@@ -9,7 +9,7 @@ use stoa_exec::{CancelToken, QueryResult};
 use stoa_plan::Query;
 
 use super::{Outcome, Session};
-use crate::Result;
+use crate::{Result, Transaction};
 
 /// A planned RETURNING.
 pub(super) struct Returning(Arc<Query>);
@@ -39,6 +39,11 @@ impl Returning {
         let columns = def.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
         session.store.execute_over(&self.0, rows_table(def, stoa_sql::CHANGED, columns, all.columns().to_vec())?, cancel)
     }
+}
+
+/// The rows with these addresses, before they are deleted.
+pub(super) fn rows_at(transaction: &mut dyn Transaction, def: &TableDef, addresses: &[u64]) -> Result<RecordBatch> {
+    Ok(RecordBatch::try_new(def.schema(), transaction.read(&def.name, addresses)?).map_err(stoa_exec::Error::from)?)
 }
 
 /// What a statement gave: the rows of its RETURNING, otherwise a word for people.

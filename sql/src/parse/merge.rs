@@ -1,6 +1,6 @@
 //! MERGE: its syntax is the parser's, its clauses are checked here.
 
-use sqlparser::ast::{Ident, MergeAction, MergeUpdateExpr, Statement as Ast};
+use sqlparser::ast::{Ident, MergeAction, MergeUpdateExpr, OutputClause, Statement as Ast};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 
@@ -21,8 +21,8 @@ pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<State
     let (Ast::Merge(merge), _) = token::parse_change(&parsed)? else {
         return Err(SqlError::at("expected MERGE INTO", place));
     };
-    if merge.output.is_some() {
-        return Err(SqlError::at("RETURNING is not supported in MERGE", place).because(Cause::NotSupported));
+    if let Some(OutputClause::Output { .. }) = merge.output {
+        return Err(SqlError::at("OUTPUT is not supported in MERGE: write RETURNING", place).because(Cause::NotSupported));
     }
     if merge.clauses.is_empty() {
         return Err(SqlError::at("MERGE takes WHEN MATCHED and WHEN NOT MATCHED", place));
@@ -30,7 +30,8 @@ pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<State
     let target = Target::of_merge(&merge)?;
     let table = table_name(&target.name, place)?;
     let source = QueryText::new(parsed, lines.slice(tokens)).of(lines.dialect);
-    let mut found = Merge { table, assigned: vec![], inserts: false, inserted: vec![], deletes: false, source };
+    let returning = merge.output.is_some();
+    let mut found = Merge { table, assigned: vec![], inserts: false, inserted: vec![], deletes: false, returning, source };
     for clause in &merge.clauses {
         match &clause.action {
             MergeAction::Insert(insert) if insert.columns.iter().any(|column| column.to_string() == QUOTED) => {}

@@ -121,6 +121,8 @@ pub struct Merge {
     pub inserted: Vec<Vec<String>>,
     /// Whether a clause deletes rows.
     pub deletes: bool,
+    /// Whether it has a RETURNING, for [`Merge::bind_returning`].
+    pub returning: bool,
     /// The whole statement.
     pub(crate) source: QueryText,
 }

@@ -2,13 +2,13 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Ident, Query as Select, SelectItem, Spanned, Statement as Ast, Visit, Visitor};
+use sqlparser::ast::{Ident, OutputClause, Query as Select, SelectItem, Spanned, Statement as Ast, Visit, Visitor};
 use stoa_plan::Query;
 
 use super::{OneRow, broken, changed_table, quoted, reject, select, statement, table_as};
 use crate::bind::{Binder, Instants, OwnTable};
 use crate::parse::target::Target;
-use crate::{Catalog, Delete, Insert, QueryText, SqlError, TableInfo, Update};
+use crate::{Catalog, Delete, Insert, Merge, QueryText, SqlError, TableInfo, Update};
 
 /// The table that the plans of RETURNING scan: it has the columns of the changed one.
 pub const CHANGED: &str = "$changed";
@@ -48,6 +48,21 @@ impl Delete {
         bind(&self.table, &self.source, catalog, |ast| match ast {
             Ast::Delete(delete) => Ok((delete.returning.clone(), Target::of_delete(&delete)?.alias)),
             _ => Err(SqlError::new("expected DELETE")),
+        })
+    }
+}
+
+impl Merge {
+    /// As [`Insert::bind_returning`]; the rows are as they have become, deleted ones as they were.
+    ///
+    /// # Errors
+    /// What is wrong with the statement, with the place where it is known.
+    pub fn bind_returning(&self, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
+        bind(&self.table, &self.source, catalog, |ast| match &ast {
+            Ast::Merge(merge) if let Some(OutputClause::Returning { select_items, .. }) = &merge.output => {
+                Ok((Some(select_items.clone()), Target::of_merge(merge)?.alias))
+            }
+            _ => Err(SqlError::new("expected MERGE with RETURNING")),
         })
     }
 }
