@@ -3,7 +3,7 @@
 
 usage: shapes.py SUITE --work FOLDER [--stoa target/release/stoa] [--scale 1] [--runs 3] [--threads 2] [--engines stoa,duckdb] [--only TEXT]
 
-SUITE is star, groups, events, windows, rides, logs, films, or a folder with Parquet files and `queries/*.sql`, such as one that
+SUITE is star, groups, events, windows, rides, logs, films, payments, or a folder with Parquet files and `queries/*.sql`, such as one that
 suites/tpcds.py makes. Engines are stoa, cluster (Stoa with two leaves), duckdb and chdb: all read the same files into storage of their own. A
 query runs once on each engine to warm up, then RUNS times, the engines taking turns; the best counts, until the last row is there. Answers
 are compared with those of DuckDB. pip install duckdb pyarrow chdb

@@ -1,0 +1,92 @@
+#!/usr/bin/env python3
+"""Rows and point queries over the network: Stoa's MySQL port beside MariaDB's, and beside Stoa's port of Arrow Flight SQL.
+
+usage: wire.py --work FOLDER [--stoa target/release/stoa] [--runs 3]
+
+Both servers are started on loopback, and share the machine with the client, wire.c. They take turns, and the best run counts.
+Needs MariaDB's server and the headers of its client library; pip install PyMySQL pyarrow adbc-driver-flightsql
+"""
+
+import argparse
+import contextlib
+import getpass
+import importlib
+import pathlib
+import socket
+import subprocess
+import time
+from collections.abc import Iterator
+from typing import Any
+
+from files import fresh
+
+ROWS = 1_000_000
+TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, amount DOUBLE, name VARCHAR(40))"
+FILL = "INSERT INTO t SELECT seq, seq % 9973 / 4, concat('customer ', seq) FROM "
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return int(listener.getsockname()[1])
+
+
+@contextlib.contextmanager
+def served(command: list[str], port: int) -> Iterator[Any]:
+    """Runs a server: a cursor in its database `stoa`."""
+    pymysql = importlib.import_module("pymysql")
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
+        try:
+            for _ in range(100):
+                with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)):
+                    break
+                time.sleep(0.1)
+            with pymysql.connect(host="127.0.0.1", port=port, user="root", autocommit=True) as connection:
+                cursor = connection.cursor()
+                for statement in ["CREATE DATABASE IF NOT EXISTS stoa", "USE stoa", TABLE]:
+                    cursor.execute(statement)
+                yield cursor
+        finally:
+            server.terminate()
+
+
+def by_flight(port: int, rows: int) -> float:
+    """Seconds for all rows."""
+    flight = importlib.import_module("adbc_driver_flightsql.dbapi")
+    with flight.connect(f"grpc://127.0.0.1:{port}", autocommit=True) as connection, connection.cursor() as cursor:
+        began = time.perf_counter()
+        cursor.execute("SELECT id, amount, name FROM t")
+        assert sum(batch.num_rows for batch in cursor.fetch_record_batch()) == rows
+        return time.perf_counter() - began
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
+    parser.add_argument("--work", type=pathlib.Path, required=True)
+    parser.add_argument("--stoa", default="target/release/stoa")
+    parser.add_argument("--runs", type=int, default=3)
+    args = parser.parse_args()
+    work = fresh(args.work.resolve() / "wire")
+    (work / "mariadb").mkdir(parents=True)
+    flags = subprocess.check_output(["mariadb_config", "--cflags", "--libs"], text=True).split()
+    subprocess.run(["cc", "-O2", "-pthread", pathlib.Path(__file__).with_suffix(".c"), "-o", work / "client", *flags], check=True)
+
+    def client(port: int, rows: int, clients: int) -> float:
+        return float(subprocess.check_output([work / "client", str(port), str(rows), str(clients)]))
+
+    ours, theirs, flight = free_port(), free_port(), free_port()
+    stoa = [args.stoa, "serve", f"--data={work}/stoa", f"--mysql-listen=127.0.0.1:{ours}", f"--flight=127.0.0.1:{flight}", "--http=127.0.0.1:0"]
+    mariadb = ["mariadbd", "--no-defaults", f"--datadir={work}/mariadb", f"--socket={work}/socket", f"--user={getpass.getuser()}",
+               "--bind-address=127.0.0.1", f"--port={theirs}", "--skip-grant-tables", "--innodb-buffer-pool-size=1G"]
+    with served(stoa, ours) as our_cursor, served(mariadb, theirs) as their_cursor:
+        our_cursor.execute(f"{FILL} generate_series(1, {ROWS}) s (seq)")
+        their_cursor.execute(f"{FILL} seq_1_to_{ROWS}")
+        for name, clients, best in [("seconds for a million rows", 0, min), ("point queries a second, 64 clients", 64, max)]:
+            runs = [[client(port, ROWS, clients) for port in (ours, theirs)] for _ in range(args.runs)]
+            print(f"{name}: Stoa {best(run[0] for run in runs):g}, MariaDB {best(run[1] for run in runs):g}", flush=True)
+        our_cursor.execute(f"{FILL} generate_series({ROWS + 1}, {10 * ROWS}) s (seq)")
+        runs = [[client(ours, 10 * ROWS, 0), by_flight(flight, 10 * ROWS)] for _ in range(args.runs)]
+        print(f"seconds for ten million rows: MySQL port {min(run[0] for run in runs):.2f}, Flight SQL {min(run[1] for run in runs):.2f}")
+
+
+if __name__ == "__main__":
+    main()
