@@ -7,8 +7,9 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, TimeUnit};
+use stoa_kernels::elementwise;
 
-use crate::predicate::{Datum, KeySet, Predicate, ValueFunction};
+use crate::predicate::{Datum, KeyMembers, KeySet, Predicate, ValueFunction};
 use crate::{Error, Result};
 
 /// The physical type of a column.
@@ -126,7 +127,13 @@ impl IntCondition {
                 let (low, high) = ((*low).max(i64::MIN.into()), (*high).min(i64::MAX.into()));
                 // Either fits 64 bits unless there is nothing between them.
                 let (from, to) = if low > high { (1, 0) } else { (low as i64, high as i64) };
-                values.iter().map(|value| (from..=to).contains(value)).collect()
+                elementwise::map(values, |value| (from <= value) & (value <= to))
+            }
+            IntCondition::Keys(keys) if let (KeyMembers::Bits(bits), false) = (&keys.members, keys.is_empty()) => {
+                let mut mask = vec![0; values.len().div_ceil(64)];
+                stoa_kernels::compare::range(values, keys.min, keys.max, &mut mask);
+                stoa_kernels::probe::bitset_probe(values, keys.min, bits, &mut mask);
+                elementwise::map(&elementwise::flags_of(&mask, values.len()), |flag| flag != 0)
             }
             IntCondition::Keys(keys) => values.iter().map(|value| key_passes(keys, *value)).collect(),
             IntCondition::NotEqual(_) | IntCondition::In(_) => {

@@ -46,7 +46,7 @@ impl EntrySet {
             && matches!(condition, Condition::Function(_))
             && evaluate(condition, &new_null_array(entries.data_type(), 1))?[0];
         let mut bits = vec![0u64; passes.len().next_power_of_two().div_ceil(64)];
-        passes.iter().enumerate().for_each(|(i, &pass)| bits[i / 64] |= u64::from(pass) << (i % 64));
+        stoa_kernels::elementwise::test(&passes, &mut bits, |pass| pass);
         Ok(EntrySet { bits, shape: shape(&passes), null_passes })
     }
 

@@ -92,6 +92,12 @@ impl Nulls {
             Nulls::Some(nulls) => {
                 let read = match selection {
                     None => nulls.slice(first_row, rows),
+                    Some(selection) if count * 64 >= rows => {
+                        let valid: Vec<u64> = nulls.inner().slice(first_row, rows).bit_chunks().iter_padded().collect();
+                        let mut words = vec![u64::MAX; count.div_ceil(64)];
+                        stoa_kernels::probe::bitset_probe(selection, 0, &valid, &mut words);
+                        NullBuffer::new(BooleanBuffer::new(words.into(), 0, count))
+                    }
                     Some(selection) => {
                         NullBuffer::new(BooleanBuffer::collect_bool(count, |i| nulls.is_valid(first_row + selection[i] as usize)))
                     }

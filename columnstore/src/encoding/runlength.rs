@@ -104,20 +104,6 @@ impl RunLength {
         &self.entries
     }
 
-    /// Calls with each run of a block: its number and its rows within the block.
-    fn runs(&self, block: usize, mut visit: impl FnMut(usize, usize, usize)) {
-        let start = block * PACKED;
-        let mut from = 0;
-        for run in self.ends.partition_point(|&end| end as usize <= start)..self.ends.len() {
-            let to = (self.ends[run] as usize - start).min(PACKED);
-            visit(run, from, to);
-            from = to;
-            if to == PACKED {
-                break;
-            }
-        }
-    }
-
     /// Reads rows.
     pub(super) fn read(
         &self,
@@ -134,17 +120,29 @@ impl RunLength {
 
     /// Which rows of a block are in a run of the set.
     pub(super) fn mask(&self, set: &EntrySet, block: usize, out: &mut [u64; WORDS]) {
+        // A bit where the answer changes, then a prefix XOR: no branch depends on a run.
+        let (first, ends) = ends_within(&self.ends, block * PACKED, PACKED);
+        let mut before = set.passes(first);
         *out = [0; WORDS];
-        self.runs(block, |run, from, to| {
-            if set.passes(run) {
-                for (word, bits) in out.iter_mut().enumerate().take(to.div_ceil(64)).skip(from / 64) {
-                    let low = from.saturating_sub(word * 64);
-                    let high = (to - word * 64).min(64);
-                    *bits |= (u64::MAX >> (64 - (high - low))) << low;
-                }
-            }
-        });
+        out[0] = before.into();
+        for (run, end) in (first + 1..).zip(ends) {
+            let passes = set.passes(run);
+            out[*end as usize % PACKED / 64] ^= u64::from(passes != before) << (end % 64);
+            before = passes;
+        }
+        let mut carry = 0;
+        for word in out {
+            *word = [1, 2, 4, 8, 16, 32].iter().fold(*word, |word, shift| word ^ word << shift) ^ carry;
+            carry = (word.cast_signed() >> 63).cast_unsigned();
+        }
     }
+}
+
+/// The run of the first of some rows, and those of the other rows at which a run begins.
+fn ends_within(ends: &[u32], first: usize, rows: usize) -> (usize, &[u32]) {
+    let run = ends.partition_point(|&end| end as usize <= first);
+    let near = &ends[run..ends.len().min(run + rows)];
+    (run, &near[..near.partition_point(|&end| (end as usize) < first + rows)])
 }
 
 /// The rows of a read, and where the runs end.
@@ -160,9 +158,30 @@ const SHORT: usize = 16;
 /// Runs between two rows from which on the second one's is searched for.
 const FAR: usize = 16;
 
+impl WantedRows<'_> {
+    /// How many of these runs end at or before each selected row: its rank in a bitmap of the ends.
+    fn ranks(&self, ends: &[u32], selection: &[u32]) -> Vec<u32> {
+        let mut words = vec![(0u64, 0u32); self.rows.div_ceil(64)];
+        for row in ends.iter().map(|end| *end as usize - self.first) {
+            words[row / 64].0 |= 1 << (row % 64);
+        }
+        let mut sum = 0;
+        for (word, before) in &mut words {
+            (*before, sum) = (sum, sum + word.count_ones());
+        }
+        stoa_kernels::elementwise::map(selection, |row| {
+            let (word, before) = words[row as usize / 64];
+            before + (word << (63 - row % 64)).count_ones()
+        })
+    }
+}
+
 impl EntryOfRows for WantedRows<'_> {
     fn values<T: Copy>(&self, entries: &[T]) -> Vec<T> {
-        let mut run = self.ends.partition_point(|&end| end as usize <= self.first);
+        let (mut run, ends) = ends_within(self.ends, self.first, self.rows);
+        if let Some(selection) = self.selection.filter(|selection| selection.len() * FAR >= ends.len() + self.rows / 64) {
+            return self.ranks(ends, selection).iter().map(|rank| entries[run + *rank as usize]).collect();
+        }
         if let Some(selection) = self.selection {
             let value = |&row: &u32| {
                 let row = self.first + row as usize;

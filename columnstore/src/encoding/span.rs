@@ -46,6 +46,20 @@ impl BlockSpan<'_> {
         }
     }
 
+    /// Appends the selected values of a block. Where nearly all are selected, most follow each other and are copied eight at a time.
+    fn pick<T: Copy>(&self, picks: &[u32], values: &[T; PACKED], out: &mut Vec<T>) {
+        let (eights, rest) = if picks.len() * 32 > self.rows * 31 { picks.as_chunks::<8>() } else { (&[][..], picks) };
+        for eight in eights {
+            if eight[7] - eight[0] == 7 {
+                out.extend_from_slice(&values[self.position(eight[0])..][..8]);
+            } else {
+                out.extend(eight.iter().map(|&pick| values[self.position(pick)]));
+            }
+        }
+        let span = *self;
+        out.extend(rest.iter().map(move |&pick| values[span.position(pick)]));
+    }
+
     /// The position of a selected row within the block. The mask lets the compiler drop the bounds check.
     #[inline]
     fn position(&self, pick: u32) -> usize {
@@ -118,7 +132,7 @@ pub(super) fn collect<T: Copy + Default>(
                 decode(span.block, &mut decoded);
                 match span.picks {
                     None => out.extend_from_slice(&decoded[span.skip..span.skip + span.rows]),
-                    Some(picks) => out.extend(picks.iter().map(|&pick| decoded[span.position(pick)])),
+                    Some(picks) => span.pick(picks, &decoded, &mut out),
                 }
             }
         }

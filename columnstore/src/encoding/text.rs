@@ -106,6 +106,10 @@ impl Framing {
             if at + length > u32::MAX as usize {
                 return Err(TOO_LONG.to_string());
             }
+            if at == 0 && selection.is_none() && rows > PACKED {
+                // Other blocks are about as long as the first, and a decoder wants room behind the last.
+                out.reserve((length * (rows / PACKED + 4)).min(1 << 22));
+            }
             store.decode(&stored[from..to], length, &mut out)?;
             if out.len() != at + length { Err("strings decode to another length".into()) } else { Ok(at) }
         })?;

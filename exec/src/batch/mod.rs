@@ -59,7 +59,7 @@ pub struct LayoutColumn {
     pub field: Field,
     /// What is known of its values.
     pub bounds: Bounds,
-    /// Whether it has strings of a join's build side that repeat, so that it is worth grouping by their numbers.
+    /// Whether it has strings of a join's build side or of dictionaries that repeat, so that it is worth grouping by their numbers.
     pub numbered: bool,
 }
 

@@ -3,11 +3,11 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, BooleanArray, Decimal128Array, Int64Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Int64Array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::cast;
 use arrow::compute::kernels::cmp;
-use arrow::datatypes::{ArrowNativeType, DataType as Arrow};
+use arrow::datatypes::{ArrowNativeType, DataType as Arrow, Decimal128Type};
 use stoa_functions::masks::bits_of;
 use stoa_kernels::elementwise;
 use stoa_plan::{BinaryOp, DataType};
@@ -191,6 +191,9 @@ fn small(value: &Evaluated, factor: i64) -> Result<Evaluated> {
 
 /// Saturates: a value past the limit still compares as it should with every decimal.
 fn wide(value: &Evaluated, factor: i128) -> Result<Evaluated> {
+    if let Some(wide) = value.array().as_primitive_opt::<Decimal128Type>().filter(|_| factor == 1) {
+        return Ok(value.with(Arc::new(Decimal128Array::new(wide.values().clone(), wide.nulls().cloned()))));
+    }
     let ints = Ints::<i128>::of(value)?;
     let nulls = ints.nulls;
     let array: ArrayRef = match ints.values {

@@ -32,6 +32,7 @@ use std::collections::HashMap;
 use arrow::array::{ArrayRef, BooleanArray, new_empty_array};
 use stoa_plan::{DataType, Expr, Literal, ParameterId};
 
+pub(crate) use compare::compare;
 pub(crate) use entries::same;
 pub(crate) use predicate::{datum, intersect};
 pub use predicate::{native_predicate, scan_predicate};

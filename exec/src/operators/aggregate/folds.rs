@@ -2,7 +2,7 @@
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::NullBuffer;
-use arrow::datatypes::{DataType, Float64Type};
+use arrow::datatypes::{DataType, Decimal128Type, Float64Type};
 use stoa_functions::masks::{or_else, words_of};
 use stoa_kernels::{elementwise, grouped};
 
@@ -140,6 +140,11 @@ impl IntFold {
         self.fold == Fold::Sum && self.wide.is_none() && (self.rows + rows as i128).saturating_mul(self.most) <= i64::MAX.into()
     }
 
+    /// How far from zero the sum of so many inputs may be.
+    pub(crate) fn most_of(&self, rows: usize) -> i128 {
+        self.most.saturating_mul(rows as i128)
+    }
+
     /// The sums, to which the caller adds `rows` inputs that there is room for.
     pub(crate) fn sums_for(&mut self, rows: usize) -> &mut [i64] {
         self.rows += rows as i128;
@@ -153,6 +158,10 @@ impl IntFold {
             let ints = Ints::<i64>::of(&value)?;
             sum_wide(wide, ids, &or_else(ints.slice().unwrap_or_default(), ints.nulls.as_ref(), 0));
             return Ok(());
+        }
+        if let (Some(wide), Fold::Sum, Some(decimals)) = (&mut self.wide, self.fold, values.as_primitive_opt::<Decimal128Type>())
+        {
+            return sum_checked(wide, ids, &or_else(decimals.values(), decimals.nulls(), 0));
         }
         if let Some(wide) = &mut self.wide {
             let ints = Ints::<i128>::of(&value)?;
@@ -248,6 +257,21 @@ fn sum_wide(sums: &mut [i128], ids: &Ids<'_>, values: &[i64]) {
         }
         Ids::Many(ids) => ids.iter().zip(values).for_each(|(id, v)| sums[*id as usize] += i128::from(*v)),
     }
+}
+
+/// Adds 128-bit values to their sums.
+fn sum_checked(sums: &mut [i128], ids: &Ids<'_>, values: &[i128]) -> Result<()> {
+    let mut overflowed = false;
+    let mut add = |sum: i128, value: &i128| {
+        let (sum, wrapped) = sum.overflowing_add(*value);
+        overflowed |= wrapped;
+        sum
+    };
+    match ids {
+        Ids::One(_) => sums[0] = values.iter().fold(sums[0], add),
+        Ids::Many(ids) => ids.iter().zip(values).for_each(|(id, value)| sums[*id as usize] = add(sums[*id as usize], value)),
+    }
+    if overflowed { Err(Error::overflow("overflow in SUM")) } else { Ok(()) }
 }
 
 /// A branch-free fold for each row.

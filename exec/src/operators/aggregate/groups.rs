@@ -114,7 +114,7 @@ impl Groups {
 
     /// Makes room for so many groups in all, where a hash table would grow to it.
     pub(crate) fn expect(&mut self, groups: usize) -> Result<()> {
-        if let Kind::Wide(wide) = &mut self.kind { wide.reserve(groups.saturating_sub(wide.len())) } else { Ok(()) }
+        if let Kind::Wide(wide) = &mut self.kind { wide.expect(groups.saturating_sub(wide.len())) } else { Ok(()) }
     }
 
     /// Whether there is exactly one group always.
@@ -122,9 +122,19 @@ impl Groups {
         matches!(self.kind, Kind::One)
     }
 
-    /// Whether the hashes of all keys are known.
-    pub(crate) fn is_wide(&self) -> bool {
-        matches!(self.kind, Kind::Wide(_))
+    /// Whether they are found in a direct array of at most so many bits, of which few threads have one each.
+    pub(crate) fn has_array_of(&self, most: u32) -> bool {
+        /// With more threads, merging their arrays takes longer than parts do.
+        const FEW_THREADS: usize = 8;
+        let bits = if let Kind::Packed(packed) = &self.kind { packed.array_bits() } else { None };
+        bits.is_some_and(|bits| bits <= most) && rayon::current_num_threads() <= FEW_THREADS
+    }
+
+    /// Copies strings out of buffers that hold much else.
+    pub(crate) fn let_go(&mut self) {
+        if let Kind::Wide(wide) = &mut self.kind {
+            wide.let_go();
+        }
     }
 
     /// Positions of keys that determine the others; `None` if none are known to.

@@ -1,6 +1,7 @@
 //! States of several workers become one: small ones one after the other, large ones in parts by the hash of their keys.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take;
@@ -8,13 +9,14 @@ use parking_lot::Mutex;
 use rayon::prelude::*;
 use stoa_plan::Phase;
 
-use super::GroupedAggregation;
 use super::groups::{Choice, Groups};
 use super::hash::hash_columns;
 use super::keys::KeyRows;
 use super::parts::{RadixPartition, RadixPartitions};
+use super::slot::Slot;
 use super::state::AggregateState;
 use super::waiting::EncodedRows;
+use super::{GroupedAggregation, MOST_DENSE_BITS};
 use crate::batch::columns::gather_batch;
 use crate::context::disk::Stored;
 use crate::operators::radix::{PARTS, Share, part_of};
@@ -39,6 +41,8 @@ pub(crate) struct MergedParts {
     split: Vec<Split>,
     /// Where rows wait to be grouped; `None`: all are in the states.
     waiting: Option<Arc<RadixPartitions>>,
+    /// The groups of the part that was merged last: hashes give all about as many.
+    expected: AtomicUsize,
 }
 
 impl GroupedAggregation {
@@ -96,7 +100,7 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
     if let Some(waiting) = states.iter().find_map(AggregateState::parts) {
         let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
         let plan = states[0].plan.clone();
-        return Ok(Merged::Parts(MergedParts { plan, states, split, waiting: Some(waiting) }));
+        return Ok(Merged::Parts(MergedParts { plan, states, split, waiting: Some(waiting), expected: 0.into() }));
     }
     states.sort_by_key(|s| std::cmp::Reverse(s.groups()));
     let total: usize = states.iter().map(AggregateState::groups).sum();
@@ -108,16 +112,29 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
         }
         return Ok(Merged::Whole(Box::new(all)));
     }
-    if states.iter().all(|state| state.groups.is_wide()) {
+    if are_merged_in_place(&states) {
+        let all = states.into_par_iter().map(Ok).try_reduce_with(|mut all, state| all.merge(state).map(|()| all));
+        return Ok(Merged::Whole(Box::new(all.transpose()?.unwrap_or_else(|| plan.new_state()))));
+    }
+    if states.iter().any(|state| state.groups.leading().is_none()) {
         let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
         let plan = states[0].plan.clone();
-        return Ok(Merged::Parts(MergedParts { plan, states, split, waiting: None }));
+        return Ok(Merged::Parts(MergedParts { plan, states, split, waiting: None, expected: 0.into() }));
     }
     let parts = (rayon::current_num_threads() * 2).next_power_of_two().max(4);
-    let by_leading = states.iter().all(|state| state.groups.leading().is_some());
-    let split = states.par_iter().map(|s| s.split(parts, by_leading)).collect::<Result<Vec<_>>>()?;
+    let split = states.par_iter().map(|s| s.split(parts)).collect::<Result<Vec<_>>>()?;
     let plan = states[0].plan.clone();
-    Ok(Merged::Parts(MergedParts { plan, states, split, waiting: None }))
+    Ok(Merged::Parts(MergedParts { plan, states, split, waiting: None, expected: 0.into() }))
+}
+
+/// Whether states are numbers in direct arrays, which are merged without hashes, and there is memory for all of their rows at once.
+fn are_merged_in_place(states: &[AggregateState]) -> bool {
+    let is_number = |slot: &Slot| matches!(slot, Slot::Count(_) | Slot::Ints(_) | Slot::Floats(_));
+    let is_plain = |state: &AggregateState| state.groups.has_array_of(MOST_DENSE_BITS) && state.slots.iter().all(is_number);
+    let Some(overflow) = states[0].overflow.as_ref().filter(|_| states.iter().all(is_plain)) else { return false };
+    let ctx = &overflow.parts().ctx;
+    let bytes = 4 * states.iter().map(AggregateState::memory).sum::<usize>();
+    matches!(ctx.hold(&mut ctx.memory.reserve("an aggregation"), bytes), Ok(true))
 }
 
 /// The groups of a state by part.
@@ -136,13 +153,10 @@ enum Keys {
 }
 
 impl AggregateState {
-    /// The groups of each part, by hash of their keys or of those that determine the others.
-    fn split(&self, parts: usize, by_leading: bool) -> Result<Split> {
+    /// The groups of each part, by hash of the keys that determine the others.
+    fn split(&self, parts: usize) -> Result<Split> {
         let keys = self.groups.keys()?;
-        let hashed: Vec<ArrayRef> = match self.groups.leading().filter(|_| by_leading) {
-            Some(leading) => leading.iter().map(|i| keys[*i].clone()).collect(),
-            None => keys.clone(),
-        };
+        let hashed: Vec<ArrayRef> = self.groups.leading().unwrap_or_default().iter().map(|i| keys[*i].clone()).collect();
         let hash_zero = self.plan.choice.hash_zero;
         let hashes = if hash_zero { vec![0; self.groups.len()] } else { hash_columns(&hashed, self.groups.len())? };
         let mut lists = vec![Vec::new(); parts];
@@ -207,6 +221,7 @@ impl MergedParts {
                 _ => Groups::new(&self.plan.keys, choice.clone())?,
             };
             let mut merged = AggregateState::of(&self.plan, &choice, groups)?;
+            merged.groups.expect(self.split.iter().map(|split| split.lists[part].len()).sum())?;
             merged.take_groups(self, part, Share::default())?;
             return if merged.groups() > 0 { take(merged) } else { Ok(true) };
         };
@@ -235,6 +250,9 @@ impl MergedParts {
     ) -> Result<Option<AggregateState>> {
         let plan = &self.plan;
         let mut all = AggregateState::of(plan, &plan.choice, Groups::wide(&plan.keys, &plan.choice))?.with_parts(parts);
+        if share.bits == 0 {
+            all.groups.expect(self.expected.load(Ordering::Relaxed) * 9 / 8)?;
+        }
         all.take_groups(self, part, share)?;
         let read = |stored: &Stored| {
             plan.choice.cancel.check()?;
@@ -252,21 +270,19 @@ impl MergedParts {
                 return Ok(None);
             }
         }
-        let (known, count) = (all.groups(), waiting.rows.iter().map(|rows| rows.rows).sum::<usize>());
-        for (at, rows) in waiting.rows.iter().enumerate() {
+        for rows in &waiting.rows {
             if !all.take_waiting(rows, share)? {
                 return Ok(None);
-            }
-            // Where nearly each row makes a group, the others will too: the table gets its size at once.
-            if at == 0 && share == Share::default() && (all.groups() - known) * 8 > rows.rows * 7 {
-                all.groups.expect(known + count)?;
             }
         }
         for stored in &waiting.stored_rows {
             if !all.take_waiting(&EncodedRows::of(&read(stored)?, plan)?, share)? {
                 return Ok(None);
             }
+            // Only buffers from disk are this part's alone: those in memory stay until the last part is grouped.
+            all.groups.let_go();
         }
+        self.expected.store(all.groups(), Ordering::Relaxed);
         Ok(Some(all))
     }
 

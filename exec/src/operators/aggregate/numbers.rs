@@ -7,6 +7,7 @@ use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, UInt32Array, new_n
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::UInt32Type;
 use parking_lot::Mutex;
+use stoa_functions::masks::or_else;
 use stoa_plan::DataType;
 
 use super::groups::Choice;
@@ -21,14 +22,23 @@ pub(crate) struct StringNumbers(Mutex<Known>);
 #[derive(Debug)]
 struct Known {
     strings: WideGroups,
-    /// The numbers of the entries of dictionaries met last.
-    dictionaries: Vec<(ArrayRef, Arc<[u32]>)>,
+    /// The dictionaries met last.
+    dictionaries: Vec<Entries>,
     /// All strings in order, as given out last.
     column: Option<ArrayRef>,
 }
 
-/// Dictionaries whose numbers are kept: of a build side there is one a partition.
-const REMEMBERED: usize = 8;
+#[derive(Debug)]
+struct Entries {
+    strings: ArrayRef,
+    /// Rows that have come with the dictionary.
+    rows: usize,
+    /// The number of each entry, then that of NULL, once the rows have cost a good part of what that does.
+    numbers: Option<Arc<[u32]>>,
+}
+
+/// Dictionaries whose numbers are kept for each thread: there is one a segment, of a build side one a partition.
+const REMEMBERED: usize = 4;
 
 impl StringNumbers {
     pub(crate) fn new(cancel: &CancelToken) -> StringNumbers {
@@ -43,15 +53,11 @@ impl StringNumbers {
             return Ok(vec![0; strings.len()]);
         }
         let Some(dictionary) = strings.as_dictionary_opt::<UInt32Type>() else { return self.0.lock().number(strings) };
-        let numbers = self.0.lock().entries(dictionary.values())?;
-        let keys = dictionary.keys();
-        Ok(match keys.nulls().filter(|nulls| nulls.null_count() > 0) {
-            None => keys.values().iter().map(|key| numbers[*key as usize]).collect(),
-            Some(nulls) => {
-                let number = |(key, valid): (&u32, bool)| if valid { numbers[*key as usize] } else { 0 };
-                keys.values().iter().zip(nulls.iter()).map(number).collect()
-            }
-        })
+        let Some(numbers) = self.0.lock().entries(dictionary.values(), strings.len())? else {
+            return self.0.lock().number(strings);
+        };
+        let keys = or_else(dictionary.keys().values(), dictionary.nulls(), dictionary.values().len() as u32);
+        Ok(keys.iter().map(|key| numbers[*key as usize]).collect())
     }
 
     /// The strings of numbers as [`StringNumbers::of`] gives them.
@@ -79,17 +85,17 @@ impl Known {
         Ok(numbers)
     }
 
-    /// The numbers of the entries of a dictionary.
-    fn entries(&mut self, entries: &ArrayRef) -> Result<Arc<[u32]>> {
-        if let Some((_, numbers)) = self.dictionaries.iter().find(|(known, _)| same(known, entries)) {
-            return Ok(numbers.clone());
+    /// The numbers of the entries of a dictionary that so many more rows have, if these are worth it.
+    fn entries(&mut self, strings: &ArrayRef, rows: usize) -> Result<Option<Arc<[u32]>>> {
+        let known = self.dictionaries.extract_if(.., |known| same(&known.strings, strings)).next();
+        let mut entries = known.unwrap_or_else(|| Entries { strings: strings.clone(), rows: 0, numbers: None });
+        entries.rows += rows;
+        if entries.numbers.is_none() && entries.rows * 8 >= strings.len() {
+            entries.numbers = Some(self.number(strings)?.into_iter().chain([0]).collect());
         }
-        let numbers: Arc<[u32]> = self.number(entries)?.into();
-        if self.dictionaries.len() >= REMEMBERED {
-            self.dictionaries.remove(0);
-        }
-        self.dictionaries.push((entries.clone(), numbers.clone()));
-        Ok(numbers)
+        self.dictionaries.truncate(REMEMBERED * rayon::current_num_threads());
+        self.dictionaries.insert(0, entries);
+        Ok(self.dictionaries[0].numbers.clone())
     }
 
     fn column(&mut self) -> Result<ArrayRef> {

@@ -99,6 +99,11 @@ impl PackedGroups {
         self.parts.iter().map(|p| p.field.bits).sum()
     }
 
+    /// The bits of the direct array, if there is one over integers alone.
+    pub(crate) fn array_bits(&self) -> Option<u32> {
+        (matches!(self.index, Index::Dense(_)) && self.parts.iter().all(|part| part.strings.is_none())).then(|| self.total_bits())
+    }
+
     pub(crate) fn describe(&self) -> String {
         let entries = if !self.parts.is_empty() && self.parts.iter().all(|p| p.strings.is_some()) {
             "groups by dictionary codes, else "

@@ -9,13 +9,14 @@ use arrow::array::ArrayRef;
 use parking_lot::Mutex;
 use stoa_plan::DataType;
 
+use super::groups::Groups;
 use super::waiting::EncodedRows;
 use crate::context::disk::Stored;
-use crate::operators::radix::{PARTS, by_part, store_by_part};
+use crate::operators::radix::{PARTS, Scatter, store_by_part};
 use crate::{Batch, QueryContext, Reservation, Result};
 
 /// Rows that one worker gathers before it scatters them.
-const SCATTERED: usize = 256 * 1024;
+const SCATTERED: usize = 64 * 1024;
 
 /// The parts of an aggregation, shared by its workers.
 #[derive(Debug)]
@@ -63,6 +64,8 @@ pub(super) struct Overflow {
 
 /// Groups below which a worker's table is in the cache.
 const CACHED: usize = 64 * 1024;
+/// Bits of a direct array that costs less than parts do, however many groups it has.
+const CHEAP_BITS: u32 = 21;
 /// Rows between two looks at how many of them made new groups. The share counts since the last look: data that starts with all groups
 /// has few new ones later.
 const LOOK: usize = 32 * 1024;
@@ -90,12 +93,13 @@ impl Overflow {
         self.bytes
     }
 
-    /// Takes note of rows that were grouped, and of the number of groups: whether further ones should overflow.
-    pub(super) fn note(&mut self, rows: usize, groups: usize) {
+    /// Takes note of rows that were grouped, and of the groups: whether further ones should overflow.
+    pub(super) fn note(&mut self, rows: usize, groups: &Groups) {
+        let (groups, is_cheap) = (groups.len(), groups.has_array_of(CHEAP_BITS));
         self.seen += rows;
         self.grouped += rows;
         if self.seen >= LOOK {
-            self.on = self.able && groups > CACHED && groups.saturating_sub(self.groups) * 3 > self.seen;
+            self.on = self.able && !is_cheap && groups > CACHED && groups.saturating_sub(self.groups) * 3 > self.seen;
             (self.seen, self.groups) = (0, groups);
         }
         self.on |= self.able && self.parts.ctx.settings.spill;
@@ -123,10 +127,10 @@ impl Overflow {
         if batches.is_empty() {
             return Ok(());
         }
-        let all = EncodedRows::joined(&batches, types)?;
+        let scatter = Scatter::new(batches.iter().map(|batch| &batch.hashes[..]));
+        let all = EncodedRows::joined(&batches, types, Some(&scatter))?;
         drop(batches);
-        let (order, parts) = by_part(&all.hashes);
-        self.parts.add(&all.gather(&order)?, &parts, bytes, types)
+        self.parts.add(&all, &scatter.parts, bytes, types)
     }
 }
 
@@ -190,7 +194,7 @@ impl RadixPartitions {
                 (std::mem::take(&mut part.rows), std::mem::take(&mut part.bytes))
             };
             if !rows.is_empty() {
-                let rows = EncodedRows::joined(&rows, types)?;
+                let rows = EncodedRows::joined(&rows, types, None)?;
                 let stored = self.store(&rows.columns(), rows.rows)?;
                 part.lock().stored_rows.push(stored);
                 self.release(bytes)?;

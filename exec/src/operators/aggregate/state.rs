@@ -139,8 +139,7 @@ impl AggregateState {
             self.groups.assign(keys, rows, &mut self.ids)?;
         }
         self.feed(rows, inputs)?;
-        let groups = self.groups.len();
-        self.overflow.iter_mut().for_each(|overflow| overflow.note(rows, groups));
+        self.overflow.iter_mut().for_each(|overflow| overflow.note(rows, &self.groups));
         Ok(())
     }
 

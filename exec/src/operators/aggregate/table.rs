@@ -27,6 +27,14 @@ fn slot(code: u64, group: u32) -> Slot {
     [code, u64::from(group) + 1]
 }
 
+/// The rows whose number is [`FREE`].
+pub(super) fn without_group(ids: &[u32]) -> Vec<u32> {
+    let (mut mask, mut rows) = (vec![0; ids.len().div_ceil(64)], vec![]);
+    stoa_kernels::compare::range(ids, FREE, FREE, &mut mask);
+    stoa_kernels::mask::to_selection(&mask, &mut rows);
+    rows
+}
+
 impl GroupTable {
     /// A table of the codes of all groups.
     pub(crate) fn new(codes: &[u64], hash_zero: bool, cancel: &CancelToken) -> Result<GroupTable> {
@@ -82,16 +90,14 @@ impl GroupTable {
             if !self.hash_zero {
                 for (id, code) in ids.iter_mut().zip(codes) {
                     let slot = self.slots[hash_u64(*code) as usize & mask];
-                    *id = if slot[0] == *code { group(slot) } else { FREE };
+                    *id = std::hint::select_unpredictable(slot[0] == *code, group(slot), FREE);
                 }
             }
-            let missing = ids.iter().map(|id| usize::from(*id == FREE)).sum();
-            if missing == 0 {
-                continue;
-            }
-            self.reserve(missing, cancel)?;
+            let missing = without_group(ids);
+            self.reserve(missing.len(), cancel)?;
             let mask = self.slots.len() - 1;
-            for (id, code) in ids.iter_mut().zip(codes).filter(|(id, _)| **id == FREE) {
+            for row in missing {
+                let (id, code) = (&mut ids[row as usize], &codes[row as usize]);
                 let mut at = self.home(*code);
                 loop {
                     let found = self.slots[at];

@@ -12,6 +12,7 @@ use super::GroupedAggregation;
 use super::inputs::Inputs;
 use super::keys::KeyRows;
 use crate::batch::columns::{concat_arrays, gather, own_bytes};
+use crate::operators::radix::Scatter;
 use crate::{Batch, Error, Result};
 
 /// Some rows.
@@ -28,24 +29,20 @@ fn cut_off() -> Error {
 }
 
 impl EncodedRows {
-    /// All rows of several batches; `types` are those of the inputs.
-    pub(super) fn joined(batches: &[EncodedRows], types: &[DataType]) -> Result<EncodedRows> {
-        let first = match batches {
-            [only] => return Ok(only.clone()),
-            _ => batches.first().ok_or_else(cut_off)?,
-        };
+    /// All rows of several batches, one behind the other or scattered; `types` are those of the inputs.
+    pub(super) fn joined(batches: &[EncodedRows], types: &[DataType], scatter: Option<&Scatter>) -> Result<EncodedRows> {
+        let first = batches.first().ok_or_else(cut_off)?;
         let words = |of: &dyn Fn(&EncodedRows) -> &ScalarBuffer<u64>| -> ScalarBuffer<u64> {
-            let mut all = Vec::with_capacity(batches.iter().map(|batch| batch.rows).sum());
-            batches.iter().for_each(|batch| all.extend_from_slice(of(batch)));
-            all.into()
+            let pieces: Vec<&[u64]> = batches.iter().map(|batch| &of(batch)[..]).collect();
+            scatter.map_or_else(|| pieces.concat(), |scatter| scatter.values(pieces.iter().copied())).into()
         };
-        let arrays = |of: &dyn Fn(&EncodedRows) -> &ArrayRef, ty: DataType| {
-            concat_arrays(&batches.iter().map(|batch| of(batch).clone()).collect::<Vec<_>>(), ty)
+        let arrays = |of: &dyn Fn(&EncodedRows) -> ArrayRef, ty: DataType| {
+            let all = concat_arrays(&batches.iter().map(of).collect::<Vec<_>>(), ty)?;
+            scatter.map_or_else(|| Ok(all.clone()), |scatter| scatter.column(&all))
         };
-        let texts = (0..first.keys.texts.len()).map(|i| arrays(&|batch| &batch.keys.texts[i], DataType::Utf8));
-        let computed = types.iter().enumerate().map(|(i, ty)| arrays(&|batch| &batch.inputs.computed[i], *ty));
-        let mask =
-            |i: usize| batches.iter().flat_map(|batch| batch.inputs.masks[i].values().iter()).collect::<Vec<bool>>().into();
+        let texts = (0..first.keys.texts.len()).map(|i| arrays(&|batch| batch.keys.texts[i].clone(), DataType::Utf8));
+        let computed = types.iter().enumerate().map(|(i, ty)| arrays(&|batch| batch.inputs.computed[i].clone(), *ty));
+        let mask = |i: usize| Ok(arrays(&|batch| Arc::new(batch.inputs.masks[i].clone()), DataType::Bool)?.as_boolean().clone());
         Ok(EncodedRows {
             rows: batches.iter().map(|batch| batch.rows).sum(),
             keys: KeyRows {
@@ -55,7 +52,7 @@ impl EncodedRows {
             hashes: words(&|batch| &batch.hashes),
             inputs: Inputs {
                 computed: computed.collect::<Result<_>>()?,
-                masks: (0..first.inputs.masks.len()).map(mask).collect(),
+                masks: (0..first.inputs.masks.len()).map(mask).collect::<Result<_>>()?,
             },
         })
     }

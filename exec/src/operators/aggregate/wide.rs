@@ -3,6 +3,7 @@
 //! Rows find the first slot with their half of a hash without a look at the keys, so that cache misses overlap; then the keys of all rows
 //! are compared column by column with those of the groups that were found. The few that differ are looked up one by one.
 
+use std::hint::select_unpredictable;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use stoa_plan::DataType;
 
 use super::groups::Choice;
 use super::keys::{KeyFormat, KeyRows, KeyStore};
-use super::table::FREE;
+use super::table::{FREE, without_group};
 use super::texts::{Texts, Views};
 use crate::context::PIECE;
 use crate::{Bounds, CancelToken, Result};
@@ -43,7 +44,7 @@ const HALF: u64 = !0 << 32;
 /// The group of a slot with this half of a hash; [`FREE`] if it has another one, or is free.
 #[inline]
 fn candidate(slot: u64, hash: u64) -> u32 {
-    if (slot ^ hash) & HALF == 0 { (slot as u32).wrapping_sub(1) } else { FREE }
+    select_unpredictable((slot ^ hash) & HALF == 0, (slot as u32).wrapping_sub(1), FREE)
 }
 
 impl WideGroups {
@@ -66,7 +67,14 @@ impl WideGroups {
     pub(crate) fn assign(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<()> {
         let rows = (self.format.encode(keys, rows)?, rows);
         let hashes = self.format.hashes(&rows.0, rows.1)?;
-        self.assign_encoded(&rows.0, &hashes, ids)
+        self.assign_encoded(&rows.0, &hashes, ids)?;
+        self.let_go();
+        Ok(())
+    }
+
+    /// Copies strings out of buffers that hold much else.
+    pub(crate) fn let_go(&mut self) {
+        self.keys.texts.iter_mut().for_each(Texts::let_go);
     }
 
     /// Adds groups whose keys are known to be distinct, in order.
@@ -85,13 +93,17 @@ impl WideGroups {
     /// As [`WideGroups::assign`], of keys in the format of these groups with their hashes.
     pub(crate) fn assign_encoded(&mut self, rows: &KeyRows, hashes: &[u64], ids: &mut Vec<u32>) -> Result<()> {
         ids.clear();
-        ids.extend(hashes.iter().map(|hash| candidate(self.slots[(hash >> self.shift) as usize], *hash)));
+        let (slots, shift) = (self.slots.as_slice(), self.shift);
+        ids.extend(hashes.iter().map(|hash| candidate(slots[(hash >> shift) as usize], *hash)));
         let texts = rows.texts.iter().map(Views::of).collect::<Result<Vec<_>>>()?;
-        let missing = ids.iter().filter(|id| **id == FREE).count();
-        if missing > 0 {
-            self.reserve(missing)?;
-            let fresh = self.probe(hashes, ids);
+        let missing = without_group(ids);
+        if !missing.is_empty() {
+            self.reserve(missing.len())?;
+            let fresh = self.probe(hashes, missing, ids);
             self.push(rows, &texts, &fresh, hashes);
+            if fresh.len() == ids.len() {
+                return Ok(());
+            }
         }
         for row in self.differing(rows, &texts, ids) {
             ids[row] = self.find(rows, &texts, row, hashes)?;
@@ -100,27 +112,23 @@ impl WideGroups {
     }
 
     /// Finds the first slot with half of the hash of each row that has no group, and makes new groups where there is none: their rows.
-    fn probe(&mut self, hashes: &[u64], ids: &mut [u32]) -> Vec<u32> {
-        let mask = self.slots.len() - 1;
-        let mut fresh = Vec::new();
-        for (row, (id, hash)) in ids.iter_mut().zip(hashes).enumerate().filter(|(_, (id, _))| **id == FREE) {
-            let mut at = (hash >> self.shift) as usize;
-            loop {
-                let found = self.slots[at];
-                if found == 0 {
-                    *id = (self.len + fresh.len()) as u32;
-                    self.slots[at] = slot(*hash, *id as usize);
-                    fresh.push(row as u32);
-                    break;
-                }
-                *id = candidate(found, *hash);
-                if *id != FREE {
-                    break;
-                }
-                at = (at + 1) & mask;
+    fn probe(&mut self, hashes: &[u64], mut rows: Vec<u32>, ids: &mut [u32]) -> Vec<u32> {
+        let (slots, shift, mut fresh) = (self.slots.as_mut_slice(), self.shift, 0);
+        for next in 0..rows.len() {
+            let row = rows[next];
+            let hash = hashes[row as usize];
+            let mut at = (hash >> shift) as usize;
+            // One branch, on whether the slot has another hash; none on whether the group is new.
+            while slots[at].min((slots[at] ^ hash) & HALF) != 0 {
+                at = (at + 1) & (slots.len() - 1);
             }
+            let is_new = slots[at] == 0;
+            slots[at] = select_unpredictable(is_new, slot(hash, self.len + fresh), slots[at]);
+            (ids[row as usize], rows[fresh]) = (slots[at] as u32 - 1, row);
+            fresh += usize::from(is_new);
         }
-        fresh
+        rows.truncate(fresh);
+        rows
     }
 
     /// Keeps the keys of new groups.
@@ -131,7 +139,6 @@ impl WideGroups {
         }
         for (known, strings) in self.keys.texts.iter_mut().zip(texts) {
             known.extend(strings, fresh);
-            known.let_go();
         }
         self.len += fresh.len();
     }
@@ -179,8 +186,14 @@ impl WideGroups {
         Ok(group as u32)
     }
 
-    /// Makes room for more groups.
-    pub(crate) fn reserve(&mut self, more: usize) -> Result<()> {
+    /// Makes room for more groups and their keys.
+    pub(crate) fn expect(&mut self, more: usize) -> Result<()> {
+        self.keys.words.iter_mut().chain([&mut self.hashes]).for_each(|words| words.reserve(more));
+        self.reserve(more)
+    }
+
+    /// Makes room in the table for more groups.
+    fn reserve(&mut self, more: usize) -> Result<()> {
         if (self.len + more) * 2 <= self.slots.len() {
             return Ok(());
         }

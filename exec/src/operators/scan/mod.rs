@@ -13,8 +13,8 @@ mod top;
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
-use stoa_columnstore::{BLOCK_ROWS, Datum, KeySet, Scanned, Table};
-use stoa_plan::{ColumnId, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
+use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, KeySet, Scanned, Table};
+use stoa_plan::{ColumnId, DataType, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::{Recorder, ScanCounters};
 use crate::expression::{Expression, Parameters};
@@ -115,14 +115,15 @@ impl ScanSource {
             }
         }
         predicates.sort_by_key(ScanPredicate::guess);
+        let segments = segments_of(&table, partition.filter(|_| !scan.reference))?;
         let mut outputs = Vec::new();
         let mut layout = Layout::default();
         for column in columns {
             outputs.push(column.ordinal as usize);
-            layout.columns.push(layout_column(&table, column));
+            let numbered = !settings.no_fast_paths && has_few_strings(&table, &segments, column);
+            layout.columns.push(LayoutColumn { numbered, ..layout_column(&table, column) });
         }
         let residual = residual((parameters, settings), &table, &every, &rest, &outputs)?;
-        let segments = segments_of(&table, partition.filter(|_| !scan.reference))?;
         let (morsels, rows) = morsels(&segments);
         let source = ScanSource {
             node,
@@ -232,6 +233,17 @@ fn layout_column(table: &Table, column: &ScanColumn) -> LayoutColumn {
     let known = table.statistics().columns.get(column.ordinal as usize);
     let nullable = column.field.nullable && known.is_none_or(|known| known.nulls > 0 || known.min.is_none());
     LayoutColumn::new(Field { nullable, ..column.field.clone() }, bounds(table, column.ordinal as usize))
+}
+
+/// Whether a column has few strings, each of which repeats often within the dictionary of a segment.
+fn has_few_strings(table: &Table, segments: &[SegmentSource], column: &ScanColumn) -> bool {
+    const REPEATS: u64 = 8;
+    let (ordinal, largest) =
+        (column.ordinal as usize, segments.iter().map(|source| &source.scanned.segment).max_by_key(|s| s.rows()));
+    column.field.ty == DataType::Utf8
+        && largest.zip(table.statistics().columns.get(ordinal)).is_some_and(|(segment, known)| {
+            known.distinct * REPEATS <= segment.rows() as u64 && matches!(segment.encoding(ordinal), Ok(Encoding::Dictionary))
+        })
 }
 
 /// What the segments know of a column's values.

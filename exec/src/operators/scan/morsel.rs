@@ -183,10 +183,15 @@ impl ScanSource {
         let first_row = morsel.first_row + first * BLOCK_ROWS;
         let rows = (end * BLOCK_ROWS).min(morsel.rows) - first * BLOCK_ROWS;
         let words = first * BLOCK_WORDS..first * BLOCK_WORDS + rows.div_ceil(64);
+        let (piece, selected) = (Piece { scanned, first_row, rows }, count(&state.mask[words.clone()]) as usize);
+        if self.residual.is_none() && self.top.is_none() && (selected == rows || self.outputs.is_empty()) {
+            state.counters.values_decoded += (selected * self.outputs.len()) as u64;
+            let columns = self.outputs.iter().map(|ordinal| piece.whole(*ordinal)).collect::<Result<_>>()?;
+            return Ok(Batch { columns, rows: selected });
+        }
         let mut selection = std::mem::take(&mut state.selection);
         selection.clear();
         mask::to_selection(&state.mask[words], &mut selection);
-        let piece = Piece { scanned, first_row, rows };
         let read = match &self.residual {
             None => vec![],
             Some(residual) => self.evaluate_residual(&piece, residual, &mut selection, &mut state.counters)?,
@@ -259,6 +264,13 @@ struct Piece<'a> {
 }
 
 impl Piece<'_> {
+    fn whole(&self, ordinal: usize) -> Result<ArrayRef> {
+        if ordinal == ROW_ADDRESS as usize {
+            return self.read(ordinal, &(0..self.rows as u32).collect::<Vec<_>>());
+        }
+        Ok(self.scanned.segment.column(ordinal)?.read(self.first_row, self.rows, None)?)
+    }
+
     fn read(&self, ordinal: usize, selection: &[u32]) -> Result<ArrayRef> {
         if ordinal == ROW_ADDRESS as usize {
             let first = self.scanned.address + self.first_row as u64;

@@ -12,14 +12,16 @@ mod word;
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
+use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
-use stoa_plan::DataType;
+use stoa_plan::{BinaryOp, DataType};
 
 use crate::batch::canonical;
-use crate::batch::columns::{concat_batches, concat_column, distinct_bytes, gather_batch};
+use crate::batch::columns::{concat_batches, concat_column, distinct_bytes, filter_batch, gather_batch};
 use crate::context::profile::LocalCounts;
+use crate::expression::{Evaluated, bounds, compare};
 use crate::operators::sink::{Collected, Sink};
 use crate::operators::threshold::Threshold;
 use crate::{Batch, CancelToken, Error, Layout, QueryContext, Reservation, Result};
@@ -145,6 +147,8 @@ pub(crate) struct Order {
     keys: Vec<(usize, DataType)>,
     /// How the first key sorts.
     options: SortOptions,
+    /// Of each key.
+    descending: Vec<bool>,
     converter: RowConverter,
     pub layout: Layout,
 }
@@ -154,13 +158,30 @@ impl Order {
     pub fn new(payload: usize, keys: Vec<(usize, DataType)>, options: &[SortOptions], layout: Layout) -> Result<Order> {
         let fields = keys.iter().zip(options).map(|((_, ty), options)| SortField::new_with_options(ty.to_arrow(), *options));
         let converter = RowConverter::new(fields.collect())?;
-        Ok(Order { payload, keys, options: options.first().copied().unwrap_or_default(), converter, layout })
+        let descending = options.iter().map(|options| options.descending).collect();
+        Ok(Order { payload, keys, descending, options: options.first().copied().unwrap_or_default(), converter, layout })
     }
 
     /// The keys of a batch in a form whose bytes compare as the keys do.
     pub fn rows(&self, batch: &Batch, cancel: &CancelToken) -> Result<OrderKeys> {
         let columns = self.keys.iter().map(|(i, ty)| canonical(&batch.columns[*i], *ty)).collect::<Result<Vec<ArrayRef>>>()?;
         OrderKeys::new(&self.converter, &columns, batch.rows, cancel)
+    }
+
+    /// Leaves out rows that sort behind the row `last`, key by key as long as there are ties and values alone decide.
+    fn not_behind(&self, batch: &Batch, last: &Batch) -> Result<Batch> {
+        let (mut before, mut tied) = (BooleanBuffer::new_unset(batch.rows), BooleanBuffer::new_set(batch.rows));
+        for ((at, ty), descending) in self.keys.iter().zip(&self.descending) {
+            let (keys, last) = (canonical(&batch.columns[*at], *ty)?, canonical(&last.columns[*at], *ty)?);
+            let is_plain = *ty == DataType::Utf8 || bounds::of_type(*ty).is_some();
+            if !is_plain || keys.null_count() + last.null_count() > 0 || tied.count_set_bits() * 16 < batch.rows {
+                break;
+            }
+            let compared = |op| compare(op, &Evaluated::Array(keys.clone()), &Evaluated::Scalar(last.clone()), batch.rows);
+            before = &before | &(&tied & compared(if *descending { BinaryOp::Gt } else { BinaryOp::Lt })?.values());
+            tied = &tied & compared(BinaryOp::Eq)?.values();
+        }
+        filter_batch(batch, &(&before | &tied).into())
     }
 
     /// The first `limit` rows of a batch in order.
@@ -192,6 +213,8 @@ pub(crate) struct Candidates {
     batches: Vec<Batch>,
     rows: usize,
     threshold: Option<Box<[u8]>>,
+    /// The `wanted`-th of its rows.
+    last: Option<Batch>,
     reservation: Reservation,
 }
 
@@ -201,7 +224,7 @@ impl Sink for TopK<'_> {
 
     fn local(&self) -> Result<Candidates> {
         let reservation = self.ctx.memory.reserve("a top-k sort");
-        Ok(Candidates { batches: vec![], rows: 0, threshold: None, reservation })
+        Ok(Candidates { batches: vec![], rows: 0, threshold: None, last: None, reservation })
     }
 
     fn consume(&self, local: &mut Candidates, batch: Batch, _order: usize) -> Result<bool> {
@@ -210,6 +233,10 @@ impl Sink for TopK<'_> {
         let batch = match passing {
             Some(rows) => gather_batch(&batch, &rows)?,
             None => batch,
+        };
+        let batch = match &local.last {
+            Some(last) if batch.rows > 1 && self.order.keys.len() > 1 => self.order.not_behind(&batch, last)?,
+            _ => batch,
         };
         let batch = match &local.threshold {
             Some(threshold) => {
@@ -266,7 +293,7 @@ impl<'a> TopK<'a> {
             if let Some(threshold) = &self.scanned {
                 threshold.lower(&last.columns[self.order.payload])?;
             }
-            let last = self.order.rows(&last, &self.ctx.cancel)?;
+            let last = self.order.rows(local.last.insert(last), &self.ctx.cancel)?;
             let own: Box<[u8]> = last.row(0).as_ref().into();
             let mut shared = self.threshold.lock();
             if shared.as_ref().is_none_or(|s| own < *s) {

@@ -12,7 +12,7 @@ use super::compiled::Compiled;
 use crate::batch::columns::{concat_typed, distinct_bytes, gather_batch};
 use crate::context::held::Held;
 use crate::operators::aggregate::{FEW, KeyFormat};
-use crate::operators::radix::{PARTS, Share, by_part};
+use crate::operators::radix::{PARTS, Scatter, Share};
 use crate::operators::sink::Sink;
 use crate::{Batch, Error, QueryContext, Reservation, Result};
 
@@ -116,10 +116,10 @@ impl Parts {
         drop(batches);
         let keys: Vec<ArrayRef> = self.keys.iter().map(|at| all.columns[*at].clone()).collect();
         let hashes = self.format.hashes(&self.format.encode(&keys, rows)?, rows)?;
-        let (order, ranges) = by_part(&hashes);
+        let scatter = Scatter::new([&hashes[..]].into_iter());
         all.columns.push(Arc::new(UInt64Array::from(hashes)));
-        let all = gather_batch(&all, &order)?;
-        for (part, range) in ranges.into_iter().enumerate().filter(|(_, range)| !range.is_empty()) {
+        let all = scatter.batch(&all)?;
+        for (part, range) in scatter.parts.into_iter().enumerate().filter(|(_, range)| !range.is_empty()) {
             self.ctx.cancel.check()?;
             self.add(part, all.slice(range.start, range.len()), fits)?;
         }
