@@ -77,6 +77,15 @@ impl<'a> Texts<'a> {
         self.array.views()[row * self.step]
     }
 
+    /// Whether all are known to be ASCII by one look at their buffers, which is taken if these hold little else.
+    pub(crate) fn are_ascii(self) -> bool {
+        let (length, inline) = self.array.views().iter().fold((0, 0), |(length, inline), view| {
+            (length + *view as u32 as usize, inline | std::hint::select_unpredictable(*view as u32 <= 12, view >> 32, 0))
+        });
+        let held: usize = self.buffers().iter().map(Buffer::len).sum();
+        held <= 4 * length && u128::to_le_bytes(inline).is_ascii() && self.buffers().iter().all(|buffer| buffer.is_ascii())
+    }
+
     pub(crate) fn buffers(self) -> &'a [Buffer] {
         self.array.data_buffers()
     }

@@ -26,7 +26,7 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::NumberAsText => text::number_as_text(arguments),
         OperatorFunction::UuidOf => uuid_of(arguments),
         OperatorFunction::SecondsPart => time::seconds_part(&expanded),
-        OperatorFunction::YearsPart => time::years_part(&expanded),
+        OperatorFunction::YearsPart => time::years_part(arguments),
         OperatorFunction::SingleRow => single_row(arguments, &expanded),
     }
 }

@@ -1,9 +1,11 @@
 //! Functions of regular expressions with PostgreSQL's rules: `.` is any character, line breaks too, and of what replaces a match only
 //! `\1` to `\9`, `\&` and `\\` mean something.
 
+use std::cell::RefCell;
+
 use arrow::array::ArrayRef;
 use arrow::datatypes::Int64Type;
-use regex::{CaptureLocations, Captures, Regex, RegexBuilder};
+use regex::{CaptureLocations, Match, Regex, RegexBuilder};
 use stoa_plan::functions::PatternFunction;
 
 use crate::arguments::{Arguments, Last, Texts};
@@ -77,23 +79,52 @@ pub fn regex(pattern: &str, flags: &str) -> Result<Regex> {
     Ok(compile(pattern, flags)?.regex)
 }
 
-/// The expressions of all rows. Most calls have one, which is compiled once.
+/// An expression with its pattern and flags.
+type Compiled = (String, String, Expression);
+
+thread_local! {
+    /// The expressions that a thread has used last: each batch would compile its own, and build its automaton again.
+    static RECENT: RefCell<Vec<Compiled>> = RefCell::default();
+}
+
+/// Expressions that a thread keeps.
+const KEPT: usize = 8;
+
+/// The expressions of all rows. Most calls have one.
 struct Expressions<'a> {
     patterns: Texts<'a>,
     flags: Option<Texts<'a>>,
-    last: Last<(&'a str, &'a str), Expression>,
+    /// Those of the thread, the one that was used last in front.
+    recent: Vec<Compiled>,
+    /// The views of its pattern and flags.
+    last: Option<(u128, u128)>,
 }
 
 impl<'a> Expressions<'a> {
     /// `flags` is the place of that argument.
     fn new(arguments: &Arguments<'a>, flags: usize) -> Expressions<'a> {
         let flags = (flags < arguments.len()).then(|| arguments.texts(flags));
-        Expressions { patterns: arguments.texts(1), flags, last: Last::default() }
+        Expressions { patterns: arguments.texts(1), flags, recent: RECENT.take(), last: None }
     }
 
     fn at(&mut self, row: usize) -> Result<&mut Expression> {
-        let flags = self.flags.map_or("", |flags| flags.at(row));
-        self.last.get((self.patterns.at(row), flags), |(pattern, flags)| compile(pattern, flags))
+        let views = Some((self.patterns.view(row), self.flags.map_or(0, |flags| flags.view(row))));
+        if views != self.last {
+            let (pattern, flags) = (self.patterns.at(row), self.flags.map_or("", |flags| flags.at(row)));
+            match self.recent.iter().position(|known| known.0 == pattern && known.1 == flags) {
+                Some(at) => self.recent[..=at].rotate_right(1),
+                None => self.recent.insert(0, (pattern.to_owned(), flags.to_owned(), compile(pattern, flags)?)),
+            }
+            self.recent.truncate(KEPT);
+            self.last = views;
+        }
+        Ok(&mut self.recent[0].2)
+    }
+}
+
+impl Drop for Expressions<'_> {
+    fn drop(&mut self) {
+        RECENT.set(std::mem::take(&mut self.recent));
     }
 }
 
@@ -117,7 +148,7 @@ fn replace(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (texts, replacements, mut expressions) = (arguments.texts(0), arguments.texts(2), Expressions::new(arguments, 3));
     let mut last = Last::default();
     arguments.write_texts(|row, out| {
-        let parts: &mut Vec<Part<'_>> = last.get(replacements.at(row), |replacement| Ok(parts(replacement)))?;
+        let parts: &mut Vec<Part<'_>> = last.get(replacements.view(row), |_| Ok(parts(replacements.at(row))))?;
         expressions.at(row)?.replace(texts.at(row), parts, out);
         Ok(())
     })
@@ -151,18 +182,26 @@ fn parts(replacement: &str) -> Vec<Part<'_>> {
 impl Expression {
     /// Appends a text with its first match replaced, or all.
     fn replace(&mut self, text: &str, parts: &[Part<'_>], out: &mut String) {
-        if self.all {
-            let replaced = self.regex.replace_all(text, |captures: &Captures<'_>| {
-                let mut part = String::new();
-                put(parts, |group| captures.get(group).map_or("", |found| found.as_str()), &mut part);
-                part
-            });
-            return out.push_str(&replaced);
+        let has_groups = parts.iter().any(|part| matches!(part, Part::Group(1..)));
+        let mut end = 0;
+        let mut replace = |found: Match<'_>, places: &CaptureLocations| {
+            out.push_str(&text[std::mem::replace(&mut end, found.end())..found.start()]);
+            let group =
+                |group| if group == 0 { found.as_str() } else { places.get(group).map_or("", |(from, to)| &text[from..to]) };
+            put(parts, group, out);
+        };
+        if has_groups && !self.all {
+            self.regex.captures_read(&mut self.places, text).into_iter().for_each(|found| replace(found, &self.places));
+        } else {
+            // A match alone is found several times as fast as its groups are.
+            for found in self.regex.find_iter(text).take(if self.all { usize::MAX } else { 1 }) {
+                if has_groups {
+                    self.regex.captures_read_at(&mut self.places, text, found.start());
+                }
+                replace(found, &self.places);
+            }
         }
-        let Some(found) = self.regex.captures_read(&mut self.places, text) else { return out.push_str(text) };
-        out.push_str(&text[..found.start()]);
-        put(parts, |group| self.places.get(group).map_or("", |(start, end)| &text[start..end]), out);
-        out.push_str(&text[found.end()..]);
+        out.push_str(&text[end..]);
     }
 }
 

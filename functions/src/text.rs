@@ -23,6 +23,10 @@ pub(crate) fn evaluate(function: TextFunction, arguments: &Arguments<'_>) -> Res
         TextFunction::Upper => case::upper(arguments),
         TextFunction::Lower => case::lower(arguments),
         TextFunction::Initcap => case::initcap(arguments),
+        TextFunction::Length if arguments.texts(0).are_ascii() => {
+            let texts = arguments.texts(0);
+            arguments.compute::<Int32Type>(|row| texts.view(row) as i32)
+        }
         TextFunction::Length => measure(arguments, characters),
         TextFunction::OctetLength => bytes(arguments, 1),
         TextFunction::BitLength => bytes(arguments, 8),
@@ -68,7 +72,9 @@ pub(crate) fn evaluate(function: TextFunction, arguments: &Arguments<'_>) -> Res
 /// The characters of a text: its bytes but for those that continue a character, eight at a time. The library's way is for longer texts.
 fn characters(text: &str) -> usize {
     let (eights, rest) = text.as_bytes().as_chunks::<8>();
-    let continued = |word: u64| ((word >> 7) & !(word >> 6) & 0x0101_0101_0101_0101).count_ones() as usize;
+    let continued = |word: u64| {
+        ((word >> 7) & !(word >> 6) & 0x0101_0101_0101_0101).wrapping_mul(0x0101_0101_0101_0101).to_be_bytes()[0] as usize
+    };
     let more: usize = eights.iter().map(|eight| continued(u64::from_le_bytes(*eight))).sum();
     text.len() - more - rest.iter().filter(|byte| **byte & 0xc0 == 0x80).count()
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, Date32Array, Float64Array, Int32Array, Int64Array, IntervalMonthDayNanoArray, StringViewBuilder,
-    TimestampMicrosecondArray, UInt32Array, new_null_array,
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, Date32Array, Float64Array, Int64Array, IntervalMonthDayNanoArray,
+    StringViewBuilder, TimestampMicrosecondArray, UInt32Array, new_null_array,
 };
 use arrow::compute::take;
 use arrow::datatypes::{
@@ -18,7 +18,7 @@ use arrow::datatypes::{
 use stoa_error::Cause;
 use stoa_plan::functions::TimeFunction;
 
-use crate::arguments::Arguments;
+use crate::arguments::{Arguments, Last};
 use crate::calendar::{DAY, civil, days_of, iso_week, month_days, weekday};
 use crate::pattern::{Dialect, Pattern};
 use crate::unit::{Unit, first_of, month_number};
@@ -59,9 +59,9 @@ pub(crate) fn evaluate(function: TimeFunction, arguments: &Arguments<'_>) -> Res
         TimeFunction::ToTimestampMicros => to_timestamp(args, SECOND / 1_000_000),
         TimeFunction::ToTimestampNanos => to_timestamp(args, 1),
         TimeFunction::ToUnixtime => to_unixtime(args),
-        TimeFunction::DateTrunc => date_trunc(args),
+        TimeFunction::DateTrunc => date_trunc(arguments),
         TimeFunction::DateBin => date_bin(args),
-        TimeFunction::DateDiff => date_diff(args),
+        TimeFunction::DateDiff => date_diff(arguments),
         TimeFunction::LastDay => last_day(args),
         TimeFunction::LocalTime => Ok(args[0].clone()),
         TimeFunction::Date => cast(&args[0], &DataType::Date32, false),
@@ -232,38 +232,23 @@ fn to_unixtime(args: &[ArrayRef]) -> Result<ArrayRef> {
 }
 
 /// Calls `run` for each row where nothing is NULL, with the unit that the first argument names.
-fn by_unit<T>(args: &[ArrayRef], mut run: impl FnMut(Unit, usize) -> Option<T>) -> Result<Vec<Option<T>>> {
-    let names = args[0].as_string_view();
-    let mut last: Option<(&str, Unit)> = None;
-    let mut out = Vec::with_capacity(names.len());
-    for (row, name) in names.iter().enumerate() {
-        let Some(name) = name.filter(|_| args.iter().all(|arg| arg.is_valid(row))) else {
-            out.push(None);
-            continue;
-        };
-        let unit = match last {
-            Some((known, unit)) if known == name => unit,
-            _ => last.insert((name, Unit::parse(name)?)).1,
-        };
-        match run(unit, row) {
-            Some(value) => out.push(Some(value)),
-            None => return overflow("overflow: the time is out of range"),
-        }
-    }
-    Ok(out)
+fn by_unit<P: ArrowPrimitiveType>(arguments: &Arguments<'_>, run: impl Fn(Unit, usize) -> Option<P::Native>) -> Result<ArrayRef> {
+    let (names, mut last) = (arguments.texts(0), Last::default());
+    arguments.try_compute::<P>(|row| {
+        let unit = *last.get(names.view(row), |_| Unit::parse(names.at(row)))?;
+        run(unit, row).map_or_else(|| overflow("overflow: the time is out of range"), Ok)
+    })
 }
 
-fn date_trunc(args: &[ArrayRef]) -> Result<ArrayRef> {
-    let timestamps = args[1].as_primitive::<TimestampMicrosecondType>();
-    let truncated = by_unit(args, |unit, row| unit.start(unit.number(timestamps.value(row))))?;
-    Ok(Arc::new(TimestampMicrosecondArray::from(truncated)))
+fn date_trunc(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let timestamps = arguments.values::<TimestampMicrosecondType>(1);
+    by_unit::<TimestampMicrosecondType>(arguments, |unit, row| unit.start(unit.number(timestamps.at(row))))
 }
 
 /// How many borders of the unit lie between two times.
-fn date_diff(args: &[ArrayRef]) -> Result<ArrayRef> {
-    let [from, to] = [&args[1], &args[2]].map(AsArray::as_primitive::<TimestampMicrosecondType>);
-    let borders = by_unit(args, |unit, row| unit.number(to.value(row)).checked_sub(unit.number(from.value(row))))?;
-    Ok(Arc::new(Int64Array::from(borders)))
+fn date_diff(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let [from, to] = [1, 2].map(|at| arguments.values::<TimestampMicrosecondType>(at));
+    by_unit::<Int64Type>(arguments, |unit, row| unit.number(to.at(row)).checked_sub(unit.number(from.at(row))))
 }
 
 fn date_bin(args: &[ArrayRef]) -> Result<ArrayRef> {
@@ -365,14 +350,13 @@ pub(crate) fn seconds_part(args: &[ArrayRef]) -> Result<ArrayRef> {
 }
 
 /// Decade, century, millennium.
-pub(crate) fn years_part(args: &[ArrayRef]) -> Result<ArrayRef> {
-    let timestamps = args[1].as_primitive::<TimestampMicrosecondType>();
-    let parts = by_unit(args, |unit, row| match unit {
+pub(crate) fn years_part(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let timestamps = arguments.values::<TimestampMicrosecondType>(1);
+    by_unit::<arrow::datatypes::Int32Type>(arguments, |unit, row| match unit {
         // Decades begin with 0, centuries with 1.
-        Unit::Months(1200.., _) => i32::try_from(unit.number(timestamps.value(row)) + 1).ok(),
-        unit => i32::try_from(unit.number(timestamps.value(row))).ok(),
-    })?;
-    Ok(Arc::new(Int32Array::from(parts)))
+        Unit::Months(1200.., _) => i32::try_from(unit.number(timestamps.at(row)) + 1).ok(),
+        unit => i32::try_from(unit.number(timestamps.at(row))).ok(),
+    })
 }
 
 /// Rounds half up to a number of digits of a second.

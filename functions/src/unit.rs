@@ -47,6 +47,8 @@ impl Unit {
     #[must_use]
     pub fn number(self, micros: i64) -> i64 {
         match self {
+            // A division by a constant is a multiplication.
+            Unit::Fixed(DAY, 0) => micros.div_euclid(DAY),
             Unit::Fixed(length, origin) => match micros.checked_sub(origin) {
                 Some(since) => since.div_euclid(length),
                 None => (i128::from(micros) - i128::from(origin)).div_euclid(length.into()) as i64,
