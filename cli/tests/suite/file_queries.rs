@@ -7,7 +7,7 @@ use arrow::datatypes::Int64Type;
 use stoa::engine::{Engine, Setup};
 use stoa_exec::CancelToken;
 
-use crate::binary::fails;
+use crate::binary::{fails, stoa};
 use crate::place::Place;
 
 const TYPES: &str =
@@ -115,4 +115,34 @@ fn load_data_is_that_of_mysql() {
     assert_eq!(place.csv("SELECT * FROM t ORDER BY a"), "a,b,c\n1,\"x, y\",7\n2,,7\n");
     fails(&place.run("LOAD DATA INFILE 'x.txt' INTO TABLE nowhere"), "nowhere");
     fails(&place.run("COPY t (a, z) FROM 'x.txt'"), "no column 'z'");
+}
+
+#[test]
+fn rows_of_a_file_keep_their_order_and_need_not_fit_memory() {
+    let place = Place::new();
+    let lines = (0..600_000).map(|row| format!("{row},the kind of this row has the number {}\n", row % 7));
+    let text = format!("id,kind\n{}", lines.collect::<String>());
+    place.file("in.csv", &text);
+    let copies = "COPY (SELECT * FROM 'in.csv') TO 'x.parquet'; COPY (SELECT * FROM 'x.parquet') TO 'out.csv'";
+    let arguments = ["sql", "--data", "small", "--threads", "2", "--memory-limit", "24MB", "-c", copies];
+    let output = stoa(&arguments).current_dir(place.folder.path()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(fs::read_to_string(place.folder.path().join("out.csv")).unwrap() == text);
+    for file in ["in.csv", "x.parquet"] {
+        assert_eq!(place.csv(&format!("SELECT id FROM '{file}' LIMIT 2 OFFSET 300000")), "id\n300000\n300001\n", "{file}");
+    }
+}
+
+#[test]
+fn strings_of_parquet_files_with_different_dictionaries_are_grouped_and_joined() {
+    let place = Place::new();
+    for (file, kind) in [("1", "i % 3"), ("2", "nullif(4 - i % 4, 4)")] {
+        place
+            .csv(&format!("COPY (SELECT i, 'k' || ({kind}) AS kind FROM generate_series(1, 12000) AS s(i)) TO '{file}.parquet'"));
+    }
+    let counts = place.csv("SELECT kind, count(*) AS n FROM '*.parquet' GROUP BY kind ORDER BY kind NULLS LAST");
+    assert_eq!(counts, "kind,n\nk0,4000\nk1,7000\nk2,7000\nk3,3000\n,3000\n");
+    let joined =
+        "SELECT count(*) AS n FROM '*.parquet' a JOIN '2.parquet' b ON a.kind = b.kind WHERE b.i <= 4 AND a.kind <> 'k2'";
+    assert_eq!(place.csv(joined), "n\n10000\n");
 }
