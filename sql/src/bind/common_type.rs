@@ -71,6 +71,7 @@ pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         return Err(SqlError::new("a DATE or TIMESTAMP and a number have no common type: write DATE '...' or cast one"));
     }
     if has(Family::Bool)
+        && has(Family::Integer)
         && exprs.iter().all(|expr| matches!(family(expr.data_type()), Family::Bool | Family::Integer | Family::Null))
     {
         return comparable(truths_as_numbers(exprs)?);
