@@ -156,8 +156,7 @@ fn a_row_in_the_wrong_partition_of_a_leaf_is_found() {
         assert!(Instant::now() < until, "no catalog");
         std::thread::sleep(Duration::from_millis(20));
     }
-    let stopped = stoa(&["cluster", "stop", "--dir", cluster.dir()]).output().unwrap();
-    assert!(stopped.status.success(), "{}", text(&stopped));
+    cluster.stop();
     assert!(check(&leaf).status.success(), "{}", text(&check(&leaf)));
 
     let part = leaf.join("databases/stoa/0");

@@ -62,10 +62,8 @@ fn statements_files_and_restarts() {
     assert_eq!(before.lines().count(), 8, "{before}");
     // Every node stops and comes back at its address.
     let addresses: Vec<String> = (0..3).map(|node| cluster.address(node)).collect();
-    for command in ["stop", "start"] {
-        let output = stoa(&["cluster", command, "--dir", cluster.dir()]).output().unwrap();
-        assert!(output.status.success(), "{}", text(&output));
-    }
+    cluster.stop();
+    cluster.start_again();
     assert_eq!((0..3).map(|node| cluster.address(node)).collect::<Vec<_>>(), addresses);
     assert_eq!(cluster.ok("SELECT * FROM copy ORDER BY b"), before);
     cluster.ok("DROP TABLE copy; DROP VIEW v; DROP TABLE t");
@@ -94,6 +92,7 @@ fn its_folder_may_be_written_in_any_way() {
         let other = ways[(number + 1) % ways.len()];
         let stopped = run(&["stop"], other);
         assert!(stopped.contains("coordinator1 stopped") && stopped.contains("leaf1 stopped"), "{other:?}: {stopped}");
+        cluster.reserve_ports();
     }
     assert!(run(&["stop"], ways[0]).contains("no node of the cluster"));
 }
@@ -108,7 +107,7 @@ fn a_cluster_with_users_starts_again() {
         text(&output)
     };
     assert!(command("status").contains("the cluster has users"));
-    command("stop");
+    cluster.stop();
     let started = command("start");
     let way = format!("stoa sql --connect {} --user NAME", cluster.address(0));
     assert!(started.contains(&way) && started.contains("STOA_PASSWORD") && !started.contains("SECRET"), "{started}");

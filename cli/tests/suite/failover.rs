@@ -146,6 +146,7 @@ fn restart(cluster: &Cluster, node: usize) {
         assert!(began.elapsed() < Duration::from_secs(60), "node {node} does not end");
         std::thread::sleep(Duration::from_millis(20));
     }
+    cluster.reserve_ports();
     cluster.start_again();
 }
 

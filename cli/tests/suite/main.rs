@@ -47,6 +47,7 @@ mod on_disk;
 mod operations;
 mod parquet_files;
 mod place;
+mod ports;
 mod prepared;
 mod process_list;
 mod profile;

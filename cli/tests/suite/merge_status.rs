@@ -3,8 +3,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use crate::binary::{files, stoa};
-use crate::nodes::{Cluster, text};
+use crate::binary::files;
+use crate::nodes::Cluster;
 
 const HEADER: &str = "Table,Partition,Segments,Segments To Merge,Rows In Memory,Deleted Rows,State,Error\n";
 
@@ -23,8 +23,7 @@ fn what_cannot_be_merged_is_shown_and_keeps_no_other_table_waiting() {
     cluster.ok("INSERT INTO t VALUES (1000)");
     assert_eq!(cluster.ok("SHOW COLUMNAR MERGE STATUS FOR t"), format!("{HEADER}t,0,7,0,1,0,idle,\"\"\n"));
     cluster.ok("CREATE TABLE u (a BIGINT NOT NULL, SHARD KEY (a))");
-    let stopped = stoa(&["cluster", "stop", "--dir", cluster.dir()]).output().unwrap();
-    assert!(stopped.status.success(), "{}", text(&stopped));
+    cluster.stop();
     let damaged = files(&cluster.path().join("leaf1/databases"), "segment").remove(0);
     let mut bytes = fs::read(&damaged).unwrap();
     bytes[64] ^= 1;

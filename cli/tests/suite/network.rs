@@ -3,7 +3,6 @@
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -12,6 +11,7 @@ use stoa_rpc::{Io, LeafPool, Security};
 
 use crate::binary::stoa;
 use crate::nodes::{not_tested, text};
+use crate::ports::Reserved;
 use crate::small_disk::SmallDisk;
 
 const SECRET: &str = "a secret of this test";
@@ -23,7 +23,7 @@ pub struct Network {
     name: String,
     nodes: usize,
     /// Ports of the nodes on the loopback interface, if there are no namespaces.
-    ports: Option<Vec<u16>>,
+    ports: Option<Vec<Reserved>>,
 }
 
 fn ip(args: &str) -> Result<(), String> {
@@ -43,10 +43,7 @@ impl Network {
 
     /// Nodes that nothing can cut off.
     pub fn on_loopback(nodes: usize) -> Network {
-        // All at once, so that no two are the same.
-        let free: Vec<TcpListener> = (0..nodes).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let ports = free.iter().map(|listener| listener.local_addr().unwrap().port()).collect();
-        Network { name: String::new(), nodes, ports: Some(ports) }
+        Network { name: String::new(), nodes, ports: Some((0..nodes).map(|_| Reserved::any()).collect()) }
     }
 
     /// Whether nodes can be cut off.
@@ -65,7 +62,7 @@ impl Network {
     /// The address of a node.
     pub fn address(&self, node: usize) -> String {
         match &self.ports {
-            Some(ports) => format!("127.0.0.1:{}", ports[node]),
+            Some(ports) => ports[node].address().to_string(),
             None => format!("10.77.0.{}:7000", node + 1),
         }
     }

@@ -4,16 +4,20 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use stoa_client::{Client, Login, Options, Security};
 
 use crate::binary::stoa;
+use crate::ports::Reserved;
 
 /// A cluster that ends with the test.
 pub struct Cluster {
     folder: tempfile::TempDir,
+    /// The ports of nodes that have ended, which need them when they start again.
+    reserved: Mutex<Vec<Reserved>>,
 }
 
 impl Cluster {
@@ -27,7 +31,7 @@ impl Cluster {
 
     /// Starts a cluster whose nodes have these environment variables.
     pub fn start_with(coordinators: u32, leaves: u32, variables: &[(&str, &str)]) -> Cluster {
-        let cluster = Cluster { folder: tempfile::tempdir().unwrap() };
+        let cluster = Cluster::of(tempfile::tempdir().unwrap());
         let (coordinators, leaves) = (coordinators.to_string(), leaves.to_string());
         let nodes = ["--coordinators", &coordinators, "--leaves", &leaves, "--threads", "1"];
         let mut start = stoa(&["cluster", "start", "--dir", cluster.dir()]);
@@ -38,7 +42,7 @@ impl Cluster {
 
     /// The cluster that was started in a folder.
     pub fn of(folder: tempfile::TempDir) -> Cluster {
-        Cluster { folder }
+        Cluster { folder, reserved: Mutex::default() }
     }
 
     pub fn dir(&self) -> &str {
@@ -78,6 +82,23 @@ impl Cluster {
         while signal == "KILL" && pids.iter().any(lives) && began.elapsed() < Duration::from_secs(10) {
             std::thread::sleep(Duration::from_millis(1));
         }
+        self.reserve_ports();
+    }
+
+    /// Stops all nodes, as an operator does.
+    pub fn stop(&self) {
+        let stopped = stoa(&["cluster", "stop", "--dir", self.dir()]).output().unwrap();
+        assert!(stopped.status.success(), "{}", text(&stopped));
+        self.reserve_ports();
+    }
+
+    /// Keeps other tests from the ports of the nodes that do not run.
+    pub fn reserve_ports(&self) {
+        let record = self.record();
+        let nodes = record["nodes"].as_array().unwrap().iter();
+        let addresses = nodes.flat_map(|node| ["address", "mysql", "console", "flight"].map(|port| node[port].as_str()));
+        let ports = addresses.flatten().map(|address| address.rsplit_once(':').unwrap().1.trim_end_matches('/').parse().unwrap());
+        self.reserved.lock().unwrap().extend(ports.filter_map(|port| Reserved::port(port).ok()));
     }
 
     /// Starts the nodes that do not run, at the addresses that they had.
