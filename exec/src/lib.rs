@@ -22,6 +22,7 @@ pub use context::{CancelToken, MemoryBudget, QueryContext, Reservation, Settings
 pub use error::{Error, Result};
 pub use expression::{Parameters, literal};
 pub use operators::external::{ExternalRows, ExternalTable};
+pub use operators::files::file_table;
 pub use operators::scan::statistics::table_statistics;
 pub use query::admission::{Admission, AdmissionLimits, AdmissionPermit};
 pub use query::flow::{Tables, stream_query};

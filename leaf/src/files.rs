@@ -3,11 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
 use stoa_columnstore::Table;
-use stoa_exec::{ExternalRows, ExternalTable, Storage};
-use stoa_files::{Files, Filters, Stream, read_share};
-use stoa_plan::Scan;
+use stoa_exec::{ExternalTable, Storage};
+use stoa_files::{Files, read_share};
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::tables::Tables;
@@ -35,32 +33,6 @@ impl Storage for WithFiles<'_> {
 
     fn external(&self, name: &str) -> Option<Arc<dyn ExternalTable>> {
         let (_, files) = self.files.iter().find(|(known, _)| known == name)?;
-        Some(Arc::new(Rows(files.clone())))
-    }
-}
-
-/// Files as the executor reads them.
-struct Rows(Arc<Files>);
-
-struct Reading(Stream);
-
-impl ExternalTable for Rows {
-    fn open(&self, columns: &[u32]) -> stoa_exec::Result<Box<dyn ExternalRows>> {
-        Ok(Box::new(Reading(self.0.stream(columns, Filters::default(), rayon::current_num_threads()))))
-    }
-
-    fn open_for(&self, columns: &[u32], scan: &Scan) -> stoa_exec::Result<Box<dyn ExternalRows>> {
-        let names: Vec<String> = self.0.columns().iter().map(|(name, _)| name.clone()).collect();
-        Ok(Box::new(Reading(self.0.stream(columns, Filters::of(scan, &names), rayon::current_num_threads()))))
-    }
-}
-
-impl ExternalRows for Reading {
-    fn next(&self) -> stoa_exec::Result<Option<RecordBatch>> {
-        self.0.next().map_err(|error| stoa_exec::Error::Known(error.cause(), error.to_string()))
-    }
-
-    fn any(&self) -> stoa_exec::Result<Option<RecordBatch>> {
-        self.0.any().map_err(|error| stoa_exec::Error::Known(error.cause(), error.to_string()))
+        Some(stoa_exec::file_table(files.clone()))
     }
 }

@@ -296,37 +296,27 @@ macro_rules! narrow {
 }
 narrow!(i8, i16);
 
-impl Integer for i32 {
-    #[inline]
-    fn value(base: i128, scaled: u64) -> Self {
-        (base as u64).wrapping_add(scaled) as i32
-    }
+/// Integers that blocks are unpacked into directly.
+macro_rules! unpacked {
+    ($($ty:ty: $decode:ident),*) => {$(
+        impl Integer for $ty {
+            #[inline]
+            fn value(base: i128, scaled: u64) -> Self {
+                (base as u64).wrapping_add(scaled) as $ty
+            }
 
-    fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
-        let (base, divisor) = (frame.base as i32, frame.divisor as i32);
-        if divisor == 1 {
-            return blocks.decode_i32(block, base, out);
+            fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
+                let (base, divisor) = (frame.base as $ty, frame.divisor as $ty);
+                if divisor == 1 {
+                    return blocks.$decode(block, base, out);
+                }
+                blocks.$decode(block, 0, out);
+                elementwise::update(out, |residual| residual.wrapping_mul(divisor).wrapping_add(base));
+            }
         }
-        blocks.decode_i32(block, 0, out);
-        elementwise::update(out, |residual| residual.wrapping_mul(divisor).wrapping_add(base));
-    }
+    )*};
 }
-
-impl Integer for i64 {
-    #[inline]
-    fn value(base: i128, scaled: u64) -> Self {
-        (base as u64).wrapping_add(scaled) as i64
-    }
-
-    fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
-        let (base, divisor) = (frame.base as i64, frame.divisor as i64);
-        if divisor == 1 {
-            return blocks.decode_i64(block, base, out);
-        }
-        blocks.decode_i64(block, 0, out);
-        elementwise::update(out, |residual| residual.wrapping_mul(divisor).wrapping_add(base));
-    }
-}
+unpacked!(i32: decode_i32, i64: decode_i64);
 
 impl Integer for i128 {
     #[inline]

@@ -15,7 +15,7 @@ const LAYERS: [(&str, &[&str]); 29] = [
     ("functions", &["kernels", "error", "plan"]),
     ("files", &["schema", "error", "plan"]),
     ("sql", &["error", "admin", "plan", "functions"]),
-    ("exec", &["kernels", "error", "columnstore", "plan", "functions"]),
+    ("exec", &["kernels", "error", "columnstore", "plan", "functions", "files"]),
     ("backup", &["error", "columnstore"]),
     ("catalog", &["schema", "error", "replication", "columnstore", "plan"]),
     ("engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "catalog"]),

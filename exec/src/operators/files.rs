@@ -1,0 +1,45 @@
+//! Files as an external table.
+
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use stoa_files::{Files, Filters, Stream};
+use stoa_plan::Scan;
+
+use super::external::{ExternalRows, ExternalTable};
+use crate::{Error, Result};
+
+/// The table whose rows are those of files.
+#[must_use]
+pub fn file_table(files: Arc<Files>) -> Arc<dyn ExternalTable> {
+    Arc::new(FileTable(files))
+}
+
+struct FileTable(Arc<Files>);
+
+impl FileTable {
+    fn read(&self, columns: &[u32], filters: Filters) -> Box<dyn ExternalRows> {
+        Box::new(self.0.stream(columns, filters, rayon::current_num_threads()))
+    }
+}
+
+impl ExternalTable for FileTable {
+    fn open(&self, columns: &[u32]) -> Result<Box<dyn ExternalRows>> {
+        Ok(self.read(columns, Filters::default()))
+    }
+
+    fn open_for(&self, columns: &[u32], scan: &Scan) -> Result<Box<dyn ExternalRows>> {
+        let names: Vec<String> = self.0.columns().iter().map(|(name, _)| name.clone()).collect();
+        Ok(self.read(columns, Filters::of(scan, &names)))
+    }
+}
+
+impl ExternalRows for Stream {
+    fn next(&self) -> Result<Option<RecordBatch>> {
+        Stream::next(self).map_err(|error| Error::Known(error.cause(), error.to_string()))
+    }
+
+    fn any(&self) -> Result<Option<RecordBatch>> {
+        Stream::any(self).map_err(|error| Error::Known(error.cause(), error.to_string()))
+    }
+}
