@@ -115,7 +115,8 @@ impl AuthContext<'_> {
     pub fn check_statement(&self, statement: &Statement) -> Result<()> {
         match statement {
             Statement::Query(_) | Statement::Explain { .. } | Statement::DescribeQuery(_) => Ok(()),
-            Statement::ShowTables | Statement::Use { .. } => Ok(()),
+            // A temporary view reads with the rights that its session has then.
+            Statement::ShowTables | Statement::Use { .. } | Statement::CreateTemporaryView { .. } => Ok(()),
             Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } if table.or_replace => {
                 self.check_table(Privilege::Drop, &table.name)?;
                 self.check(Privilege::Create, &self.place(&table.name))?;

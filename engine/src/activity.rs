@@ -96,6 +96,11 @@ impl Activity {
         self.running.lock().as_ref().map(|running| running.progress.clone()).unwrap_or_default()
     }
 
+    /// What ends the statement.
+    pub(crate) fn cancel(&self) -> CancelToken {
+        self.running.lock().as_ref().map(|running| running.cancel.clone()).unwrap_or_default()
+    }
+
     pub(crate) fn listed(&self) -> Option<Listed> {
         let running = self.running.lock();
         let Running { number, database, text, since, progress, .. } = running.as_ref()?;

@@ -3,16 +3,15 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
 use stoa_error::{Cause, FailureKind};
-use stoa_exec::{ExternalRows, ExternalTable};
-use stoa_files::{Files, Filters, Note, Options, SharedTable, Stream, write_share};
-use stoa_plan::{DataType, EXTERNAL, ON_LEAVES, Query, Scan, StatisticsSource, TableStatistics};
+use stoa_exec::ExternalTable;
+use stoa_files::{Files, Note, Options, SharedTable, write_share};
+use stoa_plan::{DataType, EXTERNAL, ON_LEAVES, Query, StatisticsSource, TableStatistics};
 use stoa_sql::{Catalog, FileOptions, FileTable, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted};
 
 use crate::file_access::FileAccess;
 use crate::session::{View, sql_type_name};
-use crate::{Error, GivenTable, Result, Store};
+use crate::{Error, GivenTable, Result, Session, Store};
 
 /// Bytes of files from which on the leaves of a cluster read them: what is less is read before they are asked.
 const MANY: u64 = 4 << 20;
@@ -163,7 +162,7 @@ impl FileTables {
         if let Some(given) = self.given(name) {
             return Some(given.rows.clone());
         }
-        self.opened(name).map(|table| Arc::new(Rows(table.files.clone())) as Arc<dyn ExternalTable>)
+        self.opened(name).map(|table| stoa_exec::file_table(table.files.clone()))
     }
 
     /// Columns and types of the first table, and what else was understood, for people.
@@ -176,42 +175,12 @@ impl FileTables {
     }
 }
 
-/// Files as the executor reads them.
-struct Rows(Arc<Files>);
-
-struct Reading(Stream);
-
-impl ExternalTable for Rows {
-    fn open(&self, columns: &[u32]) -> stoa_exec::Result<Box<dyn ExternalRows>> {
-        Ok(self.read(columns, Filters::default()))
-    }
-
-    fn open_for(&self, columns: &[u32], scan: &Scan) -> stoa_exec::Result<Box<dyn ExternalRows>> {
-        let names: Vec<String> = self.0.columns().iter().map(|(name, _)| name.clone()).collect();
-        Ok(self.read(columns, Filters::of(scan, &names)))
-    }
-}
-
-impl Rows {
-    fn read(&self, columns: &[u32], filters: Filters) -> Box<dyn ExternalRows> {
-        Box::new(Reading(self.0.stream(columns, filters, rayon::current_num_threads())))
-    }
-}
-
-impl ExternalRows for Reading {
-    fn next(&self) -> stoa_exec::Result<Option<RecordBatch>> {
-        self.0.next().map_err(|error| stoa_exec::Error::Known(error.cause(), error.to_string()))
-    }
-
-    fn any(&self) -> stoa_exec::Result<Option<RecordBatch>> {
-        self.0.any().map_err(|error| stoa_exec::Error::Known(error.cause(), error.to_string()))
-    }
-}
-
 /// The tables of a store and those of files, as the front end and the optimizer see them.
 pub(crate) struct WithFiles<'a> {
     pub view: View<'a>,
     pub files: &'a FileTables,
+    /// Runs the queries that the binder needs.
+    pub session: &'a Session,
 }
 
 impl Catalog for WithFiles<'_> {
@@ -234,6 +203,18 @@ impl Catalog for WithFiles<'_> {
 
     fn view(&self, name: &str) -> Option<String> {
         self.view.view(name)
+    }
+
+    fn is_temporary_view(&self, name: &str) -> bool {
+        self.view.is_temporary_view(name)
+    }
+
+    fn texts(&self, query: Query) -> std::result::Result<Vec<String>, SqlError> {
+        let failed = |error: Error| {
+            let failure = error.into_failure();
+            SqlError { cause: failure.cause, ..SqlError::new(failure.message) }
+        };
+        self.session.texts(query).map_err(failed)
     }
 
     fn names(&self) -> Vec<String> {

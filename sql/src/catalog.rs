@@ -2,7 +2,7 @@
 
 use arrow::array::ArrayRef;
 use stoa_functions::Zone;
-use stoa_plan::{DataType, Value};
+use stoa_plan::{DataType, Query, Value};
 
 use crate::SqlError;
 
@@ -13,6 +13,19 @@ pub trait Catalog: Send + Sync {
     fn table(&self, name: &str) -> Option<TableInfo>;
     /// The text of the view of that name.
     fn view(&self, name: &str) -> Option<String>;
+    /// Whether the view of that name is a temporary one, which reads with the rights of the session.
+    fn is_temporary_view(&self, name: &str) -> bool {
+        let _ = name;
+        false
+    }
+    /// Runs a query of one column of texts, none of them NULL: the columns of the statement depend on them.
+    ///
+    /// # Errors
+    /// Those of the query, or that none can run here.
+    fn texts(&self, query: Query) -> Result<Vec<String>, SqlError> {
+        drop(query);
+        Err(SqlError::new("PIVOT takes values that are written out here: FOR column IN (1, 2)"))
+    }
     /// The names of all tables and views, for suggestions.
     fn names(&self) -> Vec<String>;
     /// Whether the statement may read a table or view that it names itself; what stands behind a view is the view's business.

@@ -1,11 +1,18 @@
 //! Files in FROM: `FROM 'sales/*.csv'` and `FROM read_csv('x.csv', header = false)` become tables of the statement's own, which the binder
-//! sees as any other. The engine supplies their rows.
+//! sees as any other. The engine supplies their rows. The files of the views that a statement names are among them.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
+use stoa_plan::names::{parted, qualified};
 
-use crate::{Copy, FileOptions, FileTable, Insert, QueryText, SqlError, Statement};
+use crate::token::{fold, tokenize_as};
+use crate::{Catalog, Dialect, FileOptions, FileTable, SqlError, Statement};
+
+/// Begins the name of the table of a file.
+const FILE: &str = "file:";
 
 /// The functions that read files, and the format that each stands for.
 const FUNCTIONS: [(&str, Option<&str>); 9] = [
@@ -23,45 +30,108 @@ const FUNCTIONS: [(&str, Option<&str>); 9] = [
 /// One level of parentheses.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Level {
-    /// A SELECT is open, so that FROM names tables: in functions it stands between arguments.
+    /// A SELECT or UPDATE is open, so that FROM names tables: in functions it stands between arguments.
     pub selects: bool,
     /// The tables of its FROM clause follow.
     pub tables: bool,
 }
 
-/// A statement whose files are tables, and these; `None` if it names no file.
+/// Tokens with names in the place of files, and these files.
+type Named = (Vec<TokenWithSpan>, Vec<FileTable>);
+
+/// A statement whose files are tables, and these; `None` if it reads no file but those that the catalog has as tables.
 ///
 /// # Errors
 /// If the arguments of a function that reads files are none.
-pub fn file_tables(statement: &Statement) -> Result<Option<(Statement, Vec<FileTable>)>, SqlError> {
-    let made = |query: &QueryText, make: &dyn Fn(QueryText) -> Statement| {
-        Ok(in_query(query)?.map(|(query, tables)| (make(query), tables)))
+pub fn file_tables(statement: &Statement, catalog: &dyn Catalog) -> Result<Option<(Statement, Vec<FileTable>)>, SqlError> {
+    let mut views = Views { catalog, seen: vec![], files: vec![] };
+    let mut renamed = None;
+    match (statement, statement.query_text()) {
+        (Statement::Describe { name }, _) => views.add(name)?,
+        // The stored text of a view keeps the names of its files.
+        (Statement::CreateView { query, .. } | Statement::CreateTemporaryView { query, .. }, _) => {
+            views.add_text(query.tokens().to_vec(), None)?;
+        }
+        // An INSERT of literals has been read without tokens.
+        (_, Some(query)) if query.has_tokens() => {
+            views.add_named(query.tokens(), None)?;
+            if let Some((tokens, files)) = with_names(query.tokens(), |file| file.name.clone())? {
+                views.files.extend(files);
+                renamed = Some(statement.with_query_text(query.with_tokens(tokens)));
+            }
+        }
+        _ => {}
+    }
+    let are_open = renamed.is_none() && views.files.iter().all(|file| catalog.table(&file.name).is_some());
+    Ok((!are_open).then(|| (renamed.unwrap_or_else(|| statement.clone()), views.files)))
+}
+
+/// The tokens of a view with names in the place of its files. A name depends on its files and options alone, so that all views of a
+/// statement agree on it.
+pub(crate) fn of_view(tokens: Vec<TokenWithSpan>) -> Result<Named, SqlError> {
+    let name = |file: &FileTable| {
+        let mut hasher = DefaultHasher::new();
+        (&file.paths, &file.options).hash(&mut hasher);
+        format!("{}:{:x}", named(file.paths.clone(), vec![]).name, hasher.finish())
     };
-    match statement {
-        Statement::Query(query) => made(query, &Statement::Query),
-        Statement::DescribeQuery(query) => made(query, &Statement::DescribeQuery),
-        Statement::Explain { analyze, json, query } => {
-            made(query, &|query| Statement::Explain { analyze: *analyze, json: *json, query })
+    Ok(with_names(&tokens, name)?.unwrap_or((tokens, vec![])))
+}
+
+/// Whether a name is that of the table of a file, which is in no database.
+pub(crate) fn is_file(name: &Ident) -> bool {
+    name.value.starts_with(FILE)
+}
+
+/// Collects the files of views.
+struct Views<'a> {
+    catalog: &'a dyn Catalog,
+    /// Names of the views that were looked at: they may read each other.
+    seen: Vec<String>,
+    files: Vec<FileTable>,
+}
+
+impl Views<'_> {
+    /// Those of the view of a name, if there is one.
+    fn add(&mut self, name: &str) -> Result<(), SqlError> {
+        let Some(text) = self.catalog.view(name).filter(|_| self.seen.iter().all(|seen| seen != name)) else { return Ok(()) };
+        self.seen.push(name.to_owned());
+        let (dialect, text) = Dialect::of(&text);
+        self.add_text(tokenize_as(text, dialect)?, parted(name).0)
+    }
+
+    /// Those of the text of a view in a database.
+    fn add_text(&mut self, tokens: Vec<TokenWithSpan>, database: Option<&str>) -> Result<(), SqlError> {
+        let (tokens, mut files) = of_view(tokens)?;
+        files.retain(|file| !self.files.contains(file));
+        self.files.extend(files);
+        self.add_named(&tokens, database)
+    }
+
+    /// Those of the views that a text names.
+    fn add_named(&mut self, tokens: &[TokenWithSpan], database: Option<&str>) -> Result<(), SqlError> {
+        let name = |at: usize| match &tokens.get(at)?.token {
+            Token::Word(word) => Some(fold(&word.value, word.quote_style)),
+            _ => None,
+        };
+        let mut levels = vec![Level::default()];
+        for at in (0..tokens.len()).filter(|at| precedes_table(tokens, *at, &mut levels)) {
+            let Some(first) = name(at + 1) else { continue };
+            let second = tokens.get(at + 2).filter(|token| token.token == Token::Period).and_then(|_| name(at + 3));
+            self.add(&match (second, database) {
+                (Some(second), _) => qualified(&first, &second),
+                (None, Some(database)) => qualified(database, &first),
+                (None, None) => first,
+            })?;
         }
-        Statement::CreateTableAs { table, query } => {
-            made(query, &|query| Statement::CreateTableAs { table: table.clone(), query })
-        }
-        // One of literals has been read without tokens.
-        Statement::Insert(insert) if insert.source.has_tokens() => {
-            made(&insert.source, &|source| Statement::Insert(Insert { source, ..insert.clone() }))
-        }
-        Statement::Copy(Copy::To { query, path, options }) => {
-            made(query, &|query| Statement::Copy(Copy::To { query, path: path.clone(), options: options.clone() }))
-        }
-        _ => Ok(None),
+        Ok(())
     }
 }
 
-fn in_query(query: &QueryText) -> Result<Option<(QueryText, Vec<FileTable>)>, SqlError> {
-    let tokens = query.tokens();
+/// `None` if there are no files. `name` gives that of the table of a file.
+fn with_names(tokens: &[TokenWithSpan], name: impl Fn(&FileTable) -> String) -> Result<Option<Named>, SqlError> {
     // Most queries have none, and are not copied.
     let begins = |two: &[TokenWithSpan]| {
-        let before = is(&two[0].token, Keyword::FROM) || is(&two[0].token, Keyword::JOIN);
+        let before = [Keyword::FROM, Keyword::JOIN, Keyword::USING].into_iter().any(|word| is(&two[0].token, word));
         let is_file = |text: &str| before || (two[0].token == Token::Comma && text.contains(['.', '/']));
         text(&two[1].token).is_some_and(is_file) || function(&two[1].token).is_some()
     };
@@ -72,21 +142,27 @@ fn in_query(query: &QueryText) -> Result<Option<(QueryText, Vec<FileTable>)>, Sq
     let (mut at, mut expects) = (0, false);
     while let Some(token) = tokens.get(at) {
         if expects && let Some((table, end)) = table(&tokens[at..])? {
-            let name = add(&mut found, table);
-            out.push(word(token, &name));
+            let table = add(&mut found, table);
+            out.push(word(token, &name(table)));
             at += end;
             if !has_alias(tokens.get(at)) {
-                let alias = name.trim_start_matches("file:");
-                out.push(word(token, alias));
+                out.push(word(token, table.name.trim_start_matches(FILE)));
             }
             expects = false;
             continue;
         }
-        expects = follows_table(token, &mut levels, tokens.get(at.wrapping_sub(1)));
+        expects = precedes_table(tokens, at, &mut levels);
         out.push(token.clone());
         at += 1;
     }
-    Ok((!found.is_empty()).then(|| (query.with_tokens(out), found)))
+    let files: Vec<FileTable> = found.into_iter().map(|file| FileTable { name: name(&file), ..file }).collect();
+    Ok((!files.is_empty()).then_some((out, files)))
+}
+
+/// As [`follows_table`], and behind the USING of a DELETE or MERGE.
+fn precedes_table(tokens: &[TokenWithSpan], at: usize, levels: &mut Vec<Level>) -> bool {
+    let token = &tokens[at];
+    follows_table(token, levels, tokens.get(at.wrapping_sub(1))) || levels.len() == 1 && is(&token.token, Keyword::USING)
 }
 
 /// Whether a table follows a token.
@@ -109,7 +185,7 @@ pub(crate) fn follows_table(token: &TokenWithSpan, levels: &mut Vec<Level>, befo
     match &token.token {
         Token::Comma => level.tables,
         Token::Word(Word { keyword, quote_style: None, .. }) => match keyword {
-            Keyword::SELECT => {
+            Keyword::SELECT | Keyword::UPDATE => {
                 *level = Level { selects: true, tables: false };
                 false
             }
@@ -164,17 +240,16 @@ fn word(place: &TokenWithSpan, name: &str) -> TokenWithSpan {
     TokenWithSpan { token: Token::make_word(&ident.value, Some('"')), span: place.span }
 }
 
-/// Adds a table, unless the same is there; its name.
-fn add(found: &mut Vec<FileTable>, table: FileTable) -> String {
-    if let Some(same) = found.iter().find(|other| other.paths == table.paths && other.options == table.options) {
-        return same.name.clone();
+/// Adds a table under a name that no other has, unless the same is there.
+fn add(found: &mut Vec<FileTable>, table: FileTable) -> &FileTable {
+    if let Some(same) = found.iter().position(|other| other.paths == table.paths && other.options == table.options) {
+        return &found[same];
     }
     let base = table.name.clone();
     let taken = |name: &String| found.iter().any(|other| other.name == *name);
     let name = (1..).map(|number| if number == 1 { base.clone() } else { format!("{base}_{number}") }).find(|name| !taken(name));
-    let name = name.unwrap_or(base);
-    found.push(FileTable { name: name.clone(), ..table });
-    name
+    found.push(FileTable { name: name.unwrap_or(base), ..table });
+    &found[found.len() - 1]
 }
 
 /// The function that reads files of a name, and its format.
@@ -241,18 +316,19 @@ fn named(paths: Vec<String>, options: FileOptions) -> FileTable {
     let stem = |part: &str| part.split('.').next().unwrap_or_default().to_owned();
     let is_name = |stem: &String| stem.chars().any(char::is_alphanumeric) && !stem.contains(['*', '?', '[']);
     let stem = paths[0].rsplit(['/', '\\']).map(stem).find(is_name).unwrap_or_else(|| "files".to_owned());
-    FileTable { name: format!("file:{stem}"), paths, options }
+    FileTable { name: format!("{FILE}{stem}"), paths, options }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bind::NoTables;
     use crate::parse;
 
     /// The names and files that a statement reads.
     fn found(sql: &str) -> Vec<(String, Vec<String>)> {
         let statement = parse(sql).unwrap().remove(0);
-        let tables = file_tables(&statement).unwrap().map(|(_, tables)| tables).unwrap_or_default();
+        let tables = file_tables(&statement, &NoTables).unwrap().map(|(_, tables)| tables).unwrap_or_default();
         tables.into_iter().map(|table| (table.name, table.paths)).collect()
     }
 
@@ -289,11 +365,11 @@ mod tests {
     #[test]
     fn options_follow_the_files() {
         let statement = parse("SELECT * FROM read_csv('x.csv', delimiter => ';', header = false, skip = 2)").unwrap().remove(0);
-        let (_, tables) = file_tables(&statement).unwrap().unwrap();
+        let (_, tables) = file_tables(&statement, &NoTables).unwrap().unwrap();
         let options = [("format", "csv"), ("delimiter", ";"), ("header", "false"), ("skip", "2")];
         assert_eq!(tables[0].options, options.map(|(name, value)| (name.to_owned(), value.to_owned())));
         for sql in ["SELECT * FROM read_csv()", "SELECT * FROM read_csv('x', 3)"] {
-            assert!(file_tables(&parse(sql).unwrap()[0]).is_err(), "{sql}");
+            assert!(file_tables(&parse(sql).unwrap()[0], &NoTables).is_err(), "{sql}");
         }
     }
 }

@@ -26,6 +26,7 @@ mod mysql;
 mod numbers;
 mod over;
 mod parse;
+mod pivots;
 mod prepared;
 mod respelled;
 mod schemas;
@@ -39,7 +40,7 @@ mod with_changes;
 pub use bind::{
     CHANGED, DEFINED, DUPLICATES, Defined, MergeStep, ON_UPDATE, SPELLINGS, Sharing, Spelling, bind_delete,
     bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_shared, bind_shared_delete,
-    bind_shared_update, bind_table_query, bind_update, view_text,
+    bind_shared_update, bind_table_query, bind_update, bind_view, view_text,
 };
 pub use catalog::{Catalog, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
 pub use dialect::Dialect;

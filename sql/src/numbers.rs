@@ -49,35 +49,11 @@ impl Statement {
         &self,
         number: &mut dyn FnMut(&NumberCall) -> Result<i64, E>,
     ) -> Result<Option<Statement>, E> {
-        let Some(text) = self.text().filter(|text| text.calls_numbers()) else { return Ok(None) };
-        let Some(tokens) = replaced(text.tokens(), matches!(self, Statement::Query(_)), number)? else { return Ok(None) };
-        let (mut statement, text) = (self.clone(), text.with_tokens(tokens));
-        if let Some(own) = statement.text_mut() {
-            *own = text;
-        }
-        Ok(Some(statement))
-    }
-
-    fn text(&self) -> Option<&QueryText> {
-        match self {
-            Statement::Query(query) | Statement::Explain { query, .. } => Some(query),
-            Statement::Insert(insert) => Some(&insert.source),
-            Statement::Update(update) => Some(&update.source),
-            Statement::Delete(delete) => Some(&delete.source),
-            Statement::Merge(merge) => Some(&merge.source),
-            _ => None,
-        }
-    }
-
-    fn text_mut(&mut self) -> Option<&mut QueryText> {
-        match self {
-            Statement::Query(query) | Statement::Explain { query, .. } => Some(query),
-            Statement::Insert(insert) => Some(&mut insert.source),
-            Statement::Update(update) => Some(&mut update.source),
-            Statement::Delete(delete) => Some(&mut delete.source),
-            Statement::Merge(merge) => Some(&mut merge.source),
-            _ => None,
-        }
+        // DESCRIBE takes no numbers.
+        let runs = !matches!(self, Statement::DescribeQuery(_));
+        let Some(text) = self.query_text().filter(|text| runs && text.calls_numbers()) else { return Ok(None) };
+        let tokens = replaced(text.tokens(), matches!(self, Statement::Query(_)), number)?;
+        Ok(tokens.map(|tokens| self.with_query_text(text.with_tokens(tokens))))
     }
 }
 
@@ -218,7 +194,7 @@ mod tests {
             Ok(if *call == NumberCall::Last { -1 } else { calls })
         })?;
         let text = |text: &QueryText| text.tokens().iter().map(|token| token.token.to_string()).collect::<Vec<_>>().join(" ");
-        Ok(numbered.and_then(|statement| statement.text().map(text)))
+        Ok(numbered.and_then(|statement| statement.query_text().map(text)))
     }
 
     #[test]

@@ -56,6 +56,17 @@ pub enum Statement {
         /// What it stands for; its text is what the catalog keeps.
         query: QueryText,
     },
+    /// `CREATE TEMPORARY VIEW`: a view of the session alone.
+    CreateTemporaryView {
+        /// Its name.
+        name: String,
+        /// Whether it takes the place of one of that name.
+        or_replace: bool,
+        /// Whether one of that name stays.
+        if_not_exists: bool,
+        /// What it stands for.
+        query: QueryText,
+    },
     /// `CREATE SEQUENCE`.
     CreateSequence(CreateSequence),
     /// `DROP SEQUENCE`.
@@ -184,6 +195,30 @@ pub enum OfSession {
 }
 
 impl Statement {
+    /// The text that is bound when it runs.
+    pub(crate) fn query_text(&self) -> Option<&QueryText> {
+        match self {
+            Statement::Query(query) | Statement::Explain { query, .. } | Statement::DescribeQuery(query) => Some(query),
+            Statement::CreateTableAs { query, .. } | Statement::Copy(Copy::To { query, .. }) => Some(query),
+            Statement::Insert(Insert { source, .. }) | Statement::Update(Update { source, .. }) => Some(source),
+            Statement::Delete(Delete { source, .. }) | Statement::Merge(Merge { source, .. }) => Some(source),
+            _ => None,
+        }
+    }
+
+    /// The same with another such text.
+    pub(crate) fn with_query_text(&self, text: QueryText) -> Statement {
+        let mut statement = self.clone();
+        match &mut statement {
+            Statement::Query(query) | Statement::Explain { query, .. } | Statement::DescribeQuery(query) => *query = text,
+            Statement::CreateTableAs { query, .. } | Statement::Copy(Copy::To { query, .. }) => *query = text,
+            Statement::Insert(Insert { source, .. }) | Statement::Update(Update { source, .. }) => *source = text,
+            Statement::Delete(Delete { source, .. }) | Statement::Merge(Merge { source, .. }) => *source = text,
+            _ => {}
+        }
+        statement
+    }
+
     /// The names of tables, views and sequences that it has outside of queries.
     pub fn names_mut(&mut self) -> Vec<&mut String> {
         match self {
@@ -193,7 +228,8 @@ impl Statement {
             Statement::DropTable { names, .. } | Statement::DropView { names, .. } | Statement::DropSequence { names, .. } => {
                 names.iter_mut().collect()
             }
-            Statement::CreateView { name, .. } | Statement::Describe { name } => vec![name],
+            Statement::CreateView { name, .. } | Statement::CreateTemporaryView { name, .. } => vec![name],
+            Statement::Describe { name } => vec![name],
             Statement::CreateSequence(sequence) => vec![&mut sequence.name],
             Statement::Insert(Insert { table, .. })
             | Statement::Update(Update { table, .. })
@@ -246,6 +282,7 @@ impl Statement {
             | Statement::Alter(_) => true,
             Statement::Admin(command) => command.effect() == Effect::Catalog,
             Statement::Query(_)
+            | Statement::CreateTemporaryView { .. }
             | Statement::Explain { .. }
             | Statement::Insert(_)
             | Statement::Update(_)

@@ -88,6 +88,45 @@ fn files_are_tables_of_a_query() {
 
 /// What a query gives may be larger than the memory.
 #[test]
+fn views_read_files_as_they_are_then() {
+    let place = Place::new();
+    place.file("a.csv", "id,n\n1,10\n2,20\n");
+    place.file("b.csv", "id;name\n1;Ada\n2;Bob\n");
+    place.csv(
+        "CREATE VIEW a AS SELECT * FROM 'a.csv'; CREATE VIEW named AS SELECT name, n FROM a JOIN read_csv('b.csv') USING (id)",
+    );
+    assert_eq!(place.csv("SELECT * FROM named ORDER BY n"), "name,n\nAda,10\nBob,20\n");
+    assert_eq!(place.csv("DESCRIBE named").lines().count(), 3);
+    place.file("a.csv", "more,id,n\nx,2,30\n");
+    assert_eq!(place.csv("SELECT * FROM stoa.a JOIN 'a.csv' f USING (id, n)"), "id,n,more\n2,30,x\n");
+    assert_eq!(place.csv("CREATE TEMP VIEW t AS FROM named, 'b.csv'; SELECT sum(n) AS n FROM t").lines().last(), Some("60"));
+    fs::remove_file(place.folder.path().join("a.csv")).unwrap();
+    fails(&place.run("SELECT * FROM named"), "a.csv");
+    fails(&place.run("SELECT * FROM t"), "no table 't'");
+    place.csv("DROP VIEW named, a");
+}
+
+#[test]
+fn statements_that_change_rows_read_files() {
+    let place = Place::new();
+    place.file("new.csv", "n,id\n20,2\n40,4\n");
+    place.csv("CREATE TABLE t (id INT PRIMARY KEY, n INT)");
+    for (change, rows) in [
+        ("UPDATE t SET n = f.n FROM 'new.csv' f WHERE f.id = t.id", "1,1\n2,20\n"),
+        ("DELETE FROM t USING 'new.csv' f WHERE f.id = t.id", "1,1\n"),
+        ("DELETE FROM t WHERE id NOT IN (SELECT id FROM read_csv('new.csv'))", "2,2\n"),
+        ("INSERT OR REPLACE INTO t BY NAME FROM 'new.csv'", "1,1\n2,20\n4,40\n"),
+        (
+            "MERGE INTO t USING 'new.csv' f ON f.id = t.id WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT VALUES (f.id, f.n)",
+            "1,1\n4,40\n",
+        ),
+    ] {
+        place.csv(&format!("DELETE FROM t; INSERT INTO t VALUES (1, 1), (2, 2); {change}"));
+        assert_eq!(place.csv("SELECT * FROM t ORDER BY id"), format!("id,n\n{rows}"), "{change}");
+    }
+}
+
+#[test]
 fn rows_are_written_to_a_table_while_their_query_runs() {
     let folder = tempfile::tempdir().unwrap();
     let setup = Setup { memory_limit: 16 << 20, threads: 2, ..Setup::from_env() };

@@ -70,6 +70,11 @@ fn users_do_what_was_granted() {
     no("WITH x AS (SELECT * FROM s) SELECT * FROM x", "may not SELECT on stoa.s");
     no("EXPLAIN SELECT * FROM s", "may not SELECT on stoa.s");
     no("CREATE VIEW w AS SELECT * FROM s", "may not CREATE on stoa.*");
+    // A temporary view has the rights of its session, also when a name in it comes to mean another table.
+    assert!(users.ok("ada", "CREATE TEMP VIEW w AS SELECT b FROM v; SELECT * FROM w").ends_with("b\n42\n"));
+    let hides = "CREATE TEMP VIEW s AS SELECT 1 AS a; CREATE TEMP VIEW w AS SELECT a FROM s";
+    no(&format!("{hides}; DROP VIEW s; SELECT * FROM w"), "may not SELECT on stoa.s");
+    no("PIVOT s ON a", "may not SELECT on stoa.s");
     no("INSERT INTO t VALUES (2)", "may not INSERT on stoa.t");
     no("DROP TABLE t", "may not DROP on stoa.t");
     no("DESCRIBE s", "may not SELECT on stoa.s");

@@ -14,6 +14,7 @@ use stoa_sql::{CreateTable, Like, Optimize, QueryText, Statement};
 use super::rules::Rules;
 use super::sequences::{self, is_sequence};
 use super::{Outcome, Session, is_listed, temporary};
+use crate::file_tables::WithFiles;
 use crate::{Error, Result};
 
 /// Clauses that are left out become notes. Those that change what texts equal are errors but for clients of MySQL.
@@ -264,6 +265,9 @@ pub(super) fn show_tables(session: &Session) -> Result<Outcome> {
     for (name, _) in session.store.views().into_iter().filter(|(name, _)| is_listed(&*session.store, name)) {
         rows.push([name, "VIEW".into(), String::new(), String::new()]);
     }
+    for name in session.temporary.view_names(session.store.database_name()) {
+        rows.push([name, "TEMPORARY VIEW".into(), String::new(), String::new()]);
+    }
     rows.sort();
     text_table(&["Table", "Type", "Rows", "Bytes"], &rows)
 }
@@ -273,7 +277,8 @@ pub(super) fn describe(session: &Session, name: &str) -> Result<Outcome> {
     if let Some(view) = stoa_sql::Catalog::view(&session.view(), name) {
         let elsewhere = parted(name).0.map(|database| session.store.in_database(database)).transpose()?;
         let store = elsewhere.as_deref().unwrap_or(&*session.store);
-        for field in session.view().view.on(store).columns(&view)? {
+        let own = session.view();
+        for field in super::view_columns(&view, &WithFiles { view: own.view.on(store), ..own })? {
             rows.push([field.name, sql_type_name(field.ty), yes_no(field.nullable), String::new()]);
         }
         return text_table(&["Field", "Type", "Null", "Key"], &rows);

@@ -4,7 +4,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::Cause;
@@ -46,7 +46,7 @@ impl Session {
     /// A session for a statement in which files are tables, and the statement with names in their place; `None` if there are no files. This
     /// process reads them.
     pub(super) fn with_file_tables(&self, statement: &Statement) -> Result<Option<(Session, Statement)>> {
-        let Some((statement, tables)) = stoa_sql::file_tables(statement)? else { return Ok(None) };
+        let Some((statement, tables)) = stoa_sql::file_tables(statement, &self.view())? else { return Ok(None) };
         let files = self.open_files(&tables)?.read_here();
         Ok(Some((Session { files, ..self.clone() }, statement)))
     }
@@ -61,7 +61,7 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<bool> {
-        let Some((statement, tables)) = stoa_sql::file_tables(statement)? else { return Ok(false) };
+        let Some((statement, tables)) = stoa_sql::file_tables(statement, &self.view())? else { return Ok(false) };
         let (mut has_delivered, mut mismatch, mut on_leaves) = (false, None, true);
         loop {
             let files = self.open_files(&tables)?;
@@ -108,7 +108,16 @@ impl Session {
                 clients: self.clients.as_deref(),
             },
             files: &self.files,
+            session: self,
         }
+    }
+
+    /// The texts that a query of one column gives, while the statement that needs them is bound.
+    pub(crate) fn texts(&self, query: Query) -> Result<Vec<String>> {
+        let (plan, cancel) = (self.physical(query)?, self.activity.cancel());
+        let result = QueryResult::collect(|sink| self.read(&plan, &cancel, &self.progress(), sink))?;
+        let columns = result.batches.iter().filter_map(|rows| rows.columns().first()?.as_string_view_opt());
+        Ok(columns.flatten().flatten().map(str::to_owned).collect())
     }
 
     /// Runs a query over what is committed, and the statement's files.

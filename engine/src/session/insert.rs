@@ -16,6 +16,8 @@ use crate::{Error, Result, count};
 pub(super) fn insert(session: &Session, insert: &Insert, cancel: &CancelToken) -> Result<Outcome> {
     let view = session.view();
     let def = session.existing(&insert.table)?;
+    let by_name = insert.with_names(&view)?;
+    let insert = by_name.as_ref().unwrap_or(insert);
     let given = match stoa_sql::literal_rows(insert, &view) {
         Some(rows) => Given::Rows([rows]),
         None => Given::Query(Box::new(CastQuery::plan(session, stoa_sql::bind_insert(insert, &view)?)?)),

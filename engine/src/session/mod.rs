@@ -67,7 +67,7 @@ pub use replay_safety::ReplaySafety;
 use sequences::SessionNumbers;
 pub use sequences::{Sequences, is_sequence};
 pub use temporary::is_temporary;
-pub(crate) use view::{View, column_type, is_listed};
+pub(crate) use view::{View, column_type, is_listed, view_columns};
 
 /// Why a data directory does not skip partitions.
 const ALL_THERE: &str = "this is a data directory, where all partitions are there: nothing can be left out";
@@ -157,7 +157,7 @@ impl Session {
         }
         let statements = stoa_sql::split(sql)?;
         if let [(statement, _)] = &statements[..]
-            && let Some(query) = plain_query(statement)?
+            && let Some(query) = plain_query(statement, &self.view())?
         {
             return self.run_to_keep(query, &shape, sql, cancel, progress, out);
         }
@@ -320,6 +320,9 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         self.changes_nothing_yet();
+        if let Some(message) = self.drop_temporary_views(statement)? {
+            return out(Outcome::Done(message));
+        }
         let Some((statement, text, renamed)) = self.with_temporary(statement, text)? else {
             return self.dispatch_named(statement, text, cancel, progress, out);
         };
@@ -395,6 +398,9 @@ impl Session {
                 done(format!("view {name} is there already"))
             }
             Statement::CreateView { name, or_replace, query, .. } => done(ddl::create_view(self, name, query, *or_replace)?),
+            Statement::CreateTemporaryView { name, or_replace, if_not_exists, query } => {
+                done(self.create_temporary_view(name, query, *or_replace, *if_not_exists)?)
+            }
             Statement::DropView { names, if_exists } => done(ddl::drop_views(self, names, *if_exists)?),
             Statement::CreateSequence(sequence) => done(sequences::create_statement(self, sequence)?),
             Statement::DropSequence { names, if_exists } => done(sequences::drop_statement(self, names, *if_exists)?),
@@ -479,10 +485,10 @@ impl Session {
 }
 
 /// The query that a statement is, if its plan can be kept.
-fn plain_query(statement: &Statement) -> Result<Option<&QueryText>> {
+fn plain_query<'s>(statement: &'s Statement, catalog: &dyn Catalog) -> Result<Option<&'s QueryText>> {
     match statement {
         Statement::Query(query)
-            if !query.calls_numbers() && !query.changes_rows() && stoa_sql::file_tables(statement)?.is_none() =>
+            if !query.calls_numbers() && !query.changes_rows() && stoa_sql::file_tables(statement, catalog)?.is_none() =>
         {
             Ok(Some(query))
         }

@@ -100,7 +100,7 @@ impl Session {
             return done;
         }
         let statement = session.own_names(prepared.statement.bind(values)?);
-        if let (Some(shape), Some(query)) = (&shape, plain_query(&statement)?) {
+        if let (Some(shape), Some(query)) = (&shape, plain_query(&statement, &session.view())?) {
             return session.run_to_keep(query, shape, &prepared.sql, cancel, progress, out);
         }
         let ran = session.with_replan(cancel, || session.dispatch(&statement, &prepared.sql, cancel, progress, &mut *out));

@@ -193,7 +193,7 @@ fn conditions(session: &Session, show: &Show, of: &str) -> Result<(String, Strin
 
 fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {
     let plain = parted(name).1;
-    if let Some(definition) = session.store.view(name) {
+    if let Some(definition) = stoa_sql::Catalog::view(&session.view(), name) {
         let text = information_schema::create_view(plain, &definition, session.mysql);
         let row = [plain.to_owned(), text, CHARACTERS.to_owned(), COLLATION.to_owned()];
         return text_table(&["View", "Create View", "character_set_client", "collation_connection"], &[row]);

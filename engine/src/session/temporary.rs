@@ -1,4 +1,5 @@
 //! Temporary tables of a session: tables of the store under names that no statement can write, found by the session under its own names.
+//! Its temporary views are texts that only it has.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,20 +8,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use stoa_columnstore::TableDef;
 use stoa_exec::CancelToken;
-use stoa_plan::names::qualified;
-use stoa_sql::{Alter, CreateTable, Statement};
+use stoa_plan::names::{parted, qualified};
+use stoa_sql::{Alter, CreateTable, QueryText, Statement};
 
 use super::{Session, sequences};
-use crate::{Result, Store};
+use crate::{Error, Result, Store};
 
 /// Stands in the names of temporary tables, before a number: no text has it by accident.
 const MARK: char = '\u{1}';
 
-/// The temporary tables of a session; they are dropped with it.
+/// Texts by database, and name in lower case.
+type ByName = BTreeMap<(String, String), String>;
+
+/// The temporary tables and views of a session; they are dropped with it.
 pub(super) struct Temporary {
     store: Arc<dyn Store>,
-    /// By database, and name in lower case: the name that the store knows.
-    tables: Mutex<BTreeMap<(String, String), String>>,
+    /// The names that the store knows.
+    tables: Mutex<ByName>,
+    /// The texts of views.
+    views: Mutex<ByName>,
 }
 
 /// Whether a table is a temporary one of some session.
@@ -40,26 +46,41 @@ pub(super) fn hidden(name: &str) -> String {
 
 impl Temporary {
     pub fn new(store: &Arc<dyn Store>) -> Temporary {
-        Temporary { store: store.clone(), tables: Mutex::default() }
+        Temporary { store: store.clone(), tables: Mutex::default(), views: Mutex::default() }
     }
 
     /// Whether the session has some.
     pub fn is_used(&self) -> bool {
-        !self.tables.lock().is_empty()
+        !self.tables.lock().is_empty() || !self.views.lock().is_empty()
     }
 
     /// The name by which the store of a database knows a table.
     pub fn name(&self, database: &str, name: &str) -> Option<String> {
-        let tables = self.tables.lock();
-        if tables.is_empty() { None } else { tables.get(&(database.to_owned(), name.to_lowercase())).cloned() }
+        find(&self.tables.lock(), database, name)
+    }
+
+    /// The text of a view.
+    pub fn view(&self, database: &str, name: &str) -> Option<String> {
+        find(&self.views.lock(), database, name)
     }
 
     /// Names of the session on a database, and of its store.
     pub fn names(&self, database: &str) -> Vec<(String, String)> {
-        let tables = self.tables.lock();
-        let own = tables.iter().filter(|((of, _), _)| of == database);
-        own.map(|((_, name), hidden)| (name.clone(), hidden.clone())).collect()
+        all_of(&self.tables.lock(), database)
     }
+
+    /// Names of the views on a database.
+    pub fn view_names(&self, database: &str) -> impl Iterator<Item = String> {
+        all_of(&self.views.lock(), database).into_iter().map(|(name, _)| name)
+    }
+}
+
+fn find(all: &ByName, database: &str, name: &str) -> Option<String> {
+    if all.is_empty() { None } else { all.get(&(database.to_owned(), name.to_lowercase())).cloned() }
+}
+
+fn all_of(all: &ByName, database: &str) -> Vec<(String, String)> {
+    all.iter().filter(|((of, _), _)| of == database).map(|((_, name), text)| (name.clone(), text.clone())).collect()
 }
 
 impl Drop for Temporary {
@@ -97,6 +118,10 @@ pub(super) fn visible(message: &str) -> String {
     parts.fold(first, |text, part| text + part.trim_start_matches(|c: char| c.is_ascii_hexdigit()))
 }
 
+fn no_table(name: &str) -> Error {
+    Error::Invalid(format!("'{name}' names a temporary view, not a table"))
+}
+
 /// What becomes of the names of a session when a statement has run.
 pub(super) enum Renamed {
     Added(String, String),
@@ -108,9 +133,10 @@ impl Session {
     /// A statement about definitions with the names that the store has for temporary tables, and its text; `None` if it names none.
     pub(super) fn with_temporary(&self, statement: &Statement, text: &str) -> Result<Option<(Statement, String, Renamed)>> {
         let known = |name: &String| self.temporary.name(self.store.database_name(), name);
+        let is_view = |name: &String| self.temporary.view(self.store.database_name(), name).is_some();
         let (statement, names, renamed) = match statement {
             Statement::CreateTable(create) | Statement::CreateTableAs { table: create, .. } if create.temporary => {
-                if known(&create.name).is_some() && !create.if_not_exists && !create.or_replace {
+                if is_view(&create.name) || known(&create.name).is_some() && !create.if_not_exists && !create.or_replace {
                     return Err(stoa_columnstore::Error::AlreadyExists(create.name.clone()).into());
                 }
                 // What is there already stays: the statement finds it.
@@ -135,6 +161,11 @@ impl Session {
                 };
                 (statement, names, Renamed::Added(create.name.clone(), hidden))
             }
+            // They would change a stored table that the session does not see.
+            Statement::DropTable { names, .. } if names.iter().any(is_view) => return Err(no_table(&names.join(", "))),
+            Statement::Truncate { table } | Statement::Alter(Alter { table, .. }) if is_view(table) => {
+                return Err(no_table(table));
+            }
             Statement::DropTable { names, if_exists } if names.iter().any(|name| known(name).is_some()) => {
                 let own = names.iter().filter_map(|name| Some((name.clone(), known(name)?)));
                 let own: Vec<(String, String)> = own.collect();
@@ -158,6 +189,45 @@ impl Session {
         Ok(Some((statement, stoa_sql::rename_tables(text, &names)?, renamed)))
     }
 
+    /// CREATE TEMPORARY VIEW.
+    pub(super) fn create_temporary_view(
+        &self,
+        name: &str,
+        query: &QueryText,
+        or_replace: bool,
+        if_not_exists: bool,
+    ) -> Result<String> {
+        let database = self.store.database_name();
+        if parted(name).0.is_some() {
+            return Err(Error::Invalid("a temporary view is in the database of the session: leave that out of its name".into()));
+        }
+        let is_there = self.temporary.view(database, name).is_some();
+        if is_there && if_not_exists {
+            return Ok(format!("view {name} is there already"));
+        }
+        if is_there && !or_replace || self.temporary.name(database, name).is_some() {
+            return Err(stoa_columnstore::Error::AlreadyExists(name.to_owned()).into());
+        }
+        let text = stoa_sql::view_text(query, &self.view(), false)?;
+        self.temporary.views.lock().insert((database.to_owned(), name.to_lowercase()), text);
+        Ok(format!("view {name} created"))
+    }
+
+    /// Runs a DROP VIEW of temporary views; `None` if the statement is none.
+    pub(super) fn drop_temporary_views(&self, statement: &Statement) -> Result<Option<String>> {
+        let Statement::DropView { names, .. } = statement else { return Ok(None) };
+        let mut views = self.temporary.views.lock();
+        let keys: Vec<_> = names.iter().map(|name| (self.store.database_name().to_owned(), name.to_lowercase())).collect();
+        match keys.iter().filter(|key| views.contains_key(key)).count() {
+            0 => Ok(None),
+            all if all == keys.len() => {
+                views.retain(|key, _| !keys.contains(key));
+                Ok(Some(format!("view {} dropped", names.join(", "))))
+            }
+            _ => Err(Error::Invalid("temporary views and others are dropped by a statement each".into())),
+        }
+    }
+
     /// Remembers which temporary tables there are.
     pub(super) fn note_temporary(&self, renamed: Renamed) {
         let mut tables = self.temporary.tables.lock();
@@ -178,6 +248,9 @@ impl Session {
 
     /// A table that must be there, a temporary one of the session first.
     pub(super) fn existing(&self, name: &str) -> Result<Arc<TableDef>> {
+        if self.temporary.view(self.store.database_name(), name).is_some() {
+            return Err(no_table(name));
+        }
         let hidden = self.temporary.name(self.store.database_name(), name);
         crate::store::existing(&*self.store, hidden.as_deref().unwrap_or(name))
     }

@@ -56,6 +56,14 @@ pub(super) fn table_info(def: &TableDef) -> TableInfo {
     }
 }
 
+/// The columns of the view that has this text.
+pub(crate) fn view_columns(text: &str, catalog: &dyn Catalog) -> Result<Vec<Field>> {
+    match &stoa_sql::parse(text)?[..] {
+        [Statement::Query(query)] => Ok(stoa_sql::bind_view(query, catalog)?.output),
+        _ => Ok(vec![]),
+    }
+}
+
 /// A store as the front end and the optimizer see it.
 pub(crate) struct View<'a> {
     pub(crate) store: &'a dyn Store,
@@ -72,15 +80,10 @@ impl View<'_> {
         View { store, ..*self }
     }
 
-    /// The columns of a query.
-    pub(crate) fn columns(&self, query: &str) -> Result<Vec<Field>> {
-        let mut columns = vec![];
-        for statement in stoa_sql::parse(query)? {
-            if let Statement::Query(query) = statement {
-                columns = stoa_sql::bind_query(&query, self)?.output;
-            }
-        }
-        Ok(columns)
+    /// The text of a temporary view.
+    fn temporary_view(&self, name: &str) -> Option<String> {
+        let database = self.store.database_name();
+        self.temporary.view(database, relative(name, database))
     }
 
     /// The name by which the store knows a temporary table.
@@ -92,11 +95,18 @@ impl View<'_> {
 
 impl Catalog for View<'_> {
     fn table(&self, name: &str) -> Option<TableInfo> {
+        if self.is_temporary_view(name) {
+            return None;
+        }
         self.store.table(self.hidden(name).as_deref().unwrap_or(name)).map(|def| table_info(&def))
     }
 
     fn view(&self, name: &str) -> Option<String> {
-        if self.hidden(name).is_some() { None } else { self.store.view(name) }
+        if self.hidden(name).is_some() { None } else { self.temporary_view(name).or_else(|| self.store.view(name)) }
+    }
+
+    fn is_temporary_view(&self, name: &str) -> bool {
+        self.temporary_view(name).is_some()
     }
 
     fn names(&self) -> Vec<String> {
@@ -104,12 +114,13 @@ impl Catalog for View<'_> {
         let mut names: Vec<String> = tables.chain(self.store.views().into_iter().map(|(name, _)| name)).collect();
         names.retain(|name| is_listed(self.store, name));
         names.extend(self.temporary.names(self.store.database_name()).into_iter().map(|(name, _)| name));
+        names.extend(self.temporary.view_names(self.store.database_name()));
         names.sort();
         names
     }
 
     fn may_read(&self, name: &str) -> std::result::Result<(), SqlError> {
-        if self.hidden(name).is_some() {
+        if self.hidden(name).is_some() || self.is_temporary_view(name) {
             return Ok(());
         }
         let read = self.store.cluster().map_or(Ok(()), |cluster| cluster.check_read(name));

@@ -13,7 +13,7 @@ use super::with::renamed;
 use super::{Binder, Relation, clauses, column, single_row, summary, table_functions};
 use crate::error::nearest;
 use crate::token::{self, folded, on_deep_stack};
-use crate::{Dialect, SqlError, SystemTable, TableInfo};
+use crate::{Dialect, SqlError, SystemTable, TableInfo, file_tables};
 
 /// More tables than this in one FROM are refused.
 const MAX_TABLES: usize = 500;
@@ -60,7 +60,7 @@ impl Binder<'_> {
 
     /// One item of FROM with its joins, beside what stands to its left.
     fn joined(&mut self, table: &TableWithJoins, left: Option<Source>) -> Result<Source, SqlError> {
-        let reshaped = super::reshaped::reshaped(table)?;
+        let reshaped = self.reshaped(table)?;
         let table = reshaped.as_ref().unwrap_or(table);
         let mut source = match left {
             Some(left) if table.joins.is_empty() => return self.beside(left, &table.relation, &Joined::cross()),
@@ -212,7 +212,7 @@ impl Binder<'_> {
                 return relation;
             }
         }
-        let catalog_name = match database.map(folded).or_else(|| self.database.clone()) {
+        let catalog_name = match database.map(folded).or_else(|| self.database.clone().filter(|_| !file_tables::is_file(name))) {
             Some(database) => qualified(&database, &folded(name)),
             None => folded(name),
         };
@@ -251,9 +251,9 @@ impl Binder<'_> {
         Relation { plan: Plan::new(Node::Values(Values { fields: fields.clone(), rows })), columns: fields }
     }
 
-    /// What stands behind a view is the view's business.
+    /// What stands behind a stored view is the view's business.
     fn may_read(&self, name: &str) -> Result<(), SqlError> {
-        if self.views == 0 { self.catalog.may_read(name) } else { Ok(()) }
+        if self.in_stored_view { Ok(()) } else { self.catalog.may_read(name) }
     }
 
     pub(super) fn missing_table(&self, name: &str) -> SqlError {
@@ -301,10 +301,11 @@ impl Binder<'_> {
         }
         let outside = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.named), std::mem::take(&mut self.rounds));
         let (dialect, text) = Dialect::of(text);
-        let tokens = token::tokenize_as(text, dialect)?;
+        let (tokens, _) = file_tables::of_view(token::tokenize_as(text, dialect)?)?;
         let written = (std::mem::replace(&mut self.dialect, dialect), self.tokens.take());
         self.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
         self.views += 1;
+        let in_stored_view = std::mem::replace(&mut self.in_stored_view, !self.catalog.is_temporary_view(name));
         let database = std::mem::replace(&mut self.database, parted(name).0.map(str::to_owned));
         let zone = self.catalog.session().zone;
         let relation = on_deep_stack(&tokens, || {
@@ -312,7 +313,7 @@ impl Binder<'_> {
             self.query(&token::parse_query(&tokens)?)
         });
         self.views -= 1;
-        self.database = database;
+        (self.database, self.in_stored_view) = (database, in_stored_view);
         (self.scopes, self.named, self.rounds) = outside;
         (self.dialect, self.tokens) = written;
         relation.map_err(|error| SqlError::new(format!("in view '{}': {error}", shown(name))).because(error.cause))

@@ -27,6 +27,7 @@ mod mysql;
 mod numbers;
 mod operators;
 mod order;
+mod pivot;
 mod query;
 mod recursion;
 mod reshaped;
@@ -73,7 +74,7 @@ pub use sharing::Sharing;
 pub(crate) use sharing::number;
 pub(crate) use spelling::call;
 pub use spelling::{SPELLINGS, Spelling};
-pub use view_text::view_text;
+pub use view_text::{bind_view, view_text};
 
 use crate::{Catalog, Dialect, QueryText, Shape, SqlError, TableInfo, Wanted};
 
@@ -179,7 +180,7 @@ pub(crate) fn constant(expr: &Written, ty: DataType, dialect: Dialect) -> Result
 }
 
 /// A constant reads no tables.
-struct NoTables;
+pub(crate) struct NoTables;
 
 impl Catalog for NoTables {
     fn table(&self, _name: &str) -> Option<TableInfo> {
@@ -267,6 +268,8 @@ pub(crate) struct Binder<'a> {
     /// Recursive queries around the part that is bound.
     rounds: Vec<Rounds>,
     views: u32,
+    /// Whether what is bound is the text of a stored view, which reads with the rights of its maker.
+    in_stored_view: bool,
     /// What WHERE demands of the table that is all of the FROM that is bound.
     wanted: Wanted,
     /// The database of the view that is bound, if that is another one than the session's.
@@ -312,6 +315,7 @@ impl<'a> Binder<'a> {
             values: vec![],
             rounds: vec![],
             views: 0,
+            in_stored_view: false,
             wanted: Wanted::default(),
             database: None,
             stars: None,

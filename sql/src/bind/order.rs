@@ -6,13 +6,13 @@ use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     Expr as Ast, Fetch, LimitClause, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Query, Value as Written,
 };
-use stoa_plan::{
-    BinaryOp, DataType, Expr, Field, Frame, Literal, Node, Plan, SortKey, Value, Window, WindowCall, WindowFunction,
-};
+use stoa_plan::functions::Function;
+use stoa_plan::optimizer::is_volatile;
+use stoa_plan::{BinaryOp, DataType, Expr, Frame, Literal, Node, Plan, SortKey, Value, Window, WindowCall, WindowFunction};
 
 use super::literals::cast;
 use super::scope::{Clause, Scope, Visible};
-use super::{Binder, Relation, column, extended, filter};
+use super::{Binder, Relation, column, extended, filter, integer};
 use crate::SqlError;
 
 /// The keys of an ORDER BY; that of ORDER BY ALL is `*`.
@@ -45,17 +45,45 @@ pub(super) fn at<'i, T>(digits: &str, items: &'i [T], clause: &str) -> Result<&'
 }
 
 /// How many rows are kept, and how many dropped before them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Rows {
-    pub(super) fetch: Option<u64>,
-    pub(super) skip: u64,
+    pub(super) fetch: Option<Count>,
+    pub(super) skip: Option<Count>,
     /// Whether rows that are equal to the last one by the keys of ORDER BY are kept too.
     pub(super) ties: bool,
 }
 
+/// A number of rows.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Count {
+    Constant(u64),
+    /// A BIGINT that subqueries give when the query runs; NULL is no number.
+    Computed(Expr),
+}
+
+impl Count {
+    /// As a value; `otherwise` where there is no number.
+    fn value(count: Option<Count>, otherwise: i64) -> Expr {
+        match count {
+            None => integer(otherwise),
+            Some(Count::Constant(count)) => integer(i64::try_from(count).unwrap_or(i64::MAX)),
+            Some(Count::Computed(count)) => {
+                Expr::Function { function: Function::COALESCE, args: vec![count, integer(otherwise)], ty: DataType::Int64 }
+            }
+        }
+    }
+}
+
 impl Rows {
-    pub(super) fn all(self) -> bool {
-        self.fetch.is_none() && self.skip == 0
+    /// The rows that are kept and those that are dropped, if these numbers say all.
+    fn constants(&self) -> Option<(Option<u64>, u64)> {
+        let constant = |count: &Option<Count>| match count {
+            None => Some(None),
+            Some(Count::Constant(count)) => Some(Some(*count)),
+            Some(Count::Computed(_)) => None,
+        };
+        let (fetch, skip) = (constant(&self.fetch)?, constant(&self.skip)?);
+        (!self.ties || fetch.is_none()).then_some((fetch, skip.unwrap_or(0)))
     }
 }
 
@@ -74,36 +102,45 @@ impl Binder<'_> {
             }
             Some(LimitClause::LimitOffset { limit, offset, .. }) => Rows {
                 fetch: limit.as_ref().map(|limit| self.count(limit)).transpose()?.flatten(),
-                skip: offset.as_ref().map(|offset| self.count(&offset.value)).transpose()?.flatten().unwrap_or(0),
+                skip: offset.as_ref().map(|offset| self.count(&offset.value)).transpose()?.flatten(),
                 ties: false,
             },
             Some(LimitClause::OffsetCommaLimit { offset, limit }) => {
-                Rows { fetch: self.count(limit)?, skip: self.count(offset)?.unwrap_or(0), ties: false }
+                Rows { fetch: self.count(limit)?, skip: self.count(offset)?, ties: false }
             }
         };
         if let Some(Fetch { quantity, with_ties, .. }) = &query.fetch {
             rows.ties = *with_ties;
             rows.fetch = match quantity {
                 Some(quantity) => self.count(quantity)?,
-                None => Some(1),
+                None => Some(Count::Constant(1)),
             };
         }
         Ok(rows)
     }
 
     /// A whole number; NULL is none.
-    pub(super) fn count(&mut self, written: &Ast) -> Result<Option<u64>, SqlError> {
+    pub(super) fn count(&mut self, written: &Ast) -> Result<Option<Count>, SqlError> {
         self.scopes.push(Scope::new(vec![], Clause::Rows("LIMIT")));
         let value = self.value(written);
         self.scopes.pop();
-        let wrong =
-            || super::placed(SqlError::new("LIMIT and OFFSET take constant whole numbers that are not negative"), written);
-        let Ok(Expr::Literal(literal)) = value else { return Err(wrong()) };
-        if literal.value == Value::Null {
-            return Ok(None);
-        }
-        match cast(Expr::Literal(literal.clone()), DataType::UInt64) {
-            Ok(Expr::Literal(Literal { value: Value::UInt(count), .. })) if is_whole(&literal) => Ok(Some(count)),
+        let wrong = || {
+            let what = "LIMIT and OFFSET take constant whole numbers that are not negative, or subqueries that give one";
+            super::placed(SqlError::new(what), written)
+        };
+        match value {
+            Ok(Expr::Literal(Literal { value: Value::Null, .. })) => Ok(None),
+            Ok(Expr::Literal(literal)) => match cast(Expr::Literal(literal.clone()), DataType::UInt64) {
+                Ok(Expr::Literal(Literal { value: Value::UInt(count), .. })) if is_whole(&literal) => {
+                    Ok(Some(Count::Constant(count)))
+                }
+                _ => Err(wrong()),
+            },
+            Ok(value) if value.columns().is_empty() && value.data_type().is_numeric() && !is_volatile(&value) => {
+                // The first cast refuses a negative number.
+                Ok(Some(Count::Computed(cast(cast(value, DataType::UInt64)?, DataType::Int64)?)))
+            }
+            Err(error) if !matches!(written, Ast::Identifier(_)) => Err(error),
             _ => Err(wrong()),
         }
     }
@@ -112,7 +149,7 @@ impl Binder<'_> {
     pub(super) fn ordered(&mut self, relation: Relation, order_by: Option<&OrderBy>, rows: Rows) -> Result<Relation, SqlError> {
         let written = keys(order_by);
         if written.is_empty() {
-            return Ok(Relation { plan: limited(relation.plan, rows), columns: relation.columns });
+            return Ok(Relation { plan: self.sorted(relation.plan, vec![], rows), columns: relation.columns });
         }
         let visible = relation.columns.iter().map(|field| Visible {
             database: None,
@@ -143,10 +180,6 @@ impl Binder<'_> {
     /// The rows in an order. Keys that are no columns are computed before.
     pub(super) fn sorted(&mut self, plan: Plan, mut keys: Vec<SortKey>, rows: Rows) -> Plan {
         keys.retain(|key| !matches!(key.expr, Expr::Literal(_) | Expr::Parameter(..)));
-        if keys.is_empty() {
-            // By no key all rows are equal.
-            return limited(plan, Rows { fetch: rows.fetch.filter(|_| !rows.ties), ..rows });
-        }
         let mut computed = Vec::new();
         for key in keys.iter_mut().filter(|key| key.expr.as_column().is_none()) {
             let field = self.field_of("sort key", &key.expr);
@@ -154,29 +187,31 @@ impl Binder<'_> {
             computed.push((field, std::mem::replace(&mut key.expr, value)));
         }
         let input = extended(plan, computed);
-        match rows.fetch.filter(|_| rows.ties) {
-            Some(fetch) => self.with_ties(input, keys, fetch, rows.skip),
-            None => Plan::new(Node::Sort { input: Box::new(input), keys, fetch: rows.fetch, skip: rows.skip }),
+        match rows.constants() {
+            Some((fetch, skip)) => kept(input, keys, fetch, skip),
+            None => self.by_rank(input, keys, rows),
         }
     }
 
-    /// The first rows and those that are equal to the last of them: all whose rank is not above the count.
-    fn with_ties(&mut self, input: Plan, keys: Vec<SortKey>, fetch: u64, skip: u64) -> Plan {
+    /// The rows whose numbers are within the counts; with ties, all whose rank is not above the last number.
+    fn by_rank(&mut self, input: Plan, keys: Vec<SortKey>, rows: Rows) -> Plan {
         let mut number = |name: &str, function| {
             let frame = Frame::default();
             let call = WindowCall { function, args: vec![], distinct: false, filter: None, ignore_nulls: false, frame };
             (self.field(name, DataType::Int64, false), call)
         };
-        let calls = vec![number("rank", WindowFunction::Rank), number("row", WindowFunction::RowNumber)];
-        let compared = |op, field: &Field, with: u64| {
-            let (left, right) = (Box::new(column(field)), Box::new(super::integer(i64::try_from(with).unwrap_or(i64::MAX))));
-            Expr::Binary { op, left, right, ty: DataType::Bool }
-        };
-        let last = compared(BinaryOp::LtEq, &calls[0].0, fetch.saturating_add(skip));
-        let first = (skip > 0).then(|| compared(BinaryOp::Gt, &calls[1].0, skip));
+        let mut calls = vec![number("row", WindowFunction::RowNumber)];
+        calls.extend(rows.ties.then(|| number("rank", WindowFunction::Rank)));
+        let binary = |op, left, right, ty| Expr::Binary { op, left: Box::new(left), right: Box::new(right), ty };
+        let (skips, rank) = (rows.skip.is_some(), column(&calls[calls.len() - 1].0));
+        let skip = Count::value(rows.skip, 0);
+        // Subtracted here, as the sum of both counts may overflow.
+        let rank = if skips { binary(BinaryOp::Sub, rank, skip.clone(), DataType::Int64) } else { rank };
+        let last = binary(BinaryOp::LtEq, rank, Count::value(rows.fetch, i64::MAX), DataType::Bool);
+        let first = skips.then(|| binary(BinaryOp::Gt, column(&calls[0].0), skip, DataType::Bool));
         let window = Window { input, partition_by: vec![], order_by: keys.clone(), calls, first: None };
-        let kept = first.into_iter().fold(filter(Plan::new(Node::Window(Box::new(window))), last), filter);
-        Plan::new(Node::Sort { input: Box::new(kept), keys, fetch: None, skip: 0 })
+        let within = first.into_iter().fold(filter(Plan::new(Node::Window(Box::new(window))), last), filter);
+        kept(within, keys, None, 0)
     }
 }
 
@@ -189,9 +224,11 @@ fn is_whole(literal: &Literal) -> bool {
     }
 }
 
-pub(super) fn limited(plan: Plan, rows: Rows) -> Plan {
-    if rows.all() {
-        return plan;
+/// Some rows of a plan in the order of keys, which are columns.
+pub(super) fn kept(plan: Plan, keys: Vec<SortKey>, fetch: Option<u64>, skip: u64) -> Plan {
+    match (keys.is_empty(), fetch, skip) {
+        (true, None, 0) => plan,
+        (true, ..) => Plan::new(Node::Limit { input: Box::new(plan), fetch, skip }),
+        (false, ..) => Plan::new(Node::Sort { input: Box::new(plan), keys, fetch, skip }),
     }
-    Plan::new(Node::Limit { input: Box::new(plan), fetch: rows.fetch, skip: rows.skip })
 }

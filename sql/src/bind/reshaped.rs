@@ -1,12 +1,13 @@
-//! Items of FROM that stand for a query: PIVOT, UNPIVOT, TABLESAMPLE, JSON_TABLE, and functions of JSON whose columns are named with their types.
+//! Items of FROM that stand for a query: those of [`super::pivot`], TABLESAMPLE, JSON_TABLE, and functions of JSON whose columns are named with
+//! their types.
 
 use sqlparser::ast::{
-    Expr, ExprWithAlias, Function, FunctionArg, Ident, Join, JoinOperator, JsonTableColumn, JsonTableColumnErrorHandling,
-    NullInclusion, PivotValueSource, Spanned, TableAlias, TableFactor, TableSample, TableSampleKind, TableSampleUnit,
-    TableWithJoins, Value, visit_expressions,
+    FunctionArg, Join, JoinOperator, JsonTableColumn, JsonTableColumnErrorHandling, Spanned, TableAlias, TableFactor,
+    TableSample, TableSampleKind, TableSampleUnit, TableWithJoins, Value,
 };
 
 use super::defined::without_places;
+use super::{Binder, pivot};
 use crate::SqlError;
 use crate::token::{self, folded};
 
@@ -14,30 +15,58 @@ use crate::token::{self, folded};
 const RECORDS: [(&str, bool); 4] =
     [("json_to_recordset", true), ("jsonb_to_recordset", true), ("json_to_record", false), ("jsonb_to_record", false)];
 
-/// The item with its joins, where one of its tables stands for a query; `None` if none does.
-pub(super) fn reshaped(table: &TableWithJoins) -> Result<Option<TableWithJoins>, SqlError> {
-    let applies = |join: &Join| matches!(join.join_operator, JoinOperator::CrossApply | JoinOperator::OuterApply);
-    if let (Some(alias), false) = (alias_of(&table.relation), table.joins.is_empty())
-        && !alias.explicit
-        && ["positional", "asof"].contains(&folded(&alias.name).as_str())
-    {
-        return Err(SqlError::at(format!("{} JOIN is not supported", alias.name.value.to_uppercase()), alias.name.span.start));
-    }
-    if !is_reshaped(&table.relation) && !table.joins.iter().any(|join| applies(join) || is_reshaped(&join.relation)) {
-        return Ok(None);
-    }
-    let mut table = table.clone();
-    let joins = std::mem::take(&mut table.joins);
-    table.relation = of_factor(table.relation)?;
-    for mut join in joins {
-        let applied = applies(&join);
-        join.relation = of_factor(join.relation)?;
-        if let (TableFactor::Derived { lateral, .. }, true) = (&mut join.relation, applied) {
-            *lateral = true;
+impl Binder<'_> {
+    /// The item with its joins, where one of its tables stands for a query; `None` if none does.
+    pub(super) fn reshaped(&mut self, table: &TableWithJoins) -> Result<Option<TableWithJoins>, SqlError> {
+        let applies = |join: &Join| matches!(join.join_operator, JoinOperator::CrossApply | JoinOperator::OuterApply);
+        if let (Some(alias), false) = (alias_of(&table.relation), table.joins.is_empty())
+            && !alias.explicit
+            && ["positional", "asof"].contains(&folded(&alias.name).as_str())
+        {
+            return Err(SqlError::at(
+                format!("{} JOIN is not supported", alias.name.value.to_uppercase()),
+                alias.name.span.start,
+            ));
         }
-        table.joins.push(join);
+        if !is_reshaped(&table.relation) && !table.joins.iter().any(|join| applies(join) || is_reshaped(&join.relation)) {
+            return Ok(None);
+        }
+        let mut table = table.clone();
+        let joins = std::mem::take(&mut table.joins);
+        table.relation = self.of_factor(table.relation)?;
+        for mut join in joins {
+            let applied = applies(&join);
+            join.relation = self.of_factor(join.relation)?;
+            if let (TableFactor::Derived { lateral, .. }, true) = (&mut join.relation, applied) {
+                *lateral = true;
+            }
+            table.joins.push(join);
+        }
+        Ok(Some(table))
     }
-    Ok(Some(table))
+
+    fn of_factor(&mut self, factor: TableFactor) -> Result<TableFactor, SqlError> {
+        let place = factor.span().start;
+        let (text, alias) = match &factor {
+            TableFactor::Pivot { alias, .. } => {
+                (self.pivoted(&factor), alias.clone().filter(|alias| !pivot::names_groups(alias)))
+            }
+            TableFactor::Unpivot { alias, .. } => (pivot::unpivoted(&factor), alias.clone()),
+            TableFactor::JsonTable { alias, .. } => (json_table(&factor), alias.clone()),
+            TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => sampled(&factor),
+            TableFactor::Table { name, args: Some(args), alias: Some(alias), .. } if is_reshaped(&factor) => {
+                (records(&name.to_string(), &args.args, alias), Some(TableAlias { columns: vec![], ..alias.clone() }))
+            }
+            TableFactor::Function { name, args, alias: Some(alias), .. } if is_reshaped(&factor) => {
+                (records(&name.to_string(), args, alias), Some(TableAlias { columns: vec![], ..alias.clone() }))
+            }
+            _ if is_reshaped(&factor) => (Err(SqlError::new("name the columns with their types: AS t(a INT, b TEXT)")), None),
+            _ => return Ok(factor),
+        };
+        let query = text.and_then(|text| token::parse_query(&without_places(&text)?));
+        let subquery = Box::new(query.map_err(|error| SqlError::at(error.message, place))?);
+        Ok(TableFactor::Derived { lateral: true, subquery, alias, sample: None })
+    }
 }
 
 fn alias_of(factor: &TableFactor) -> Option<&TableAlias> {
@@ -61,137 +90,12 @@ fn of_records(name: &str) -> Option<bool> {
     RECORDS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, all)| *all)
 }
 
-fn of_factor(factor: TableFactor) -> Result<TableFactor, SqlError> {
-    let place = factor.span().start;
-    let (text, alias) = match &factor {
-        TableFactor::Pivot { alias, .. } => (pivoted(&factor), alias.clone()),
-        TableFactor::Unpivot { alias, .. } => (unpivoted(&factor), alias.clone()),
-        TableFactor::JsonTable { alias, .. } => (json_table(&factor), alias.clone()),
-        TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => sampled(&factor),
-        TableFactor::Table { name, args: Some(args), alias: Some(alias), .. } if is_reshaped(&factor) => {
-            (records(&name.to_string(), &args.args, alias), Some(TableAlias { columns: vec![], ..alias.clone() }))
-        }
-        TableFactor::Function { name, args, alias: Some(alias), .. } if is_reshaped(&factor) => {
-            (records(&name.to_string(), args, alias), Some(TableAlias { columns: vec![], ..alias.clone() }))
-        }
-        _ if is_reshaped(&factor) => (Err(SqlError::new("name the columns with their types: AS t(a INT, b TEXT)")), None),
-        _ => return Ok(factor),
-    };
-    let query = text.and_then(|text| token::parse_query(&without_places(&text)?));
-    let subquery = Box::new(query.map_err(|error| SqlError::at(error.message, place))?);
-    Ok(TableFactor::Derived { lateral: true, subquery, alias, sample: None })
-}
-
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
-fn text(value: &str) -> String {
+pub(super) fn text(value: &str) -> String {
     Value::SingleQuotedString(value.to_owned()).to_string()
 }
 
-fn list(parts: impl IntoIterator<Item = String>) -> String {
+pub(super) fn list(parts: impl IntoIterator<Item = String>) -> String {
     parts.into_iter().collect::<Vec<_>>().join(", ")
-}
-
-/// The columns that expressions read, each once.
-fn columns<'e>(expressions: impl IntoIterator<Item = &'e Expr>) -> Vec<Ident> {
-    let mut names: Vec<Ident> = vec![];
-    for expr in expressions {
-        // Visits never break off.
-        let _ = visit_expressions(expr, |part| {
-            let name = match part {
-                Expr::Identifier(name) => Some(name),
-                Expr::CompoundIdentifier(parts) => parts.last(),
-                _ => None,
-            };
-            if let Some(name) = name.filter(|name| names.iter().all(|known| folded(known) != folded(name))) {
-                names.push(name.clone());
-            }
-            std::ops::ControlFlow::<()>::Continue(())
-        });
-    }
-    names
-}
-
-/// All columns but some.
-fn others(without: &[Ident]) -> String {
-    if without.is_empty() { "*".to_owned() } else { format!("* EXCLUDE ({})", list(without.iter().map(ToString::to_string))) }
-}
-
-/// How a value names a column.
-fn label(value: &ExprWithAlias) -> String {
-    match (&value.alias, &value.expr) {
-        (Some(alias), _) => folded(alias),
-        (None, Expr::Value(written)) => written.value.clone().into_string().unwrap_or_else(|| written.value.to_string()),
-        (None, Expr::Identifier(name)) => folded(name),
-        (None, Expr::CompoundIdentifier(parts)) => parts.last().map(folded).unwrap_or_default(),
-        (None, Expr::Tuple(values)) => {
-            let label = |value: &Expr| self::label(&ExprWithAlias { expr: value.clone(), alias: None });
-            values.iter().map(label).collect::<Vec<_>>().join("_")
-        }
-        (None, other) => other.to_string(),
-    }
-}
-
-/// `t PIVOT (sum(x) FOR c IN (1, 2))`: an aggregate with a FILTER for each value, for groups of all other columns.
-fn pivoted(factor: &TableFactor) -> Result<String, SqlError> {
-    let TableFactor::Pivot { table, aggregate_functions, value_column, value_source, default_on_null, .. } = factor else {
-        return Err(SqlError::unsupported("PIVOT"));
-    };
-    let PivotValueSource::List(values) = value_source else {
-        return Err(SqlError::new("PIVOT takes values that are written out: FOR column IN (1, 2)"));
-    };
-    let read = columns(aggregate_functions.iter().map(|call| &call.expr).chain(value_column));
-    let mut items = vec![others(&read)];
-    for value in values {
-        for call in aggregate_functions {
-            let Expr::Function(Function { filter: None, over: None, .. }) = &call.expr else {
-                return Err(SqlError::new(format!("PIVOT takes aggregates, not {}", call.expr)));
-            };
-            let name = match &call.alias {
-                Some(alias) => format!("{}_{}", label(value), folded(alias)),
-                None if aggregate_functions.len() > 1 => format!("{}_{}", label(value), call.expr),
-                None => label(value),
-            };
-            let condition = match &value_column[..] {
-                [column] => format!("{column} IS NOT DISTINCT FROM {}", value.expr),
-                several => format!("({}) = {}", list(several.iter().map(ToString::to_string)), value.expr),
-            };
-            let filtered = format!("{} FILTER (WHERE {condition})", call.expr);
-            let filtered = default_on_null.as_ref().map_or(filtered.clone(), |other| format!("coalesce({filtered}, {other})"));
-            items.push(format!("{filtered} AS {}", quoted(&name)));
-        }
-    }
-    Ok(format!("SELECT {} FROM {table} GROUP BY ALL", list(items)))
-}
-
-/// `t UNPIVOT (value FOR name IN (a, b))`: each row once for each of the columns.
-fn unpivoted(factor: &TableFactor) -> Result<String, SqlError> {
-    const NUMBER: &str = "\"number of the column\"";
-    let TableFactor::Unpivot { table, value, name, columns: written, null_inclusion, .. } = factor else {
-        return Err(SqlError::unsupported("UNPIVOT"));
-    };
-    let Expr::Identifier(value) = value else {
-        return Err(SqlError::new("UNPIVOT makes one column of values: UNPIVOT (value FOR name IN (a, b))"));
-    };
-    let case = |of: &dyn Fn(&ExprWithAlias) -> String| {
-        let branches = written.iter().enumerate().map(|(at, column)| format!("WHEN {} THEN {}", at + 1, of(column)));
-        format!("CASE {NUMBER} {} END", branches.collect::<Vec<_>>().join(" "))
-    };
-    let names = case(&|column| text(&label(column)));
-    let values = case(&|column| column.expr.to_string());
-    let mut gone = columns(written.iter().map(|column| &column.expr));
-    gone.push(Ident::with_quote('"', NUMBER.trim_matches('"')));
-    let count = written.len();
-    let all = format!(
-        "SELECT {}, {names} AS {name}, {values} AS {value} FROM {table} CROSS JOIN generate_series(1, {count}) AS n({NUMBER})",
-        others(&gone)
-    );
-    Ok(match null_inclusion {
-        Some(NullInclusion::IncludeNulls) => all,
-        _ => format!("SELECT * FROM ({all}) AS \"unpivoted\" WHERE {value} IS NOT NULL"),
-    })
 }
 
 /// `t TABLESAMPLE (10 PERCENT)`: each row with that chance; `(10 ROWS)`: so many rows, each as likely as any other.

@@ -9,7 +9,7 @@ use stoa_plan::{AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Fiel
 
 use super::grouping::replace;
 use super::literals::cast;
-use super::order::{self, Rows, limited, position};
+use super::order::{self, Count, Rows, position};
 use super::query::text_name;
 use super::scope::{Clause, Scope, Waiting, matches};
 use super::set_operations::grouped;
@@ -125,7 +125,7 @@ impl Binder<'_> {
             return refused("WITH TIES without ORDER BY");
         }
         let fetch = match &top.quantity {
-            Some(TopQuantity::Constant(rows)) => Some(*rows),
+            Some(TopQuantity::Constant(rows)) => Some(Count::Constant(*rows)),
             Some(TopQuantity::Expr(rows)) => self.count(rows)?,
             None => return refused("TOP without a number"),
         };
@@ -368,7 +368,6 @@ impl Binder<'_> {
         });
         let order: Vec<SortKey> = order.collect();
         let plan = grouped(plan, keys, first);
-        let plan = if order.is_empty() { limited(plan, rows) } else { self.sorted(plan, order, rows) };
-        Relation { plan, columns }
+        Relation { plan: self.sorted(plan, order, rows), columns }
     }
 }

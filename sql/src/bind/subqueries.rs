@@ -14,7 +14,6 @@ use super::expression::comparison_operator;
 use super::join::conjuncts;
 use super::literals::folded;
 use super::operators::{balanced, not};
-use super::order::{Rows, limited};
 use super::rows::row;
 use super::scope::{Clause, Scope, Waiting};
 use super::set_operations::grouped;
@@ -133,7 +132,7 @@ impl Binder<'_> {
             self.wait(JoinKind::LeftMark(mark), plan, vec![])?;
             return Ok(value);
         }
-        let first = limited(plan, Rows { fetch: Some(1), ..Rows::default() });
+        let first = super::order::kept(plan, vec![], Some(1), 0);
         let count = self.counted_rows("rows", vec![]);
         let value = self.parameter(grouped(first, vec![], vec![count.clone()]), &count.0);
         common_type::comparison(BinaryOp::Gt, value, integer(0))
@@ -215,25 +214,48 @@ impl Binder<'_> {
     fn in_rows(&mut self, query: &Query, plan: Plan, on: Vec<(Expr, Expr)>, negated: bool) -> Result<Expr, SqlError> {
         let mark = self.mark(false);
         let found = column(&mark);
+        let mut open = vec![];
+        for of_query in [false, true] {
+            if on.iter().any(|(value, own)| self.is_nullable(if of_query { own } else { value })) {
+                open.push(self.may_be_in(query, &on, of_query)?);
+            }
+        }
+        self.wait(JoinKind::LeftMark(mark), plan, on)?;
+        let open = balanced(BinaryOp::Or, open).unwrap_or_else(|| super::boolean(false));
+        let branches = vec![(found, super::boolean(!negated)), (open, super::null(DataType::Bool))];
+        Ok(Expr::Case { branches, otherwise: Some(Box::new(super::boolean(negated))), ty: DataType::Bool })
+    }
+
+    /// Whether a row of a query is not known to differ, among the pairs in which the row outside, or that `of_query`, has a NULL. Only these
+    /// are compared one by one, and they are few as a rule.
+    fn may_be_in(&mut self, query: &Query, on: &[(Expr, Expr)], of_query: bool) -> Result<Expr, SqlError> {
         let again = self.query(query)?;
-        let possible = on.iter().zip(&again.columns).map(|((value, own), other)| {
-            // The columns of the second copy in the place of those of the first.
+        let (mut possible, mut nulls) = (vec![], vec![]);
+        for ((value, own), other) in on.iter().zip(&again.columns) {
+            // The columns of this copy in the place of those of the first.
             let other = match own {
                 Expr::Cast { ty, .. } => super::literals::cast_later(column(other), *ty),
                 _ => column(other),
             };
+            nulls.push(folded(Expr::Unary {
+                op: UnaryOp::IsNull,
+                input: Box::new(if of_query { &other } else { value }.clone()),
+            }));
             let equal = common_type::comparison(BinaryOp::Eq, value.clone(), other)?;
-            Ok(Expr::Unary { op: UnaryOp::IsNotFalse, input: Box::new(equal) })
-        });
-        let possible = possible.collect::<Result<Vec<_>, SqlError>>()?;
-        let condition = balanced(BinaryOp::And, possible).unwrap_or_else(|| super::boolean(true));
-        let maybe = self.mark(false);
-        let open = column(&maybe);
-        self.wait(JoinKind::LeftMark(mark), plan, on)?;
+            possible.push(Expr::Unary { op: UnaryOp::IsNotFalse, input: Box::new(equal) });
+        }
+        let has_null = balanced(BinaryOp::Or, nulls).unwrap_or_else(|| super::boolean(false));
+        let (rows, on) = match of_query {
+            true => (filter(again.plan, has_null), vec![]),
+            // A key that rows without a NULL do not find.
+            false => (again.plan, vec![(has_null, super::boolean(true))]),
+        };
+        let mark = self.mark(false);
+        let open = column(&mark);
         // The condition reads the row outside: the subquery depends on it by that.
-        self.wait(JoinKind::LeftMark(maybe), filter(again.plan, condition), vec![])?;
-        let branches = vec![(found, super::boolean(!negated)), (open, super::null(DataType::Bool))];
-        Ok(Expr::Case { branches, otherwise: Some(Box::new(super::boolean(negated))), ty: DataType::Bool })
+        let condition = balanced(BinaryOp::And, possible).unwrap_or_else(|| super::boolean(true));
+        self.wait(JoinKind::LeftMark(mark), filter(rows, condition), on)?;
+        Ok(open)
     }
 
     /// `value op ANY (query)`, `value op ALL (query)`.

@@ -2,11 +2,20 @@
 
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
+use stoa_plan::Query;
 
 use super::scope::Visible;
 use super::{Binder, bind_query};
 use crate::token::{self, Lines, on_deep_stack};
-use crate::{Catalog, QueryText, SqlError};
+use crate::{Catalog, QueryText, SqlError, file_tables};
+
+/// As [`bind_query`], for the query of a view.
+///
+/// # Errors
+/// As [`bind_query`].
+pub fn bind_view(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlError> {
+    bind_query(&query.with_tokens(file_tables::of_view(query.tokens().to_vec())?.0), catalog)
+}
 
 /// The stored text of a view: its query, with the names of the columns in place of each `*`.
 ///
@@ -15,19 +24,20 @@ use crate::{Catalog, QueryText, SqlError};
 /// # Errors
 /// As [`bind_query`].
 pub fn view_text(query: &QueryText, catalog: &dyn Catalog, elsewhere: bool) -> Result<String, SqlError> {
-    let (bound, dialect) = (bind_query(query, catalog)?, query.dialect());
+    let dialect = query.dialect();
+    let bound = bind_view(query, catalog)?;
     let written = on_deep_stack(query.tokens(), || {
         let mut binder = Binder::new(catalog, dialect);
         binder.stars = Some(vec![]);
         binder.home = if elsewhere { catalog.session().database } else { None };
-        binder.query(&token::parse_query(&token::tokenize_as(query.sql(), dialect)?)?)?;
+        binder.query(&token::parse_query(&file_tables::of_view(token::tokenize_as(query.sql(), dialect)?)?.0)?)?;
         Ok(replaced(query.sql(), binder.stars.unwrap_or_default()))
     })?;
     let marked = |text: &str| dialect.mark() + text;
     let Some(written) = written else { return Ok(marked(query.sql())) };
     // Where names are ambiguous the star stays.
     let again = QueryText::new(token::tokenize_as(&written, dialect)?, written.as_str()).of(dialect);
-    let same = bind_query(&again, catalog).is_ok_and(|again| {
+    let same = bind_view(&again, catalog).is_ok_and(|again| {
         let mut columns = again.output.iter().zip(&bound.output);
         again.output.len() == bound.output.len() && columns.all(|(a, b)| (&a.name, a.ty) == (&b.name, b.ty))
     });
@@ -42,7 +52,7 @@ impl Binder<'_> {
     pub(super) fn note_table(&mut self, name: &Ident) {
         let (Some(home), Some(stars)) = (&self.home, &mut self.stars) else { return };
         let is_new = stars.iter().all(|(known, _)| *known != name.span);
-        if self.views == 0 && name.span.start.line > 0 && is_new {
+        if self.views == 0 && name.span.start.line > 0 && is_new && !file_tables::is_file(name) {
             stars.push((name.span, format!("{}.{}", quoted(home), quoted(&token::folded(name)))));
         }
     }
@@ -64,7 +74,7 @@ impl Binder<'_> {
     }
 }
 
-fn quoted(name: &str) -> String {
+pub(super) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 

@@ -27,6 +27,13 @@ pub(super) struct Named {
     shared: Option<(u32, Vec<Field>)>,
 }
 
+impl Named {
+    /// The same for a binder that has neither the subplans of this one nor its queries around.
+    pub(super) fn for_other_statement(&self) -> Named {
+        Named { depth: 0, shared: None, ..self.clone() }
+    }
+}
+
 impl Binder<'_> {
     /// Notes the queries of a WITH, for `query` and each other.
     pub(super) fn define(&mut self, with: &With, query: &Query) {

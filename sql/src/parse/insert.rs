@@ -52,7 +52,8 @@ fn plain(table: String, columns: Vec<String>, source: QueryText) -> Insert {
 /// `INSERT INTO ...`, `REPLACE INTO ...`.
 pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
     let place = tokens[0].span.start;
-    let tokens = respelled(tokens);
+    let tokens = by_name(tokens);
+    let tokens = respelled(&tokens);
     let (parsed, alias) = without_alias(&tokens);
     let (Ast::Insert(insert), _) = token::parse_change(&parsed)? else {
         return Err(SqlError::at("expected INSERT INTO", place));
@@ -74,6 +75,23 @@ pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     let columns = insert.columns.iter().filter_map(column_name).chain(assigned_first).collect();
     let plain = plain(table, columns, source);
     Ok(Statement::Insert(Insert { on_duplicate, conflict_key, assigned, returning, alias: Some(alias), ..plain }))
+}
+
+/// The column that stands for all which the query of an `INSERT ... BY NAME` has.
+pub(crate) const BY_NAME: &str = "$by name";
+
+/// The tokens with a list of the column [`BY_NAME`] in the place of these words, and without `BY POSITION`.
+fn by_name(tokens: &[TokenWithSpan]) -> Cow<'_, [TokenWithSpan]> {
+    let word = |at: usize| token::keyword(tokens.get(at));
+    let ends_head = |at: &usize| is_open(&tokens[*at]) || matches!(word(*at), Keyword::BY | Keyword::SELECT | Keyword::VALUES);
+    let Some(at) = (token::behind_with(tokens)..tokens.len()).find(ends_head) else { return Cow::Borrowed(tokens) };
+    let list = match (word(at), word(at + 1)) {
+        (Keyword::BY, Keyword::NAME) => vec![Token::LParen, Token::make_word(BY_NAME, Some('"')), Token::RParen],
+        (Keyword::BY, Keyword::POSITION) => vec![],
+        _ => return Cow::Borrowed(tokens),
+    };
+    let list: Vec<TokenWithSpan> = list.into_iter().map(|token| TokenWithSpan::new(token, tokens[at].span)).collect();
+    Cow::Owned([&tokens[..at], &list, &tokens[at + 2..]].concat())
 }
 
 /// The column that a list names.

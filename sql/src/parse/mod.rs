@@ -72,6 +72,7 @@ pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
         "TABLE" => whole_table(tokens, lines),
         "SELECT" | "WITH" | "VALUES" | "FROM" | "(" => Ok(Statement::Query(query(tokens, lines)?)),
         "EXPLAIN" => explained(cursor, lines),
+        "PIVOT" | "UNPIVOT" => Err(cursor.error("expected PIVOT table ON column USING aggregate, or UNPIVOT table ON columns")),
         "COMMENT" => Ok(session::done("comments are not kept")),
         "PRAGMA" => session::pragma(cursor),
         "PROFILE" => Ok(Statement::Explain { analyze: true, json: false, query: query(&tokens[1..], lines)? }),
@@ -113,7 +114,7 @@ pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
         "REVOKE" => users::revoke(cursor),
         "ALTER" if cursor.take_two("ALTER", "USER") => users::alter(cursor),
         "RENAME" => alter::rename(cursor),
-        "ALTER" if cursor.take_two("ALTER", "VIEW") => create_view(cursor, true, lines),
+        "ALTER" if cursor.take_two("ALTER", "VIEW") => create_view(cursor, true, false, lines),
         "ALTER" => {
             cursor.next();
             alter::alter(cursor, lines)
@@ -236,7 +237,7 @@ const STATEMENTS: [&str; 45] = [
     "DETACH",
 ];
 
-const OTHER_STATEMENTS: [&str; 5] = ["CALL", "DO", "LOCK", "UNLOCK", "PIVOT"];
+const OTHER_STATEMENTS: [&str; 4] = ["CALL", "DO", "LOCK", "UNLOCK"];
 
 /// Checks the syntax of a query and keeps its tokens.
 fn query(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<QueryText, SqlError> {
@@ -273,9 +274,6 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
         cursor.expect("REPLACE")?;
     }
     view_clauses(&mut cursor)?;
-    if cursor.take("VIEW") {
-        return create_view(cursor, or_replace, lines);
-    }
     let (mut reference, mut temporary) = (false, false);
     loop {
         if cursor.take("REFERENCE") {
@@ -286,6 +284,9 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
             break;
         }
     }
+    if !reference && cursor.take("VIEW") {
+        return create_view(cursor, or_replace, temporary, lines);
+    }
     if !cursor.take("TABLE") {
         return Err(no_such_thing(&cursor));
     }
@@ -295,10 +296,10 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
 /// What cannot be created, with what there is instead.
 fn no_such_thing(cursor: &Cursor<'_>) -> SqlError {
     let instead = match cursor.peek_word().unwrap_or_default().as_str() {
-        "VIEW" => "a temporary view is not supported: write WITH, or CREATE TEMPORARY TABLE ... AS",
         "MATERIALIZED" => "a materialized view is not supported: write CREATE TABLE ... AS",
         "TYPE" | "DOMAIN" => "types cannot be made: write ENUM('a', 'b') or a CHECK where a column is defined",
         "FUNCTION" | "PROCEDURE" | "TRIGGER" | "MACRO" | "RULE" | "EVENT" => "code cannot be stored",
+        "VIEW" => "expected TABLE",
         _ => "expected TABLE or VIEW",
     };
     cursor.error(instead)
@@ -325,7 +326,7 @@ fn view_clauses(cursor: &mut Cursor<'_>) -> Result<(), SqlError> {
     }
 }
 
-fn create_view(mut cursor: Cursor<'_>, or_replace: bool, lines: &Lines<'_>) -> Result<Statement, SqlError> {
+fn create_view(mut cursor: Cursor<'_>, or_replace: bool, temporary: bool, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     let if_not_exists = cursor.take("IF");
     if if_not_exists {
         cursor.expect("NOT")?;
@@ -349,7 +350,10 @@ fn create_view(mut cursor: Cursor<'_>, or_replace: bool, lines: &Lines<'_>) -> R
         let sql = format!("SELECT * FROM ({}) AS v ({})", query.sql(), quoted.join(", "));
         query = QueryText::new(token::tokenize_as(&sql, lines.dialect)?, sql).of(lines.dialect);
     }
-    Ok(Statement::CreateView { name, or_replace, if_not_exists, query })
+    Ok(match temporary {
+        true => Statement::CreateTemporaryView { name, or_replace, if_not_exists, query },
+        false => Statement::CreateView { name, or_replace, if_not_exists, query },
+    })
 }
 
 fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {

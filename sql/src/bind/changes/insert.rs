@@ -3,12 +3,52 @@
 use std::borrow::Cow;
 
 use sqlparser::ast::{Expr as Written, Ident, ObjectName, Query as Select, SetExpr, Spanned, Statement as Ast, Values};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{DataType, Expr, Field, Literal, Query};
 
 use super::{changed_table, defaults, missing_column, statement};
 use crate::bind::{Binder, Relation, arrays, column, null, placed, project};
+use crate::parse::insert::BY_NAME;
 use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo};
+
+impl Insert {
+    /// An `INSERT ... BY NAME` with the list of the columns that its query has; `None` if it is another INSERT.
+    ///
+    /// # Errors
+    /// What is wrong with the query.
+    pub fn with_names(&self, catalog: &dyn Catalog) -> Result<Option<Insert>, SqlError> {
+        if self.columns != [BY_NAME] {
+            return Ok(None);
+        }
+        let given =
+            self.source.bound(|| Ok(Binder::new(catalog, self.source.dialect()).query(&parsed(self, catalog)?.2)?.columns))?;
+        let info = changed_table(&self.table, &self.source, catalog)?;
+        let own = |name: String| {
+            info.columns.iter().find(|own| own.name.eq_ignore_ascii_case(&name)).map_or(name, |own| own.name.clone())
+        };
+        let columns: Vec<String> = given.into_iter().map(|column| own(column.name)).collect();
+        let list = columns.iter().flat_map(|name| [Token::Comma, Token::make_word(name, Some('"'))]).skip(1);
+        let mut tokens = self.source.tokens().to_vec();
+        if let Some(at) = tokens.iter().position(|token| token.token == Token::make_word(BY_NAME, Some('"'))) {
+            let place = tokens[at].span;
+            tokens.splice(at..=at, list.map(|token| TokenWithSpan::new(token, place)));
+        }
+        Ok(Some(Insert { columns, source: self.source.with_tokens(tokens), ..self.clone() }))
+    }
+}
+
+/// The table of an INSERT, the columns that it names, and its query.
+fn parsed(insert: &Insert, catalog: &dyn Catalog) -> Result<(TableInfo, Vec<ObjectName>, Select), SqlError> {
+    let (Ast::Insert(mut ast), with) = statement(&insert.source)? else { return Err(SqlError::new("expected INSERT")) };
+    let info = changed_table(&insert.table, &insert.source, catalog)?;
+    defaults::in_insert(&mut ast, &info)?;
+    let Some(mut source) = ast.source else { return Err(SqlError::new("INSERT takes VALUES or a query")) };
+    if let Some(with) = with {
+        source.with.get_or_insert(with);
+    }
+    Ok((info, ast.columns, *source))
+}
 
 /// Binds the source of an INSERT: the plan yields exactly the columns of the table, in their order and types; columns that the
 /// statement does not name are NULL. What becomes of rows whose key is there already is no part of it.
@@ -17,16 +57,10 @@ use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo};
 /// What is wrong with the statement, with the place where it is known.
 pub fn bind_insert(insert: &Insert, catalog: &dyn Catalog) -> Result<Query, SqlError> {
     insert.source.bound(|| {
-        let (Ast::Insert(mut ast), with) = statement(&insert.source)? else { return Err(SqlError::new("expected INSERT")) };
-        let info = changed_table(&insert.table, &insert.source, catalog)?;
-        defaults::in_insert(&mut ast, &info)?;
-        let Some(mut source) = ast.source else { return Err(SqlError::new("INSERT takes VALUES or a query")) };
-        if let Some(with) = with {
-            source.with.get_or_insert(with);
-        }
+        let (info, columns, source) = parsed(insert, catalog)?;
         let mut binder = Binder::new(catalog, insert.source.dialect());
         binder.changes = true;
-        let relation = binder.rows_for(&info, &ast.columns, &source)?;
+        let relation = binder.rows_for(&info, &columns, &source)?;
         Ok(binder.finish(relation)?.0)
     })
 }
