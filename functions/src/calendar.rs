@@ -5,29 +5,37 @@ use arrow::datatypes::IntervalMonthDayNano;
 /// Microseconds of a day.
 pub const DAY: i64 = 86_400_000_000;
 
-/// Year, month, day of a day number (Hinnant, "chrono-compatible low-level date algorithms").
+/// Days of 400 years, after which the calendar repeats.
+const ERA: i64 = 146_097;
+/// Days from 0000-03-01 to 1970-01-01.
+const EPOCH: i64 = 719_468;
+
+/// Year, month, day of a day number, in 32 bits within an era (Neri and Schneider, "Euclidean affine functions and their application to
+/// calendar algorithms").
 #[inline]
 #[must_use]
 pub fn civil(days: i64) -> (i64, i64, i64) {
-    let z = days + 719_468;
-    let era = z.div_euclid(146_097);
-    let doe = z.rem_euclid(146_097);
-    let yoe = (doe - doe / 1460 + doe / 36_524 - doe / 146_096) / 365;
-    let doy = doe - (365 * yoe + yoe / 4 - yoe / 100);
-    let mp = (5 * doy + 2) / 153;
-    let month = if mp < 10 { mp + 3 } else { mp - 9 };
-    (yoe + era * 400 + i64::from(month <= 2), month, doy - (153 * mp + 2) / 5 + 1)
+    let since = days + EPOCH;
+    let (era, since) = if (0..1 << 29).contains(&since) { (0, since) } else { (since.div_euclid(ERA), since.rem_euclid(ERA)) };
+    let quarters = 4 * since as u32 + 3;
+    let (century, of_century) = (quarters / ERA as u32, (quarters % ERA as u32) | 3);
+    let (year, of_year) = (100 * century + of_century / 1461, of_century % 1461 / 4);
+    // Years begin in March: January and February are months 13 and 14.
+    let both = 2141 * of_year + 197_913;
+    let (month, day, is_next) = (both >> 16, (both & 0xffff) / 2141 + 1, u32::from(of_year >= 306));
+    (era * 400 + i64::from(year + is_next), i64::from(month - 12 * is_next), i64::from(day))
 }
 
 /// The day number of a year, month, day.
 #[inline]
 #[must_use]
 pub fn days_of(year: i64, month: i64, day: i64) -> i64 {
-    let y = year - i64::from(month <= 2);
-    let era = y.div_euclid(400);
-    let yoe = y.rem_euclid(400);
-    let doy = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + yoe * 365 + yoe / 4 - yoe / 100 + doy - 719_468
+    let is_early = i64::from(month <= 2);
+    let (year, month) = (year - is_early, month + 12 * is_early);
+    let (era, year) =
+        if (0..1 << 20).contains(&year) { (0, year as u32) } else { (year.div_euclid(400), year.rem_euclid(400) as u32) };
+    let before = i64::from(1461 * year / 4 - year / 100 + year / 400);
+    era * ERA + before + ((979 * month - 2919) >> 5) + day - 1 - EPOCH
 }
 
 /// How many days a month has.

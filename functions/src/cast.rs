@@ -9,7 +9,7 @@ use arrow::array::{
 };
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{
-    DataType, Decimal64Type, Decimal128Type, Float32Type, Float64Type, Int64Type, Time64MicrosecondType, TimeUnit,
+    DataType, Date32Type, Decimal64Type, Decimal128Type, Float32Type, Float64Type, Int64Type, Time64MicrosecondType, TimeUnit,
     TimestampMicrosecondType,
 };
 use arrow::error::ArrowError;
@@ -53,6 +53,13 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
             if is_text(text) || text.is_floating() =>
         {
             by_arrow(&cast(array, &DataType::Decimal128(*precision, *scale), safe)?, to, safe)
+        }
+        (DataType::Date32, text) if is_text(text) => {
+            written(array.as_primitive::<Date32Type>().iter().map(|day| day.map(i64::from)), timestamp::write_date, text, safe)
+        }
+        (DataType::Decimal64(_, scale @ 0..=18), text) if is_text(text) => {
+            let write = |value, out: &mut String| timestamp::write_decimal(value, *scale as usize, out);
+            written(array.as_primitive::<Decimal64Type>().iter(), write, text, safe)
         }
         // A column of larger decimals has all values that 64 bits hold; Arrow would cut their digits to the precision.
         (DataType::Decimal64(_, scale), text) if is_text(text) => {
@@ -149,18 +156,18 @@ fn by_arrow(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
     }
 }
 
-/// Times as texts.
+/// Values as texts.
 fn written(
     values: impl Iterator<Item = Option<i64>>,
-    write: fn(i64, &mut String),
+    write: impl Fn(i64, &mut String),
     to: &DataType,
     safe: bool,
 ) -> Result<ArrayRef, ArrowError> {
     let (mut out, mut written) = (StringViewBuilder::with_capacity(values.size_hint().0), String::new());
-    for micros in values {
+    for value in values {
         written.clear();
-        out.append_option(micros.map(|micros| {
-            write(micros, &mut written);
+        out.append_option(value.map(|value| {
+            write(value, &mut written);
             written.as_str()
         }));
     }
@@ -280,6 +287,25 @@ mod tests {
     #[test]
     fn doubles_are_the_digits_that_they_are_written_with() {
         assert_eq!(decimals_of(vec![1.005, -1.005, 2.5, 1e22, 0.1 + 0.2, 0.0]), [101, -101, 250, 10i128.pow(24), 30, 0]);
+    }
+
+    #[test]
+    fn days_and_decimals_are_written_as_results_show_them() {
+        let numbers = [0, 1, -1, 9, -10, 99, 100, -12_345, 19_999, -800_000, 3_000_000];
+        let days = numbers.into_iter().chain((0..40_000).step_by(101));
+        let mut arrays: Vec<ArrayRef> = vec![Arc::new(Date32Array::from_iter_values(days))];
+        for scale in [0, 1, 2, 17, 18] {
+            let values = numbers.into_iter().map(i64::from).chain([-999_999_999_999_999_999]);
+            arrays.push(Arc::new(
+                arrow::array::Decimal64Array::from_iter_values(values).with_precision_and_scale(18, scale).unwrap(),
+            ));
+        }
+        for array in arrays {
+            assert_eq!(
+                &cast(&array, &DataType::Utf8View, false).unwrap(),
+                &by_arrow(&array, &DataType::Utf8View, false).unwrap()
+            );
+        }
     }
 
     #[test]

@@ -1,7 +1,38 @@
 //! Parsing of dates and times by a pattern: `to_date('05 Mar 2024', 'DD Mon YYYY')`.
 
+use chrono::format::{Parsed, StrftimeItems};
+
 use crate::calendar::{DAY, days_of};
 use crate::pattern::{Field, Item, exists, names};
+
+/// A pattern with `%`, taken apart once for all texts; `None` if it is none.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct StrftimeReader(Option<Vec<chrono::format::Item<'static>>>);
+
+impl StrftimeReader {
+    pub(crate) fn new(format: &str) -> StrftimeReader {
+        // A fraction has as many digits as there are.
+        StrftimeReader(StrftimeItems::new(&format.replace(".%6f", "%.f")).parse_to_owned().ok())
+    }
+
+    /// The timestamp of a text. What the pattern lacks is that of 1900-01-01 00:00:00, as in C and Python.
+    pub(crate) fn read(&self, text: &str) -> Option<i64> {
+        let mut parts = Parsed::new();
+        chrono::format::parse(&mut parts, text, self.0.as_ref()?.iter()).ok()?;
+        if parts.timestamp().is_none() {
+            let has_weeks = parts.isoweek().or(parts.week_from_mon()).or(parts.week_from_sun()).is_some();
+            if parts.ordinal().is_none() && !has_weeks {
+                // Setting a field that has another value fails, and leaves that.
+                let _ = (parts.set_month(1), parts.set_day(1));
+            }
+            if parts.year().or(parts.year_mod_100()).or(parts.isoyear()).or(parts.isoyear_mod_100()).is_none() {
+                parts.set_year(1900).ok()?;
+            }
+            let _ = (parts.set_ampm(false), parts.set_hour12(12), parts.set_minute(0), parts.set_second(0));
+        }
+        Some(parts.to_naive_datetime_with_offset(0).ok()?.and_utc().timestamp_micros())
+    }
+}
 
 /// The fields that were parsed so far.
 #[derive(Default)]

@@ -1,9 +1,10 @@
 //! Patterns of dates and times: PostgreSQL's (`YYYY-MM-DD`), MySQL's (`%Y-%m-%d`) and, where PostgreSQL's are meant and there is a `%`,
 //! those of strftime. The first two are read into one form, which writes texts and reads them.
 
-use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
+use chrono::DateTime;
 
 use crate::calendar::{DAY, civil, days_of, iso_week, month_days, weekday};
+use crate::parse::StrftimeReader;
 use crate::timestamp::padded;
 use crate::{Result, refused};
 
@@ -19,8 +20,8 @@ pub(crate) enum Dialect {
 #[derive(Debug)]
 pub(crate) enum Pattern {
     Items(Vec<Item>),
-    /// As `chrono` has it; with items, which are quicker to write, if all of it has some.
-    Strftime(String, Option<Vec<Item>>),
+    /// As `chrono` has it; with items, which are quicker to write, if all of it has some, and as texts are read by it.
+    Strftime(String, Option<Vec<Item>>, StrftimeReader),
 }
 
 /// A part of a pattern.
@@ -147,8 +148,8 @@ impl Pattern {
     pub(crate) fn new(text: &str, dialect: Dialect) -> Result<Pattern> {
         match dialect {
             Dialect::Mysql => mysql(text).map(Pattern::Items),
-            Dialect::Strftime => Ok(Pattern::Strftime(with_micros(text), strftime(text))),
-            Dialect::Postgres if text.contains('%') => Ok(Pattern::Strftime(with_micros(text), strftime(text))),
+            Dialect::Strftime => Ok(Pattern::of_percents(text)),
+            Dialect::Postgres if text.contains('%') => Ok(Pattern::of_percents(text)),
             Dialect::Postgres => postgres(text).map(Pattern::Items),
         }
     }
@@ -340,7 +341,7 @@ fn in_case(text: &str, case: Case, out: &mut String) {
 impl Pattern {
     /// Microseconds of the largest unit within which all times have one text.
     pub(crate) fn unit(&self) -> i64 {
-        let (Pattern::Items(items) | Pattern::Strftime(_, Some(items))) = self else { return 1 };
+        let (Pattern::Items(items) | Pattern::Strftime(_, Some(items), _)) = self else { return 1 };
         let of_item = |item: &Item| match item {
             Item::Text(_) | Item::Name { .. } => DAY,
             Item::Half { .. } => DAY / 24,
@@ -360,8 +361,8 @@ impl Pattern {
         let time = PointInTime::of(micros);
         let items = match self {
             Pattern::Items(items) => items,
-            Pattern::Strftime(_, Some(items)) if (0..10_000).contains(&time.year) => items,
-            Pattern::Strftime(format, _) => {
+            Pattern::Strftime(_, Some(items), _) if (0..10_000).contains(&time.year) => items,
+            Pattern::Strftime(format, ..) => {
                 use std::fmt::Write;
                 let written = DateTime::from_timestamp_micros(micros)
                     .map(|timestamp| write!(out, "{}", timestamp.naive_utc().format(format)));
@@ -410,17 +411,17 @@ impl Pattern {
         Ok(())
     }
 
+    fn of_percents(text: &str) -> Pattern {
+        let format = with_micros(text);
+        let reader = StrftimeReader::new(&format);
+        Pattern::Strftime(format, strftime(text), reader)
+    }
+
     /// Parses a text of this form; `None` if it does not match.
     pub(crate) fn read(&self, text: &str) -> Option<i64> {
         match self {
             Pattern::Items(items) => crate::parse::read(items, text),
-            Pattern::Strftime(format, _) => {
-                // As many digits as there are.
-                let format = &*format.replace(".%6f", "%.f");
-                let date = || NaiveDate::parse_from_str(text, format).ok().map(|date| date.and_time(NaiveTime::MIN));
-                let timestamp = NaiveDateTime::parse_from_str(text, format).ok().or_else(date)?;
-                Some(timestamp.and_utc().timestamp_micros())
-            }
+            Pattern::Strftime(_, _, reader) => reader.read(text),
         }
     }
 }
@@ -549,12 +550,12 @@ mod tests {
     #[test]
     fn patterns_of_strftime() {
         let pattern = "%Y-%m-%d %H:%M:%S|%F %T %R %D|%a %A %b %B %p %I %j %w %y %%";
-        assert!(matches!(Pattern::new(pattern, Dialect::Strftime), Ok(Pattern::Strftime(_, Some(_)))));
+        assert!(matches!(Pattern::new(pattern, Dialect::Strftime), Ok(Pattern::Strftime(_, Some(_), _))));
         for text in ["2024-03-05 14:07:09.123456", "0999-12-31 00:00:00", "1969-12-31 23:59:59", "12024-01-01 00:30:00"] {
             let Some(micros) = crate::timestamp::read_micros(text) else { continue };
             let mut both = [String::new(), String::new()];
             Pattern::new(pattern, Dialect::Strftime).unwrap().write(micros, &mut both[0]).unwrap();
-            Pattern::Strftime(pattern.into(), None).write(micros, &mut both[1]).unwrap();
+            Pattern::Strftime(pattern.into(), None, StrftimeReader::new(pattern)).write(micros, &mut both[1]).unwrap();
             assert_eq!(both[0], both[1]);
         }
         // Fractions and blanks are left to it.

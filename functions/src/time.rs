@@ -20,6 +20,7 @@ use stoa_plan::functions::TimeFunction;
 
 use crate::arguments::{Arguments, Last};
 use crate::calendar::{DAY, civil, days_of, iso_week, month_days, weekday};
+use crate::masks::nulls_of;
 use crate::pattern::{Dialect, Pattern};
 use crate::unit::{Unit, first_of, month_number};
 use crate::{CLOCK, TIME};
@@ -146,14 +147,13 @@ fn written(args: &[ArrayRef], dialect: Dialect) -> Result<ArrayRef> {
     Ok(Arc::new(out.finish()))
 }
 
-/// Texts by the first of the patterns that fits.
 /// The times that texts have by patterns, the first that one fits. With `safe`, a text that fits none has none.
 fn read(args: &[ArrayRef], dialect: Dialect, safe: bool) -> Result<ArrayRef> {
     let mut of_place: Vec<Patterns> = args[1..].iter().map(|_| Patterns::new(dialect)).collect();
     let texts = args[0].as_string_view();
-    let mut out = Vec::with_capacity(texts.len());
+    let (mut out, nulls) = (Vec::with_capacity(texts.len()), nulls_of(args));
     for (row, text) in texts.iter().enumerate() {
-        let Some(text) = text.filter(|_| args.iter().all(|arg| arg.is_valid(row))) else {
+        let Some(text) = text.filter(|_| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row))) else {
             out.push(None);
             continue;
         };
@@ -255,9 +255,9 @@ fn date_bin(args: &[ArrayRef]) -> Result<ArrayRef> {
     let (spans, timestamps) =
         (args[0].as_primitive::<IntervalMonthDayNanoType>(), args[1].as_primitive::<TimestampMicrosecondType>());
     let origins = args.get(2).map(AsArray::as_primitive::<TimestampMicrosecondType>);
-    let mut out = Vec::with_capacity(timestamps.len());
+    let (mut out, nulls) = (Vec::with_capacity(timestamps.len()), nulls_of(args));
     for row in 0..timestamps.len() {
-        if args.iter().any(|arg| arg.is_null(row)) {
+        if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
             out.push(None);
             continue;
         }
@@ -272,6 +272,9 @@ fn date_bin(args: &[ArrayRef]) -> Result<ArrayRef> {
 fn bin(span: IntervalMonthDayNano, timestamp: i64, origin: i64) -> Result<Option<i64>> {
     let length = i128::from(span.days) * i128::from(DAY) + i128::from(span.nanoseconds / 1000);
     if span.months == 0 && length > 0 {
+        if let (Some(since), Ok(length)) = (timestamp.checked_sub(origin), i64::try_from(length)) {
+            return Ok(timestamp.checked_sub(since.rem_euclid(length)));
+        }
         let (timestamp, origin) = (i128::from(timestamp), i128::from(origin));
         return Ok(i64::try_from(origin + (timestamp - origin).div_euclid(length) * length).ok());
     }

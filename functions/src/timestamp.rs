@@ -6,7 +6,13 @@ use crate::calendar::{DAY, civil, days_of, month_days};
 
 /// Formats a timestamp as in results: `2024-01-31 10:20:30.500`.
 pub(crate) fn write(micros: i64, out: &mut String) {
-    let (days, rest) = (micros.div_euclid(DAY), micros.rem_euclid(DAY));
+    write_date(micros.div_euclid(DAY), out);
+    out.push(' ');
+    write_clock(micros.rem_euclid(DAY), out);
+}
+
+/// Formats a day: `2024-01-31`.
+pub(crate) fn write_date(days: i64, out: &mut String) {
     let (year, month, day) = civil(days);
     if !(0..=9999).contains(&year) {
         out.push(if year < 0 { '-' } else { '+' });
@@ -16,8 +22,6 @@ pub(crate) fn write(micros: i64, out: &mut String) {
         out.push('-');
         padded(value, 2, out);
     }
-    out.push(' ');
-    write_clock(rest, out);
 }
 
 /// Formats a time of day: `10:20:30.500`.
@@ -34,20 +38,46 @@ pub(crate) fn write_clock(rest: i64, out: &mut String) {
     }
 }
 
+/// Formats a decimal that has so many digits behind the point, 18 at most.
+pub(crate) fn write_decimal(value: i64, scale: usize, out: &mut String) {
+    if value < 0 {
+        out.push('-');
+    }
+    write_digits(value.unsigned_abs(), scale + 1, out);
+    if scale > 0 {
+        out.insert(out.len() - scale, '.');
+    }
+}
+
 /// Appends a number with zeros before it.
+#[inline]
 pub(crate) fn padded(value: i64, width: usize, out: &mut String) {
+    const PAIRS: &str = "00010203040506070809101112131415161718192021222324252627282930313233343536373839404142434445464748495051525354\
+                         555657585960616263646566676869707172737475767778798081828384858687888990919293949596979899";
+    let pair = |value: i64| &PAIRS[2 * value as usize..][..2];
+    match (value, width) {
+        (0..100, 2) => out.push_str(pair(value)),
+        (0..10_000, 4) => {
+            out.push_str(pair(value / 100));
+            out.push_str(pair(value % 100));
+        }
+        _ => {
+            out.extend((value < 0).then_some('-'));
+            write_digits(value.unsigned_abs(), width, out);
+        }
+    }
+}
+
+fn write_digits(value: u64, width: usize, out: &mut String) {
     let mut digits = [b'0'; 20];
-    let (mut rest, mut at) = (value.unsigned_abs(), digits.len());
+    let (mut rest, mut at) = (value, digits.len());
     while rest > 0 {
         at -= 1;
         digits[at] = b'0' + (rest % 10) as u8;
         rest /= 10;
     }
     let from = at.min(digits.len().saturating_sub(width));
-    if value < 0 {
-        out.push('-');
-    }
-    out.push_str(std::str::from_utf8(&digits[from..]).unwrap_or_default());
+    digits[from..].iter().for_each(|digit| out.push(char::from(digit & 0x7f)));
 }
 
 /// Parses a date or timestamp: the day number, and the microseconds since midnight.

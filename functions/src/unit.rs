@@ -53,6 +53,9 @@ impl Unit {
                 Some(since) => since.div_euclid(length),
                 None => (i128::from(micros) - i128::from(origin)).div_euclid(length.into()) as i64,
             },
+            Unit::Months(1, 0) => month_number(micros),
+            Unit::Months(3, 0) => month_number(micros).div_euclid(3),
+            Unit::Months(12, 0) => month_number(micros).div_euclid(12),
             Unit::Months(length, origin) => (month_number(micros) - origin).div_euclid(length),
         }
     }

@@ -35,8 +35,13 @@ impl Encoding {
 
 pub(super) fn push_hex(bytes: &[u8], capitals: bool, out: &mut String) {
     let digits = if capitals { b"0123456789ABCDEF" } else { b"0123456789abcdef" };
-    let digit = |nibble: u8| char::from(digits[usize::from(nibble)]);
-    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
+    for piece in bytes.chunks(32) {
+        let mut text = [0; 64];
+        for (pair, byte) in text.as_chunks_mut().0.iter_mut().zip(piece) {
+            *pair = [digits[usize::from(byte >> 4)], digits[usize::from(byte & 15)]];
+        }
+        out.push_str(std::str::from_utf8(&text[..2 * piece.len()]).unwrap_or_default());
+    }
 }
 
 /// Appends the bytes of hexadecimal digits; false for what is none.

@@ -6,6 +6,7 @@ use stoa_plan::functions::JsonFunction;
 
 use super::order;
 use super::scan::{Kind, Value, quote};
+use super::valid::special;
 use crate::Result;
 use crate::arguments::Arguments;
 use crate::digits::Number;
@@ -30,6 +31,18 @@ pub(super) fn split(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         match (texts.at(row), separators.at(row)) {
             ("", _) => out.push_str("[]"),
             (text, "") => write_array(std::iter::once(Some(text)), out),
+            // Where nothing has to be escaped, quotes take the place of the separators.
+            (text, separator) if let (&[byte], true) = (separator.as_bytes(), special(text.as_bytes(), 0) == text.len()) => {
+                out.push_str("[\"");
+                let mut start = 0;
+                for end in memchr::memchr_iter(byte, text.as_bytes()) {
+                    out.push_str(&text[start..end]);
+                    out.push_str("\",\"");
+                    start = end + 1;
+                }
+                out.push_str(&text[start..]);
+                out.push_str("\"]");
+            }
             (text, separator) => write_array(text.split(separator).map(Some), out),
         }
         Ok(())

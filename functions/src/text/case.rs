@@ -1,31 +1,62 @@
 //! Capital and small letters, and words by their sound.
 
+use std::sync::LazyLock;
+
 use arrow::array::ArrayRef;
 
 use crate::Result;
 use crate::arguments::Arguments;
 
+/// Characters that take one or two bytes: the Latin, Greek and Cyrillic letters are among them.
+const SHORT: u32 = 0x800;
+
+/// The other case of each short character; `None` where that is several characters, or depends on those around it.
+type Letters = Vec<Option<char>>;
+
+static CAPITALS: LazyLock<Letters> = LazyLock::new(|| letters(char::to_uppercase));
+static SMALL: LazyLock<Letters> = LazyLock::new(|| {
+    let mut small = letters(char::to_lowercase);
+    // It has another form at the end of a word.
+    small['Σ' as usize] = None;
+    small
+});
+
+fn letters<I: ExactSizeIterator<Item = char>>(other: fn(char) -> I) -> Letters {
+    (0..SHORT).map(|code| char::from_u32(code).map(other).filter(|other| other.len() == 1)?.next()).collect()
+}
+
 pub(super) fn upper(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    case(arguments, str::make_ascii_uppercase, str::to_uppercase)
+    case(arguments, str::make_ascii_uppercase, &CAPITALS, str::to_uppercase)
 }
 
 pub(super) fn lower(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    case(arguments, str::make_ascii_lowercase, str::to_lowercase)
+    case(arguments, str::make_ascii_lowercase, &SMALL, str::to_lowercase)
 }
 
-/// `all` is for texts with other letters than ASCII's, which may change their length.
-fn case(arguments: &Arguments<'_>, ascii: fn(&mut str), all: fn(&str) -> String) -> Result<ArrayRef> {
+/// `all` is for texts with other characters than ASCII's and the `letters`.
+fn case(arguments: &Arguments<'_>, ascii: fn(&mut str), letters: &[Option<char>], all: fn(&str) -> String) -> Result<ArrayRef> {
     let texts = arguments.texts(0);
     arguments.write_texts(|row, out| {
         let (text, start) = (texts.at(row), out.len());
         if text.is_ascii() {
             out.push_str(text);
             ascii(&mut out[start..]);
-        } else {
+        } else if by_letters(text, letters, out).is_none() {
+            out.truncate(start);
             out.push_str(&all(text));
         }
         Ok(())
     })
+}
+
+/// Appends a text in the other case; `None` at a character that the table does not decide.
+fn by_letters(text: &str, letters: &[Option<char>], out: &mut String) -> Option<()> {
+    for character in text.chars() {
+        // Punctuation, symbols and the scripts of East Asia have no case.
+        let is_caseless = || matches!(character, '\u{2000}'..='\u{20ff}' | '\u{3000}'..='\u{9fff}' | '\u{ac00}'..='\u{d7ff}');
+        out.push(letters.get(character as usize).map_or_else(|| is_caseless().then_some(character), |other| *other)?);
+    }
+    Some(())
 }
 
 pub(super) fn initcap(arguments: &Arguments<'_>) -> Result<ArrayRef> {
@@ -79,4 +110,24 @@ fn sound(letter: char) -> Option<char> {
         'R' => '6',
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tables_agree_with_unicode_on_every_character_that_they_decide() {
+        let mut decided = 0;
+        for text in ('\0'..=char::MAX).map(|character| format!("é{character}")) {
+            for (letters, expected) in [(&CAPITALS, str::to_uppercase as fn(&str) -> String), (&SMALL, str::to_lowercase)] {
+                let mut out = String::new();
+                if by_letters(&text, letters, &mut out).is_some() {
+                    assert_eq!(out, expected(&text));
+                    decided += 1;
+                }
+            }
+        }
+        assert!(decided > 80_000, "{decided}");
+    }
 }
