@@ -3,10 +3,10 @@
 //! Integers, decimals, dates, timestamps and booleans are compared as `i128`; floats by their total order, through an integer key
 //! of the same order; strings and binary as bytes. A NULL never passes a value condition.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, TimeUnit};
+use hashbrown::HashSet;
 use stoa_kernels::elementwise;
 
 use crate::predicate::{Datum, KeyMembers, KeySet, Predicate, ValueFunction};

@@ -263,9 +263,11 @@ impl Recorder {
 
     /// Notes a strategy, once.
     pub fn note(&self, node: NodeId, note: String) {
+        /// A node that runs in many rounds has another time to note in each.
+        const MOST: usize = 24;
         let mut nodes = self.nodes.lock();
         let notes = &mut nodes.entry(node.0).or_default().notes;
-        if !note.is_empty() && !notes.contains(&note) {
+        if !note.is_empty() && notes.len() < MOST && !notes.contains(&note) {
             notes.push(note);
         }
     }

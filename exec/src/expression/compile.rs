@@ -10,7 +10,7 @@ use super::calendar::{DatePart, IntervalArithmetic, Part};
 use super::case::{Case, Coalesce, Form};
 use super::cast::Cast;
 use super::compare::Compare;
-use super::entries::PerEntry;
+use super::entries::{Domain, PerEntry};
 use super::function::{Call, Properties};
 use super::list::{InList, Set};
 use super::logic::{Is, Logic};
@@ -183,12 +183,12 @@ impl Compiler<'_> {
         (Form { ty, narrow, eager }, Bounds { range })
     }
 
-    /// Wraps the highest nodes that read one string column only.
+    /// Wraps the highest nodes that read one column only, of strings or of few numbers.
     fn wrap(&self, compiled: &mut Compiled) {
         if let [column] = compiled.columns[..]
-            && self.layout.columns[column].field.ty == DataType::Utf8
             && !compiled.volatile
             && !matches!(compiled.node, Node::Column(_))
+            && let Some(domain) = Domain::of(&self.layout.columns[column], compiled.cost)
         {
             let placeholder = leaf(Node::Column(column), DataType::Utf8, Bounds::default(), vec![column]);
             let inner = std::mem::replace(compiled, placeholder);
@@ -196,7 +196,7 @@ impl Compiler<'_> {
             *compiled = leaf(Node::Column(column), inner.ty, inner.bounds, vec![column]);
             compiled.fallible = fallible;
             compiled.cost = 3;
-            compiled.node = Node::PerEntry(Box::new(PerEntry::new(column, inner)));
+            compiled.node = Node::PerEntry(Box::new(PerEntry::new(column, domain, inner)));
             return;
         }
         for child in compiled.node.children_mut() {
@@ -355,7 +355,7 @@ fn pattern_match(input: Compiled, pattern: Compiled, language: Language, negated
     let fallible = compiled.is_none();
     let mut node = try_inner(vec![input, pattern], DataType::Bool, 40, |parts| {
         let [input, pattern] = two(parts)?;
-        Ok(Node::Pattern(Box::new(Pattern { input, pattern, language, negated, compiled })))
+        Ok(Node::Pattern(Box::new(Pattern { input, pattern, language, negated, compiled, kept: Default::default() })))
     })?;
     node.fallible |= fallible;
     Ok(node)

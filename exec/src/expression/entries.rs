@@ -1,22 +1,86 @@
-//! Expressions over one string column, once per dictionary entry.
+//! Expressions over one column, once per entry of its dictionary, or once per number within its bounds (a lookup table).
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, UInt32Array, new_null_array};
 use arrow::compute::{concat, is_null, take};
 use arrow::datatypes::{DataType as Arrow, UInt32Type};
 use parking_lot::Mutex;
 use stoa_functions::masks::{bits_of, or_else, replaced, words_of};
+use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
 use super::node::{Compiled, booleans};
-use super::value::Evaluated;
-use crate::{Batch, Result};
+use super::value::{Evaluated, Ints, from_i64};
+use crate::{Batch, LayoutColumn, Result};
 
-/// Wraps an expression that reads one string column only.
+/// Cost of an expression from which on a lookup is cheaper.
+const WORTH_A_TABLE: u32 = 8;
+/// Entries of a table for days: 179 years.
+const MOST_DAYS: i128 = 1 << 16;
+/// Those for other numbers, which may be lengths of results, as in `repeat`.
+const MOST_NUMBERS: i128 = 1 << 12;
+
+/// The values that a column can have.
+pub(crate) enum Domain {
+    /// Strings, where they come with a dictionary.
+    Dictionary,
+    Numbers(Numbers),
+}
+
+/// The numbers within the bounds of a column.
+pub(crate) struct Numbers {
+    ty: DataType,
+    first: i64,
+    count: usize,
+    /// Rows that were computed one by one: the table is made when it costs less than they did.
+    rows: AtomicUsize,
+    entries: OnceLock<Option<ArrayRef>>,
+}
+
+impl Domain {
+    /// That of a column, if an expression of this cost is better computed for it than for the rows.
+    pub(crate) fn of(column: &LayoutColumn, cost: u32) -> Option<Domain> {
+        let most = match column.field.ty {
+            DataType::Utf8 => return Some(Domain::Dictionary),
+            DataType::Date => MOST_DAYS,
+            DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 => MOST_NUMBERS,
+            _ => return None,
+        };
+        let (low, high) = column.bounds.range.filter(|(low, high)| cost >= WORTH_A_TABLE && (0..most).contains(&(high - low)))?;
+        let (first, count) = (i64::try_from(low).ok().filter(|_| i64::try_from(high).is_ok())?, (high - low + 1) as usize);
+        Some(Domain::Numbers(Numbers { ty: column.field.ty, first, count, rows: AtomicUsize::new(0), entries: OnceLock::new() }))
+    }
+
+    fn data_type(&self) -> DataType {
+        match self {
+            Domain::Dictionary => DataType::Utf8,
+            Domain::Numbers(numbers) => numbers.ty,
+        }
+    }
+
+    /// A column as codes, and the entries that these stand for.
+    fn coded(&self, column: &ArrayRef) -> Option<(UInt32Array, ArrayRef)> {
+        let Domain::Numbers(Numbers { ty, first, count, rows, entries }) = self else {
+            return column.as_dictionary_opt::<UInt32Type>().map(|coded| (coded.keys().clone(), coded.values().clone()));
+        };
+        if entries.get().is_none() && rows.fetch_add(column.len(), Ordering::Relaxed) + column.len() < 2 * count {
+            return None;
+        }
+        let entries = entries.get_or_init(|| from_i64((0..*count as i64).map(|at| first + at).collect(), None, *ty).ok());
+        let ints = Ints::<i64>::of(&Evaluated::Array(column.clone())).ok()?;
+        // Under a NULL may be any value.
+        let codes = elementwise::map(ints.slice()?, |value| (value.wrapping_sub(*first) as u64).min(*count as u64 - 1) as u32);
+        Some((UInt32Array::new(codes.into(), ints.nulls), entries.clone()?))
+    }
+}
+
+/// Wraps an expression that reads one column only.
 pub(crate) struct PerEntry {
     column: usize,
+    domain: Domain,
     inner: Compiled,
     cache: Mutex<Vec<Known>>,
 }
@@ -25,7 +89,7 @@ pub(crate) struct PerEntry {
 #[derive(Clone)]
 struct Known {
     entries: ArrayRef,
-    /// One per entry; `None` if the expression fails for some entry, which rows may not hold.
+    /// One per entry; `None` if the expression fails for some entry or for NULL, which rows may not hold.
     results: Option<ArrayRef>,
     /// For NULL.
     for_null: Option<ArrayRef>,
@@ -37,16 +101,14 @@ struct Known {
 const REMEMBERED: usize = 32;
 
 impl PerEntry {
-    pub(crate) fn new(column: usize, inner: Compiled) -> PerEntry {
-        PerEntry { column, inner, cache: Mutex::new(Vec::new()) }
+    pub(crate) fn new(column: usize, domain: Domain, inner: Compiled) -> PerEntry {
+        PerEntry { column, domain, inner, cache: Mutex::new(Vec::new()) }
     }
 
     pub(crate) fn evaluate(&self, batch: &Batch) -> Result<Evaluated> {
-        let array = &batch.columns[self.column];
-        let Some(dictionary) = array.as_dictionary_opt::<UInt32Type>() else { return self.inner.evaluate(batch) };
-        let known = self.known(dictionary.values());
+        let Some((keys, entries)) = &self.domain.coded(&batch.columns[self.column]) else { return self.inner.evaluate(batch) };
+        let known = self.known(entries);
         let Some(results) = known.results else { return self.inner.evaluate(batch) };
-        let keys = dictionary.keys();
         if *results.data_type() == Arrow::Utf8View && known.for_null.is_none() && results.null_count() == 0 {
             let keys = if known.with_null { without_nulls(keys, results.len() - 1) } else { keys.clone() };
             return Ok(Evaluated::Array(Arc::new(DictionaryArray::<UInt32Type>::new(keys, results))));
@@ -69,10 +131,11 @@ impl PerEntry {
             return cache[at].clone();
         }
         drop(cache);
+        let for_null = self.over(new_null_array(&self.domain.data_type().to_arrow(), 1));
         let mut known = Known {
             entries: entries.clone(),
-            results: self.over(entries.clone()).ok(),
-            for_null: self.over(new_null_array(&DataType::Utf8.to_arrow(), 1)).ok().filter(|v| v.is_valid(0)),
+            results: self.over(entries.clone()).ok().filter(|_| for_null.is_ok()),
+            for_null: for_null.ok().filter(|v| v.is_valid(0)),
             with_null: false,
         };
         if let (Some(results), Some(for_null)) = (&known.results, &known.for_null)

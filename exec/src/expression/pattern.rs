@@ -5,13 +5,21 @@ use std::sync::Arc;
 use arrow::array::{Array, AsArray, BooleanArray, MAX_INLINE_VIEW_LEN, StringViewArray};
 use arrow::buffer::{BooleanBuffer, MutableBuffer, NullBuffer};
 use arrow::util::bit_util;
+use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
 use memchr::memmem::Finder;
+use parking_lot::Mutex;
 use regex::{Regex, RegexBuilder};
 use stoa_plan::DataType;
 
 use super::node::Compiled;
 use super::value::Evaluated;
 use crate::{Batch, Error, Result};
+
+/// The escape character of a LIKE that names none.
+const ESCAPE: char = '\\';
+/// Matchers of the patterns of rows that are kept.
+const KEPT: usize = 1024;
 
 /// `input [NOT] LIKE pattern` or `input ~ pattern`.
 #[derive(Debug)]
@@ -22,6 +30,8 @@ pub(crate) struct Pattern {
     pub(crate) negated: bool,
     /// The matcher of a constant pattern.
     pub(crate) compiled: Option<Matcher>,
+    /// Those of the patterns of rows.
+    pub(crate) kept: Mutex<HashMap<String, Arc<Matcher>>>,
 }
 
 /// How a pattern is written.
@@ -48,7 +58,7 @@ impl Matcher {
     pub(crate) fn new(pattern: &str, language: Language) -> Result<Matcher> {
         match language {
             Language::Regex { case_insensitive } => regex(pattern, case_insensitive),
-            Language::Like { escape, case_insensitive } => Matcher::like(pattern, escape.unwrap_or('\\'), case_insensitive),
+            Language::Like { escape, case_insensitive } => Matcher::like(pattern, escape.unwrap_or(ESCAPE), case_insensitive),
         }
     }
 
@@ -182,20 +192,72 @@ impl Pattern {
         let text = crate::batch::canonical(&text, DataType::Utf8)?;
         let (strings, patterns) = (text.as_string_view(), patterns.as_string_view());
         let nulls = NullBuffer::union(strings.nulls(), patterns.nulls());
-        let mut last: Option<(String, Matcher)> = None;
+        let mut known: HashMap<&str, Arc<Matcher>> = HashMap::new();
         let mut hits = vec![false; batch.rows];
         for (row, hit) in hits.iter_mut().enumerate() {
             if nulls.as_ref().is_some_and(|n| n.is_null(row)) {
                 continue;
             }
-            let pattern = patterns.value(row);
-            let matcher = match &mut last {
-                Some((known, matcher)) if known == pattern => matcher,
-                slot => &mut slot.insert((pattern.to_owned(), Matcher::new(pattern, self.language)?)).1,
+            let (text, pattern) = (strings.value(row), patterns.value(row));
+            let matches = match self.language {
+                Language::Like { escape, case_insensitive: false } => like(text, pattern, escape.unwrap_or(ESCAPE)),
+                _ => match known.entry(pattern) {
+                    Entry::Occupied(matcher) => matcher.get().is_match(text),
+                    Entry::Vacant(place) => place.insert(self.matcher(pattern)?).is_match(text),
+                },
             };
-            *hit = matcher.is_match(strings.value(row)) != self.negated;
+            *hit = matches != self.negated;
+            if known.len() > KEPT {
+                known.clear();
+            }
         }
         Ok(Evaluated::Array(Arc::new(BooleanArray::new(hits.into(), nulls))))
+    }
+
+    /// The matcher of a pattern of the rows; in a join the same ones come again and again.
+    fn matcher(&self, pattern: &str) -> Result<Arc<Matcher>> {
+        if let Some(matcher) = self.kept.lock().get(pattern) {
+            return Ok(matcher.clone());
+        }
+        let matcher = Arc::new(Matcher::new(pattern, self.language)?);
+        let mut kept = self.kept.lock();
+        if kept.len() < KEPT {
+            kept.insert(pattern.to_owned(), matcher.clone());
+        }
+        Ok(matcher)
+    }
+}
+
+/// LIKE for a pattern that is used once. Where the rest does not match, the last `%` takes more of the text: earlier ones need not.
+fn like(text: &str, pattern: &str, escape: char) -> bool {
+    let (mut text, mut pattern, mut retry) = (text.chars(), pattern.chars(), None);
+    loop {
+        let agrees = match pattern.next() {
+            Some('%') if pattern.as_str().is_empty() => return true,
+            Some('%') => {
+                retry = Some((text.clone(), pattern.clone()));
+                true
+            }
+            Some('_') => text.next().is_some(),
+            Some(wanted) => text.next() == Some(if wanted == escape { pattern.next().unwrap_or(wanted) } else { wanted }),
+            None if text.as_str().is_empty() => return true,
+            None => false,
+        };
+        if agrees {
+            continue;
+        }
+        let Some((from, rest)) = &mut retry else { return false };
+        if from.next().is_none() {
+            return false;
+        }
+        // A letter of ASCII is no part of another character, so that its byte can be searched.
+        let first =
+            rest.as_str().bytes().next().filter(|first| first.is_ascii() && !['%', '_', escape].contains(&char::from(*first)));
+        if let Some(first) = first {
+            let Some(at) = from.as_str().bytes().position(|byte| byte == first) else { return false };
+            *from = from.as_str()[at..].chars();
+        }
+        (text, pattern) = (from.clone(), rest.clone());
     }
 }
 
@@ -238,6 +300,14 @@ mod tests {
             for text in &texts {
                 let chars = |s: &str| s.chars().collect::<Vec<_>>();
                 assert_eq!(matcher.is_match(text), like(&chars(text), &chars(&pattern)), "{text:?} LIKE {pattern:?}");
+                assert_eq!(super::like(text, &pattern, ESCAPE), matcher.is_match(text), "{text:?} LIKE {pattern:?} of a row");
+            }
+        }
+        let texts = words(&['a', '%', '!'], 3);
+        for pattern in words(&['a', '!', '%', '_'], 4) {
+            let matcher = Matcher::new(&pattern, Language::Like { escape: Some('!'), case_insensitive: false }).unwrap();
+            for text in &texts {
+                assert_eq!(super::like(text, &pattern, '!'), matcher.is_match(text), "{text:?} LIKE {pattern:?} ESCAPE '!'");
             }
         }
     }

@@ -94,6 +94,8 @@ pub(crate) struct AggregateSink<'a> {
     /// States of workers of earlier pipelines, to go on with.
     pub left: &'a Mutex<Vec<AggregateState>>,
     pub parts: &'a Arc<RadixPartitions>,
+    /// The input ends when a state has so many groups.
+    pub enough: usize,
 }
 
 impl Sink for AggregateSink<'_> {
@@ -112,7 +114,7 @@ impl Sink for AggregateSink<'_> {
             state.update(&batch)?;
         }
         state.reserve_or_spill()?;
-        Ok(true)
+        Ok(state.groups() < self.enough)
     }
 }
 

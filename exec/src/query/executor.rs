@@ -20,8 +20,8 @@ use crate::pipeline::later::{Later, LaterGroups};
 use crate::pipeline::source::BatchSource;
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::Storage;
-use crate::query::flow::{Passing, read_by};
 use crate::query::join::Built;
+use crate::query::passing::{Passing, read_by};
 use crate::query::remote::Leaves;
 use crate::query::required::Required;
 use crate::query::small::Lookups;
@@ -410,7 +410,8 @@ impl<'a> Executor<'a> {
             }
         };
         let merge = aggregate.phase == Phase::Final;
-        let sink = AggregateSink { aggregation: aggregation.clone(), merge, left: states, parts };
+        let sink =
+            AggregateSink { aggregation: aggregation.clone(), merge, left: states, parts, enough: self.passing.enough(plan) };
         if asks_for_extremes(aggregate)
             && pipeline.stages.is_empty()
             && let Source::Scan(scan) = &mut pipeline.source

@@ -4,16 +4,14 @@
 //! ([`crate::query::merge_stream`]). Projections, filters, limits and unions above do not need all rows: each part goes through them by
 //! itself, and a slow consumer stops what makes the next. Everything else is run to its end and then handed on.
 
-use std::collections::HashMap;
 use std::time::Instant;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use parking_lot::Mutex;
 use rayon::ThreadPool;
 use stoa_columnstore::Reads;
 use stoa_plan::distribute::sorted_below;
-use stoa_plan::{ColumnId, ExchangeKind, Field, Node, NodeId, Plan, Query};
+use stoa_plan::{ColumnId, ExchangeKind, Field, Node, Plan, Query};
 
 use crate::batch::columns::distinct_bytes;
 use crate::context::held::{Held, Rows, cut, rows as count};
@@ -445,71 +443,4 @@ fn limits<'a>(plan: &'a Plan, source: &Plan, found: &mut Vec<&'a Plan>) {
         found.push(plan);
     }
     plan.inputs().into_iter().for_each(|input| limits(input, source, found));
-}
-
-/// How many rows a limit reads of its input.
-pub(crate) fn read_by(fetch: Option<u64>, skip: u64) -> usize {
-    fetch.and_then(|fetch| usize::try_from(fetch.saturating_add(skip)).ok()).unwrap_or(usize::MAX)
-}
-
-/// What passes through a plan: the parts that wait to be read, and what limits still skip and let pass.
-#[derive(Default)]
-pub(crate) struct Passing {
-    parts: Mutex<HashMap<NodeId, (Rows, bool)>>,
-    left: Mutex<HashMap<NodeId, (Option<u64>, u64)>>,
-    /// How many rows of a recursive query are read, where that is known.
-    enough: Mutex<HashMap<NodeId, usize>>,
-}
-
-impl Passing {
-    /// Remembers that a limit reads so many rows of its input, if a recursive query makes these one by one.
-    pub fn read_at_most(&self, input: &Plan, rows: usize) {
-        match &input.node {
-            Node::Project { input, .. } => self.read_at_most(input, rows),
-            Node::Recursive(_) => drop(self.enough.lock().insert(input.id, rows)),
-            _ => {}
-        }
-    }
-
-    /// After how many rows a recursive query may end.
-    pub fn enough(&self, plan: &Plan) -> usize {
-        self.enough.lock().get(&plan.id).copied().unwrap_or(usize::MAX)
-    }
-
-    /// The part that a plan reads in place of its own rows, and whether their order matters.
-    pub fn part(&self, plan: &Plan) -> Option<(Rows, bool)> {
-        self.parts.lock().remove(&plan.id)
-    }
-
-    fn put(&self, plan: &Plan, rows: Rows, ordered: bool) {
-        self.parts.lock().insert(plan.id, (rows, ordered));
-    }
-
-    /// Limits count over all parts from now on.
-    fn begin(&self, limits: &[&Plan]) {
-        for plan in limits {
-            if let Node::Limit { input, fetch, skip } = &plan.node {
-                self.left.lock().insert(plan.id, (*fetch, *skip));
-                self.read_at_most(input, read_by(*fetch, *skip));
-            }
-        }
-    }
-
-    /// How many rows a limit still lets pass, and how many it skips before.
-    pub fn left(&self, plan: &Plan) -> Option<(Option<u64>, u64)> {
-        self.left.lock().get(&plan.id).copied()
-    }
-
-    /// So many rows came to a limit, and so many of them passed.
-    pub fn passed(&self, plan: &Plan, came: u64, passed: u64) {
-        if let Some((fetch, skip)) = self.left.lock().get_mut(&plan.id) {
-            *fetch = fetch.map(|left| left.saturating_sub(passed));
-            *skip = skip.saturating_sub(came);
-        }
-    }
-
-    /// Whether one of these limits lets nothing pass any more.
-    fn is_over(&self, limits: &[&Plan]) -> bool {
-        limits.iter().any(|plan| matches!(self.left(plan), Some((Some(0), _))))
-    }
 }

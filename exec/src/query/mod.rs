@@ -11,6 +11,7 @@ pub(crate) mod join;
 pub(crate) mod lookup;
 pub(crate) mod merge_stream;
 mod outbound;
+mod passing;
 pub(crate) mod recursive;
 pub mod remote;
 pub(crate) mod required;

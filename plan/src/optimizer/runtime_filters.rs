@@ -2,7 +2,7 @@
 //!
 //! A filter holds for a column where every row whose value is not among the keys is dropped further up. It goes down to the scan
 //! that has the column, on the way also to the other side of joins that equate the column with theirs, and below aggregates
-//! that group by it. It goes up too: what passed a join has only keys of its build side, so the other inputs of the joins above
+//! and windows that group by it. It goes up too: what passed a join has only keys of its build side, so the other inputs of the joins above
 //! that equate the column need no others. Which builds run first is the executor's choice; a filter that is not ready is skipped.
 
 use hashbrown::HashSet;
@@ -189,6 +189,11 @@ fn push(plan: &mut Plan, filter: FilterId, column: ColumnId) -> bool {
             let below = aggregate.keys.iter().find(|(field, _)| field.id == column).and_then(|(_, e)| e.as_column());
             below.is_some_and(|id| push(&mut aggregate.input, filter, id))
         }
+        // Whole partitions are dropped, so that the others have the same rows.
+        Node::Window(window) if window.partition_by.iter().any(|key| key.as_column() == Some(column)) => {
+            push(&mut window.input, filter, column)
+        }
+        Node::Generate(generate) => push(&mut generate.input, filter, column),
         Node::Union { inputs, fields } => {
             let Some(at) = fields.iter().position(|f| f.id == column) else { return false };
             let mut any = false;

@@ -65,21 +65,20 @@ impl ByGroup {
         let separator = if let Some(Value::Str(separator)) = &call.constant { separator.as_str() } else { "" };
         let values = self.columns.first().and_then(|c| c.as_string_view_opt()).ok_or_else(mismatch)?;
         let mut builder = StringViewBuilder::with_capacity(self.groups());
-        for group in 0..self.groups() {
-            let rows = self.of(group);
-            let mut text: Option<String> = None;
-            for piece in cancel.pieces(rows.len()) {
-                for row in rows[piece?].iter().map(|r| *r as usize).filter(|r| values.is_valid(*r)) {
-                    match &mut text {
-                        Some(text) => {
-                            text.push_str(separator);
-                            text.push_str(values.value(row));
-                        }
-                        None => text = Some(values.value(row).to_owned()),
-                    }
+        // In the order of the groups, so that the loads of the views overlap.
+        let values = take(values, &UInt32Array::from(self.rows.clone()), None)?;
+        let (values, mut text) = (values.as_string_view(), String::new());
+        for [start, end] in self.starts.array_windows() {
+            text.clear();
+            let mut is_there = false;
+            for piece in cancel.pieces(end - start) {
+                for row in piece?.map(|row| start + row).filter(|row| values.is_valid(*row)) {
+                    text.push_str(if is_there { separator } else { "" });
+                    text.push_str(values.value(row));
+                    is_there = true;
                 }
             }
-            builder.append_option(text);
+            builder.append_option(is_there.then_some(&text));
         }
         as_type(Arc::new(builder.finish()), call.ty)
     }

@@ -122,7 +122,7 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
         return Ok(Merged::Parts(MergedParts { plan, states, split, waiting: None, expected: 0.into() }));
     }
     let parts = (rayon::current_num_threads() * 2).next_power_of_two().max(4);
-    let split = states.par_iter().map(|s| s.split(parts)).collect::<Result<Vec<_>>>()?;
+    let split = states.par_iter_mut().map(|s| s.split(parts)).collect::<Result<Vec<_>>>()?;
     let plan = states[0].plan.clone();
     Ok(Merged::Parts(MergedParts { plan, states, split, waiting: None, expected: 0.into() }))
 }
@@ -154,7 +154,8 @@ enum Keys {
 
 impl AggregateState {
     /// The groups of each part, by hash of the keys that determine the others.
-    fn split(&self, parts: usize) -> Result<Split> {
+    fn split(&mut self, parts: usize) -> Result<Split> {
+        self.slots.iter_mut().try_for_each(Slot::prepare_parts)?;
         let keys = self.groups.keys()?;
         let hashed: Vec<ArrayRef> = self.groups.leading().unwrap_or_default().iter().map(|i| keys[*i].clone()).collect();
         let hash_zero = self.plan.choice.hash_zero;
@@ -171,6 +172,7 @@ impl AggregateState {
     fn split_to_parts(&mut self) -> Result<Split> {
         let plan = self.plan.clone();
         self.overflow.iter_mut().try_for_each(|overflow| overflow.flush(&plan.input_types))?;
+        self.slots.iter_mut().try_for_each(Slot::prepare_parts)?;
         let (keys, hashes) = self.groups.encoded(&plan.format)?;
         let mut lists = vec![Vec::new(); PARTS];
         hashes.iter().enumerate().for_each(|(group, hash)| lists[part_of(*hash)].push(group as u32));

@@ -93,9 +93,9 @@ impl Overflow {
         self.bytes
     }
 
-    /// Takes note of rows that were grouped, and of the groups: whether further ones should overflow.
-    pub(super) fn note(&mut self, rows: usize, groups: &Groups) {
-        let (groups, is_cheap) = (groups.len(), groups.has_array_of(CHEAP_BITS));
+    /// Takes note of rows that were grouped, and of the groups: whether further ones should overflow. With `keep` they do not.
+    pub(super) fn note(&mut self, rows: usize, groups: &Groups, keep: bool) {
+        let (groups, is_cheap) = (groups.len(), keep || groups.has_array_of(CHEAP_BITS));
         self.seen += rows;
         self.grouped += rows;
         if self.seen >= LOOK {

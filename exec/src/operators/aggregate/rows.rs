@@ -1,9 +1,12 @@
 //! Slots that keep rows: all of them, or one per group.
 
-use arrow::array::{Array, ArrayRef, BooleanArray, UInt32Array};
-use arrow::compute::{concat, filter, take};
+use std::sync::OnceLock;
+
+use arrow::array::{Array, ArrayRef, UInt32Array};
+use arrow::compute::{concat, take};
 use stoa_plan::DataType;
 
+use super::by_group::grouped;
 use super::slot::Ids;
 use super::values::{Column, Cursor, Written, put, put_int};
 use crate::Result;
@@ -21,44 +24,14 @@ fn joined(chunks: &[ArrayRef], ty: DataType) -> Result<ArrayRef> {
     }
 }
 
-/// Where each group of another state goes; `NONE` where it goes nowhere.
-fn targets(pairs: &[(u32, u32)]) -> Vec<u32> {
-    let most = pairs.iter().map(|p| p.0 as usize + 1).max().unwrap_or(0);
-    let mut map = vec![NONE; most];
-    for (from, to) in pairs {
-        map[*from as usize] = *to;
-    }
-    map
-}
-
-/// Keeps the elements whose group has a target.
-fn moved(ids: &[u32], columns: &[ArrayRef], map: &[u32]) -> Result<(Vec<u32>, Vec<ArrayRef>)> {
-    let target = |id: &u32| map.get(*id as usize).copied().filter(|t| *t != NONE);
-    let keep = BooleanArray::from_iter(ids.iter().map(|id| Some(target(id).is_some())));
-    let columns = columns.iter().map(|c| Ok(filter(c, &keep)?)).collect::<Result<Vec<_>>>()?;
-    Ok((ids.iter().filter_map(target).collect(), columns))
-}
-
 /// Rows as bytes, per group.
 fn written(ids: &[u32], columns: &[ArrayRef], types: &[DataType], groups: usize) -> Result<Written> {
-    // The rows in the order of their groups, those of one in their own.
-    let mut ends = vec![0usize; groups];
-    ids.iter().for_each(|id| ends[*id as usize] += 1);
-    let mut next = 0;
-    for end in &mut ends {
-        next += std::mem::replace(end, next);
-    }
-    let mut order = vec![0usize; ids.len()];
-    for (row, id) in ids.iter().enumerate() {
-        let place = &mut ends[*id as usize];
-        order[*place] = row;
-        *place += 1;
-    }
+    let (order, starts) = grouped(ids, groups);
     Written::each(groups, |group, out| {
-        let rows = &order[group.checked_sub(1).map_or(0, |before| ends[before])..ends[group]];
+        let rows = &order[starts[group]..starts[group + 1]];
         put_int(rows.len() as i128, out);
         for row in rows {
-            columns.iter().zip(types).try_for_each(|(column, ty)| put(column, *row, *ty, out))?;
+            columns.iter().zip(types).try_for_each(|(column, ty)| put(column, *row as usize, *ty, out))?;
         }
         Ok(())
     })
@@ -105,6 +78,8 @@ pub(crate) struct Collected {
     chunks: Vec<Vec<ArrayRef>>,
     bytes: usize,
     pending: Pending,
+    /// The rows in the order of their groups, and where each group starts; made when a part of the groups is merged.
+    by_group: OnceLock<(Vec<u32>, Vec<usize>)>,
 }
 
 impl Collected {
@@ -115,6 +90,7 @@ impl Collected {
             chunks: vec![vec![]; types.len()],
             bytes: 0,
             pending: Pending::new(types),
+            by_group: OnceLock::new(),
         }
     }
 
@@ -130,6 +106,7 @@ impl Collected {
     }
 
     fn push(&mut self, columns: &[ArrayRef]) -> Result<()> {
+        self.by_group.take();
         for ((chunk, column), ty) in self.chunks.iter_mut().zip(columns).zip(&self.types) {
             let column = crate::batch::canonical(column, *ty)?;
             self.bytes += column.get_array_memory_size();
@@ -165,17 +142,36 @@ impl Collected {
         })
     }
 
+    /// Makes each column one array, from which many merges take rows.
+    pub(crate) fn join_chunks(&mut self) -> Result<()> {
+        self.chunks.iter_mut().zip(&self.types).try_for_each(|(chunks, ty)| {
+            *chunks = vec![joined(chunks, *ty)?];
+            Ok(())
+        })
+    }
+
+    /// Adds the rows of groups of another slot, at a cost that follows their number.
     pub(crate) fn merge(&mut self, other: &Collected, pairs: &[(u32, u32)]) -> Result<()> {
-        let targets = targets(pairs);
-        if !targets.contains(&NONE) && other.ids.iter().all(|id| (*id as usize) < targets.len()) {
-            self.ids.extend(other.ids.iter().map(|id| targets[*id as usize]));
+        let are_first = (0..).zip(pairs).all(|(group, (from, _))| group == *from);
+        if are_first && other.ids.iter().all(|id| (*id as usize) < pairs.len()) {
+            self.by_group.take();
+            self.ids.extend(other.ids.iter().map(|id| pairs[*id as usize].1));
             self.chunks.iter_mut().zip(&other.chunks).for_each(|(ours, theirs)| ours.extend_from_slice(theirs));
             self.bytes += other.bytes;
             return Ok(());
         }
-        let (ids, columns) = moved(&other.ids, &other.columns()?, &targets)?;
-        self.ids.extend(ids);
-        self.push(&columns)
+        let groups = || other.ids.iter().max().map_or(0, |last| *last as usize + 1);
+        let (order, starts) = other.by_group.get_or_init(|| grouped(&other.ids, groups()));
+        let mut rows = Vec::new();
+        for (from, to) in pairs {
+            // Groups behind the last one that has rows have no start.
+            if let Some(&[start, end]) = starts.get(*from as usize..*from as usize + 2) {
+                rows.extend_from_slice(&order[start..end]);
+                self.ids.extend(std::iter::repeat_n(*to, end - start));
+            }
+        }
+        let rows = UInt32Array::from(rows);
+        self.push(&other.columns()?.iter().map(|column| Ok(take(column, &rows, None)?)).collect::<Result<Vec<_>>>()?)
     }
 
     pub(crate) fn write(&self, groups: usize) -> Result<Written> {
@@ -247,7 +243,8 @@ impl Picked {
         Ok(())
     }
 
-    fn compact(&mut self) -> Result<()> {
+    /// Drops the values that no group has; the others become one array.
+    pub(crate) fn compact(&mut self) -> Result<()> {
         let values = self.values()?;
         self.places =
             (0..self.places.len() as u32).zip(&self.places).map(|(at, was)| if *was == NONE { NONE } else { at }).collect();
@@ -268,8 +265,8 @@ impl Picked {
 
     pub(crate) fn merge(&mut self, other: &Picked, pairs: &[(u32, u32)]) -> Result<()> {
         let pairs: Vec<(u32, u32)> = pairs.iter().copied().filter(|(from, _)| other.places[*from as usize] != NONE).collect();
-        let from = UInt32Array::from_iter_values(pairs.iter().map(|p| p.0));
-        let values = take(&other.values()?, &from, None)?;
+        let places = UInt32Array::from_iter_values(pairs.iter().map(|(from, _)| other.places[*from as usize]));
+        let values = take(&joined(&other.chunks, other.ty)?, &places, None)?;
         let ids: Vec<u32> = pairs.iter().map(|p| p.1).collect();
         self.update(&Ids::Many(&ids), &values)
     }

@@ -26,6 +26,14 @@ impl AggregateState {
         if self.has_all_sets { None } else { self.plan.finest(&self.sets) }
     }
 
+    /// Whether rows should stay in this state however many groups they make. In parts they would make no coarser groups, and sets such as
+    /// those of a CUBE, none of which has the keys of all others, would each take every row.
+    pub(super) fn keeps_rows(&self) -> bool {
+        let Some(finest) = self.finest() else { return false };
+        let others: Vec<usize> = self.sets.iter().copied().filter(|set| *set != finest).collect();
+        others.len() > 2 && self.plan.finest(&others).is_none()
+    }
+
     /// Adds rows to the groups of the sets.
     pub(super) fn add_to_sets(&mut self, keys: &[ArrayRef], rows: usize, inputs: &Inputs) -> Result<()> {
         let plan = self.plan.clone();

@@ -145,6 +145,15 @@ impl Slot {
         Ok(())
     }
 
+    /// Prepares for merges that each take a part of the groups.
+    pub(crate) fn prepare_parts(&mut self) -> Result<()> {
+        match self {
+            Slot::Collect(slot) => slot.join_chunks(),
+            Slot::Pick(slot) => slot.compact(),
+            _ => Ok(()),
+        }
+    }
+
     /// The state of every group as bytes.
     pub(crate) fn write(&self, groups: usize) -> Result<Written> {
         match self {

@@ -139,7 +139,8 @@ impl AggregateState {
             self.groups.assign(keys, rows, &mut self.ids)?;
         }
         self.feed(rows, inputs)?;
-        self.overflow.iter_mut().for_each(|overflow| overflow.note(rows, &self.groups));
+        let keeps_rows = self.keeps_rows();
+        self.overflow.iter_mut().for_each(|overflow| overflow.note(rows, &self.groups, keeps_rows));
         Ok(())
     }
 

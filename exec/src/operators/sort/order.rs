@@ -21,6 +21,8 @@ pub(crate) struct OrderKeys {
     /// [`PIECE`] rows each, but the last.
     pieces: Vec<Rows>,
     word: Word,
+    /// The second word of each row, where two are all of the keys: ties are decided by one load.
+    pub(super) second: Option<Vec<u64>>,
 }
 
 /// A row with the word of its key.
@@ -41,7 +43,17 @@ impl OrderKeys {
             _ => (0..pieces).into_par_iter().map(convert).collect(),
         };
         let pieces = pieces?;
-        Ok(OrderKeys { word: Word::new(&pieces), pieces })
+        let (word, second) = Word::new(&pieces);
+        let words = |second: Word| {
+            let mut words = vec![0; rows];
+            let fill = |(words, keys): (&mut [u64], &Rows)| {
+                words.iter_mut().zip(keys).for_each(|(word, key)| *word = second.of(key.data()))
+            };
+            words.par_chunks_mut(PIECE).zip(&pieces).for_each(fill);
+            words
+        };
+        // Fewer rows are in the cache.
+        Ok(OrderKeys { word, second: second.filter(|_| pieces.len() > 1).map(words), pieces })
     }
 
     /// The key of a row.
@@ -76,12 +88,20 @@ impl OrderKeys {
 
     /// The order of two rows; equal keys are in the order of the rows.
     pub fn compare(&self, a: &Prefixed, b: &Prefixed) -> Ordering {
-        a.0.cmp(&b.0).then_with(|| self.rest(a.1).cmp(&self.rest(b.1))).then(a.1.cmp(&b.1))
+        a.0.cmp(&b.0).then_with(|| self.compare_rests(a.1, b.1)).then(a.1.cmp(&b.1))
+    }
+
+    /// The order of the keys of two rows whose words are equal.
+    fn compare_rests(&self, a: u32, b: u32) -> Ordering {
+        match &self.second {
+            Some(second) => second[a as usize].cmp(&second[b as usize]),
+            None => self.rest(a).cmp(&self.rest(b)),
+        }
     }
 
     /// Whether two rows have equal keys.
     pub fn same(&self, a: &Prefixed, b: &Prefixed) -> bool {
-        a.0 == b.0 && self.rest(a.1) == self.rest(b.1)
+        a.0 == b.0 && self.compare_rests(a.1, b.1).is_eq()
     }
 
     /// Sorts rows by their keys.
@@ -194,7 +214,7 @@ fn merge<T: Copy>(
 mod tests {
     use std::sync::Arc;
 
-    use arrow::array::StringViewArray;
+    use arrow::array::{Float64Array, Int64Array, StringViewArray};
     use arrow::datatypes::DataType;
     use arrow::row::SortField;
 
@@ -207,6 +227,29 @@ mod tests {
         let mut rows: Vec<Prefixed> = (0..texts.len() as u32).map(|row| keys.prefixed(row)).collect();
         keys.sort(&mut rows, cancel)?;
         Ok(rows.into_iter().map(|(_, row)| row).collect())
+    }
+
+    /// Keys of more than one word and no more than two, with many ties in the first.
+    #[test]
+    fn second_words_decide_ties() {
+        let count = 3 * PIECE + 5;
+        let value = |row: usize| (row % 11 > 0).then(|| (row * 7919 % 101) as f64 / 7.0 - 3.0);
+        let other = |row: usize| (row * 31 % 1009) as i64;
+        let columns: [ArrayRef; 2] = [
+            Arc::new((0..count).map(value).collect::<Float64Array>()),
+            Arc::new(Int64Array::from_iter_values((0..count).map(other))),
+        ];
+        let converter =
+            RowConverter::new(columns.iter().map(|column| SortField::new(column.data_type().clone())).collect()).unwrap();
+        let keys = OrderKeys::new(&converter, &columns, count, &CancelToken::default()).unwrap();
+        assert!(keys.second.is_some());
+        let mut rows = keys.all();
+        keys.sort(&mut rows, &CancelToken::default()).unwrap();
+        for [a, b] in rows.array_windows() {
+            let key = |row: u32| (value(row as usize), other(row as usize));
+            assert!((key(a.1), a.1) < (key(b.1), b.1) && keys.compare(a, b).is_lt());
+            assert_eq!(keys.same(a, b), key(a.1) == key(b.1));
+        }
     }
 
     /// Whatever the number of runs and pieces, rows are in the order of their keys, equal ones in their own.

@@ -25,13 +25,19 @@ impl OrderKeys {
 
     /// Puts rows with one word in order.
     fn refine_run(&self, run: &mut [Prefixed], from: usize, cancel: &CancelToken) -> Result<()> {
-        if run.len() <= FEW {
+        if run.len() <= FEW && self.second.is_none() {
             let rest = |row: u32| self.row(row).data().get(from * 8..).unwrap_or_default();
             run.sort_unstable_by(|a, b| rest(a.1).cmp(rest(b.1)).then(a.1.cmp(&b.1)));
             return Ok(());
         }
         let word = run[0].0;
-        self.refine_behind(run, from, cancel)?;
+        match &self.second {
+            Some(second) => {
+                run.iter_mut().for_each(|row| row.0 = second[row.1 as usize]);
+                sort(run, Ord::cmp, cancel)?;
+            }
+            None => self.refine_behind(run, from, cancel)?,
+        }
         run.iter_mut().for_each(|row| row.0 = word);
         Ok(())
     }

@@ -65,16 +65,19 @@ impl Compared {
 }
 
 impl Word {
-    /// The word for these keys.
-    pub fn new(keys: &[Rows]) -> Word {
-        let Some(first) = keys.iter().find(|keys| keys.num_rows() > 0).map(|keys| keys.row(0)) else { return Word::default() };
+    /// The word for these keys, and a second one if the first is not all of them and both together are.
+    pub fn new(keys: &[Rows]) -> (Word, Option<Word>) {
+        let Some(first) = keys.iter().find(|keys| keys.num_rows() > 0).map(|keys| keys.row(0)) else { return Default::default() };
         let first: [u64; PIECES] = std::array::from_fn(|i| piece(first.data(), i));
         let of_part = |keys: &Rows| Compared::of(keys.iter().map(|key| key.data()), &first, 0);
         let compared = match keys {
             [only] => of_part(only),
             _ => keys.par_iter().map(of_part).reduce(Compared::default, Compared::with),
         };
-        Word::of_bits(&compared, 0)
+        let (word, mut rest) = (Word::of_bits(&compared, 0), compared);
+        rest.differ[..word.next].fill(0);
+        let second = Some(Word::of_bits(&rest, 0)).filter(|second| second.exact && !word.exact);
+        (word, second)
     }
 
     /// The word for keys that are the same up to the piece `from`.

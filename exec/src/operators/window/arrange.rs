@@ -1,18 +1,23 @@
 //! Puts the rows of a part in order: partitions side by side, the rows of each by the ORDER BY keys.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, UInt32Array};
 use arrow::row::{RowConverter, SortField};
+use rayon::prelude::*;
 
 use super::compiled::Compiled;
 use super::number;
 use crate::batch::canonical;
 use crate::expression::{Evaluated, Ints, bounds};
 use crate::operators::aggregate::{Choice, Groups, grouped};
-use crate::operators::sort::order::{OrderKeys, Prefixed};
+use crate::operators::sort::order::{OrderKeys, Prefixed, sort};
 use crate::{Batch, CancelToken, Result};
 use stoa_plan::{FirstRows, WindowFunction};
+
+/// Rows from which on work is shared between threads.
+const LARGE: usize = 64 * 1024;
 
 /// Where partitions and groups of peers begin, in rows that are in order.
 pub(super) struct Arranged {
@@ -64,12 +69,8 @@ fn by_keys(
     let partitioned = (order.unwrap_or_else(|| (0..number(rows.rows)).collect()), partitions);
     let first = compiled.first;
     let (order, arranged) = match packed(compiled, rows)? {
-        Some(keys) => sorted(partitioned, first, |row| (keys[row as usize], row), &Ord::cmp, |a, b| a.0 == b.0, cancel)?,
-        None => {
-            let keys = order_keys(compiled, rows, cancel)?;
-            let same = |a: &Prefixed, b: &Prefixed| keys.same(a, b);
-            sorted(partitioned, first, |row| keys.prefixed(row), &|a, b| keys.compare(a, b), same, cancel)?
-        }
+        Some(keys) => sorted(partitioned, first, &keys, cancel)?,
+        None => sorted(partitioned, first, &order_keys(compiled, rows, cancel)?, cancel)?,
     };
     let is_own = is_own && order.len() == rows.rows && order.is_sorted();
     Ok(((!is_own).then_some(order), arranged))
@@ -125,42 +126,86 @@ fn partitions(compiled: &Compiled, rows: &Batch, cancel: &CancelToken) -> Result
     Ok((Some(order), starts.into_iter().map(number).collect()))
 }
 
-/// Sorts the rows of each partition, of which the first ranks may be enough.
-fn sorted<K: HasRow + Copy + Send + Sync>(
+/// The ORDER BY keys of rows, each as a word.
+trait Keys: Sync {
+    fn of(&self, row: u32) -> Prefixed;
+    fn compare(&self, a: &Prefixed, b: &Prefixed) -> Ordering;
+    fn same(&self, a: &Prefixed, b: &Prefixed) -> bool;
+    fn sort(&self, rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()>;
+}
+
+/// Words that are all of their keys.
+impl Keys for Vec<u64> {
+    fn of(&self, row: u32) -> Prefixed {
+        (self[row as usize], row)
+    }
+
+    fn compare(&self, a: &Prefixed, b: &Prefixed) -> Ordering {
+        a.cmp(b)
+    }
+
+    fn same(&self, a: &Prefixed, b: &Prefixed) -> bool {
+        a.0 == b.0
+    }
+
+    fn sort(&self, rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()> {
+        if rows.is_sorted() { Ok(()) } else { sort(rows, Ord::cmp, cancel) }
+    }
+}
+
+impl Keys for OrderKeys {
+    fn of(&self, row: u32) -> Prefixed {
+        self.prefixed(row)
+    }
+
+    fn compare(&self, a: &Prefixed, b: &Prefixed) -> Ordering {
+        OrderKeys::compare(self, a, b)
+    }
+
+    fn same(&self, a: &Prefixed, b: &Prefixed) -> bool {
+        OrderKeys::same(self, a, b)
+    }
+
+    fn sort(&self, rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()> {
+        self.sort_unless_sorted(rows, cancel)
+    }
+}
+
+/// Sorts the rows of each partition, of which the first ranks may be enough. Large ones use all threads.
+fn sorted(
     (rows, partitions): (Vec<u32>, Vec<u32>),
     first: Option<FirstRows>,
-    key: impl Fn(u32) -> K,
-    compare: &(impl Fn(&K, &K) -> std::cmp::Ordering + Sync),
-    same: impl Fn(&K, &K) -> bool,
+    by: &impl Keys,
     cancel: &CancelToken,
 ) -> Result<(Vec<u32>, Arranged)> {
-    let mut keys: Vec<K> = rows.into_iter().map(key).collect();
+    let mut keys: Vec<Prefixed> = match rows.len() > LARGE {
+        true => rows.into_par_iter().map(|row| by.of(row)).collect(),
+        false => rows.into_iter().map(|row| by.of(row)).collect(),
+    };
     let partitions = match first {
-        Some(first) => select(first, &mut keys, partitions, compare, &same, cancel)?,
+        Some(first) => select(first, &mut keys, partitions, by, cancel)?,
         None => partitions,
     };
     let mut peers = Vec::new();
     for partition in ranges(&partitions) {
-        let start = partition.start;
-        let keys = &mut keys[partition];
-        if !keys.is_sorted_by(|a, b| compare(a, b).is_le()) {
-            crate::operators::sort::order::sort(keys, compare, cancel)?;
+        by.sort(&mut keys[partition.clone()], cancel)?;
+        peers.push(number(partition.start));
+        let (others, begins) = (partition.start + 1..partition.end, |at: &usize| !by.same(&keys[at - 1], &keys[*at]));
+        match partition.len() > LARGE {
+            true => peers.par_extend(others.into_par_iter().filter(begins).map(number)),
+            false => peers.extend(others.filter(begins).map(number)),
         }
-        peers.push(number(start));
-        let starts = keys.array_windows().enumerate().filter(|(_, [before, next])| !same(before, next));
-        peers.extend(starts.map(|(at, _)| number(start + at + 1)));
     }
     peers.push(number(keys.len()));
-    Ok((keys.iter().map(HasRow::row).collect(), Arranged { partitions, peers }))
+    Ok((keys.iter().map(|key| key.1).collect(), Arranged { partitions, peers }))
 }
 
 /// Keeps the rows of each partition that can have one of the first ranks: the others need no sorting. Gives where partitions begin then.
-fn select<K: Copy>(
+fn select(
     first: FirstRows,
-    keys: &mut Vec<K>,
+    keys: &mut Vec<Prefixed>,
     partitions: Vec<u32>,
-    compare: &impl Fn(&K, &K) -> std::cmp::Ordering,
-    same: &impl Fn(&K, &K) -> bool,
+    by: &impl Keys,
     cancel: &CancelToken,
 ) -> Result<Vec<u32>> {
     let wanted = usize::try_from(first.rank).unwrap_or(usize::MAX);
@@ -174,8 +219,8 @@ fn select<K: Copy>(
         cancel.check()?;
         let keys = &mut keys[partition];
         if is_worth(keys.len()) {
-            let (_, last, behind) = keys.select_nth_unstable_by(wanted - 1, compare);
-            let peers: Vec<K> = behind.iter().filter(|key| same(last, key)).copied().collect();
+            let (_, last, behind) = keys.select_nth_unstable_by(wanted - 1, |a, b| by.compare(a, b));
+            let peers: Vec<Prefixed> = behind.iter().filter(|key| by.same(last, key)).copied().collect();
             kept.extend_from_slice(&keys[..wanted]);
             kept.extend(peers);
         } else {
@@ -185,17 +230,6 @@ fn select<K: Copy>(
     }
     *keys = kept;
     Ok(starts)
-}
-
-/// A key with the row that it is of.
-trait HasRow {
-    fn row(&self) -> u32;
-}
-
-impl HasRow for Prefixed {
-    fn row(&self) -> u32 {
-        self.1
-    }
 }
 
 fn order_keys(compiled: &Compiled, rows: &Batch, cancel: &CancelToken) -> Result<OrderKeys> {

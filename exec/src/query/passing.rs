@@ -1,0 +1,85 @@
+//! What the parts of a streaming result share: rows that wait to be read, and the counts of limits.
+
+use std::collections::HashMap;
+
+use parking_lot::Mutex;
+use stoa_plan::{ExchangeKind, Node, NodeId, Phase, Plan};
+
+use crate::context::held::Rows;
+
+/// How many rows a limit reads of its input.
+pub(crate) fn read_by(fetch: Option<u64>, skip: u64) -> usize {
+    fetch.and_then(|fetch| usize::try_from(fetch.saturating_add(skip)).ok()).unwrap_or(usize::MAX)
+}
+
+/// What passes through a plan: the parts that wait to be read, and what limits still skip and let pass.
+#[derive(Default)]
+pub(crate) struct Passing {
+    parts: Mutex<HashMap<NodeId, (Rows, bool)>>,
+    left: Mutex<HashMap<NodeId, (Option<u64>, u64)>>,
+    /// How many rows of a recursive query or of a DISTINCT are read, where that is known.
+    enough: Mutex<HashMap<NodeId, usize>>,
+}
+
+impl Passing {
+    /// Remembers that a limit reads so many rows of its input, if that can end early: a recursive query, or groups that
+    /// further rows would not change.
+    pub fn read_at_most(&self, input: &Plan, rows: usize) {
+        match &input.node {
+            Node::Project { input, .. } => self.read_at_most(input, rows),
+            Node::Recursive(_) => drop(self.enough.lock().insert(input.id, rows)),
+            Node::Aggregate(aggregate) if aggregate.calls.is_empty() && aggregate.grouping_sets.is_empty() => {
+                self.enough.lock().insert(input.id, rows);
+                if let (Phase::Final, Node::Exchange { input: partial, kind: ExchangeKind::Gather }) =
+                    (aggregate.phase, &aggregate.input.node)
+                    && matches!(&partial.node, Node::Aggregate(partial) if partial.phase == Phase::Partial)
+                {
+                    self.read_at_most(partial, rows);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// After how many rows a node may end.
+    pub fn enough(&self, plan: &Plan) -> usize {
+        self.enough.lock().get(&plan.id).copied().unwrap_or(usize::MAX)
+    }
+
+    /// The part that a plan reads in place of its own rows, and whether their order matters.
+    pub fn part(&self, plan: &Plan) -> Option<(Rows, bool)> {
+        self.parts.lock().remove(&plan.id)
+    }
+
+    pub fn put(&self, plan: &Plan, rows: Rows, ordered: bool) {
+        self.parts.lock().insert(plan.id, (rows, ordered));
+    }
+
+    /// Limits count over all parts from now on.
+    pub fn begin(&self, limits: &[&Plan]) {
+        for plan in limits {
+            if let Node::Limit { input, fetch, skip } = &plan.node {
+                self.left.lock().insert(plan.id, (*fetch, *skip));
+                self.read_at_most(input, read_by(*fetch, *skip));
+            }
+        }
+    }
+
+    /// How many rows a limit still lets pass, and how many it skips before.
+    pub fn left(&self, plan: &Plan) -> Option<(Option<u64>, u64)> {
+        self.left.lock().get(&plan.id).copied()
+    }
+
+    /// So many rows came to a limit, and so many of them passed.
+    pub fn passed(&self, plan: &Plan, came: u64, passed: u64) {
+        if let Some((fetch, skip)) = self.left.lock().get_mut(&plan.id) {
+            *fetch = fetch.map(|left| left.saturating_sub(passed));
+            *skip = skip.saturating_sub(came);
+        }
+    }
+
+    /// Whether one of these limits lets nothing pass any more.
+    pub fn is_over(&self, limits: &[&Plan]) -> bool {
+        limits.iter().any(|plan| matches!(self.left(plan), Some((Some(0), _))))
+    }
+}
