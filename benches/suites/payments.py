@@ -93,6 +93,14 @@ QUERIES = {
     "in both": "SELECT count(*) FROM (SELECT sku, shop FROM payments WHERE refunded INTERSECT SELECT sku, shop FROM payments WHERE items = 1) t",
     "last of each account": "SELECT count(*), sum(amount) FROM (SELECT amount FROM payments "
                             "QUALIFY row_number() OVER (PARTITION BY account ORDER BY paid DESC) = 1) t",
+    "cube": "SELECT country, channel, refunded, shop, sum(items), count(*) FROM payments GROUP BY CUBE (country, channel, refunded, shop)",
+    "latest of each account": "SELECT sum(x) FROM (SELECT account, arg_max(id, paid) AS x FROM payments GROUP BY account) t",
+    "lists of each account": "SELECT sum(length(s)) FROM (SELECT account, string_agg(sku, ',' ORDER BY id) AS s FROM payments GROUP BY account) t",
+    "best two of some accounts": "SELECT sum(x.score) FROM accounts a, LATERAL (SELECT score FROM payments p WHERE p.account = a.account "
+                                 "ORDER BY score DESC LIMIT 2) x WHERE balance < 100",
+    "ranks of all": "SELECT sum(r) FROM (SELECT percent_rank() OVER (ORDER BY amount) AS r FROM payments) t",
+    "some tokens": "SELECT count(*) FROM (SELECT DISTINCT token FROM payments LIMIT 10) t",
+    "ends of months": "SELECT last_day(day) AS last, dayname(day) AS name, count(*) FROM payments GROUP BY ALL",
     "largest": "SELECT id, note, amount * score AS weight FROM payments ORDER BY weight DESC NULLS LAST, id LIMIT 100",
 }
 

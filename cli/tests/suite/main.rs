@@ -66,4 +66,5 @@ mod tpch;
 mod transactions;
 mod unauthenticated;
 mod users;
+mod work;
 mod workbooks;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
 
-use super::{Result, Unnester};
+use super::{Result, Unnester, outer_columns};
 use crate::optimizer::eager_keys::can_fail;
-use crate::optimizer::predicates::is_volatile;
+use crate::optimizer::predicates::{conjunction, is_volatile, split_conjuncts};
 use crate::{
     Aggregate, AggregateFunction, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Phase, Plan, Subplan, SubplanKind,
     SubplanScan,
@@ -45,7 +45,7 @@ impl Unnester<'_> {
             let columns = fields.into_iter().map(|field| (ids[&field.id], field)).collect();
             join.left = Plan::new(Node::SubplanScan(SubplanScan { subplan: number, columns }));
         }
-        Ok(Outside { columns, source: source(join, &ids).clone(), ids, rounds: vec![] })
+        Ok(Outside { columns, source: restricted(&join.left, source(join, &ids)), ids, rounds: vec![] })
     }
 
     /// Whether a plan reads a round of a recursive query around it.
@@ -152,6 +152,57 @@ fn source<'p>(join: &'p Join, ids: &[ColumnId]) -> &'p Plan {
     let mut fallible = false;
     join.right.walk(&mut |node| fallible |= node.expressions().iter().any(|expr| can_fail(expr)));
     smallest(&join.left, ids, fallible)
+}
+
+/// Whether a condition may be decided earlier, and more than once.
+fn is_movable(condition: &Expr, fields: &[Field]) -> bool {
+    condition.reads_only(fields) && !can_fail(condition) && !is_volatile(condition)
+}
+
+fn filtered(input: Plan, conditions: Vec<Expr>) -> Plan {
+    match conjunction(conditions) {
+        Some(predicate) => Plan::new(Node::Filter { input: Box::new(input), predicate }),
+        None => input,
+    }
+}
+
+/// A part of a plan with the conditions on its columns that stand above it: the plan has no other values of these.
+fn restricted(plan: &Plan, part: &Plan) -> Plan {
+    /// Whether the part is in the plan.
+    fn above(plan: &Plan, part: &Plan, conditions: &mut Vec<Expr>) -> bool {
+        if std::ptr::eq(plan, part) {
+            return true;
+        }
+        let is_above = plan.inputs().into_iter().any(|input| above(input, part, conditions));
+        if let (Node::Filter { predicate, .. }, true) = (&plan.node, is_above) {
+            split_conjuncts(predicate.clone(), conditions);
+        }
+        is_above
+    }
+    let (mut conditions, fields) = (vec![], part.fields());
+    above(plan, part, &mut conditions);
+    conditions.retain(|condition| is_movable(condition, &fields));
+    filtered(part.clone(), conditions)
+}
+
+/// Moves the conditions of a filter that need no subquery below the dependent joins under it, so that their domains have only the values of
+/// rows that pass.
+pub(super) fn with_conditions_below(mut plan: Plan) -> Plan {
+    fn is_dependent(plan: &Plan) -> bool {
+        let Node::Join(join) = &plan.node else { return false };
+        let keeps_left = !matches!(join.kind, JoinKind::Right | JoinKind::Full | JoinKind::RightSemi | JoinKind::RightAnti);
+        keeps_left && (!outer_columns(join).is_empty() || is_dependent(&join.left))
+    }
+    let Node::Filter { input, predicate } = &mut plan.node else { return plan };
+    let (true, Node::Join(join)) = (is_dependent(input), &mut input.node) else { return plan };
+    let (mut conditions, fields) = (vec![], join.left.fields());
+    split_conjuncts(predicate.clone(), &mut conditions);
+    let below: Vec<Expr> = conditions.extract_if(.., |condition| is_movable(condition, &fields)).collect();
+    if below.is_empty() {
+        return plan;
+    }
+    join.left = filtered(join.left.take(), below);
+    filtered(input.take(), conditions)
 }
 
 /// The nodes of the left side that the right one has a copy of at most. Subqueries in subqueries copy copies: without a bound, the plan for ten of

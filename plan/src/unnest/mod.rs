@@ -140,6 +140,7 @@ impl Unnester<'_> {
 
     /// A plan without dependent joins, but for columns that it reads of joins around it.
     fn plan(&mut self, mut plan: Plan) -> Result<Plan> {
+        plan = domain::with_conditions_below(plan);
         for input in plan.inputs_mut() {
             let taken = input.take();
             *input = self.plan(taken)?;

@@ -1,0 +1,62 @@
+//! Queries do no more work than their answers need, by the rows and the memory that EXPLAIN ANALYZE counts.
+
+use crate::place::Place;
+
+const ROWS: u64 = 400_000;
+
+/// A table in which each `k` has two rows.
+fn place() -> Place {
+    let place = Place::new();
+    let columns = "i AS id, i % 200000 AS k, 'name ' || i % 200000 AS name";
+    place.csv(&format!(
+        "CREATE TABLE t AS SELECT {columns} FROM range({ROWS}) s (i); CREATE TABLE few AS SELECT * FROM t WHERE id < 3"
+    ));
+    place
+}
+
+/// The rows that all scans of `t` hand on.
+fn scanned(place: &Place, query: &str) -> u64 {
+    let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
+    let rows = |scan: &str| scan.split_once(" rows=")?.1.split_once(' ')?.0.parse::<u64>().ok();
+    assert!(plan.contains("Scan t:"), "{plan}");
+    plan.split("Scan t:").skip(1).map(|scan| rows(scan).unwrap()).sum()
+}
+
+#[test]
+fn rows_that_no_answer_needs_are_not_read() {
+    let place = place();
+    for (query, answer) in [
+        ("SELECT count(DISTINCT name) AS n FROM (SELECT DISTINCT name FROM t LIMIT 10 OFFSET 5) d", 10),
+        // Run-time filters drop partitions of windows.
+        ("SELECT sum(l.id) AS n FROM few, LATERAL (SELECT id FROM t WHERE t.k = few.k ORDER BY id DESC LIMIT 1) l", 600_003),
+        // The domain of a subquery has the conditions around it, also those beside it.
+        ("SELECT sum((SELECT count(*) FROM few WHERE few.k < t.k)) AS n FROM t WHERE id < 3", 3),
+        ("SELECT count(*) AS n FROM t WHERE (SELECT max(length(few.name)) FROM few WHERE few.k < t.k) > 0 AND id < 3", 2),
+    ] {
+        assert_eq!(place.csv(query), format!("n\n{answer}\n"), "{query}");
+        let rows = scanned(&place, query);
+        assert!(rows < ROWS / 4, "{query}: {rows} rows");
+    }
+}
+
+#[test]
+fn rows_that_calls_keep_are_merged_by_parts_of_the_groups() {
+    let groups = "SELECT k, string_agg(CAST(id AS TEXT), ',' ORDER BY id DESC) AS ids, arg_min(id, -id) AS last, any_value(name) AS name, \
+                  median(id) FILTER (WHERE k % 2 = 0) AS middle FROM t GROUP BY k";
+    let right = "ids = (k + 200000) || ',' || k AND last = k + 200000 AND name = 'name ' || k \
+                 AND middle IS NOT DISTINCT FROM CASE WHEN k % 2 = 0 THEN k + 100000 END";
+    assert_eq!(place().csv(&format!("SELECT count(*) AS n FROM ({groups}) g WHERE {right}")), "n\n200000\n");
+}
+
+#[test]
+fn the_sets_of_a_cube_are_made_of_groups_and_not_of_rows() {
+    let place = Place::new();
+    // 100,000 groups in the finest set, which all come before any has a second row.
+    let keys = "i % 10 * 1000 AS a, i / 10 % 10 * 1000 AS b, i / 100 % 10 * 1000 AS c, i / 1000 % 100 * 1000 AS d";
+    place.csv(&format!("CREATE TABLE t AS SELECT {keys} FROM range(1000000) s (i)"));
+    let query = "SELECT count(*) AS groups, sum(n) AS n FROM (SELECT count(*) AS n FROM t GROUP BY CUBE (a, b, c, d)) g";
+    assert_eq!(place.csv(query), format!("groups,n\n{},16000000\n", 11 * 11 * 11 * 101));
+    let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
+    let megabytes: f64 = plan.split_once("peak memory ").unwrap().1.split_once(' ').unwrap().0.parse().unwrap();
+    assert!(megabytes < 100.0, "{plan}");
+}
