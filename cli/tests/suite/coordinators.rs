@@ -195,3 +195,17 @@ fn the_leader_sends_rows_back() {
     let again = ok(&cluster, follower, "CREATE DATABASE gone PARTITIONS 2; CLEAR ORPHAN DATABASES");
     assert!(again.ends_with("Host,Port,Database_Name,Bytes,Status\n"), "{again}");
 }
+
+#[test]
+fn tables_are_made_of_temporary_ones_through_every_coordinator() {
+    let cluster = Cluster::with(2, 1);
+    cluster.ok("CREATE TABLE s AS SELECT 1 AS a");
+    for node in 0..2 {
+        let sql = format!(
+            "CREATE TEMP TABLE s AS SELECT 2 AS a; CREATE TEMP VIEW v AS SELECT a * 10 AS a FROM s; CREATE TEMP TABLE u AS FROM v; \
+             CREATE TABLE o{node} AS SELECT s.a + u.a AS a FROM s, u; SELECT a FROM o{node}"
+        );
+        let output = cluster.command_at(&cluster.address(node), &["sql", "--format", "csv", "-c", &sql]).output().unwrap();
+        assert!(output.status.success() && text(&output).contains("a\n22\n"), "{}", text(&output));
+    }
+}

@@ -362,7 +362,7 @@ impl Session {
             let define = || self.dispatch_named(statement, text, cancel, progress, &mut noted);
             return open::between(self, statement, cancel, define);
         }
-        match cluster.map_or(Ok(None), |cluster| cluster.forward(text, cancel))? {
+        match cluster.map_or(Ok(None), |cluster| cluster.forward(&self.for_leader(statement, text), cancel))? {
             Some((outcome, changed)) => {
                 self.set_affected_rows(changed);
                 out(outcome)

@@ -9,8 +9,9 @@ use parking_lot::Mutex;
 use stoa_columnstore::TableDef;
 use stoa_exec::CancelToken;
 use stoa_plan::names::{parted, qualified};
-use stoa_sql::{Alter, CreateTable, QueryText, Statement};
+use stoa_sql::{Alter, CreateTable, Dialect, QueryText, Statement};
 
+use super::rules::quoted;
 use super::{Session, sequences};
 use crate::{Error, Result, Store};
 
@@ -226,6 +227,32 @@ impl Session {
             }
             _ => Err(Error::Invalid("temporary views and others are dropped by a statement each".into())),
         }
+    }
+
+    /// The text of a statement for the leader of a cluster, which does not have this session: a query that fills a table gets a WITH for the
+    /// temporary tables and views that it names.
+    pub(super) fn for_leader(&self, statement: &Statement, text: &str) -> String {
+        match statement {
+            Statement::CreateTableAs { query, .. } if let Some((before, behind)) = text.rsplit_once(query.sql()) => {
+                format!("{before}{}{behind}", self.self_contained(query.sql(), &mut vec![]))
+            }
+            _ => text.to_owned(),
+        }
+    }
+
+    /// A query with such a WITH. `around`: the views that it is a part of, which may name themselves.
+    fn self_contained(&self, query: &str, around: &mut Vec<String>) -> String {
+        let (database, mut named) = (self.store.database_name(), vec![]);
+        for name in stoa_sql::table_names(query) {
+            if let Some(hidden) = self.temporary.name(database, &name) {
+                named.push(format!("{} AS (SELECT * FROM {})", quoted(&name), quoted(&hidden)));
+            } else if let Some(text) = self.temporary.view(database, &name).filter(|_| !around.contains(&name)) {
+                around.push(name.clone());
+                named.push(format!("{} AS ({})", quoted(&name), self.self_contained(Dialect::of(&text).1, around)));
+                around.pop();
+            }
+        }
+        if named.is_empty() { query.to_owned() } else { format!("WITH {} SELECT * FROM ({query}) AS query", named.join(", ")) }
     }
 
     /// Remembers which temporary tables there are.

@@ -101,12 +101,7 @@ pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
         "BEGIN" | "START" | "COMMIT" | "END" | "ROLLBACK" | "ABORT" => maintenance::transaction(cursor),
         "SAVEPOINT" | "RELEASE" => maintenance::savepoint(cursor),
         "SHOW" => show::show(cursor, lines),
-        "USE" => {
-            cursor.next();
-            let database = cursor.name()?;
-            cursor.expect_end()?;
-            Ok(Statement::Use { database })
-        }
+        "USE" => use_database(cursor),
         "ADD" => cluster::add(cursor),
         "REMOVE" => cluster::remove(cursor),
         "KILL" => cluster::kill(cursor),
@@ -132,6 +127,13 @@ pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
         }
         _ => Err(no_statement(&tokens[0], &first)),
     }
+}
+
+fn use_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+    cursor.next();
+    let database = cursor.name()?;
+    cursor.expect_end()?;
+    Ok(Statement::Use { database })
 }
 
 /// `TABLE t ORDER BY ...`, of which the parser takes the name alone.

@@ -47,7 +47,7 @@ impl OrderKeys {
         let words = |second: Word| {
             let mut words = vec![0; rows];
             let fill = |(words, keys): (&mut [u64], &Rows)| {
-                words.iter_mut().zip(keys).for_each(|(word, key)| *word = second.of(key.data()))
+                words.iter_mut().zip(keys).for_each(|(word, key)| *word = second.of(key.data()));
             };
             words.par_chunks_mut(PIECE).zip(&pieces).for_each(fill);
             words
