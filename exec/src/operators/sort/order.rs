@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn second_words_decide_ties() {
         let count = 3 * PIECE + 5;
-        let value = |row: usize| (row % 11 > 0).then(|| (row * 7919 % 101) as f64 / 7.0 - 3.0);
+        let value = |row: usize| (!row.is_multiple_of(11)).then(|| (row * 7919 % 101) as f64 / 7.0 - 3.0);
         let other = |row: usize| (row * 31 % 1009) as i64;
         let columns: [ArrayRef; 2] = [
             Arc::new((0..count).map(value).collect::<Float64Array>()),
