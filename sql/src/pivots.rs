@@ -64,15 +64,22 @@ fn clause<'t>(rest: &mut Tokens<'t>, words: &[Keyword]) -> Option<Tokens<'t>> {
     Some(until(rest, &CLAUSES))
 }
 
+/// Whether tokens are one table. Behind an alias `pivot`, or the clause PIVOT of a table in a join, an ON follows other things.
+fn is_table(tokens: Tokens<'_>) -> bool {
+    let is_query = [Keyword::SELECT, Keyword::FROM, Keyword::WITH, Keyword::VALUES].contains(&keyword(tokens.get(1)));
+    let is_clause = [Keyword::FROM, Keyword::JOIN, Keyword::WHERE].contains(&keyword(tokens.first()));
+    match tokens.iter().map(|token| &token.token).collect::<Vec<_>>()[..] {
+        [Token::LParen, .., Token::RParen] => is_query,
+        [Token::Word(_), Token::LParen, .., Token::RParen] => !is_clause,
+        [Token::Word(_) | Token::SingleQuotedString(_)] | [Token::Word(_), Token::Period, Token::Word(_)] => true,
+        _ => false,
+    }
+}
+
 /// The query for the statement that tokens begin with, and how many they are; `None` if they begin with none.
 fn query(tokens: Tokens<'_>) -> Option<(Vec<TokenWithSpan>, usize)> {
     let mut rest = &tokens[1..];
-    let table = until(&mut rest, &CLAUSES);
-    // `(SELECT ...) PIVOT (sum(x) FOR ...) ON ...` is a table of a join.
-    let starts = [Keyword::SELECT, Keyword::FROM, Keyword::WITH, Keyword::VALUES];
-    if table.first()?.token == Token::LParen && !starts.contains(&keyword(table.get(1))) {
-        return None;
-    }
+    let table = Some(until(&mut rest, &CLAUSES)).filter(|table| is_table(table))?;
     let mut on = clause(&mut rest, &[Keyword::ON])?;
     let (form, parts) = if keyword(tokens.first()) == Keyword::UNPIVOT {
         match clause(&mut rest, &[Keyword::INTO, Keyword::NAME]) {
@@ -137,9 +144,12 @@ mod tests {
         ] {
             assert_eq!(read(text), query);
         }
-        for same in
-            ["SELECT 1 FROM a JOIN ( SELECT 1 ) PIVOT ( sum ( x ) FOR c IN ( 1 ) ) ON a", "SELECT 1 FROM a JOIN b AS pivot ON c"]
-        {
+        for same in [
+            "SELECT 1 FROM a JOIN ( SELECT 1 ) PIVOT ( sum ( x ) FOR c IN ( 1 ) ) ON a",
+            "SELECT 1 FROM a JOIN b AS pivot ON c",
+            "SELECT a AS pivot FROM t JOIN u ON c",
+            "SELECT 1 FROM t AS pivot JOIN ( u ) ON c",
+        ] {
             assert_eq!(read(same), same);
         }
     }
