@@ -86,7 +86,6 @@ fn files_are_tables_of_a_query() {
     fails(&place.run("SELECT sum(a) FROM 'bad.csv'"), "line 800002");
 }
 
-/// What a query gives may be larger than the memory.
 #[test]
 fn views_read_files_as_they_are_then() {
     let place = Place::new();
@@ -126,6 +125,7 @@ fn statements_that_change_rows_read_files() {
     }
 }
 
+/// What a query gives may be larger than the memory.
 #[test]
 fn rows_are_written_to_a_table_while_their_query_runs() {
     let folder = tempfile::tempdir().unwrap();
