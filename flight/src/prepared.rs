@@ -187,7 +187,7 @@ impl Text {
 fn all(rows: &mut FlightRows) -> Result<Vec<RecordBatch>> {
     let (mut batches, mut bytes) = (Vec::new(), 0);
     while let Some(batch) = rows.next_batch()? {
-        bytes += batch.get_array_memory_size();
+        bytes += stoa_exec::row_bytes(&batch);
         if bytes > BYTES {
             let what =
                 format!("the rows of one call have more than {} MiB: ingest them into a table, which has no limit", BYTES >> 20);

@@ -194,7 +194,7 @@ impl LeafTransaction for Transaction {
     fn insert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {
         let NumberedRows { chunk, numbers } = rows;
         let batch = self.batch(chunk, &numbers)?;
-        self.memory.lock().grow(batch.get_array_memory_size())?;
+        self.memory.lock().grow(stoa_exec::row_bytes(&batch))?;
         let insert = |state: &mut State| {
             state.check_rows(table, &batch)?;
             state.rows += batch.num_rows();

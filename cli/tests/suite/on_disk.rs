@@ -53,6 +53,18 @@ fn explained(engine: &Engine, sql: &str) -> String {
     plan
 }
 
+/// Columns that are stored as they are come as slices of their segment, which all batches share.
+#[test]
+fn aggregates_that_keep_rows_count_these_and_not_their_segments() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = "CREATE TABLE t AS SELECT sqrt(i) AS x, md5(i) AS s FROM range(300001) AS r(i); OPTIMIZE TABLE t FULL";
+    engine(folder.path(), 4 << 30).run(table, &CancelToken::default(), &mut |_| Ok(())).unwrap();
+    let all =
+        "median(x) = sqrt(150000), quantile_disc(x, 0.5) = sqrt(150000), length(string_agg(s, '') FILTER (WHERE x < 10)) = 3200";
+    let found = rows(&engine(folder.path(), 64 << 20), &format!("SELECT {all} FROM t"));
+    assert_eq!(found.matches("true").count(), 3, "{found}");
+}
+
 #[test]
 fn a_million_strings_are_grouped_sorted_and_joined_in_64_mib() {
     let folder = tempfile::tempdir().unwrap();

@@ -258,7 +258,7 @@ pub(crate) fn own_bytes(column: &ArrayRef) -> usize {
         Arrow::Boolean => rows / 8,
         other => match other.primitive_width() {
             Some(width) => rows * width,
-            None => column.get_array_memory_size(),
+            None => column.to_data().get_slice_memory_size().unwrap_or_else(|_| column.get_array_memory_size()),
         },
     };
     values + if column.nulls().is_some() { rows / 8 } else { 0 }

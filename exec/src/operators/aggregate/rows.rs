@@ -1,8 +1,9 @@
 //! Slots that keep rows: all of them, or one per group.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
-use arrow::array::{Array, ArrayRef, UInt32Array};
+use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
+use arrow::buffer::Buffer;
 use arrow::compute::{concat, take};
 use stoa_plan::DataType;
 
@@ -10,6 +11,8 @@ use super::by_group::grouped;
 use super::slot::Ids;
 use super::values::{Column, Cursor, Written, put, put_int};
 use crate::Result;
+use crate::batch::canonical;
+use crate::batch::columns::own_bytes;
 
 const NONE: u32 = u32::MAX;
 
@@ -22,6 +25,15 @@ fn joined(chunks: &[ArrayRef], ty: DataType) -> Result<ArrayRef> {
             Ok(concat(&all)?)
         }
     }
+}
+
+/// A column as a slot keeps it. Strings are copied if they are a small part of their buffers, which they would keep alive; those of a
+/// dictionary stay there.
+fn kept(column: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
+    let flat = canonical(column, ty)?;
+    let Some(strings) = flat.as_string_view_opt().filter(|_| column.as_any_dictionary_opt().is_none()) else { return Ok(flat) };
+    let held: usize = strings.data_buffers().iter().map(Buffer::len).sum();
+    Ok(if held > 2 * own_bytes(&flat) { Arc::new(strings.gc()) } else { flat })
 }
 
 /// Rows as bytes, per group.
@@ -95,7 +107,8 @@ impl Collected {
     }
 
     pub(crate) fn memory(&self) -> usize {
-        self.bytes + self.ids.capacity() * 4
+        let index = self.by_group.get().map_or(0, |(rows, starts)| rows.len() * 4 + starts.len() * 8);
+        self.bytes + self.ids.capacity() * 4 + index
     }
 
     /// Keeps the rows whose first argument is not NULL, or all of them.
@@ -108,8 +121,8 @@ impl Collected {
     fn push(&mut self, columns: &[ArrayRef]) -> Result<()> {
         self.by_group.take();
         for ((chunk, column), ty) in self.chunks.iter_mut().zip(columns).zip(&self.types) {
-            let column = crate::batch::canonical(column, *ty)?;
-            self.bytes += column.get_array_memory_size();
+            let column = kept(column, *ty)?;
+            self.bytes += own_bytes(&column);
             chunk.push(column);
         }
         Ok(())
@@ -200,13 +213,15 @@ pub(crate) struct Picked {
     /// Position in the chunks of each group's value.
     places: Vec<u32>,
     chunks: Vec<ArrayRef>,
+    /// Rows and bytes of the chunks.
     rows: usize,
+    bytes: usize,
     pending: Pending,
 }
 
 impl Picked {
     pub(crate) fn new(ty: DataType, last: bool, skip_nulls: bool) -> Picked {
-        Picked { ty, last, skip_nulls, places: vec![], chunks: vec![], rows: 0, pending: Pending::new(&[ty]) }
+        Picked { ty, last, skip_nulls, places: vec![], chunks: vec![], rows: 0, bytes: 0, pending: Pending::new(&[ty]) }
     }
 
     pub(crate) fn resize(&mut self, groups: usize) {
@@ -214,7 +229,7 @@ impl Picked {
     }
 
     pub(crate) fn memory(&self) -> usize {
-        self.places.capacity() * 4 + self.chunks.iter().map(Array::get_array_memory_size).sum::<usize>()
+        self.places.capacity() * 4 + self.bytes
     }
 
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) -> Result<()> {
@@ -235,8 +250,9 @@ impl Picked {
             return Ok(());
         }
         self.rows += rows.len();
-        let values = crate::batch::canonical(values, self.ty)?;
-        self.chunks.push(take(&values, &UInt32Array::from(rows), None)?);
+        let values = kept(&take(values, &UInt32Array::from(rows), None)?, self.ty)?;
+        self.bytes += own_bytes(&values);
+        self.chunks.push(values);
         if self.rows > 2 * self.places.len() + 8192 {
             self.compact()?;
         }
@@ -245,10 +261,10 @@ impl Picked {
 
     /// Drops the values that no group has; the others become one array.
     pub(crate) fn compact(&mut self) -> Result<()> {
-        let values = self.values()?;
+        let values = kept(&self.values()?, self.ty)?;
         self.places =
             (0..self.places.len() as u32).zip(&self.places).map(|(at, was)| if *was == NONE { NONE } else { at }).collect();
-        self.rows = values.len();
+        (self.rows, self.bytes) = (values.len(), own_bytes(&values));
         self.chunks = vec![values];
         Ok(())
     }
