@@ -6,8 +6,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, IntervalMonthDayNanoArray};
 use arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit};
 
-const DAY: i128 = 86_400_000_000_000;
-const MONTH: i128 = 30 * DAY;
+const DAY: i64 = 86_400_000_000_000;
 
 /// INTERVALs in the form whose parts compare as the lengths do and are equal where those are; other arrays as they are.
 #[must_use]
@@ -20,11 +19,13 @@ pub fn by_length(array: ArrayRef) -> ArrayRef {
 }
 
 fn whole(span: IntervalMonthDayNano) -> IntervalMonthDayNano {
-    let length = i128::from(span.months) * MONTH + i128::from(span.days) * DAY + i128::from(span.nanoseconds);
+    let (days, nanos) = (i64::from(span.months) * 30 + i64::from(span.days) + span.nanoseconds / DAY, span.nanoseconds % DAY);
+    // All parts get one sign.
+    let borrowed = if days.signum() * nanos.signum() < 0 { days.signum() } else { 0 };
+    let (days, nanos) = (days - borrowed, nanos + borrowed * DAY);
     // Only the longest intervals have more months than fit; their days then hold the rest.
-    let months = (length / MONTH).clamp(i32::MIN.into(), i32::MAX.into());
-    let rest = length - months * MONTH;
-    IntervalMonthDayNano::new(months as i32, (rest / DAY) as i32, (rest % DAY) as i64)
+    let months = (days / 30).clamp(i32::MIN.into(), i32::MAX.into());
+    IntervalMonthDayNano::new(months as i32, (days - months * 30) as i32, nanos)
 }
 
 /// The text of an INTERVAL as Arrow reads it: clock times in words and signs at their numbers. `1 day - 02:30` is `1 day -02 hours -30 minutes`.
@@ -84,6 +85,8 @@ mod tests {
         let hours = |hours: i64| whole(IntervalMonthDayNano::new(0, 0, hours * 3_600_000_000_000));
         assert_eq!(hours(24), whole(IntervalMonthDayNano::new(0, 1, 0)));
         assert_eq!(hours(720), whole(IntervalMonthDayNano::new(1, 0, 0)));
+        assert_eq!(whole(IntervalMonthDayNano::new(0, 2, -3_600_000_000_000)), hours(47));
+        assert_eq!(whole(IntervalMonthDayNano::new(-1, 1, 3_600_000_000_000)), hours(-695));
         assert!(hours(25) < hours(36) && hours(-25) < hours(-24) && hours(-1) < hours(1));
         assert!(whole(IntervalMonthDayNano::new(0, 60, 0)) > whole(IntervalMonthDayNano::new(1, 0, 0)));
     }

@@ -50,6 +50,8 @@ pub(crate) enum Matcher {
     Pieces { prefix: String, middle: Vec<Finder<'static>>, suffix: String },
     /// No `%` at all.
     Exact(String),
+    /// An ILIKE, with the longest run of ASCII in its pattern in small letters; `is_all`: the pattern asks for nothing else.
+    Caseless { regex: Regex, piece: Box<Finder<'static>>, is_all: bool },
     /// The rest.
     Regex(Regex),
 }
@@ -57,7 +59,7 @@ pub(crate) enum Matcher {
 impl Matcher {
     pub(crate) fn new(pattern: &str, language: Language) -> Result<Matcher> {
         match language {
-            Language::Regex { case_insensitive } => regex(pattern, case_insensitive),
+            Language::Regex { case_insensitive } => regex(pattern, case_insensitive).map(Matcher::Regex),
             Language::Like { escape, case_insensitive } => Matcher::like(pattern, escape.unwrap_or(ESCAPE), case_insensitive),
         }
     }
@@ -92,7 +94,8 @@ impl Matcher {
             let start = if begins.len() == expression.len() { "^" } else { "" };
             let ends = begins.trim_end_matches(".*");
             let end = if ends.len() == begins.len() && !(begins.is_empty() && start.is_empty()) { "$" } else { "" };
-            return regex(&format!("(?s){start}{ends}{end}"), case_insensitive);
+            let regex = regex(&format!("(?s){start}{ends}{end}"), case_insensitive)?;
+            return Ok(if case_insensitive { Matcher::caseless(regex, pattern, escape) } else { Matcher::Regex(regex) });
         }
         let suffix = pieces.pop().unwrap_or_default();
         if pieces.is_empty() {
@@ -103,10 +106,18 @@ impl Matcher {
         Ok(Matcher::Pieces { prefix, middle, suffix })
     }
 
+    fn caseless(regex: Regex, pattern: &str, escape: char) -> Matcher {
+        let runs = pattern.split(|c: char| !c.is_ascii() || ['%', '_', escape].contains(&c));
+        let Some(run) = runs.max_by_key(|run| run.len()).filter(|run| !run.is_empty()) else { return Matcher::Regex(regex) };
+        let is_all = escape != '%' && pattern.strip_prefix('%').and_then(|rest| rest.strip_suffix('%')) == Some(run);
+        Matcher::Caseless { regex, piece: Box::new(Finder::new(&run.to_ascii_lowercase()).into_owned()), is_all }
+    }
+
     pub(crate) fn is_match(&self, text: &str) -> bool {
         match self {
             Matcher::Exact(exact) => text == exact,
-            Matcher::Regex(regex) => regex.is_match(text),
+            Matcher::Caseless { piece, .. } if text.len() < piece.needle().len() => false,
+            Matcher::Regex(regex) | Matcher::Caseless { regex, .. } => regex.is_match(text),
             Matcher::Pieces { prefix, middle, suffix } => {
                 let bytes = text.as_bytes();
                 if bytes.len() < prefix.len() + suffix.len()
@@ -129,10 +140,17 @@ impl Matcher {
 impl Matcher {
     /// Which strings match; NULLs do not.
     fn matches(&self, strings: &StringViewArray) -> BooleanBuffer {
-        if let Matcher::Pieces { middle, .. } = self
-            && let Some(rarest) = middle.iter().max_by_key(|piece| piece.needle().len())
-            && let Some(hits) = self.search(strings, rarest)
-        {
+        let searched = match (self, strings.data_buffers()) {
+            (Matcher::Pieces { middle, .. }, [bytes]) => {
+                let rarest = middle.iter().max_by_key(|piece| piece.needle().len());
+                rarest.and_then(|rarest| self.search(strings, bytes, rarest, false))
+            }
+            (Matcher::Caseless { piece, is_all, .. }, [bytes]) if can_be_lowered(bytes, strings) => {
+                self.search(strings, &bytes.to_ascii_lowercase(), piece, *is_all)
+            }
+            _ => None,
+        };
+        if let Some(hits) = searched {
             return hits;
         }
         let valid = |row| strings.nulls().is_none_or(|n| n.is_valid(row));
@@ -140,14 +158,13 @@ impl Matcher {
     }
 
     /// Searches one piece in the bytes of all strings at once and looks closer at the few strings that have it. Declines (`None`) if
-    /// the strings do not lie in order in one buffer, as decoded ones do.
-    fn search(&self, strings: &StringViewArray, piece: &Finder<'static>) -> Option<BooleanBuffer> {
-        let [bytes] = strings.data_buffers() else { return None };
+    /// the strings do not lie in order in their buffer, as decoded ones do. `is_all`: a string matches if it has the piece.
+    fn search(&self, strings: &StringViewArray, bytes: &[u8], piece: &Finder<'static>, is_all: bool) -> Option<BooleanBuffer> {
         let valid = |row| strings.nulls().is_none_or(|n| n.is_valid(row));
         let mut hits = MutableBuffer::from_len_zeroed(strings.len().div_ceil(64) * 8);
         let mut set = |row| bit_util::set_bit(hits.as_slice_mut(), row);
         // `next` is where the next hit begins; everything before `searched` is known to hold none but that one.
-        let (mut searched, mut next) = (0, 0);
+        let (mut searched, mut next) = (0, None);
         for (row, view) in strings.views().iter().enumerate() {
             let length = *view as u32;
             if length <= MAX_INLINE_VIEW_LEN {
@@ -161,10 +178,11 @@ impl Matcher {
                 return None;
             }
             searched = start + length as usize;
-            if next < start {
-                next = piece.find(bytes.get(start..)?).map_or(usize::MAX, |at| start + at);
+            if next.is_none_or(|next| next < start) {
+                next = Some(piece.find(bytes.get(start..)?).map_or(usize::MAX, |at| start + at));
             }
-            if next < searched && valid(row) && self.is_match(strings.value(row)) {
+            let has_piece = next.is_some_and(|next| next.saturating_add(piece.needle().len()) <= searched);
+            if has_piece && valid(row) && (is_all || self.is_match(strings.value(row))) {
                 set(row);
             }
         }
@@ -172,9 +190,15 @@ impl Matcher {
     }
 }
 
-fn regex(pattern: &str, case_insensitive: bool) -> Result<Matcher> {
+/// Whether a buffer has little but the strings, and neither of the two characters beyond ASCII that are a letter of ASCII in another case.
+fn can_be_lowered(bytes: &[u8], strings: &StringViewArray) -> bool {
+    let has = |character: &str| memchr::memmem::find(bytes, character.as_bytes()).is_some();
+    bytes.len() <= 4 * strings.total_buffer_bytes_used() && !has("\u{17f}") && !has("\u{212a}")
+}
+
+fn regex(pattern: &str, case_insensitive: bool) -> Result<Regex> {
     let built = RegexBuilder::new(pattern).case_insensitive(case_insensitive).dot_matches_new_line(true).build();
-    built.map(Matcher::Regex).map_err(|e| Error::User(format!("bad regular expression '{pattern}': {e}")))
+    built.map_err(|e| Error::User(format!("bad regular expression '{pattern}': {e}")))
 }
 
 impl Pattern {
@@ -321,13 +345,14 @@ mod tests {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             (state >> 33) % n
         };
-        let like = Language::Like { escape: None, case_insensitive: false };
-        for pattern in ["%ab%", "%aba%b%", "a%bb%a", "%a%bab%", "%b%a", "b%"] {
-            let matcher = Matcher::new(pattern, like).unwrap();
-            for _ in 0..200 {
+        let patterns = ["%ab%", "%aba%b%", "a%bb%a", "%a%bab%", "%b%a", "b%", "%AbaBb%", "%K%", "%a_éB%", "%a\\b%"];
+        for (pattern, case_insensitive) in patterns.into_iter().flat_map(|pattern| [(pattern, false), (pattern, true)]) {
+            let matcher = Matcher::new(pattern, Language::Like { escape: None, case_insensitive }).unwrap();
+            for round in 0..200 {
+                let letters = &['a', 'b', 'A', 'B', 'É', '\u{212a}'][..2 + round % 5];
                 let text = |random: &mut dyn FnMut(u64) -> u64| -> String {
                     let length = random(24);
-                    (0..length).map(|_| if random(2) == 0 { 'a' } else { 'b' }).collect()
+                    (0..length).map(|_| letters[random(letters.len() as u64) as usize]).collect()
                 };
                 let texts: Vec<Option<String>> = (0..random(70)).map(|_| (random(6) > 0).then(|| text(&mut random))).collect();
                 let strings = StringViewArray::from_iter(texts.iter().map(Option::as_deref));

@@ -48,7 +48,15 @@ impl ByGroup {
         let keys = &self.columns[self.columns.len() - call.order.len()..];
         let keys = one_row::order_keys(call, keys, self.rows.len(), cancel)?;
         let mut rows: Vec<Prefixed> = self.rows.iter().map(|row| keys.prefixed(*row)).collect();
-        sort_parts(&self.starts, &mut rows, &|a, b| keys.compare(a, b), cancel)?;
+        if let (F::PercentileDisc, Some(Value::Float(share))) = (call.function, &call.constant) {
+            // One place of each group is read: selection puts the right row there.
+            for [start, end] in self.starts.array_windows().filter(|[start, end]| start < end) {
+                cancel.check()?;
+                rows[*start..*end].select_nth_unstable_by(place_of(*share, end - start), |a, b| keys.compare(a, b));
+            }
+        } else {
+            sort_parts(&self.starts, &mut rows, &|a, b| keys.compare(a, b), cancel)?;
+        }
         self.rows = rows.into_iter().map(|(_, row)| row).collect();
         Ok(())
     }
@@ -89,10 +97,7 @@ impl ByGroup {
             let rows = self.of(group);
             match (call.function, &call.constant) {
                 (F::FirstValue | F::Mode, _) => rows.first().copied(),
-                // Up to the last row before the place, less than the share is there.
-                (F::PercentileDisc, Some(Value::Float(p))) => {
-                    rows.get(((p * rows.len() as f64).ceil() as usize).saturating_sub(1)).copied()
-                }
+                (F::PercentileDisc, Some(Value::Float(share))) => rows.get(place_of(*share, rows.len())).copied(),
                 (F::PercentileDisc, _) => None,
                 _ => rows.last().copied(),
             }
@@ -111,6 +116,11 @@ impl ByGroup {
         };
         as_type(Arc::new((0..self.groups()).map(one).collect::<Float64Array>()), call.ty)
     }
+}
+
+/// The place of a discrete percentile among rows in order: up to the last row before it, less than the share is there.
+pub(crate) fn place_of(share: f64, rows: usize) -> usize {
+    ((share * rows as f64).ceil() as usize).min(rows).saturating_sub(1)
 }
 
 /// A product, a skewness or a kurtosis.

@@ -47,6 +47,8 @@ pub(crate) struct CallPlan {
     /// With DISTINCT: the list that feeds its slots at the end, and the slot with the rows of partial states.
     pub(crate) list: Option<(usize, usize)>,
     pub(crate) order: Vec<SortOptions>,
+    /// Whether its order is that of its values, ascending.
+    pub(crate) by_value: bool,
     /// The percentile or the separator.
     pub(crate) constant: Option<Value>,
 }
@@ -192,7 +194,17 @@ impl<'a> Builder<'a> {
                 slots.push(self.slot(kind.clone(), &args, filter)?);
             }
         }
-        self.calls.calls.push(CallPlan { function: call.function, ty: call.ty, arg_types, slots, list, order, constant });
+        let by_value = matches!(order_by, [key] if !key.descending && args.first() == Some(&key.expr));
+        self.calls.calls.push(CallPlan {
+            function: call.function,
+            ty: call.ty,
+            arg_types,
+            slots,
+            list,
+            order,
+            by_value,
+            constant,
+        });
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use stoa_plan::{AggregateFunction as F, DataType};
 use super::by_group::ByGroup;
 use super::calls::CallPlan;
 use super::moments::Moments;
-use super::percentiles::percentiles;
+use super::percentiles::{discrete, percentiles};
 use super::slot::Slot;
 use crate::batch::canonical;
 use crate::expression::{bounds, from_i64, from_i128};
@@ -55,6 +55,7 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
         (_, [Slot::Sketch(sketches)]) => from_i64((0..groups).map(|g| sketches.estimate(g) as i64).collect(), None, ty),
         (_, [Slot::Pick(picked)]) => as_type(picked.values()?, ty),
         (F::StringAgg, [Slot::Collect(rows)]) => ByGroup::new(call, rows, groups, cancel)?.strings(call, cancel),
+        (F::PercentileDisc, [Slot::Collect(rows)]) if let Some(values) = discrete(call, rows, groups, cancel)? => Ok(values),
         (F::FirstValue | F::LastValue | F::PercentileDisc | F::Mode, [Slot::Collect(rows)]) => {
             ByGroup::new(call, rows, groups, cancel)?.picked(call)
         }

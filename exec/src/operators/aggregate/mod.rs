@@ -48,7 +48,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, UInt32Array, new_null_array};
 use stoa_plan::{Aggregate, AggregateFunction, DataType, Expr, Field, Phase};
 
-pub(crate) use by_group::{grouped, longest_run, of_values};
+pub(crate) use by_group::{grouped, longest_run, of_values, place_of};
 use calls::{Builder, Calls};
 pub(crate) use calls::{constant_argument, for_function};
 use distinct::DistinctList;

@@ -7,10 +7,12 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array};
+use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::Float64Type;
 use rayon::prelude::*;
 use stoa_plan::{AggregateFunction as F, DataType, Value};
 
+use super::by_group::place_of;
 use super::calls::CallPlan;
 use super::finish::{as_type, integers};
 use super::rows::Collected;
@@ -24,26 +26,46 @@ pub(super) fn percentiles(call: &CallPlan, rows: &Collected, groups: usize, canc
         Some(_) => return Ok(arrow::array::new_null_array(&call.ty.to_arrow(), groups)),
         None => 0.5,
     };
-    if call.arg_types[0] == DataType::Float64 {
-        let values = ByGroup::new(rows, groups, cancel, |chunk| Ok(chunk.as_primitive::<Float64Type>().values().clone()))?;
-        return between_floats(call.ty, values.neighbours(p, f64::total_cmp, cancel)?);
+    let from = call.arg_types[0];
+    if from == DataType::Float64 {
+        let values = ByGroup::new(rows, groups, cancel, floats)?;
+        return between_floats(call.ty, values.each(cancel, |all| between(all, p, f64::total_cmp))?);
     }
-    if bounds::of_type(call.arg_types[0]).is_some_and(bounds::fits_i64) {
-        let read = |chunk: &ArrayRef| Ok(Ints::<i64>::of(&Evaluated::Array(chunk.clone()))?.slice().unwrap_or_default().to_vec());
-        return between_exact(
-            call.function,
-            call.arg_types[0],
-            call.ty,
-            ByGroup::new(rows, groups, cancel, read)?.neighbours(p, i64::cmp, cancel)?,
-        );
+    if bounds::of_type(from).is_some_and(bounds::fits_i64) {
+        let values = ByGroup::new(rows, groups, cancel, narrow)?;
+        return between_exact(call.function, from, call.ty, values.each(cancel, |all| between(all, p, i64::cmp))?);
     }
     let read = |chunk: &ArrayRef| Ok(Ints::<i128>::of(&Evaluated::Array(chunk.clone()))?.slice().unwrap_or_default().to_vec());
-    between_exact(
-        call.function,
-        call.arg_types[0],
-        call.ty,
-        ByGroup::new(rows, groups, cancel, read)?.neighbours(p, i128::cmp, cancel)?,
-    )
+    let values = ByGroup::new(rows, groups, cancel, read)?;
+    between_exact(call.function, from, call.ty, values.each(cancel, |all| between(all, p, i128::cmp))?)
+}
+
+/// The discrete percentile of every group, if it is one of numbers of 64 bits in their own order.
+pub(super) fn discrete(call: &CallPlan, rows: &Collected, groups: usize, cancel: &CancelToken) -> Result<Option<ArrayRef>> {
+    let (Some(Value::Float(share)), true) = (&call.constant, call.by_value) else { return Ok(None) };
+    let from = call.arg_types[0];
+    if from == DataType::Float64 {
+        let found = ByGroup::new(rows, groups, cancel, floats)?.each(cancel, |all| at_share(all, *share, f64::total_cmp))?;
+        return as_type(Arc::new(Float64Array::from(found)), call.ty).map(Some);
+    }
+    if !from.is_numeric() || !bounds::of_type(from).is_some_and(bounds::fits_i64) {
+        return Ok(None);
+    }
+    let values = ByGroup::new(rows, groups, cancel, narrow)?;
+    let found = values.each(cancel, |all| at_share(all, *share, i64::cmp).map(i128::from))?;
+    integers(found, from, call.ty, call.function).map(Some)
+}
+
+fn at_share<T: Copy>(all: &mut [T], share: f64, compare: impl Fn(&T, &T) -> Ordering) -> Option<T> {
+    (!all.is_empty()).then(|| *all.select_nth_unstable_by(place_of(share, all.len()), compare).1)
+}
+
+fn floats(chunk: &ArrayRef) -> Result<ScalarBuffer<f64>> {
+    Ok(chunk.as_primitive::<Float64Type>().values().clone())
+}
+
+fn narrow(chunk: &ArrayRef) -> Result<Vec<i64>> {
+    Ok(Ints::<i64>::of(&Evaluated::Array(chunk.clone()))?.slice().unwrap_or_default().to_vec())
 }
 
 /// The percentiles of DOUBLEs, from their neighbours.
@@ -110,12 +132,8 @@ impl<T: Copy + Default + Send> ByGroup<T> {
         Ok(ByGroup { values, starts })
     }
 
-    fn neighbours(
-        mut self,
-        p: f64,
-        compare: impl Fn(&T, &T) -> Ordering + Copy + Sync,
-        cancel: &CancelToken,
-    ) -> Result<Vec<Neighbours<T>>> {
+    /// What `find` makes of the values of each group.
+    fn each<R: Send>(mut self, cancel: &CancelToken, find: impl Fn(&mut [T]) -> R + Sync) -> Result<Vec<R>> {
         let mut groups = Vec::with_capacity(self.starts.len());
         let mut rest = &mut self.values[..];
         for ends in self.starts.windows(2) {
@@ -125,7 +143,7 @@ impl<T: Copy + Default + Send> ByGroup<T> {
         }
         let one = |group: &mut [T]| {
             cancel.check()?;
-            Ok(between(group, p, compare))
+            Ok(find(group))
         };
         groups.into_par_iter().map(one).collect()
     }

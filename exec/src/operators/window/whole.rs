@@ -13,7 +13,7 @@ use super::frames::Frames;
 use super::{Call, Sorted, column as boxed};
 use crate::Result;
 use crate::batch::columns::gather;
-use crate::operators::aggregate::{as_type, longest_run, of_values};
+use crate::operators::aggregate::{as_type, longest_run, of_values, place_of};
 
 /// A result for each row, of the valid rows in its frame.
 fn each<T: Copy>(
@@ -67,7 +67,7 @@ pub(super) fn column(
         rows.sort_by(|a, b| compare(*a as usize, *b as usize));
         match (function, &call.constant) {
             (F::Mode, _) => longest_run(rows, |a, b| compare(a as usize, b as usize).is_eq()),
-            (_, Some(Value::Float(share))) => rows.get(((share * rows.len() as f64).ceil() as usize).saturating_sub(1)).copied(),
+            (_, Some(Value::Float(share))) => rows.get(place_of(*share, rows.len())).copied(),
             _ => None,
         }
     })?;
