@@ -90,6 +90,12 @@ impl ColumnDef {
         self.ty == DataType::Utf8View && self.sql_type.eq_ignore_ascii_case("UUID")
     }
 
+    /// Whether its strings are INTERVALs, which the layers above check and read.
+    #[must_use]
+    pub fn is_interval(&self) -> bool {
+        self.ty == DataType::Utf8View && self.sql_type.eq_ignore_ascii_case("INTERVAL")
+    }
+
     /// The strings that an ENUM has; `None` for other types.
     #[must_use]
     pub fn choices(&self) -> Option<Vec<String>> {

@@ -4,9 +4,11 @@ mod digest;
 mod encoding;
 
 use std::fmt::Write;
+use std::net::Ipv4Addr;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arrow::array::ArrayRef;
-use arrow::datatypes::Int64Type;
+use arrow::datatypes::{Int64Type, UInt64Type};
 use rand::Rng;
 use stoa_plan::functions::HashFunction;
 
@@ -29,6 +31,7 @@ pub(crate) fn evaluate(function: HashFunction, arguments: &Arguments<'_>) -> Res
             let values = arguments.bytes(0);
             arguments.compute::<Int64Type>(|row| crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32IsoHdlc, values.at(row)) as i64)
         }
+        H::Hash => hash(arguments),
         H::Encode => encoding::encode(arguments),
         H::Decode => encoding::decode(arguments),
         H::Hex => encoding::hex(arguments),
@@ -40,7 +43,17 @@ pub(crate) fn evaluate(function: HashFunction, arguments: &Arguments<'_>) -> Res
         H::UrlEncode => encoding::url_encode(arguments),
         H::UrlDecode => encoding::url_decode(arguments),
         H::Convert => encoding::convert(arguments),
-        H::Uuid => uuid(arguments),
+        H::AddressNumber => {
+            let texts = arguments.texts(0);
+            arguments.compute_some::<Int64Type>(|row| Ok(texts.at(row).parse::<Ipv4Addr>().ok().map(|ip| ip.to_bits().into())))
+        }
+        H::AddressText => {
+            let numbers = arguments.values::<Int64Type>(0);
+            let written = |ip: u32, out: &mut String| write!(out, "{}", Ipv4Addr::from_bits(ip)).is_ok();
+            arguments.write_some_texts(|row, out| Ok(u32::try_from(numbers.at(row)).is_ok_and(|ip| written(ip, out))))
+        }
+        H::Uuid => uuid(arguments, None),
+        H::TimeUuid => uuid(arguments, SystemTime::now().duration_since(UNIX_EPOCH).ok()),
     }
 }
 
@@ -53,11 +66,34 @@ fn integers(arguments: &Arguments<'_>, write: fn(i64, &mut String) -> std::fmt::
     })
 }
 
-/// UUIDs of version 4 (RFC 9562).
-fn uuid(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+/// The bytes of the values, eight at a time, through the finalizer of SplitMix64. Stored samples depend on it: it never changes.
+fn hash(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let mix = |state: u64, word: u64| {
+        let x = (state ^ word).wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let x = (x ^ x >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let x = (x ^ x >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        x ^ x >> 31
+    };
+    let word = |bytes: &[u8]| bytes.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
+    let mut states = vec![0; arguments.rows];
+    for at in 0..arguments.len() {
+        let values = arguments.bytes(at);
+        for (row, state) in states.iter_mut().enumerate() {
+            *state = match arguments.is_present(at, row).then(|| values.at(row)) {
+                Some(bytes) => bytes.chunks(8).map(word).fold(mix(*state, bytes.len() as u64), mix),
+                None => mix(*state, u64::MAX),
+            };
+        }
+    }
+    arguments.compute::<UInt64Type>(|row| states[row])
+}
+
+/// UUIDs of version 4, or with a time since 1970 of version 7 (RFC 9562).
+fn uuid(arguments: &Arguments<'_>, time: Option<Duration>) -> Result<ArrayRef> {
     let mut random = rand::rng();
+    let (free, fixed) = time.map_or((u128::MAX, 0x4000 << 64), |time| (u128::MAX >> 48, time.as_millis() << 80 | 0x7000 << 64));
     arguments.write_texts(|_, text| {
-        let bits = (random.random::<u128>() & !(0xF000 << 64 | 0xC000 << 48)) | 0x4000 << 64 | 0x8000 << 48;
+        let bits = (random.random::<u128>() & free & !(0xF000 << 64 | 0xC000 << 48)) | fixed | 0x8000 << 48;
         let part = |from: u32, digits: u32| (bits >> from) & ((1 << (4 * digits)) - 1);
         let (a, b, c, d, e) = (part(96, 8), part(80, 4), part(64, 4), part(48, 4), part(0, 12));
         let _ = write!(text, "{a:08x}-{b:04x}-{c:04x}-{d:04x}-{e:012x}");

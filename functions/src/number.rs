@@ -54,6 +54,9 @@ pub(crate) fn evaluate(function: NumberFunction, arguments: &Arguments<'_>) -> R
         N::Gcd => integer::pairs(arguments, "gcd", integer::gcd),
         N::Lcm => integer::pairs(arguments, "lcm", integer::lcm),
         N::Factorial => integer::factorial(arguments),
+        N::Gamma => singles(arguments, libm::tgamma),
+        N::LogGamma => singles(arguments, libm::lgamma),
+        N::Erf => singles(arguments, libm::erf),
         N::BitCount => {
             let numbers = arguments.values::<Int64Type>(0);
             arguments.compute::<Int64Type>(|row| i64::from(numbers.at(row).count_ones()))

@@ -12,22 +12,27 @@ use crate::{Result, Zone, digits, json, refused_for, text, time, zone};
 pub const SEVERAL_ROWS: &str = "a subquery that is used as a value returned more than one row";
 
 pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let expanded = arguments.expanded()?;
+    let expanded = || arguments.expanded();
     match function {
-        OperatorFunction::IntervalTimes => time::interval_times(&expanded),
-        OperatorFunction::RoundTime => time::round(&expanded),
+        OperatorFunction::IntervalTimes => time::interval_times(&expanded()?),
+        OperatorFunction::RoundTime => time::round(&expanded()?),
         OperatorFunction::LeftBytes => left_bytes(arguments),
-        OperatorFunction::NumberKey => digits::keys(&expanded),
+        OperatorFunction::NumberKey => digits::keys(&expanded()?),
         OperatorFunction::JsonNumberKey => json::number_keys(arguments),
-        OperatorFunction::KnownJson => Ok(expanded[0].clone()),
+        OperatorFunction::KnownJson => Ok(expanded()?.swap_remove(0)),
         OperatorFunction::ClockOf => zone::turned(arguments, Zone::clock),
         OperatorFunction::InstantOf => zone::turned(arguments, Zone::instant),
         OperatorFunction::ReadInstant => zone::read(arguments),
         OperatorFunction::NumberAsText => text::number_as_text(arguments),
         OperatorFunction::UuidOf => uuid_of(arguments),
-        OperatorFunction::SecondsPart => time::seconds_part(&expanded),
+        OperatorFunction::SecondsPart => time::seconds_part(&expanded()?),
         OperatorFunction::YearsPart => time::years_part(arguments),
-        OperatorFunction::SingleRow => single_row(arguments, &expanded),
+        OperatorFunction::SplitElement => text::split_element(arguments),
+        OperatorFunction::HasElement => json::has_element(arguments),
+        OperatorFunction::ExtremeElement => json::extreme_element(arguments),
+        OperatorFunction::ZippedRows => json::zipped(arguments, true),
+        OperatorFunction::SeriesArray => json::series(arguments),
+        OperatorFunction::SingleRow => single_row(arguments, &expanded()?),
     }
 }
 

@@ -1,6 +1,8 @@
 //! Functions of texts. Positions count characters from 1; a text of ASCII alone is cut by bytes.
 
+mod accents;
 mod case;
+mod distance;
 mod find;
 mod format;
 mod join;
@@ -15,6 +17,7 @@ use stoa_plan::functions::TextFunction;
 use crate::arguments::Arguments;
 use crate::{Result, refused};
 
+pub(crate) use parts::split_element;
 pub use picture::digits_behind_point;
 pub(crate) use picture::written as number_as_text;
 
@@ -59,7 +62,15 @@ pub(crate) fn evaluate(function: TextFunction, arguments: &Arguments<'_>) -> Res
         TextFunction::FindInSet => find::in_set(arguments),
         TextFunction::Ascii => measure(arguments, |text| text.chars().next().map_or(0, |first| first as usize)),
         TextFunction::Chr => chr(arguments),
-        TextFunction::Levenshtein => levenshtein(arguments),
+        TextFunction::StripAccents => accents::stripped(arguments),
+        TextFunction::Normalize => accents::composed(arguments),
+        TextFunction::RegexpEscape => replace::regexp_escape(arguments),
+        TextFunction::Levenshtein => distance::edits(arguments, strsim::levenshtein),
+        TextFunction::DamerauLevenshtein => distance::edits(arguments, strsim::damerau_levenshtein),
+        TextFunction::Hamming => distance::hamming(arguments),
+        TextFunction::Jaro => distance::similarity(arguments, strsim::jaro),
+        TextFunction::JaroWinkler => distance::similarity(arguments, strsim::jaro_winkler),
+        TextFunction::Jaccard => distance::jaccard(arguments),
         TextFunction::Soundex => case::soundex(arguments),
         TextFunction::Compare => {
             let (texts, others) = (arguments.texts(0), arguments.texts(1));
@@ -107,14 +118,6 @@ fn chr(arguments: &Arguments<'_>) -> Result<ArrayRef> {
             None => return refused(format!("chr: {number} is not the number of a character")),
         }
         Ok(())
-    })
-}
-
-fn levenshtein(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (texts, others) = (arguments.texts(0), arguments.texts(1));
-    arguments.compute::<Int32Type>(|row| match arguments.is_valid(row) {
-        true => strsim::levenshtein(texts.at(row), others.at(row)) as i32,
-        false => 0,
     })
 }
 

@@ -128,12 +128,23 @@ pub struct TableColumn {
     pub expression: Option<String>,
     /// Whether it is JSON that was declared as an array, whose elements are numbered from 1.
     pub array: bool,
+    /// Whether its texts are INTERVALs: queries read them as these.
+    pub interval: bool,
 }
 
 impl TableColumn {
     /// A column without a default.
     #[must_use]
     pub fn plain(name: &str, ty: DataType, nullable: bool) -> TableColumn {
-        TableColumn { name: name.to_owned(), ty, nullable, default: None, filled: false, expression: None, array: false }
+        TableColumn {
+            name: name.to_owned(),
+            ty,
+            nullable,
+            default: None,
+            filled: false,
+            expression: None,
+            array: false,
+            interval: false,
+        }
     }
 }

@@ -29,6 +29,7 @@ mod parse;
 mod pivots;
 mod prepared;
 mod respelled;
+mod samples;
 mod schemas;
 mod shape;
 mod statement;

@@ -10,7 +10,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
 use crate::dialect::{Dialect, StoaGrammar};
 use crate::parse::change::part_assignments;
-use crate::{SqlError, aliases, asof, exclusions, from_first, json_keys, lambdas, pivots, respelled, summaries};
+use crate::{SqlError, aliases, asof, exclusions, from_first, json_keys, lambdas, pivots, respelled, samples, summaries};
 
 static GRAMMAR: StoaGrammar = StoaGrammar;
 
@@ -87,7 +87,7 @@ pub(crate) fn tokenize_as(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSp
     let tokens = Tokenizer::new(&GRAMMAR, sql).tokenize_with_location().map_err(|e| SqlError::at(e.message, e.location))?;
     let tokens = dialect.read(tokens);
     check_chains(&tokens)?;
-    let tokens = lambdas::as_arrows(respelled::respelled(json_keys::as_names(tokens)));
+    let tokens = lambdas::as_arrows(respelled::respelled(json_keys::as_names(samples::of_tables(tokens))));
     Ok(asof::with_conditions(from_first::with_lists(summaries::as_queries(pivots::as_queries(tokens)))))
 }
 

@@ -283,15 +283,15 @@ impl Altered<'_> {
             let way_out = "DROP it, and ADD it with the other type";
             return Err(Error::Invalid(format!("generated column '{}' cannot change its type: {way_out}", column.name)));
         }
-        let new = ColumnDef { ty: to.ty.to_arrow(), sql_type: to.sql_type.to_owned(), ..column.clone() };
+        let new = ColumnDef { ty: ddl::stored_type(to.ty), sql_type: to.sql_type.to_owned(), ..column.clone() };
         let wider = match (column.max_length(), new.max_length()) {
             (_, None) => true,
             (Some(before), Some(after)) => after >= before,
             (None, Some(_)) => false,
         };
         let finer = new.second_digits().is_none_or(|digits| column.second_digits().is_some_and(|before| before <= digits));
-        let form = |column: &ColumnDef| (column.is_json(), column.is_uuid(), column.choices());
-        let is_free = form(&new) == (false, false, None);
+        let form = |column: &ColumnDef| (column.is_json(), column.is_uuid(), column.is_interval(), column.choices());
+        let is_free = form(&new) == (false, false, false, None);
         let valid = (is_free || form(column) == form(&new)) && column.is_instant() == new.is_instant();
         if new.ty == column.ty && wider && finer && valid && to.using.is_none() {
             let computed = def.computed(ordinal).cloned();

@@ -207,13 +207,25 @@ pub(super) fn computed(column: &stoa_sql::ColumnDef) -> Option<Computed> {
 pub(super) fn default_value(column: &stoa_sql::ColumnDef) -> Result<Option<ArrayRef>> {
     let Some(value) = &column.default else { return Ok(None) };
     let value = stoa_exec::literal(&Literal { ty: column.ty, value: value.clone() })?;
-    Ok(Some(arrow::compute::cast(&value, &column.ty.to_arrow()).map_err(stoa_exec::Error::from)?))
+    Ok(Some(as_stored(&value, column.ty)?))
+}
+
+/// The type in which storage keeps the values of a type: INTERVALs are texts there.
+pub(super) fn stored_type(ty: DataType) -> arrow::datatypes::DataType {
+    if ty == DataType::Interval { DataType::Utf8 } else { ty }.to_arrow()
+}
+
+/// Values of a type as storage keeps them.
+pub(super) fn as_stored(values: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
+    let cast = |values: &ArrayRef, ty| arrow::compute::cast(values, &ty).map_err(stoa_exec::Error::from);
+    let values = if ty == DataType::Interval { &cast(values, arrow::datatypes::DataType::Utf8)? } else { values };
+    Ok(cast(values, stored_type(ty))?)
 }
 
 pub(super) fn column_def(c: &stoa_sql::ColumnDef) -> ColumnDef {
     ColumnDef {
         name: c.name.clone(),
-        ty: c.ty.to_arrow(),
+        ty: stored_type(c.ty),
         nullable: c.nullable,
         bitmap_index: match c.bitmap_index {
             stoa_sql::BitmapIndex::Auto => BitmapIndex::Auto,

@@ -60,6 +60,10 @@ fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
             def.ordinal(name).map(|ordinal| ordinal as u32).ok_or_else(missing)
         };
         let columns = key.columns.iter().map(ordinal).collect::<Result<Vec<u32>>>()?;
+        if let Some(column) = columns.iter().map(|at| &def.columns[*at as usize]).find(|column| column.is_interval()) {
+            let why = "which cannot be part of a key: one value has several texts";
+            return Err(Error::Invalid(format!("'{}' is INTERVAL, {why}", column.name)));
+        }
         let name = if key.name.is_empty() { key.columns.join("_") } else { key.name.clone() };
         if keyed.unique_keys.iter().any(|other| other.name.eq_ignore_ascii_case(&name)) {
             return Err(Error::Invalid(format!("table '{}' has a key '{name}' already", def.name)));

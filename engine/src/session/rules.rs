@@ -1,4 +1,5 @@
-//! The rules of a table, kept by the rows that a statement writes: defaults that are computed, generated columns, CHECK.
+//! The rules of a table, kept by the rows that a statement writes: defaults that are computed, generated columns, CHECK, and that the
+//! texts of an INTERVAL column are INTERVALs.
 //!
 //! All of them are one projection over the rows, which are in memory. Columns of the Arrow type Null are those that the statement gives no
 //! values for: they get their defaults.
@@ -10,7 +11,7 @@ use arrow::compute::{SortOptions, sort_to_indices, take};
 use arrow::datatypes::DataType;
 use arrow::util::display::array_value_to_string;
 use parking_lot::Mutex;
-use stoa_columnstore::{Check, Computed, RowNames, TableDef, conform};
+use stoa_columnstore::{Check, ColumnDef, Computed, RowNames, TableDef, conform};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::functions::Volatility;
@@ -18,6 +19,7 @@ use stoa_plan::{Expr, Node, Plan, Query};
 use stoa_sql::TableInfo;
 
 use super::returning::rows_table;
+use super::view::column_type;
 use super::{Session, ddl, numbers, table_info};
 use crate::{Error, Result};
 
@@ -38,7 +40,7 @@ pub(super) struct Rules {
 impl Rules {
     /// Those of a table; `None` if it has none.
     pub fn of(def: &TableDef) -> Option<Rules> {
-        def.has_rules().then(|| {
+        (def.has_rules() || has_intervals(def)).then(|| {
             let mut loose = def.clone();
             for (ordinal, column) in loose.columns.iter_mut().enumerate() {
                 column.nullable |= def.computed(ordinal).is_some();
@@ -183,7 +185,7 @@ impl Rules {
     /// The query that computes and checks: first defaults, then generated columns, then conditions. `None` if there is nothing to do.
     fn projection<'a>(&'a self, missing: &[bool]) -> Option<String> {
         let mut from = format!("{} AS {}", quoted(stoa_sql::CHANGED), quoted(&self.def.name));
-        let mut changed = !self.def.checks.is_empty();
+        let mut changed = !self.def.checks.is_empty() || has_intervals(&self.def);
         let default = |ordinal: usize| match self.def.computed(ordinal) {
             Some(Computed::Default(text)) if missing[ordinal] => Some(text),
             _ => None,
@@ -200,7 +202,11 @@ impl Rules {
                 changed = true;
             }
         }
-        let mut items = self.columns(&|_| None);
+        let mut items = quoted(ROW);
+        for column in &self.def.columns {
+            let name = quoted(&column.name);
+            items.push_str(&if column.is_interval() { format!(", CAST({name} AS TEXT) AS {name}") } else { format!(", {name}") });
+        }
         for (at, check) in self.def.checks.iter().enumerate() {
             items.push_str(&format!(", ({}) IS NOT FALSE AS {}", check.condition, quoted(&format!("$check {at}"))));
         }
@@ -222,7 +228,7 @@ impl Rules {
 
     /// An expression as a value of a column; its declared length is checked when the row is written.
     fn cast(&self, ordinal: usize, text: &str) -> String {
-        format!("CAST(({text}) AS {})", ddl::sql_type_name(self.info.columns[ordinal].ty))
+        format!("CAST(({text}) AS {})", ddl::sql_type_name(column_type(&self.def.columns[ordinal])))
     }
 
     fn plan(&self, session: &Session, text: String) -> Result<Arc<Query>> {
@@ -326,6 +332,10 @@ pub(super) fn broken(def: &TableDef, check: &Check, columns: &[ArrayRef], row: u
     Error::Known(Cause::FailedCheck, what)
 }
 
+fn has_intervals(def: &TableDef) -> bool {
+    def.columns.iter().any(ColumnDef::is_interval)
+}
+
 /// The columns of an INSERT that it does not name, as those without values.
 fn without_missing(def: &TableDef, named: &[String], rows: &RecordBatch) -> Result<RecordBatch> {
     let is_named = |name: &str| named.is_empty() || named.iter().any(|other| other.eq_ignore_ascii_case(name));
@@ -354,7 +364,8 @@ pub(super) fn first_value(session: &Session, column: &stoa_sql::ColumnDef, expre
     }
     let rows = session.store.execute(&session.physical(query)?, &CancelToken::default())?;
     let value = rows.batches.iter().find(|rows| rows.num_rows() == 1).map(|rows| rows.column(0).clone());
-    value.map(Some).ok_or_else(|| Error::Invalid(format!("the DEFAULT of column '{}' has no value", column.name)))
+    let value = value.ok_or_else(|| Error::Invalid(format!("the DEFAULT of column '{}' has no value", column.name)))?;
+    ddl::as_stored(&value, column.ty).map(Some)
 }
 
 /// The error of a statement that writes a generated column.

@@ -23,6 +23,9 @@ pub(crate) fn column_type(column: &ColumnDef) -> DataType {
     if column.is_uuid() {
         return DataType::Uuid;
     }
+    if column.is_interval() {
+        return DataType::Interval;
+    }
     if column.is_instant() {
         return DataType::Instant;
     }
@@ -34,7 +37,7 @@ pub(crate) fn column_type(column: &ColumnDef) -> DataType {
 pub(super) fn table_info(def: &TableDef) -> TableInfo {
     let columns = def.columns.iter().enumerate().map(|(i, c)| TableColumn {
         name: c.name.clone(),
-        ty: column_type(c),
+        ty: if c.is_interval() { DataType::Utf8 } else { column_type(c) },
         nullable: c.nullable,
         default: def.default_value(i).ok().flatten(),
         filled: def.computed(i).is_some(),
@@ -43,6 +46,7 @@ pub(super) fn table_info(def: &TableDef) -> TableInfo {
             _ => None,
         },
         array: c.is_array(),
+        interval: c.is_interval(),
     });
     let without_nulls =
         |key: &&UniqueKey| key.columns.iter().all(|at| def.columns.get(*at as usize).is_some_and(|c| !c.nullable));

@@ -1,15 +1,21 @@
 //! Arrays of single values: texts in parts and together again, places of values.
 
-use arrow::array::ArrayRef;
+use std::fmt::Write;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, BooleanArray};
 use arrow::datatypes::Int64Type;
 use stoa_plan::functions::JsonFunction;
 
-use super::order;
 use super::scan::{Kind, Value, quote};
 use super::valid::special;
-use crate::Result;
+use super::{elements_of, json_at, order};
 use crate::arguments::Arguments;
 use crate::digits::Number;
+use crate::{Result, refused};
+
+/// The most numbers of a series that becomes an array.
+const LONGEST_SERIES: i128 = 10_000_000;
 
 /// Appends an array of texts, of which some may be null.
 pub(crate) fn write_array<'a>(elements: impl Iterator<Item = Option<&'a str>>, out: &mut String) {
@@ -72,22 +78,30 @@ pub(super) fn join(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 pub(super) fn position(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (arrays, values, mut number) = (arguments.texts(0), arguments.texts(1), Number::default());
-    let (mut wanted, mut own) = (String::new(), String::new());
+    let (arrays, values) = (arguments.texts(0), arguments.texts(1));
     arguments.compute_some::<Int64Type>(|row| {
-        wanted.clear();
-        order::normal(Value::of(values.at(row)), &mut number, &mut wanted);
-        let place = Value::of(arrays.at(row)).elements().position(|element| {
-            own.clear();
-            order::normal(element, &mut number, &mut own);
-            own == wanted
-        });
+        let place = Value::of(arrays.at(row)).elements().position(order::equals(Value::of(values.at(row))));
         Ok(place.map(|place| place as i64 + 1))
     })
 }
 
+/// A single value is an array of itself.
+pub(crate) fn has_element(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let (arrays, values, unknown) = (arguments.texts(0), arguments.texts(1), arguments.values::<Int64Type>(2));
+    let has = |row: usize| {
+        let (array, mut is_wanted) = (Value::of(arrays.at(row)), order::equals(Value::of(values.at(row))));
+        if array.kind() != Kind::Array {
+            return Some(is_wanted(array));
+        }
+        let mut has_null = false;
+        let found = array.elements().inspect(|element| has_null |= element.kind() == Kind::Null).any(is_wanted);
+        (found || !has_null || unknown.at(row) == 0).then_some(found)
+    };
+    Ok(Arc::new((0..arguments.rows).map(|row| arguments.is_valid(row).then(|| has(row))?).collect::<BooleanArray>()))
+}
+
 /// Writes an array of documents.
-fn write<'a>(elements: impl IntoIterator<Item = &'a str>, out: &mut String) {
+pub(super) fn write<'a>(elements: impl IntoIterator<Item = &'a str>, out: &mut String) {
     out.push('[');
     for (at, element) in elements.into_iter().enumerate() {
         out.push_str(if at > 0 { "," } else { "" });
@@ -141,18 +155,68 @@ pub(super) fn slice(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 /// The array without the elements that equal a value, or with another one in their place.
 pub(super) fn exchange(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (arrays, values, mut number) = (arguments.texts(0), arguments.texts(1), Number::default());
+    let (arrays, values) = (arguments.texts(0), arguments.texts(1));
     let new = (arguments.len() > 2).then(|| arguments.texts(2));
-    let (mut wanted, mut own) = (String::new(), String::new());
     arguments.write_texts(|row, out| {
-        wanted.clear();
-        order::normal(Value::of(values.at(row)), &mut number, &mut wanted);
-        let kept = Value::of(arrays.at(row)).elements().filter_map(|element| {
-            own.clear();
-            order::normal(element, &mut number, &mut own);
-            if own == wanted { new.map(|new| new.at(row)) } else { Some(element.text()) }
-        });
+        let mut is_wanted = order::equals(Value::of(values.at(row)));
+        let kept = Value::of(arrays.at(row))
+            .elements()
+            .filter_map(|element| if is_wanted(element) { new.map(|new| new.at(row)) } else { Some(element.text()) });
         write(kept, out);
+        Ok(())
+    })
+}
+
+/// The elements of several arrays, place by place: as arrays, or as `objects` without the keys of arrays that have ended.
+pub(crate) fn zipped(arguments: &Arguments<'_>, objects: bool) -> Result<ArrayRef> {
+    let (mut arrays, mut elements) = (Vec::new(), Vec::new());
+    arguments.write_texts(|row, out| {
+        arrays.clear();
+        for at in 0..arguments.len() {
+            arrays.push(elements_of(json_at(arguments, at, row))?);
+        }
+        out.push('[');
+        for place in 0usize.. {
+            elements.clear();
+            elements.extend(arrays.iter_mut().map(|array| array.next().map(Value::text)));
+            if elements.iter().all(Option::is_none) {
+                break;
+            }
+            out.push_str(if place > 0 { "," } else { "" });
+            if !objects {
+                write(elements.iter().map(|element| element.unwrap_or("null")), out);
+                continue;
+            }
+            let present = elements.iter().enumerate().filter_map(|(key, element)| Some((key, (*element)?)));
+            for (at, (key, element)) in present.enumerate() {
+                // Writing to a text does not fail.
+                let _ = write!(out, "{}\"{key}\":{element}", if at > 0 { ',' } else { '{' });
+            }
+            out.push('}');
+        }
+        out.push(']');
+        Ok(())
+    })
+}
+
+pub(crate) fn series(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let numbers = [0, 1, 2, 3].map(|at| arguments.values::<Int64Type>(at));
+    arguments.write_texts(|row, out| {
+        let [first, last, step, closed] = numbers.map(|numbers| i128::from(numbers.at(row)));
+        if step == 0 {
+            return refused("the step of a series cannot be 0");
+        }
+        let span = (last - first) * step.signum() - i128::from(closed == 0);
+        let count = if span < 0 { 0 } else { span / step.abs() + 1 };
+        if count > LONGEST_SERIES {
+            return refused(format!("a series beside other functions that give rows has at most {LONGEST_SERIES} numbers"));
+        }
+        out.push('[');
+        for at in 0..count {
+            // Writing to a text does not fail.
+            let _ = write!(out, "{}{}", if at > 0 { "," } else { "" }, first + at * step);
+        }
+        out.push(']');
         Ok(())
     })
 }

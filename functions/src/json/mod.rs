@@ -1,6 +1,7 @@
 //! Functions of JSON, which is a text that is known to be valid.
 
 mod edit;
+mod folds;
 mod lists;
 mod order;
 mod path;
@@ -18,10 +19,11 @@ use crate::digits::Number;
 use crate::results::Made;
 use crate::{Result, cast, overflow, refused, refused_for};
 use edit::Put;
-pub(crate) use lists::write_array;
+pub(crate) use folds::extreme_element;
+pub(crate) use lists::{has_element, series, write_array, zipped};
 use path::Path;
 pub use path::check_path;
-use scan::{Kind, Value, quote};
+use scan::{Elements, Kind, Value, quote};
 
 /// Characters of a text that an error shows.
 const SHOWN: usize = 60;
@@ -45,10 +47,7 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
         JsonFunction::Unquote => unquote(arguments),
         JsonFunction::Quote => {
             let texts = arguments.texts(0);
-            arguments.write_texts(|row, out| {
-                quote(texts.at(row), out);
-                Ok(())
-            })
+            written(arguments, |row, out| quote(texts.at(row), out))
         }
         JsonFunction::Array => array(arguments),
         JsonFunction::Object => object(arguments),
@@ -67,6 +66,12 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
         JsonFunction::Sorted | JsonFunction::Distinct | JsonFunction::Reversed => lists::arranged(function, arguments),
         JsonFunction::Slice => lists::slice(arguments),
         JsonFunction::Without | JsonFunction::Exchange => lists::exchange(arguments),
+        JsonFunction::Zip => zipped(arguments, false),
+        JsonFunction::Sum | JsonFunction::Average | JsonFunction::Deviation => folds::of_numbers(function, arguments),
+        JsonFunction::Histogram => folds::histogram(arguments),
+        JsonFunction::Entropy => folds::entropy(arguments),
+        JsonFunction::MostFrequent => folds::most_frequent(arguments),
+        JsonFunction::DotProduct | JsonFunction::Distance | JsonFunction::Cosine => folds::of_vectors(function, arguments),
         JsonFunction::Overlaps => {
             let (first, second) = (arguments.texts(0), arguments.texts(1));
             arguments.test(|row| Ok(order::overlaps(Value::of(first.at(row)), Value::of(second.at(row)))))
@@ -244,15 +249,17 @@ fn integers(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 fn doubles(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (mut places, texts) = (Places::new(arguments, 1)?, arguments.texts(0));
-    arguments.compute_some::<Float64Type>(|row| {
-        let Some(value) = places.value(row, texts.at(row))? else { return Ok(None) };
-        Ok(match value.kind() {
-            Kind::Number => value.text().parse().ok(),
-            Kind::String => value.string().and_then(|text| text.trim().parse().ok()).filter(|number: &f64| number.is_finite()),
-            Kind::Boolean => Some(if value.text() == "true" { 1.0 } else { 0.0 }),
-            _ => None,
-        })
-    })
+    arguments.compute_some::<Float64Type>(|row| Ok(places.value(row, texts.at(row))?.and_then(double)))
+}
+
+/// The number that a value is, or has as its text.
+fn double(value: Value<'_>) -> Option<f64> {
+    match value.kind() {
+        Kind::Number => value.text().parse().ok(),
+        Kind::String => value.string().and_then(|text| text.trim().parse().ok()).filter(|number: &f64| number.is_finite()),
+        Kind::Boolean => Some(if value.text() == "true" { 1.0 } else { 0.0 }),
+        _ => None,
+    }
 }
 
 /// Keys of the numbers that documents are; see [`crate::digits::keys`].
@@ -442,13 +449,17 @@ fn merge(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 /// # Errors
 /// If the document is neither an array nor null.
 pub fn elements(document: &str, each: &mut dyn FnMut(&str)) -> Result<()> {
+    elements_of(document)?.for_each(|element| each(element.text()));
+    Ok(())
+}
+
+/// The elements of a document that must be an array, or null.
+fn elements_of(document: &str) -> Result<Elements<'_>> {
     let value = Value::of(document);
     match value.kind() {
-        Kind::Array => value.elements().for_each(|element| each(element.text())),
-        Kind::Null => {}
-        kind => return refused(format!("elements are those of an array, not of {}", words(kind))),
+        Kind::Array | Kind::Null => Ok(value.elements()),
+        kind => refused(format!("elements are those of an array, not of {}", words(kind))),
     }
-    Ok(())
 }
 
 /// Calls `each` with `[key, value]` for each key of an object, or each number of an element of an array.

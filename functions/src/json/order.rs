@@ -93,7 +93,27 @@ pub(super) fn contains(value: Value<'_>, part: Value<'_>) -> bool {
         }),
         (Kind::Array, Kind::Array) => part.elements().all(|part| value.elements().any(|own| contains(own, part))),
         (Kind::Array, _) => value.elements().any(|own| contains(own, part)),
-        (own, other) => own == other && (value.text() == part.text() || normal_text(value) == normal_text(part)),
+        _ => equals(part)(value),
+    }
+}
+
+/// A test of whether values equal one. Most are decided by their texts as they are.
+pub(super) fn equals(wanted: Value<'_>) -> impl FnMut(Value<'_>) -> bool {
+    let (is_plain, mut normal_wanted) = (has_one_text(wanted), None);
+    move |value| {
+        let is_equal =
+            |normal_wanted: &mut Option<String>| normal_text(value) == *normal_wanted.get_or_insert_with(|| normal_text(wanted));
+        value.kind() == wanted.kind()
+            && (value.text() == wanted.text() || !(is_plain && has_one_text(value)) && is_equal(&mut normal_wanted))
+    }
+}
+
+/// Whether it is a string without escapes, or a whole number in plain digits: two of these are equal only if their texts are.
+fn has_one_text(value: Value<'_>) -> bool {
+    let text = value.text().as_bytes();
+    match value.kind() {
+        Kind::String => text.iter().all(|byte| *byte != b'\\'),
+        _ => text.iter().all(u8::is_ascii_digit),
     }
 }
 

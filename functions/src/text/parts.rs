@@ -5,6 +5,7 @@ use arrow::datatypes::Int64Type;
 
 use super::place;
 use crate::arguments::Arguments;
+use crate::results::Made;
 use crate::{Result, refused};
 
 pub(super) fn trim(arguments: &Arguments<'_>, start: bool, end: bool) -> Result<ArrayRef> {
@@ -80,18 +81,34 @@ fn before(text: &str, count: i64) -> usize {
 
 pub(super) fn split_part(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (separators, numbers) = (arguments.texts(1), arguments.values::<Int64Type>(2));
-    arguments.cut_texts(|row, text| {
-        let (separator, number) = (separators.at(row), numbers.at(row));
-        let nth = usize::try_from(number.unsigned_abs()).unwrap_or(usize::MAX);
-        let part = match number {
-            0 => return refused("split_part: parts count from 1, or from -1 at the end"),
-            // A text without separators is one part.
-            _ if separator.is_empty() => (nth == 1).then_some(text),
-            1.. => text.split(separator).nth(nth - 1),
-            _ => text.rsplit(separator).nth(nth - 1),
-        };
-        Ok(part.map_or((0, 0), |part| range(text, part)))
+    arguments.cut_texts(|row, text| match numbers.at(row) {
+        0 => refused("split_part: parts count from 1, or from -1 at the end"),
+        number => Ok(nth_part(text, separators.at(row), number - i64::from(number > 0)).unwrap_or((0, 0))),
     })
+}
+
+/// As [`split_part`], but NULL where there is no such part. An empty text has none.
+pub(crate) fn split_element(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let (separators, places) = (arguments.texts(1), arguments.values::<Int64Type>(2));
+    arguments.cut_or_write_texts(|row, text, _| {
+        let part = nth_part(text, separators.at(row), places.at(row)).filter(|_| !text.is_empty());
+        Ok(part.map_or(Made::Nothing, |(from, to)| Made::Part(from, to)))
+    })
+}
+
+/// Where the part at a place is, from 0 or from -1 at the end.
+fn nth_part(text: &str, separator: &str, place: i64) -> Option<(usize, usize)> {
+    let nth = usize::try_from(if place < 0 { -(place + 1) } else { place }).ok()?;
+    let part = match (separator.as_bytes(), place) {
+        // A text without separators is one part.
+        ([], _) => (nth == 0).then_some(text),
+        // The search for a text costs more to set up than it takes in a short one.
+        ([byte], 0..) => text.split(char::from(*byte)).nth(nth),
+        ([byte], _) => text.rsplit(char::from(*byte)).nth(nth),
+        (_, 0..) => text.split(separator).nth(nth),
+        _ => text.rsplit(separator).nth(nth),
+    };
+    part.map(|part| range(text, part))
 }
 
 pub(super) fn substring_index(arguments: &Arguments<'_>) -> Result<ArrayRef> {

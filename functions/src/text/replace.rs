@@ -29,6 +29,14 @@ pub(super) fn replace(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     })
 }
 
+pub(super) fn regexp_escape(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let texts = arguments.texts(0);
+    arguments.write_texts(|row, out| {
+        out.push_str(&regex::escape(texts.at(row)));
+        Ok(())
+    })
+}
+
 pub(super) fn reverse(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let texts = arguments.texts(0);
     arguments.write_texts(|row, out| {

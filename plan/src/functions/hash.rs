@@ -1,6 +1,7 @@
 //! Hashes, encodings of bytes and numbers, and identifiers.
 
 use super::{Gives, family};
+use crate::DataType;
 
 family! {
     /// Hashes, encodings of bytes and numbers, and identifiers.
@@ -21,6 +22,9 @@ family! {
         Digest "digest" (value: Bytes, algorithm: Text) -> Gives::BINARY, [fallible],
             "The bytes of a hash: md5, sha1, sha224, sha256, sha384, sha512, blake2s, blake2b or blake3.", "hex(digest('abc', 'md5'))" => "900150983CD24FB0D6963F7D28E17F72";
         Crc32 "crc32" (value: Bytes) -> Gives::BIGINT, [], "The CRC-32 checksum.", "crc32('MySQL')" => "3259397556";
+        Hash "hash" (value: Bytes) -> Gives::Type(DataType::UInt64), [repeats, own_nulls],
+            "A number of 64 bits for values, the same in every version: for samples and buckets, not for secrets. Other systems give other numbers.",
+            "hash('abc') % 1000" => "870";
         Encode "encode" (value: Bytes, encoding: Text) -> Gives::TEXT, [fallible],
             "Bytes as a text: in `hex` or `base64`.", "encode('abc', 'base64')" => "YWJj";
         Decode "decode" (text: Bytes, encoding: Text) -> Gives::BINARY, [fallible],
@@ -42,7 +46,13 @@ family! {
         Bin "bin" (number: Integer) -> Gives::TEXT, [], "An integer in binary digits.", "bin(12)" => "1100";
         Convert "conv" (number: Text, from: Integer, to: Integer) -> Gives::TEXT, [],
             "An integer that is written to one base, from 2 to 36, written to another; NULL for other bases.", "conv('a', 16, 2)" => "1010";
-        Uuid "uuid" / "gen_random_uuid" () -> Gives::TEXT, [volatile],
+        AddressNumber "inet_aton" (address: Text) -> Gives::BIGINT, [],
+            "The number of an IPv4 address; NULL for another text.", "inet_aton('10.0.5.9')" => "167773449";
+        AddressText "inet_ntoa" (number: Integer) -> Gives::TEXT, [],
+            "The IPv4 address of a number; NULL if there is none.", "inet_ntoa(167773449)" => "10.0.5.9";
+        Uuid "uuid" / "gen_random_uuid" / "uuidv4" () -> Gives::TEXT, [volatile],
             "A random UUID, another one for each row.", "length(uuid())" => "36";
+        TimeUuid "uuidv7" () -> Gives::TEXT, [volatile],
+            "The same with the current millisecond in front, so that later ones are larger.", "substr(uuidv7(), 15, 1)" => "7";
     }
 }

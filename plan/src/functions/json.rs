@@ -82,6 +82,27 @@ family! {
             "The array without the elements that equal a value.", "array_remove(ARRAY[1, 2, 1], 1)" => "[2]";
         Exchange "array_replace" (array: Json, old: Json, new: Json) -> Gives::JSON, [],
             "The array with another value in the place of those that equal one.", "array_replace(ARRAY[1, 2, 1], 1, 3)" => "[3,2,3]";
+        Zip "array_zip" / "list_zip" (array: Json) -> Gives::JSON, [repeats, own_nulls, fallible],
+            "An array for each place of several arrays; shorter ones have NULLs.", "array_zip(ARRAY[1, 2], ARRAY['a'])" => "[[1,\"a\"],[2,null]]";
+        Sum "list_sum" / "array_sum" (array: Json) -> Gives::DOUBLE, [fallible],
+            "The sum of the elements. Here and in the next functions NULLs do not count.", "list_sum(ARRAY[1, NULL, 2])" => "3.0";
+        Average "list_avg" / "array_avg" (array: Json) -> Gives::DOUBLE, [fallible],
+            "Their average.", "list_avg(ARRAY[1, NULL, 2])" => "1.5";
+        Deviation "list_mad" (array: Json) -> Gives::DOUBLE, [fallible],
+            "The median of their distances from their median.", "list_mad(ARRAY[1, 2, 4, 9])" => "1.5";
+        Histogram "list_histogram" (array: Json) -> Gives::JSON, [fallible],
+            "An object of the distinct elements, in order, and how often each is there.", "list_histogram(ARRAY['b', 'a', 'b'])" => "{\"a\":1,\"b\":2}";
+        Entropy "list_entropy" (array: Json) -> Gives::DOUBLE, [fallible],
+            "The entropy of these counts, in bits.", "list_entropy(ARRAY[1, 2, 3, 4])" => "2.0";
+        MostFrequent "list_top_k" (array: Json, count: Integer) -> Gives::JSON, [fallible],
+            "The most frequent elements; of equally frequent ones the smaller first.", "list_top_k(ARRAY[3, 1, 3, 2], 2)" => "[3,1]";
+        DotProduct "list_dot_product" / "list_inner_product" / "array_dot_product" / "array_inner_product" / "dot_product"
+            (array: Json, other: Json) -> Gives::DOUBLE, [fallible],
+            "The sum of the products of two arrays of numbers, which have one length.", "list_dot_product(ARRAY[1, 2], ARRAY[3, 4])" => "11.0";
+        Distance "list_distance" / "array_distance" / "euclidean_distance" (array: Json, other: Json) -> Gives::DOUBLE, [fallible],
+            "Their distance as points.", "list_distance(ARRAY[0, 0], ARRAY[3, 4])" => "5.0";
+        Cosine "list_cosine_similarity" / "array_cosine_similarity" (array: Json, other: Json) -> Gives::DOUBLE, [fallible],
+            "The cosine of the angle between them.", "list_cosine_similarity(ARRAY[1, 0], ARRAY[3, 4])" => "0.6";
         Overlaps "json_overlaps" (document: Json, other: Json) -> Gives::BOOLEAN, [],
             "Whether two arrays have an element in common, as the operator `&&`, or two objects a key with its value.",
             "json_overlaps('[1, 2]', '[2, 3]')" => "true", "json_overlaps('{\"a\": 1}', '{\"a\": 2}')" => "false";

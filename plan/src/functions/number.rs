@@ -54,6 +54,9 @@ family! {
         Gcd "gcd" (a: Integer, b: Integer) -> Gives::BIGINT, [fallible], "The greatest common divisor.", "gcd(12, 18)" => "6";
         Lcm "lcm" (a: Integer, b: Integer) -> Gives::BIGINT, [fallible], "The least common multiple.", "lcm(4, 6)" => "12";
         Factorial "factorial" (n: Integer) -> Gives::BIGINT, [fallible], "The product of the numbers from 1 to n.", "factorial(5)" => "120";
+        Gamma "gamma" (x: Double) -> Gives::DOUBLE, [], "The gamma function: the factorial of x - 1, also between whole numbers.", "gamma(5)" => "24.0";
+        LogGamma "lgamma" (x: Double) -> Gives::DOUBLE, [], "The natural logarithm of it.", "lgamma(1)" => "0.0";
+        Erf "erf" (x: Double) -> Gives::DOUBLE, [], "The error function of normal distributions.", "round(erf(1), 4)" => "0.8427";
         BitCount "bit_count" (n: Integer) -> Gives::BIGINT, [], "How many bits are 1.", "bit_count(7)" => "3";
         WidthBucket "width_bucket" (x: Double, low: Double, high: Double, count: Integer) -> Gives::INT, [fallible],
             "The number of the bucket that x is in, where buckets of one width divide a range; 0 below it.",

@@ -31,6 +31,16 @@ family! {
             "Seconds or milliseconds with their fraction.";
         YearsPart "years part" (field: Text, time: Time) -> Gives::INT, [fallible],
             "Decade, century, millennium.";
+        SplitElement "split element" (text: Text, separator: Text, place: Integer) -> Gives::TEXT, [],
+            "The element of `json_split` at a place, from 0 or from -1 at the end, without the array.";
+        HasElement "has element" (array: Json, value: Json, unknown: Integer) -> Gives::BOOLEAN, [],
+            "Whether an element equals a value. With `unknown`, NULL where none does and one is null, as for IN.";
+        ExtremeElement "extreme element" (array: Json, largest: Integer) -> Gives::JSON, [fallible],
+            "The smallest element that is not null, or the largest.";
+        ZippedRows "zipped rows" (array: Json) -> Gives::JSON, [repeats, own_nulls, fallible],
+            "An object for each place of several arrays, whose keys are the numbers of the arrays that have an element there.";
+        SeriesArray "series array" (first: Integer, last: Integer, step: Integer, closed: Integer) -> Gives::JSON, [fallible],
+            "The numbers of a series as an array; with `closed` the last one is among them.";
         SingleRow "single_row" (value: Any, rows: Integer) -> Gives::First, [fallible, own_nulls],
             "The value of a scalar subquery that was made a join: an error where the join found several rows for one.";
     }

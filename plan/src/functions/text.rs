@@ -80,9 +80,26 @@ family! {
             "The Unicode number of the first character, 0 for an empty text.", "ascii('A')" => "65";
         Chr "chr" (number: Integer) -> Gives::TEXT, [fallible],
             "The character of a Unicode number.", "chr(66)" => "B";
-        Levenshtein "levenshtein" (text: Text, other: Text) -> Gives::INT, [],
+        StripAccents "strip_accents" / "unaccent" (text: Text) -> Gives::TEXT, [],
+            "The text without the accents on its letters.", "strip_accents('Crème brûlée')" => "Creme brulee";
+        Normalize "nfc_normalize" (text: Text) -> Gives::TEXT, [],
+            "The text in Unicode's composed form (NFC): a letter and its accent are one character.",
+            "length(nfc_normalize('e' || chr(769)))" => "1";
+        RegexpEscape "regexp_escape" (text: Text) -> Gives::TEXT, [],
+            "The regular expression that matches just this text.", "regexp_escape('a.b')" => "a\\.b";
+        Levenshtein "levenshtein" / "editdist3" (text: Text, other: Text) -> Gives::INT, [],
             "How many characters must be put in, left out or replaced to make one text the other.",
             "levenshtein('kitten', 'sitting')" => "3";
+        DamerauLevenshtein "damerau_levenshtein" (text: Text, other: Text) -> Gives::INT, [],
+            "The same where two neighbouring characters can be swapped too.", "damerau_levenshtein('form', 'from')" => "1";
+        Hamming "hamming" / "mismatches" (text: Text, other: Text) -> Gives::INT, [fallible],
+            "At how many places two texts of one length differ.", "hamming('duck', 'luck')" => "1";
+        Jaro "jaro_similarity" (text: Text, other: Text) -> Gives::DOUBLE, [],
+            "How similar two texts are by Jaro's measure, from 0 to 1.", "round(jaro_similarity('martha', 'marhta'), 3)" => "0.944";
+        JaroWinkler "jaro_winkler_similarity" (text: Text, other: Text) -> Gives::DOUBLE, [],
+            "The same where a common beginning counts more.", "round(jaro_winkler_similarity('martha', 'marhta'), 3)" => "0.961";
+        Jaccard "jaccard" (text: Text, other: Text) -> Gives::DOUBLE, [],
+            "The share of the distinct characters of two texts that both have.", "jaccard('duck', 'luck')" => "0.6";
         Soundex "soundex" (text: Text) -> Gives::TEXT, [],
             "A code that is the same for English words that sound alike.", "soundex('Quadratically')" => "Q36324";
         Compare "strcmp" (text: Text, other: Text) -> Gives::INT, [],

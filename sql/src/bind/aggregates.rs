@@ -112,14 +112,14 @@ impl Binder<'_> {
         match (function, parts.args.first().map(Expr::data_type)) {
             (F::Sum | F::Avg, Some(DataType::Interval)) => self.of_spans(name, function, &parts),
             (
-                F::Median | F::PercentileCont | F::ApproxPercentile,
+                F::Avg | F::Median | F::PercentileCont | F::ApproxPercentile,
                 Some(DataType::Date | DataType::Timestamp | DataType::Instant),
             ) => self.between_times(name, function, parts),
             _ => self.of_groups(name, typed(name, function, parts)?),
         }
     }
 
-    /// The time at a share of times: that of their seconds since 1970.
+    /// The average of times, or the time at a share of them: that of their seconds since 1970.
     fn between_times(&mut self, name: &str, function: F, mut parts: Parts) -> Result<Expr, SqlError> {
         let time = cast(std::mem::replace(&mut parts.args[0], integer(0)), DataType::Timestamp)?;
         parts.args[0] = self.time_part("epoch", time)?;
@@ -235,9 +235,9 @@ impl Binder<'_> {
         Ok(parts)
     }
 
-    fn order_of(&mut self, keys: &[OrderByExpr]) -> Result<Vec<SortKey>, SqlError> {
+    pub(super) fn order_of(&mut self, keys: &[OrderByExpr]) -> Result<Vec<SortKey>, SqlError> {
         let key = |key: &OrderByExpr| {
-            let value = self.expr(&key.expr)?;
+            let value = self.sorted_by(&key.expr, Self::expr)?;
             Ok(self.sort_key(value, &key.options))
         };
         keys.iter().map(key).collect()

@@ -4,17 +4,28 @@ use sqlparser::ast::{
     Array, ArrayElemTypeDef, BinaryOperator, CastKind, DataType as SqlType, Expr as Ast, Function, Ident, OrderByExpr,
     OrderByKind, Query, SelectItem, SetExpr, UnaryOperator, Value as Written,
 };
-use stoa_plan::functions::{Function as Scalar, JsonFunction, OperatorFunction};
+use stoa_plan::functions::{Function as Scalar, JsonFunction, OperatorFunction, TextFunction};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::defined::without_places;
 use super::lambdas;
+use super::shorthand::{number, string, text};
 use super::spelling::{binary, call};
 use super::{Binder, boolean};
 use crate::{SqlError, token};
 
 /// Functions that give an array.
-const ARRAYS: [&str; 23] = [
+const ARRAYS: [&str; 33] = [
+    "array_zip",
+    "list_zip",
+    "list_top_k",
+    "list_reverse_sort",
+    "array_union",
+    "array_intersect",
+    "list_intersect",
+    "array_except",
+    "array_pop_back",
+    "array_pop_front",
     "array_agg",
     "list",
     "array_sort",
@@ -38,6 +49,20 @@ const ARRAYS: [&str; 23] = [
     "list_transform",
     "list_filter",
     "regexp_extract_all",
+];
+/// Aggregates that are functions of arrays too, with `list_` in front.
+const OF_LISTS: [&str; 11] = [
+    "count",
+    "median",
+    "mode",
+    "product",
+    "stddev_samp",
+    "stddev_pop",
+    "var_samp",
+    "var_pop",
+    "bool_and",
+    "bool_or",
+    "string_agg",
 ];
 /// Functions that give the parts of a text: rows in FROM, and an array in expressions.
 const SPLITS: [&str; 4] = ["string_to_array", "string_split", "str_split", "split"];
@@ -183,18 +208,32 @@ fn of_text(text: &str) -> Option<Vec<Ast>> {
     (!open).then_some(elements)
 }
 
+/// Whether an array has a value; with `unknown` NULL where it may have it in the place of a NULL.
+fn has_element(array: &Ast, value: &Ast, unknown: bool) -> Ast {
+    let array = as_array(array);
+    let value = if is_of_texts(&array) { typed(value.clone(), &of_type(SqlType::Text)) } else { value.clone() };
+    call("has element", vec![array, call("to_json", vec![value]), number(unknown.into())])
+}
+
 /// What takes the place of a function of arrays.
 pub(super) fn rewritten(name: &str, args: &[Ast]) -> Option<Ast> {
     let one = |value: &Ast| call("json_array", vec![value.clone()]);
     let joined = |first: Ast, second: Ast| Some(call("jsonb_concat", vec![first, second]));
     match (name, args) {
-        ("array_length" | "list_length" | "array_size", [array] | [array, _]) => Some(call("json_length", vec![as_array(array)])),
-        ("len" | "length" | "cardinality", [array]) if is_array(array) => Some(call("json_length", vec![as_array(array)])),
-        ("array_contains" | "list_contains" | "list_has" | "array_has", [array, value]) => {
-            let array = as_array(array);
-            let value = if is_of_texts(&array) { typed(value.clone(), &of_type(SqlType::Text)) } else { value.clone() };
-            Some(call("json_contains", vec![array, call("to_json", vec![value])]))
+        ("array_length" | "list_length" | "array_size", [array]) => Some(call("json_length", vec![as_array(array)])),
+        // Further dimensions are those of the first element.
+        ("array_length" | "list_length" | "array_size", [array, dimension]) => {
+            let below = binary(Box::new(dimension.clone()), BinaryOperator::Minus, Box::new(number(1)));
+            let path = call("concat", vec![text("$"), call("repeat", vec![text("[0]"), below])]);
+            Some(call("json_length", vec![as_array(array), path]))
         }
+        ("list_sort" | "array_sort", [array, order]) => match string(order)?.to_ascii_lowercase().as_str() {
+            "asc" => Some(call("array_sort", vec![array.clone()])),
+            "desc" => Some(call("list_reverse_sort", vec![array.clone()])),
+            _ => None,
+        },
+        ("len" | "length" | "cardinality", [array]) if is_array(array) => Some(call("json_length", vec![as_array(array)])),
+        ("array_contains" | "list_contains" | "list_has" | "array_has", [array, value]) => Some(has_element(array, value, false)),
         ("array_append" | "list_append", [array, value]) => joined(as_array(array), one(value)),
         ("array_prepend" | "list_prepend", [value, array]) => joined(one(value), as_array(array)),
         ("array_cat" | "array_concat" | "list_concat", [first, second]) => joined(as_array(first), as_array(second)),
@@ -204,8 +243,11 @@ pub(super) fn rewritten(name: &str, args: &[Ast]) -> Option<Ast> {
         }
         ("list_aggregate" | "list_aggr" | "array_aggregate" | "array_aggr", [array, Ast::Value(aggregate)]) => {
             let aggregate = aggregate.value.clone().into_string().filter(|name| super::aggregates::named(name).is_some())?;
-            let text = format!("(SELECT {aggregate}(value) FROM unnest({}) AS elements(value))", as_array(array));
-            token::parser(&without_places(&text).ok()?).parse_expr().ok()
+            let query = format!("(SELECT {aggregate}(value) FROM unnest({}) AS elements(value))", as_array(array));
+            token::parser(&without_places(&query).ok()?).parse_expr().ok()
+        }
+        (_, [array]) if let Some(aggregate) = name.strip_prefix("list_").filter(|name| OF_LISTS.contains(name)) => {
+            rewritten("list_aggregate", &[array.clone(), text(aggregate)])
         }
         _ => lambdas::applied(name, args),
     }
@@ -309,7 +351,16 @@ impl Binder<'_> {
             Expr::Function { function: Scalar::Json(F::Part), args, .. } if args.len() == 1 => self.is_list(&args[0]),
             Expr::Function { function: Scalar::Json(function), .. } => matches!(
                 function,
-                F::Array | F::Split | F::Sorted | F::Distinct | F::Reversed | F::Slice | F::Without | F::Exchange
+                F::Array
+                    | F::Split
+                    | F::Sorted
+                    | F::Distinct
+                    | F::Reversed
+                    | F::Slice
+                    | F::Without
+                    | F::Exchange
+                    | F::Zip
+                    | F::MostFrequent
             ),
             // `array_agg`: a bracket before the texts of all elements.
             Expr::Function { function: Scalar::Operator(OperatorFunction::KnownJson), args, .. } => {
@@ -317,6 +368,23 @@ impl Binder<'_> {
             }
             _ => false,
         }
+    }
+
+    /// What `length`, `contains` or `reverse` are of an array, and the arguments of that.
+    pub(super) fn of_array(&self, function: Scalar, args: &mut Vec<Expr>) -> Result<Option<Scalar>, SqlError> {
+        let Scalar::Text(function) = function else { return Ok(None) };
+        Ok(match (function, &mut args[..]) {
+            // That of a document that is written out is that of its text.
+            (TextFunction::Length, [Expr::Literal(_)]) => None,
+            (TextFunction::Length, [array]) if self.is_list(array) => Some(Scalar::Json(JsonFunction::Length)),
+            (TextFunction::Reverse, [array]) if self.is_list(array) => Some(Scalar::Json(JsonFunction::Reversed)),
+            (TextFunction::Contains, [array, value]) if self.is_list(array) => {
+                *value = super::json::as_json(value.clone())?;
+                args.push(super::integer(0));
+                Some(Scalar::Operator(OperatorFunction::HasElement))
+            }
+            _ => None,
+        })
     }
 
     /// Whether the elements of an array are arrays too, for certain.
@@ -328,6 +396,7 @@ impl Binder<'_> {
             Expr::Function { function: Scalar::Json(JsonFunction::Array), args, .. } => {
                 args.first().is_some_and(|arg| self.is_list(arg))
             }
+            Expr::Function { function: Scalar::Json(JsonFunction::Zip), .. } => true,
             _ => false,
         }
     }
@@ -356,7 +425,7 @@ impl Binder<'_> {
                 chain.map_or_else(|| Ok(boolean(all)), |chain| self.expr(&chain))
             }
             (None, Some(negated)) => {
-                let found = call("array_contains", vec![array.clone(), value.clone()]);
+                let found = has_element(array, value, true);
                 let not = |found| Ast::UnaryOp { op: UnaryOperator::Not, expr: Box::new(found) };
                 self.expr(&if negated { not(found) } else { found })
             }

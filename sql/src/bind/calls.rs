@@ -5,7 +5,7 @@ use sqlparser::ast::{
 };
 use stoa_error::Cause;
 use stoa_plan::functions::{
-    ConditionFunction, Function, JsonFunction, Nulls, OperatorFunction, Signature, Takes, TextFunction, TimeFunction, Volatility,
+    ConditionFunction, Function, JsonFunction, Nulls, OperatorFunction, Signature, Takes, TimeFunction, Volatility,
 };
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value, WindowFunction};
 
@@ -45,6 +45,9 @@ const WHOLE: f64 = 9_007_199_254_740_992.0;
 impl Binder<'_> {
     /// A call of any function.
     pub(super) fn function(&mut self, call: &Call) -> Result<Expr, SqlError> {
+        if let Some(plain) = self.method(call) {
+            return self.function(&plain);
+        }
         if let Some(value) = self.times(call)? {
             return Ok(value);
         }
@@ -201,7 +204,10 @@ impl Binder<'_> {
         let name = call.name.0.last().and_then(|part| part.as_ident()).map(|name| name.value.to_lowercase());
         let name = name.filter(|_| call.name.0.len() == 1).unwrap_or_else(|| call.name.to_string().to_lowercase());
         if call.over.is_some() {
-            return self.window(&name, call);
+            return match defined::expanded(&name, call) {
+                Some(other) => self.expr(&other),
+                None => self.window(&name, call),
+            };
         }
         if name == rows::PART {
             return self.part_of_row(call);
@@ -266,6 +272,9 @@ impl Binder<'_> {
         {
             return Ok(value);
         }
+        if let Some(of_array) = self.of_array(function, &mut args)? {
+            return self.call(of_array, args);
+        }
         match function {
             Function::Condition(_) => args = chosen_arguments(function, self.truths_beside(args, false)?)?,
             Function::Json(JsonFunction::ToJson) if args.len() == 1 && args[0].data_type() == DataType::Json => {
@@ -276,12 +285,6 @@ impl Binder<'_> {
                 // It is a document now, whose text has quotes.
                 let (function, args) = (Function::Operator(OperatorFunction::KnownJson), vec![cast(value, DataType::Utf8)?]);
                 return Ok(Expr::Function { function, args, ty: DataType::Json });
-            }
-            // The length of an array is how many elements it has.
-            Function::Text(TextFunction::Length)
-                if args.first().is_some_and(|arg| !matches!(arg, Expr::Literal(_)) && self.is_list(arg)) =>
-            {
-                return self.call(Function::Json(JsonFunction::Length), args);
             }
             Function::Json(function) => args = json::arguments(function, args)?,
             Function::Time(TimeFunction::ToChar) if args.len() == 2 && args[0].data_type().is_numeric() => {
@@ -481,9 +484,12 @@ fn refuse_clauses(name: &str, call: &Call) -> Result<(), SqlError> {
 }
 
 fn no_function(name: &str) -> SqlError {
+    if let Some(defined) = super::DEFINED.iter().find(|defined| defined.name == name) {
+        return SqlError::new(format!("'{name}' is called as {name}({})", defined.parameters.join(", ")));
+    }
     let scalar = stoa_plan::functions::FAMILIES.iter().flat_map(|(_, functions)| functions());
     let scalar = scalar.flat_map(Function::names).filter(|name| !name.contains(' '));
-    let all = scalar.chain(aggregates::names()).chain(defined::DEFINED.iter().map(|defined| defined.name));
+    let all = scalar.chain(aggregates::names()).chain(super::DEFINED.iter().map(|defined| defined.name));
     let near = nearest(name, all).map(|near| format!("; did you mean '{near}'?"));
     SqlError::new(format!("there is no function '{name}'{}", near.unwrap_or_default())).because(Cause::NoFunction)
 }

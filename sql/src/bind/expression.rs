@@ -11,7 +11,7 @@ use stoa_plan::{DataType, Expr, Literal, UnaryOp, Value};
 use super::literals::{cast, cast_as, folded, literal};
 use super::operators::not;
 use super::rows::row;
-use super::{Binder, json, null, numbers, placed, shorthand, zones};
+use super::{Binder, collations, json, null, numbers, placed, shorthand, zones};
 use crate::SqlError;
 
 /// How deep the expressions of a plan may nest; AND and OR chains are balanced and do not count much.
@@ -40,7 +40,7 @@ impl Binder<'_> {
     }
 
     fn any(&mut self, written: &Ast) -> Result<Expr, SqlError> {
-        if let Some(other) = shorthand::written(written) {
+        if let Some(other) = shorthand::written(written).or_else(|| collations::compared(written)) {
             return self.expr(&other);
         }
         match written {
@@ -145,14 +145,7 @@ impl Binder<'_> {
                 let args: Vec<&Ast> = std::iter::once(&**expr).chain(trim_what.as_deref()).chain(characters).collect();
                 self.call_of(name, &args)
             }
-            Ast::Collate { expr, collation } if is_by_bytes(&collation.to_string()) => {
-                let value = self.expr(expr)?;
-                self.text(value)
-            }
-            Ast::Collate { collation, .. } => {
-                let message = format!("texts compare by their bytes, not by COLLATE {collation}: write lower(x), or ILIKE");
-                Err(SqlError::new(message).because(Cause::NotSupported))
-            }
+            Ast::Collate { expr, collation } => self.with_collation(expr, &collation.to_string()),
             Ast::AtTimeZone { timestamp, time_zone } => zones::at_zone(self.expr(timestamp)?, self.expr(time_zone)?),
             Ast::Lambda(_) => Err(SqlError::unsupported("a lambda")),
             Ast::CompoundFieldAccess { root, access_chain } => self.subscripts(root, access_chain),
@@ -264,13 +257,6 @@ pub(super) fn as_condition(value: Expr) -> Result<Expr, SqlError> {
 /// Whether texts are in a character set of MySQL already.
 fn is_utf8(charset: &str) -> bool {
     ["utf8mb4", "utf8mb3", "utf8"].iter().any(|known| charset.eq_ignore_ascii_case(known))
-}
-
-/// Whether a collation is the order of bytes.
-fn is_by_bytes(collation: &str) -> bool {
-    let name = collation.trim_matches(['"', '`']).to_ascii_lowercase();
-    name.ends_with("_bin")
-        || ["c", "posix", "binary", "ucs_basic", "c.utf-8", "pg_catalog.default", "default"].contains(&name.as_str())
 }
 
 fn is_variable(name: &Ident) -> bool {

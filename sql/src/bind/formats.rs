@@ -25,7 +25,7 @@ fn digits(text: &str) -> (Option<usize>, &str) {
 impl Form {
     /// The form at the beginning of a text, and what follows it.
     fn of(text: &str) -> Option<(Form, &str)> {
-        let rest = text.trim_start_matches(['-', '<', '0', ',', '\'']);
+        let rest = text.trim_start_matches(['-', '<', '>', '0', ',', '\'']);
         let flags = &text[..text.len() - rest.len()];
         let (width, rest) = digits(rest);
         let (precision, rest) = match rest.strip_prefix('.') {

@@ -5,12 +5,12 @@ use sqlparser::ast::{
 };
 use stoa_error::Cause;
 use stoa_plan::names::{parted, qualified, shown};
-use stoa_plan::{Expr, Field, JoinKind, Literal, Node, Plan, ROW_ADDRESS, Scan, ScanColumn, Values};
+use stoa_plan::{DataType, Expr, Field, JoinKind, Literal, Node, Plan, ROW_ADDRESS, Scan, ScanColumn, Values};
 
 use super::join::Joined;
 use super::scope::{Clause, Scope, Visible};
 use super::with::renamed;
-use super::{Binder, Relation, clauses, column, single_row, summary, table_functions};
+use super::{Binder, Relation, clauses, column, extended, single_row, summary, table_functions};
 use crate::error::nearest;
 use crate::token::{self, folded, on_deep_stack};
 use crate::{Dialect, SqlError, SystemTable, TableInfo, file_tables};
@@ -272,9 +272,15 @@ impl Binder<'_> {
             ScanColumn { ordinal, field: self.field(&column.name, column.ty, column.nullable) }
         });
         let columns: Vec<ScanColumn> = columns.collect();
-        let fields: Vec<Field> = columns.iter().map(|column| column.field.clone()).collect();
+        let mut fields: Vec<Field> = columns.iter().map(|column| column.field.clone()).collect();
         if let (Some(first), Some(last)) = (fields.first(), fields.last()) {
             self.stored.push(first.id.0..last.id.0 + 1);
+        }
+        let mut intervals = vec![];
+        for (_, field) in info.columns.iter().zip(&mut fields).filter(|(column, _)| column.interval) {
+            let read = Expr::Cast { input: Box::new(column(field)), ty: DataType::Interval, safe: false };
+            *field = self.field_of(&field.name, &read);
+            intervals.push((field.clone(), read));
         }
         self.lists.extend(info.columns.iter().zip(&fields).filter(|(column, _)| column.array).map(|(_, field)| field.id));
         for key in &info.unique_keys {
@@ -291,7 +297,7 @@ impl Binder<'_> {
             shard_key: info.shard_key.clone(),
             revision: info.revision,
         });
-        Relation { plan: Plan::new(node), columns: fields }
+        Relation { plan: extended(Plan::new(node), intervals), columns: fields }
     }
 
     /// A view sees nothing of the statement that names it.

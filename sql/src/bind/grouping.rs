@@ -3,9 +3,7 @@
 use sqlparser::ast::{Expr as Ast, Function as Call, GroupByExpr, GroupByWithModifier, Select, Spanned};
 use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
-use stoa_plan::{
-    Aggregate, AggregateCall, BinaryOp, ColumnId, DataType, Expr, Field, Generate, Literal, Node, Phase, Plan, Value,
-};
+use stoa_plan::{Aggregate, AggregateCall, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, Value};
 
 use super::aggregates::one_of;
 use super::literals::cast_later;
@@ -58,13 +56,16 @@ impl Binder<'_> {
         let read: Vec<ColumnId> = exprs.iter().flat_map(Expr::columns).collect();
         let (below, above): (Vec<Waiting>, Vec<Waiting>) =
             waiting.into_iter().partition(|waiting| waiting.of_rows || waiting.defines().iter().any(|id| read.contains(id)));
-        let mut input = self.with_waiting(plan, below);
+        let input = self.with_waiting(plan, below);
         // Of a function whose values are grouped by, each row has its own.
-        let (grouped, left) = bound.generated.drain(..).partition::<Vec<_>, _>(|generate| read.contains(&generate.field.id));
-        bound.generated = left;
-        for generate in grouped {
-            input = Plan::new(Node::Generate(Box::new(Generate { input, ..generate })));
+        let mut read = read;
+        for generate in bound.generated.iter().rev() {
+            if read.contains(&generate.field.id) {
+                read.extend(generate.args.iter().flat_map(Expr::columns));
+            }
         }
+        let grouped = bound.generated.extract_if(.., |generate| read.contains(&generate.field.id)).collect();
+        let input = self.with_generated(input, grouped)?;
         let rows: Vec<ColumnId> = input.fields().iter().map(|field| field.id).collect();
         let mut groups = self.grouped_by(input, exprs, sets, calls);
         bound.waiting = above;

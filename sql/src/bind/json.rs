@@ -6,7 +6,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
 use super::literals::{cast, cast_as, folded};
-use super::{Binder, arrays, integer, null, stored};
+use super::{Binder, arrays, integer, null, spelling, stored};
 use crate::SqlError;
 
 /// What holds every number that becomes an integer.
@@ -19,6 +19,12 @@ pub(super) fn call(function: JsonFunction, mut args: Vec<Expr>) -> Expr {
         (function, &mut args[..])
     {
         args = std::mem::take(part);
+    }
+    if let (JsonFunction::ExtractText, [Expr::Function { function: Function::Json(JsonFunction::Quote), args: text, .. }]) =
+        (function, &mut args[..])
+        && let Some(text) = text.pop()
+    {
+        return text;
     }
     let ty = match function.signature().gives {
         stoa_plan::functions::Gives::Type(ty) => ty,
@@ -184,6 +190,14 @@ pub(super) fn is_document(expr: &Expr) -> bool {
     constant_text(expr).is_some_and(|text| begins(text) && cast(expr.clone(), DataType::Json).is_ok())
 }
 
+/// The element of the array that a text is split into, as a document, without making the array.
+fn split_element(array: &Expr, place: &Expr) -> Option<Expr> {
+    let Expr::Function { function: Function::Json(JsonFunction::Split), args, .. } = array else { return None };
+    let (function, args) = (Function::Operator(OperatorFunction::SplitElement), [args, std::slice::from_ref(place)].concat());
+    let element = Expr::Function { function, args, ty: DataType::Utf8 };
+    Some(call(JsonFunction::Part, vec![call(JsonFunction::Quote, vec![element])]))
+}
+
 /// The place of an element of SQL's, from 1 on or below 0 from the end, as JSON has it. There is no element 0.
 fn element_place(place: Expr) -> Result<Expr, SqlError> {
     if let Expr::Literal(Literal { value: Value::Int(place), .. }) = place {
@@ -218,6 +232,13 @@ impl Binder<'_> {
     /// `document[0]`, `document['key']`.
     pub(super) fn subscripts(&mut self, root: &Ast, chain: &[AccessExpr]) -> Result<Expr, SqlError> {
         let mut value = self.expr(&arrays::as_array(root))?;
+        if let (DataType::Utf8, [AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: None })]) =
+            (value.data_type(), chain)
+        {
+            let bound = |written: &Option<Ast>, open| written.clone().unwrap_or_else(|| spelling::number(open));
+            let args = vec![root.clone(), bound(lower_bound, 1), bound(upper_bound, i32::MAX as usize)];
+            return self.expr(&spelling::call("text slice", args));
+        }
         // A document that is written out is no array of SQL.
         let mut of_array = arrays::is_array(root) || !matches!(value, Expr::Literal(_)) && self.is_list(&value);
         for access in chain {
@@ -248,9 +269,14 @@ impl Binder<'_> {
             // Arrays of SQL count from 1, and their elements are values of SQL.
             let is_element = of_array && (index.data_type().is_integer() || index.data_type() == DataType::Null);
             of_array = is_element && self.has_lists(&value);
-            value = match is_element {
-                true => self.part(value, cast(element_place(index)?, DataType::Utf8)?),
-                false => at(value, index, false)?,
+            if !is_element {
+                value = at(value, index, false)?;
+                continue;
+            }
+            let place = element_place(index)?;
+            value = match split_element(&value, &place) {
+                Some(element) => element,
+                None => self.part(value, cast(place, DataType::Utf8)?),
             };
         }
         Ok(value)

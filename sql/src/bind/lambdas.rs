@@ -100,7 +100,7 @@ pub(super) fn applied(name: &str, args: &[Ast]) -> Option<Ast> {
     };
     let (value, condition) = if filters { (element.clone(), format!("WHERE {body}")) } else { (body.to_string(), kept) };
     let rows = rows.unwrap_or_else(|| format!("unnest({array})"));
-    let elements = format!("{rows} WITH ORDINALITY AS \"elements\"({element}, {number})");
+    let elements = format!("{rows} WITH ORDINALITY AS \"the elements\"({element}, {number})");
     let mapped = format!("SELECT coalesce(array_agg({value} ORDER BY {number}), json_array()) FROM {elements} {condition}");
     let text = format!("CASE WHEN ({array}) IS NOT NULL THEN ({mapped}) END");
     token::parser(&without_places(&text).ok()?).parse_expr().ok()

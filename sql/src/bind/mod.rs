@@ -11,8 +11,10 @@ mod calls;
 mod cases;
 mod changes;
 pub(crate) mod clauses;
+mod collations;
 mod common_type;
 mod defined;
+mod definitions;
 mod expression;
 mod formats;
 mod from;
@@ -47,6 +49,7 @@ mod wanted;
 mod wildcards;
 mod windows;
 mod with;
+mod zipped;
 mod zones;
 
 use std::collections::{HashMap, HashSet};
@@ -68,7 +71,7 @@ use scope::Scope;
 use sharing::Lifting;
 use with::Named;
 
-pub use defined::{DEFINED, Defined};
+pub use definitions::{DEFINED, Defined};
 pub(crate) use literals::bytes;
 pub use sharing::Sharing;
 pub(crate) use sharing::number;

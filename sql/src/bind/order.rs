@@ -161,13 +161,13 @@ impl Binder<'_> {
         });
         self.scopes.push(Scope::new(visible.collect(), Clause::Rows("the ORDER BY of a set operation")));
         let keys = written.iter().map(|key| {
-            let values = match (position(&key.expr), &key.expr) {
-                (_, Ast::Wildcard(_)) => relation.columns.iter().map(column).collect(),
-                (Some(digits), _) => {
-                    let found = at(digits, &relation.columns, "ORDER BY").map_err(|error| super::placed(error, &key.expr))?;
-                    vec![column(found)]
-                }
-                _ => vec![self.value(&key.expr)?],
+            let bind = |binder: &mut Self, key: &Ast| match position(key) {
+                Some(digits) => at(digits, &relation.columns, "ORDER BY").map(column).map_err(|error| super::placed(error, key)),
+                None => binder.value(key),
+            };
+            let values = match &key.expr {
+                Ast::Wildcard(_) => relation.columns.iter().map(column).collect(),
+                key => vec![self.sorted_by(key, bind)?],
             };
             Ok(values.into_iter().map(|value| self.sort_key(value, &key.options)).collect::<Vec<_>>())
         });

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{
     Distinct, Expr as Ast, Ident, OrderByExpr, Select, SelectFlavor, SelectItem, Spanned, TopQuantity, visit_expressions,
 };
-use stoa_plan::{AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Generate, Node, Plan, SortKey};
+use stoa_plan::{AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Generate, Plan, SortKey};
 
 use super::grouping::replace;
 use super::literals::cast;
@@ -152,9 +152,7 @@ impl Binder<'_> {
         if let Some(qualify) = bound.qualify.take() {
             plan = filter(plan, qualify);
         }
-        for generate in bound.generated.drain(..) {
-            plan = Plan::new(Node::Generate(Box::new(Generate { input: plan, ..generate })));
-        }
+        plan = self.with_generated(plan, std::mem::take(&mut bound.generated))?;
         match &select.distinct {
             Some(Distinct::Distinct) => self.distinct_items(plan, &bound, order_by, rows),
             Some(Distinct::On(_)) => Ok(self.first_of_each(plan, &bound, rows)),
@@ -184,7 +182,7 @@ impl Binder<'_> {
                 keys.extend(items.iter().map(|item| self.sort_key(item.value.clone(), &key.options)));
                 continue;
             }
-            let value = self.listed(&key.expr, &items, "ORDER BY")?;
+            let value = self.sorted_by(&key.expr, |binder, key| binder.listed(key, &items, "ORDER BY"))?;
             keys.push(self.sort_key(value, &key.options));
         }
         let mut distinct_on = vec![];

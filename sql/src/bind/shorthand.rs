@@ -1,8 +1,8 @@
 //! Further spellings of PostgreSQL, MySQL, DuckDB and others, written in terms of what the binder knows.
 
 use sqlparser::ast::{
-    BinaryOperator, CastKind, DataType as SqlType, DateTimeField, Expr as Ast, Function, FunctionArg, FunctionArgExpr,
-    FunctionArguments, Interval, Value as Written,
+    AccessExpr, BinaryOperator, CastKind, DataType as SqlType, DateTimeField, Expr as Ast, Function, FunctionArg,
+    FunctionArgExpr, FunctionArguments, Ident, Interval, ObjectName, Value as Written,
 };
 use stoa_plan::functions::{Function as Called, OperatorFunction};
 use stoa_plan::{DataType, Expr};
@@ -129,6 +129,25 @@ fn to_number(value: &Ast, pattern: &Ast) -> Option<Ast> {
     known.then(|| as_type(digits, ty))
 }
 
+/// A pattern of GLOB as a regular expression for the whole text: `*`, `?`, `[a-c]` and `[!a-c]`.
+fn glob(pattern: &str) -> String {
+    let (mut expression, mut in_class) = (String::from("^"), false);
+    for character in pattern.chars() {
+        match (character, in_class) {
+            ('*', false) => expression.push_str(".*"),
+            ('?', false) => expression.push('.'),
+            ('!' | '^', true) if expression.ends_with('[') && !expression.ends_with("\\[") => expression.push('^'),
+            ('[', false) | (']' | '-', true) => {
+                in_class = character != ']';
+                expression.push(character);
+            }
+            _ if "\\.+*?()|[]{}^$&~".contains(character) => expression.extend(['\\', character]),
+            _ => expression.push(character),
+        }
+    }
+    expression + "$"
+}
+
 /// A percentile for each of several shares that are written out, as an array: `quantile_cont(x, [0.25, 0.5])`,
 /// `percentile_cont(ARRAY[0.25, 0.5]) WITHIN GROUP (ORDER BY x)`.
 fn several_shares(name: &str, function: &Function) -> Option<Ast> {
@@ -169,8 +188,8 @@ pub(super) fn called(name: &str, function: &Function) -> Option<Ast> {
         ("makedate", [year, day]) => {
             Some(sum(call("make_date", vec![year.clone(), number(1), number(1)]), difference(day.clone(), number(1))))
         }
-        ("time_bucket", [width, time]) => {
-            Some(call("date_bin", vec![width.clone(), time.clone(), as_type(text("2000-01-03"), timestamp())]))
+        ("time_bucket", [width, time, offset @ Ast::Interval(_)]) => {
+            Some(sum(call("time_bucket", vec![width.clone(), difference(time.clone(), offset.clone())]), offset.clone()))
         }
         ("time_bucket", [_, _, _]) => Some(call("date_bin", args)),
         ("timestamp", [value]) => Some(as_type(value.clone(), timestamp())),
@@ -204,6 +223,13 @@ pub(super) fn called(name: &str, function: &Function) -> Option<Ast> {
                 && !string(time).is_some_and(|time| time.contains('%')) =>
         {
             Some(call("strftime", vec![date_or_time(time), pattern.clone()]))
+        }
+        ("glob", [pattern, value]) => {
+            Some(binary(Box::new(value.clone()), BinaryOperator::PGRegexMatch, Box::new(text(&glob(string(pattern)?)))))
+        }
+        ("num_nulls" | "num_nonnulls", values) => {
+            let test = if name == "num_nulls" { Ast::IsNull } else { Ast::IsNotNull };
+            values.iter().map(|value| as_type(test(Box::new(value.clone())), SqlType::BigInt(None))).reduce(sum)
         }
         ("getdate", []) => Some(call("localtimestamp", args)),
         ("eomonth", [_]) => Some(call("last_day", args)),
@@ -306,6 +332,15 @@ pub(super) fn written(expr: &Ast) -> Option<Ast> {
         {
             arrays::of_query(query)
         }
+        // `x.upper()` is `upper(x)`.
+        Ast::CompoundFieldAccess { root, access_chain } => match access_chain.split_last()? {
+            (AccessExpr::Dot(Ast::Function(function)), []) => with_receiver(function, (**root).clone()).map(Ast::Function),
+            (AccessExpr::Dot(Ast::Function(function)), before) => {
+                let receiver = Ast::CompoundFieldAccess { root: root.clone(), access_chain: before.to_vec() };
+                with_receiver(function, receiver).map(Ast::Function)
+            }
+            _ => None,
+        },
         Ast::MemberOf(member) => {
             Some(call("json_contains", vec![(*member.array).clone(), call("to_json", vec![(*member.value).clone()])]))
         }
@@ -322,7 +357,28 @@ pub(super) fn written(expr: &Ast) -> Option<Ast> {
     }
 }
 
+/// A call with a value in front of its arguments.
+fn with_receiver(function: &Function, receiver: Ast) -> Option<Function> {
+    let mut function = function.clone();
+    let FunctionArguments::List(list) = &mut function.args else { return None };
+    list.args.insert(0, FunctionArg::Unnamed(FunctionArgExpr::Expr(receiver)));
+    Some(function)
+}
+
 impl Binder<'_> {
+    /// The plain call that `column.function(...)` stands for, or `pg_catalog.function(...)`.
+    pub(super) fn method(&mut self, function: &Function) -> Option<Function> {
+        let (name, before) = function.name.0.split_last().filter(|(_, before)| !before.is_empty())?;
+        let before: Vec<Ident> = before.iter().map(|part| part.as_ident().cloned()).collect::<Option<_>>()?;
+        let plain = Function { name: ObjectName(vec![name.clone()]), ..function.clone() };
+        match &before[..] {
+            [schema] if schema.value.eq_ignore_ascii_case("pg_catalog") => Some(plain),
+            _ if self.name(&before).is_err() => None,
+            [column] => with_receiver(&plain, Ast::Identifier(column.clone())),
+            _ => with_receiver(&plain, Ast::CompoundIdentifier(before)),
+        }
+    }
+
     /// `to_char(number, pattern)`.
     pub(super) fn number_as_text(&mut self, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         let Some(pattern) = args.get(1).and_then(constant_text) else {

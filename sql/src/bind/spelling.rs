@@ -117,7 +117,7 @@ pub const SPELLINGS: [Spelling; 37] = [
     ),
     line(
         "time_bucket(width, time[, origin])",
-        "`date_bin`, with 2000-01-03 as the origin",
+        "`date_bin`, with 2000-01-03 as the origin, or 2000-01-01 for months; an INTERVAL in the place of the origin moves that",
         ("time_bucket(INTERVAL '1 hour', TIMESTAMP '2024-05-31 10:20')", "2024-05-31 10:00:00"),
     ),
     line("to_char(number, pattern)", "a number by a pattern of PostgreSQL", ("to_char(1234.5, 'FM9,999.00')", "1,234.50")),

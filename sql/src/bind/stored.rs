@@ -31,6 +31,12 @@ fn with_key(expr: &mut Expr, function: JsonFunction) {
 
 /// A text, or bytes, by which equal documents are equal.
 pub(super) fn key(expr: Expr, function: JsonFunction) -> Expr {
+    // A string that was written in quotes here has one text already.
+    if let (JsonFunction::Normal, Expr::Function { function: Function::Json(JsonFunction::Part), args, .. }) = (function, &expr)
+        && let [Expr::Function { function: quote @ Function::Json(JsonFunction::Quote), args, .. }] = &args[..]
+    {
+        return Expr::Function { function: *quote, args: args.clone(), ty: DataType::Utf8 };
+    }
     let ty = if function == JsonFunction::Key { DataType::Binary } else { DataType::Utf8 };
     folded(Expr::Function { function: Function::Json(function), args: vec![expr], ty })
 }

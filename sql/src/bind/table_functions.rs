@@ -9,7 +9,7 @@ use stoa_plan::{DataType, Expr, Field, Generate, Literal, Plan, TableFunction, V
 
 use super::literals::cast;
 use super::scope::{Clause, Visible};
-use super::{Binder, column, json};
+use super::{Binder, column, json, zipped};
 use crate::SqlError;
 use crate::error::nearest;
 use crate::token::folded;
@@ -73,11 +73,16 @@ pub(super) fn written<'w>(name: &ObjectName, args: &'w [FunctionArg]) -> Result<
 
 /// `unnest` of a list of values, or of a function that makes one.
 pub(super) fn elements(call: Written<'_>) -> Result<Written<'_>, SqlError> {
-    let (TableFunction::Elements, [list]) = (call.function, &call.args[..]) else { return Ok(call) };
+    let list = match (call.function, &call.args[..]) {
+        (TableFunction::Elements, [list]) => list,
+        // Several arrays go side by side.
+        (TableFunction::Elements, [_, ..]) => return Ok(Written { function: TableFunction::JsonElements, ..call }),
+        _ => return Ok(call),
+    };
     match list {
         Ast::Array(Array { elem, .. }) => Ok(Written { args: elem.iter().collect(), ..call }),
         Ast::Function(Call { name, args: FunctionArguments::List(list), .. })
-            if named(&name.to_string().to_lowercase()).is_some() =>
+            if named(&name.to_string().to_lowercase()).is_some_and(|inner| inner != TableFunction::Elements) =>
         {
             written(name, &list.args)
         }
@@ -159,9 +164,6 @@ impl Binder<'_> {
             return Err(SqlError::new(format!("{name}() gives rows of several columns: it is called in FROM")));
         }
         let scope = self.scope()?;
-        if !scope.generated.is_empty() {
-            return Err(SqlError::new("a SELECT list with several functions that give rows: call them in FROM"));
-        }
         let function = call.function;
         scope.generated.push(Generate { input: Plan::empty(), function, args, field, ordinality: None, outer: false });
         scope.listed.push((written, value.clone()));
@@ -183,7 +185,12 @@ fn parts(call: &Written<'_>, field: &Field) -> Vec<Expr> {
         TableFunction::JsonEntries => vec![part(Some("0"), true), part(Some("1"), as_text)],
         TableFunction::JsonElements if as_text => vec![part(None, true)],
         // Elements of arrays are values of SQL, and null is NULL.
-        TableFunction::JsonElements if call.name == "unnest" => vec![json::call(JsonFunction::Part, vec![value.clone()])],
+        TableFunction::JsonElements if call.name == "unnest" => match call.args.len() {
+            1 => vec![json::call(JsonFunction::Part, vec![value.clone()])],
+            arrays => {
+                (0..arrays).map(|at| json::call(JsonFunction::Part, vec![value.clone(), json::text(&at.to_string())])).collect()
+            }
+        },
         _ => vec![value],
     }
 }
@@ -203,6 +210,7 @@ fn names(call: &Written<'_>, alias: Option<&TableAlias>, numbered: bool) -> Resu
         TableFunction::JsonEntries if !call.name.ends_with("_keys") => &["key", "value"],
         TableFunction::JsonElements if call.name == "json_to_array" => &["table_col"],
         TableFunction::JsonElements if call.name.starts_with("json") => &["value"],
+        TableFunction::JsonElements => &vec![table.as_str(); call.args.len().max(1)],
         _ => &[&table],
     };
     let mut columns: Vec<String> = own.iter().map(|name| (*name).to_owned()).collect();
@@ -247,10 +255,11 @@ fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Ex
             }
             Err(SqlError::new(format!("{name}() takes a text and what stands between its parts")))
         }
+        TableFunction::JsonElements if name == "unnest" && args.iter().any(|arg| arg.data_type() != DataType::Json) => Err(
+            SqlError::new("unnest() takes a list of values, unnest([1, 2]), an array of JSON, or a function that splits a text"),
+        ),
+        TableFunction::JsonElements if name == "unnest" && args.len() > 1 => Ok((vec![zipped::rows(args)], DataType::Json)),
         TableFunction::JsonElements | TableFunction::JsonEntries => match <[Expr; 1]>::try_from(args) {
-            Ok([document]) if name == "unnest" && document.data_type() != DataType::Json => Err(SqlError::new(
-                "unnest() takes a list of values, unnest([1, 2]), an array of JSON, or a function that splits a text",
-            )),
             Ok([document]) => Ok((vec![cast(document, DataType::Json)?], DataType::Json)),
             Err(_) => Err(SqlError::new(format!("{name}() takes one document of JSON"))),
         },

@@ -112,16 +112,20 @@ impl Binder<'_> {
         });
         let ControlFlow::Break(meant) = found else { return Err(SqlError::new("COLUMNS takes one argument")) };
         let columns: Vec<Visible> = self.scope()?.columns().iter().filter(|column| column.starred).cloned().collect();
+        let mut pattern = None;
         let columns: Vec<Visible> = match &meant {
             FunctionArgExpr::Wildcard => columns,
+            FunctionArgExpr::WildcardWithOptions(options) if options.opt_replace.is_none() && options.opt_rename.is_none() => {
+                let kept = self.wildcard(None, Some(options))?;
+                columns.into_iter().filter(|column| kept.iter().any(|item| item.value == column.value)).collect()
+            }
             FunctionArgExpr::Expr(Ast::Array(names)) => {
                 let is_named =
                     |column: &Visible| names.elem.iter().filter_map(string).any(|name| name.eq_ignore_ascii_case(&column.name));
                 columns.into_iter().filter(is_named).collect()
             }
-            FunctionArgExpr::Expr(pattern) if string(pattern).is_some() => {
-                let pattern = stoa_functions::regex(string(pattern).unwrap_or_default(), "");
-                let pattern = pattern.map_err(|error| crate::error::of_arrow(&error))?;
+            FunctionArgExpr::Expr(written) if let Some(written) = string(written) => {
+                let pattern = pattern.insert(stoa_functions::regex(written, "").map_err(|error| crate::error::of_arrow(&error))?);
                 columns.into_iter().filter(|column| pattern.is_match(&column.name)).collect()
             }
             _ => return Err(SqlError::new("COLUMNS takes a regular expression, a list of names or *")),
@@ -129,7 +133,15 @@ impl Binder<'_> {
         if columns.is_empty() {
             return Err(SqlError::new("COLUMNS means no column").because(Cause::NoColumn));
         }
-        let each = columns.iter().map(|column| of_column(item, written, column));
+        let each = columns.iter().map(|column| {
+            let (name, written) = of_column(item, written, column);
+            // In a name, `\0` is that of the column, and `\1` what the first group of the pattern matches.
+            let groups = pattern.as_ref().and_then(|pattern| pattern.captures(&column.name));
+            let groups = groups.iter().flat_map(|groups| groups.iter().enumerate().skip(1));
+            let groups = groups.map(|(at, group)| (at, group.map_or("", |group| group.as_str())));
+            let named = |name: String, (at, part): (usize, &str)| name.replace(&format!("\\{at}"), part);
+            (groups.chain([(0, column.name.as_str())]).fold(name, named), written)
+        });
         each.map(|(name, written)| Ok(Item::of_column(name, self.item(&written)?))).collect()
     }
 }

@@ -7,8 +7,8 @@ use sqlparser::ast::{
 use stoa_error::Cause;
 use stoa_plan::functions::JsonFunction;
 use stoa_plan::{
-    DataType, Expr, Field, Frame, FrameBound, FrameExclusion, FrameUnits, Literal, Node, Plan, SortKey, Value, Window,
-    WindowCall, WindowFunction,
+    AggregateCall, AggregateFunction, DataType, Expr, Field, Frame, FrameBound, FrameExclusion, FrameUnits, Literal, Node, Plan,
+    SortKey, UnaryOp, Value, Window, WindowCall, WindowFunction,
 };
 
 use super::literals::cast;
@@ -32,6 +32,51 @@ impl Call {
         let keys = self.partition_by.iter_mut().chain(self.order_by.iter_mut().map(|key| &mut key.expr));
         keys.chain(self.call.args.iter_mut()).chain(&mut self.call.filter)
     }
+}
+
+/// A call with its type.
+struct Typed {
+    call: WindowCall,
+    /// The order in which it takes the values of a frame, if it has one of its own.
+    order: Vec<SortKey>,
+    ty: DataType,
+    nullable: bool,
+}
+
+/// Whether the frame of each row is all of its partition.
+fn is_whole(frame: &Frame, order_by: &[SortKey]) -> bool {
+    let all_are_peers = order_by.is_empty() && frame.units == FrameUnits::Range;
+    let reaches = |bound: &FrameBound, end| *bound == end || all_are_peers && *bound == FrameBound::CurrentRow;
+    let both = reaches(&frame.start, FrameBound::UnboundedPreceding) && reaches(&frame.end, FrameBound::UnboundedFollowing);
+    both && frame.exclude == FrameExclusion::NoOthers
+}
+
+/// An aggregate over a frame.
+fn of_aggregate(aggregate: AggregateCall, frame: Frame) -> Result<Typed, SqlError> {
+    let AggregateCall { function, mut args, mut distinct, mut filter, order_by: mut order, ty } = aggregate;
+    let nullable = function != AggregateFunction::Count;
+    let function = match function {
+        AggregateFunction::FirstValue | AggregateFunction::LastValue => {
+            let is_first = function == AggregateFunction::FirstValue;
+            // Rows that do not count go to the other end, and have no value.
+            if let Some(counts) = filter.take() {
+                let key = Expr::Unary { op: UnaryOp::IsTrue, input: Box::new(counts.clone()) };
+                order.insert(0, SortKey { expr: key, descending: is_first, nulls_first: false });
+                args = vec![Expr::Case { branches: vec![(counts, args.swap_remove(0))], otherwise: None, ty }];
+            }
+            distinct = false;
+            if is_first { WindowFunction::FirstValue } else { WindowFunction::LastValue }
+        }
+        AggregateFunction::StringAgg => WindowFunction::Aggregate(function),
+        AggregateFunction::PercentileDisc if order.iter().any(|key| key.descending) => {
+            return Err(SqlError::unsupported("a discrete percentile in descending order over a window"));
+        }
+        _ => {
+            order.clear();
+            WindowFunction::Aggregate(function)
+        }
+    };
+    Ok(Typed { call: WindowCall { function, args, distinct, filter, ignore_nulls: false, frame }, order, ty, nullable })
 }
 
 /// The windows that a SELECT names.
@@ -121,14 +166,18 @@ impl Binder<'_> {
             partition_by.push(self.expr(key)?);
         }
         partition_by.retain(|key| !matches!(key, Expr::Literal(_)));
-        let mut order_by = vec![];
-        for key in &spec.order_by {
-            let value = self.expr(&key.expr)?;
-            order_by.push(self.sort_key(value, &key.options));
-        }
+        let mut order_by = self.order_of(&spec.order_by)?;
         let frame = self.frame(spec.window_frame.as_ref(), &spec, &order_by, exclude)?;
         order_by.retain(|key| !matches!(key.expr, Expr::Literal(_)));
-        let (call, ty, nullable) = self.window_call(name, &written, frame)?;
+        let Typed { mut call, order, ty, nullable } = self.window_call(name, &written, frame)?;
+        if !order.is_empty() && order != order_by {
+            if !is_whole(&call.frame, &order_by) {
+                let what = format!("an order of the values of '{name}' over a frame that is not the whole partition");
+                return Err(SqlError::unsupported(what));
+            }
+            let (start, end) = (FrameBound::UnboundedPreceding, FrameBound::UnboundedFollowing);
+            (order_by, call.frame) = (order, Frame { units: FrameUnits::Rows, start, end, exclude });
+        }
         let scope = self.scope()?;
         let same = |known: &&Call| known.call == call && known.partition_by == partition_by && known.order_by == order_by;
         if let Some(known) = scope.windows.iter().find(same) {
@@ -143,7 +192,7 @@ impl Binder<'_> {
         Ok(value)
     }
 
-    fn window_call(&mut self, name: &str, written: &Called, frame: Frame) -> Result<(WindowCall, DataType, bool), SqlError> {
+    fn window_call(&mut self, name: &str, written: &Called, frame: Frame) -> Result<Typed, SqlError> {
         let name = match name {
             "first" => "first_value",
             "last" => "last_value",
@@ -154,29 +203,16 @@ impl Binder<'_> {
         let refuse =
             |clause: &str, why: &str| Err(SqlError::new(format!("'{name}' {why}: {clause} means nothing in a call of it")));
         let own = WindowFunction::named(name).filter(|function| !matches!(function, WindowFunction::Aggregate(_)));
-        let Some(function) = own else {
+        // With an order of its own, `first_value` is the aggregate.
+        let is_aggregate = !parts.order_by.is_empty() && !ignore_nulls && aggregates::named(name).is_some();
+        let Some(function) = own.filter(|_| !is_aggregate) else {
             let Some(aggregate) = aggregates::named(name) else {
                 return Err(SqlError::new(format!("there is no window function '{name}'")).because(Cause::NoFunction));
             };
             if ignore_nulls {
                 return refuse("IGNORE NULLS", "is an aggregate");
             }
-            let call = aggregates::typed(name, aggregate, self.aggregated_parts(aggregate, parts)?)?;
-            let ty = call.args.first().map_or(DataType::Null, Expr::data_type);
-            if !call.order_by.is_empty() && matches!(ty, DataType::Interval | DataType::Json) {
-                return Err(SqlError::unsupported(format!("'{name}' of values of type {} over a window", ty.name())));
-            }
-            let is_percentile = call.function == stoa_plan::AggregateFunction::PercentileDisc;
-            if is_percentile && call.order_by.iter().any(|key| key.descending) {
-                return Err(SqlError::unsupported("a discrete percentile in descending order over a window"));
-            }
-            if call.function == stoa_plan::AggregateFunction::StringAgg && !call.order_by.is_empty() {
-                return Err(SqlError::unsupported(format!("ORDER BY in the arguments of '{name}' over a window")));
-            }
-            let (args, distinct, filter) = (call.args, call.distinct, call.filter);
-            let function = WindowFunction::Aggregate(call.function);
-            let nullable = !matches!(call.function, stoa_plan::AggregateFunction::Count);
-            return Ok((WindowCall { function, args, distinct, filter, ignore_nulls, frame }, call.ty, nullable));
+            return of_aggregate(aggregates::typed(name, aggregate, self.aggregated_parts(aggregate, parts)?)?, frame);
         };
         if parts.filter.is_some() {
             return refuse("FILTER", "is no aggregate");
@@ -189,7 +225,8 @@ impl Binder<'_> {
             return refuse("IGNORE NULLS", "picks no value");
         }
         let (args, ty, nullable) = arguments(name, function, parts.args)?;
-        Ok((WindowCall { function, args, distinct: false, filter: None, ignore_nulls, frame }, ty, nullable))
+        let call = WindowCall { function, args, distinct: false, filter: None, ignore_nulls, frame };
+        Ok(Typed { call, order: parts.order_by, ty, nullable })
     }
 
     /// The frame of a window, whose default is up to the current row and its peers.

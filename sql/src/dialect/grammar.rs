@@ -118,6 +118,56 @@ fn is_json(parser: &mut Parser<'_>, expr: &Expr) -> Option<Expr> {
     Some(if negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(test) } } else { test })
 }
 
+/// Whether `**` is next.
+fn is_power(parser: &Parser<'_>) -> bool {
+    let (first, second) = (parser.peek_token_ref(), parser.peek_nth_token_ref(1));
+    first.token == Token::Mul && second.token == Token::Mul && first.span.end == second.span.start
+}
+
+/// The tokens of `[NOT] word` if that is next, and `follows` holds of the token behind it.
+fn operator(parser: &Parser<'_>, word: &str, follows: impl Fn(&Token) -> bool) -> Option<usize> {
+    let is = |at: usize, wanted: &str| match &parser.peek_nth_token_ref(at).token {
+        Token::Word(word) => word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted),
+        _ => false,
+    };
+    let at = usize::from(is(0, "NOT"));
+    (is(at, word) && follows(&parser.peek_nth_token_ref(at + 1).token)).then_some(at + 1)
+}
+
+fn glob(parser: &Parser<'_>) -> Option<usize> {
+    operator(parser, "GLOB", |pattern| matches!(pattern, Token::SingleQuotedString(_)))
+}
+
+/// `IN` before an array in the place of a list in parentheses.
+fn in_array(parser: &Parser<'_>) -> Option<usize> {
+    operator(parser, "IN", |array| match array {
+        Token::Word(word) => !matches!(word.keyword, Keyword::UNNEST | Keyword::SELECT),
+        other => *other == Token::LBracket,
+    })
+}
+
+/// `a ** b`, `x [NOT] GLOB 'pattern'` and `x [NOT] IN array`.
+fn as_call(parser: &mut Parser<'_>, left: &Expr, precedence: u8) -> Option<Result<Expr, ParserError>> {
+    let (is_power, is_glob) = (is_power(parser), glob(parser).is_some());
+    let tokens = if is_power { 2 } else { glob(parser).or_else(|| in_array(parser))? };
+    (0..tokens).for_each(|_| parser.advance_token());
+    let negated = tokens == 2 && !is_power;
+    Some(parser.parse_subexpr(precedence).map(|right| {
+        let value = match right {
+            right if is_power => crate::bind::call("power", vec![left.clone(), right]),
+            right if is_glob => crate::bind::call("glob", vec![right, left.clone()]),
+            right => Expr::AnyOp {
+                left: Box::new(left.clone()),
+                compare_op: BinaryOperator::Eq,
+                right: Box::new(right),
+                is_some: false,
+            },
+        };
+        let value = if is_power { value } else { Expr::Nested(Box::new(value)) };
+        if negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(value) } } else { value }
+    }))
+}
+
 /// A constant or a name, which the parser would first try to read as a type.
 fn plain(parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
     let token = parser.peek_token_ref();
@@ -172,6 +222,8 @@ impl Dialect for StoaGrammar {
     fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
         Some(Ok(match parser.peek_token_ref().token {
             Token::Caret => CARET,
+            Token::Mul if is_power(parser) => CARET,
+            Token::Word(_) if glob(parser).is_some() => MATCH,
             Token::StringConcat => CONCAT,
             Token::ShiftLeft | Token::ShiftRight => SHIFT,
             Token::Arrow | Token::LongArrow | Token::HashArrow | Token::HashLongArrow => ARROW,
@@ -228,6 +280,9 @@ impl Dialect for StoaGrammar {
             parser.next_token();
             let left = Box::new(expr.clone());
             return Some(parser.parse_subexpr(precedence).map(|right| Expr::BinaryOp { left, op, right: Box::new(right) }));
+        }
+        if let Some(call) = as_call(parser, expr, precedence) {
+            return Some(call);
         }
         if let Some(test) = is_json(parser, expr) {
             return Some(Ok(test));

@@ -263,22 +263,46 @@ pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, dialect: Diale
         let column = ColumnDef { ty, sql_type: sql_type.to_owned(), nullable: false, ..untyped_column(name) };
         return Ok(ColumnDef { computed: Some(numbered), ..column });
     }
+    if let Some(sql_type) = nested_type(cursor)? {
+        return Ok(ColumnDef { ty: DataType::Json, sql_type: sql_type.to_owned(), ..untyped_column(name) });
+    }
     let declared = match cursor.data_type()? {
         // Only in MySQL it is one of whole numbers.
         declared if types::is_bare_decimal(&declared) && !dialect.is_mysql() => types::any_decimal(),
         declared => declared,
     };
     let ty = types::from_sql(&declared).map_err(|error| error.placed(place))?;
-    if ty == DataType::Interval {
-        return Err(SqlError::at("a table column cannot be an INTERVAL", place));
-    }
     // Arrays, structures and maps are documents.
     let sql_type = match declared {
         SqlType::Array(_) => "JSON[]".to_owned(),
         SqlType::Struct(..) | SqlType::Map(..) => "JSON".to_owned(),
+        SqlType::Interval { .. } => ty.name(),
         declared => declared.to_string(),
     };
     Ok(ColumnDef { ty, sql_type, ..untyped_column(name) })
+}
+
+/// Takes `STRUCT(a INT, b TEXT)` or `MAP(TEXT, INT)`, which the parser knows with angle brackets only: the type of such documents.
+fn nested_type(cursor: &mut Cursor<'_>) -> Result<Option<&'static str>, SqlError> {
+    if cursor.peek_at(1) != Some(&Token::LParen) || !(cursor.take("STRUCT") || cursor.take("MAP")) {
+        return Ok(None);
+    }
+    cursor.next();
+    let mut depth = 1usize;
+    while depth > 0 {
+        match cursor.next() {
+            Some(Token::LParen) => depth += 1,
+            Some(Token::RParen) => depth -= 1,
+            Some(_) => {}
+            None => return Err(cursor.error("expected )")),
+        }
+    }
+    let mut ty = "JSON";
+    while cursor.take_token(&Token::LBracket) {
+        cursor.expect_token(&Token::RBracket)?;
+        ty = "JSON[]";
+    }
+    Ok(Some(ty))
 }
 
 /// Takes one option of a column if there is one.
@@ -367,10 +391,11 @@ fn check_keys(table: &CreateTable, complete: bool) -> Result<(), String> {
             }
         }
     }
-    let all_keys = [&table.shard_key, &table.sort_key, &table.primary_key].into_iter().chain(&table.unique_keys).flatten();
-    if let Some(name) = all_keys.into_iter().find(|name| table.columns.iter().any(|c| c.name == **name && c.ty == DataType::Json))
-    {
-        return Err(format!("'{name}' is JSON, which cannot be part of a key: one value has several texts"));
+    let mut all_keys = [&table.shard_key, &table.sort_key, &table.primary_key].into_iter().chain(&table.unique_keys).flatten();
+    let has_several_texts = |column: &&ColumnDef| matches!(column.ty, DataType::Json | DataType::Interval);
+    if let Some(column) = all_keys.find_map(|name| table.columns.iter().filter(has_several_texts).find(|c| c.name == *name)) {
+        let (name, ty) = (&column.name, column.ty.name());
+        return Err(format!("'{name}' is {ty}, which cannot be part of a key: one value has several texts"));
     }
     let numbered = |column: &&ColumnDef| matches!(column.computed, Some(Computed::Generated(_)));
     if let Some(column) = table.columns.iter().filter(numbered).find(|column| table.shard_key.contains(&column.name)) {

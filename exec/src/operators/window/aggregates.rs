@@ -45,8 +45,8 @@ pub(super) fn column(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Fra
         F::Median | F::PercentileCont | F::ApproxPercentile if !call.distinct => {
             bags::percentile(call, function, sorted, frames, taken.valid.as_ref())
         }
-        F::StringAgg if !call.distinct => bags::joined(call, sorted, frames, taken.valid.as_ref()),
-        F::Median | F::PercentileCont | F::ApproxPercentile | F::StringAgg => Err(unsupported(call, function)),
+        F::StringAgg => bags::joined(call, sorted, frames, taken.valid.as_ref()),
+        F::Median | F::PercentileCont | F::ApproxPercentile => Err(unsupported(call, function)),
         F::Mode | F::PercentileDisc | F::Product | F::Skewness | F::Kurtosis if !call.distinct => {
             whole::column(call, function, sorted, frames, taken.valid.as_ref())
         }

@@ -262,16 +262,20 @@ pub(super) fn joined(call: &Call, sorted: &Sorted<'_>, frames: &Frames, valid: O
     let (mut made, mut picked) = (StringViewBuilder::new(), Vec::with_capacity(texts.len()));
     let mut text: Option<String> = None;
     let mut known = [0..0, 0..0, 0..0];
+    // With DISTINCT, the values that the text has.
+    let mut seen = hashbrown::HashSet::new();
     for row in 0..texts.len() {
         let parts = frames.pieces(row).parts();
         let grows = known[0].start == parts[0].start && parts[1..].iter().chain(&known[1..]).all(Range::is_empty);
         if !grows {
             (text, known) = (None, [0..0, 0..0, 0..0]);
+            seen.clear();
         }
         if picked.is_empty() || parts != known {
             sorted.ctx.cancel.check()?;
             let more = if grows { [known[0].end..parts[0].end, 0..0, 0..0] } else { parts.clone() };
-            for row in more.into_iter().flatten().filter(is_valid) {
+            for row in more.into_iter().flatten().filter(is_valid).filter(|row| !call.distinct || seen.insert(texts.value(*row)))
+            {
                 match &mut text {
                     Some(text) => *text = std::mem::take(text) + separator + texts.value(row),
                     None => text = Some(texts.value(row).to_owned()),

@@ -65,7 +65,10 @@ fn update(on: Option<OnInsert>) -> Result<(Vec<Assignment>, Option<Expr>), SqlEr
 /// The table of rows that are there, beside those that were to be inserted.
 pub(super) fn duplicates(info: &TableInfo) -> TableInfo {
     // Whether a new row may have its NULLs is not checked yet.
-    let new = |c: &TableColumn| TableColumn::plain(&format!("{NEW_PREFIX}{}", c.name), c.ty, true);
+    let new = |c: &TableColumn| TableColumn {
+        interval: c.interval,
+        ..TableColumn::plain(&format!("{NEW_PREFIX}{}", c.name), c.ty, true)
+    };
     let new: Vec<TableColumn> = info.columns.iter().map(new).collect();
     let columns = std::iter::once(address()).chain(info.columns.iter().cloned()).chain(new).collect();
     TableInfo {
