@@ -31,3 +31,4 @@ pub use query::remote::{Destination, Fragment, Fragments, LeafBatches, LeafRows,
 pub use query::small::SmallQuery;
 pub use query::stream::{FragmentSink, stream_fragment};
 pub use query::{QueryResult, ResultSink, Storage, TakeResult};
+pub use stoa_functions::cast;

@@ -3,9 +3,11 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringViewArray, StringViewBuilder};
+use arrow::array::{
+    Array, ArrayRef, AsArray, IntervalMonthDayNanoArray, RecordBatch, RecordBatchOptions, StringViewArray, StringViewBuilder,
+};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType as ArrowType, Field, FieldRef, Schema};
+use arrow::datatypes::{DataType as ArrowType, Field, FieldRef, IntervalMonthDayNano, Schema};
 use arrow::error::ArrowError;
 use arrow::json::writer::{EncoderOptions, make_encoder};
 use stoa_error::Cause;
@@ -24,6 +26,8 @@ pub(crate) enum Meaning {
     Uuid,
     /// Its times of day are those of UTC.
     UtcTime,
+    /// Its 12 bytes are months, days and milliseconds.
+    Interval,
 }
 
 /// A column of a file.
@@ -64,6 +68,7 @@ impl Stored {
         let broken = |error: ArrowError| TypeMismatch { row: 0, what: error.to_string(), cause: Cause::Other };
         match array.data_type() {
             ArrowType::FixedSizeBinary(16) if is_text && self.meaning == Meaning::Uuid => Ok(uuids(array)),
+            ArrowType::FixedSizeBinary(12) if self.meaning == Meaning::Interval => self.converted(&intervals(array), column),
             // As in files of text; bytes are those of the text here.
             ArrowType::Utf8View if !is_text && column.ty != ArrowType::Binary => {
                 let column_of =
@@ -87,6 +92,16 @@ impl Stored {
             _ => Ok(Arc::clone(array)),
         }
     }
+}
+
+/// The INTERVALs of Parquet.
+fn intervals(array: &ArrayRef) -> ArrayRef {
+    let interval = |bytes: &[u8]| {
+        let ([months, days, millis], []) = bytes.as_chunks::<4>() else { return None };
+        let nanos = i64::from(u32::from_le_bytes(*millis)) * 1_000_000;
+        Some(IntervalMonthDayNano::new(i32::from_le_bytes(*months), i32::from_le_bytes(*days), nanos))
+    };
+    Arc::new(array.as_fixed_size_binary().iter().map(|bytes| interval(bytes?)).collect::<IntervalMonthDayNanoArray>())
 }
 
 /// How the columns of a file become those of a table.

@@ -77,9 +77,9 @@ fn hash(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let word = |bytes: &[u8]| bytes.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
     let mut states = vec![0; arguments.rows];
     for at in 0..arguments.len() {
-        let values = arguments.bytes(at);
+        let values = arguments.texts(at);
         for (row, state) in states.iter_mut().enumerate() {
-            *state = match arguments.is_present(at, row).then(|| values.at(row)) {
+            *state = match arguments.is_present(at, row).then(|| values.at(row).as_bytes()) {
                 Some(bytes) => bytes.chunks(8).map(word).fold(mix(*state, bytes.len() as u64), mix),
                 None => mix(*state, u64::MAX),
             };

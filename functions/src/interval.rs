@@ -29,9 +29,12 @@ fn whole(span: IntervalMonthDayNano) -> IntervalMonthDayNano {
 }
 
 /// The text of an INTERVAL as Arrow reads it: clock times in words and signs at their numbers. `1 day - 02:30` is `1 day -02 hours -30 minutes`.
-/// A number without a unit at the end has seconds.
+/// A number without a unit at the end has seconds. `P1DT2H` is the form of ISO 8601.
 #[must_use]
 pub fn in_words(text: &str) -> Cow<'_, str> {
+    if let Some(words) = of_iso(text) {
+        return Cow::Owned(words);
+    }
     let is_sign = |word: &str| matches!(word, "-" | "+");
     let ends_in_number = text.split_whitespace().next_back().is_some_and(|last| last.parse::<f64>().is_ok());
     if !ends_in_number && !text.contains(':') && !text.split_whitespace().any(is_sign) {
@@ -61,6 +64,32 @@ pub fn in_words(text: &str) -> Cow<'_, str> {
     Cow::Owned(words.join(" "))
 }
 
+/// The words for a duration of ISO 8601, whose sign may stand in front of all of it.
+fn of_iso(text: &str) -> Option<String> {
+    let (sign, rest) = text.strip_prefix('-').map_or(("", text), |rest| ("-", rest));
+    let (mut words, mut is_time) = (String::new(), false);
+    for part in rest.strip_prefix('P')?.split_inclusive(|character: char| character.is_ascii_alphabetic()) {
+        let (number, unit) = part.split_at_checked(part.len() - 1)?;
+        let unit = match (unit, is_time) {
+            ("T", false) if number.is_empty() => {
+                is_time = true;
+                continue;
+            }
+            _ if number.is_empty() => return None,
+            ("Y", false) => "years",
+            ("M", false) => "months",
+            ("W", false) => "weeks",
+            ("D", false) => "days",
+            ("H", true) => "hours",
+            ("M", true) => "minutes",
+            ("S", true) => "seconds",
+            _ => return None,
+        };
+        words.extend([if words.is_empty() { "" } else { " " }, sign, number, " ", unit]);
+    }
+    (!words.is_empty()).then_some(words)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -74,6 +103,10 @@ mod tests {
             ("1 day -", "1 day -"),
             ("1 day", "1 day"),
             ("42", "42 seconds"),
+            ("P1Y2MT3M4.5S", "1 years 2 months 3 minutes 4.5 seconds"),
+            ("-PT90S", "-90 seconds"),
+            ("P1H", "P1H"),
+            ("Pé", "Pé"),
             ("1 day -1.5", "1 day -1.5 seconds"),
         ] {
             assert_eq!(in_words(text), words, "{text}");

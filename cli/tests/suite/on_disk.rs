@@ -57,7 +57,7 @@ fn explained(engine: &Engine, sql: &str) -> String {
 #[test]
 fn aggregates_that_keep_rows_count_these_and_not_their_segments() {
     let folder = tempfile::tempdir().unwrap();
-    let table = "CREATE TABLE t AS SELECT sqrt(i) AS x, md5(i) AS s FROM range(300001) AS r(i); OPTIMIZE TABLE t FULL";
+    let table = "CREATE TABLE t AS SELECT sqrt(i) AS x, md5(i || '') AS s FROM range(300001) AS r(i); OPTIMIZE TABLE t FULL";
     engine(folder.path(), 4 << 30).run(table, &CancelToken::default(), &mut |_| Ok(())).unwrap();
     let all =
         "median(x) = sqrt(150000), quantile_disc(x, 0.5) = sqrt(150000), length(string_agg(s, '') FILTER (WHERE x < 10)) = 3200";

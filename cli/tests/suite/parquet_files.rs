@@ -123,6 +123,24 @@ fn types_that_sql_names_otherwise_are_taken() {
 }
 
 #[test]
+fn intervals_keep_their_months() {
+    let place = place();
+    write(
+        &place.path("x.parquet"),
+        "message m { required int32 id; required fixed_len_byte_array(12) span (INTERVAL); }",
+        |group| {
+            column::<Int32Type>(group, &[1]);
+            column::<FixedLenByteArrayType>(group, &[[14u32, 2, 3_600_000].map(u32::to_le_bytes).concat().into()]);
+        },
+    );
+    let expected = "span\n14 mons 2 days 1 hours\n";
+    assert_eq!(place.csv(&format!("SELECT span FROM '{}' WHERE id = 1", place.path("x.parquet"))), expected);
+    place.csv("CREATE TABLE t (span INTERVAL)");
+    place.loaded("t", "x.parquet", &[]);
+    assert_eq!(place.csv("SELECT span FROM t WHERE span > INTERVAL '1 year'"), expected);
+}
+
+#[test]
 fn every_codec_is_read() {
     let place = place();
     let rows: ArrayRef = Arc::new(Int64Array::from_iter_values(0..1000));

@@ -55,7 +55,8 @@ impl Rules {
         let missing = self.missing(rows);
         let rows = numbers::fill(session, &self.def, &conform(&self.def, rows, names)?, cancel)?;
         let numbers: ArrayRef = Arc::new(UInt64Array::from_iter_values(0..rows.num_rows() as u64));
-        let kept = self.computed(session, &numbers, &rows, &missing, cancel)?;
+        let kept = self.computed(session, &numbers, &rows, &missing, cancel);
+        let kept = kept.map_err(|error| self.no_interval(&rows, names).unwrap_or(error))?;
         let (numbers, rows) = kept.split_first().ok_or_else(no_columns)?;
         // Threads may give their rows in another order.
         let ascending = numbers.as_primitive::<arrow::datatypes::UInt64Type>().values().is_sorted();
@@ -66,6 +67,21 @@ impl Rules {
         self.batch(
             rows.iter().map(|column| Ok(take(column, &order, None).map_err(stoa_exec::Error::from)?)).collect::<Result<_>>()?,
         )
+    }
+
+    /// The error for the first text of an INTERVAL column that is none, with its place, which the projection does not know.
+    fn no_interval(&self, rows: &RecordBatch, names: RowNames) -> Option<Error> {
+        let mut intervals = self.def.columns.iter().zip(rows.columns()).filter(|(column, _)| column.is_interval());
+        intervals.find_map(|(column, texts)| {
+            let read = stoa_exec::cast(texts, &column_type(column).to_arrow(), true).ok()?;
+            let row = (0..texts.len()).find(|row| texts.is_valid(*row) && read.is_null(*row))?;
+            let place =
+                format!("table '{}', column '{}', {} {}", self.def.name, column.name, names.unit, names.first + row as u64);
+            Some(Error::Known(
+                Cause::WrongValue,
+                format!("{place}: '{}' is no INTERVAL", array_value_to_string(texts, row).ok()?),
+            ))
+        })
     }
 
     /// All rows of an INSERT that names these columns; none named: all.

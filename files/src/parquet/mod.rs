@@ -18,7 +18,7 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions, RowS
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::PageIndexPolicy;
-use parquet::schema::types::Type;
+use parquet::schema::types::{SchemaDescriptor, Type};
 use stoa_plan::{ColumnStatistics, DataType};
 
 pub(crate) use self::decoder::{Decoder, Projected, Purpose};
@@ -48,6 +48,7 @@ fn meaning(stored: &Type) -> Meaning {
     match stored.get_basic_info().logical_type_ref() {
         Some(LogicalType::Uuid) => Meaning::Uuid,
         Some(LogicalType::Time(time)) if time.is_adjusted_to_u_t_c => Meaning::UtcTime,
+        _ if stored.is_primitive() && stored.get_basic_info().converted_type() == ConvertedType::INTERVAL => Meaning::Interval,
         _ => Meaning::Plain,
     }
 }
@@ -90,9 +91,8 @@ pub(crate) struct Part {
 impl File {
     pub fn open(path: &Path) -> Result<File> {
         let bytes = Bytes::open(path).map_err(Error::file(path))?;
-        let metadata = load(path, &bytes, PageIndexPolicy::Skip)?;
-        let meanings = metadata.parquet_schema().root_schema().get_fields().iter().map(|stored| meaning(stored));
-        let stored = Stored::all(metadata.schema(), meanings);
+        let (metadata, meanings) = load(path, &bytes, PageIndexPolicy::Skip)?;
+        let stored = Stored::all(metadata.schema(), meanings.into_iter());
         Ok(File { path: path.to_owned(), bytes, metadata, stored, filters: Filters::default(), part: None })
     }
 
@@ -167,7 +167,7 @@ impl File {
         let mut parts: Vec<Part> = self.groups().into_iter().filter(|group| kept[*group]).map(whole).collect();
         let columns = self.filters.columns();
         if !parts.is_empty() && !columns.is_empty() {
-            let indexed = load(&self.path, &self.bytes, PageIndexPolicy::Optional)?;
+            let (indexed, _) = load(&self.path, &self.bytes, PageIndexPolicy::Optional)?;
             for part in &mut parts {
                 part.selection = pruning::rows(&indexed, &self.stored, part.group, &self.filters, &columns);
                 part.rows = part.selection.as_ref().map_or(part.rows, |rows| rows.row_count() as u64);
@@ -229,13 +229,32 @@ fn decode(of: &Arc<Projected>, part: &Part, out: &SyncSender<Result<RecordBatch>
 }
 
 /// What the end of a file says of it.
-fn load(path: &Path, file: &Bytes, index: PageIndexPolicy) -> Result<ArrowReaderMetadata> {
+fn load(path: &Path, file: &Bytes, index: PageIndexPolicy) -> Result<(ArrowReaderMetadata, Vec<Meaning>)> {
     let broken = |e: ParquetError| Error::content(path, e.to_string());
     let options = ArrowReaderOptions::default().with_page_index_policy(index);
-    let metadata = ArrowReaderMetadata::load(file, options).map_err(broken)?;
+    let mut metadata = ArrowReaderMetadata::load(file, options.clone()).map_err(broken)?;
+    let root = metadata.parquet_schema().root_schema();
+    let meanings: Vec<Meaning> = root.get_fields().iter().map(|stored| meaning(stored)).collect();
+    if meanings.contains(&Meaning::Interval) {
+        let schema = Arc::new(intervals_as_bytes(root).map_err(broken)?);
+        metadata = ArrowReaderMetadata::load(file, options.with_parquet_schema(schema)).map_err(broken)?;
+    }
     let fields = metadata.schema().fields().iter().zip(metadata.parquet_schema().root_schema().get_fields());
     let fields: Vec<Field> = fields.map(|(field, stored)| decoded(field, stored)).collect();
     let schema = Schema::new_with_metadata(fields, metadata.schema().metadata().clone());
     let options = ArrowReaderOptions::default().with_schema(Arc::new(schema));
-    ArrowReaderMetadata::try_new(metadata.metadata().clone(), options).map_err(broken)
+    Ok((ArrowReaderMetadata::try_new(metadata.metadata().clone(), options).map_err(broken)?, meanings))
+}
+
+/// The schema with plain bytes in the place of INTERVAL columns, of which the library would drop the months.
+fn intervals_as_bytes(root: &Type) -> std::result::Result<SchemaDescriptor, ParquetError> {
+    let field = |stored: &Arc<Type>| {
+        if meaning(stored) != Meaning::Interval {
+            return Ok(stored.clone());
+        }
+        let bytes = Type::primitive_type_builder(stored.name(), Physical::FIXED_LEN_BYTE_ARRAY).with_length(12);
+        bytes.with_repetition(stored.get_basic_info().repetition()).build().map(Arc::new)
+    };
+    let fields = root.get_fields().iter().map(field).collect::<std::result::Result<_, _>>()?;
+    Ok(SchemaDescriptor::new(Arc::new(Type::group_type_builder(root.name()).with_fields(fields).build()?)))
 }

@@ -22,8 +22,8 @@ family! {
         Digest "digest" (value: Bytes, algorithm: Text) -> Gives::BINARY, [fallible],
             "The bytes of a hash: md5, sha1, sha224, sha256, sha384, sha512, blake2s, blake2b or blake3.", "hex(digest('abc', 'md5'))" => "900150983CD24FB0D6963F7D28E17F72";
         Crc32 "crc32" (value: Bytes) -> Gives::BIGINT, [], "The CRC-32 checksum.", "crc32('MySQL')" => "3259397556";
-        Hash "hash" (value: Bytes) -> Gives::Type(DataType::UInt64), [repeats, own_nulls],
-            "A number of 64 bits for values, the same in every version: for samples and buckets, not for secrets. Other systems give other numbers.",
+        Hash "hash" (value: Text) -> Gives::Type(DataType::UInt64), [repeats, own_nulls],
+            "A number of 64 bits for the texts of values, the same in every version: for samples and buckets, not for secrets. Other systems give other numbers.",
             "hash('abc') % 1000" => "870";
         Encode "encode" (value: Bytes, encoding: Text) -> Gives::TEXT, [fallible],
             "Bytes as a text: in `hex` or `base64`.", "encode('abc', 'base64')" => "YWJj";

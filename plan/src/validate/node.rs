@@ -166,8 +166,8 @@ fn scan(scan: &Scan, context: &Context) -> Check<Columns> {
     let produced = columns(scan.columns.iter().map(|c| &c.field))?;
     let mut read = produced.clone();
     scan.filter_columns.iter().try_for_each(|column| add(&mut read, &column.field))?;
-    if let Some(ty) = read.values().find(|ty| matches!(ty, DataType::Null | DataType::Interval)) {
-        return Err(format!("a table has no column of type {ty:?}"));
+    if read.values().any(|ty| *ty == DataType::Null) {
+        return Err("a table has no column of type Null".into());
     }
     let scope = Scope { context, inputs: &[&read] };
     scan.filters.iter().try_for_each(|filter| boolean(filter, scope))?;

@@ -113,19 +113,22 @@ impl Binder<'_> {
             (F::Sum | F::Avg, Some(DataType::Interval)) => self.of_spans(name, function, &parts),
             (
                 F::Avg | F::Median | F::PercentileCont | F::ApproxPercentile,
-                Some(DataType::Date | DataType::Timestamp | DataType::Instant),
+                Some(DataType::Date | DataType::Timestamp | DataType::Instant | DataType::Interval),
             ) => self.between_times(name, function, parts),
             _ => self.of_groups(name, typed(name, function, parts)?),
         }
     }
 
-    /// The average of times, or the time at a share of them: that of their seconds since 1970.
+    /// The average of times, or the time or INTERVAL at a share of them: that of their seconds.
     fn between_times(&mut self, name: &str, function: F, mut parts: Parts) -> Result<Expr, SqlError> {
-        let time = cast(std::mem::replace(&mut parts.args[0], integer(0)), DataType::Timestamp)?;
+        let time = std::mem::replace(&mut parts.args[0], integer(0));
+        let is_span = time.data_type() == DataType::Interval;
+        let time = if is_span { time } else { cast(time, DataType::Timestamp)? };
         parts.args[0] = self.time_part("epoch", time)?;
         let seconds = self.of_groups(name, typed(name, function, parts)?)?;
         let start = Expr::Literal(Literal { ty: DataType::Timestamp, value: Value::Int(0) });
-        numbers::arithmetic(BinaryOp::Add, start, intervals::spans("1 second", &seconds)?)
+        let span = intervals::spans("1 second", &seconds)?;
+        if is_span { Ok(span) } else { numbers::arithmetic(BinaryOp::Add, start, span) }
     }
 
     /// The sum or the average of INTERVALs: that of their months, days and seconds.
