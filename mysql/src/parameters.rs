@@ -178,7 +178,9 @@ fn time(from: &mut Reader<'_>) -> Result<i64> {
         return Ok(0);
     }
     let (negative, days) = (from.u8()? != 0, i64::from(from.u32()?));
-    let micros = days * 86_400_000_000 + time_of_day(&mut from)?;
+    let rest = time_of_day(&mut from)?;
+    let micros = days.checked_mul(86_400_000_000).and_then(|micros| micros.checked_add(rest));
+    let micros = micros.ok_or(Error::Malformed("a parameter has a time of too many days"))?;
     Ok(if negative { -micros } else { micros })
 }
 
@@ -219,6 +221,13 @@ mod tests {
         assert!(parameters.add(1, b"", 5).is_err());
         assert_eq!(parameters.read(&[0, 1, 252, 0]), Ok(vec![Value::Text("hello".into())]));
         assert_eq!(parameters.read(&[1, 0]), Ok(vec![Value::Null]));
+    }
+
+    #[test]
+    fn a_time_of_more_days_than_microseconds_can_count_is_refused() {
+        let time = |days: u32| Parameters::new(1).read(&[&[0, 1, 11, 0, 8, 1][..], &days.to_le_bytes(), &[1, 0, 0]].concat());
+        assert_eq!(time(2), Ok(vec![Value::Time(-49 * 3_600_000_000)]));
+        assert_eq!(time(u32::MAX), Err(Error::Malformed("a parameter has a time of too many days")));
     }
 
     proptest! {
