@@ -123,6 +123,16 @@ fn the_first_to_commit_wins() {
     assert_eq!(cluster.ok("SELECT sum(n) AS n FROM counters"), "n\n60\n");
 }
 
+/// All columns are slices of one message.
+#[test]
+fn a_wide_row_counts_its_message_once() {
+    let cluster = Cluster::start_with(1, 1, &[("STOA_QUERY_MEMORY", "32MiB")]);
+    let list = |item: fn(u32) -> String| (0..1000).map(item).collect::<Vec<_>>().join(", ");
+    let (columns, values) = (list(|at| format!("c{at} INT")), list(|at| at.to_string()));
+    cluster.ok(&format!("CREATE TABLE wide ({columns}); INSERT INTO wide VALUES ({values})"));
+    assert_eq!(cluster.ok("SELECT c999 FROM wide"), "c999\n999\n");
+}
+
 /// A transaction that adds one row to the partition of a leaf.
 fn begin(leaf: &dyn LeafService, ordinal: u32, number: u64) -> Arc<dyn LeafTransaction> {
     let (database, address, ordinals) = ("single".into(), "here".into(), vec![ordinal]);
