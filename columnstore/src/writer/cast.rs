@@ -7,7 +7,7 @@ use arrow::array::{Array, ArrayRef, ArrowNativeTypeOp, ArrowPrimitiveType, AsArr
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{
     DataType, Decimal32Type, Decimal64Type, Decimal128Type, Decimal256Type, DecimalType, Float16Type, Float32Type, Float64Type,
-    IntervalUnit, TimeUnit,
+    TimeUnit,
 };
 use arrow::error::ArrowError;
 
@@ -23,11 +23,8 @@ pub(super) fn cast(array: &ArrayRef, ty: &DataType) -> Result<ArrayRef> {
         DataType::Dictionary(_, values) => return cast(&by_arrow(array, values)?, ty),
         // From there on overflow is an error.
         DataType::Date64 => return cast(&by_arrow(array, &DataType::Timestamp(TimeUnit::Millisecond, None))?, ty),
-        // The library knows no way from INTERVALs to views, and writes durations in a form that it does not read.
+        // The library knows no way from INTERVALs to views.
         DataType::Interval(_) if *ty == DataType::Utf8View => return cast(&by_arrow(array, &DataType::Utf8)?, ty),
-        DataType::Duration(_) if *ty == DataType::Utf8View => {
-            return cast(&by_arrow(array, &DataType::Interval(IntervalUnit::MonthDayNano))?, ty);
-        }
         _ => {}
     }
     let is_time =

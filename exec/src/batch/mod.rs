@@ -8,6 +8,7 @@
 
 pub mod codes;
 pub(crate) mod columns;
+mod extremes;
 pub(crate) mod selected;
 
 use arrow::array::{Array, ArrayRef};

@@ -15,6 +15,7 @@ use crate::operators::join::parted::LaterJoin;
 use crate::operators::radix::PARTS;
 use crate::operators::sort::runs::LaterRuns;
 use crate::operators::window::LaterWindow;
+use crate::pipeline::union::LaterUnion;
 
 /// What makes them.
 pub(crate) enum Later {
@@ -23,6 +24,7 @@ pub(crate) enum Later {
     Join(LaterJoin),
     Series(LaterSeries),
     Window(Box<LaterWindow>),
+    Union(LaterUnion),
 }
 
 impl Later {
@@ -34,6 +36,7 @@ impl Later {
             Later::Join(_) => PARTS,
             Later::Series(series) => series.parts(),
             Later::Window(window) => window.parts(),
+            Later::Union(union) => union.parts(),
         }
     }
 
@@ -45,6 +48,7 @@ impl Later {
             Later::Join(_) => usize::MAX,
             Later::Series(series) => series.rows(),
             Later::Window(window) => window.rows(),
+            Later::Union(union) => union.rows(),
         }
     }
 
@@ -56,6 +60,7 @@ impl Later {
             Later::Join(join) => join.part(context, index, each),
             Later::Series(series) => series.part(context, index, each),
             Later::Window(window) => window.part(context, index, each),
+            Later::Union(union) => union.part(context, index, each),
         }
     }
 }

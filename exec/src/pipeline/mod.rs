@@ -10,6 +10,7 @@ pub(crate) mod later;
 pub(crate) mod rounds;
 pub(crate) mod run;
 pub(crate) mod source;
+pub(crate) mod union;
 
 use std::sync::Arc;
 
@@ -88,6 +89,16 @@ impl Pipeline {
         }
     }
 
+    /// Whether it scans a table, and each morsel gives at most its own number of rows, whatever the others have.
+    pub fn can_run_by_morsel(&self) -> bool {
+        let is_bounded = |stage: &Stage| match &stage.operator {
+            Operator::Filter { .. } | Operator::Project(_) | Operator::Coalesce(_) => true,
+            Operator::Probe(probe) => probe.is_bounded(),
+            Operator::Repeat { .. } | Operator::Generate(_) => false,
+        };
+        matches!(&self.source, Source::Scan(scan) if scan.morsels() > 0) && self.stages.iter().all(is_bounded)
+    }
+
     /// The rows of stage `k` that are there once it has seen all input.
     pub fn tail(&self, k: usize) -> Option<Tail<'_>> {
         match &self.stages[k].operator {
@@ -104,7 +115,11 @@ impl Pipeline {
 
     /// Gives the threshold to the scan that the pipeline starts with, if column `key` behind the last stage is one of the scan's.
     pub fn attach(&mut self, key: usize, threshold: &Arc<Threshold>) -> Result<()> {
-        let (mut at, mut is_direct) = (key, true);
+        self.attach_below(key, threshold, true)
+    }
+
+    /// `is_direct`: all rows behind the last stage reach the sort.
+    fn attach_below(&mut self, mut at: usize, threshold: &Arc<Threshold>, mut is_direct: bool) -> Result<()> {
         for stage in self.stages.iter().rev() {
             at = match &stage.operator {
                 Operator::Coalesce(_) => at,
@@ -137,7 +152,14 @@ impl Pipeline {
         }
         match &mut self.source {
             Source::Scan(scan) => scan.set_top(at, threshold.clone(), is_direct),
-            Source::Batches(_) | Source::Later(_) | Source::External(_) => Ok(()),
+            Source::Later(later) => match &mut **later {
+                Later::Union(union) => union
+                    .inputs
+                    .iter_mut()
+                    .try_for_each(|input| input.pipeline.attach_below(input.positions[at], threshold, is_direct)),
+                _ => Ok(()),
+            },
+            Source::Batches(_) | Source::External(_) => Ok(()),
         }
     }
 }

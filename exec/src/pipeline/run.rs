@@ -127,6 +127,15 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
         });
     }
 
+    /// Drives one morsel of the source through all stages, which hold none of its rows back.
+    pub fn one_morsel(&self, index: usize) -> Result<()> {
+        let mut worker = self.worker()?;
+        self.morsel(&mut worker, 0, &Input::Source(&self.pipeline.source), index)?;
+        (0..self.pipeline.stages.len()).try_for_each(|k| self.flush_stage(&mut worker, k))?;
+        self.state.idle.lock().push(worker);
+        Ok(())
+    }
+
     /// One worker of a pass.
     fn work(&self, first: usize, input: &Input<'_>, morsels: usize, next: &AtomicUsize) {
         let mut worker = None;

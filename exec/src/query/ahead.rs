@@ -47,7 +47,9 @@ impl Leaves<'_> {
         let (mut waiting, mut fragments) = (vec![], vec![]);
         for exchange in exchanges {
             let Node::Exchange { input, kind } = &exchange.node else { continue };
-            let destination = if *kind == ExchangeKind::Gather {
+            let destination = if self.ahead.lock().contains_key(&exchange.id) {
+                continue;
+            } else if *kind == ExchangeKind::Gather {
                 Destination::Caller
             } else if !is_repeatable(exchange) || self.sent(exec, exchange).is_some() {
                 continue;

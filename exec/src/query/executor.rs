@@ -180,7 +180,7 @@ impl<'a> Executor<'a> {
             Node::Aggregate(aggregate) => self.aggregate(plan, aggregate, scope),
             Node::Sort { input, keys, fetch, skip } => crate::query::sort::open(self, plan, input, keys, *fetch, *skip, scope),
             Node::Limit { input, fetch, skip } => self.limit(plan, input, *fetch, *skip, scope),
-            Node::Union { inputs, fields } => self.union(plan, inputs, fields, scope),
+            Node::Union { inputs, fields } => crate::query::union::open(self, plan, inputs, fields, scope),
             Node::Repeat { input, times } => self.repeat(plan, input, times, scope),
             Node::Recursive(recursive) => self.recursive(plan, recursive, scope),
             Node::Generate(generate) => crate::query::generate::open(self, plan, generate, scope),
@@ -275,7 +275,6 @@ impl<'a> Executor<'a> {
     fn values(&self, plan: &Plan, values: &stoa_plan::Values) -> Result<Pipeline> {
         let empty = Layout::default();
         let one = Batch { columns: vec![], rows: 1 };
-        let layout = Layout::of(&values.fields, &[]);
         let mut columns = Vec::with_capacity(values.fields.len());
         for (i, field) in values.fields.iter().enumerate() {
             let mut arrays = Vec::with_capacity(values.rows.len());
@@ -285,6 +284,7 @@ impl<'a> Executor<'a> {
             }
             columns.push(crate::batch::columns::concat_arrays(&arrays, field.ty)?);
         }
+        let layout = Layout::of(&values.fields, &columns.iter().map(|column| Bounds::of([column])).collect::<Vec<_>>());
         let batches = vec![Batch { columns, rows: values.rows.len() }.into()];
         self.recorder.add(plan.id, &LocalCounts { rows: values.rows.len() as u64, batches: 1, nanos: 0 });
         Ok(self.rows(Rows { layout, batches, reservations: vec![] }, true))
@@ -302,31 +302,6 @@ impl<'a> Executor<'a> {
         }
         let batches = rows.batches.iter().map(|b| b.columns_at(&positions)).collect();
         Ok(self.rows(Rows { layout: Layout { columns }, batches, reservations: vec![] }, false))
-    }
-
-    fn union(&self, plan: &Plan, inputs: &[(Plan, Vec<ColumnId>)], fields: &[Field], scope: &Scope) -> Result<Pipeline> {
-        let fields: Vec<(usize, &Field)> = fields.iter().enumerate().filter(|(_, f)| self.required.wants(plan, f.id)).collect();
-        let mut all = Rows { layout: Layout::default(), batches: vec![], reservations: vec![] };
-        let mut bounds: Vec<Option<Bounds>> = vec![None; fields.len()];
-        for (input, ids) in inputs {
-            let rows = self.collect(input, scope, "a union")?;
-            let mut positions = Vec::with_capacity(fields.len());
-            for ((i, _), bounds) in fields.iter().zip(&mut bounds) {
-                let id = ids.get(*i).ok_or_else(|| Error::Internal("an input of a union is too narrow".into()))?;
-                let position = rows.layout.position(*id)?;
-                let own = rows.layout.columns[position].bounds;
-                *bounds = Some(bounds.map_or(own, |b| union_bounds(b, own)));
-                positions.push(position);
-            }
-            all.batches.extend(rows.batches.iter().map(|b| b.columns_at(&positions)));
-            all.reservations.extend(rows.reservations);
-        }
-        let column = |((_, field), bounds): (&(usize, &Field), &Option<Bounds>)| {
-            LayoutColumn::new((*field).clone(), bounds.unwrap_or_default())
-        };
-        all.layout.columns = fields.iter().zip(&bounds).map(column).collect();
-        self.count(plan, &all.batches);
-        Ok(self.rows(all, false))
     }
 
     fn limit(&self, plan: &Plan, input: &Plan, fetch: Option<u64>, skip: u64, scope: &Scope) -> Result<Pipeline> {
@@ -474,9 +449,4 @@ impl Executor<'_> {
         let rows = Arc::new(make()?);
         Ok(self.broadcasts.lock().entry(node).or_insert(rows).clone())
     }
-}
-
-/// Bounds of the values of either.
-fn union_bounds(a: Bounds, b: Bounds) -> Bounds {
-    Bounds { range: a.range.zip(b.range).map(|(x, y)| (x.0.min(y.0), x.1.max(y.1))) }
 }

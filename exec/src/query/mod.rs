@@ -20,6 +20,7 @@ mod sent;
 pub(crate) mod small;
 pub(crate) mod sort;
 pub(crate) mod stream;
+mod union;
 pub(crate) mod window;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

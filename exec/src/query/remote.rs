@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
-use arrow::array::{Array, ArrayRef, RecordBatch};
+use arrow::array::{Array, RecordBatch};
 use parking_lot::Mutex;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_columnstore::{KeySet, Reads};
@@ -328,11 +328,8 @@ fn number_subplans(query: &mut Query) {
 /// Rows that came from another process, with the bounds of their values.
 pub(crate) fn received_rows(fields: &[Field], batches: &[RecordBatch], ctx: &QueryContext) -> Result<Rows> {
     let mut rows = passing_rows(fields, batches, ctx)?;
-    let mut bounds = vec![None; fields.len()];
-    for batch in batches.iter().filter(|batch| batch.num_rows() > 0) {
-        bounds.iter_mut().zip(batch.columns()).for_each(|(known, column)| widen(known, column));
-    }
-    let bounds: Vec<Bounds> = bounds.into_iter().map(|range| Bounds { range }).collect();
+    let filled = || batches.iter().filter(|batch| batch.num_rows() > 0);
+    let bounds: Vec<Bounds> = (0..fields.len()).map(|at| Bounds::of(filled().map(|batch| batch.column(at)))).collect();
     rows.layout = Layout::of(fields, &bounds);
     Ok(rows)
 }
@@ -354,42 +351,6 @@ pub(crate) fn passing_rows(fields: &[Field], batches: &[RecordBatch], ctx: &Quer
         out.push(Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() }.into());
     }
     Ok(Rows { layout: Layout::of(fields, &[]), batches: out, reservations: vec![reservation] })
-}
-
-/// Widens the range of a column's values by those of an array of integers of any kind.
-fn widen(range: &mut Option<(i128, i128)>, array: &ArrayRef) {
-    use arrow::compute::{max, min};
-    use arrow::datatypes::{
-        Date32Type, Decimal64Type, Decimal128Type, Int8Type, Int16Type, Int32Type, Int64Type, Time64MicrosecondType,
-        TimestampMicrosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
-    };
-    macro_rules! extremes {
-        ($($ty:ty),*) => {
-            $(if let Some(array) = array.as_any().downcast_ref::<arrow::array::PrimitiveArray<$ty>>() {
-                min(array).zip(max(array)).map(|(low, high)| (i128::from(low), i128::from(high)))
-            } else)* {
-                None
-            }
-        };
-    }
-    let found = extremes!(
-        Int8Type,
-        Int16Type,
-        Int32Type,
-        Int64Type,
-        UInt8Type,
-        UInt16Type,
-        UInt32Type,
-        UInt64Type,
-        Date32Type,
-        Decimal64Type,
-        Decimal128Type,
-        Time64MicrosecondType,
-        TimestampMicrosecondType
-    );
-    if let Some((low, high)) = found {
-        *range = Some(range.map_or((low, high), |(l, h)| (l.min(low), h.max(high))));
-    }
 }
 
 impl crate::context::profile::Recorder {

@@ -1,7 +1,7 @@
 //! Distinct aggregates and all others of a grouping, each computed for itself, where there are several leaves.
 //!
 //! Leaves have to send each other the distinct arguments, and would send parts of the other aggregates with each of them. Rows of a table are
-//! rather read twice: once for the distinct arguments, and once for all else.
+//! rather read several times: once for each distinct argument, and once for all else.
 
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
@@ -12,8 +12,8 @@ use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Exp
 /// Groups that one node puts together at most.
 const MOST_GROUPS: f64 = 100_000.0;
 
-/// Whether there are other aggregates beside the distinct ones, over rows that cost little to read twice.
-pub(super) fn is_worthwhile(aggregate: &Aggregate, estimator: &Estimator<'_>) -> bool {
+/// Whether there are other aggregates beside those of one distinct argument, over rows that cost little to read again.
+pub(super) fn is_worthwhile(aggregate: &Aggregate, arguments: &[Expr], estimator: &Estimator<'_>) -> bool {
     let input = estimator.plan(&aggregate.input);
     let groups = aggregate.keys.iter().map(|(_, key)| input.distinct(key)).product::<f64>().min(input.rows);
     let can_be_apart = |call: &AggregateCall| {
@@ -22,7 +22,7 @@ pub(super) fn is_worthwhile(aggregate: &Aggregate, estimator: &Estimator<'_>) ->
     };
     groups <= MOST_GROUPS
         && is_scanned(&aggregate.input)
-        && aggregate.calls.iter().any(|(_, call)| !call.distinct)
+        && (arguments.len() > 1 || aggregate.calls.iter().any(|(_, call)| !call.distinct))
         && aggregate.calls.iter().all(|(_, call)| can_be_apart(call))
 }
 
@@ -81,26 +81,33 @@ fn aggregated(input: Plan, keys: Vec<(Field, Expr)>, calls: Vec<(Field, Aggregat
     Plan::new(Node::Aggregate(Box::new(Aggregate { input, keys, grouping_sets, grouping_id, calls, phase: Phase::Single })))
 }
 
-/// The groups of both, put together: each aggregate has its value in one of the two.
-pub(super) fn plan(aggregate: &mut Aggregate, argument: &Expr, next: &mut ColumnId) -> Plan {
+/// The groups with the values of the calls that have this distinct argument, over a copy of the input.
+fn of_argument(aggregate: &Aggregate, keys: &[(Field, Expr)], argument: &Expr, next: &mut ColumnId) -> (Plan, Vec<ColumnId>) {
     let (again, ids) = copied(&aggregate.input, next);
     let mut columns = Columns(next);
-    let keys = aggregate.keys.iter().map(|(field, key)| (Field { ty: key.data_type(), ..field.clone() }, key.clone()));
-    let keys: Vec<(Field, Expr)> = keys.collect();
-    let plain = |(field, of): &(Field, AggregateCall)| (field.clone(), (!of.distinct).then(|| of.clone()));
-    let plain: Vec<_> = aggregate.calls.iter().map(plain).collect();
-    let of_all = columns.side(aggregate.input.take(), &keys, &plain);
-
     let named = Field { id: *columns.0, name: "distinct".to_owned(), ty: argument.data_type(), nullable: true };
     let mut by: Vec<(Field, Expr)> = keys.iter().cloned().chain([(named, argument.clone())]).collect();
     by.iter_mut().for_each(|(_, key)| rename(key, &ids));
     let (arguments, mut by) = columns.grouped(again, &by);
     let value = by.pop().map(|(_, value)| value);
     let distinct = |(field, of): &(Field, AggregateCall)| {
-        (field.clone(), of.distinct.then(|| call(of.function, value.iter().cloned().collect(), of.ty)))
+        let is_own = of.distinct && of.args.first() == Some(argument);
+        (field.clone(), is_own.then(|| call(of.function, value.iter().cloned().collect(), of.ty)))
     };
-    let distinct: Vec<_> = aggregate.calls.iter().map(distinct).collect();
-    let of_distinct = columns.side(arguments, &by, &distinct);
+    columns.side(arguments, &by, &aggregate.calls.iter().map(distinct).collect::<Vec<_>>())
+}
+
+/// The groups of all, put together: each aggregate has its value in one of them.
+pub(super) fn plan(aggregate: &mut Aggregate, arguments: &[Expr], next: &mut ColumnId) -> Plan {
+    let keys = aggregate.keys.iter().map(|(field, key)| (Field { ty: key.data_type(), ..field.clone() }, key.clone()));
+    let keys: Vec<(Field, Expr)> = keys.collect();
+    let mut inputs: Vec<_> = arguments.iter().map(|argument| of_argument(aggregate, &keys, argument, next)).collect();
+    let mut columns = Columns(next);
+    let plain = |(field, of): &(Field, AggregateCall)| (field.clone(), (!of.distinct).then(|| of.clone()));
+    let plain: Vec<_> = aggregate.calls.iter().map(plain).collect();
+    if plain.iter().any(|(_, call)| call.is_some()) {
+        inputs.insert(0, columns.side(aggregate.input.take(), &keys, &plain));
+    }
 
     let both = keys.iter().map(|(field, _)| field).chain(aggregate.calls.iter().map(|(field, _)| field));
     let fields: Vec<Field> = both.map(|field| columns.column(field)).collect();
@@ -108,5 +115,5 @@ pub(super) fn plan(aggregate: &mut Aggregate, argument: &Expr, next: &mut Column
     let one = |own: &Field| call(AggregateFunction::Max, vec![column(own)], own.ty);
     let keys = aggregate.keys.iter().zip(of_keys).map(|((field, _), own)| (field.clone(), column(own))).collect();
     let calls = aggregate.calls.iter().zip(of_calls).map(|((field, _), own)| (field.clone(), one(own))).collect();
-    aggregated(Plan::new(Node::Union { inputs: vec![of_all, of_distinct], fields: fields.clone() }), keys, calls)
+    aggregated(Plan::new(Node::Union { inputs, fields: fields.clone() }), keys, calls)
 }

@@ -15,6 +15,8 @@ use crate::{Aggregate, ColumnId, DataType, Expr, Node, Phase, Query};
 
 /// Distinct arguments of all groups from which on leaves share them.
 const MANY: f64 = 50_000.0;
+/// Each distinct argument is a scan and a shuffle.
+const MOST_ARGUMENTS: usize = 16;
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
@@ -25,12 +27,14 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
     for plan in query.plans_mut() {
         plan.walk_mut(&mut |node| {
             if let Node::Aggregate(aggregate) = &mut node.node
-                && let Some(argument) = argument(aggregate)
-                && (net.always_shuffle || is_worthwhile(aggregate, &argument, estimator))
+                && let Some(arguments) = arguments(aggregate)
+                && (net.always_shuffle || arguments.iter().any(|argument| is_worthwhile(aggregate, argument, estimator)))
             {
-                if apart::is_worthwhile(aggregate, estimator) {
-                    *node = apart::plan(aggregate, &argument, &mut next);
-                } else if let Some(steps) = split(aggregate, &argument, &mut next) {
+                if apart::is_worthwhile(aggregate, &arguments, estimator) {
+                    *node = apart::plan(aggregate, &arguments, &mut next);
+                } else if let [argument] = &arguments[..]
+                    && let Some(steps) = split(aggregate, argument, &mut next)
+                {
                     *node = steps.plan(aggregate.input.take());
                 }
             }
@@ -38,16 +42,22 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
     }
 }
 
-/// The one argument of all distinct calls, if it can be a key.
-fn argument(aggregate: &Aggregate) -> Option<Expr> {
+/// The arguments of the distinct calls, each once, if they can be keys.
+fn arguments(aggregate: &Aggregate) -> Option<Vec<Expr>> {
     if aggregate.phase != Phase::Single || !aggregate.grouping_sets.is_empty() {
         return None;
     }
-    let mut arguments = aggregate.calls.iter().filter(|(_, call)| call.distinct).map(|(_, call)| &call.args);
-    let [argument] = arguments.next()?.as_slice() else { return None };
-    let same = arguments.all(|others| others.as_slice() == std::slice::from_ref(argument));
-    let is_key = !matches!(argument.data_type(), DataType::Float32 | DataType::Float64) && !is_volatile(argument);
-    (same && is_key).then(|| argument.clone())
+    let mut arguments = vec![];
+    for (_, call) in aggregate.calls.iter().filter(|(_, call)| call.distinct) {
+        let [argument] = call.args.as_slice() else { return None };
+        if matches!(argument.data_type(), DataType::Float32 | DataType::Float64) || is_volatile(argument) {
+            return None;
+        }
+        if !arguments.contains(argument) {
+            arguments.push(argument.clone());
+        }
+    }
+    (1..=MOST_ARGUMENTS).contains(&arguments.len()).then_some(arguments)
 }
 
 fn is_worthwhile(aggregate: &Aggregate, argument: &Expr, estimator: &Estimator<'_>) -> bool {

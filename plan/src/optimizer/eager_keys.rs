@@ -32,7 +32,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     }
 }
 
-/// The side of the join below an aggregation that has nothing but strings to group by, if the other side is worth an aggregation.
+/// The side of the join below an aggregation that has strings to group by, if the other side is worth an aggregation.
 fn strings_side(aggregate: &Aggregate, estimator: &Estimator<'_>) -> Option<Side> {
     let Node::Join(join) = &aggregate.input.node else { return None };
     let is_plain = join.kind == JoinKind::Inner && !join.null_equals_null && join.residual.is_none() && !join.on.is_empty();
@@ -48,19 +48,20 @@ fn is_worthwhile(aggregate: &Aggregate, join: &Join, strings: Side, estimator: &
     let (theirs, ours): (Vec<&Expr>, Vec<&Expr>) =
         aggregate.keys.iter().map(|(_, key)| key).partition(|key| key.columns().iter().any(is_there));
     let stays = |e: &Expr| !e.columns().iter().any(is_there) && !is_volatile(e) && !can_fail(e);
-    let is_string = |key: &&Expr| key.data_type() == DataType::Utf8 && key.as_column().is_some();
+    let is_column = |key: &&Expr| key.as_column().is_some();
     let can_join = |pair: &(Expr, Expr)| {
         let key = other(pair, strings);
         key.as_column().is_some() && !matches!(key.data_type(), DataType::Float32 | DataType::Float64)
     };
-    if !theirs.iter().all(is_string) || !ours.iter().all(|key| stays(key)) || !join.on.iter().all(can_join) {
+    if !theirs.iter().all(is_column) || !ours.iter().all(|key| stays(key)) || !join.on.iter().all(can_join) {
         return false;
     }
     if !aggregate.calls.iter().all(|(_, call)| adds_up(call) && call.args.iter().all(stays)) {
         return false;
     }
     let (with_strings, rows) = (estimator.plan(join.side(strings)), estimator.plan(join.side(strings.other())));
-    let combinations: f64 = theirs.iter().map(|key| with_strings.distinct(key)).product();
+    let combinations: f64 =
+        theirs.iter().filter(|key| key.data_type() == DataType::Utf8).map(|key| with_strings.distinct(key)).product();
     let keys = join.on.iter().map(|pair| other(pair, strings)).chain(ours);
     let groups = keys.map(|key| rows.distinct(key)).product::<f64>();
     let joined = estimator.plan(&aggregate.input).rows;

@@ -179,8 +179,13 @@ pub(super) fn called(name: &str, function: &Function) -> Option<Ast> {
         return Some(several);
     }
     let args = plain_args(function)?;
+    of_times(name, &args).or_else(|| of_other_values(name, &args))
+}
+
+/// What takes the place of a function of dates and times.
+fn of_times(name: &str, args: &[Ast]) -> Option<Ast> {
     let first_day = || as_type(text("0001-01-01"), SqlType::Date);
-    match (name, &args[..]) {
+    match (name, args) {
         ("make_timestamp", [year, month, day, hour, minute, second]) => {
             let date = call("make_date", vec![year.clone(), month.clone(), day.clone()]);
             Some(sum(date, call("make_time", vec![hour.clone(), minute.clone(), second.clone()])))
@@ -191,7 +196,7 @@ pub(super) fn called(name: &str, function: &Function) -> Option<Ast> {
         ("time_bucket", [width, time, offset @ Ast::Interval(_)]) => {
             Some(sum(call("time_bucket", vec![width.clone(), difference(time.clone(), offset.clone())]), offset.clone()))
         }
-        ("time_bucket", [_, _, _]) => Some(call("date_bin", args)),
+        ("time_bucket", [_, _, _]) => Some(call("date_bin", args.to_vec())),
         ("timestamp", [value]) => Some(as_type(value.clone(), timestamp())),
         ("timestamp", [date, clock]) => Some(sum(as_type(date.clone(), timestamp()), as_type(clock.clone(), time()))),
         ("time_format", [value, pattern]) => Some(call("date_format", vec![as_type(value.clone(), time()), pattern.clone()])),
@@ -214,15 +219,24 @@ pub(super) fn called(name: &str, function: &Function) -> Option<Ast> {
         ("isodow" | "epoch", [value]) => Some(call("date_part", vec![text(name), value.clone()])),
         ("date_add" | "adddate", [time, span]) if string(time).is_some() => Some(sum(date_or_time(time), span.clone())),
         ("date_sub" | "subdate", [time, span]) if string(time).is_some() => Some(difference(date_or_time(time), span.clone())),
-        ("format" | "printf", [pattern, values @ ..]) if string(pattern).is_some() => {
-            formats::formatted(string(pattern)?, values)
-        }
         // SQLite has the pattern first.
         ("strftime", [pattern, time])
             if string(pattern).is_some_and(|pattern| pattern.contains('%'))
                 && !string(time).is_some_and(|time| time.contains('%')) =>
         {
             Some(call("strftime", vec![date_or_time(time), pattern.clone()]))
+        }
+        ("getdate", []) => Some(call("localtimestamp", vec![])),
+        ("eomonth", [date]) => Some(call("last_day", vec![date.clone()])),
+        _ => None,
+    }
+}
+
+/// What takes the place of a function of texts, numbers or arrays.
+fn of_other_values(name: &str, args: &[Ast]) -> Option<Ast> {
+    match (name, args) {
+        ("format" | "printf", [pattern, values @ ..]) if string(pattern).is_some() => {
+            formats::formatted(string(pattern)?, values)
         }
         ("glob", [pattern, value]) => {
             Some(binary(Box::new(value.clone()), BinaryOperator::PGRegexMatch, Box::new(text(&glob(string(pattern)?)))))
@@ -231,14 +245,12 @@ pub(super) fn called(name: &str, function: &Function) -> Option<Ast> {
             let test = if name == "num_nulls" { Ast::IsNull } else { Ast::IsNotNull };
             values.iter().map(|value| as_type(test(Box::new(value.clone())), SqlType::BigInt(None))).reduce(sum)
         }
-        ("getdate", []) => Some(call("localtimestamp", args)),
-        ("eomonth", [_]) => Some(call("last_day", args)),
         ("oct", [value]) => Some(call("conv", vec![value.clone(), number(10), number(8)])),
-        ("unicode", [_]) => Some(call("ascii", args)),
+        ("unicode", [value]) => Some(call("ascii", vec![value.clone()])),
         ("zeroifnull", [value]) => Some(call("coalesce", vec![value.clone(), number(0)])),
         ("nullifzero", [value]) => Some(call("nullif", vec![value.clone(), number(0)])),
         ("to_number", [value, pattern]) => to_number(value, pattern),
-        _ => arrays::rewritten(name, &args),
+        _ => arrays::rewritten(name, args),
     }
 }
 

@@ -23,6 +23,8 @@ pub(super) struct By {
 enum Separator {
     Nowhere,
     Characters,
+    /// A character of ASCII.
+    Byte(u8),
     Text(String),
     Regex(Arc<Regex>),
 }
@@ -64,6 +66,7 @@ impl By {
             },
             (TableFunction::StringToTable, None) | (TableFunction::StringSplit, Some("")) => Separator::Characters,
             (TableFunction::StringToTable, Some("")) | (TableFunction::StringSplit, None) => Separator::Nowhere,
+            (_, Some(text)) if text.len() == 1 => Separator::Byte(text.as_bytes()[0]),
             (_, Some(text)) => Separator::Text(text.to_owned()),
             (_, None) => return Ok(Pieces { by: Separator::Nowhere, next: None }),
         };
@@ -80,6 +83,7 @@ impl Pieces {
         let between = match &self.by {
             Separator::Nowhere => None,
             Separator::Characters => rest.char_indices().nth(1).map(|(at, _)| start + at..start + at),
+            Separator::Byte(byte) => memchr::memchr(*byte, rest.as_bytes()).map(|at| start + at..start + at + 1),
             Separator::Text(separator) => rest.find(separator.as_str()).map(|at| start + at..start + at + separator.len()),
             Separator::Regex(regex) => following(regex, text, start),
         };
@@ -114,6 +118,7 @@ mod tests {
     fn pieces_are_what_stands_between() {
         let by = |separator: &str| Separator::Text(separator.to_owned());
         assert_eq!(split("a,,b,", by(",")), ["a", "", "b", ""]);
+        assert_eq!(split("ñ,,b,", Separator::Byte(b',')), ["ñ", "", "b", ""]);
         assert_eq!(split("", by(",")), [""]);
         assert_eq!(split("añb", Separator::Characters), ["a", "ñ", "b"]);
         assert_eq!(split("", Separator::Characters), [""]);

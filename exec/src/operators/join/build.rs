@@ -8,6 +8,7 @@ use rayon::iter::{IntoParallelIterator, ParallelIterator};
 use stoa_functions::masks::nulls_of;
 use stoa_plan::DataType;
 
+use super::alternatives::Alternatives;
 use super::band::{Band, BandColumns};
 use super::extremes::Comparison;
 use super::hashed::KeyTable;
@@ -19,6 +20,7 @@ use super::table::{Bits, JoinTable};
 use super::{Fate, Shape};
 use crate::batch::canonical;
 use crate::batch::columns::{concat_column, distinct_bytes};
+use crate::expression::Expression;
 use crate::operators::sink::{Collected, Sink, in_order};
 use crate::{Batch, CancelToken, Error, Layout, QueryContext, Reservation, Result};
 
@@ -41,6 +43,8 @@ pub(crate) struct TablePlan {
     pub has_residual: bool,
     pub comparison: Option<Comparison>,
     pub band: Option<BandColumns>,
+    /// The keys of equalities of which every match has one, where there are no others.
+    pub alternatives: Vec<Expression>,
     pub null_equals_null: bool,
     pub marks_build: bool,
     /// Positions of strings that are only grouped by above the join.
@@ -87,12 +91,14 @@ impl TablePlan {
         let (form, codes, slots) = KeyForm::new(&keys, &types, rows, self.null_equals_null, ctx)?;
         let nulls = nulls_of(&keys);
         let (mut index, ranks) = if keys.is_empty() { (Index::All(rows), None) } else { self.index(ctx, codes, slots, &all)? };
-        let band = match self.band.filter(|_| !ctx.settings.no_fast_paths) {
+        let alternatives = Alternatives::new(&self.alternatives, &all, ctx)?;
+        let band = match self.band.filter(|_| !ctx.settings.no_fast_paths && alternatives.is_none()) {
             Some(columns) => Band::new(&mut index, columns, &all, &ctx.cancel)?,
             None => None,
         };
         all.columns.truncate(if matches!(index, Index::Members(_) | Index::Extremes(_)) { 0 } else { self.kept });
         let more = ranks.as_ref().map_or(0, Members::memory) + band.as_ref().map_or(0, Band::memory);
+        let more = more + alternatives.as_ref().map_or(0, Alternatives::memory);
         reservation.resize(held + index.memory() + form.table().map_or(0, KeyTable::memory) + more)?;
         Ok(JoinTable {
             columns: all.columns,
@@ -102,6 +108,7 @@ impl TablePlan {
             form,
             index,
             band,
+            alternatives,
             ranks,
             null_keys: nulls.as_ref().is_some_and(|n| n.null_count() > 0),
             matched: Bits::new(if self.shape.build == Fate::Drop { 0 } else { all.rows }),

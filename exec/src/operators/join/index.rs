@@ -246,6 +246,13 @@ fn all_pairs(rows: u32, probes: usize, cursor: &mut Cursor, limit: usize) -> (Pa
     (pairs, cursor.row < probes)
 }
 
+/// The next of so many build rows with every probe row.
+pub(crate) fn pairs_of_build_row(rows: usize, probes: usize, cursor: &mut Cursor) -> (Pairs, bool) {
+    let pairs = Pairs { probe: (0..probes as u32).collect(), build: vec![cursor.offset as u32; probes] };
+    cursor.offset += 1;
+    (pairs, cursor.offset < rows)
+}
+
 /// The next pairs of probe rows with the entries that are left to them.
 fn expand(rows: &[u32], cursor: &mut Cursor, limit: usize) -> (Pairs, bool) {
     /// Pairs that are written at once, however few a row has: the next row overwrites the others, and no branch depends on the number.

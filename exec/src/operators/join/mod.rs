@@ -4,6 +4,7 @@
 //! probes it inside its own pipeline. What happens to pairs, to probe rows and to build rows is the join's [`Shape`]; it depends on
 //! the kind and on which side is built, and nothing below asks for the kind again.
 
+pub(crate) mod alternatives;
 pub(crate) mod band;
 pub(crate) mod build;
 pub(crate) mod extremes;

@@ -9,8 +9,9 @@ use arrow::datatypes::DataType as Arrow;
 use stoa_functions::masks::{bits_of, nulls_of};
 use stoa_plan::DataType;
 
+use super::alternatives::Lookup;
 use super::band::{Limits, Span};
-use super::index::{Cursor, Index, Pairs, Wanted};
+use super::index::{Cursor, Index, Pairs, Wanted, pairs_of_build_row};
 use super::keys::{EntryCodes, integers};
 use super::table::JoinTable;
 use super::{Fate, Shape};
@@ -46,6 +47,8 @@ pub(crate) struct ProbePlan {
     pub residual: Option<Residual>,
     /// The limits that the residual has for the values that build rows are in the order of.
     pub limits: Option<Limits>,
+    /// The keys of the table's alternatives.
+    pub alternatives: Vec<Expression>,
     /// Where the output columns come from.
     pub origins: Vec<Origin>,
     /// Their types.
@@ -73,6 +76,7 @@ pub(crate) struct ProbeState {
     entries: EntryCodes,
     nulls: Option<NullBuffer>,
     spans: Option<Vec<Span>>,
+    lookup: Option<Lookup>,
     cursor: Cursor,
     matched: Vec<u64>,
     phase: Phase,
@@ -118,6 +122,10 @@ impl Probe {
         state.spans = match (&self.table.band, &self.how.limits) {
             (Some(_), Some(limits)) => limits.spans(&batch),
             _ => None,
+        };
+        state.lookup = match &self.table.alternatives {
+            Some(alternatives) => alternatives.look_up(&self.how.alternatives, &batch)?,
+            None => None,
         };
         state.codes = self.table.form.codes(&keys, batch.rows, &mut state.entries)?;
         if let Some(ranks) = &self.table.ranks {
@@ -174,7 +182,12 @@ impl Probe {
         let band = self.table.band.as_ref().zip(state.spans.as_deref());
         let checked = self.in_band && band.is_some();
         let wanted = Wanted { limit: limit.max(1), first_only: self.first_only && (checked || self.how.residual.is_none()) };
-        let (mut pairs, more) = self.table.index.pairs(&state.codes, band, &mut state.cursor, wanted);
+        let by_build_row = self.goes_by_build_row(batch) && state.lookup.is_none();
+        let (mut pairs, more) = match self.table.alternatives.as_ref().zip(state.lookup.as_mut()) {
+            Some((alternatives, lookup)) => alternatives.pairs(lookup, wanted),
+            None if by_build_row => pairs_of_build_row(self.table.rows, batch.rows, &mut state.cursor),
+            None => self.table.index.pairs(&state.codes, band, &mut state.cursor, wanted),
+        };
         if !more {
             state.phase = if self.how.shape.probe == Fate::Drop { Phase::Done } else { Phase::Rest };
         }
@@ -182,7 +195,8 @@ impl Probe {
             && !checked
             && !pairs.probe.is_empty()
         {
-            pairs = self.check(residual, batch, pairs)?;
+            let in_place = by_build_row || unique && pairs.probe.len() == batch.rows;
+            pairs = self.check(residual, batch, pairs, in_place)?;
         }
         if self.how.shape.build != Fate::Drop {
             pairs.build.iter().for_each(|row| self.table.matched.set(*row as usize));
@@ -195,8 +209,19 @@ impl Probe {
         if !self.how.shape.pairs || pairs.probe.is_empty() {
             return Ok(None);
         }
-        let in_place = unique && pairs.probe.len() == batch.rows;
+        let in_place = (unique || by_build_row) && pairs.probe.len() == batch.rows;
         Ok(Some(self.output(batch, pairs, in_place)?))
+    }
+
+    /// Whether a condition is checked for a build row and all rows of the batch at once, whose columns need no copy then.
+    fn goes_by_build_row(&self, batch: &Batch) -> bool {
+        let is_full = batch.rows * 4 >= self.how.limit;
+        matches!(self.table.index, Index::All(1..)) && self.how.residual.is_some() && is_full
+    }
+
+    /// Whether a batch gives no more rows than it has, and nothing comes after the last one.
+    pub fn is_bounded(&self) -> bool {
+        (self.table.index.is_unique() || !self.how.shape.pairs) && self.tail().is_none()
     }
 
     /// Finds which probe rows have a match without pairs, where the index can. False if it cannot.
@@ -214,12 +239,13 @@ impl Probe {
         Ok(true)
     }
 
-    /// The pairs for which the residual holds.
-    fn check(&self, residual: &Residual, batch: &Batch, pairs: Pairs) -> Result<Pairs> {
+    /// The pairs for which the residual holds; `in_place` if they are all rows of the batch, each once.
+    fn check(&self, residual: &Residual, batch: &Batch, pairs: Pairs, in_place: bool) -> Result<Pairs> {
         let (probe, build) = (UInt32Array::from(pairs.probe), UInt32Array::from(pairs.build));
         let mut columns = Vec::with_capacity(residual.origins.len());
         for origin in &residual.origins {
             columns.push(match origin {
+                Origin::Probe(i) if in_place => batch.columns[*i].clone(),
                 Origin::Probe(i) => gather(&batch.columns[*i], &probe)?,
                 Origin::Build(i) => gather(&self.table.columns[*i], &build)?,
                 Origin::Mark => continue,

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::buffer::BooleanBuffer;
 
+use super::alternatives::Alternatives;
 use super::band::Band;
 use super::index::Index;
 use super::keys::KeyForm;
@@ -27,6 +28,8 @@ pub(crate) struct JoinTable {
     pub index: Index,
     /// The order of the rows of each key, if the join compares something besides.
     pub band: Option<Band>,
+    /// What gives the candidate pairs in place of the index, if the join is by one of several equalities.
+    pub alternatives: Option<Alternatives>,
     /// Turns the codes of keys into those of the index, where it has others.
     pub ranks: Option<Members>,
     /// Whether a build row has a NULL among its keys.
@@ -47,6 +50,9 @@ pub(crate) struct JoinTable {
 impl JoinTable {
     /// For people.
     pub fn description(&self) -> String {
+        if let Some(alternatives) = &self.alternatives {
+            return format!("join by one of {} keys", alternatives.count());
+        }
         let form = match self.form.table() {
             Some(table) if self.index.is_unique() => format!("hash join, unique keys, {} slots", table.slots()),
             Some(table) => format!("hash join, {} slots", table.slots()),

@@ -64,7 +64,7 @@ impl Bands {
     }
 }
 
-fn conjuncts(expr: &Expr) -> Vec<&Expr> {
+pub(super) fn conjuncts(expr: &Expr) -> Vec<&Expr> {
     match expr {
         Expr::Binary { op: BinaryOp::And, left, right, .. } => [conjuncts(left), conjuncts(right)].concat(),
         other => vec![other],

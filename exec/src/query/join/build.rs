@@ -6,7 +6,7 @@ use std::time::Instant;
 use stoa_plan::{ColumnId, DataType, Expr, Field, Join, JoinKind, Plan, Side};
 
 use super::band::Bands;
-use super::{Built, side_key, swap};
+use super::{Built, alternatives, side_key, swap};
 use crate::context::profile::LocalCounts;
 use crate::operators::join::band::BandColumns;
 use crate::operators::join::build::{BuildSink, TablePlan};
@@ -111,6 +111,7 @@ fn input(exec: &Executor<'_>, plan: &Plan, join: &Join, side: Side, scope: &Scop
     pipeline.stages.push(Stage { node: plan.id, operator: Operator::Project(outputs), counted: false });
     let shape = Shape::of(join, side);
     let plan = TablePlan {
+        alternatives: alternatives::keys(exec, join, side, &columns)?,
         columns,
         kept,
         keys,

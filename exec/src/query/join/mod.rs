@@ -1,5 +1,6 @@
 //! Joins as pipelines: the build side is run to its end, and the probe side goes on with a stage that looks up its rows.
 
+mod alternatives;
 mod band;
 mod build;
 mod swap;
@@ -129,6 +130,7 @@ fn probe_plan(
         keys,
         residual: join.residual.as_ref().map(|e| residual(exec, e, build, input)).transpose()?,
         limits: band::Bands::of(join, side).map(|bands| bands.limits(exec, input)).transpose()?,
+        alternatives: alternatives::keys(exec, join, side.other(), input)?,
         origins,
         types: columns.iter().map(|column| column.field.ty).collect(),
         limit: exec.ctx.settings.vector_size.max(1),
