@@ -2,9 +2,11 @@
 """Suites of other shapes than TPC-H on Stoa and its peers, on one machine, in one run.
 
 usage: shapes.py SUITE --work FOLDER [--stoa target/release/stoa] [--scale 1] [--runs 3] [--threads 2] [--engines stoa,duckdb] [--only TEXT]
+                 [--queries FILE]
 
 SUITE is star, groups, events, windows, rides, logs, films, payments, or a folder with Parquet files and `queries/*.sql`, such as one that
-suites/tpcds.py makes. Engines are stoa, cluster (Stoa with two leaves), duckdb and chdb: all read the same files into storage of their own. A
+suites/tpcds.py makes. FILE has other queries for the same tables, each below a line `-- name`: suites/reports.sql has some for those of TPC-H.
+Engines are stoa, cluster (Stoa with two leaves), duckdb and chdb: all read the same files into storage of their own. A
 query runs once on each engine to warm up, then RUNS times, the engines taking turns; the best counts, until the last row is there. Answers
 are compared with those of DuckDB. pip install duckdb pyarrow chdb
 """
@@ -163,6 +165,12 @@ def open_suite(name: str, scale: float, work: pathlib.Path) -> tuple[dict[str, p
     return files(suite, scale, work / f"{name}-{scale:g}"), suite.queries
 
 
+def named_queries(file: pathlib.Path) -> dict[str, str]:
+    """The queries of a file, by the comment above each."""
+    parts = (part.partition("\n") for part in ("\n" + file.read_text()).split("\n-- ")[1:])
+    return {name: text.strip().rstrip(";") for name, _, text in parts if text.strip()}
+
+
 def plain(value: Any) -> Any:
     if isinstance(value, (bool, int, float, decimal.Decimal)):
         return float(value)
@@ -236,8 +244,10 @@ def main() -> None:
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--engines", default="stoa,duckdb")
     parser.add_argument("--only", default="", help="queries whose names contain this")
+    parser.add_argument("--queries", type=pathlib.Path, help="a file with queries in place of those of the suite")
     args = parser.parse_args()
     tables, queries = open_suite(args.suite, args.scale, args.work)
+    queries = named_queries(args.queries) if args.queries else queries
     engines = {name: ENGINES[name](args) for name in args.engines.split(",")}
     for name, engine in engines.items():
         began = time.perf_counter()

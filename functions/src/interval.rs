@@ -19,6 +19,9 @@ pub fn by_length(array: ArrayRef) -> ArrayRef {
 }
 
 fn whole(span: IntervalMonthDayNano) -> IntervalMonthDayNano {
+    if span.months == 0 && (0..30).contains(&span.days) && (0..DAY).contains(&span.nanoseconds) {
+        return span;
+    }
     let (days, nanos) = (i64::from(span.months) * 30 + i64::from(span.days) + span.nanoseconds / DAY, span.nanoseconds % DAY);
     // All parts get one sign.
     let borrowed = if days.signum() * nanos.signum() < 0 { days.signum() } else { 0 };

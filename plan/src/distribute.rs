@@ -147,6 +147,9 @@ pub fn distribute_over_leaves(mut query: Query, net: Net) -> Query {
     let mut query = distribute_on(query, net, !elsewhere);
     query.plans_mut().into_iter().for_each(files::list_here);
     query.plans_mut().into_iter().for_each(gather_tables);
+    if net.leaves > 1 {
+        crate::optimizer::runtime_filters::within_fragments(&mut query);
+    }
     query.number();
     query
 }

@@ -18,7 +18,7 @@ mod pushdown;
 pub(crate) mod region;
 mod renames;
 mod repeated;
-mod runtime_filters;
+pub(crate) mod runtime_filters;
 mod selectivity;
 mod shifted_sums;
 pub(crate) mod two_steps;

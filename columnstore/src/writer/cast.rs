@@ -144,3 +144,17 @@ fn check_whole(array: &ArrayRef, integers: &ArrayRef) -> Result<()> {
         _ => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::DurationSecondArray;
+
+    use super::*;
+
+    #[test]
+    fn durations_become_texts_of_iso_8601() {
+        let durations: ArrayRef = Arc::new(DurationSecondArray::from(vec![Some(90), Some(-1), Some(0), None]));
+        let texts = cast(&durations, &DataType::Utf8View).unwrap();
+        assert_eq!(texts.as_string_view().iter().collect::<Vec<_>>(), [Some("PT90S"), Some("-PT1S"), Some("P0D"), None]);
+    }
+}

@@ -20,6 +20,8 @@ use crate::{Batch, Error, Result};
 const ESCAPE: char = '\\';
 /// Matchers of the patterns of rows that are kept.
 const KEPT: usize = 1024;
+/// Rows with one pattern that are worth a matcher of it.
+const MANY_ROWS: usize = 256;
 
 /// `input [NOT] LIKE pattern` or `input ~ pattern`.
 #[derive(Debug)]
@@ -216,6 +218,12 @@ impl Pattern {
         let text = crate::batch::canonical(&text, DataType::Utf8)?;
         let (strings, patterns) = (text.as_string_view(), patterns.as_string_view());
         let nulls = NullBuffer::union(strings.nulls(), patterns.nulls());
+        // A join may pair a whole batch with one pattern.
+        let is_one = patterns.views().iter().all(|view| *view == patterns.views()[0]);
+        if is_one && batch.rows >= MANY_ROWS && nulls.as_ref().is_none_or(|nulls| nulls.null_count() == 0) {
+            let hits = self.matcher(patterns.value(0))?.matches(strings);
+            return Ok(Evaluated::Array(Arc::new(BooleanArray::new(if self.negated { !&hits } else { hits }, None))));
+        }
         let mut known: HashMap<&str, Arc<Matcher>> = HashMap::new();
         let mut hits = vec![false; batch.rows];
         for (row, hit) in hits.iter_mut().enumerate() {

@@ -97,10 +97,12 @@ pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, group
     }
     equal_within_items(&mut region, inner, &mut pushed);
     spread_constants(&region, inner, &mut pushed);
+    let mut tests: Vec<Expr> = pushed.iter().flatten().filter(|test| tested(test).is_some()).cloned().collect();
     for (at, ((plan, mut dependent), predicates)) in items.into_iter().zip(pushed).enumerate() {
         let mut predicates = predicates;
         if let Some(dependent) = &mut dependent {
             claim(dependent, at, &owners, &mut predicates);
+            inherit_constants(dependent, &mut tests, &mut predicates);
         }
         let plan = rewriter.rewrite(plan, predicates, &[]);
         let estimate = rewriter.estimator.plan(&plan);
@@ -246,7 +248,7 @@ fn spread_constants(region: &Region, inner: Set, pushed: &mut [Vec<Expr>]) {
     for class in &region.classes {
         let mut found: Vec<(ColumnId, Expr)> = Vec::new();
         for (id, _, item) in class.iter().filter(|(.., item)| bit(*item) & inner != 0) {
-            found.extend(pushed[*item].iter().filter(|p| is_constant_test(p, *id)).map(|p| (*id, p.clone())));
+            found.extend(pushed[*item].iter().filter(|p| tested(p) == Some(*id)).map(|p| (*id, p.clone())));
         }
         for (from, predicate) in found {
             for (to, ty, item) in class.iter().filter(|(to, _, item)| *to != from && bit(*item) & inner != 0) {
@@ -261,15 +263,36 @@ fn spread_constants(region: &Region, inner: Set, pushed: &mut [Vec<Expr>]) {
     }
 }
 
-fn is_constant_test(predicate: &Expr, id: ColumnId) -> bool {
+/// The rows of a dependent that have a match pass the comparisons with constants that the other side's keys have passed.
+fn inherit_constants(dependent: &Dependent, tests: &mut Vec<Expr>, pushed: &mut Vec<Expr>) {
+    // NULLs count there, which no comparison keeps.
+    if dependent.null_equals_null || matches!(dependent.kind, JoinKind::LeftMark(_)) {
+        return;
+    }
+    for (left, right) in dependent.on.iter().filter(|(left, right)| left.data_type() == right.data_type()) {
+        let (Some(from), Some(_)) = (left.as_column(), right.as_column()) else { continue };
+        let map = [(from, right.clone())].into_iter().collect();
+        let inherited: Vec<Expr> = tests.iter().filter(|test| tested(test) == Some(from)).cloned().collect();
+        for mut test in inherited {
+            super::predicates::substitute(&mut test, &map);
+            if !pushed.contains(&test) {
+                pushed.push(test.clone());
+                tests.push(test);
+            }
+        }
+    }
+}
+
+/// The column that a predicate compares with constants, if that is what it does.
+fn tested(predicate: &Expr) -> Option<ColumnId> {
     let constant = |e: &Expr| matches!(e, Expr::Literal(_) | Expr::Parameter(..));
     match predicate {
         Expr::Binary { op, left, right, .. } => {
             let compares = matches!(op, BinaryOp::Eq | BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
-            compares && left.as_column() == Some(id) && constant(right)
+            left.as_column().filter(|_| compares && constant(right))
         }
-        Expr::InList { input, list, negated: false } => input.as_column() == Some(id) && list.iter().all(constant),
-        _ => false,
+        Expr::InList { input, list, negated: false } => input.as_column().filter(|_| list.iter().all(constant)),
+        _ => None,
     }
 }
 

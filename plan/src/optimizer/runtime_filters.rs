@@ -32,6 +32,41 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     }
 }
 
+/// Gives a distributed query the filters that were not thought worthwhile, where their scans run in the fragment of their joins.
+pub fn within_fragments(query: &mut Query) {
+    let mut next = 0;
+    for plan in query.plans() {
+        plan.walk(&mut |node| match &node.node {
+            Node::Join(join) => join.publishes.iter().for_each(|(id, _)| next = next.max(id.0 + 1)),
+            Node::Scan(scan) => scan.runtime_filters.iter().for_each(|(id, _)| next = next.max(id.0 + 1)),
+            _ => {}
+        });
+    }
+    for plan in query.plans_mut() {
+        plan.walk_mut(&mut |node| {
+            if let Node::Join(join) = &mut node.node {
+                publish_others(join, &mut next);
+            }
+        });
+    }
+}
+
+/// Publishes the keys that a join does not, if its build side may lack some.
+fn publish_others(join: &mut Join, next: &mut u32) {
+    let probe = join.build.other();
+    if join.null_equals_null || !droppable(&join.kind, probe) || !is_reduced(join.side(join.build)) {
+        return;
+    }
+    for at in 0..join.on.len() {
+        let probed = if probe == Side::Left { &join.on[at].0 } else { &join.on[at].1 };
+        let Some(column) = probed.as_column().filter(|_| filterable(probed.data_type())) else { continue };
+        if join.publishes.iter().all(|(_, key)| *key != at as u32) && push(join.side_mut(probe), FilterId(*next), column) {
+            join.publishes.push((FilterId(*next), at as u32));
+            *next += 1;
+        }
+    }
+}
+
 /// Filters that hold for a column in all rows of an output.
 type Held = Vec<(FilterId, ColumnId)>;
 
@@ -123,7 +158,7 @@ fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Esti
     let probe = estimator.plan(join.side(probe_side));
     let mut held = Held::new();
     // Estimates of conditions may be far off, and a scan skips a filter that keeps most rows. Between leaves a filter also decides whether
-    // rows are shuffled, so that it has to be thought worthwhile.
+    // rows are shuffled, so that the others are added after that.
     let is_reduced = estimator.leaves <= 1 && is_reduced(join.side(build_side));
     for at in 0..join.on.len() {
         let (l, r) = &join.on[at];
@@ -168,7 +203,7 @@ fn worthwhile(key: &Expr, probed: &Expr, build: &Estimate, probe: &Estimate) -> 
     build.distinct(key) <= WORTHWHILE * probe.domain(probed).max(probe.reach(probed, build, key))
 }
 
-/// Gives the filter to every scan below that may use it; whether there was one.
+/// Gives the filter to every scan below that may use it, but for those of other fragments; whether there was one.
 fn push(plan: &mut Plan, filter: FilterId, column: ColumnId) -> bool {
     match &mut plan.node {
         Node::Scan(scan) => {
@@ -178,9 +213,7 @@ fn push(plan: &mut Plan, filter: FilterId, column: ColumnId) -> bool {
             }
             has
         }
-        Node::Filter { input, .. } | Node::Sort { input, fetch: None, skip: 0, .. } | Node::Exchange { input, .. } => {
-            push(input, filter, column)
-        }
+        Node::Filter { input, .. } | Node::Sort { input, fetch: None, skip: 0, .. } => push(input, filter, column),
         Node::Project { input, exprs } => {
             let below = exprs.iter().find(|(field, _)| field.id == column).and_then(|(_, e)| e.as_column());
             below.is_some_and(|id| push(input, filter, id))

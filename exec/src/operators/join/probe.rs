@@ -247,6 +247,9 @@ impl Probe {
             columns.push(match origin {
                 Origin::Probe(i) if in_place => batch.columns[*i].clone(),
                 Origin::Probe(i) => gather(&batch.columns[*i], &probe)?,
+                Origin::Build(i) if in_place && matches!(self.table.index, Index::All(_)) => {
+                    repeated(&self.table.columns[*i], &build)?
+                }
                 Origin::Build(i) => gather(&self.table.columns[*i], &build)?,
                 Origin::Mark => continue,
             });
@@ -336,6 +339,13 @@ fn by_row(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
     }
     // SAFETY: the index gives rows of the table alone.
     Ok(Arc::new(unsafe { DictionaryArray::new_unchecked(rows.clone(), column.clone()) }))
+}
+
+/// The value of one row, which all of `rows` are. A string is the only entry of a dictionary, so that it is worked on once.
+fn repeated(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
+    let value = column.slice(rows.value(0) as usize, 1);
+    let first = UInt32Array::from(vec![0; rows.len()]);
+    if value.is_null(0) { gather(&value, &first) } else { by_row(&value, &first) }
 }
 
 /// Build rows as a source of a pipeline.

@@ -5,6 +5,7 @@
 pub(crate) mod heap;
 pub(crate) mod merge;
 pub(crate) mod order;
+pub(crate) mod radix;
 mod refine;
 pub(crate) mod runs;
 mod word;
@@ -16,6 +17,7 @@ use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
+use stoa_functions::by_length;
 use stoa_plan::{BinaryOp, DataType};
 
 use crate::batch::canonical;
@@ -172,11 +174,12 @@ impl Order {
     fn not_behind(&self, batch: &Batch, last: &Batch) -> Result<Batch> {
         let (mut before, mut tied) = (BooleanBuffer::new_unset(batch.rows), BooleanBuffer::new_set(batch.rows));
         for ((at, ty), descending) in self.keys.iter().zip(&self.descending) {
-            let (keys, last) = (canonical(&batch.columns[*at], *ty)?, canonical(&last.columns[*at], *ty)?);
-            let is_plain = *ty == DataType::Utf8 || bounds::of_type(*ty).is_some();
-            if !is_plain || keys.null_count() + last.null_count() > 0 || tied.count_set_bits() * 16 < batch.rows {
+            let (keys, last) = (&batch.columns[*at], &last.columns[*at]);
+            let is_plain = matches!(ty, DataType::Utf8 | DataType::Interval) || bounds::of_type(*ty).is_some();
+            if !is_plain || tied.count_set_bits() * 16 < batch.rows || keys.logical_null_count() + last.logical_null_count() > 0 {
                 break;
             }
+            let (keys, last) = (by_length(canonical(keys, *ty)?), by_length(canonical(last, *ty)?));
             let compared = |op| compare(op, &Evaluated::Array(keys.clone()), &Evaluated::Scalar(last.clone()), batch.rows);
             before = &before | &(&tied & compared(if *descending { BinaryOp::Gt } else { BinaryOp::Lt })?.values());
             tied = &tied & compared(BinaryOp::Eq)?.values();
@@ -235,7 +238,10 @@ impl Sink for TopK<'_> {
             None => batch,
         };
         let batch = match &local.last {
-            Some(last) if batch.rows > 1 && self.order.keys.len() > 1 => self.order.not_behind(&batch, last)?,
+            // A single key has met the threshold, but for an INTERVAL, which has none.
+            Some(last) if batch.rows > 1 && !matches!(self.order.keys[..], [(_, ty)] if ty != DataType::Interval) => {
+                self.order.not_behind(&batch, last)?
+            }
             _ => batch,
         };
         let batch = match &local.threshold {

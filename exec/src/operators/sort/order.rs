@@ -4,9 +4,10 @@ use std::cmp::Ordering;
 
 use arrow::array::ArrayRef;
 use arrow::row::{Row, RowConverter, Rows};
-use rayon::iter::{IndexedParallelIterator, IntoParallelIterator, IntoParallelRefIterator, ParallelIterator};
+use rayon::iter::{IndexedParallelIterator, IntoParallelIterator, ParallelIterator};
 use rayon::slice::{ParallelSlice, ParallelSliceMut};
 
+use super::radix;
 use super::word::{Word, piece};
 use crate::context::PIECE;
 use crate::{CancelToken, Error, Result};
@@ -78,12 +79,17 @@ impl OrderKeys {
 
     /// All rows in that form.
     pub fn all(&self) -> Vec<Prefixed> {
-        let piece =
-            |(piece, keys): (usize, &Rows)| (0..keys.num_rows()).map(move |row| self.prefixed((piece * PIECE + row) as u32));
+        let mut all = vec![(0, 0); self.pieces.iter().map(Rows::num_rows).sum()];
+        let fill = |(piece, (rows, keys)): (usize, (&mut [Prefixed], &Rows))| {
+            for ((row, key), number) in rows.iter_mut().zip(keys).zip((piece * PIECE) as u32..) {
+                *row = (self.word.of(key.data()), number);
+            }
+        };
         match self.pieces.len() {
-            0 | 1 => self.pieces.iter().enumerate().flat_map(piece).collect(),
-            _ => self.pieces.par_iter().enumerate().flat_map_iter(piece).collect(),
+            0 | 1 => all.chunks_mut(PIECE).zip(&self.pieces).enumerate().for_each(fill),
+            _ => all.par_chunks_mut(PIECE).zip(&self.pieces).enumerate().for_each(fill),
         }
+        all
     }
 
     /// The order of two rows; equal keys are in the order of the rows.
@@ -106,7 +112,8 @@ impl OrderKeys {
 
     /// Sorts rows by their keys.
     pub fn sort(&self, rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()> {
-        sort(rows, Ord::cmp, cancel)?;
+        cancel.check()?;
+        radix::sort(rows, cancel)?;
         if self.word.exact { Ok(()) } else { self.refine(rows, self.word.next, cancel) }
     }
 
@@ -129,7 +136,7 @@ pub(crate) fn prefix(key: &[u8]) -> u64 {
 }
 
 /// Sorts runs, then merges pairs of runs until one is left.
-pub(crate) fn sort<T: Copy + Send + Sync>(
+pub(super) fn sort<T: Copy + Send + Sync>(
     rows: &mut [T],
     compare: impl Fn(&T, &T) -> Ordering + Sync,
     cancel: &CancelToken,

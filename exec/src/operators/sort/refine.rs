@@ -4,7 +4,8 @@
 
 use rayon::iter::{IntoParallelIterator, IntoParallelRefMutIterator, ParallelIterator};
 
-use super::order::{OrderKeys, Prefixed, RUN, sort};
+use super::order::{OrderKeys, Prefixed, RUN};
+use super::radix::sort;
 use super::word::Word;
 use crate::{CancelToken, Result};
 
@@ -34,7 +35,7 @@ impl OrderKeys {
         match &self.second {
             Some(second) => {
                 run.iter_mut().for_each(|row| row.0 = second[row.1 as usize]);
-                sort(run, Ord::cmp, cancel)?;
+                sort(run, cancel)?;
             }
             None => self.refine_behind(run, from, cancel)?,
         }
@@ -60,7 +61,7 @@ impl OrderKeys {
             true => run.par_iter_mut().for_each(set),
             false => run.iter_mut().for_each(set),
         }
-        sort(run, Ord::cmp, cancel)?;
+        sort(run, cancel)?;
         if word.exact { Ok(()) } else { self.refine(run, word.next, cancel) }
     }
 }

@@ -12,7 +12,8 @@ use super::number;
 use crate::batch::canonical;
 use crate::expression::{Evaluated, Ints, bounds};
 use crate::operators::aggregate::{Choice, Groups, grouped};
-use crate::operators::sort::order::{OrderKeys, Prefixed, sort};
+use crate::operators::sort::order::{OrderKeys, Prefixed};
+use crate::operators::sort::radix;
 use crate::{Batch, CancelToken, Result};
 use stoa_plan::{FirstRows, WindowFunction};
 
@@ -149,7 +150,7 @@ impl Keys for Vec<u64> {
     }
 
     fn sort(&self, rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()> {
-        if rows.is_sorted() { Ok(()) } else { sort(rows, Ord::cmp, cancel) }
+        if rows.is_sorted() { Ok(()) } else { radix::sort(rows, cancel) }
     }
 }
 
