@@ -200,3 +200,15 @@ select c_name, s from customer join (select o_custkey, sum(o_totalprice) s, coun
 -- profile of a table
 select count(distinct o_orderstatus), count(distinct o_clerk), count(distinct o_orderdate), min(o_comment), max(o_comment),
   avg(length(o_comment)), count(distinct o_custkey) from orders;
+
+-- equal or both NULL
+select count(*) from orders join customer on o_custkey=c_custkey or (o_custkey is null and c_custkey is null);
+
+-- ranges of texts
+select count(*) from customer join (select s_phone lo, s_phone||'z' hi from supplier) s on c_phone between lo and hi;
+
+-- another one of the group
+select count(*) from customer a where exists (select 1 from customer b where b.c_nationkey=a.c_nationkey and b.c_phone<>a.c_phone);
+
+-- sums over many pairs
+select c_nationkey, count(*), sum(s_acctbal) from customer join supplier on c_nationkey=s_nationkey group by 1;

@@ -188,7 +188,7 @@ impl Compiler<'_> {
         if let [column] = compiled.columns[..]
             && !compiled.volatile
             && !matches!(compiled.node, Node::Column(_))
-            && let Some(domain) = Domain::of(&self.layout.columns[column], compiled.cost)
+            && let Some(domain) = Domain::of(&self.layout.columns[column], compiled.cost, compiled.node.has_calls())
         {
             let placeholder = leaf(Node::Column(column), DataType::Utf8, Bounds::default(), vec![column]);
             let inner = std::mem::replace(compiled, placeholder);
@@ -423,6 +423,11 @@ fn date_part(part: Part, args: Vec<Compiled>, ty: DataType) -> Result<Compiled> 
 }
 
 impl Node {
+    /// Whether a function of the library is called in it.
+    fn has_calls(&mut self) -> bool {
+        matches!(self, Node::Call(_)) || self.children_mut().into_iter().any(|child| child.node.has_calls())
+    }
+
     fn children_mut(&mut self) -> Vec<&mut Compiled> {
         match self {
             Node::Column(_) | Node::Constant(_) | Node::PerEntry(_) => vec![],

@@ -22,6 +22,9 @@ const WORTH_A_TABLE: u32 = 8;
 const MOST_DAYS: i128 = 1 << 16;
 /// Those for other numbers, which may be lengths of results, as in `repeat`.
 const MOST_NUMBERS: i128 = 1 << 12;
+/// Those for long expressions without functions, such as a CASE of many branches, and the cost from which on they are long.
+const MOST_FOR_LONG: i128 = 1 << 18;
+const LONG: u32 = 64;
 
 /// The values that a column can have.
 pub(crate) enum Domain {
@@ -42,10 +45,11 @@ pub(crate) struct Numbers {
 
 impl Domain {
     /// That of a column, if an expression of this cost is better computed for it than for the rows.
-    pub(crate) fn of(column: &LayoutColumn, cost: u32) -> Option<Domain> {
+    pub(crate) fn of(column: &LayoutColumn, cost: u32, has_calls: bool) -> Option<Domain> {
         let most = match column.field.ty {
             DataType::Utf8 => return Some(Domain::Dictionary),
             DataType::Date => MOST_DAYS,
+            DataType::Int16 | DataType::Int32 | DataType::Int64 if cost >= LONG && !has_calls => MOST_FOR_LONG,
             DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 => MOST_NUMBERS,
             _ => return None,
         };

@@ -1,10 +1,14 @@
 //! Eager aggregation below the join that brings the strings which are grouped by: first by the join's key, then by the strings, of which
 //! each is looked at once a key (Yan and Larson, "Eager aggregation and lazy aggregation", VLDB 1995).
 //!
+//! The same below a join that gives many times the rows of its inputs.
+//!
 //! Rows with one join key meet the same rows of the other side, however many these are, so that sums of sums are right in any case.
 
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
+use super::two_steps::{column, function};
+use crate::functions::ConditionFunction;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Phase,
     Plan, Query, Side,
@@ -16,6 +20,8 @@ const WORTHWHILE: f64 = 2.0;
 const FEW_ROWS: f64 = 50_000.0;
 /// Strings with fewer combinations are grouped by the codes of dictionaries.
 const FEW_STRINGS: f64 = 65_536.0;
+/// How many times the rows of its inputs a join gives that multiplies them.
+const MULTIPLIED: f64 = 4.0;
 
 /// Runs the rule on all plans of the query. Between leaves each groups its own rows: those of a key need not meet before the join.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
@@ -24,16 +30,31 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     for plan in query.plans_mut() {
         plan.walk_mut(&mut |node| {
             if let Node::Aggregate(aggregate) = &mut node.node
-                && let Some(side) = strings_side(aggregate, estimator)
+                && let Some(side) = keys_side(aggregate, estimator)
             {
+                let is_count = |(_, call): &(Field, AggregateCall)| call.function == F::Count && aggregate.keys.is_empty();
+                let counts: Vec<bool> = aggregate.calls.iter().map(is_count).collect();
                 split(aggregate, side, phase, &mut next);
+                count_from_zero(node, &counts, &mut next);
             }
         });
     }
 }
 
-/// The side of the join below an aggregation that has strings to group by, if the other side is worth an aggregation.
-fn strings_side(aggregate: &Aggregate, estimator: &Estimator<'_>) -> Option<Side> {
+/// Makes 0 of the NULL that a sum of counts is over no rows, for the calls of an aggregation without keys that `counts` marks.
+fn count_from_zero(plan: &mut Plan, counts: &[bool], next: &mut ColumnId) {
+    let (Node::Aggregate(aggregate), true) = (&mut plan.node, counts.contains(&true)) else { return };
+    let mut exprs = Vec::with_capacity(counts.len());
+    for ((field, _), is_count) in aggregate.calls.iter_mut().zip(counts) {
+        let above = std::mem::replace(field, Field { id: *next, nullable: true, ..field.clone() });
+        next.0 += 1;
+        exprs.push((above, if *is_count { function(ConditionFunction::Coalesce, column(field), 0) } else { column(field) }));
+    }
+    *plan = Plan::new(Node::Project { input: Box::new(plan.take()), exprs });
+}
+
+/// The side of the join below an aggregation that has nothing but keys to group by, if the other side is worth an aggregation.
+fn keys_side(aggregate: &Aggregate, estimator: &Estimator<'_>) -> Option<Side> {
     let Node::Join(join) = &aggregate.input.node else { return None };
     let is_plain = join.kind == JoinKind::Inner && !join.null_equals_null && join.residual.is_none() && !join.on.is_empty();
     if aggregate.phase != Phase::Single || !aggregate.grouping_sets.is_empty() || !is_plain {
@@ -42,15 +63,15 @@ fn strings_side(aggregate: &Aggregate, estimator: &Estimator<'_>) -> Option<Side
     [Side::Left, Side::Right].into_iter().find(|side| is_worthwhile(aggregate, join, *side, estimator))
 }
 
-fn is_worthwhile(aggregate: &Aggregate, join: &Join, strings: Side, estimator: &Estimator<'_>) -> bool {
-    let fields = join.side(strings).fields();
+fn is_worthwhile(aggregate: &Aggregate, join: &Join, keyed: Side, estimator: &Estimator<'_>) -> bool {
+    let fields = join.side(keyed).fields();
     let is_there = |id: &ColumnId| fields.iter().any(|field| field.id == *id);
     let (theirs, ours): (Vec<&Expr>, Vec<&Expr>) =
         aggregate.keys.iter().map(|(_, key)| key).partition(|key| key.columns().iter().any(is_there));
     let stays = |e: &Expr| !e.columns().iter().any(is_there) && !is_volatile(e) && !can_fail(e);
     let is_column = |key: &&Expr| key.as_column().is_some();
     let can_join = |pair: &(Expr, Expr)| {
-        let key = other(pair, strings);
+        let key = other(pair, keyed);
         key.as_column().is_some() && !matches!(key.data_type(), DataType::Float32 | DataType::Float64)
     };
     if !theirs.iter().all(is_column) || !ours.iter().all(|key| stays(key)) || !join.on.iter().all(can_join) {
@@ -59,21 +80,20 @@ fn is_worthwhile(aggregate: &Aggregate, join: &Join, strings: Side, estimator: &
     if !aggregate.calls.iter().all(|(_, call)| adds_up(call) && call.args.iter().all(stays)) {
         return false;
     }
-    let (with_strings, rows) = (estimator.plan(join.side(strings)), estimator.plan(join.side(strings.other())));
+    let (with_keys, rows) = (estimator.plan(join.side(keyed)), estimator.plan(join.side(keyed.other())));
     let combinations: f64 =
-        theirs.iter().filter(|key| key.data_type() == DataType::Utf8).map(|key| with_strings.distinct(key)).product();
-    let keys = join.on.iter().map(|pair| other(pair, strings)).chain(ours);
+        theirs.iter().filter(|key| key.data_type() == DataType::Utf8).map(|key| with_keys.distinct(key)).product();
+    let keys = join.on.iter().map(|pair| other(pair, keyed)).chain(ours);
     let groups = keys.map(|key| rows.distinct(key)).product::<f64>();
     let joined = estimator.plan(&aggregate.input).rows;
-    combinations > FEW_STRINGS
-        && rows.rows > FEW_ROWS
-        && rows.rows >= WORTHWHILE * groups * estimator.leaves.max(1) as f64
-        && joined * 2.0 >= rows.rows
+    let has_strings = combinations > FEW_STRINGS && rows.rows > FEW_ROWS && joined * 2.0 >= rows.rows;
+    let multiplies = joined > FEW_ROWS && joined >= MULTIPLIED * (rows.rows + with_keys.rows);
+    (has_strings || multiplies) && rows.rows >= WORTHWHILE * groups * estimator.leaves.max(1) as f64
 }
 
-/// The key of the side without the strings.
-fn other(pair: &(Expr, Expr), strings: Side) -> &Expr {
-    if strings == Side::Left { &pair.1 } else { &pair.0 }
+/// The key of the side that is grouped below the join.
+fn other(pair: &(Expr, Expr), keyed: Side) -> &Expr {
+    if keyed == Side::Left { &pair.1 } else { &pair.0 }
 }
 
 /// Whether the value of a group comes from the values of its parts.
@@ -108,11 +128,11 @@ fn widens(from: DataType, to: DataType) -> bool {
     }
 }
 
-/// Puts an aggregation below the join, on the side without the strings.
-fn split(aggregate: &mut Aggregate, strings: Side, phase: Phase, next: &mut ColumnId) {
+/// Puts an aggregation below the join, on the side that is not `keyed`.
+fn split(aggregate: &mut Aggregate, keyed: Side, phase: Phase, next: &mut ColumnId) {
     let Aggregate { input, keys, calls, .. } = aggregate;
     let Node::Join(join) = &mut input.node else { return };
-    let fields = join.side(strings).fields();
+    let fields = join.side(keyed).fields();
     let mut new = |name: &str, ty, nullable| {
         let id = *next;
         next.0 += 1;
@@ -125,7 +145,7 @@ fn split(aggregate: &mut Aggregate, strings: Side, phase: Phase, next: &mut Colu
         below.push((group, std::mem::replace(key, above)));
     };
     for (left, right) in &mut join.on {
-        moved(if strings == Side::Left { right } else { left }, "key");
+        moved(if keyed == Side::Left { right } else { left }, "key");
     }
     for (field, key) in keys.iter_mut().filter(|(_, key)| !key.columns().iter().any(|id| fields.iter().any(|f| f.id == *id))) {
         moved(key, &field.name);
@@ -137,7 +157,7 @@ fn split(aggregate: &mut Aggregate, strings: Side, phase: Phase, next: &mut Colu
         let above = AggregateCall { function, args: vec![Expr::Column(part.id, part.ty)], ..call.clone() };
         parts.push((part, std::mem::replace(call, above)));
     }
-    let side = join.side_mut(strings.other());
+    let side = join.side_mut(keyed.other());
     let (grouping_sets, grouping_id) = (vec![], None);
     let below = Aggregate { input: side.take(), keys: below, grouping_sets, grouping_id, calls: parts, phase };
     *side = Plan::new(Node::Aggregate(Box::new(below)));

@@ -1,9 +1,9 @@
-//! Joins by `a IS NOT DISTINCT FROM b` get keys, where all pairs of rows would be compared otherwise.
+//! Joins by `a IS NOT DISTINCT FROM b`, or by `a = b OR a IS NULL AND b IS NULL`, get keys, where all pairs of rows would be compared otherwise.
 //!
 //! A join with no other equalities takes NULLs as equal. In other places two equalities mean the same: of the values with a constant in the
 //! place of NULL, and of whether they are NULL.
 
-use super::predicates::{binary, conjunction, split_conjuncts};
+use super::predicates::{binary, conjunction, is_volatile, split_conjuncts};
 use crate::functions::Function;
 use crate::{BinaryOp, DataType, Expr, Field, Join, JoinKind, Literal, Node, Plan, Query, UnaryOp, Value};
 
@@ -11,11 +11,42 @@ use crate::{BinaryOp, DataType, Expr, Field, Join, JoinKind, Literal, Node, Plan
 pub fn run(query: &mut Query) {
     for plan in query.plans_mut() {
         plan.walk_mut(&mut |node| match &mut node.node {
+            Node::Join(join) => join.residual.iter_mut().for_each(abbreviate),
+            Node::Filter { predicate, .. } => abbreviate(predicate),
+            _ => {}
+        });
+        plan.walk_mut(&mut |node| match &mut node.node {
             Node::Join(join) if !matches!(join.kind, JoinKind::LeftMark(_)) => of_join(join),
             Node::Filter { input, predicate } if has_null_safe(predicate) => of_filter(input, predicate),
             _ => {}
         });
     }
+}
+
+/// Replaces conjuncts `a = b OR a IS NULL AND b IS NULL`. They are NULL where the replacement is false: neither keeps a row.
+fn abbreviate(condition: &mut Expr) {
+    let Expr::Binary { op, left, right, .. } = condition else { return };
+    match op {
+        BinaryOp::And => [left, right].into_iter().for_each(|part| abbreviate(part)),
+        BinaryOp::Or => {
+            if let Some(short) = equal_or_null(left, right).or_else(|| equal_or_null(right, left)) {
+                *condition = short;
+            }
+        }
+        _ => {}
+    }
+}
+
+fn equal_or_null(equal: &Expr, nulls: &Expr) -> Option<Expr> {
+    let Expr::Binary { op: BinaryOp::Eq, left: a, right: b, .. } = equal else { return None };
+    let Expr::Binary { op: BinaryOp::And, left: first, right: second, .. } = nulls else { return None };
+    let tests = |test: &Expr, value: &Expr| {
+        let Expr::Unary { op: UnaryOp::IsNull, input } = test else { return false };
+        **input == *value || matches!(value, Expr::Cast { input: uncast, safe: false, .. } if uncast == input)
+    };
+    let both = tests(first, a) && tests(second, b) || tests(first, b) && tests(second, a);
+    let short = binary(BinaryOp::IsNotDistinctFrom, (**a).clone(), (**b).clone());
+    (both && sides(&short).is_some() && !is_volatile(&short)).then_some(short)
 }
 
 fn has_null_safe(predicate: &Expr) -> bool {

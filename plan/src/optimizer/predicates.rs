@@ -106,6 +106,25 @@ pub fn implied(expr: &Expr, own: &dyn Fn(ColumnId) -> bool) -> Option<Expr> {
     disjunction(different)
 }
 
+/// The lists of values that a long disjunction over several columns implies for each of them: `(a, b) IN ((1, 2), (3, 4), ...)` holds
+/// only where `a IN (1, 3, ...)`, which a scan tests at once.
+pub fn implied_lists(expr: &Expr) -> Vec<Expr> {
+    /// Fewer branches cost no more than the lists would; those of more take too long to compare.
+    const BRANCHES: std::ops::RangeInclusive<usize> = 8..=10_000;
+    if !BRANCHES.contains(&disjuncts(expr).len()) {
+        return vec![];
+    }
+    let columns = Some(expr.columns()).filter(|columns| columns.len() > 1).unwrap_or_default();
+    let lists = columns.into_iter().filter_map(|column| implied(expr, &|id| id == column));
+    let is_list = |implied: &Expr| match implied {
+        Expr::InList { input, list, .. } => {
+            input.as_column().is_some() && list.iter().all(|value| value.data_type() == input.data_type())
+        }
+        _ => false,
+    };
+    lists.filter(is_list).collect()
+}
+
 /// `x = 1 OR x = 2` as `x IN (1, 2)`, where all parts are equalities of one operand with literals.
 fn merge_equalities(parts: &mut Vec<Expr>) {
     let pair = |e: &Expr| match e {

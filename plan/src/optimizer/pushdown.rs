@@ -3,7 +3,7 @@
 use hashbrown::HashMap;
 
 use super::estimate::Estimator;
-use super::predicates::{conjunction, factor, is_volatile, split_conjuncts, substitute};
+use super::predicates::{conjunction, factor, implied_lists, is_volatile, split_conjuncts, substitute};
 use super::region;
 use crate::{Aggregate, ColumnId, DataType, Expr, Generate, JoinKind, Node, Plan, Window};
 
@@ -28,6 +28,7 @@ impl Rewriter<'_> {
             Node::Scan(mut scan) => {
                 let (mine, above) = predicates.into_iter().partition(|p| !p.columns().is_empty() && !is_volatile(p));
                 let mut mine: Vec<Expr> = mine;
+                mine.extend(mine.iter().flat_map(implied_lists).collect::<Vec<_>>());
                 mine.retain(|p| !scan.filters.contains(p));
                 scan.filters.extend(mine);
                 filtered(again(Node::Scan(scan)), above)

@@ -1,15 +1,14 @@
-//! Joins by one of several equalities, `a.x = b.x OR a.y = b.y`: an index for each of them gives the candidate pairs.
+//! Joins by one of several equalities, `a.x = b.x OR a.y = b.y`: an index for each of them gives the candidate pairs. The keys
+//! that all pairs of the join agree on are a part of each.
 
-use std::slice::from_ref;
+use arrow::array::ArrayRef;
+use stoa_plan::DataType;
 
 use super::index::{Cursor, Index, Pairs, Question, Wanted};
 use super::keys::{EntryCodes, KeyForm};
 use super::members::Members;
 use crate::expression::Expression;
 use crate::{Batch, QueryContext, Result};
-
-/// With fewer build rows every pair is looked at.
-const FEW_ROWS: usize = 4;
 
 /// The build rows by the key of each alternative.
 pub(crate) struct Alternatives(Vec<Alternative>);
@@ -35,15 +34,18 @@ pub(crate) struct Lookup {
 }
 
 impl Alternatives {
-    /// Indexes over these keys of the rows. `None` if that is no gain, or a key cannot be computed: no pair may ask for that one.
-    pub fn new(keys: &[Expression], rows: &Batch, ctx: &QueryContext) -> Result<Option<Alternatives>> {
-        if keys.is_empty() || rows.rows < FEW_ROWS {
-            return Ok(None);
-        }
+    /// Indexes over each of these keys of the rows, beside the common ones. `None` if a key cannot be computed: no pair may ask for it.
+    pub fn new(
+        keys: &[Expression],
+        (common, types): (&[ArrayRef], &[DataType]),
+        rows: &Batch,
+        ctx: &QueryContext,
+    ) -> Result<Option<Alternatives>> {
         let mut all = Vec::with_capacity(keys.len());
         for key in keys {
             let Ok(column) = key.evaluate(rows) else { return Ok(None) };
-            let (form, codes, slots) = KeyForm::new(from_ref(&column), &[key.data_type()], rows.rows as u32, false, ctx)?;
+            let (columns, types) = ([common, &[column]].concat(), [types, &[key.data_type()]].concat());
+            let (form, codes, slots) = KeyForm::new(&columns, &types, rows.rows as u32, false, ctx)?;
             let (index, ranks) = Index::new(&mut codes.clone(), slots, Question::Rows, &ctx.cancel)?;
             all.push(Alternative { form, index, ranks, codes, slots: slots as u64 });
         }
@@ -63,17 +65,17 @@ impl Alternatives {
     }
 
     /// Starts on a batch with these keys. `None` if one of them cannot be computed.
-    pub fn look_up(&self, keys: &[Expression], batch: &Batch) -> Result<Option<Lookup>> {
+    pub fn look_up(&self, keys: &[Expression], common: &[ArrayRef], batch: &Batch) -> Result<Option<Lookup>> {
         let mut codes = Vec::with_capacity(keys.len());
         for (one, key) in self.0.iter().zip(keys) {
             let Ok(column) = key.evaluate(batch) else { return Ok(None) };
-            codes.push(one.form.codes(from_ref(&column), batch.rows, &mut EntryCodes::default())?);
+            codes.push(one.form.codes(&[common, &[column]].concat(), batch.rows, &mut EntryCodes::default())?);
         }
         Ok(Some(Lookup { codes, at: 0, ranked: vec![], cursor: Cursor::default() }))
     }
 
     /// The next candidate pairs, and whether there may be more. A pair comes once, by the first alternative in which its keys are equal.
-    pub fn pairs(&self, lookup: &mut Lookup, wanted: Wanted) -> (Pairs, bool) {
+    pub fn pairs(&self, lookup: &mut Lookup, wanted: Wanted<'_>) -> (Pairs, bool) {
         let (own, earlier) = (&self.0[lookup.at], &self.0[..lookup.at]);
         if lookup.ranked.is_empty() {
             lookup.ranked.clone_from(&lookup.codes[lookup.at]);

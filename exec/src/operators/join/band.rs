@@ -7,12 +7,14 @@ use std::borrow::Cow;
 use std::hint::select_unpredictable;
 
 use arrow::array::{Array, ArrayRef, AsArray};
-use arrow::datatypes::{Float32Type, Float64Type};
+use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type};
+use stoa_plan::DataType;
 
 use super::index::Index;
 use super::keys::{Integers, integers};
+use crate::batch::canonical;
 use crate::expression::{Expression, total_order};
-use crate::operators::sort::order::sort_parts;
+use crate::operators::sort::order::{prefix, sort_parts};
 use crate::{Batch, CancelToken, Result};
 
 /// With fewer rows a key they are rather looked at all.
@@ -61,7 +63,7 @@ pub(crate) struct Span {
 /// An entry of an index: value and row.
 type Entry = (i64, u32);
 
-/// Numbers that compare as the values do.
+/// Numbers that compare as the values do; those of texts as their first bytes do.
 fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
     let of_float = |value: f64| total_order(if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits() as i64);
     let valid = || array.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
@@ -71,6 +73,12 @@ fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
     if let Some(floats) = array.as_primitive_opt::<Float32Type>() {
         let values = floats.values().iter().map(|v| of_float(f64::from(*v)));
         return Some(Integers { values: Cow::Owned(values.collect()), valid: valid() });
+    }
+    if matches!(array.data_type(), Arrow::Utf8View | Arrow::Dictionary(..)) {
+        let texts = canonical(array, DataType::Utf8).ok()?;
+        let first = |text: Option<&str>| (prefix(text.unwrap_or_default().as_bytes()) ^ 1 << 63) as i64;
+        let valid = texts.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
+        return Some(Integers { values: Cow::Owned(texts.as_string_view().iter().map(first).collect()), valid });
     }
     integers(array, false)
 }

@@ -43,7 +43,7 @@ pub(crate) struct TablePlan {
     pub has_residual: bool,
     pub comparison: Option<Comparison>,
     pub band: Option<BandColumns>,
-    /// The keys of equalities of which every match has one, where there are no others.
+    /// The keys of equalities of which every match has one.
     pub alternatives: Vec<Expression>,
     pub null_equals_null: bool,
     pub marks_build: bool,
@@ -91,7 +91,10 @@ impl TablePlan {
         let (form, codes, slots) = KeyForm::new(&keys, &types, rows, self.null_equals_null, ctx)?;
         let nulls = nulls_of(&keys);
         let (mut index, ranks) = if keys.is_empty() { (Index::All(rows), None) } else { self.index(ctx, codes, slots, &all)? };
-        let alternatives = Alternatives::new(&self.alternatives, &all, ctx)?;
+        let alternatives = match !self.alternatives.is_empty() && index.has_many_rows_a_key() {
+            true => Alternatives::new(&self.alternatives, (&keys, &types), &all, ctx)?,
+            false => None,
+        };
         let band = match self.band.filter(|_| !ctx.settings.no_fast_paths && alternatives.is_none()) {
             Some(columns) => Band::new(&mut index, columns, &all, &ctx.cancel)?,
             None => None,

@@ -22,6 +22,8 @@ use crate::{CancelToken, Result};
 const DENSE_SLOTS_PER_ROW: usize = 4;
 /// or this many in any case: they fit a second-level cache.
 const DENSE_SLOTS_ANYWAY: usize = 1 << 17;
+/// Rows of a key from which on it pays not to pair a probe row with all of them.
+const MANY_ROWS: usize = 8;
 /// The row of a code that has none.
 const NO_ROW: u32 = u32::MAX;
 
@@ -59,15 +61,19 @@ pub(crate) struct Cursor {
     offset: usize,
     /// For each probe row, the entries of the index that it has not been paired with yet.
     left: Vec<(u32, u32)>,
+    /// Entries that each probe row gets in a round, if they come in rounds; else 0.
+    share: u32,
 }
 
 /// How many candidate pairs are wanted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct Wanted<'a> {
     /// About so many at most.
     pub limit: usize,
     /// One a probe row is enough.
     pub first_only: bool,
+    /// The probe rows that have a match, if they need no further one.
+    pub matched: Option<&'a [u64]>,
 }
 
 /// Candidate pairs: probe rows and build rows.
@@ -111,6 +117,18 @@ impl Index {
         }
     }
 
+    /// Whether the key of a build row mostly has many others.
+    pub fn has_many_rows_a_key(&self) -> bool {
+        match self {
+            Index::All(rows) => *rows as usize >= MANY_ROWS,
+            Index::Dense { offsets, rows } => {
+                let counts = offsets.array_windows().map(|[start, end]| u64::from(end - start));
+                counts.map(|count| count * count).sum::<u64>() > (rows.len() * MANY_ROWS) as u64
+            }
+            Index::Identity(_) | Index::DenseUnique(_) | Index::Members(_) | Index::Extremes(_) => false,
+        }
+    }
+
     /// Where the rows of keys begin, and the last ones end; and the rows. `None` if keys have one each.
     pub fn entries(&mut self) -> Option<(Vec<usize>, &mut Vec<u32>)> {
         if let Index::All(rows) = *self {
@@ -145,9 +163,15 @@ impl Index {
 
     /// The candidate pairs from `cursor` on, with a band those in the span of each probe row; and whether there may be more. Of unique
     /// keys they come all at once.
-    pub fn pairs(&self, codes: &[u64], band: Option<(&Band, &[Span])>, cursor: &mut Cursor, wanted: Wanted) -> (Pairs, bool) {
+    pub fn pairs(&self, codes: &[u64], band: Option<(&Band, &[Span])>, cursor: &mut Cursor, wanted: Wanted<'_>) -> (Pairs, bool) {
         let most = if wanted.first_only { 1 } else { u32::MAX };
         match self {
+            Index::All(rows) if wanted.matched.is_some() && self.has_many_rows_a_key() => {
+                if cursor.left.is_empty() {
+                    (cursor.left, cursor.share) = (vec![(0, *rows); codes.len()], 1);
+                }
+                in_rounds(cursor, wanted)
+            }
             Index::All(rows) => all_pairs((*rows).min(most), codes.len(), cursor, wanted.limit),
             Index::Identity(rows) => {
                 let rows = *rows as u64;
@@ -160,8 +184,12 @@ impl Index {
             Index::Dense { offsets, rows } => {
                 if cursor.left.is_empty() {
                     cursor.left = ranges(offsets, codes, band, most);
+                    let entries = || cursor.left.iter().map(|(start, end)| (end - start) as usize).sum::<usize>();
+                    cursor.share = u32::from(wanted.matched.is_some() && entries() > MANY_ROWS * codes.len());
                 }
-                expand(rows, cursor, wanted.limit)
+                let (mut pairs, more) = if cursor.share > 0 { in_rounds(cursor, wanted) } else { expand(cursor, wanted.limit) };
+                pairs.build.iter_mut().for_each(|entry| *entry = rows[*entry as usize]);
+                (pairs, more)
             }
             Index::Members(_) | Index::Extremes(_) => (Pairs::default(), false),
         }
@@ -253,8 +281,31 @@ pub(crate) fn pairs_of_build_row(rows: usize, probes: usize, cursor: &mut Cursor
     (pairs, cursor.offset < rows)
 }
 
+/// The next pairs of probe rows that have no match so far with their entries: twice as many a row in each round, so that a row costs at most
+/// twice the pairs up to its first match.
+fn in_rounds(cursor: &mut Cursor, wanted: Wanted<'_>) -> (Pairs, bool) {
+    let is_matched = |row: usize| wanted.matched.is_some_and(|matched| matched[row / 64] >> (row % 64) & 1 == 1);
+    let mut pairs = Pairs::default();
+    while pairs.probe.len() < wanted.limit
+        && let Some((start, end)) = cursor.left.get_mut(cursor.row)
+    {
+        if is_matched(cursor.row) {
+            *start = *end;
+        }
+        let next = (*end).min(start.saturating_add(cursor.share));
+        pairs.build.extend(*start..next);
+        pairs.probe.resize(pairs.build.len(), cursor.row as u32);
+        (*start, cursor.row) = (next, cursor.row + 1);
+    }
+    if cursor.row < cursor.left.len() {
+        return (pairs, true);
+    }
+    (cursor.row, cursor.share) = (0, cursor.share.saturating_mul(2).min(u32::try_from(wanted.limit).unwrap_or(u32::MAX)));
+    (pairs, cursor.left.iter().any(|(start, end)| start < end))
+}
+
 /// The next pairs of probe rows with the entries that are left to them.
-fn expand(rows: &[u32], cursor: &mut Cursor, limit: usize) -> (Pairs, bool) {
+fn expand(cursor: &mut Cursor, limit: usize) -> (Pairs, bool) {
     /// Pairs that are written at once, however few a row has: the next row overwrites the others, and no branch depends on the number.
     const STEP: usize = 8;
     let (mut probe, mut build, mut count) = (vec![0; limit + STEP], vec![0; limit + STEP], 0);
@@ -274,6 +325,5 @@ fn expand(rows: &[u32], cursor: &mut Cursor, limit: usize) -> (Pairs, bool) {
     cursor.row = row;
     probe.truncate(count);
     build.truncate(count);
-    build.iter_mut().for_each(|entry| *entry = rows[*entry as usize]);
     (Pairs { probe, build }, row < cursor.left.len())
 }

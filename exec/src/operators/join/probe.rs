@@ -124,7 +124,7 @@ impl Probe {
             _ => None,
         };
         state.lookup = match &self.table.alternatives {
-            Some(alternatives) => alternatives.look_up(&self.how.alternatives, &batch)?,
+            Some(alternatives) => alternatives.look_up(&self.how.alternatives, &keys, &batch)?,
             None => None,
         };
         state.codes = self.table.form.codes(&keys, batch.rows, &mut state.entries)?;
@@ -181,7 +181,9 @@ impl Probe {
         let limit = if unique || self.first_only { batch.rows } else { self.how.limit };
         let band = self.table.band.as_ref().zip(state.spans.as_deref());
         let checked = self.in_band && band.is_some();
-        let wanted = Wanted { limit: limit.max(1), first_only: self.first_only && (checked || self.how.residual.is_none()) };
+        let first_only = self.first_only && (checked || self.how.residual.is_none());
+        let matched = (self.how.shape.first_match_only() && !first_only).then_some(&state.matched[..]);
+        let wanted = Wanted { limit: limit.max(1), first_only, matched };
         let by_build_row = self.goes_by_build_row(batch) && state.lookup.is_none();
         let (mut pairs, more) = match self.table.alternatives.as_ref().zip(state.lookup.as_mut()) {
             Some((alternatives, lookup)) => alternatives.pairs(lookup, wanted),
@@ -216,7 +218,8 @@ impl Probe {
     /// Whether a condition is checked for a build row and all rows of the batch at once, whose columns need no copy then.
     fn goes_by_build_row(&self, batch: &Batch) -> bool {
         let is_full = batch.rows * 4 >= self.how.limit;
-        matches!(self.table.index, Index::All(1..)) && self.how.residual.is_some() && is_full
+        let stops_early = || self.how.shape.first_match_only() && self.table.index.has_many_rows_a_key();
+        matches!(self.table.index, Index::All(1..)) && self.how.residual.is_some() && is_full && !stops_early()
     }
 
     /// Whether a batch gives no more rows than it has, and nothing comes after the last one.

@@ -36,9 +36,13 @@ impl Bands {
                 None => others += 1,
             }
         }
+        // Numbers order rows better than the first bytes of texts.
+        all.sort_by_key(|found| found.build.data_type() == DataType::Utf8);
         let limit = |value: &Expr, ops: [BinaryOp; 2]| {
             let found = all.iter().find(|c| c.build == *value && ops.contains(&c.op))?;
-            Some((found.probe.clone(), matches!(found.op, BinaryOp::GtEq | BinaryOp::LtEq)))
+            // Texts that differ may begin alike.
+            let is_inside = matches!(found.op, BinaryOp::GtEq | BinaryOp::LtEq) || value.data_type() == DataType::Utf8;
+            Some((found.probe.clone(), is_inside))
         };
         let lows = |value: &Expr| limit(value, [BinaryOp::Gt, BinaryOp::GtEq]);
         let highs = |value: &Expr| limit(value, [BinaryOp::Lt, BinaryOp::LtEq]);
@@ -84,7 +88,8 @@ fn comparison(join: &Join, side: Side, conjunct: &Expr) -> Option<Comparison> {
         return None;
     };
     let ty = build.data_type();
-    let fits = ty == probe.data_type() && (compares_as_integer(ty) || matches!(ty, DataType::Float32 | DataType::Float64));
+    let fits = ty == probe.data_type()
+        && (compares_as_integer(ty) || matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Utf8));
     (fits && is_plain(&build) && !is_volatile(&probe)).then_some(Comparison { build, op, probe })
 }
 
