@@ -7,7 +7,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Int6
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::cast;
 use arrow::compute::kernels::cmp;
-use arrow::datatypes::{ArrowNativeType, DataType as Arrow, Decimal128Type};
+use arrow::datatypes::{ArrowNativeType, DataType as Arrow, Decimal128Type, Float32Type, Float64Type};
 use stoa_functions::masks::bits_of;
 use stoa_kernels::elementwise;
 use stoa_plan::{BinaryOp, DataType};
@@ -124,7 +124,18 @@ pub(crate) fn compare(op: BinaryOp, left: &Evaluated, right: &Evaluated, rows: u
         BinaryOp::IsNotDistinctFrom => cmp::not_distinct,
         other => return Err(Error::Internal(format!("{other:?} is no comparison"))),
     };
+    let (left, right) = (with_one_zero(left), with_one_zero(right));
     Ok(left.datum(|l| right.datum(|r| run(l, r)))?)
+}
+
+/// Floats with 0.0 for -0.0, which the library takes for the smaller one; other values as they are.
+fn with_one_zero(value: &Evaluated) -> Evaluated {
+    let array = value.array();
+    value.with(match array.data_type() {
+        Arrow::Float64 => Arc::new(array.as_primitive::<Float64Type>().unary::<_, Float64Type>(|value| value + 0.0)),
+        Arrow::Float32 => Arc::new(array.as_primitive::<Float32Type>().unary::<_, Float32Type>(|value| value + 0.0)),
+        _ => array.clone(),
+    })
 }
 
 fn compare_nulls(op: BinaryOp, right: &Evaluated, rows: usize) -> Result<BooleanArray> {
@@ -153,7 +164,7 @@ fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<Boole
     let bits = match l.data_type() {
         Arrow::Int32 | Arrow::Date32 => in_order(wanted, l, r, |value: i32| value),
         Arrow::Int64 | Arrow::Timestamp(..) | Arrow::Time64(_) => in_order(wanted, l, r, |value: i64| value),
-        Arrow::Float64 => in_order(wanted, l, r, total_order),
+        Arrow::Float64 => in_order(wanted, l, r, |bits: i64| total_order(if bits == i64::MIN { 0 } else { bits })),
         _ => return None,
     };
     let nulls = NullBuffer::union(l.nulls(), r.nulls().filter(|_| !right.is_scalar()));
@@ -170,12 +181,12 @@ fn in_order<T: ArrowNativeType + Ord>(
     let (left, right) = (left.to_data(), right.to_data());
     let (l, r) = (&left.buffer::<T>(0)[..left.len()], &right.buffer::<T>(0)[..right.len()]);
     let mut words = vec![0; l.len().div_ceil(64)];
-    let less = |a, b| key(a) < key(b);
+    let (less, equal) = (|a, b| key(a) < key(b), |a, b| key(a) == key(b));
     match (wanted, r) {
-        (Ordering::Equal, &[b]) => elementwise::test(l, &mut words, move |a| a == b),
+        (Ordering::Equal, &[b]) => elementwise::test(l, &mut words, move |a| equal(a, b)),
         (Ordering::Less, &[b]) => elementwise::test(l, &mut words, move |a| less(a, b)),
         (Ordering::Greater, &[b]) => elementwise::test(l, &mut words, move |a| less(b, a)),
-        (Ordering::Equal, _) => elementwise::test_pairs(l, r, &mut words, |a, b| a == b),
+        (Ordering::Equal, _) => elementwise::test_pairs(l, r, &mut words, equal),
         (Ordering::Less, _) => elementwise::test_pairs(l, r, &mut words, less),
         (Ordering::Greater, _) => elementwise::test_pairs(r, l, &mut words, less),
     }

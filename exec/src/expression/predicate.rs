@@ -115,6 +115,7 @@ impl Maker<'_> {
                 for item in list {
                     match self.constant(item)? {
                         None => return Ok(None),
+                        Some(DomainValue::At(datum)) if is_zero(&datum) => values.extend(ZEROS),
                         Some(DomainValue::At(datum)) => values.push(datum),
                         Some(DomainValue::Null | DomainValue::Above(_)) => {}
                     }
@@ -241,6 +242,7 @@ fn compare(op: BinaryOp, place: DomainValue) -> Option<Predicate> {
                 _ => None,
             };
         }
+        DomainValue::At(datum) if is_zero(&datum) => return compare_with_zero(op),
         DomainValue::At(datum) => datum,
     };
     Some(match op {
@@ -250,6 +252,25 @@ fn compare(op: BinaryOp, place: DomainValue) -> Option<Predicate> {
         BinaryOp::LtEq => Predicate::Range { low: None, high: Some((datum, true)) },
         BinaryOp::Gt => Predicate::Range { low: Some((datum, false)), high: None },
         BinaryOp::GtEq => Predicate::Range { low: Some((datum, true)), high: None },
+        _ => return None,
+    })
+}
+
+/// The two floats that are equal, and neighbours in the order of storage.
+const ZEROS: [Datum; 2] = [Datum::Float(-0.0), Datum::Float(0.0)];
+
+fn is_zero(datum: &Datum) -> bool {
+    matches!(datum, Datum::Float(value) if *value == 0.0)
+}
+
+fn compare_with_zero(op: BinaryOp) -> Option<Predicate> {
+    let [lower, upper] = ZEROS;
+    Some(match op {
+        BinaryOp::Eq => Predicate::Range { low: Some((lower, true)), high: Some((upper, true)) },
+        BinaryOp::Lt => Predicate::Range { low: None, high: Some((lower, false)) },
+        BinaryOp::LtEq => Predicate::Range { low: None, high: Some((upper, true)) },
+        BinaryOp::Gt => Predicate::Range { low: Some((upper, false)), high: None },
+        BinaryOp::GtEq => Predicate::Range { low: Some((lower, true)), high: None },
         _ => return None,
     })
 }
@@ -268,7 +289,9 @@ pub(crate) fn intersect(a: &Predicate, b: &Predicate) -> Option<Predicate> {
 fn unite(a: Predicate, b: Predicate) -> Option<Predicate> {
     let list = |p: Predicate| match p {
         Predicate::In(values) => Some(values),
-        Predicate::Range { low: Some((low, true)), high: Some((high, true)) } if low == high => Some(vec![low]),
+        Predicate::Range { low: Some((low, true)), high: Some((high, true)) } if low == high => {
+            Some(if is_zero(&low) { ZEROS.to_vec() } else { vec![low] })
+        }
         _ => None,
     };
     let mut values = list(a)?;
