@@ -162,14 +162,14 @@ fn many_strings_are_grouped_by_their_join_key_first() {
     assert_eq!(aggregations("p_key, name, sum(seconds)", "p_key, name", 1), twice, "a number beside them");
     assert_eq!(aggregations("name, mail, avg(seconds)", "name, mail", 1), once, "averages of averages");
     assert_eq!(aggregations("name, mail, count(DISTINCT site)", "name, mail", 1), once, "what differs is no sum");
-    let pairs = |on: &str| {
+    let pairs = |other: &str| {
         let mut found = 0;
-        let query = tables.optimize(&format!("SELECT count(*) FROM visits a JOIN people b ON {on}"), 1);
+        let query = tables.optimize(&format!("SELECT count(*) FROM visits a JOIN {other}"), 1);
         query.root.walk(&mut |node| found += usize::from(matches!(node.node, Node::Aggregate(_))));
         found
     };
-    assert_eq!(pairs("a.person = b.p_key"), once, "a join that gives a row for each");
-    assert!(pairs("a.site = b.p_key % 10") > once, "one that multiplies rows");
+    assert_eq!(pairs("people ON person = p_key"), once, "a join that gives a row for each");
+    assert!(pairs("visits b ON a.site = b.site") > once, "one that multiplies rows");
 }
 
 #[test]

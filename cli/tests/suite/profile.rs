@@ -102,7 +102,7 @@ fn fragments_run_ahead_and_the_same_rows_are_sent_once() {
     assert!(sum.contains(" 2820 "), "{sum}");
     let subqueries = "SELECT (SELECT sum(a) FROM f), (SELECT sum(d) FROM f), (SELECT max(a + d) FROM f)";
     let plan = run(&cluster.session, &format!("EXPLAIN ANALYZE {subqueries}")).unwrap();
-    assert_eq!(lines(&plan, "rows=900 selected=900").len(), 3, "each subquery reads the table once: {plan}");
+    assert_eq!(plan.matches("rows=900 selected=900").count(), 3, "each subquery reads the table once: {plan}");
 }
 
 /// It runs in the transaction that is open, as the query itself would.
