@@ -99,6 +99,12 @@ def by_keyboard(page: Page) -> None:
     page.focus("#sql")
     page.keyboard.press("Control+A")
     page.keyboard.type("SELECT * FROM sal")
+    # The names of the tables may arrive after the last letter.
+    for _ in range(600):
+        if page.locator("#hints li").count():
+            break
+        page.wait_for_timeout(50)
+        page.keyboard.press("Control+Space")
     page.wait_for_selector("#hints li")
     page.keyboard.press("Tab")
     page.keyboard.press("Escape")
