@@ -7,7 +7,7 @@
 
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
-use super::two_steps::{column, function};
+use super::two_steps::{column, function, summable};
 use crate::functions::ConditionFunction;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Phase,
@@ -80,6 +80,10 @@ fn is_worthwhile(aggregate: &Aggregate, join: &Join, keyed: Side, estimator: &Es
     if !aggregate.calls.iter().all(|(_, call)| adds_up(call) && call.args.iter().all(stays)) {
         return false;
     }
+    let is_safe = !ours.iter().any(|key| can_overflow(key)) && aggregate.calls.iter().all(|(_, call)| surely_fits(call));
+    if !is_safe && !theirs.iter().all(|key| key.data_type() == DataType::Utf8) {
+        return false;
+    }
     let (with_keys, rows) = (estimator.plan(join.side(keyed)), estimator.plan(join.side(keyed.other())));
     let combinations: f64 =
         theirs.iter().filter(|key| key.data_type() == DataType::Utf8).map(|key| with_keys.distinct(key)).product();
@@ -87,7 +91,7 @@ fn is_worthwhile(aggregate: &Aggregate, join: &Join, keyed: Side, estimator: &Es
     let groups = keys.map(|key| rows.distinct(key)).product::<f64>();
     let joined = estimator.plan(&aggregate.input).rows;
     let has_strings = combinations > FEW_STRINGS && rows.rows > FEW_ROWS && joined * 2.0 >= rows.rows;
-    let multiplies = joined > FEW_ROWS && joined >= MULTIPLIED * (rows.rows + with_keys.rows);
+    let multiplies = is_safe && joined > FEW_ROWS && joined >= MULTIPLIED * (rows.rows + with_keys.rows);
     (has_strings || multiplies) && rows.rows >= WORTHWHILE * groups * estimator.leaves.max(1) as f64
 }
 
@@ -99,6 +103,26 @@ fn other(pair: &(Expr, Expr), keyed: Side) -> &Expr {
 /// Whether the value of a group comes from the values of its parts.
 fn adds_up(call: &AggregateCall) -> bool {
     matches!(call.function, F::Count | F::Sum | F::Min | F::Max) && call.is_plain()
+}
+
+/// Whether a call has a value for any rows, also for those that the join drops.
+fn surely_fits(call: &AggregateCall) -> bool {
+    let sums_fit = |value: &Expr| match value.data_type() {
+        // A sum has ten more digits, of 38 at most.
+        DataType::Decimal { precision, .. } => precision <= 28,
+        _ => summable(value).is_some_and(|wide| !matches!(wide.data_type(), DataType::Decimal { .. })),
+    };
+    call.args.iter().all(|value| !can_overflow(value) && (call.function != F::Sum || sums_fit(value)))
+}
+
+/// Whether an expression has arithmetic whose result may not fit its type.
+fn can_overflow(expr: &Expr) -> bool {
+    let mut found = false;
+    expr.walk(&mut |part| {
+        let is_exact = !matches!(part.data_type(), DataType::Bool | DataType::Float32 | DataType::Float64);
+        found |= is_exact && matches!(part, Expr::Binary { .. } | Expr::Unary { .. });
+    });
+    found
 }
 
 /// Whether an expression may have no value for some row. That row may have no match in the join, and then it must not matter.
