@@ -159,7 +159,8 @@ fn many_strings_are_grouped_by_their_join_key_first() {
     let [once, twice] = [1, 2].map(|leaves| aggregations(all, "name, mail, site", 3 - leaves));
     assert_eq!(twice, once + 1, "between leaves the rows are joined first");
     assert_eq!(aggregations("city, site, sum(seconds)", "city, site", 1), once, "few strings");
-    assert_eq!(aggregations("p_key, name, sum(seconds)", "p_key, name", 1), once, "a sum that may overflow");
+    assert_eq!(aggregations("p_key, name, sum(seconds)", "p_key, name", 1), twice, "sums of BIGINTs have more digits below");
+    assert_eq!(aggregations("name, mail, max(seconds * 2)", "name, mail", 1), once, "a product that may overflow");
     assert_eq!(aggregations("p_key, name, sum(site), count(*)", "p_key, name", 1), twice, "a number beside them");
     assert_eq!(aggregations("name, mail, avg(seconds)", "name, mail", 1), once, "averages of averages");
     assert_eq!(aggregations("name, mail, count(DISTINCT site)", "name, mail", 1), once, "what differs is no sum");

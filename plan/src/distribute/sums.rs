@@ -5,16 +5,9 @@
 //! with all keys, which the others are made of above the exchange.
 
 use crate::functions::ConditionFunction;
-use crate::optimizer::two_steps::{call, cast, column, function, summable};
+use crate::optimizer::two_steps::{MOST_DIGITS, call, cast, column, function, sum_type};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, ExchangeKind, Expr, Field, Literal};
 use crate::{Node, Phase, Plan, Query, Value};
-
-/// Digits that a sum has beside those of its values.
-const MORE_DIGITS: u8 = 10;
-/// As many must be left, or the parts of a sum whose values cancel each other out might not fit.
-const LEAST_MORE_DIGITS: u8 = 4;
-/// The most digits of a decimal.
-const MOST_DIGITS: u8 = 38;
 
 /// Replaces the states of aggregations, where that is possible.
 pub(super) fn run(query: &mut Query) {
@@ -151,16 +144,5 @@ impl Sums<'_> {
             count = binary(BinaryOp::Mul, unit, count, of.ty);
         }
         Some(binary(BinaryOp::Div, cast(sum, of.ty), count, of.ty))
-    }
-}
-
-/// The type of sums of parts; `None`: there is none that surely holds those of values whose total fits.
-fn sum_type(value: &Expr) -> Option<DataType> {
-    match value.data_type() {
-        DataType::Decimal { precision, scale } => {
-            let digits = (precision + MORE_DIGITS).min(MOST_DIGITS);
-            (digits >= precision + LEAST_MORE_DIGITS).then_some(DataType::Decimal { precision: digits, scale })
-        }
-        _ => summable(value).map(|value| value.data_type()),
     }
 }

@@ -7,7 +7,7 @@
 
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
-use super::two_steps::{column, function, summable};
+use super::two_steps::{MOST_DIGITS, column, function, sum_type};
 use crate::functions::ConditionFunction;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Phase,
@@ -68,7 +68,7 @@ fn is_worthwhile(aggregate: &Aggregate, join: &Join, keyed: Side, estimator: &Es
     let is_there = |id: &ColumnId| fields.iter().any(|field| field.id == *id);
     let (theirs, ours): (Vec<&Expr>, Vec<&Expr>) =
         aggregate.keys.iter().map(|(_, key)| key).partition(|key| key.columns().iter().any(is_there));
-    let stays = |e: &Expr| !e.columns().iter().any(is_there) && !is_volatile(e) && !can_fail(e);
+    let stays = |e: &Expr| !e.columns().iter().any(is_there) && !is_volatile(e) && !can_fail(e) && !can_overflow(e);
     let is_column = |key: &&Expr| key.as_column().is_some();
     let can_join = |pair: &(Expr, Expr)| {
         let key = other(pair, keyed);
@@ -80,10 +80,6 @@ fn is_worthwhile(aggregate: &Aggregate, join: &Join, keyed: Side, estimator: &Es
     if !aggregate.calls.iter().all(|(_, call)| adds_up(call) && call.args.iter().all(stays)) {
         return false;
     }
-    let is_safe = !ours.iter().any(|key| can_overflow(key)) && aggregate.calls.iter().all(|(_, call)| surely_fits(call));
-    if !is_safe && !theirs.iter().all(|key| key.data_type() == DataType::Utf8) {
-        return false;
-    }
     let (with_keys, rows) = (estimator.plan(join.side(keyed)), estimator.plan(join.side(keyed.other())));
     let combinations: f64 =
         theirs.iter().filter(|key| key.data_type() == DataType::Utf8).map(|key| with_keys.distinct(key)).product();
@@ -91,7 +87,7 @@ fn is_worthwhile(aggregate: &Aggregate, join: &Join, keyed: Side, estimator: &Es
     let groups = keys.map(|key| rows.distinct(key)).product::<f64>();
     let joined = estimator.plan(&aggregate.input).rows;
     let has_strings = combinations > FEW_STRINGS && rows.rows > FEW_ROWS && joined * 2.0 >= rows.rows;
-    let multiplies = is_safe && joined > FEW_ROWS && joined >= MULTIPLIED * (rows.rows + with_keys.rows);
+    let multiplies = joined > FEW_ROWS && joined >= MULTIPLIED * (rows.rows + with_keys.rows);
     (has_strings || multiplies) && rows.rows >= WORTHWHILE * groups * estimator.leaves.max(1) as f64
 }
 
@@ -100,27 +96,26 @@ fn other(pair: &(Expr, Expr), keyed: Side) -> &Expr {
     if keyed == Side::Left { &pair.1 } else { &pair.0 }
 }
 
-/// Whether the value of a group comes from the values of its parts.
+/// Whether the value of a group comes from the values of its parts, and any rows have one: also those that the join drops.
 fn adds_up(call: &AggregateCall) -> bool {
-    matches!(call.function, F::Count | F::Sum | F::Min | F::Max) && call.is_plain()
+    matches!(call.function, F::Count | F::Sum | F::Min | F::Max) && call.is_plain() && part_type(call).is_some()
 }
 
-/// Whether a call has a value for any rows, also for those that the join drops.
-fn surely_fits(call: &AggregateCall) -> bool {
-    let sums_fit = |value: &Expr| match value.data_type() {
-        // A sum has ten more digits, of 38 at most.
-        DataType::Decimal { precision, .. } => precision <= 28,
-        _ => summable(value).is_some_and(|wide| !matches!(wide.data_type(), DataType::Decimal { .. })),
-    };
-    call.args.iter().all(|value| !can_overflow(value) && (call.function != F::Sum || sums_fit(value)))
+fn part_type(call: &AggregateCall) -> Option<DataType> {
+    if call.function == F::Sum { sum_type(call.args.first()?) } else { Some(call.ty) }
 }
 
 /// Whether an expression has arithmetic whose result may not fit its type.
 fn can_overflow(expr: &Expr) -> bool {
     let mut found = false;
     expr.walk(&mut |part| {
-        let is_exact = !matches!(part.data_type(), DataType::Bool | DataType::Float32 | DataType::Float64);
-        found |= is_exact && matches!(part, Expr::Binary { .. } | Expr::Unary { .. });
+        let has_room = match part.data_type() {
+            DataType::Bool | DataType::Float32 | DataType::Float64 => true,
+            // The type of a result has all digits that its operands can give, unless those are more than the most.
+            DataType::Decimal { precision, .. } => precision < MOST_DIGITS,
+            _ => false,
+        };
+        found |= !has_room && matches!(part, Expr::Binary { .. } | Expr::Unary { .. });
     });
     found
 }
@@ -176,10 +171,11 @@ fn split(aggregate: &mut Aggregate, keyed: Side, phase: Phase, next: &mut Column
     }
     let mut parts = Vec::new();
     for (field, call) in calls {
-        let part = new(&field.name, call.ty, true);
+        let part = new(&field.name, part_type(call).unwrap_or(call.ty), true);
         let function = if call.function == F::Count { F::Sum } else { call.function };
         let above = AggregateCall { function, args: vec![Expr::Column(part.id, part.ty)], ..call.clone() };
-        parts.push((part, std::mem::replace(call, above)));
+        let below = AggregateCall { ty: part.ty, ..std::mem::replace(call, above) };
+        parts.push((part, below));
     }
     let side = join.side_mut(keyed.other());
     let (grouping_sets, grouping_id) = (vec![], None);

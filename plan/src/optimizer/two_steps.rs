@@ -9,6 +9,12 @@ use crate::{Plan, Value};
 
 /// In what BIGINTs are added up: a part of them may exceed 64 bits where all of them do not.
 const WIDE: DataType = DataType::Decimal { precision: 38, scale: 0 };
+/// Digits that a sum has beside those of its values.
+const MORE_DIGITS: u8 = 10;
+/// As many must be left, or the parts of a sum whose values cancel each other out might not fit.
+const LEAST_MORE_DIGITS: u8 = 4;
+/// The most digits of a decimal.
+pub(crate) const MOST_DIGITS: u8 = 38;
 
 /// The two aggregations, and what makes the columns of the one of them.
 pub(super) struct TwoSteps<'a> {
@@ -47,6 +53,17 @@ pub(crate) fn summable(value: &Expr) -> Option<Expr> {
         ty if is_integer(ty) => Some(cast(value.clone(), DataType::Int64)),
         DataType::Float32 | DataType::Float64 => Some(cast(value.clone(), DataType::Float64)),
         _ => None,
+    }
+}
+
+/// The type of sums of parts; `None`: there is none that surely holds those of values whose total fits.
+pub(crate) fn sum_type(value: &Expr) -> Option<DataType> {
+    match value.data_type() {
+        DataType::Decimal { precision, scale } => {
+            let digits = (precision + MORE_DIGITS).min(MOST_DIGITS);
+            (digits >= precision + LEAST_MORE_DIGITS).then_some(DataType::Decimal { precision: digits, scale })
+        }
+        _ => summable(value).map(|value| value.data_type()),
     }
 }
 
