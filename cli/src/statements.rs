@@ -11,6 +11,8 @@ use crate::{Error, Result};
 
 /// Bytes that are read at once.
 const BLOCK: usize = 1 << 20;
+/// The same from a pipe, which holds no more. The room for them is cleared for each read.
+const PIPED: usize = 1 << 16;
 
 /// A text of statements.
 pub(crate) struct Statements {
@@ -64,7 +66,7 @@ impl Statements {
         let read = if self.ready {
             input.read_to_end(&mut self.buffer)
         } else {
-            self.buffer.resize(before + BLOCK, 0);
+            self.buffer.resize(before + PIPED, 0);
             let read = loop {
                 match input.read(&mut self.buffer[before..]) {
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
