@@ -65,7 +65,10 @@ fn bit_packing(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("in_packed");
     for width in [3, 8, 11] {
         let (bytes, mut out, set) = (packed(width), [0; 16], Numbers(5).below(u64::MAX, 32));
-        levels(&mut group, width, |isa| bitpack::in_packed_with(isa, &bytes, width, &set, black_box(&mut out)));
+        levels(&mut group, width, |isa| {
+            out.fill(u64::MAX);
+            bitpack::in_packed_with(isa, &bytes, width, 0, &set, black_box(&mut out));
+        });
     }
     group.finish();
 }

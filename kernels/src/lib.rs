@@ -25,6 +25,7 @@ pub mod grouped;
 pub mod hash;
 pub mod isa;
 pub mod mask;
+pub mod prefetch;
 pub mod probe;
 pub mod views;
 

@@ -27,6 +27,14 @@ pub fn clear_tail(mask: &mut [u64], rows: usize) {
     mask[used..].fill(0);
 }
 
+/// The 64 bits of a mask from `first` on; those outside of it are 0.
+#[inline]
+pub fn window(mask: &[u64], first: i64) -> u64 {
+    let word = |at: i64| usize::try_from(at).ok().and_then(|at| mask.get(at)).map_or(0, |word| u128::from(*word));
+    let at = first.div_euclid(64);
+    ((word(at + 1) << 64 | word(at)) >> first.rem_euclid(64)) as u64
+}
+
 /// The number of rows set.
 pub fn popcount(mask: &[u64]) -> usize {
     popcount_with(isa(), mask)

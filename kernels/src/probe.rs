@@ -35,7 +35,7 @@ pub fn bitset_probe_with<K: Key>(isa: Isa, keys: &[K], base: i64, bits: &[u64], 
     run_level!(isa, level => {
         for (word, keys) in mask.iter_mut().zip(keys.chunks(64)) {
             match <&[K; 64]>::try_from(keys) {
-                Ok(keys) if word.count_ones() > 16 && (1..MOST_WORDS).contains(&bits.len()) => {
+                Ok(keys) if word.count_ones() > SPARSE && (1..MOST_WORDS).contains(&bits.len()) => {
                     let mut places = [0; 64];
                     for (place, key) in places.iter_mut().zip(keys) {
                         *place = key.distance(base).min(u32::MAX.into()) as u32;
@@ -48,8 +48,10 @@ pub fn bitset_probe_with<K: Key>(isa: Isa, keys: &[K], base: i64, bits: &[u64], 
     });
 }
 
+/// Up to so many of 64 keys are looked up one by one.
+pub(crate) const SPARSE: u32 = 16;
 /// Words of a set whose places all have 32 bits.
-const MOST_WORDS: usize = 1 << 26;
+pub const MOST_WORDS: usize = 1 << 26;
 
 /// Which of 64 places are set in `bits`, which has some words and fewer than [`MOST_WORDS`]. Only the loads are scalar, and nothing
 /// branches on whether a place is inside.
@@ -78,7 +80,7 @@ fn member<K: Key>(key: K, base: i64, bits: &[u64]) -> u64 {
 }
 
 #[inline(always)]
-fn probe_sparse<K: Key>(word: u64, keys: &[K], base: i64, bits: &[u64]) -> u64 {
+pub(crate) fn probe_sparse<K: Key>(word: u64, keys: &[K], base: i64, bits: &[u64]) -> u64 {
     let (mut rest, mut found) = (word, 0);
     while rest != 0 {
         let index = rest.trailing_zeros();

@@ -192,7 +192,9 @@ impl Body {
         out: &mut [u64; WORDS],
     ) {
         match (self, plan, condition) {
-            (Body::Constant(_), FilterPlan::Entries(set), _) => *out = [if set.passes(0) { u64::MAX } else { 0 }; WORDS],
+            (Body::Constant(_), FilterPlan::Entries(set), _) => {
+                *out = [if set.word_from(0) & 1 == 1 { u64::MAX } else { 0 }; WORDS];
+            }
             (Body::RunLength(body), FilterPlan::Entries(set), _) => body.mask(set, block, out),
             (Body::Dictionary(body), FilterPlan::Entries(set), _) => body.mask(set, block, out),
             (Body::BitPacked(body), FilterPlan::Residuals(c), _) => body.mask(c, block, current, out),

@@ -50,9 +50,9 @@ impl EntrySet {
         Ok(EntrySet { bits, shape: shape(&passes), null_passes })
     }
 
-    /// Whether an entry passes.
-    pub(super) fn passes(&self, entry: usize) -> bool {
-        self.bits.get(entry / 64).is_some_and(|w| w >> (entry % 64) & 1 == 1)
+    /// Which of 64 entries pass.
+    pub(super) fn word_from(&self, first: usize) -> u64 {
+        stoa_kernels::mask::window(&self.bits, first as i64)
     }
 }
 

@@ -10,7 +10,7 @@ use arrow::buffer::Buffer;
 use super::layout::Reader;
 use super::width::{PACKED, WORDS, width_max};
 use stoa_kernels::bitpack::{self, packed_block_bytes};
-use stoa_kernels::elementwise;
+use stoa_kernels::{elementwise, probe};
 
 /// Packed blocks, checked.
 #[derive(Debug)]
@@ -96,6 +96,13 @@ impl PackedBlocks {
         &self.data[self.starts[block]..self.starts[block] + packed_block_bytes(self.widths[block].into())]
     }
 
+    /// The same for a reader of all values, which will read the blocks behind it next.
+    fn streamed(&self, block: usize) -> &[u8] {
+        let packed = self.packed(block);
+        stoa_kernels::prefetch::next_page(self.data.get(self.starts[block] + 2 * packed.len()..).unwrap_or_default());
+        packed
+    }
+
     /// One value.
     #[inline]
     pub(super) fn get(&self, block: usize, i: usize) -> u64 {
@@ -115,7 +122,7 @@ impl PackedBlocks {
 
     /// All values of a block.
     pub(super) fn decode(&self, block: usize, out: &mut [u64; PACKED]) {
-        bitpack::unpack_u64(self.packed(block), self.widths[block].into(), out);
+        bitpack::unpack_u64(self.streamed(block), self.widths[block].into(), out);
         let base = self.bases[block];
         if base != 0 {
             elementwise::update(out, |v| v.wrapping_add(base));
@@ -124,14 +131,14 @@ impl PackedBlocks {
 
     /// All values of a block, plus a base.
     pub(super) fn decode_i64(&self, block: usize, base: i64, out: &mut [i64; PACKED]) {
-        bitpack::unpack_i64(self.packed(block), self.widths[block].into(), base.wrapping_add(self.bases[block] as i64), out);
+        bitpack::unpack_i64(self.streamed(block), self.widths[block].into(), base.wrapping_add(self.bases[block] as i64), out);
     }
 
     /// All values of a block, plus a base, truncated.
     pub(super) fn decode_i32(&self, block: usize, base: i32, out: &mut [i32; PACKED]) {
         let width = self.widths[block];
         if width <= 32 {
-            return bitpack::unpack_i32(self.packed(block), width.into(), base.wrapping_add(self.bases[block] as i32), out);
+            return bitpack::unpack_i32(self.streamed(block), width.into(), base.wrapping_add(self.bases[block] as i32), out);
         }
         let mut wide = [0; PACKED];
         self.decode_i64(block, i64::from(base), &mut wide);
@@ -142,10 +149,10 @@ impl PackedBlocks {
     pub(super) fn decode_u32(&self, block: usize, out: &mut [u32; PACKED]) {
         let (width, base) = (self.widths[block], self.bases[block] as u32);
         if width <= 32 {
-            bitpack::unpack_u32(self.packed(block), width.into(), out);
+            bitpack::unpack_u32(self.streamed(block), width.into(), out);
         } else {
             let mut wide = [0; PACKED];
-            bitpack::unpack_u64(self.packed(block), width.into(), &mut wide);
+            bitpack::unpack_u64(self.streamed(block), width.into(), &mut wide);
             out.iter_mut().zip(wide).for_each(|(to, from)| *to = from as u32);
         }
         if base != 0 {
@@ -163,18 +170,27 @@ impl PackedBlocks {
         } else {
             let width = self.widths[block];
             let high = (high - base).min(width_max(width));
-            bitpack::compare_packed(self.packed(block), width.into(), low.saturating_sub(base), high, out);
+            bitpack::compare_packed(self.streamed(block), width.into(), low.saturating_sub(base), high, out);
         }
     }
 
     /// Which values of a block have their bit set in `set`; the set has a bit for every value that occurs.
     pub(super) fn members(&self, block: usize, set: &[u64], out: &mut [u64; WORDS]) {
-        let (base, width) = (self.base(block), self.width(block));
-        if base == 0 && width <= 20 && set.len() >= (1usize << width).div_ceil(64) {
-            return bitpack::in_packed(self.packed(block), width.into(), set, out);
+        *out = [u64::MAX; WORDS];
+        self.probe(block, 0, set, out);
+    }
+
+    /// Clears the bits of the values of a block that are not in a set, whose first bit stands for the value `first`.
+    pub(super) fn probe(&self, block: usize, first: i128, set: &[u64], mask: &mut [u64; WORDS]) {
+        if let Ok(offset) = i64::try_from(i128::from(self.base(block)) - first)
+            && set.len() < probe::MOST_WORDS
+        {
+            return bitpack::in_packed(self.streamed(block), self.width(block).into(), offset, set, mask);
         }
-        let mut values = [0; PACKED];
+        let (mut values, before) = ([0; PACKED], *mask);
         self.decode(block, &mut values);
-        elementwise::test(&values, out, |v| set.get((v / 64) as usize).is_some_and(|w| w >> (v % 64) & 1 == 1));
+        let has = |place: usize| set.get(place / 64).is_some_and(|word| word >> (place % 64) & 1 == 1);
+        elementwise::test(&values, mask, |value| usize::try_from(i128::from(value) - first).is_ok_and(has));
+        mask.iter_mut().zip(before).for_each(|(word, before)| *word &= before);
     }
 }

@@ -172,10 +172,9 @@ impl ResidualCondition {
                 out.iter_mut().for_each(|word| *word = !*word);
             }
             ResidualCondition::In(list) => packed_list(list, blocks, block, out),
-            ResidualCondition::Bits(..) => {
-                let mut values = [0; PACKED];
-                blocks.decode(block, &mut values);
-                self.decoded(frame, &values, out);
+            ResidualCondition::Bits(first, bits) => {
+                out[..current.len()].copy_from_slice(current);
+                blocks.probe(block, (*first).into(), bits, out);
             }
             ResidualCondition::Keys(keys) => packed_keys(keys, frame, blocks, block, current, out),
         }
@@ -247,9 +246,19 @@ fn packed_keys(keys: &KeySet, frame: &Frame, blocks: &PackedBlocks, block: usize
         }
         return;
     }
+    if let (KeyMembers::Bits(bits), true) = (&keys.members, fits && divisor == 1) {
+        out[..current.len()].copy_from_slice(current);
+        return blocks.probe(block, i128::from(keys.min) - frame.base, used_words(keys, bits), out);
+    }
     let mut values = [0i64; PACKED];
     i64::decode(blocks, block, frame, &mut values);
     probe(keys, &values, current, out);
+}
+
+/// The words of a bitmap of keys up to that of the largest.
+fn used_words<'a>(keys: &KeySet, bits: &'a [u64]) -> &'a [u64] {
+    let words = (keys.max.wrapping_sub(keys.min) as u64 / 64).saturating_add(1);
+    usize::try_from(words).ok().and_then(|words| bits.get(..words)).unwrap_or(bits)
 }
 
 /// Which keys may be in the set; only those of `current` matter.
@@ -257,10 +266,8 @@ fn probe(keys: &KeySet, values: &[i64], current: &[u64], out: &mut [u64; WORDS])
     match &keys.members {
         KeyMembers::All => stoa_kernels::compare::range(values, keys.min, keys.max, out),
         KeyMembers::Bits(bits) => {
-            let words = (keys.max.wrapping_sub(keys.min) as u64 / 64).saturating_add(1);
-            let words = usize::try_from(words).map_or(bits.len(), |words| words.min(bits.len()));
             out[..current.len()].copy_from_slice(current);
-            stoa_kernels::probe::bitset_probe(values, keys.min, &bits[..words], out);
+            stoa_kernels::probe::bitset_probe(values, keys.min, used_words(keys, bits), out);
         }
         KeyMembers::Bloom(words) => elementwise::test(values, out, |key| {
             let (word, bits) = KeySet::bloom_bits(key, words.len());

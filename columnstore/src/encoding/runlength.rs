@@ -120,15 +120,17 @@ impl RunLength {
 
     /// Which rows of a block are in a run of the set.
     pub(super) fn mask(&self, set: &EntrySet, block: usize, out: &mut [u64; WORDS]) {
-        // A bit where the answer changes, then a prefix XOR: no branch depends on a run.
+        // A bit where the answer changes, then a prefix XOR: runs with the answer of the one before cost nothing.
         let (first, ends) = ends_within(&self.ends, block * PACKED, PACKED);
-        let mut before = set.passes(first);
         *out = [0; WORDS];
-        out[0] = before.into();
-        for (run, end) in (first + 1..).zip(ends) {
-            let passes = set.passes(run);
-            out[*end as usize % PACKED / 64] ^= u64::from(passes != before) << (end % 64);
-            before = passes;
+        out[0] = set.word_from(first) & 1;
+        for (run, ends) in (first..).step_by(64).zip(ends.chunks(64)) {
+            let mut changes = (set.word_from(run) ^ set.word_from(run + 1)) & stoa_kernels::mask::tail(ends.len());
+            while changes != 0 {
+                let end = ends[changes.trailing_zeros() as usize];
+                out[end as usize % PACKED / 64] |= 1 << (end % 64);
+                changes &= changes - 1;
+            }
         }
         let mut carry = 0;
         for word in out {

@@ -30,8 +30,8 @@ pub fn get(packed: &[u8], width: usize, index: usize) -> u64 {
 unsafe fn value<T: Lane>(packed: *const u8, width: usize, index: usize) -> u64 {
     let (lane, position) = (index % T::LANES, index % super::BLOCK / T::LANES);
     let (word, shift) = (position * width / T::BITS, position * width % T::BITS);
-    // A value in one word reads a second word all the same (of the block, clamped): its bits are cut off below.
-    let next = (word + 1).min(width - 1);
+    // A value in one word reads that one again, as the next is in another cache line: those bits are cut off below.
+    let next = word + usize::from(shift + width > T::BITS);
     // SAFETY: both words are below `width` and the lane is below `LANES`.
     let (first, second) = unsafe { (T::load(packed, word * T::LANES + lane), T::load(packed, next * T::LANES + lane)) };
     // Two shifts, as `BITS - shift` is out of range for a shift of 0.

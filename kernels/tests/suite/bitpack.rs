@@ -112,18 +112,24 @@ fn compare_in_the_packed_domain() {
 
 #[test]
 fn sets_in_the_packed_domain() {
-    for width in [0, 1, 2, 3, 5, 6, 7, 8, 9, 11, 13, 16, 17, 20, 33, 64] {
-        let values = values(width, 11 + width as u64);
+    let widths = [0, 1, 2, 3, 5, 6, 7, 8, 9, 11, 13, 16, 17, 20, 31, 32, 33, 64];
+    for (width, words) in widths.into_iter().flat_map(|width| [0, 1, 4, 5, 100].map(|words| (width, words))) {
+        let values = values(width, 5 + width as u64);
         let bytes = &packed(&values, width)[1..];
-        for words in [0, 1, 2, 4, 5, 100] {
-            for of_16 in [0, 3, 8, 16] {
-                let set = Numbers(width as u64 + of_16).mask(words * 64, of_16);
-                let member = |value: u64| set.get((value / 64) as usize).is_some_and(|word| word >> (value % 64) & 1 != 0);
-                let expected = mask_of(values.iter().map(|value| member(*value)));
+        let (set, to_first) = (Numbers(7).mask(words * 64, 9), (values[3] as i64).wrapping_neg());
+        for offset in [0, 1, -1, 70, -200, 6390, 6400, to_first, i32::MIN.into(), 1 << 32, -(1 << 32), i64::MIN, i64::MAX] {
+            for of_16 in [0, 2, 12, 16] {
+                let before = Numbers(of_16).mask(BLOCK, of_16);
+                let place =
+                    |value: u64| usize::try_from(i128::from(value) + i128::from(offset)).ok().filter(|place| *place < words * 64);
+                let stays = |(row, value): (usize, &u64)| {
+                    crate::is_set(&before, row) && place(*value).is_some_and(|at| crate::is_set(&set, at))
+                };
+                let expected = mask_of(values.iter().enumerate().map(stays));
                 for isa in levels() {
-                    let mut mask = [3; 16];
-                    bitpack::in_packed_with(isa, bytes, width, &set, &mut mask);
-                    assert_eq!(mask.as_slice(), expected, "width {width}, {words} words, {isa:?}");
+                    let mut mask: [u64; 16] = before.clone().try_into().unwrap();
+                    bitpack::in_packed_with(isa, bytes, width, offset, &set, &mut mask);
+                    assert_eq!(mask.as_slice(), expected, "width {width}, {words} words, offset {offset}, {isa:?}");
                 }
             }
         }
