@@ -43,7 +43,7 @@ impl Later {
     /// About how many rows there are; more rather than less.
     pub fn rows(&self) -> usize {
         match self {
-            Later::Groups(groups) => groups.groups.groups(),
+            Later::Groups(groups) => groups.groups.rows(),
             Later::Runs(runs) => runs.rows(),
             Later::Join(_) => usize::MAX,
             Later::Series(series) => series.rows(),

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, BooleanArray};
+use arrow::array::{Array, ArrayRef, BooleanArray};
 use arrow::compute::filter;
 use stoa_functions::masks::nulls_of;
 use stoa_plan::DataType;
@@ -62,6 +62,11 @@ impl DistinctList {
         };
         columns.extend(self.args.iter().map(|arg| inputs.computed[*arg].clone()));
         self.add_rows(state, columns, self.filter.map_or(rows, |mask| inputs.masks[mask].true_count()))
+    }
+
+    /// Whether it leaves out none of some rows, so that it has all their groups.
+    pub(super) fn takes_all(&self, inputs: &Inputs) -> bool {
+        self.filter.is_none() && self.args[..self.required].iter().all(|arg| inputs.computed[*arg].logical_null_count() == 0)
     }
 
     /// Adds rows of keys and arguments.

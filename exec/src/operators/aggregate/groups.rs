@@ -10,6 +10,7 @@ use super::by_row::{RowGroups, share_rows};
 use super::determined::DeterminedGroups;
 use super::keys::{KeyFormat, KeyRows};
 use super::numbers::StringNumbers;
+use super::ordered::Ascending;
 use super::packed::PackedGroups;
 use super::wide::WideGroups;
 use crate::batch::columns::gather;
@@ -130,6 +131,11 @@ impl Groups {
         bits.is_some_and(|bits| bits <= most) && rayon::current_num_threads() <= FEW_THREADS
     }
 
+    /// Numbers that stand for the keys of the groups, if the rows came in their order.
+    pub(super) fn ascending(&self) -> Option<(&[u64], &Ascending)> {
+        if let Kind::Packed(packed) = &self.kind { packed.ascending() } else { None }
+    }
+
     /// Copies strings out of buffers that hold much else.
     pub(crate) fn let_go(&mut self) {
         if let Kind::Wide(wide) = &mut self.kind {
@@ -167,6 +173,14 @@ impl Groups {
         }
     }
 
+    /// The groups of codes that [`Groups::ascending`] gave of others by the same keys.
+    pub(crate) fn assign_packed(&mut self, codes: &[u64], ids: &mut Vec<u32>) -> Result<()> {
+        match &mut self.kind {
+            Kind::Packed(groups) => groups.assign_packed(codes, ids),
+            _ => Err(Error::Internal("packed keys for groups of another kind".into())),
+        }
+    }
+
     /// The keys of all groups in a format, and their hashes.
     pub(crate) fn encoded(&self, format: &KeyFormat) -> Result<(KeyRows, Vec<u64>)> {
         if let Kind::Wide(groups) = &self.kind {
@@ -184,7 +198,7 @@ impl Groups {
             if let Some(mut groups) = groups
                 && let Some(fresh) = groups.assign(keys, rows, ids)?
             {
-                if self.len() == 0 {
+                if self.len() == 0 && self.leading().is_none() {
                     // Few rows are left, each of another string: none is worth a number of its own.
                     self.kind = Groups::wide(&self.types, &self.choice).kind;
                 }

@@ -33,16 +33,21 @@ fn hash_bytes(bytes: &[u8]) -> u64 {
     for chunk in &mut chunks {
         hash = combine(hash, u64::from_le_bytes(chunk.try_into().unwrap_or_default()));
     }
-    combine(hash, chunks.remainder().iter().rev().fold(0, |last, byte| last << 8 | u64::from(*byte)))
+    let last = match bytes.last_chunk() {
+        // No loop whose length the processor would have to guess.
+        Some(eight) => u64::from_le_bytes(*eight) >> 8 >> (56 - 8 * chunks.remainder().len()),
+        None => bytes.iter().rev().fold(0, |last, byte| last << 8 | u64::from(*byte)),
+    };
+    combine(hash, last)
 }
 
 /// One hash per row over all columns; equal values hash alike whatever their encoding.
 pub(crate) fn hash_columns(columns: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
     let mut hashes = vec![0; rows];
     for column in columns {
-        let values = column_hashes(column)?;
+        let (values, nulls) = (column_hashes(column)?, column.nulls());
         for (row, hash) in hashes.iter_mut().enumerate() {
-            let value = if column.is_valid(row) { values[row] } else { K };
+            let value = if nulls.is_none_or(|nulls| nulls.is_valid(row)) { values[row] } else { K };
             *hash = combine(*hash, value);
         }
     }
@@ -91,5 +96,20 @@ fn wide(value: i128) -> u64 {
     match i64::try_from(value) {
         Ok(small) => hash_u64(small as u64),
         Err(_) => combine(hash_u64(value as u64), (value >> 64) as u64),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_bytes_are_hashed_as_a_word_that_zeros_fill() {
+        for length in 0..30 {
+            let bytes: Vec<u8> = (1..=length).collect();
+            let padded = [&bytes[..], &[0; 8]].concat();
+            let words = padded.as_chunks::<8>().0.iter().map(|word| u64::from_le_bytes(*word));
+            assert_eq!(hash_bytes(&bytes), words.fold(hash_u64(length.into()), combine), "{length} bytes");
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! States of several workers become one: small ones one after the other, large ones in parts by the hash of their keys.
+//! States of several workers become one: small ones one after the other, large ones in parts by the hash of their keys or by their
+//! order.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,11 +8,12 @@ use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take;
 use parking_lot::Mutex;
 use rayon::prelude::*;
-use stoa_plan::Phase;
+use stoa_plan::{AggregateFunction, Phase};
 
 use super::groups::{Choice, Groups};
 use super::hash::hash_columns;
 use super::keys::KeyRows;
+use super::ordered::{self, Run};
 use super::parts::{RadixPartition, RadixPartitions};
 use super::slot::Slot;
 use super::state::AggregateState;
@@ -22,7 +24,7 @@ use crate::context::disk::Stored;
 use crate::operators::radix::{PARTS, Share, part_of};
 use crate::{Batch, Result};
 
-/// Groups from which on states are merged in parallel.
+/// Groups, or rows that calls keep, from which on states are merged in parallel.
 const PARALLEL: usize = 100_000;
 /// Bits of keys up to which the groups of one part have a direct array.
 const PART_DENSE_BITS: u32 = 14;
@@ -38,7 +40,10 @@ pub(crate) enum Merged {
 pub(crate) struct MergedParts {
     plan: Arc<GroupedAggregation>,
     states: Vec<AggregateState>,
+    /// The groups of each state by part; none if there are `runs`.
     split: Vec<Split>,
+    /// By part, where all states have their groups in order.
+    runs: Vec<Vec<Run>>,
     /// Where rows wait to be grouped; `None`: all are in the states.
     waiting: Option<Arc<RadixPartitions>>,
     /// The groups of the part that was merged last: hashes give all about as many.
@@ -99,12 +104,18 @@ impl GroupedAggregation {
 fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Result<Merged> {
     if let Some(waiting) = states.iter().find_map(AggregateState::parts) {
         let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
-        let plan = states[0].plan.clone();
-        return Ok(Merged::Parts(MergedParts { plan, states, split, waiting: Some(waiting), expected: 0.into() }));
+        return Ok(Merged::Parts(MergedParts::new(states, split, Some(waiting))));
     }
     states.sort_by_key(|s| std::cmp::Reverse(s.groups()));
     let total: usize = states.iter().map(AggregateState::groups).sum();
-    if total < PARALLEL || states.len() < 2 || plan.serialize_states {
+    if let Some(runs) = (total >= PARALLEL && !plan.serialize_states).then(|| ordered::parts(&states)).flatten() {
+        states.par_iter_mut().try_for_each(|state| state.slots.iter_mut().try_for_each(Slot::prepare_parts))?;
+        return Ok(Merged::Parts(MergedParts { runs, ..MergedParts::new(states, vec![], None) }));
+    }
+    // Other calls that keep rows share the work on one state between threads.
+    let has_many_rows =
+        plan.functions.contains(&AggregateFunction::StringAgg) && total >= PARTS && kept_rows(&states) >= PARALLEL;
+    if total < PARALLEL && !has_many_rows || states.len() < 2 || plan.serialize_states {
         let mut states = states.into_iter();
         let mut all = states.next().unwrap_or_else(|| plan.new_state());
         for state in states {
@@ -118,13 +129,15 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
     }
     if states.iter().any(|state| state.groups.leading().is_none()) {
         let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
-        let plan = states[0].plan.clone();
-        return Ok(Merged::Parts(MergedParts { plan, states, split, waiting: None, expected: 0.into() }));
+        return Ok(Merged::Parts(MergedParts::new(states, split, None)));
     }
     let parts = (rayon::current_num_threads() * 2).next_power_of_two().max(4);
     let split = states.par_iter_mut().map(|s| s.split(parts)).collect::<Result<Vec<_>>>()?;
-    let plan = states[0].plan.clone();
-    Ok(Merged::Parts(MergedParts { plan, states, split, waiting: None, expected: 0.into() }))
+    Ok(Merged::Parts(MergedParts::new(states, split, None)))
+}
+
+fn kept_rows(states: &[AggregateState]) -> usize {
+    states.iter().flat_map(|state| &state.slots).map(Slot::kept_rows).sum()
 }
 
 /// Whether states are numbers in direct arrays, which are merged without hashes, and there is memory for all of their rows at once.
@@ -204,18 +217,26 @@ impl AggregateState {
 }
 
 impl MergedParts {
-    /// Number of parts.
-    pub(crate) fn count(&self) -> usize {
-        self.split.first().map_or(0, |split| split.lists.len())
+    fn new(states: Vec<AggregateState>, split: Vec<Split>, waiting: Option<Arc<RadixPartitions>>) -> MergedParts {
+        MergedParts { plan: states[0].plan.clone(), states, split, runs: vec![], waiting, expected: 0.into() }
     }
 
-    /// About how many groups there are.
-    pub(crate) fn groups(&self) -> usize {
-        if self.waiting.is_some() { usize::MAX } else { self.states.iter().map(AggregateState::groups).sum() }
+    /// Number of parts.
+    pub(crate) fn count(&self) -> usize {
+        self.split.first().map_or(self.runs.len(), |split| split.lists.len())
+    }
+
+    /// About how many groups there are, and rows that their values are made of.
+    pub(crate) fn rows(&self) -> usize {
+        let groups: usize = self.states.iter().map(AggregateState::groups).sum();
+        if self.waiting.is_some() { usize::MAX } else { groups + kept_rows(&self.states) }
     }
 
     /// Hands on the groups of a part, in several states if one does not fit memory; false if `take` wants no more.
     pub(crate) fn each(&self, part: usize, take: &mut dyn FnMut(AggregateState) -> Result<bool>) -> Result<bool> {
+        if let Some(runs) = self.runs.get(part) {
+            return take(ordered::merge(&self.states, runs)?);
+        }
         let Some(parts) = &self.waiting else {
             let choice = Choice { dense_bits: self.plan.choice.dense_bits.min(PART_DENSE_BITS), ..self.plan.choice.clone() };
             let groups = match self.split.first().map(|split| &split.keys) {

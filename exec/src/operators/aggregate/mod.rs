@@ -24,6 +24,7 @@ mod merging;
 mod moments;
 mod numbers;
 mod one_row;
+mod ordered;
 mod packed;
 mod partial;
 mod parts;

@@ -1,4 +1,5 @@
 //! Groups whose keys pack into 64 bits: found through a direct array where the bits are few, else through an open-addressing table.
+//! As long as the keys of rows ascend, neither is used: a row is of the last group or of a new one.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use super::entries::EntryGroups;
 use super::fields::{BitField, pack, unpack};
 use super::groups::Choice;
 use super::intern::Interner;
+use super::ordered::Ascending;
 use super::table::{FREE, GroupTable};
 use crate::expression::bounds;
 use crate::{CancelToken, Result};
@@ -34,6 +36,8 @@ pub(crate) struct PackedGroups {
     /// One per group.
     codes: Vec<u64>,
     index: Index,
+    /// Is there as long as the codes came in order: the index has none of them then.
+    ascending: Option<Ascending>,
     hash_zero: bool,
     scratch: Vec<u64>,
     text: Vec<u32>,
@@ -53,6 +57,8 @@ enum Index {
 
 /// Bits of a string key at first.
 const TEXT_BITS: u32 = 6;
+/// Groups up to which their order is not worth a mention.
+const FEW_ASCENDING: usize = 1024;
 
 impl PackedGroups {
     /// `None` if the keys do not fit. A string key starts with few bits and widens.
@@ -80,6 +86,7 @@ impl PackedGroups {
             parts,
             codes: vec![],
             index: Index::Dense(vec![]),
+            ascending: None,
             hash_zero: choice.hash_zero,
             scratch: vec![],
             text: vec![],
@@ -88,6 +95,7 @@ impl PackedGroups {
             cancel: choice.cancel.clone(),
         };
         groups.reindex().ok()?;
+        groups.ascending = groups.parts.iter().all(|part| part.strings.is_none()).then(Ascending::default);
         Some(groups)
     }
 
@@ -104,7 +112,15 @@ impl PackedGroups {
         (matches!(self.index, Index::Dense(_)) && self.parts.iter().all(|part| part.strings.is_none())).then(|| self.total_bits())
     }
 
+    /// The codes of all groups, if these came in order. They compare with those of other groups by the same keys.
+    pub(super) fn ascending(&self) -> Option<(&[u64], &Ascending)> {
+        Some((&self.codes, self.ascending.as_ref()?))
+    }
+
     pub(crate) fn describe(&self) -> String {
+        if self.ascending.is_some() && self.codes.len() > FEW_ASCENDING {
+            return "keys in ascending order".into();
+        }
         let entries = if !self.parts.is_empty() && self.parts.iter().all(|p| p.strings.is_some()) {
             "groups by dictionary codes, else "
         } else {
@@ -166,14 +182,29 @@ impl PackedGroups {
                 pack(key, part.base, part.field, &mut self.scratch)?;
             }
         }
-        ids.clear();
-        ids.resize(rows, FREE);
+        let codes = std::mem::take(&mut self.scratch);
+        self.assign_packed(&codes, ids)?;
+        self.scratch = codes;
+        Ok(true)
+    }
+
+    /// The group of every code.
+    pub(crate) fn assign_packed(&mut self, codes: &[u64], ids: &mut Vec<u32>) -> Result<()> {
+        // All are overwritten.
+        ids.resize(codes.len(), FREE);
+        if let Some(ascending) = &mut self.ascending {
+            if ascending.assign(&mut self.codes, codes, ids) {
+                return Ok(());
+            }
+            self.ascending = None;
+            self.reindex()?;
+        }
         let bits = self.total_bits();
         match &mut self.index {
-            Index::Dense(map) => dense(map, bits, &mut self.codes, &self.scratch, ids),
-            Index::Hash(table) => table.assign(&mut self.codes, &self.scratch, ids, &self.cancel)?,
+            Index::Dense(map) => dense(map, bits, &mut self.codes, codes, ids),
+            Index::Hash(table) => table.assign(&mut self.codes, codes, ids, &self.cancel)?,
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Gives string keys the bits that they need now.

@@ -95,7 +95,7 @@ impl Overflow {
 
     /// Takes note of rows that were grouped, and of the groups: whether further ones should overflow. With `keep` they do not.
     pub(super) fn note(&mut self, rows: usize, groups: &Groups, keep: bool) {
-        let (groups, is_cheap) = (groups.len(), keep || groups.has_array_of(CHEAP_BITS));
+        let (groups, is_cheap) = (groups.len(), keep || groups.has_array_of(CHEAP_BITS) || groups.ascending().is_some());
         self.seen += rows;
         self.grouped += rows;
         if self.seen >= LOOK {

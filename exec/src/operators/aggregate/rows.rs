@@ -155,8 +155,13 @@ impl Collected {
         })
     }
 
-    /// Makes each column one array, from which many merges take rows.
-    pub(crate) fn join_chunks(&mut self) -> Result<()> {
+    fn by_group(&self) -> &(Vec<u32>, Vec<usize>) {
+        self.by_group.get_or_init(|| grouped(&self.ids, self.ids.iter().max().map_or(0, |last| *last as usize + 1)))
+    }
+
+    /// Makes each column one array, from which many merges take rows, and finds the rows of each group, for which all of them would wait.
+    pub(crate) fn prepare_parts(&mut self) -> Result<()> {
+        self.by_group();
         self.chunks.iter_mut().zip(&self.types).try_for_each(|(chunks, ty)| {
             *chunks = vec![joined(chunks, *ty)?];
             Ok(())
@@ -173,8 +178,7 @@ impl Collected {
             self.bytes += other.bytes;
             return Ok(());
         }
-        let groups = || other.ids.iter().max().map_or(0, |last| *last as usize + 1);
-        let (order, starts) = other.by_group.get_or_init(|| grouped(&other.ids, groups()));
+        let (order, starts) = other.by_group();
         let mut rows = Vec::new();
         for (from, to) in pairs {
             // Groups behind the last one that has rows have no start.

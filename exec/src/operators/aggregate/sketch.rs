@@ -132,8 +132,8 @@ impl Sketches {
     }
 
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) -> Result<()> {
-        let hashes = column_hashes(values)?;
-        for (row, hash) in hashes.into_iter().enumerate().filter(|(row, _)| values.is_valid(*row)) {
+        let (hashes, nulls) = (column_hashes(values)?, values.nulls());
+        for (row, hash) in hashes.into_iter().enumerate().filter(|(row, _)| nulls.is_none_or(|nulls| nulls.is_valid(*row))) {
             self.0[ids.at(row)].add(mixed(hash));
         }
         Ok(())

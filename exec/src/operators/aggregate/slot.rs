@@ -100,6 +100,11 @@ impl Slot {
         }
     }
 
+    /// The rows that it keeps for a final value.
+    pub(crate) fn kept_rows(&self) -> usize {
+        if let Slot::Collect(rows) = self { rows.ids().len() } else { 0 }
+    }
+
     pub(crate) fn memory(&self) -> usize {
         match self {
             Slot::Count(slot) => slot.0.capacity() * 8,
@@ -148,7 +153,7 @@ impl Slot {
     /// Prepares for merges that each take a part of the groups.
     pub(crate) fn prepare_parts(&mut self) -> Result<()> {
         match self {
-            Slot::Collect(slot) => slot.join_chunks(),
+            Slot::Collect(slot) => slot.prepare_parts(),
             Slot::Pick(slot) => slot.compact(),
             _ => Ok(()),
         }

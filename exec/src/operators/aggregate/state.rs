@@ -129,6 +129,12 @@ impl AggregateState {
         for (list, state) in self.plan.lists.iter().zip(&mut self.lists) {
             list.add(state, keys, rows, inputs)?;
         }
+        // The list makes the groups when it feeds the slots.
+        if self.plan.calls.slots.iter().all(|slot| slot.list.is_some())
+            && self.plan.lists.iter().any(|list| list.takes_all(inputs))
+        {
+            return Ok(());
+        }
         if let Some(overflow) = self.overflow.as_mut().filter(|overflow| overflow.is_on()) {
             let keys = self.plan.format.encode(keys, rows)?;
             let hashes = self.plan.format.hashes(&keys, rows)?.into();
@@ -353,6 +359,11 @@ impl AggregateState {
         let lists = lists + self.rest.as_ref().map_or(0, |rest| rest.memory());
         let waiting = self.overflow.as_ref().map_or(0, Overflow::bytes);
         self.groups.memory() + self.slots.iter().map(Slot::memory).sum::<usize>() + lists + waiting + self.ids.capacity() * 4
+    }
+
+    /// The state that has taken the rows: that of the distinct arguments as long as this one has no groups.
+    pub(crate) fn filled(&self) -> &AggregateState {
+        self.lists.first().filter(|_| self.groups() == 0).unwrap_or(self)
     }
 
     /// How groups are found now, for people.

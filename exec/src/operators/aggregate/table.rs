@@ -87,7 +87,9 @@ impl GroupTable {
     pub(crate) fn assign(&mut self, known: &mut Vec<u64>, codes: &[u64], ids: &mut [u32], cancel: &CancelToken) -> Result<()> {
         for (codes, ids) in codes.chunks(1024).zip(ids.chunks_mut(1024)) {
             let mask = self.slots.len() - 1;
-            if !self.hash_zero {
+            if self.hash_zero {
+                ids.fill(FREE);
+            } else {
                 for (id, code) in ids.iter_mut().zip(codes) {
                     let slot = self.slots[hash_u64(*code) as usize & mask];
                     *id = std::hint::select_unpredictable(slot[0] == *code, group(slot), FREE);

@@ -7,7 +7,7 @@ use std::hint::select_unpredictable;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::ArrayRef;
+use arrow::array::{ArrayRef, UInt32Array};
 use arrow::buffer::ScalarBuffer;
 use stoa_plan::DataType;
 
@@ -65,9 +65,21 @@ impl WideGroups {
 
     /// The group of every row.
     pub(crate) fn assign(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<()> {
-        let rows = (self.format.encode(keys, rows)?, rows);
-        let hashes = self.format.hashes(&rows.0, rows.1)?;
-        self.assign_encoded(&rows.0, &hashes, ids)?;
+        let encoded = self.format.encode(keys, rows)?;
+        let fewer = match (&encoded.words[..], &encoded.texts[..]) {
+            ([], [strings]) => Views::of(strings)?.without_repeats(),
+            _ => None,
+        };
+        if let Some((others, first)) = fewer {
+            let (others, mut of_others) = (UInt32Array::from(others), vec![]);
+            let encoded = encoded.gather(&others)?;
+            self.assign_encoded(&encoded, &self.format.hashes(&encoded, others.len())?, &mut of_others)?;
+            ids.clear();
+            ids.resize(rows, of_others[first]);
+            others.values().iter().zip(of_others).for_each(|(row, id)| ids[*row as usize] = id);
+        } else {
+            self.assign_encoded(&encoded, &self.format.hashes(&encoded, rows)?, ids)?;
+        }
         self.let_go();
         Ok(())
     }
