@@ -60,41 +60,30 @@ pub(crate) fn value_hash(ty: &DataType, value: &Datum) -> u64 {
 }
 
 fn column_hashes(array: &ArrayRef) -> Vec<u64> {
-    let nulls = array.nulls().filter(|nulls| nulls.null_count() > 0);
-    let valid = |i: usize| nulls.is_none_or(|nulls| nulls.is_valid(i));
+    let mut hashes = slot_hashes(array);
+    if let Some(nulls) = array.nulls().filter(|nulls| nulls.null_count() > 0) {
+        (!nulls.inner()).set_indices().for_each(|row| hashes[row] = NULL_HASH);
+    }
+    hashes
+}
+
+/// The hashes of the values of a column; those of NULLs are arbitrary.
+fn slot_hashes(array: &ArrayRef) -> Vec<u64> {
     let rows = array.len();
-    let of = |hash: &dyn Fn(usize) -> u64| (0..rows).map(|i| if valid(i) { hash(i) } else { NULL_HASH }).collect();
     match array.data_type() {
-        DataType::Utf8View => {
-            let strings = array.as_string_view();
-            of(&|i| shard_hash_bytes(strings.value(i).as_bytes()))
-        }
+        DataType::Utf8View => array.as_string_view().bytes_iter().map(shard_hash_bytes).collect(),
         DataType::Dictionary(..) => match array.as_dictionary_opt::<UInt32Type>() {
             Some(codes) if codes.values().len() <= rows => {
-                let (codes, entries) = (codes.keys(), column_hashes(codes.values()));
-                of(&|i| entries[codes.value(i) as usize])
+                let entries = column_hashes(codes.values());
+                codes.keys().values().iter().map(|code| entries.get(*code as usize).copied().unwrap_or(NULL_HASH)).collect()
             }
             Some(codes) => {
                 arrow::compute::take(codes.values(), codes.keys(), None).map_or(vec![0; rows], |all| column_hashes(&all))
             }
             None => vec![0; rows],
         },
-        DataType::Binary => {
-            let bytes = array.as_binary::<i32>();
-            of(&|i| shard_hash_bytes(bytes.value(i)))
-        }
-        DataType::Boolean => {
-            let bits = array.as_boolean();
-            of(&|i| shard_hash(u64::from(bits.value(i))))
-        }
-        _ => with_primitive!(
-            array,
-            values => if values.null_count() == 0 {
-                values.values().iter().map(|v| v.hash()).collect()
-            } else {
-                of(&|i| values.value(i).hash())
-            },
-            _ => vec![0; rows]
-        ),
+        DataType::Binary => array.as_binary::<i32>().iter().map(|bytes| shard_hash_bytes(bytes.unwrap_or_default())).collect(),
+        DataType::Boolean => array.as_boolean().values().iter().map(|bit| shard_hash(u64::from(bit))).collect(),
+        _ => with_primitive!(array, values => values.values().iter().map(|v| v.hash()).collect(), _ => vec![0; rows]),
     }
 }

@@ -25,6 +25,7 @@ mod replication;
 mod routes;
 mod runner;
 mod tables;
+mod together;
 mod transaction;
 mod whole;
 

@@ -9,12 +9,12 @@ use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
-use stoa_exec::batch::codes::{in_one_batch, to_send};
+use stoa_exec::batch::codes::to_send;
 use stoa_exec::context::profile::Profile;
-use stoa_exec::{AdmissionPermit, FragmentSink, MemoryBudget, Progress, QueryContext, Reservation, row_bytes, stream_fragment};
+use stoa_exec::{AdmissionPermit, FragmentSink, MemoryBudget, Progress, QueryContext, Reservation, stream_fragment};
 use stoa_plan::codec::decode;
 use stoa_plan::{FilterId, SubplanKind};
-use stoa_rpc::ipc::{CHUNK_BYTES, write_chunks};
+use stoa_rpc::ipc::write_chunks;
 use stoa_rpc::leaf::{
     Delivery, Filter, FilterMembers, FragmentRequest, LeafQuery, NodeProfile, QuerySetup, RowDestination, RunProfile,
 };
@@ -24,6 +24,7 @@ use crate::files::WithFiles;
 use crate::received::Incoming;
 use crate::routes::Routes;
 use crate::tables::Tables;
+use crate::together::Together;
 
 /// Batches of fewer rows are shuffled together with the next one.
 const SHUFFLED: usize = 1024;
@@ -98,6 +99,11 @@ impl Query {
         let received = stoa_exec::Received { rows, filters: filters.collect::<Result<_>>()? };
         let over = (&plan, &WithFiles::new(&self.tables, &fragment.files, &self.folders)?);
         let (profile_of, sent) = match &fragment.destination {
+            RowDestination::Caller if fragment.codes => {
+                let mut caller = Together::for_caller(sink);
+                let (profile, sent) = self.stream(over, &received, true, &mut |batches| caller.take(batches))?;
+                (profile, sent + self.permit.release_while(|| caller.finish())?)
+            }
             RowDestination::Caller => self.stream(over, &received, false, &mut |batches| self.write(batches, sink))?,
             RowDestination::Leaves { number, addresses } => {
                 let mut copies = Copies::new(self, *number, addresses);
@@ -239,8 +245,7 @@ struct Shuffle<'a> {
 
 impl<'a> Shuffle<'a> {
     fn new(query: &'a Arc<Query>, number: u32, addresses: &[String], routes: Routes) -> Shuffle<'a> {
-        let together = |to| Together { to: Box::new(to), waiting: vec![], bytes: 0 };
-        let leaves = query.ways(number, addresses).into_iter().map(|to| to.map(together)).collect();
+        let leaves = query.ways(number, addresses).into_iter().map(|to| to.map(Together::for_leaf)).collect();
         Shuffle { query, routes, own: Incoming::new(query.clone(), number), leaves }
     }
 
@@ -251,7 +256,7 @@ impl<'a> Shuffle<'a> {
             for (leaf, rows) in self.leaves.iter_mut().zip(self.routes.split(group)?) {
                 match leaf {
                     None => self.own.take(&rows)?,
-                    Some(leaf) => sent += leaf.take(rows)?,
+                    Some(leaf) => sent += leaf.take(&rows)?,
                 }
             }
         }
@@ -262,44 +267,6 @@ impl<'a> Shuffle<'a> {
         self.own.finish()?;
         self.leaves.iter_mut().flatten().map(Together::finish).sum()
     }
-}
-
-/// Rows for another leaf, which go out when they fill a chunk.
-struct Together<'a> {
-    to: Box<dyn Delivery + 'a>,
-    waiting: Vec<RecordBatch>,
-    bytes: usize,
-}
-
-impl Together<'_> {
-    /// Takes rows: the bytes that went out.
-    fn take(&mut self, rows: Vec<RecordBatch>) -> Result<u64> {
-        self.bytes += rows.iter().map(row_bytes).sum::<usize>();
-        self.waiting.extend(rows);
-        if self.bytes >= CHUNK_BYTES { self.send() } else { Ok(0) }
-    }
-
-    fn send(&mut self) -> Result<u64> {
-        let waiting = std::mem::take(&mut self.waiting);
-        self.bytes = 0;
-        if waiting.is_empty() { Ok(0) } else { send_together(&waiting, &mut *self.to) }
-    }
-
-    fn finish(&mut self) -> Result<u64> {
-        let sent = self.send()?;
-        self.to.finish()?;
-        Ok(sent)
-    }
-}
-
-/// Sends rows as one batch: the bytes that went out.
-fn send_together(rows: &[RecordBatch], to: &mut dyn Delivery) -> Result<u64> {
-    let mut sent = 0;
-    write_chunks(&[to_send(&in_one_batch(rows)?, to.takes_codes()?)?], &mut |chunk| {
-        sent += chunk.len() as u64;
-        to.write(chunk)
-    })?;
-    Ok(sent)
 }
 
 /// A run-time filter as scans use it.
@@ -359,86 +326,5 @@ fn profile(profile: &Profile, sent_bytes: u64) -> RunProfile {
         wall: profile.wall,
         peak_memory: profile.peak_memory,
         sent_bytes,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering};
-
-    use arrow::array::{ArrayRef, Int64Array};
-    use stoa_rpc::ipc::read_chunk;
-
-    use super::*;
-
-    /// Counts chunks, and the rows in them.
-    struct Counted(Arc<[AtomicUsize; 2]>);
-
-    impl ChunkSink for Counted {
-        fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
-            let rows = read_chunk(chunk)?.1.iter().map(RecordBatch::num_rows).sum();
-            self.0[0].fetch_add(1, Ordering::Relaxed);
-            self.0[1].fetch_add(rows, Ordering::Relaxed);
-            Ok(())
-        }
-    }
-
-    impl Delivery for Counted {
-        fn finish(&mut self) -> Result<()> {
-            Ok(())
-        }
-    }
-
-    /// Takes codes or not, and keeps whether they came.
-    struct Codes {
-        takes: bool,
-        came: Arc<Mutex<Vec<bool>>>,
-    }
-
-    impl ChunkSink for Codes {
-        fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
-            let coded = |batch: &RecordBatch| matches!(batch.column(0).data_type(), arrow::datatypes::DataType::Dictionary(..));
-            self.came.lock().extend(read_chunk(chunk)?.1.iter().map(coded));
-            Ok(())
-        }
-    }
-
-    impl Delivery for Codes {
-        fn takes_codes(&mut self) -> Result<bool> {
-            Ok(self.takes)
-        }
-
-        fn finish(&mut self) -> Result<()> {
-            Ok(())
-        }
-    }
-
-    #[test]
-    fn only_leaves_that_know_codes_get_them() {
-        let strings: arrow::array::DictionaryArray<arrow::datatypes::UInt32Type> = (0..1000).map(|i| ["a", "b"][i % 2]).collect();
-        let values = arrow::compute::cast(strings.values(), &arrow::datatypes::DataType::Utf8View).unwrap();
-        let column: ArrayRef = Arc::new(strings.with_values(values));
-        let batch = RecordBatch::try_from_iter([("a", column)]).unwrap();
-        for takes in [true, false] {
-            let came = Arc::new(Mutex::new(vec![]));
-            let mut together = Together { to: Box::new(Codes { takes, came: came.clone() }), waiting: vec![], bytes: 0 };
-            together.take(vec![batch.clone(), batch.clone()]).unwrap();
-            together.finish().unwrap();
-            assert_eq!(*came.lock(), [takes]);
-        }
-    }
-
-    #[test]
-    fn small_batches_of_a_shuffle_go_out_together() {
-        let counts = Arc::<[AtomicUsize; 2]>::default();
-        let mut together = Together { to: Box::new(Counted(counts.clone())), waiting: vec![], bytes: 0 };
-        let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..1000));
-        let batch = RecordBatch::try_from_iter([("a", column)]).unwrap();
-        let mut sent: u64 = (0..1000).map(|_| together.take(vec![batch.clone()]).unwrap()).sum();
-        assert!(counts[1].load(Ordering::Relaxed) > 800_000, "rows that fill chunks wait for the end");
-        sent += together.finish().unwrap();
-        let [chunks, rows] = [0, 1].map(|i: usize| counts[i].load(Ordering::Relaxed));
-        assert_eq!(rows, 1_000_000);
-        assert!(chunks <= 16 && sent > 8_000_000, "{chunks} chunks of {sent} bytes");
     }
 }

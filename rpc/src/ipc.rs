@@ -27,7 +27,8 @@ pub fn write_chunks(batches: &[RecordBatch], each: &mut dyn FnMut(Vec<u8>) -> Re
     let mut bytes = 0;
     for batch in batches {
         let size = row_bytes(batch).div_ceil(batch.num_rows().max(1)).max(1);
-        let step = CHUNK_BYTES.div_ceil(size);
+        // Parts of equal size: a small rest would have the dictionaries once more.
+        let step = batch.num_rows().div_ceil((batch.num_rows() * size / CHUNK_BYTES).max(1)).max(1);
         for first in (0..batch.num_rows()).step_by(step) {
             let part = compact(&batch.slice(first, step.min(batch.num_rows() - first)))?;
             bytes += part.num_rows() * size;

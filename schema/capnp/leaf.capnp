@@ -477,6 +477,7 @@ struct Fragment {
   filters @4 :List(Filter);  # results are right without them
   rowsInAnswer @9 :Bool;     # the last rows may come in the answer, if they are few
   files @10 :Data;           # the leaf's share of the files that the plan scans, a message of files.capnp; empty: it scans none
+  codes @11 :Bool;           # strings for the caller may be codes of dictionaries, and rows may wait until they fill a chunk
 }
 
 # The keys of a run-time filter.

@@ -159,13 +159,13 @@ struct Started {
 }
 
 impl QueryOnLeaves<'_> {
-    /// Starts a fragment on the leaves that run it.
-    fn start(&self, fragment: &Fragment) -> stoa_exec::Result<Started> {
+    /// Starts a fragment on the leaves that run it; `codes`: its rows are kept, so that strings may come as codes.
+    fn start(&self, fragment: &Fragment, codes: bool) -> stoa_exec::Result<Started> {
         let plan = encode(&fragment.query).map_err(|e| stoa_exec::Error::Internal(e.to_string()))?;
         let filters: Vec<Filter> = fragment.filters.iter().map(|(id, keys)| filter(id.0, keys)).collect();
         let request = |destination, leaf, of| -> stoa_engine::Result<FragmentRequest> {
             let files = self.files.share(&fragment.query, leaf, of)?;
-            Ok(FragmentRequest { plan: plan.clone(), destination, filters: filters.clone(), files })
+            Ok(FragmentRequest { plan: plan.clone(), destination, filters: filters.clone(), files, codes })
         };
         if fragment.only && self.within.is_none() && self.begun.lock().is_none() {
             return self.start_only(fragment, &request).map_err(|e| self.failed(e.into_failure()));
@@ -267,12 +267,12 @@ impl QueryOnLeaves<'_> {
 
 impl Fragments for QueryOnLeaves<'_> {
     fn run(&self, fragment: &Fragment, ctx: &QueryContext, read: &mut ReadLeaves<'_>) -> stoa_exec::Result<Profile> {
-        let started = self.start(fragment)?;
+        let started = self.start(fragment, false)?;
         Ok(self.wait(vec![started], ctx, read)?.pop().unwrap_or_default())
     }
 
     fn run_all(&self, fragments: &[Fragment], ctx: &QueryContext) -> stoa_exec::Result<Vec<(LeafBatches, Profile)>> {
-        let started = fragments.iter().map(|fragment| self.start(fragment)).collect::<stoa_exec::Result<Vec<_>>>()?;
+        let started = fragments.iter().map(|fragment| self.start(fragment, true)).collect::<stoa_exec::Result<Vec<_>>>()?;
         let counts: Vec<usize> = started.iter().map(|fragment| fragment.addresses.len()).collect();
         let mut rows: LeafBatches = vec![vec![]; counts.iter().sum()];
         let profiles = self.wait(started, ctx, &mut |leaves| {

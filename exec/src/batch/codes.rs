@@ -1,9 +1,12 @@
 //! Rows between nodes, whose strings may be codes of dictionaries: one logical type in two forms of Arrow.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::compute::take;
 use arrow::datatypes::{DataType as Arrow, FieldRef, Schema, SchemaRef, UInt32Type};
+use stoa_functions::masks::or_else;
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
@@ -11,7 +14,9 @@ use crate::batch::columns::concat_arrays;
 use crate::{Error, Result};
 
 /// Entries of a dictionary go with its codes if a row in so many has one of its own.
-const ROWS_AN_ENTRY: usize = 4;
+const ROWS_AN_ENTRY: usize = 2;
+/// The entries that rows use are not searched for among more.
+const MOST_ENTRIES_A_ROW: usize = 32;
 
 /// Whether a column has the codes of a dictionary of strings.
 pub(crate) fn is_coded(array: &dyn Array) -> bool {
@@ -37,19 +42,55 @@ pub fn in_one_batch(batches: &[RecordBatch]) -> Result<RecordBatch> {
     with_columns(first.schema_ref(), columns, batches.iter().map(RecordBatch::num_rows).sum())
 }
 
-/// Rows that are sent: without the codes of dictionaries that are not small beside them, or with none.
+/// Rows that are sent: with the codes of those strings that they repeat, or with none.
 ///
 /// # Errors
 /// Those of arrow.
 pub fn to_send(batch: &RecordBatch, codes: bool) -> Result<RecordBatch> {
-    let entries = |column: &ArrayRef| column.as_dictionary::<UInt32Type>().values().len();
-    let stays = |column: &ArrayRef| !is_coded(column) || codes && entries(column) * ROWS_AN_ENTRY <= batch.num_rows();
-    if batch.columns().iter().all(stays) {
-        return Ok(batch.clone());
-    }
-    let column = |column: &ArrayRef| if stays(column) { Ok(column.clone()) } else { canonical(column, DataType::Utf8) };
+    let column = |column: &ArrayRef| match column.as_dictionary_opt::<UInt32Type>() {
+        None => Ok(column.clone()),
+        Some(coded) if codes && coded.values().len() * ROWS_AN_ENTRY <= coded.len() => Ok(column.clone()),
+        Some(coded) => match codes.then(|| used_entries(coded)).flatten() {
+            Some((keys, used)) => Ok(Arc::new(DictionaryArray::try_new(keys, take(coded.values(), &used, None)?)?) as ArrayRef),
+            None => canonical(column, DataType::Utf8),
+        },
+    };
     let columns = batch.columns().iter().map(column).collect::<Result<_>>()?;
     with_columns(batch.schema_ref(), columns, batch.num_rows())
+}
+
+/// New codes, and the entries that they stand for; `None` if the rows do not repeat these.
+fn used_entries(coded: &DictionaryArray<UInt32Type>) -> Option<(UInt32Array, UInt32Array)> {
+    let (rows, entries) = (coded.len(), coded.values().len());
+    if entries == 0 || entries > rows * MOST_ENTRIES_A_ROW {
+        return None;
+    }
+    let (mut new, mut used) = (vec![u32::MAX; entries], Vec::new());
+    let codes = or_else(coded.keys().values(), coded.nulls(), 0);
+    for code in codes.iter() {
+        if new[*code as usize] == u32::MAX {
+            new[*code as usize] = used.len() as u32;
+            used.push(*code);
+            if used.len() * ROWS_AN_ENTRY > rows {
+                return None;
+            }
+        }
+    }
+    Some((UInt32Array::new(codes.iter().map(|code| new[*code as usize]).collect(), coded.nulls().cloned()), used.into()))
+}
+
+/// Whether the arrays of a column have most of their strings as codes of entries that they repeat.
+pub(crate) fn repeats_entries<'a>(arrays: impl Iterator<Item = &'a ArrayRef>) -> bool {
+    let (mut rows, mut strings, mut dictionaries) = (0, 0, HashSet::new());
+    for array in arrays {
+        rows += array.len();
+        strings += match array.as_dictionary_opt::<UInt32Type>().map(DictionaryArray::values) {
+            Some(entries) if dictionaries.insert(Arc::as_ptr(entries).cast::<u8>()) => entries.len(),
+            Some(_) => 0,
+            None => array.len(),
+        };
+    }
+    strings * ROWS_AN_ENTRY < rows
 }
 
 /// A batch of columns that may be in another form than the schema has them.
@@ -63,7 +104,7 @@ pub(crate) fn with_columns(schema: &SchemaRef, columns: Vec<ArrayRef>, rows: usi
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{DictionaryArray, Int64Array, StringViewArray, UInt32Array};
+    use arrow::array::{Int64Array, StringViewArray};
     use arrow::compute::cast;
 
     use super::*;
@@ -88,10 +129,20 @@ mod tests {
         let all = in_one_batch(&parts).unwrap();
         let want: Vec<Option<String>> = parts.iter().flat_map(strings).collect();
         assert!(is_coded(all.column(0)) && all.num_rows() == 41 && strings(&all) == want);
-        for (codes, rows, stays) in [(true, 41, true), (false, 41, false), (true, 19, false)] {
+        for (codes, rows, stays) in [(true, 41, true), (false, 41, false), (true, 9, false)] {
             let sent = to_send(&all.slice(0, rows), codes).unwrap();
             assert_eq!((is_coded(sent.column(0)), strings(&sent)), (stays, want[..rows].to_vec()));
         }
+    }
+
+    #[test]
+    fn only_the_entries_that_rows_have_are_sent() {
+        let many: ArrayRef = Arc::new(StringViewArray::from_iter_values((0..900).map(|i| format!("one of many strings: {i}"))));
+        let codes = UInt32Array::from_iter((0..100).map(|row| (row % 7 > 0).then_some(row % 10 * 90)));
+        let batch = RecordBatch::try_from_iter([("s", Arc::new(DictionaryArray::new(codes, many)) as ArrayRef)]).unwrap();
+        let sent = to_send(&batch, true).unwrap();
+        assert_eq!((sent.column(0).as_any_dictionary().values().len(), strings(&sent)), (10, strings(&batch)));
+        assert!(repeats_entries(sent.columns().iter()) && !repeats_entries(batch.columns().iter()));
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! The bounds of columns that are in memory.
 
-use arrow::array::{Array, ArrayRef};
+use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, PrimitiveArray};
+use stoa_functions::masks::or_else;
+use stoa_kernels::elementwise;
 
 use crate::Bounds;
 
@@ -13,17 +15,22 @@ impl Bounds {
     }
 }
 
+fn extremes<T: ArrowPrimitiveType<Native: Ord>>(array: &PrimitiveArray<T>) -> Option<(T::Native, T::Native)> {
+    let first = array.iter().flatten().next()?;
+    let values = or_else(array.values(), array.nulls(), first);
+    Some(elementwise::fold(&values, (first, first), |(low, high), value| (low.min(value), high.max(value))))
+}
+
 /// Widens the range of a column's values by those of an array of integers of any kind.
 fn widen(range: &mut Option<(i128, i128)>, array: &ArrayRef) {
-    use arrow::compute::{max, min};
     use arrow::datatypes::{
         Date32Type, Decimal64Type, Decimal128Type, Int8Type, Int16Type, Int32Type, Int64Type, Time64MicrosecondType,
         TimestampMicrosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
     };
     macro_rules! extremes {
         ($($ty:ty),*) => {
-            $(if let Some(array) = array.as_any().downcast_ref::<arrow::array::PrimitiveArray<$ty>>() {
-                min(array).zip(max(array)).map(|(low, high)| (i128::from(low), i128::from(high)))
+            $(if let Some(array) = array.as_any().downcast_ref::<PrimitiveArray<$ty>>() {
+                extremes(array).map(|(low, high)| (i128::from(low), i128::from(high)))
             } else)* {
                 None
             }

@@ -298,7 +298,7 @@ impl<'a> Executor<'a> {
         for (inner, field) in scan.columns.iter().filter(|(_, f)| self.required.wants(plan, f.id)) {
             let i = rows.layout.position(*inner)?;
             positions.push(i);
-            columns.push(LayoutColumn::new(field.clone(), rows.layout.columns[i].bounds));
+            columns.push(LayoutColumn { field: field.clone(), ..rows.layout.columns[i] });
         }
         let batches = rows.batches.iter().map(|b| b.columns_at(&positions)).collect();
         Ok(self.rows(Rows { layout: Layout { columns }, batches, reservations: vec![] }, false))
@@ -357,7 +357,9 @@ impl<'a> Executor<'a> {
         if states.is_empty() {
             self.recorder.note(plan.id, aggregation.strategy());
         }
-        states.iter().for_each(|state| self.recorder.groups(plan.id, state.strategy(), state.groups() as u64));
+        for state in states.iter().map(AggregateState::filled) {
+            self.recorder.groups(plan.id, state.strategy(), state.groups() as u64);
+        }
         self.recorder.memory(plan.id, states.iter().map(AggregateState::memory).sum());
         if aggregate.phase == Phase::Partial {
             self.recorder.add(plan.id, &LocalCounts { rows: groups, batches: states.len() as u64, nanos: 0 });

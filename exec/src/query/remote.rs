@@ -16,7 +16,7 @@ use stoa_columnstore::{KeySet, Reads};
 use stoa_plan::distribute::{runs_per_partition, spans_partitions};
 use stoa_plan::{Expr, Field, FilterId, Node, NodeId, Phase, Plan, Query, Subplan, SubplanKind, Values};
 
-use crate::batch::codes::is_coded;
+use crate::batch::codes::{is_coded, repeats_entries};
 use crate::batch::columns::row_bytes;
 use crate::context::held::Rows;
 use crate::context::profile::{LocalCounts, Profile, Progress};
@@ -331,6 +331,9 @@ pub(crate) fn received_rows(fields: &[Field], batches: &[RecordBatch], ctx: &Que
     let filled = || batches.iter().filter(|batch| batch.num_rows() > 0);
     let bounds: Vec<Bounds> = (0..fields.len()).map(|at| Bounds::of(filled().map(|batch| batch.column(at)))).collect();
     rows.layout = Layout::of(fields, &bounds);
+    for (at, column) in rows.layout.columns.iter_mut().enumerate().filter(|_| !ctx.settings.no_fast_paths) {
+        column.numbered = repeats_entries(filled().map(|batch| batch.column(at)));
+    }
     Ok(rows)
 }
 

@@ -46,6 +46,7 @@ pub(crate) fn read_begun(from: begun::Reader<'_>) -> Result<query::Client> {
 pub(crate) fn write_fragment(from: &FragmentRequest, mut to: fragment::Builder<'_>) -> capnp::Result<()> {
     to.set_plan(&from.plan);
     to.set_rows_in_answer(true);
+    to.set_codes(from.codes);
     if !from.files.is_empty() {
         to.set_files(&from.files);
     }
@@ -87,7 +88,7 @@ pub(crate) fn read_fragment(from: fragment::Reader<'_>) -> capnp::Result<(Fragme
     };
     let filters = from.get_filters()?.iter().map(read_filter).collect::<capnp::Result<_>>()?;
     let (plan, files) = (from.get_plan()?.to_vec(), from.get_files()?.to_vec());
-    Ok((FragmentRequest { plan, destination, filters, files }, from.get_rows_in_answer()))
+    Ok((FragmentRequest { plan, destination, filters, files, codes: from.get_codes() }, from.get_rows_in_answer()))
 }
 
 fn write_filter(from: &Filter, mut to: filter::Builder<'_>) -> capnp::Result<()> {
@@ -219,7 +220,7 @@ mod tests {
             RowDestination::Leaves { number: 2, addresses: addresses.clone() },
             RowDestination::Shuffle { number: 3, keys: vec![1], addresses, owners: vec![1, 0, 1] },
         ] {
-            let sent = FragmentRequest { plan: vec![1, 2], destination, filters: filters.clone(), files: vec![3] };
+            let sent = FragmentRequest { plan: vec![1, 2], destination, filters: filters.clone(), files: vec![3], codes: true };
             let read =
                 round_trip::<fragment::Owned, _>(|to| write_fragment(&sent, to).unwrap(), |from| read_fragment(from).unwrap());
             assert_eq!(read, (sent, true));

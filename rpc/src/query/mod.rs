@@ -52,6 +52,8 @@ pub struct FragmentRequest {
     pub filters: Vec<Filter>,
     /// The leaf's share of the files that the plan scans, a message of `files.capnp`; empty: it scans none.
     pub files: Vec<u8>,
+    /// Strings for the caller may be codes of dictionaries, and rows may wait until they fill a chunk.
+    pub codes: bool,
 }
 
 /// The keys of a run-time filter; see `leaf.capnp`.
