@@ -29,8 +29,14 @@ pub(crate) struct BandColumns {
     pub end: Option<usize>,
 }
 
-/// A limit that a probe row sets: an expression, and whether its own value is inside.
-pub(crate) type Limit = (Expression, bool);
+/// A limit that a probe row sets.
+pub(crate) struct Limit {
+    pub value: Expression,
+    /// Whether the limit itself passes.
+    pub is_inside: bool,
+    /// What is added to the value, in the unit in which it is stored.
+    pub margin: Option<f64>,
+}
 
 /// What a probe row asks of the values.
 #[derive(Default)]
@@ -63,9 +69,12 @@ pub(crate) struct Span {
 /// An entry of an index: value and row.
 type Entry = (i64, u32);
 
+fn of_float(value: f64) -> i64 {
+    total_order(if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits() as i64)
+}
+
 /// Numbers that compare as the values do; those of texts as their first bytes do.
 fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
-    let of_float = |value: f64| total_order(if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits() as i64);
     let valid = || array.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
     if let Some(floats) = array.as_primitive_opt::<Float64Type>() {
         return Some(Integers { values: Cow::Owned(floats.values().iter().map(|v| of_float(*v)).collect()), valid: valid() });
@@ -81,6 +90,23 @@ fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
         return Some(Integers { values: Cow::Owned(texts.as_string_view().iter().map(first).collect()), valid });
     }
     integers(array, false)
+}
+
+/// As [`ordered`], of the values plus a margin: rounded down for a lower limit, else up.
+fn shifted(array: &ArrayRef, margin: f64, is_lower: bool) -> Option<Integers<'_>> {
+    let Integers { values, valid } = ordered(array)?;
+    let values = match array.as_primitive_opt::<Float64Type>() {
+        Some(floats) => {
+            let rounded = |sum: f64| if is_lower { sum.next_down() } else { sum.next_up() };
+            floats.values().iter().map(|value| of_float(rounded(value + margin))).collect()
+        }
+        None => {
+            let margin = if is_lower { margin.floor() } else { margin.ceil() } as i128;
+            let sum = |value: &i64| margin.saturating_add((*value).into()).clamp(i64::MIN.into(), i64::MAX.into()) as i64;
+            values.iter().map(sum).collect()
+        }
+    };
+    Some(Integers { values, valid })
 }
 
 impl Band {
@@ -165,10 +191,10 @@ impl Limits {
     pub fn spans(&self, batch: &Batch) -> Option<Vec<Span>> {
         let mut spans = vec![Span { low: i64::MIN, high: i64::MAX, end: i64::MIN }; batch.rows];
         let mut set = |limit: &Option<Limit>, step: i64, put: fn(&mut Span, i64)| {
-            let Some((expression, inside)) = limit else { return Some(()) };
-            let array = expression.evaluate(batch).ok()?;
-            let values = ordered(&array)?;
-            let step = if *inside { 0 } else { step };
+            let Some(Limit { value, is_inside, margin }) = limit else { return Some(()) };
+            let array = value.evaluate(batch).ok()?;
+            let values = margin.map_or_else(|| ordered(&array), |margin| shifted(&array, margin, step > 0))?;
+            let step = if *is_inside { 0 } else { step };
             for (row, span) in spans.iter_mut().enumerate() {
                 let there = values.valid.as_ref().is_none_or(|v| v.is_valid(row));
                 match values.values[row].checked_add(step).filter(|_| there) {

@@ -3,47 +3,43 @@
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{BinaryOp, DataType, Expr, Join, Side, Value};
 
+use super::distance::{Distance, distances};
 use super::side_key;
 use crate::operators::join::band::{Limit, Limits};
 use crate::query::executor::Executor;
 use crate::{Layout, Result};
 
 /// A comparison of a build row's value with one of the probe row.
+#[derive(Clone)]
 struct Comparison {
     build: Expr,
     /// The operator, with the build row's value on its left.
     op: BinaryOp,
     probe: Expr,
+    /// What is added to the probe row's value, in the unit in which it is stored.
+    margin: Option<f64>,
 }
 
 /// The values that build rows are in the order of, and the limits that probe rows set.
 pub(super) struct Bands {
     pub value: Expr,
     pub end: Option<Expr>,
-    low: Option<(Expr, bool)>,
-    high: Option<(Expr, bool)>,
-    least_end: Option<(Expr, bool)>,
+    low: Option<Comparison>,
+    high: Option<Comparison>,
+    least_end: Option<Comparison>,
     cover_all: bool,
 }
 
 impl Bands {
     /// Those of a join one side of which is built.
     pub fn of(join: &Join, side: Side) -> Option<Bands> {
-        let (mut all, mut others) = (vec![], 0);
-        for conjunct in conjuncts(join.residual.as_ref()?) {
-            match comparison(join, side, conjunct) {
-                Some(found) => all.push(found),
-                None => others += 1,
-            }
-        }
+        let conjuncts = conjuncts(join.residual.as_ref()?);
+        let mut all: Vec<Comparison> =
+            distances(&conjuncts).iter().flat_map(|distance| of_distance(join, side, distance)).collect();
+        all.extend(conjuncts.iter().filter_map(|conjunct| comparison(join, side, conjunct)));
         // Numbers order rows better than the first bytes of texts.
         all.sort_by_key(|found| found.build.data_type() == DataType::Utf8);
-        let limit = |value: &Expr, ops: [BinaryOp; 2]| {
-            let found = all.iter().find(|c| c.build == *value && ops.contains(&c.op))?;
-            // Texts that differ may begin alike.
-            let is_inside = matches!(found.op, BinaryOp::GtEq | BinaryOp::LtEq) || value.data_type() == DataType::Utf8;
-            Some((found.probe.clone(), is_inside))
-        };
+        let limit = |value: &Expr, ops: [BinaryOp; 2]| all.iter().find(|c| c.build == *value && ops.contains(&c.op)).cloned();
         let lows = |value: &Expr| limit(value, [BinaryOp::Gt, BinaryOp::GtEq]);
         let highs = |value: &Expr| limit(value, [BinaryOp::Lt, BinaryOp::LtEq]);
         // Best is a value with limits on both sides, then one with an upper limit beside another with a lower one.
@@ -53,15 +49,18 @@ impl Bands {
         let value = both.or(upper).or(lower)?.build.clone();
         let end = lower.filter(|_| both.is_none() && upper.is_some()).map(|c| c.build.clone());
         let (low, high) = (lows(&value), highs(&value));
-        let used = usize::from(low.is_some()) + usize::from(high.is_some());
-        let cover_all = others == 0 && used == all.len() && compares_as_integer(value.data_type());
+        let exact = low.iter().chain(&high).filter(|limit| limit.margin.is_none()).count();
+        let cover_all = exact == conjuncts.len() && compares_as_integer(value.data_type());
         Some(Bands { least_end: end.as_ref().and_then(lows), value, end, low, high, cover_all })
     }
 
     /// The limits over the columns of the probe side.
     pub fn limits(self, exec: &Executor<'_>, probe: &Layout) -> Result<Limits> {
-        let compiled = |limit: Option<(Expr, bool)>| -> Result<Option<Limit>> {
-            limit.map(|(value, inside)| Ok((exec.compile(&value, probe)?, inside))).transpose()
+        let compiled = |limit: Option<Comparison>| -> Result<Option<Limit>> {
+            let Some(Comparison { op, probe: value, margin, .. }) = limit else { return Ok(None) };
+            // Texts that differ may begin alike.
+            let is_inside = matches!(op, BinaryOp::GtEq | BinaryOp::LtEq) || value.data_type() == DataType::Utf8;
+            Ok(Some(Limit { value: exec.compile(&value, probe)?, is_inside, margin }))
         };
         let (low, high, end) = (compiled(self.low)?, compiled(self.high)?, compiled(self.least_end)?);
         Ok(Limits { low, high, end, cover_all: self.cover_all })
@@ -77,20 +76,32 @@ pub(super) fn conjuncts(expr: &Expr) -> Vec<&Expr> {
 
 fn comparison(join: &Join, side: Side, conjunct: &Expr) -> Option<Comparison> {
     let Expr::Binary { op, left, right, .. } = conjunct else { return None };
+    oriented(join, side, (left, *op, right), None)
+}
+
+/// The comparisons that follow from the bounds of a distance.
+fn of_distance(join: &Join, side: Side, distance: &Distance<'_>) -> Vec<Comparison> {
+    let Distance { left, right, within } = distance;
+    let bounds = [(BinaryOp::GtEq, within.low), (BinaryOp::LtEq, within.high)].into_iter().filter(|(_, bound)| bound.is_finite());
+    bounds.filter_map(|(op, bound)| oriented(join, side, (left, op, right), Some(bound))).collect()
+}
+
+/// `left op right + margin` with the build row's value on the left.
+fn oriented(join: &Join, side: Side, (left, op, right): (&Expr, BinaryOp, &Expr), margin: Option<f64>) -> Option<Comparison> {
     let flipped = op.mirrored().filter(|_| !matches!(op, BinaryOp::Eq | BinaryOp::NotEq))?;
     let is_of = |expr: &Expr, side: Side| expr.reads_only(&join.side(side).fields());
-    let pair = ((**left).clone(), (**right).clone());
-    let (build, op, probe) = if is_of(left, side) && is_of(right, side.other()) {
-        (side_key(&pair, Side::Left), *op, side_key(&pair, Side::Right))
+    let pair = (left.clone(), right.clone());
+    let (build, op, probe, margin) = if is_of(left, side) && is_of(right, side.other()) {
+        (side_key(&pair, Side::Left), op, side_key(&pair, Side::Right), margin)
     } else if is_of(right, side) && is_of(left, side.other()) {
-        (side_key(&pair, Side::Right), flipped, side_key(&pair, Side::Left))
+        (side_key(&pair, Side::Right), flipped, side_key(&pair, Side::Left), margin.map(|margin| -margin))
     } else {
         return None;
     };
     let ty = build.data_type();
     let fits = ty == probe.data_type()
         && (compares_as_integer(ty) || matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Utf8));
-    (fits && is_plain(&build) && !is_volatile(&probe)).then_some(Comparison { build, op, probe })
+    (fits && is_plain(&build) && !is_volatile(&probe)).then_some(Comparison { build, op, probe, margin })
 }
 
 /// Whether a value is a column, which may be shifted by a constant, or a DOUBLE made of columns. Others might fail in rows that no pair has.

@@ -3,6 +3,7 @@
 mod alternatives;
 mod band;
 mod build;
+mod distance;
 mod swap;
 #[cfg(test)]
 mod tests;
