@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, BooleanArray, Scalar, UInt32Array};
+use arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder, Scalar, UInt32Array};
 use arrow::compute::SortOptions;
 use arrow::compute::kernels::cmp::{gt_eq, lt_eq};
 use arrow::row::{RowConverter, SortField};
@@ -14,6 +14,7 @@ use stoa_columnstore::{BLOCK_ROWS, Column, Encoding, FilterCounters, Predicate, 
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
+use crate::batch::columns::gather;
 use crate::expression::datum;
 use crate::operators::sort::order::OrderKeys;
 use crate::{CancelToken, Result};
@@ -112,6 +113,18 @@ impl Threshold {
     /// Which of the rows with these first keys may be among the first ones, if not all. Only for rows that all reach the sort: they
     /// lower the bound.
     pub fn candidates(&self, keys: &ArrayRef) -> Result<Option<BooleanArray>> {
+        let Some(passing) = self.passing(keys)? else { return self.first_of(keys) };
+        let first = self.first_of(&gather(keys, &passing)?)?;
+        let mut candidates = BooleanBufferBuilder::new(keys.len());
+        candidates.append_n(keys.len(), false);
+        for (at, row) in passing.values().iter().enumerate() {
+            candidates.set_bit(*row as usize, first.as_ref().is_none_or(|first| first.value(at)));
+        }
+        Ok(Some(candidates.finish().into()))
+    }
+
+    /// [`Threshold::candidates`], by the row format of the keys.
+    fn first_of(&self, keys: &ArrayRef) -> Result<Option<BooleanArray>> {
         let keys = canonical(keys, self.ty)?;
         let count = keys.len();
         let rows = OrderKeys::new(&self.converter, std::slice::from_ref(&keys), count, &CancelToken::default())?;
