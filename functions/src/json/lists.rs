@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::datatypes::Int64Type;
+use memchr::memmem::Finder;
 use stoa_plan::functions::JsonFunction;
 
 use super::scan::{Kind, Value, quote};
@@ -88,7 +89,19 @@ pub(super) fn position(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 /// A single value is an array of itself.
 pub(crate) fn has_element(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (arrays, values, unknown) = (arguments.texts(0), arguments.texts(1), arguments.values::<Int64Type>(2));
+    let is_constant = !arguments.is_column(1) && arguments.rows > 0 && arguments.is_present(1, 0);
+    let wanted = is_constant.then(|| values.at(0).trim_ascii()).filter(|text| text.starts_with('"') && !text.contains('\\'));
+    let (wanted, null) = (wanted.map(Finder::new), Finder::new("null"));
+    // Without escapes a string has one text.
+    let lacks = |array: &[u8], row: usize| {
+        wanted.as_ref().is_some_and(|wanted| wanted.find(array).is_none())
+            && memchr::memchr(b'\\', array).is_none()
+            && (unknown.at(row) == 0 || null.find(array).is_none())
+    };
     let has = |row: usize| {
+        if lacks(arrays.at(row).as_bytes(), row) {
+            return Some(false);
+        }
         let (array, mut is_wanted) = (Value::of(arrays.at(row)), order::equals(Value::of(values.at(row))));
         if array.kind() != Kind::Array {
             return Some(is_wanted(array));

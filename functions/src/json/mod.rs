@@ -137,6 +137,9 @@ fn parse(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 fn to_json(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let value = arguments.expanded()?.swap_remove(0);
+    if value.data_type().is_integer() {
+        return cast(&value, &DataType::Utf8View, false);
+    }
     let plain = value.data_type().is_numeric() || *value.data_type() == DataType::Boolean;
     let texts = [Argument::Column(cast(&value, &DataType::Utf8View, false)?)];
     let arguments = Arguments::new(&texts, arguments.rows, true);
@@ -255,7 +258,7 @@ fn doubles(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 /// The number that a value is, or has as its text.
 fn double(value: Value<'_>) -> Option<f64> {
     match value.kind() {
-        Kind::Number => value.text().parse().ok(),
+        Kind::Number => value.text().parse::<u32>().map(f64::from).or_else(|_| value.text().parse()).ok(),
         Kind::String => value.string().and_then(|text| text.trim().parse().ok()).filter(|number: &f64| number.is_finite()),
         Kind::Boolean => Some(if value.text() == "true" { 1.0 } else { 0.0 }),
         _ => None,
@@ -326,7 +329,7 @@ fn length(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     arguments.compute_some::<Int64Type>(|row| {
         let value = places.value(row, texts.at(row))?;
         Ok(value.map(|value| match value.kind() {
-            Kind::Array => value.elements().count() as i64,
+            Kind::Array => value.count_elements() as i64,
             Kind::Object => value.members().count() as i64,
             _ => 1,
         }))

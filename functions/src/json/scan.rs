@@ -65,6 +65,20 @@ impl<'a> Value<'a> {
         Elements { within: self, next }
     }
 
+    /// How many elements an array has. Where they are single values without escapes, the commas outside of quotes are counted.
+    pub(crate) fn count_elements(self) -> usize {
+        let inner = self.text().as_bytes().get(1..).unwrap_or_default();
+        if memchr3(b'[', b'{', b'\\', inner).is_some() {
+            return self.elements().count();
+        }
+        let (mut commas, mut is_quoted) = (0, false);
+        for byte in inner {
+            is_quoted ^= *byte == b'"';
+            commas += usize::from((*byte == b',') & !is_quoted);
+        }
+        commas + usize::from(inner.trim_ascii_start().len() > 1)
+    }
+
     /// The keys of an object, in quotes, and their values; none of other values.
     pub(crate) fn members(self) -> Members<'a> {
         let next = if self.kind() == Kind::Object { self.start + 1 } else { self.end };
@@ -272,6 +286,13 @@ mod tests {
         for (empty, kind) in [("[]", Kind::Array), ("{ }", Kind::Object), ("\"\"", Kind::String), ("0", Kind::Number)] {
             let value = Value::of(empty);
             assert_eq!((value.kind(), value.elements().count(), value.members().count()), (kind, 0, 0), "{empty}");
+        }
+    }
+
+    #[test]
+    fn elements_are_counted() {
+        for text in ["[]", "[ ]", "[1]", r#"[""]"#, r#" [1, "a,b" ,null] "#, r#"["\",", [1, 2], {"a": 1, "b": 2}]"#] {
+            assert_eq!(Value::of(text).count_elements(), Value::of(text).elements().count(), "{text}");
         }
     }
 
