@@ -1,15 +1,19 @@
 //! Functions of regular expressions with PostgreSQL's rules: `.` is any character, line breaks too, and of what replaces a match only
 //! `\1` to `\9`, `\&` and `\\` mean something.
 
+mod runs;
+
 use std::cell::RefCell;
+use std::ops::Range;
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::Int64Type;
-use regex::{CaptureLocations, Match, Regex, RegexBuilder};
+use regex::{CaptureLocations, Regex, RegexBuilder};
 use stoa_plan::functions::PatternFunction;
 
 use crate::arguments::{Arguments, Last, Texts};
 use crate::{Result, json, refused};
+use runs::{Place, Runs};
 
 pub(crate) fn evaluate(function: PatternFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
     match function {
@@ -29,31 +33,48 @@ struct Expression {
     regex: Regex,
     /// `g`: all matches are replaced.
     all: bool,
-    /// Where the groups of a match are.
-    places: CaptureLocations,
+    /// The same pattern, if it is simple.
+    runs: Option<Runs>,
+    /// Whether the last text had no match. The automaton finds that out faster than runs do.
+    missed: bool,
+    /// Where the groups of the last match are, and the room of the automaton for them.
+    places: Vec<Place>,
+    locations: CaptureLocations,
 }
 
 fn compile(pattern: &str, flags: &str) -> Result<Expression> {
-    let literal = flags.contains('q').then(|| regex::escape(pattern));
-    let mut builder = RegexBuilder::new(literal.as_deref().unwrap_or(pattern));
-    builder.dot_matches_new_line(true);
-    let mut all = false;
+    let (mut all, mut any_case, mut blanks) = (false, false, false);
+    let (mut dot_is_all, mut lines) = (true, false);
     for flag in flags.chars() {
         match flag {
             'g' => all = true,
-            'i' => _ = builder.case_insensitive(true),
-            'c' => _ = builder.case_insensitive(false),
-            's' => _ = builder.dot_matches_new_line(true).multi_line(false),
-            'n' | 'm' => _ = builder.dot_matches_new_line(false).multi_line(true),
-            'p' => _ = builder.dot_matches_new_line(false).multi_line(false),
-            'w' => _ = builder.dot_matches_new_line(true).multi_line(true),
-            'x' => _ = builder.ignore_whitespace(true),
+            'i' | 'c' => any_case = flag == 'i',
+            's' => (dot_is_all, lines) = (true, false),
+            'n' | 'm' => (dot_is_all, lines) = (false, true),
+            'p' => (dot_is_all, lines) = (false, false),
+            'w' => (dot_is_all, lines) = (true, true),
+            'x' => blanks = true,
             'q' => {}
             other => return refused(format!("there is no flag '{other}' of regular expressions")),
         }
     }
+    let literal = flags.contains('q').then(|| regex::escape(pattern));
+    let mut builder = RegexBuilder::new(literal.as_deref().unwrap_or(pattern));
+    builder.case_insensitive(any_case).dot_matches_new_line(dot_is_all).multi_line(lines).ignore_whitespace(blanks);
+    let mut parser = regex_syntax::ParserBuilder::new();
+    parser.case_insensitive(any_case).dot_matches_new_line(dot_is_all).multi_line(lines).ignore_whitespace(blanks);
     match builder.build() {
-        Ok(regex) => Ok(Expression { places: regex.capture_locations(), regex, all }),
+        Ok(regex) => {
+            let runs = literal.is_none().then(|| Runs::new(&parser.build().parse(pattern).ok()?)).flatten();
+            Ok(Expression {
+                runs,
+                missed: false,
+                places: vec![[None; 2]; regex.captures_len()],
+                locations: regex.capture_locations(),
+                regex,
+                all,
+            })
+        }
         Err(error) => {
             // The last line is the message, the others show the position.
             let text = error.to_string();
@@ -132,9 +153,12 @@ impl Drop for Expressions<'_> {
 fn groups(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (texts, mut expressions) = (arguments.texts(0), Expressions::new(arguments, 2));
     arguments.write_some_texts(|row, out| {
-        let Some(found) = expressions.at(row)?.regex.captures(texts.at(row)) else { return Ok(false) };
-        let first = usize::from(found.len() > 1);
-        json::write_array(found.iter().skip(first).map(|group| group.map(|part| part.as_str())), out);
+        let (expression, text) = (expressions.at(row)?, texts.at(row));
+        if !expression.find(text, 0, true) {
+            return Ok(false);
+        }
+        let groups = expression.places.len();
+        json::write_array((usize::from(groups > 1)..groups).map(|group| expression.group(text, group)), out);
         Ok(true)
     })
 }
@@ -180,37 +204,75 @@ fn parts(replacement: &str) -> Vec<Part<'_>> {
 }
 
 impl Expression {
+    /// Whether a text has a match from a byte on. Its place is kept, with those of its `groups` if they are asked for.
+    fn find(&mut self, text: &str, from: usize, groups: bool) -> bool {
+        let groups = groups && self.places.len() > 1;
+        let runs = self.runs.as_ref().filter(|runs| groups || runs.has_start());
+        if from == 0 && self.missed && !self.regex.is_match(text) {
+            return false;
+        }
+        if let Some(found) = runs.and_then(|runs| runs.find(text, from, &mut self.places)) {
+            self.missed = if from == 0 { !found } else { self.missed };
+            return found;
+        }
+        if !groups {
+            // A match alone is found several times as fast as its groups are.
+            let found = self.regex.find_at(text, from);
+            self.places[0] = [found.map(|found| found.start()), found.map(|found| found.end())];
+            return found.is_some();
+        }
+        let found = self.regex.captures_read_at(&mut self.locations, text, from).is_some();
+        for (group, place) in self.places.iter_mut().enumerate() {
+            *place = self.locations.get(group).map_or([None; 2], |(start, end)| [Some(start), Some(end)]);
+        }
+        found
+    }
+
+    /// Goes on to the next match of a text, behind the one that ended at `end`, and gives where it is. An empty match does not count right
+    /// behind another one.
+    fn next(&mut self, text: &str, end: Option<usize>, groups: bool) -> Option<Range<usize>> {
+        let from = end.unwrap_or(0);
+        let found = self.find(text, from, groups).then(|| self.place(0))??;
+        if found.is_empty() && Some(found.end) == end {
+            let behind = from + text[from..].chars().next()?.len_utf8();
+            return self.find(text, behind, groups).then(|| self.place(0))?;
+        }
+        Some(found)
+    }
+
+    /// Where a group of a text's `nth` match is, counted from 1.
+    fn nth(&mut self, text: &str, nth: usize, group: usize) -> Option<Range<usize>> {
+        (0..nth).try_fold(None, |end, _| Some(Some(self.next(text, end, group > 0)?.end)))?;
+        self.place(group)
+    }
+
+    fn place(&self, group: usize) -> Option<Range<usize>> {
+        let [start, end] = *self.places.get(group)?;
+        Some(start?..end?)
+    }
+
+    /// What a group of the last match has of its text.
+    fn group<'t>(&self, text: &'t str, group: usize) -> Option<&'t str> {
+        Some(&text[self.place(group)?])
+    }
+
     /// Appends a text with its first match replaced, or all.
     fn replace(&mut self, text: &str, parts: &[Part<'_>], out: &mut String) {
         let has_groups = parts.iter().any(|part| matches!(part, Part::Group(1..)));
-        let mut end = 0;
-        let mut replace = |found: Match<'_>, places: &CaptureLocations| {
-            out.push_str(&text[std::mem::replace(&mut end, found.end())..found.start()]);
-            let group =
-                |group| if group == 0 { found.as_str() } else { places.get(group).map_or("", |(from, to)| &text[from..to]) };
-            put(parts, group, out);
-        };
-        if has_groups && !self.all {
-            self.regex.captures_read(&mut self.places, text).into_iter().for_each(|found| replace(found, &self.places));
-        } else {
-            // A match alone is found several times as fast as its groups are.
-            for found in self.regex.find_iter(text).take(if self.all { usize::MAX } else { 1 }) {
-                if has_groups {
-                    self.regex.captures_read_at(&mut self.places, text, found.start());
-                }
-                replace(found, &self.places);
+        let mut end = None;
+        while let Some(found) = self.next(text, end, has_groups) {
+            out.push_str(&text[end.replace(found.end).unwrap_or(0)..found.start]);
+            for part in parts {
+                out.push_str(match part {
+                    Part::Text(text) => text,
+                    Part::Group(number) => self.group(text, *number).unwrap_or_default(),
+                });
+            }
+            if !self.all {
+                break;
             }
         }
-        out.push_str(&text[end..]);
-    }
-}
-
-fn put<'a>(parts: &[Part<'_>], group: impl Fn(usize) -> &'a str, out: &mut String) {
-    for part in parts {
-        out.push_str(match part {
-            Part::Text(text) => text,
-            Part::Group(number) => group(*number),
-        });
+        out.push_str(&text[end.unwrap_or(0)..]);
     }
 }
 
@@ -244,9 +306,8 @@ fn substring(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let text = texts.at(row);
         let from = place(text, number(arguments, 2, row, 1, 1)?);
         let (nth, group) = (number(arguments, 3, row, 1, 1)?, number(arguments, 5, row, 0, 0)?);
-        let found = expressions.at(row)?.regex.captures_iter(&text[from..]).nth(nth - 1).and_then(|captures| captures.get(group));
-        found.iter().for_each(|found| out.push_str(found.as_str()));
-        Ok(found.is_some())
+        let found = expressions.at(row)?.nth(&text[from..], nth, group);
+        Ok(found.map(|found| out.push_str(&text[from..][found])).is_some())
     })
 }
 
@@ -254,12 +315,8 @@ fn extract(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (texts, mut expressions) = (arguments.texts(0), Expressions::new(arguments, 3));
     arguments.write_texts(|row, out| {
         let group = number(arguments, 2, row, 0, 0)?;
-        let Expression { regex, places, .. } = expressions.at(row)?;
-        if regex.captures_read(places, texts.at(row)).is_some()
-            && let Some((start, end)) = places.get(group)
-        {
-            out.push_str(&texts.at(row)[start..end]);
-        }
+        let text = texts.at(row);
+        out.push_str(expressions.at(row)?.nth(text, 1, group).map_or("", |found| &text[found]));
         Ok(())
     })
 }
@@ -269,8 +326,12 @@ fn all(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (texts, mut expressions) = (arguments.texts(0), Expressions::new(arguments, 3));
     arguments.write_texts(|row, out| {
         let group = number(arguments, 2, row, 0, 0)?;
-        let found = expressions.at(row)?.regex.captures_iter(texts.at(row));
-        json::write_array(found.map(|captures| captures.get(group).map(|part| part.as_str())), out);
+        let (expression, text, mut end) = (expressions.at(row)?, texts.at(row), None);
+        let found = std::iter::from_fn(|| {
+            end = Some(expression.next(text, end, group > 0)?.end);
+            Some(expression.group(text, group))
+        });
+        json::write_array(found, out);
         Ok(())
     })
 }
@@ -283,8 +344,8 @@ fn instr(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let from = place(text, number(arguments, 2, row, 1, 1)?);
         let (nth, end) = (number(arguments, 3, row, 1, 1)?, number(arguments, 4, row, 0, 0)?);
         let group = number(arguments, 6, row, 0, 0)?;
-        let found = expressions.at(row)?.regex.captures_iter(&text[from..]).nth(nth - 1).and_then(|captures| captures.get(group));
-        let at = found.map(|found| from + if end == 0 { found.start() } else { found.end() });
+        let found = expressions.at(row)?.nth(&text[from..], nth, group);
+        let at = found.map(|found| from + if end == 0 { found.start } else { found.end });
         Ok(at.map_or(0, |at| text[..at].chars().count() as i64 + 1))
     })
 }
@@ -292,6 +353,17 @@ fn instr(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn matches_follow_each_other_as_in_the_library() {
+        for pattern in ["(a*)", "()", "(a|)", "(b)?", "(^)", "($)", r"(\b)", "(é*)"] {
+            for text in ["", "a", "baab", "aébaa a", "bb"] {
+                let (mut expression, mut out) = (compile(pattern, "g").unwrap(), String::new());
+                expression.replace(text, &parts(r"<\1>"), &mut out);
+                assert_eq!(out, expression.regex.replace_all(text, "<$1>"), "{pattern} in {text}");
+            }
+        }
+    }
 
     #[test]
     fn replacements_know_groups_and_backslashes() {

@@ -1,0 +1,341 @@
+//! The groups of simple patterns, by backtracking over runs of characters: `([^/]+)` is one search for a slash and `.*$` no work at all,
+//! where an automaton that tracks groups takes a step for each byte.
+//!
+//! It is for ASCII texts and for patterns that repeat single characters alone. It gives up after work that is linear in the text, so that
+//! the automaton still bounds the time.
+
+use memchr::memmem::Finder;
+use regex_syntax::hir::{Class, Hir, HirKind, Look, Repetition};
+
+/// Longer programs are not made; this also bounds the depth of the recursion.
+const MOST_STEPS: usize = 96;
+/// Steps that may be taken for each byte of a text.
+const WORK_A_BYTE: usize = 4;
+
+/// Where a group begins and ends.
+pub(super) type Place = [Option<usize>; 2];
+
+/// A compiled pattern.
+pub(super) struct Runs {
+    steps: Vec<Step>,
+    start: Start,
+}
+
+/// Where a match may begin.
+enum Start {
+    Beginning,
+    At(Box<Finder<'static>>),
+    With(Box<Characters>),
+    Anywhere,
+}
+
+enum Step {
+    Literal(Box<[u8]>),
+    Run {
+        of: Box<Characters>,
+        least: usize,
+        most: usize,
+        tries: Tries,
+    },
+    /// Goes on with the first, and with the second if that fails.
+    Either(usize, usize),
+    Jump(usize),
+    /// A group, and which of its ends.
+    Mark(usize, usize),
+    Beginning,
+    End,
+}
+
+/// Which lengths of a run are tried.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tries {
+    LongestFirst,
+    ShortestFirst,
+    /// What follows could not match behind a shorter one.
+    Longest,
+}
+
+#[derive(Clone)]
+enum Characters {
+    All,
+    But(u8),
+    Some([bool; 128]),
+}
+
+impl Characters {
+    fn of(hir: &Hir) -> Option<Characters> {
+        let ranges: Vec<(u32, u32)> = match hir.kind() {
+            HirKind::Class(Class::Unicode(class)) => {
+                class.iter().map(|range| (range.start().into(), range.end().into())).collect()
+            }
+            HirKind::Literal(literal) if literal.0.len() == 1 => vec![(literal.0[0].into(), literal.0[0].into())],
+            _ => return None,
+        };
+        let has: [bool; 128] =
+            std::array::from_fn(|byte| ranges.iter().any(|(low, high)| (*low..=*high).contains(&(byte as u32))));
+        Some(match (0..128u8).filter(|byte| !has[usize::from(*byte)]).collect::<Vec<_>>()[..] {
+            [] => Characters::All,
+            [byte] => Characters::But(byte),
+            _ => Characters::Some(has),
+        })
+    }
+
+    /// How many bytes at the start of an ASCII text are (`wanted`) or are not among them.
+    fn run(&self, text: &[u8], wanted: bool) -> usize {
+        let end = match self {
+            Characters::All => (!wanted).then_some(0),
+            Characters::But(byte) if wanted => memchr::memchr(*byte, text),
+            Characters::But(byte) => text.iter().position(|other| other != byte),
+            Characters::Some(has) => text.iter().position(|byte| has[usize::from(byte & 127)] != wanted),
+        };
+        end.unwrap_or(text.len())
+    }
+}
+
+/// Appends the steps of a pattern; `None` if it is not simple.
+fn compile(hir: &Hir, steps: &mut Vec<Step>) -> Option<()> {
+    match hir.kind() {
+        HirKind::Empty => {}
+        HirKind::Literal(literal) => steps.push(Step::Literal(literal.0.clone())),
+        HirKind::Class(_) => steps.push(Step::Run { of: Characters::of(hir)?.into(), least: 1, most: 1, tries: Tries::Longest }),
+        HirKind::Look(Look::Start) => steps.push(Step::Beginning),
+        HirKind::Look(Look::End) => steps.push(Step::End),
+        HirKind::Look(_) => return None,
+        HirKind::Repetition(repetition) => repeat(repetition, steps)?,
+        HirKind::Capture(group) => {
+            steps.push(Step::Mark(group.index as usize, 0));
+            compile(&group.sub, steps)?;
+            steps.push(Step::Mark(group.index as usize, 1));
+        }
+        HirKind::Concat(parts) => parts.iter().try_for_each(|part| compile(part, steps))?,
+        HirKind::Alternation(choices) => {
+            let (last, others) = choices.split_last()?;
+            let mut jumps = vec![];
+            for choice in others {
+                let either = steps.len();
+                steps.push(Step::End);
+                compile(choice, steps)?;
+                jumps.push(steps.len());
+                steps.push(Step::End);
+                steps[either] = Step::Either(either + 1, steps.len());
+            }
+            compile(last, steps)?;
+            jumps.into_iter().for_each(|jump| steps[jump] = Step::Jump(steps.len()));
+        }
+    }
+    (steps.len() <= MOST_STEPS).then_some(())
+}
+
+fn repeat(repetition: &Repetition, steps: &mut Vec<Step>) -> Option<()> {
+    let Repetition { min, max, greedy, sub } = repetition;
+    if let Some(of) = Characters::of(sub) {
+        let most = max.map_or(usize::MAX, |max| max as usize);
+        let tries = if *greedy { Tries::LongestFirst } else { Tries::ShortestFirst };
+        steps.push(Step::Run { of: of.into(), least: *min as usize, most, tries });
+        return Some(());
+    }
+    let either = ((*min, *max) == (0, Some(1))).then_some(steps.len())?;
+    steps.push(Step::End);
+    compile(sub, steps)?;
+    steps[either] = if *greedy { Step::Either(either + 1, steps.len()) } else { Step::Either(steps.len(), either + 1) };
+    Some(())
+}
+
+/// The first step that looks at the text or decides.
+fn first(steps: &[Step]) -> Option<&Step> {
+    steps.iter().find(|step| !matches!(step, Step::Mark(..)))
+}
+
+/// Whether the steps behind a run can only match where it ends.
+fn ends_run(of: &Characters, behind: &[Step]) -> bool {
+    match first(behind) {
+        None | Some(Step::End) => true,
+        Some(Step::Literal(literal)) => of.run(&literal[..1], true) == 0,
+        Some(Step::Run { of: next, least: 1.., .. }) => (0..128).all(|byte| of.run(&[byte], true) + next.run(&[byte], true) < 2),
+        Some(_) => false,
+    }
+}
+
+impl Runs {
+    /// `None` if the pattern is not simple.
+    pub(super) fn new(hir: &Hir) -> Option<Runs> {
+        let mut steps = vec![];
+        compile(hir, &mut steps)?;
+        for at in 0..steps.len() {
+            if let [Step::Run { of, tries: tries @ Tries::LongestFirst, .. }, behind @ ..] = &mut steps[at..]
+                && ends_run(of, behind)
+            {
+                *tries = Tries::Longest;
+            }
+        }
+        let start = match first(&steps) {
+            Some(Step::Beginning) => Start::Beginning,
+            Some(Step::Literal(literal)) => Start::At(Finder::new(literal).into_owned().into()),
+            Some(Step::Run { of, least: 1.., .. }) => Start::With(of.clone()),
+            _ => Start::Anywhere,
+        };
+        Some(Runs { steps, start })
+    }
+
+    /// The characters that a match begins with, if it may be any number of them.
+    fn first_run(&self) -> Option<&Characters> {
+        if let Some(Step::Run { of, most: usize::MAX, .. }) = first(&self.steps) { Some(of) } else { None }
+    }
+
+    /// Whether it knows where a match may begin, and so is faster than the automaton even where no groups are asked for.
+    pub(super) fn has_start(&self) -> bool {
+        !matches!(self.start, Start::Anywhere)
+    }
+
+    /// Whether a text has a match from a byte on, whose groups are in `places` then. `None`: the automaton has to decide.
+    pub(super) fn find(&self, text: &str, from: usize, places: &mut [Place]) -> Option<bool> {
+        // The rest of a long text is not looked through again for each of its matches.
+        if from > 0 && text.len() > LONG || !text.is_ascii() {
+            return None;
+        }
+        let (text, mut start) = (text.as_bytes(), from);
+        let mut search = Search { steps: &self.steps, text, places, work: WORK_A_BYTE * (text.len() - from) + MOST_STEPS };
+        while let Some(rest) = text.get(start..) {
+            let skipped = match &self.start {
+                Start::Beginning => (start == 0).then_some(0),
+                Start::At(literal) => literal.find(rest),
+                Start::With(characters) => Some(characters.run(rest, false)),
+                Start::Anywhere => Some(0),
+            };
+            let Some(skipped) = skipped else { break };
+            start += skipped;
+            if let Some(end) = search.from(0, start) {
+                places[0] = [Some(start), Some(end)];
+                return Some(true);
+            }
+            (search.work > 0).then_some(())?;
+            // A match that begins later in the first run would have one of the same ends of it.
+            start += self.first_run().map_or(1, |run| run.run(&text[start..], true).max(1));
+        }
+        Some(false)
+    }
+}
+
+/// Bytes from which on only the first match of a text is searched for here.
+const LONG: usize = 512;
+
+struct Search<'a> {
+    steps: &'a [Step],
+    text: &'a [u8],
+    places: &'a mut [Place],
+    /// What may still be done. Once it is 0, every step fails.
+    work: usize,
+}
+
+impl Search<'_> {
+    /// Where the match ends that goes on with a step at a byte.
+    fn from(&mut self, mut next: usize, mut at: usize) -> Option<usize> {
+        loop {
+            self.work = self.work.checked_sub(1)?;
+            let Some(step) = self.steps.get(next) else { return Some(at) };
+            let rest = &self.text[at..];
+            next += 1;
+            match step {
+                Step::Literal(literal) if literal.len() <= rest.len() && literal.iter().zip(rest).all(|(a, b)| a == b) => {
+                    at += literal.len();
+                }
+                Step::Beginning if at == 0 => {}
+                Step::End if rest.is_empty() => {}
+                Step::Literal(_) | Step::Beginning | Step::End => return None,
+                Step::Jump(to) => next = self.skip(next, *to),
+                Step::Either(first, second) => {
+                    let first = self.skip(next, *first);
+                    if let Some(found) = self.from(first, at) {
+                        return Some(found);
+                    }
+                    next = self.skip(next, *second);
+                }
+                Step::Mark(group, end) => self.places[*group][*end] = Some(at),
+                Step::Run { of, least, most, tries } => {
+                    let length = of.run(&rest[..rest.len().min(*most)], true);
+                    self.work = self.work.saturating_sub(if matches!(**of, Characters::All) { 0 } else { length });
+                    if *tries != Tries::Longest || length < *least {
+                        return self.after_run(next, at + least..at + length + 1, *tries == Tries::LongestFirst);
+                    }
+                    at += length;
+                }
+            }
+        }
+    }
+
+    /// Passes over some steps, whose groups have no part in the match: the step behind them.
+    fn skip(&mut self, from: usize, to: usize) -> usize {
+        for step in &self.steps[from..to] {
+            if let Step::Mark(group, end) = step {
+                self.places[*group][*end] = None;
+            }
+        }
+        to
+    }
+
+    /// Goes on at the first of the ends of a run from which there is a match.
+    fn after_run(&mut self, next: usize, mut ends: std::ops::Range<usize>, greedy: bool) -> Option<usize> {
+        while self.work > 0 {
+            let end = if greedy { ends.next_back() } else { ends.next() }?;
+            if let Some(found) = self.from(next, end) {
+                return Some(found);
+            }
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use regex::Regex;
+
+    use super::*;
+
+    /// The groups of the first match from a byte on, by runs if they decide, and by the automaton.
+    fn both(pattern: &str, text: &str, from: usize) -> Option<[Option<Vec<Place>>; 2]> {
+        let regex = Regex::new(pattern).ok()?;
+        let mut places = vec![[Some(99); 2]; regex.captures_len()];
+        let found = Runs::new(&regex_syntax::parse(pattern).ok()?)?.find(text, from, &mut places)?;
+        let place = |group: Option<regex::Match<'_>>| [group.map(|group| group.start()), group.map(|group| group.end())];
+        Some([found.then_some(places), regex.captures_at(text, from).map(|groups| groups.iter().map(place).collect())])
+    }
+
+    #[test]
+    fn everyday_patterns_are_decided() {
+        for (pattern, text) in [
+            (r"^https?://(?:www\.)?([^/]+)/.*$", "https://www.example.org/a/b?c=d"),
+            (r"status=(\d{3}) .*?took (\d+)ms", "GET /a status=404 and it took 12ms"),
+            (r"(\w+)@(\w+)\.(com|org)", "write to ann@example.org"),
+        ] {
+            let [own, automaton] = both(pattern, text, 0).unwrap();
+            assert!(own.is_some() && own == automaton, "{pattern}");
+        }
+    }
+
+    #[test]
+    fn much_backtracking_is_left_to_the_automaton() {
+        assert_eq!(both("(a*)(a*)(a*)b", &"a".repeat(10_000), 0), None);
+        assert_eq!(both("(.)", "é", 0), None);
+    }
+
+    fn pattern() -> impl Strategy<Value = String> {
+        let one = prop::sample::select(vec!["a", "b", "/", "ab", ".", "(?s:.)", "[^/]", "[ab]", r"\d", "(?i:B)", "é"]);
+        let times = prop::sample::select(vec!["", "", "*", "+", "?", "*?", "+?", "??", "{2}", "{1,2}"]);
+        let leaf = prop_oneof![8 => (one, times).prop_map(|(one, times)| [one, times].concat()), 1 => "[$^]"];
+        leaf.prop_recursive(3, 12, 4, |part| {
+            let parts = prop::collection::vec(part, 1..4);
+            (parts, prop::sample::select(vec!["", "", "|"]), prop::sample::select(vec!["", "", "?", "??"]))
+                .prop_map(|(parts, between, times)| format!("({}){times}", parts.join(between)))
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn groups_are_those_of_the_automaton(pattern in pattern(), texts in prop::collection::vec("[ab/1\n]{1,9}", 4), from in 0..2usize) {
+            for [own, automaton] in texts.iter().filter_map(|text| both(&pattern, text, from)) {
+                prop_assert_eq!(own, automaton);
+            }
+        }
+    }
+}
