@@ -10,13 +10,15 @@ use stoa_functions::masks::or_else;
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
-use crate::batch::columns::concat_arrays;
+use crate::batch::columns::{concat_arrays, own_bytes};
 use crate::{Error, Result};
 
 /// Entries of a dictionary go with its codes if a row in so many has one of its own.
 const ROWS_AN_ENTRY: usize = 2;
 /// The entries that rows use are not searched for among more.
 const MOST_ENTRIES_A_ROW: usize = 32;
+/// Larger dictionaries are not sent: rows can be cut into chunks, these cannot.
+const MOST_ENTRY_BYTES: usize = 4 << 20;
 
 /// Whether a column has the codes of a dictionary of strings.
 pub(crate) fn is_coded(array: &dyn Array) -> bool {
@@ -47,16 +49,23 @@ pub fn in_one_batch(batches: &[RecordBatch]) -> Result<RecordBatch> {
 /// # Errors
 /// Those of arrow.
 pub fn to_send(batch: &RecordBatch, codes: bool) -> Result<RecordBatch> {
-    let column = |column: &ArrayRef| match column.as_dictionary_opt::<UInt32Type>() {
-        None => Ok(column.clone()),
-        Some(coded) if codes && coded.values().len() * ROWS_AN_ENTRY <= coded.len() => Ok(column.clone()),
-        Some(coded) => match codes.then(|| used_entries(coded)).flatten() {
-            Some((keys, used)) => Ok(Arc::new(DictionaryArray::try_new(keys, take(coded.values(), &used, None)?)?) as ArrayRef),
-            None => canonical(column, DataType::Utf8),
-        },
+    let column = |column: &ArrayRef| {
+        let Some(coded) = column.as_dictionary_opt::<UInt32Type>() else { return Ok(column.clone()) };
+        match if codes { with_few_entries(coded)? } else { None } {
+            Some(coded) if own_bytes(coded.values()) <= MOST_ENTRY_BYTES => Ok(Arc::new(coded) as ArrayRef),
+            _ => canonical(column, DataType::Utf8),
+        }
     };
     let columns = batch.columns().iter().map(column).collect::<Result<_>>()?;
     with_columns(batch.schema_ref(), columns, batch.num_rows())
+}
+
+/// The column with a dictionary that is small beside its rows, if there is one.
+fn with_few_entries(coded: &DictionaryArray<UInt32Type>) -> Result<Option<DictionaryArray<UInt32Type>>> {
+    if coded.values().len() * ROWS_AN_ENTRY <= coded.len() {
+        return Ok(Some(coded.clone()));
+    }
+    used_entries(coded).map(|(keys, used)| Ok(DictionaryArray::try_new(keys, take(coded.values(), &used, None)?)?)).transpose()
 }
 
 /// New codes, and the entries that they stand for; `None` if the rows do not repeat these.
@@ -143,6 +152,13 @@ mod tests {
         let sent = to_send(&batch, true).unwrap();
         assert_eq!((sent.column(0).as_any_dictionary().values().len(), strings(&sent)), (10, strings(&batch)));
         assert!(repeats_entries(sent.columns().iter()) && !repeats_entries(batch.columns().iter()));
+    }
+
+    #[test]
+    fn long_entries_are_sent_with_their_rows() {
+        let long: ArrayRef =
+            Arc::new(StringViewArray::from_iter_values(["a", "b"].map(|letter| letter.repeat(MOST_ENTRY_BYTES))));
+        assert!(!is_coded(to_send(&coded(100, &long), true).unwrap().column(0)));
     }
 
     #[test]
