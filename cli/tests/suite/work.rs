@@ -49,6 +49,45 @@ fn rows_that_calls_keep_are_merged_by_parts_of_the_groups() {
 }
 
 #[test]
+fn few_groups_of_many_rows_are_joined_to_texts_by_parts() {
+    let groups = "SELECT id % 400 AS g, string_agg(CAST(id % 400 AS TEXT), '') AS texts, count(*) AS n FROM t GROUP BY g";
+    let right = "n = 1000 AND texts = repeat(CAST(g AS TEXT), 1000)";
+    assert_eq!(place().csv(&format!("SELECT count(*) AS n FROM ({groups}) g WHERE {right}")), "n\n400\n");
+}
+
+#[test]
+fn rows_in_the_order_of_their_keys_are_grouped_without_a_table() {
+    let place = place();
+    // Groups reach across morsels, and the keys go back once.
+    let groups = "SELECT (id + 99999) % 399999 / 3 AS g, count(*) AS n, sum((id + 99999) % 399999) AS s FROM t WHERE id < 399999 GROUP BY g";
+    let query = format!("SELECT count(*) AS groups, count(*) FILTER (WHERE n = 3 AND s = 9 * g + 3) AS good FROM ({groups}) g");
+    assert_eq!(place.csv(&query), "groups,good\n133333,133333\n");
+    let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
+    assert!(plan.contains("keys in ascending order"), "{plan}");
+}
+
+#[test]
+fn joins_by_a_distance_look_at_a_range_of_rows() {
+    let place = Place::new();
+    let columns =
+        "i, i * 0.5e0 AS f, DATE '2000-01-01' + CAST(i AS INT) AS d, TIMESTAMP '2000-01-01' + i * INTERVAL '1 minute' AS at";
+    place.csv(&format!("CREATE TABLE t AS SELECT {columns} FROM range(1000) s (i)"));
+    for near in [
+        "abs(a.i - b.i) < 2",
+        "abs(a.f - b.f) <= 0.5",
+        "a.d - b.d BETWEEN -1 AND 1",
+        "abs(date_diff('day', a.d, b.d)) <= 1",
+        "a.at - b.at BETWEEN INTERVAL '-1 minute' AND INTERVAL '1 minute'",
+        "abs(extract(epoch FROM a.at - b.at)) / 60 < 2",
+    ] {
+        let query = format!("SELECT count(*) AS n FROM t a JOIN t b ON {near}");
+        assert_eq!(place.csv(&query), "n\n2998\n", "{near}");
+        let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
+        assert!(plan.contains("in the order of a value"), "{plan}");
+    }
+}
+
+#[test]
 fn the_sets_of_a_cube_are_made_of_groups_and_not_of_rows() {
     let place = Place::new();
     // 100,000 groups in the finest set, which all come before any has a second row.
