@@ -115,7 +115,8 @@ fn interleave(codes: &[&[u64]], mut runs: Vec<Run>) -> Option<Vec<Vec<Run>>> {
     while let Some(Reverse((first, at))) = heads.pop() {
         let (limit, run) = (heads.peek().map_or(u64::MAX, |Reverse((code, _))| *code), &mut runs[at]);
         let rest = &codes[run.state][run.groups.clone()];
-        let length = rest[..rest.len().min(PART_GROUPS)].partition_point(|code| *code <= limit);
+        // A code that two runs have is a piece of its own, so that a part can end before it.
+        let length = rest[..rest.len().min(PART_GROUPS)].partition_point(|code| *code < limit).max(1);
         if groups >= PART_GROUPS && first != last {
             parts.push(vec![]);
             groups = 0;
