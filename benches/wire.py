@@ -4,11 +4,12 @@
 usage: wire.py --work FOLDER [--stoa target/release/stoa] [--runs 3]
 
 Both servers are started on loopback, and share the machine with the client, wire.c. They take turns, and the best run counts.
-Needs MariaDB's server and the headers of its client library; pip install PyMySQL pyarrow adbc-driver-flightsql
+Needs MariaDB's server and the headers of its client library; pip install PyMySQL mysqlclient pyarrow adbc-driver-flightsql
 """
 
 import argparse
 import contextlib
+import gc
 import getpass
 import importlib
 import pathlib
@@ -50,13 +51,28 @@ def served(command: list[str], port: int) -> Iterator[Any]:
 
 
 def by_flight(port: int, rows: int) -> float:
-    """Seconds for all rows."""
+    """Seconds until Python has all rows, as columns."""
     flight = importlib.import_module("adbc_driver_flightsql.dbapi")
     with flight.connect(f"grpc://127.0.0.1:{port}", autocommit=True) as connection, connection.cursor() as cursor:
         began = time.perf_counter()
         cursor.execute("SELECT id, amount, name FROM t")
-        assert sum(batch.num_rows for batch in cursor.fetch_record_batch()) == rows
+        assert cursor.fetch_arrow_table().num_rows == rows
         return time.perf_counter() - began
+
+
+def by_mysqlclient(port: int, rows: int) -> float:
+    """Seconds until Python has all rows, as tuples, from the driver over MariaDB's library in C."""
+    with importlib.import_module("MySQLdb").connect(host="127.0.0.1", port=port, user="root", database="stoa") as connection:
+        cursor = connection.cursor()
+        # The collector would visit the tuples again and again.
+        gc.disable()
+        began = time.perf_counter()
+        cursor.execute("SELECT id, amount, name FROM t")
+        found = len(cursor.fetchall())
+        seconds = time.perf_counter() - began
+        gc.enable()
+        assert found == rows
+        return seconds
 
 
 def main() -> None:
@@ -84,8 +100,9 @@ def main() -> None:
             runs = [[client(port, ROWS, clients) for port in (ours, theirs)] for _ in range(args.runs)]
             print(f"{name}: Stoa {best(run[0] for run in runs):g}, MariaDB {best(run[1] for run in runs):g}", flush=True)
         our_cursor.execute(f"{FILL} generate_series({ROWS + 1}, {10 * ROWS}) s (seq)")
-        runs = [[client(ours, 10 * ROWS, 0), by_flight(flight, 10 * ROWS)] for _ in range(args.runs)]
-        print(f"seconds for ten million rows: MySQL port {min(run[0] for run in runs):.2f}, Flight SQL {min(run[1] for run in runs):.2f}")
+        runs = [[client(ours, 10 * ROWS, 0), by_mysqlclient(ours, 10 * ROWS), by_flight(flight, 10 * ROWS)] for _ in range(args.runs)]
+        to_c, to_python, by_arrow = map(min, zip(*runs, strict=True))
+        print(f"seconds for ten million rows: MySQL port {to_c:.2f} to C, {to_python:.2f} to Python; Flight SQL {by_arrow:.2f} to Python")
 
 
 if __name__ == "__main__":

@@ -83,7 +83,7 @@ pub fn fold<T: Copy, O>(values: &[T], start: O, function: impl Fn(O, T) -> O) ->
 }
 
 /// The smallest and the largest value.
-pub fn extremes(values: &[i64]) -> Option<(i64, i64)> {
+pub fn extremes<T: Copy + Ord>(values: &[T]) -> Option<(T, T)> {
     let first = *values.first()?;
     Some(fold(values, (first, first), |(low, high), value| (low.min(value), high.max(value))))
 }

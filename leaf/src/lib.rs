@@ -15,9 +15,11 @@
 mod backup;
 mod catalog_backup;
 mod databases;
+mod destination;
 mod files;
 mod listing;
 mod load;
+mod outbox;
 mod partition;
 mod query;
 mod received;
@@ -25,7 +27,6 @@ mod replication;
 mod routes;
 mod runner;
 mod tables;
-mod together;
 mod transaction;
 mod whole;
 

@@ -1,8 +1,11 @@
-//! Rows of other fragments on their way into a query.
+//! Rows of other fragments on their way into a query. Chunks are decoded by the workers of the first fragment that reads them.
 
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use parking_lot::Mutex;
+use rayon::ThreadPool;
+use rayon::prelude::*;
 use stoa_exec::{Reservation, row_bytes};
 use stoa_rpc::ipc::read_chunk;
 use stoa_rpc::leaf::Delivery;
@@ -14,22 +17,33 @@ use crate::query::Query;
 pub(crate) struct Incoming {
     query: Arc<Query>,
     number: u32,
-    batches: Vec<RecordBatch>,
+    rows: Rows,
     reservation: Reservation,
+}
+
+#[derive(Default)]
+struct Rows {
+    batches: Vec<RecordBatch>,
+    /// Those that are not decoded yet.
+    chunks: Vec<Vec<u8>>,
+}
+
+/// All rows of one sender, and the memory that they hold.
+pub(crate) struct Arrived {
+    rows: Mutex<Result<Rows>>,
+    _reservation: Reservation,
 }
 
 impl Incoming {
     pub fn new(query: Arc<Query>, number: u32) -> Incoming {
         let reservation = query.memory().reserve("rows from other leaves");
-        Incoming { query, number, batches: vec![], reservation }
+        Incoming { query, number, rows: Rows::default(), reservation }
     }
 
     /// Takes rows that are here already.
     pub fn take(&mut self, batches: &[RecordBatch]) -> Result<()> {
-        for batch in batches {
-            self.reservation.grow(row_bytes(batch))?;
-            self.batches.push(batch.clone());
-        }
+        self.reservation.grow(batches.iter().map(row_bytes).sum())?;
+        self.rows.batches.extend_from_slice(batches);
         Ok(())
     }
 }
@@ -39,15 +53,34 @@ impl ChunkSink for Incoming {
         if self.query.is_cancelled() {
             return Err(Failure::cancelled());
         }
-        let (_, batches) = read_chunk(chunk)?;
-        self.take(&batches)
+        self.reservation.grow(chunk.len())?;
+        self.rows.chunks.push(chunk);
+        Ok(())
     }
 }
 
 impl Delivery for Incoming {
     fn finish(&mut self) -> Result<()> {
-        let reservation = std::mem::replace(&mut self.reservation, self.query.memory().reserve("rows from other leaves"));
-        self.query.received(self.number, std::mem::take(&mut self.batches), reservation);
+        let _reservation = std::mem::replace(&mut self.reservation, self.query.memory().reserve("rows from other leaves"));
+        self.query.received(self.number, Arrived { rows: Mutex::new(Ok(std::mem::take(&mut self.rows))), _reservation });
         Ok(())
+    }
+}
+
+impl Arrived {
+    /// The rows in the order in which they were sent. Damaged chunks are an error for every fragment that reads them.
+    pub fn batches(&self, pool: &ThreadPool) -> Result<Vec<RecordBatch>> {
+        let mut rows = self.rows.lock();
+        let chunks = std::mem::take(&mut rows.as_mut().map_err(|failure| failure.clone())?.chunks);
+        let read = |chunk: Vec<u8>| Ok(read_chunk(chunk)?.1);
+        let decoded: Result<Vec<Vec<RecordBatch>>> = if chunks.len() > 1 {
+            pool.install(|| chunks.into_par_iter().map(read).collect())
+        } else {
+            chunks.into_iter().map(read).collect()
+        };
+        let decoded = decoded.inspect_err(|failure| *rows = Err(failure.clone()))?;
+        let all = &mut rows.as_mut().map_err(|failure| failure.clone())?.batches;
+        all.extend(decoded.into_iter().flatten());
+        Ok(all.clone())
     }
 }

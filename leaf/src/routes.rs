@@ -1,50 +1,36 @@
 //! Which leaf each row of a shuffle goes to.
 
-use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
-use arrow::compute::take_record_batch;
+use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{partition_of, shard_hashes};
-use stoa_exec::batch::codes::in_one_batch;
+use stoa_exec::batch::codes::{in_one_batch, rows_by_part};
 use stoa_rpc::{Failure, FailureKind, Result};
 
 /// From a row's keys to its leaf, by the partition that their hash has.
 pub(crate) struct Routes {
     keys: Vec<usize>,
     /// By partition.
-    owners: Vec<usize>,
-    leaves: usize,
+    owners: Vec<u32>,
+    leaves: u32,
 }
 
 impl Routes {
     /// Routes by the columns at these positions.
     pub fn new(keys: &[u32], owners: &[u32], leaves: usize) -> Result<Routes> {
-        let (keys, owners): (Vec<usize>, Vec<usize>) =
-            (keys.iter().map(|key| *key as usize).collect(), owners.iter().map(|owner| *owner as usize).collect());
+        let (keys, leaves): (Vec<usize>, u32) = (keys.iter().map(|key| *key as usize).collect(), leaves as u32);
         if keys.is_empty() || owners.is_empty() || owners.iter().any(|owner| *owner >= leaves) {
             return Err(malformed("it has no keys, or leads to a leaf that is not there"));
         }
-        Ok(Routes { keys, owners, leaves })
+        Ok(Routes { keys, owners: owners.to_vec(), leaves })
     }
 
     /// The rows of some batches for each leaf.
-    pub fn split(&self, batches: &[RecordBatch]) -> Result<Vec<Vec<RecordBatch>>> {
-        if batches.is_empty() {
-            return Ok(vec![vec![]; self.leaves]);
-        }
+    pub fn split(&self, batches: &[RecordBatch]) -> Result<Vec<RecordBatch>> {
         let all = in_one_batch(batches)?;
         let key = |key: &usize| all.columns().get(*key).cloned().ok_or_else(|| malformed("it is by a column that is not there"));
         let keys: Vec<ArrayRef> = self.keys.iter().map(key).collect::<Result<_>>()?;
-        let about = all.num_rows() / self.leaves * 5 / 4;
-        let mut rows_of: Vec<Vec<u32>> = (0..self.leaves).map(|_| Vec::with_capacity(about)).collect();
-        for (row, hash) in (0u32..).zip(shard_hashes(&keys)) {
-            rows_of[self.owners[partition_of(hash, self.owners.len())]].push(row);
-        }
-        let part = |rows: Vec<u32>| {
-            if rows.is_empty() {
-                return Ok(vec![]);
-            }
-            Ok(vec![take_record_batch(&all, &UInt32Array::from(rows)).map_err(|e| malformed(&e))?])
-        };
-        rows_of.into_iter().map(part).collect()
+        let owners = &self.owners[..];
+        let leaves: Vec<u32> = shard_hashes(&keys).iter().map(|hash| owners[partition_of(*hash, owners.len())]).collect();
+        Ok(rows_by_part(&all, &leaves, self.leaves)?)
     }
 }
 
@@ -75,7 +61,7 @@ mod tests {
             let mut leaf_of = [None; 10];
             let mut rows = 0;
             for (leaf, part) in parts.iter().enumerate() {
-                for key in part.iter().flat_map(|b| b.column(0).as_primitive::<Int64Type>().values()) {
+                for key in part.column(0).as_primitive::<Int64Type>().values() {
                     assert_eq!(*leaf_of[*key as usize].get_or_insert(leaf), leaf);
                     rows += 1;
                 }

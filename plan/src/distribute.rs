@@ -13,6 +13,7 @@
 //! - No row of a result is made by two fragments: a join that emits unmatched or marked rows of its build side never has that side
 //!   broadcast or replicated under a partitioned probe side.
 
+mod aggregates;
 mod databases;
 mod files;
 pub(crate) mod joins;
@@ -22,10 +23,8 @@ mod sums;
 mod tests;
 mod windows;
 
-use crate::{
-    Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan, Query,
-    ROW_ADDRESS, Scan, SortKey,
-};
+use crate::{Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey};
+use aggregates::{Reader, place_aggregate};
 
 /// Where the rows of a node are.
 #[derive(Clone, Debug, PartialEq)]
@@ -77,16 +76,6 @@ impl Net {
     /// One process: exchanges move nothing.
     pub const ONE: Net = Net { leaves: 1, always_shuffle: false };
 }
-
-/// Groups that are merged on the leaves rather than where the query was asked, if there are more.
-const MANY_GROUPS: f64 = 200_000.0;
-/// The same of groups that are joined on the leaves.
-const MANY_JOINED_GROUPS: f64 = 20_000.0;
-/// Groups by rows, if there are that many, from which on rows are sent rather than the states of groups that each leaf makes of its own.
-const MOSTLY_NEW: f64 = 0.3;
-/// The same of rows whose values the states of groups keep, all or those that differ, if there are enough groups to have all leaves make some.
-const MANY_VALUES: f64 = 50_000.0;
-const ENOUGH_GROUPS: f64 = 100.0;
 
 /// Adds exchanges, splits aggregates into phases, numbers the nodes.
 #[must_use]
@@ -263,7 +252,7 @@ fn place(plan: Plan, net: Net) -> (Plan, Place) {
             (again(Node::Project { input: Box::new(input), exprs }), place)
         }
         Node::Join(join) => joins::place_join(id, rows, *join, net),
-        Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, (rows, MANY_GROUPS), net),
+        Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, rows, Reader::Other, net),
         Node::Sort { input, keys, fetch, skip } => {
             let (input, place) = place(*input, net);
             let below = |input, fetch| Node::Sort { input, keys: keys.clone(), fetch, skip: 0 };
@@ -338,61 +327,14 @@ pub fn sorted_below<'a>(input: &'a Plan, keys: &[SortKey]) -> Option<&'a Plan> {
     (own == keys).then_some(below)
 }
 
-/// An input of a join.
-fn place_input(plan: Plan, net: Net) -> (Plan, Place) {
+/// As [`place`], of the input of a reader on which it depends where groups are best merged.
+fn place_for(plan: Plan, reader: Reader<'_>, net: Net) -> (Plan, Place) {
     let Plan { id, rows, node } = plan;
     let again = |node| Plan { id, rows, node };
     match node {
-        Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, (rows, MANY_JOINED_GROUPS), net),
+        Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, rows, reader, net),
         node => place(again(node), net),
     }
-}
-
-/// Of so many groups, which are merged on the leaves if there are more than the second number.
-fn place_aggregate(
-    again: impl Fn(Node) -> Plan,
-    mut aggregate: Aggregate,
-    (groups, most): (f64, f64),
-    net: Net,
-) -> (Plan, Place) {
-    let (input, place) = place(aggregate.input.take(), net);
-    let whole = aggregate.phase == Phase::Local || has_whole_groups(&aggregate, &place);
-    let phase = if aggregate.phase == Phase::Local { Phase::Single } else { aggregate.phase };
-    let Aggregate { keys, grouping_sets, grouping_id, calls, .. } = aggregate;
-    let build = |input, phase| {
-        let (keys, grouping_sets) = (keys.clone(), grouping_sets.clone());
-        let (grouping_id, calls) = (grouping_id.clone(), calls.clone());
-        again(Node::Aggregate(Box::new(Aggregate { input, keys, grouping_sets, grouping_id, calls, phase })))
-    };
-    if phase != Phase::Single || whole || !place.is_apart() {
-        let after = rename(&place, &|id| keys.iter().find(|(_, e)| e.as_column() == Some(id)).map(|(field, _)| field.id));
-        return (build(input, phase), after);
-    }
-    let routed = grouping_sets.is_empty() && !keys.is_empty() && keys.iter().all(|(field, _)| can_route(field.ty));
-    let by_keys = || Place::Spread(vec![keys.iter().map(|(field, _)| field.id).collect()]);
-    let any = |of: fn(&AggregateCall) -> bool| calls.iter().any(|(_, call)| of(call));
-    let many_values = input.rows > MANY_VALUES && groups > ENOUGH_GROUPS;
-    let few_meet = groups > MOSTLY_NEW * input.rows && (groups > most || net.always_shuffle);
-    if net.leaves > 1 && (few_meet || many_values && any(keeps_rows)) && routed && !awaits_filters(&input) {
-        let by = keys.iter().map(|(_, key)| key.clone()).collect();
-        return (build(exchange(input, ExchangeKind::Shuffle(by)), Phase::Single), by_keys());
-    }
-    let partial = build(input, Phase::Partial);
-    let many = net.leaves > 1 && (groups > most || many_values && any(|call| call.distinct || keeps_rows(call)));
-    let many = net.always_shuffle || (many && !awaits_filters(&partial));
-    if many && routed {
-        let by = keys.iter().map(|(field, _)| Expr::Column(field.id, field.ty)).collect();
-        return (build(exchange(partial, ExchangeKind::Shuffle(by)), Phase::Final), by_keys());
-    }
-    (build(exchange(partial, ExchangeKind::Gather), Phase::Final), Place::Merged)
-}
-
-/// Whether the state of a group has the values of all its rows.
-fn keeps_rows(call: &AggregateCall) -> bool {
-    use AggregateFunction::{Kurtosis, Median, Mode, PercentileCont, PercentileDisc, Product, Skewness, StringAgg};
-    let keeps =
-        matches!(call.function, Median | PercentileCont | PercentileDisc | Mode | StringAgg | Product | Skewness | Kurtosis);
-    keeps && !call.distinct
 }
 
 type UnionInput = (Plan, Vec<ColumnId>);

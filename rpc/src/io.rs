@@ -11,7 +11,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::LocalSet;
 
-use crate::{Cause, Failure, FailureKind, Result};
+use crate::{Cause, Failure, FailureKind, Result, call_threads};
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -142,7 +142,7 @@ pub(crate) async fn blocking<T: Send + 'static>(call: impl FnOnce() -> Result<T>
 
 /// As [`blocking`], for the calls that keep a cluster going: consensus, supervision, replication. They always find a thread.
 pub(crate) async fn urgent<T: Send + 'static>(call: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    tokio::task::spawn_blocking(call).await.unwrap_or_else(|_| {
+    call_threads::run(call).await.unwrap_or_else(|| {
         Err(Failure::new(FailureKind::Fatal, "a defect stopped this call; please report it").because(Cause::Defect))
     })
 }

@@ -69,12 +69,19 @@ fn rows_in_the_order_of_their_keys_are_grouped_without_a_table() {
 #[test]
 fn joins_by_a_distance_look_at_a_range_of_rows() {
     let place = Place::new();
-    let columns =
-        "i, i * 0.5e0 AS f, DATE '2000-01-01' + CAST(i AS INT) AS d, TIMESTAMP '2000-01-01' + i * INTERVAL '1 minute' AS at";
+    let columns = "i, i * 0.5e0 AS f, DATE '2000-01-01' + CAST(i AS INT) AS d, TIMESTAMP '2000-01-01' + i * INTERVAL '1 minute' AS at, \
+                   CAST(i AS INT) AS small, CAST(i AS FLOAT) AS single, CAST(i AS DECIMAL(20, 2)) AS wide, CAST(i AS DECIMAL(9, 1)) AS narrow";
     place.csv(&format!("CREATE TABLE t AS SELECT {columns} FROM range(1000) s (i)"));
     for near in [
         "abs(a.i - b.i) < 2",
         "abs(a.f - b.f) <= 0.5",
+        "abs(a.small - b.i) < 2",
+        "abs(a.i - b.small) < 2",
+        "a.small BETWEEN b.i - 1 AND b.i + 1",
+        "abs(a.single - b.single) <= 1",
+        "abs(a.wide - b.wide) <= 1",
+        "abs(a.wide - b.narrow) < 1.5",
+        "abs(a.narrow - b.small) < 1.5",
         "a.d - b.d BETWEEN -1 AND 1",
         "abs(date_diff('day', a.d, b.d)) <= 1",
         "a.at - b.at BETWEEN INTERVAL '-1 minute' AND INTERVAL '1 minute'",

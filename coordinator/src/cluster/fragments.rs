@@ -137,17 +137,23 @@ impl<'a> QueryOnLeaves<'a> {
     /// Begins on every leaf.
     fn begin(&self) -> stoa_engine::Result<Vec<OneLeaf>> {
         let placement = self.placement()?;
-        let begin = |(address, ordinals): (&String, &Vec<u32>)| {
-            let service = self.shared.leaves.leaf(address)?;
-            let query = match self.within {
-                Some(transaction) => transaction.leaf(address)?.query(self.number),
-                None => service.begin(self.setup(address, ordinals)),
-            };
-            let query = query.map_err(|e| at(address, e))?;
-            let partitions = !ordinals.is_empty() || placement.len() == 1;
-            Ok(OneLeaf { address: address.clone(), service, query, partitions })
+        let leaves: Vec<(&String, &Vec<u32>)> = placement.iter().collect();
+        let services = leaves.iter().map(|(address, _)| self.shared.leaves.leaf(address)).collect::<Result<Vec<_>, _>>()?;
+        let queries = match self.within {
+            Some(transaction) => {
+                in_parallel(&leaves, |(address, _)| transaction.leaf(address)?.query(self.number).map_err(|e| at(address, e)))?
+            }
+            None => {
+                let asked = leaves.iter().zip(&services).map(|((address, own), leaf)| leaf.begin_soon(self.setup(address, own)));
+                let asked: Vec<_> = asked.zip(placement.keys()).collect();
+                all_or_worst(asked.into_iter().map(|(begun, address)| begun().map_err(|e| at(address, e))))?
+            }
         };
-        Ok(in_parallel(&placement.iter().collect::<Vec<_>>(), |leaf| begin(*leaf))?)
+        let leaf = |(((address, ordinals), service), query): (((&String, &Vec<u32>), _), _)| {
+            let partitions = !ordinals.is_empty() || placement.len() == 1;
+            OneLeaf { address: address.clone(), service, query, partitions }
+        };
+        Ok(placement.iter().zip(services).zip(queries).map(leaf).collect())
     }
 }
 
@@ -286,19 +292,20 @@ impl Fragments for QueryOnLeaves<'_> {
     }
 
     fn give(&self, number: u32, batches: &[RecordBatch], ctx: &QueryContext) -> stoa_exec::Result<()> {
-        let mut chunks = Vec::new();
         ctx.cancel.check()?;
-        write_chunks(batches, &mut |chunk| {
-            chunks.push(chunk);
-            Ok(())
-        })
-        .map_err(|e| self.failed(e))?;
-        let give = |leaf: &OneLeaf| {
-            let mut delivery = leaf.service.receive(self.number, number)?;
-            chunks.iter().try_for_each(|chunk| delivery.write(chunk.clone()))?;
-            delivery.finish().map_err(|e| at(&leaf.address, e))
+        let leaves = self.leaves()?;
+        let give = || {
+            let open = |leaf: &OneLeaf| leaf.service.receive(self.number, number);
+            let mut deliveries = leaves.iter().map(open).collect::<Result<Vec<_>, _>>()?;
+            write_chunks(batches, &mut |chunk| {
+                let mut all = deliveries.iter_mut().zip(leaves.iter());
+                all.try_for_each(|(delivery, leaf)| delivery.write(chunk.clone()).map_err(|e| at(&leaf.address, e)))
+            })?;
+            deliveries.iter_mut().for_each(|delivery| delivery.close());
+            let all = deliveries.iter_mut().zip(leaves.iter());
+            all_or_worst(all.map(|(delivery, leaf)| delivery.finish().map_err(|e| at(&leaf.address, e))))
         };
-        in_parallel(&self.leaves()?, give).map(drop).map_err(|e| self.failed(e))
+        give().map(drop).map_err(|e| self.failed(e))
     }
 }
 

@@ -3,15 +3,15 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType as Arrow, FieldRef, Schema, SchemaRef, UInt32Type};
-use stoa_functions::masks::or_else;
+use stoa_functions::masks::{or_else, passing};
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
-use crate::batch::columns::{concat_arrays, own_bytes};
-use crate::{Error, Result};
+use crate::batch::columns::{concat_arrays, filter_batch, gather_batch, own_bytes, row_bytes};
+use crate::{Batch, Error, Result};
 
 /// Entries of a dictionary go with its codes if a row in so many has one of its own.
 const ROWS_AN_ENTRY: usize = 2;
@@ -19,6 +19,8 @@ const ROWS_AN_ENTRY: usize = 2;
 const MOST_ENTRIES_A_ROW: usize = 32;
 /// Larger dictionaries are not sent: rows can be cut into chunks, these cannot.
 const MOST_ENTRY_BYTES: usize = 4 << 20;
+/// Up to so many parts, to compress every column once for each is faster than to gather.
+const FEW_PARTS: u32 = 4;
 
 /// Whether a column has the codes of a dictionary of strings.
 pub(crate) fn is_coded(array: &dyn Array) -> bool {
@@ -42,6 +44,24 @@ pub fn in_one_batch(batches: &[RecordBatch]) -> Result<RecordBatch> {
     };
     let columns = first.schema_ref().fields().iter().enumerate().map(column).collect::<Result<_>>()?;
     with_columns(first.schema_ref(), columns, batches.iter().map(RecordBatch::num_rows).sum())
+}
+
+/// The rows of each of so many parts, in the form in which they are; `of_rows` has the part of each row.
+///
+/// # Errors
+/// Those of arrow.
+pub fn rows_by_part(batch: &RecordBatch, of_rows: &[u32], parts: u32) -> Result<Vec<RecordBatch>> {
+    let all = Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() };
+    let part = |part: u32| {
+        let mask = passing(of_rows, |own| own == part);
+        let rows = if parts <= FEW_PARTS {
+            filter_batch(&all, &BooleanArray::new(mask, None))?
+        } else {
+            gather_batch(&all, &mask.set_indices_u32().collect())?
+        };
+        with_columns(batch.schema_ref(), rows.columns, rows.rows)
+    };
+    (0..parts).map(part).collect()
 }
 
 /// Rows that are sent: with the codes of those strings that they repeat, or with none.
@@ -102,6 +122,22 @@ pub(crate) fn repeats_entries<'a>(arrays: impl Iterator<Item = &'a ArrayRef>) ->
     strings * ROWS_AN_ENTRY < rows
 }
 
+/// Counts the bytes of rows that came from other fragments, with each of their dictionaries once.
+#[derive(Default)]
+pub struct ReceivedBytes {
+    /// The addresses of dictionaries, which stay as long as the rows are kept.
+    counted: HashSet<usize>,
+}
+
+impl ReceivedBytes {
+    /// What a further batch adds.
+    pub fn of(&mut self, batch: &RecordBatch) -> usize {
+        let dictionaries = batch.columns().iter().filter_map(|column| column.as_dictionary_opt::<UInt32Type>());
+        let new = dictionaries.map(DictionaryArray::values).filter(|entries| self.counted.insert(Arc::as_ptr(entries).addr()));
+        row_bytes(batch) + new.map(own_bytes).sum::<usize>()
+    }
+}
+
 /// A batch of columns that may be in another form than the schema has them.
 pub(crate) fn with_columns(schema: &SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
     let same = schema.fields().iter().zip(&columns).all(|(field, column)| field.data_type() == column.data_type());
@@ -152,6 +188,26 @@ mod tests {
         let sent = to_send(&batch, true).unwrap();
         assert_eq!((sent.column(0).as_any_dictionary().values().len(), strings(&sent)), (10, strings(&batch)));
         assert!(repeats_entries(sent.columns().iter()) && !repeats_entries(batch.columns().iter()));
+    }
+
+    #[test]
+    fn rows_go_to_their_parts_in_order() {
+        let few: ArrayRef = Arc::new(StringViewArray::from_iter_values(["a", "b", "c"]));
+        let batch = coded(200, &few);
+        for parts in [1, 3, 9] {
+            let of_rows: Vec<u32> = (0..200).map(|row| row * row % parts).collect();
+            for (part, rows) in (0..).zip(rows_by_part(&batch, &of_rows, parts).unwrap()) {
+                let own = BooleanArray::from_iter(of_rows.iter().map(|own| Some(*own == part)));
+                assert_eq!(rows, arrow::compute::filter_record_batch(&batch, &own).unwrap());
+            }
+        }
+    }
+
+    #[test]
+    fn a_dictionary_is_counted_once() {
+        let entries: ArrayRef = Arc::new(StringViewArray::from_iter_values(["a", "b"].map(|letter| letter.repeat(1000))));
+        let (batch, mut bytes) = (coded(100, &entries), ReceivedBytes::default());
+        assert_eq!([bytes.of(&batch), bytes.of(&batch)], [row_bytes(&batch) + 2 * 1016, row_bytes(&batch)]);
     }
 
     #[test]

@@ -17,8 +17,7 @@ impl Bounds {
 
 fn extremes<T: ArrowPrimitiveType<Native: Ord>>(array: &PrimitiveArray<T>) -> Option<(T::Native, T::Native)> {
     let first = array.iter().flatten().next()?;
-    let values = or_else(array.values(), array.nulls(), first);
-    Some(elementwise::fold(&values, (first, first), |(low, high), value| (low.min(value), high.max(value))))
+    elementwise::extremes(&or_else(array.values(), array.nulls(), first))
 }
 
 /// Widens the range of a column's values by those of an array of integers of any kind.

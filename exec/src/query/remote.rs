@@ -16,8 +16,7 @@ use stoa_columnstore::{KeySet, Reads};
 use stoa_plan::distribute::{runs_per_partition, spans_partitions};
 use stoa_plan::{Expr, Field, FilterId, Node, NodeId, Phase, Plan, Query, Subplan, SubplanKind, Values};
 
-use crate::batch::codes::{is_coded, repeats_entries};
-use crate::batch::columns::row_bytes;
+use crate::batch::codes::{ReceivedBytes, is_coded, repeats_entries};
 use crate::context::held::Rows;
 use crate::context::profile::{LocalCounts, Profile, Progress};
 use crate::pipeline::Pipeline;
@@ -340,7 +339,7 @@ pub(crate) fn received_rows(fields: &[Field], batches: &[RecordBatch], ctx: &Que
 /// Some of the rows that come from another process: nothing is known of the values of all.
 pub(crate) fn passing_rows(fields: &[Field], batches: &[RecordBatch], ctx: &QueryContext) -> Result<Rows> {
     let mut reservation = ctx.memory.reserve("rows from other nodes");
-    let mut out = Vec::with_capacity(batches.len());
+    let (mut out, mut bytes) = (Vec::with_capacity(batches.len()), ReceivedBytes::default());
     for batch in batches.iter().filter(|b| b.num_rows() > 0) {
         let same = batch.num_columns() == fields.len()
             && batch.columns().iter().zip(fields).all(|(c, f)| {
@@ -350,7 +349,7 @@ pub(crate) fn passing_rows(fields: &[Field], batches: &[RecordBatch], ctx: &Quer
         if !same {
             return Err(Error::Internal("rows of other columns than were asked for came from another node".into()));
         }
-        reservation.grow(row_bytes(batch))?;
+        reservation.grow(bytes.of(batch))?;
         out.push(Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() }.into());
     }
     Ok(Rows { layout: Layout::of(fields, &[]), batches: out, reservations: vec![reservation] })

@@ -1,6 +1,6 @@
 //! Where a join runs, and which of its inputs move.
 
-use super::{Net, Place, awaits_filters, can_route, equates, exchange, merged, place_input};
+use super::{Net, Place, Reader, awaits_filters, can_route, equates, exchange, merged, place_for};
 use crate::{ColumnId, DataType, ExchangeKind, Expr, Join, JoinKind, Node, NodeId, Plan, Side};
 
 /// Keys that a place remembers at most; more would only cost time.
@@ -10,8 +10,8 @@ const NARROW: f64 = 2.0;
 
 pub(super) fn place_join(id: NodeId, rows: f64, join: Join, net: Net) -> (Plan, Place) {
     let Join { kind, left, right, on, null_equals_null, residual, build, publishes } = join;
-    let (left, left_place) = place_input(left, net);
-    let (right, right_place) = place_input(right, net);
+    let (left, left_place) = place_for(left, Reader::Join, net);
+    let (right, right_place) = place_for(right, Reader::Join, net);
     let (bytes, rows_of) = ((bytes(&left), bytes(&right)), (left.rows, right.rows));
     let filtered = awaits_filters(&left) || awaits_filters(&right);
     let shape = Shape { kind: &kind, on: &on, build, rows: rows_of, bytes, publishes: !publishes.is_empty(), filtered, net };

@@ -38,7 +38,8 @@ fn without_states(plan: &mut Plan, next: &mut ColumnId) {
     }
     let own: Vec<Field> = keys.iter().map(|(field, key)| sums.field(&field.name, key.data_type())).collect();
     if let ExchangeKind::Shuffle(by) = kind {
-        *by = own.iter().map(column).collect();
+        let renamed = |by: &Expr| keys.iter().zip(&own).find(|((field, _), _)| by.as_column() == Some(field.id));
+        *by = by.iter().filter_map(renamed).map(|(_, own)| column(own)).collect();
     }
     partial.phase = Phase::Single;
     partial.keys = own.iter().cloned().zip(keys.iter().map(|(_, key)| key.clone())).collect();

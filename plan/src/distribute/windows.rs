@@ -1,7 +1,7 @@
 //! Where window functions are computed: where their partitions are whole, or where they are made whole by a shuffle, else in the merging
 //! fragment, which gets sorted runs.
 
-use super::{Net, Place, awaits_filters, can_route, covers, exchange, merged, place};
+use super::{Net, Place, Reader, awaits_filters, can_route, covers, exchange, merged, place, place_for};
 use crate::{ColumnId, ExchangeKind, Node, Plan, Window, WindowFunction};
 
 /// Places a window.
@@ -14,12 +14,12 @@ pub(super) fn place_window(mut window: Window, net: Net) -> (Window, Place) {
         window.input = place(sort, net).0;
         return (window, Place::Merged);
     }
-    let (input, place) = place(window.input.take(), net);
+    let by: Option<Vec<ColumnId>> = window.partition_by.iter().map(crate::Expr::as_column).collect();
+    let (input, place) = place_for(window.input.take(), by.as_deref().map_or(Reader::Other, Reader::Window), net);
     if place.is_apart() && covers(&place, &|id| window.partition_by.iter().any(|key| key.as_column() == Some(id))) {
         window.input = input;
         return (window, place);
     }
-    let by: Option<Vec<ColumnId>> = window.partition_by.iter().map(crate::Expr::as_column).collect();
     let routed = window.partition_by.iter().all(|key| can_route(key.data_type()));
     let moves = place.is_apart() && net.leaves > 1 && routed && !awaits_filters(&input);
     let input = if place.is_apart() && net.leaves > 1 { first(input, &window) } else { input };

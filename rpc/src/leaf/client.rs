@@ -14,8 +14,8 @@ use super::messages::{
     write_resolution, write_storage_request,
 };
 use super::{
-    Change, DatabaseStatus, Delivery, FragmentRequest, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, MergeStatus,
-    OptimizeHow, QuerySetup, StorageRequest, TransactionSetup,
+    Beginning, Change, DatabaseStatus, Delivery, FragmentRequest, InDoubt, LeafQuery, LeafService, LeafTransaction, Load,
+    MergeStatus, OptimizeHow, QuerySetup, StorageRequest, TransactionSetup,
 };
 use crate::backup::client as backup_client;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
@@ -129,14 +129,18 @@ impl LeafService for RemoteLeaf {
     }
 
     fn begin(&self, setup: QuerySetup) -> Result<Arc<dyn LeafQuery>> {
+        self.begin_soon(setup)()
+    }
+
+    fn begin_soon(&self, setup: QuerySetup) -> Beginning {
         let (io, liveness, number) = (self.open.remote.io().clone(), self.liveness(), setup.query);
-        let query = self.open.remote.call(self.silence, move |leaf| async move {
+        let query = self.open.remote.begin(self.silence, move |leaf| async move {
             let mut request = leaf.begin_request();
             write_setup(&setup, request.get().init_setup())?;
             let response = request.send().promise.await?;
             Ok(RemoteQuery::new(read_begun(response.get()?.get_result()?)?, number, io, liveness(leaf)))
-        })?;
-        Ok(Arc::new(query))
+        });
+        Box::new(|| Ok(Arc::new(query.blocking_recv().unwrap_or_else(|_| Err(gone()))?)))
     }
 
     fn query(&self, setup: QuerySetup, fragment: FragmentRequest) -> Result<Running> {
@@ -394,7 +398,7 @@ struct RemoteDelivery {
 
 impl RemoteDelivery {
     fn outcome(&mut self) -> Result<()> {
-        self.queue = None;
+        self.close();
         let broke = || Failure::new(FailureKind::Retryable, "the connection to another leaf broke");
         let mut sent = self.sent.take().ok_or_else(broke)?;
         let late = || Err(Failure::new(FailureKind::Retryable, "another leaf does not take its rows"));
@@ -413,6 +417,10 @@ impl ChunkSink for RemoteDelivery {
 impl Delivery for RemoteDelivery {
     fn takes_codes(&mut self) -> Result<bool> {
         Ok(self.takes_codes)
+    }
+
+    fn close(&mut self) {
+        self.queue = None;
     }
 
     fn finish(&mut self) -> Result<()> {

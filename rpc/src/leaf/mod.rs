@@ -27,6 +27,12 @@ pub trait LeafService: Send + Sync {
     /// If the database is not here or the leaf has no room for another query.
     fn begin(&self, setup: QuerySetup) -> Result<Arc<dyn LeafQuery>>;
 
+    /// As [`LeafService::begin`], but it is the result that waits: a query begins on all of its leaves at once.
+    fn begin_soon(&self, setup: QuerySetup) -> Beginning {
+        let query = self.begin(setup);
+        Box::new(|| query)
+    }
+
     /// Begins a query, starts the only fragment that it has here, and ends it with that.
     ///
     /// # Errors
@@ -41,7 +47,8 @@ pub trait LeafService: Send + Sync {
     /// If it does not answer.
     fn progress(&self, query: u64) -> Result<(u64, u64)>;
 
-    /// Takes rows of another fragment for a query that has begun here; they count once [`Delivery::finish`] was called.
+    /// Takes rows of another fragment for a query that has begun here; they count once [`Delivery::finish`] was called. A port
+    /// calls this and the delivery on its I/O thread: neither may wait or compute.
     ///
     /// # Errors
     /// If no such query has begun.
@@ -226,6 +233,9 @@ pub struct MergeStatus {
     pub error: String,
 }
 
+/// Waits until a query has begun on a leaf.
+pub type Beginning = Box<dyn FnOnce() -> Result<Arc<dyn LeafQuery>>>;
+
 /// Rows on their way to a query.
 pub trait Delivery: ChunkSink + Send {
     /// Whether strings may come as codes of dictionaries.
@@ -236,7 +246,10 @@ pub trait Delivery: ChunkSink + Send {
         Ok(false)
     }
 
-    /// No more will come.
+    /// No more will come; does not wait, so that the last rows of several deliveries travel at once.
+    fn close(&mut self) {}
+
+    /// No more will come; waits until all rows have arrived.
     ///
     /// # Errors
     /// If the query has ended.

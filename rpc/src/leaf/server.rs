@@ -1,5 +1,6 @@
 //! A [`LeafService`] on a port.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use capnp::capability::Rc;
@@ -100,9 +101,7 @@ impl leaf::Server for LeafServer {
 
     async fn receive(self: Rc<Self>, params: leaf::ReceiveParams, mut results: leaf::ReceiveResults) -> capnp::Result<()> {
         let (query, number) = (params.get()?.get_query(), params.get()?.get_number());
-        let service = self.service.clone();
-        let delivery = blocking(move || service.receive(query, number)).await;
-        let sink = delivery.map(|delivery| new_client(DeliveryServer(Arc::new(Mutex::new(delivery)))));
+        let sink = self.service.receive(query, number).map(|delivery| new_client(DeliveryServer(RefCell::new(delivery))));
         write_received(sink, results.get().init_result());
         Ok(())
     }
@@ -277,26 +276,20 @@ impl leaf::Server for LeafServer {
     }
 }
 
-struct DeliveryServer(Arc<Mutex<Box<dyn Delivery>>>);
+/// A delivery only keeps its chunks, so that no call needs another thread.
+struct DeliveryServer(RefCell<Box<dyn Delivery>>);
 
 impl row_sink::Server for DeliveryServer {
     async fn write(self: Rc<Self>, params: row_sink::WriteParams, _: row_sink::WriteResults) -> capnp::Result<()> {
-        let chunk = params.get()?.get_chunk()?.to_vec();
-        let delivery = self.0.clone();
-        Ok(blocking(move || delivery.lock().write(chunk)).await?)
+        Ok(self.0.borrow_mut().write(params.get()?.get_chunk()?.to_vec())?)
     }
 
     async fn done(self: Rc<Self>, params: row_sink::DoneParams, _: row_sink::DoneResults) -> capnp::Result<()> {
-        let last = params.get()?.get_chunk()?.to_vec();
-        let delivery = self.0.clone();
-        let finish = move || {
-            let mut delivery = delivery.lock();
-            if !last.is_empty() {
-                delivery.write(last)?;
-            }
-            delivery.finish()
-        };
-        Ok(blocking(finish).await?)
+        let (last, mut delivery) = (params.get()?.get_chunk()?, self.0.borrow_mut());
+        if !last.is_empty() {
+            delivery.write(last.to_vec())?;
+        }
+        Ok(delivery.finish()?)
     }
 }
 

@@ -40,14 +40,20 @@ pub(crate) enum Merged {
 pub(crate) struct MergedParts {
     plan: Arc<GroupedAggregation>,
     states: Vec<AggregateState>,
-    /// The groups of each state by part; none if there are `runs`.
-    split: Vec<Split>,
-    /// By part, where all states have their groups in order.
-    runs: Vec<Vec<Run>>,
-    /// Where rows wait to be grouped; `None`: all are in the states.
-    waiting: Option<Arc<RadixPartitions>>,
+    cut: Cut,
     /// The groups of the part that was merged last: hashes give all about as many.
     expected: AtomicUsize,
+}
+
+/// How groups are cut into parts.
+#[derive(Debug)]
+enum Cut {
+    /// By the hash of their keys: the groups of each state.
+    Hashed(Vec<Split>),
+    /// The same, and rows wait to be grouped with them.
+    Waiting(Vec<Split>, Arc<RadixPartitions>),
+    /// All states have their groups in order: the runs of each part.
+    Ordered(Vec<Vec<Run>>),
 }
 
 impl GroupedAggregation {
@@ -104,13 +110,13 @@ impl GroupedAggregation {
 fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Result<Merged> {
     if let Some(waiting) = states.iter().find_map(AggregateState::parts) {
         let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
-        return Ok(Merged::Parts(MergedParts::new(states, split, Some(waiting))));
+        return Ok(Merged::Parts(MergedParts::new(states, Cut::Waiting(split, waiting))));
     }
     states.sort_by_key(|s| std::cmp::Reverse(s.groups()));
     let total: usize = states.iter().map(AggregateState::groups).sum();
     if let Some(runs) = (total >= PARALLEL && !plan.serialize_states).then(|| ordered::parts(&states)).flatten() {
         states.par_iter_mut().try_for_each(|state| state.slots.iter_mut().try_for_each(Slot::prepare_parts))?;
-        return Ok(Merged::Parts(MergedParts { runs, ..MergedParts::new(states, vec![], None) }));
+        return Ok(Merged::Parts(MergedParts::new(states, Cut::Ordered(runs))));
     }
     // Other calls that keep rows share the work on one state between threads.
     let has_many_rows =
@@ -129,11 +135,11 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
     }
     if states.iter().any(|state| state.groups.leading().is_none()) {
         let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
-        return Ok(Merged::Parts(MergedParts::new(states, split, None)));
+        return Ok(Merged::Parts(MergedParts::new(states, Cut::Hashed(split))));
     }
     let parts = (rayon::current_num_threads() * 2).next_power_of_two().max(4);
     let split = states.par_iter_mut().map(|s| s.split(parts)).collect::<Result<Vec<_>>>()?;
-    Ok(Merged::Parts(MergedParts::new(states, split, None)))
+    Ok(Merged::Parts(MergedParts::new(states, Cut::Hashed(split))))
 }
 
 fn kept_rows(states: &[AggregateState]) -> usize {
@@ -193,8 +199,8 @@ impl AggregateState {
     }
 
     /// Adds a share of the groups of one part of other states.
-    fn take_groups(&mut self, of: &MergedParts, part: usize, share: Share) -> Result<()> {
-        for (state, split) in of.states.iter().zip(&of.split) {
+    fn take_groups(&mut self, states: &[AggregateState], split: &[Split], part: usize, share: Share) -> Result<()> {
+        for (state, split) in states.iter().zip(split) {
             let list = &split.lists[part];
             match &split.keys {
                 Keys::Columns(keys) => {
@@ -217,41 +223,38 @@ impl AggregateState {
 }
 
 impl MergedParts {
-    fn new(states: Vec<AggregateState>, split: Vec<Split>, waiting: Option<Arc<RadixPartitions>>) -> MergedParts {
-        MergedParts { plan: states[0].plan.clone(), states, split, runs: vec![], waiting, expected: 0.into() }
+    fn new(states: Vec<AggregateState>, cut: Cut) -> MergedParts {
+        MergedParts { plan: states[0].plan.clone(), states, cut, expected: 0.into() }
     }
 
     /// Number of parts.
     pub(crate) fn count(&self) -> usize {
-        self.split.first().map_or(self.runs.len(), |split| split.lists.len())
+        match &self.cut {
+            Cut::Hashed(split) | Cut::Waiting(split, _) => split.first().map_or(0, |split| split.lists.len()),
+            Cut::Ordered(runs) => runs.len(),
+        }
     }
 
     /// About how many groups there are, and rows that their values are made of.
     pub(crate) fn rows(&self) -> usize {
         let groups: usize = self.states.iter().map(AggregateState::groups).sum();
-        if self.waiting.is_some() { usize::MAX } else { groups + kept_rows(&self.states) }
+        if let Cut::Waiting(..) = self.cut { usize::MAX } else { groups + kept_rows(&self.states) }
     }
 
     /// Hands on the groups of a part, in several states if one does not fit memory; false if `take` wants no more.
     pub(crate) fn each(&self, part: usize, take: &mut dyn FnMut(AggregateState) -> Result<bool>) -> Result<bool> {
-        if let Some(runs) = self.runs.get(part) {
-            return take(ordered::merge(&self.states, runs)?);
-        }
-        let Some(parts) = &self.waiting else {
-            let choice = Choice { dense_bits: self.plan.choice.dense_bits.min(PART_DENSE_BITS), ..self.plan.choice.clone() };
-            let groups = match self.split.first().map(|split| &split.keys) {
-                Some(Keys::Encoded(..)) => Groups::wide(&self.plan.keys, &choice),
-                _ => Groups::new(&self.plan.keys, choice.clone())?,
-            };
-            let mut merged = AggregateState::of(&self.plan, &choice, groups)?;
-            merged.groups.expect(self.split.iter().map(|split| split.lists[part].len()).sum())?;
-            merged.take_groups(self, part, Share::default())?;
-            return if merged.groups() > 0 { take(merged) } else { Ok(true) };
+        let (split, parts) = match &self.cut {
+            Cut::Ordered(runs) => return take(ordered::merge(&self.states, &runs[part])?),
+            Cut::Hashed(split) => {
+                let merged = self.hashed(split, part)?;
+                return if merged.groups() > 0 { take(merged) } else { Ok(true) };
+            }
+            Cut::Waiting(split, parts) => (split, parts),
         };
         let waiting = parts.take(part)?;
         let mut shares = vec![Share::default()];
         while let Some(share) = shares.pop() {
-            match self.group(parts, part, &waiting, share)? {
+            match self.group((split, parts), part, &waiting, share)? {
                 Some(state) => {
                     if state.groups() > 0 && !take(state)? {
                         return Ok(false);
@@ -263,10 +266,23 @@ impl MergedParts {
         Ok(true)
     }
 
+    /// The groups of a part, for which no rows wait.
+    fn hashed(&self, split: &[Split], part: usize) -> Result<AggregateState> {
+        let choice = Choice { dense_bits: self.plan.choice.dense_bits.min(PART_DENSE_BITS), ..self.plan.choice.clone() };
+        let groups = match split.first().map(|split| &split.keys) {
+            Some(Keys::Encoded(..)) => Groups::wide(&self.plan.keys, &choice),
+            _ => Groups::new(&self.plan.keys, choice.clone())?,
+        };
+        let mut merged = AggregateState::of(&self.plan, &choice, groups)?;
+        merged.groups.expect(split.iter().map(|split| split.lists[part].len()).sum())?;
+        merged.take_groups(&self.states, split, part, Share::default())?;
+        Ok(merged)
+    }
+
     /// Groups a share of a part; `None` if its groups do not fit memory.
     fn group(
         &self,
-        parts: &Arc<RadixPartitions>,
+        (split, parts): (&[Split], &Arc<RadixPartitions>),
         part: usize,
         waiting: &RadixPartition,
         share: Share,
@@ -276,7 +292,7 @@ impl MergedParts {
         if share.bits == 0 {
             all.groups.expect(self.expected.load(Ordering::Relaxed) * 9 / 8)?;
         }
-        all.take_groups(self, part, share)?;
+        all.take_groups(&self.states, split, part, share)?;
         let read = |stored: &Stored| {
             plan.choice.cancel.check()?;
             parts.ctx.file()?.read(stored)

@@ -73,40 +73,36 @@ fn of_float(value: f64) -> i64 {
     total_order(if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits() as i64)
 }
 
+/// A number for each value of an array of FLOATs or DOUBLEs.
+fn floats(array: &ArrayRef, number: impl Fn(f64) -> i64) -> Option<Integers<'_>> {
+    let values = match array.data_type() {
+        Arrow::Float64 => array.as_primitive::<Float64Type>().values().iter().map(|value| number(*value)).collect(),
+        Arrow::Float32 => array.as_primitive::<Float32Type>().values().iter().map(|value| number((*value).into())).collect(),
+        _ => return None,
+    };
+    Some(Integers { values, valid: array.nulls().filter(|nulls| nulls.null_count() > 0).cloned() })
+}
+
 /// Numbers that compare as the values do; those of texts as their first bytes do.
 fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
-    let valid = || array.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
-    if let Some(floats) = array.as_primitive_opt::<Float64Type>() {
-        return Some(Integers { values: Cow::Owned(floats.values().iter().map(|v| of_float(*v)).collect()), valid: valid() });
-    }
-    if let Some(floats) = array.as_primitive_opt::<Float32Type>() {
-        let values = floats.values().iter().map(|v| of_float(f64::from(*v)));
-        return Some(Integers { values: Cow::Owned(values.collect()), valid: valid() });
-    }
     if matches!(array.data_type(), Arrow::Utf8View | Arrow::Dictionary(..)) {
         let texts = canonical(array, DataType::Utf8).ok()?;
         let first = |text: Option<&str>| (prefix(text.unwrap_or_default().as_bytes()) ^ 1 << 63) as i64;
         let valid = texts.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
         return Some(Integers { values: Cow::Owned(texts.as_string_view().iter().map(first).collect()), valid });
     }
-    integers(array, false)
+    floats(array, of_float).or_else(|| integers(array, false))
 }
 
 /// As [`ordered`], of the values plus a margin: rounded down for a lower limit, else up.
 fn shifted(array: &ArrayRef, margin: f64, is_lower: bool) -> Option<Integers<'_>> {
-    let Integers { values, valid } = ordered(array)?;
-    let values = match array.as_primitive_opt::<Float64Type>() {
-        Some(floats) => {
-            let rounded = |sum: f64| if is_lower { sum.next_down() } else { sum.next_up() };
-            floats.values().iter().map(|value| of_float(rounded(value + margin))).collect()
-        }
-        None => {
-            let margin = if is_lower { margin.floor() } else { margin.ceil() } as i128;
-            let sum = |value: &i64| margin.saturating_add((*value).into()).clamp(i64::MIN.into(), i64::MAX.into()) as i64;
-            values.iter().map(sum).collect()
-        }
-    };
-    Some(Integers { values, valid })
+    let rounded = |value: f64| of_float(if is_lower { (value + margin).next_down() } else { (value + margin).next_up() });
+    floats(array, rounded).or_else(|| {
+        let Integers { values, valid } = integers(array, false)?;
+        let margin = if is_lower { margin.floor() } else { margin.ceil() } as i128;
+        let sum = |value: &i64| margin.saturating_add((*value).into()).clamp(i64::MIN.into(), i64::MAX.into()) as i64;
+        Some(Integers { values: values.iter().map(sum).collect(), valid })
+    })
 }
 
 impl Band {

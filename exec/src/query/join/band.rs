@@ -5,6 +5,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Join, Side, Value};
 
 use super::distance::{Distance, distances};
 use super::side_key;
+use crate::expression::bounds;
 use crate::operators::join::band::{Limit, Limits};
 use crate::query::executor::Executor;
 use crate::{Layout, Result};
@@ -99,8 +100,9 @@ fn oriented(join: &Join, side: Side, (left, op, right): (&Expr, BinaryOp, &Expr)
         return None;
     };
     let ty = build.data_type();
-    let fits = ty == probe.data_type()
-        && (compares_as_integer(ty) || matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Utf8));
+    // Wide decimals are in order as long as their values fit 64 bits.
+    let others = matches!(ty, DataType::Decimal { .. } | DataType::Float32 | DataType::Float64 | DataType::Utf8);
+    let fits = ty == probe.data_type() && (compares_as_integer(ty) || others);
     (fits && is_plain(&build) && !is_volatile(&probe)).then_some(Comparison { build, op, probe, margin })
 }
 
@@ -119,14 +121,22 @@ fn is_plain(expr: &Expr) -> bool {
             is_plain(left) && is_plain(right)
         }
         Expr::Binary { op: BinaryOp::Div, left, right, .. } if is_float(expr) => is_plain(left) && !is_zero(right),
-        Expr::Cast { input, ty: DataType::Decimal { .. }, .. } => {
-            matches!(input.data_type(), DataType::Decimal { .. }) && is_plain(input)
+        Expr::Cast { input, ty: DataType::Decimal { .. }, .. } if matches!(input.data_type(), DataType::Decimal { .. }) => {
+            is_plain(input)
         }
+        Expr::Cast { input, ty, .. } => holds_integers(*ty, input.data_type()) && is_plain(input),
         Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub, left, right, .. } => {
             is_plain(left) && matches!(**right, Expr::Literal(_))
         }
         _ => false,
     }
+}
+
+/// Whether a type of numbers has all values of a type of integers.
+fn holds_integers(ty: DataType, integers: DataType) -> bool {
+    let ranges = bounds::of_type(ty).zip(bounds::of_type(integers)).filter(|_| ty.is_numeric() && integers.is_integer());
+    let unit = u32::try_from(bounds::scale(ty)).ok().and_then(bounds::power_of_ten);
+    ranges.zip(unit).is_some_and(|((wide, narrow), unit)| wide.0 / unit <= narrow.0 && narrow.1 <= wide.1 / unit)
 }
 
 /// Whether values of a type compare as the integers of 64 bits that they are stored as.

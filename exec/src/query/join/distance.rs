@@ -8,10 +8,14 @@ use stoa_functions::unit::Unit;
 use stoa_plan::functions::{Function, NumberFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
+use crate::operators::join::keys::common_type;
+
 /// Microseconds of a second.
 const SECOND: f64 = 1e6;
 /// Far more than the share by which rounding changes a DOUBLE.
 const ROUNDING: f64 = 1e-12;
+/// The same of a FLOAT.
+const FLOAT_ROUNDING: f64 = 1e-6;
 
 /// The bounds of `left - right`, in the unit in which both are stored.
 pub(super) struct Distance<'a> {
@@ -56,7 +60,8 @@ pub(super) fn distances<'a>(conjuncts: &[&'a Expr]) -> Vec<Distance<'a>> {
         }
     }
     // A difference that is no number is above every bound.
-    all.retain(|distance| distance.left.data_type() != DataType::Float64 || distance.within.high.is_finite());
+    let is_float = |value: &Expr| matches!(value.data_type(), DataType::Float32 | DataType::Float64);
+    all.retain(|distance| !is_float(distance.left) || distance.within.high.is_finite());
     all
 }
 
@@ -81,6 +86,7 @@ fn number(expr: &Expr) -> Option<f64> {
     match (value, ty) {
         (Value::Int(value), _) if ty.is_integer() => Some(*value as f64),
         (Value::Float(value), DataType::Float64) => value.is_finite().then_some(*value),
+        (Value::Float(value), DataType::Float32) => Some(f64::from(*value as f32)).filter(|value| value.is_finite()),
         (Value::Decimal(value), DataType::Decimal { scale, .. }) => Some(*value as f64 / 10f64.powi((*scale).into())),
         (Value::Interval { months: 0, days, nanos }, _) => Some(f64::from(*days) * DAY as f64 + *nanos as f64 / 1e3),
         _ => None,
@@ -129,9 +135,12 @@ fn difference<'a>(left: &'a Expr, right: &'a Expr, within: Within) -> Option<Dis
     if let Some((left, right)) = day(left).zip(day(right)) {
         return difference(left, right, within.scaled(1.0 / DAY as f64));
     }
-    let within = match left.data_type() {
+    let within = match common_type(left.data_type(), right.data_type()) {
+        DataType::Decimal { scale, .. } if matches!(right.data_type(), DataType::Decimal { .. }) => {
+            within.scaled(10f64.powi(scale.into()))
+        }
         ty if ty != right.data_type() => return None,
-        DataType::Decimal { scale, .. } => within.scaled(10f64.powi(scale.into())),
+        DataType::Float32 => within.times(1.0 - FLOAT_ROUNDING, 1.0 + FLOAT_ROUNDING),
         DataType::Float64 | DataType::Date | DataType::Timestamp => within,
         ty if ty.is_integer() => within,
         _ => return None,

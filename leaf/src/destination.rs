@@ -1,0 +1,146 @@
+//! Where the rows of a fragment go: to its caller, to all leaves, or each to the leaf that its keys belong to.
+
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use rayon::prelude::*;
+use stoa_rpc::ipc::write_chunks;
+use stoa_rpc::leaf::{Delivery, FragmentRequest, RowDestination};
+use stoa_rpc::{ChunkSink, Failure, Result};
+
+use crate::outbox::{Outbox, Receiver};
+use crate::query::Query;
+use crate::received::Incoming;
+use crate::routes::Routes;
+
+/// Batches of fewer rows are shuffled together with the next one.
+const SHUFFLED: usize = 1024;
+/// Batches that each worker splits before their rows are sent.
+const SPLIT: usize = 64;
+
+/// Takes the rows of a fragment.
+pub(crate) struct Destination<'a> {
+    query: &'a Query,
+    kind: Kind<'a>,
+}
+
+enum Kind<'a> {
+    /// A caller that hands rows on as they come, and the bytes that it got.
+    Stream(&'a mut dyn ChunkSink, u64),
+    /// All rows go to this leaf, if it is among the receivers, and to the first receiver of the outbox, if there are others.
+    Copies(Option<Incoming>, Option<Outbox<'a>>),
+    /// The outbox has a receiver for each place of the routes; the one at `here` stands for this leaf.
+    Shuffle { routes: Routes, here: Option<usize>, own: Incoming, outbox: Outbox<'a> },
+}
+
+impl<'a> Destination<'a> {
+    pub fn new(query: &'a Arc<Query>, fragment: &FragmentRequest, caller: &'a mut dyn ChunkSink) -> Result<Destination<'a>> {
+        let way = |number, address: &String| -> Box<dyn Delivery + 'a> {
+            Box::new(Way { query, number, address: address.clone(), open: None })
+        };
+        let outbox = |receivers| Outbox::new(query.pool(), receivers);
+        let kind = match &fragment.destination {
+            RowDestination::Caller if fragment.codes => Kind::Copies(None, Some(outbox(vec![Receiver::Caller(caller)]))),
+            RowDestination::Caller => Kind::Stream(caller, 0),
+            RowDestination::Leaves { number, addresses } => {
+                let others = addresses.iter().filter(|address| !query.is_here(address));
+                let others: Vec<_> = others.map(|address| way(*number, address)).collect();
+                let own = (others.len() < addresses.len()).then(|| Incoming::new(query.clone(), *number));
+                Kind::Copies(own, (!others.is_empty()).then(|| outbox(vec![Receiver::Leaves(others)])))
+            }
+            RowDestination::Shuffle { number, keys, addresses, owners } => Kind::Shuffle {
+                routes: Routes::new(keys, owners, addresses.len())?,
+                here: addresses.iter().position(|address| query.is_here(address)),
+                own: Incoming::new(query.clone(), *number),
+                outbox: outbox(addresses.iter().map(|address| Receiver::Leaves(vec![way(*number, address)])).collect()),
+            },
+        };
+        Ok(Destination { query, kind })
+    }
+
+    /// Whether strings may come as codes of dictionaries.
+    pub fn takes_codes(&self) -> bool {
+        !matches!(self.kind, Kind::Stream(..))
+    }
+
+    pub fn take(&mut self, batches: &[RecordBatch]) -> Result<()> {
+        let pool = self.query.pool();
+        let check = || if self.query.is_cancelled() { Err(Failure::cancelled()) } else { Ok(()) };
+        let mut pieces = batches.chunks(SPLIT * pool.current_num_threads());
+        match &mut self.kind {
+            Kind::Stream(caller, sent) => write_chunks(batches, &mut |chunk| {
+                check()?;
+                *sent += chunk.len() as u64;
+                caller.write(chunk)
+            }),
+            Kind::Copies(own, outbox) => {
+                own.iter_mut().try_for_each(|own| own.take(batches))?;
+                let Some(outbox) = outbox else { return Ok(()) };
+                pieces.try_for_each(|piece| check().and_then(|()| outbox.put(0, piece)))?;
+                outbox.send()
+            }
+            Kind::Shuffle { routes, here, own, outbox } => {
+                for piece in pieces {
+                    check()?;
+                    let groups: Vec<&[RecordBatch]> = piece.chunk_by(|a, _| a.num_rows() < SHUFFLED).collect();
+                    let split: Result<Vec<_>> = match groups[..] {
+                        [only] => routes.split(only).map(|parts| vec![parts]),
+                        _ => pool.install(|| groups.par_iter().map(|group| routes.split(group)).collect()),
+                    };
+                    for (leaf, rows) in split?.iter().flat_map(|parts| parts.chunks(1).enumerate()) {
+                        if *here == Some(leaf) { own.take(rows)? } else { outbox.put(leaf, rows)? }
+                    }
+                }
+                outbox.send()
+            }
+        }
+    }
+
+    /// Waits until all rows have arrived: the bytes that went out.
+    pub fn finish(self) -> Result<u64> {
+        let (own, outbox) = match self.kind {
+            Kind::Stream(_, sent) => return Ok(sent),
+            Kind::Copies(own, outbox) => (own, outbox),
+            Kind::Shuffle { own, outbox, .. } => (Some(own), Some(outbox)),
+        };
+        own.into_iter().try_for_each(|mut own| own.finish())?;
+        outbox.map_or(Ok(0), Outbox::finish)
+    }
+}
+
+/// The way to a query on another leaf. It is opened with the first rows: many a fragment has none for it.
+struct Way<'a> {
+    query: &'a Query,
+    number: u32,
+    address: String,
+    open: Option<Box<dyn Delivery>>,
+}
+
+impl Way<'_> {
+    fn open(&mut self) -> Result<&mut Box<dyn Delivery>> {
+        match &mut self.open {
+            Some(open) => Ok(open),
+            none => Ok(none.insert(self.query.deliver(&self.address, self.number)?)),
+        }
+    }
+}
+
+impl ChunkSink for Way<'_> {
+    fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
+        self.open()?.write(chunk)
+    }
+}
+
+impl Delivery for Way<'_> {
+    fn takes_codes(&mut self) -> Result<bool> {
+        self.open()?.takes_codes()
+    }
+
+    fn close(&mut self) {
+        self.open.iter_mut().for_each(|open| open.close());
+    }
+
+    fn finish(&mut self) -> Result<()> {
+        self.open.as_mut().map_or(Ok(()), |open| open.finish())
+    }
+}

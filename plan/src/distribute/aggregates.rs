@@ -1,0 +1,102 @@
+//! Where groups are made: where their rows are, of shuffled rows, or of the partial groups of leaves, which are shuffled or gathered.
+
+use super::{Net, Place, awaits_filters, can_route, exchange, has_whole_groups, place, rename};
+use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
+
+/// Groups that are merged on the leaves rather than where the query was asked, if there are more.
+const MANY_GROUPS: f64 = 200_000.0;
+/// The same of groups that leaves go on with.
+const MANY_READ_GROUPS: f64 = 20_000.0;
+/// Groups by rows, if there are that many, from which on rows are sent rather than the states of groups that each leaf makes of its own.
+const MOSTLY_NEW: f64 = 0.3;
+/// The same of rows whose values the states of groups keep, all or those that differ, if there are enough groups to have all leaves make some.
+const MANY_VALUES: f64 = 50_000.0;
+const ENOUGH_GROUPS: f64 = 100.0;
+
+/// What reads the groups.
+#[derive(Clone, Copy)]
+pub(super) enum Reader<'a> {
+    Join,
+    /// Window functions that partition them by these columns.
+    Window(&'a [ColumnId]),
+    Other,
+}
+
+impl Reader<'_> {
+    /// The keys by which groups are best shuffled: those of a window, which then needs no shuffle of its own, or all.
+    fn keys<'k>(&self, keys: &'k [(Field, Expr)]) -> Option<Vec<&'k (Field, Expr)>> {
+        let Reader::Window(by) = self else { return None };
+        let key = |id: &ColumnId| keys.iter().find(|(field, key)| field.id == *id && key.as_column().is_some());
+        by.iter().map(key).collect::<Option<Vec<_>>>().filter(|keys| !keys.is_empty())
+    }
+}
+
+/// Places an aggregation that makes about so many groups.
+pub(super) fn place_aggregate(
+    again: impl Fn(Node) -> Plan,
+    mut aggregate: Aggregate,
+    groups: f64,
+    reader: Reader<'_>,
+    net: Net,
+) -> (Plan, Place) {
+    let (input, place) = place(aggregate.input.take(), net);
+    let whole = aggregate.phase == Phase::Local || has_whole_groups(&aggregate, &place);
+    let phase = if aggregate.phase == Phase::Local { Phase::Single } else { aggregate.phase };
+    let Aggregate { keys, grouping_sets, grouping_id, calls, .. } = aggregate;
+    let build = |input, phase| {
+        let (keys, grouping_sets) = (keys.clone(), grouping_sets.clone());
+        let (grouping_id, calls) = (grouping_id.clone(), calls.clone());
+        again(Node::Aggregate(Box::new(Aggregate { input, keys, grouping_sets, grouping_id, calls, phase })))
+    };
+    if phase != Phase::Single || whole || !place.is_apart() {
+        let after = rename(&place, &|id| keys.iter().find(|(_, e)| e.as_column() == Some(id)).map(|(field, _)| field.id));
+        return (build(input, phase), after);
+    }
+    let of_window = reader.keys(&keys);
+    let most = if of_window.is_some() || matches!(reader, Reader::Join) { MANY_READ_GROUPS } else { MANY_GROUPS };
+    let by = of_window.unwrap_or_else(|| keys.iter().collect());
+    let routed = grouping_sets.is_empty() && !by.is_empty() && by.iter().all(|(field, _)| can_route(field.ty));
+    let spread = Place::Spread(vec![by.iter().map(|(field, _)| field.id).collect()]);
+    let any = |of: fn(&AggregateCall) -> bool| calls.iter().any(|(_, call)| of(call));
+    let many_values = input.rows > MANY_VALUES && groups > ENOUGH_GROUPS;
+    let few_meet = groups > MOSTLY_NEW * input.rows && (groups > most || net.always_shuffle) && !are_attributes(&keys, &input);
+    if net.leaves > 1 && (few_meet || many_values && any(keeps_rows)) && routed && !awaits_filters(&input) {
+        let by = by.iter().map(|(_, key)| key.clone()).collect();
+        return (build(exchange(input, ExchangeKind::Shuffle(by)), Phase::Single), spread);
+    }
+    let partial = build(input, Phase::Partial);
+    let many = net.leaves > 1 && (groups > most || many_values && any(|call| call.distinct || keeps_rows(call)));
+    let many = net.always_shuffle || (many && !awaits_filters(&partial));
+    if many && routed {
+        let by = by.iter().map(|(field, _)| Expr::Column(field.id, field.ty)).collect();
+        return (build(exchange(partial, ExchangeKind::Shuffle(by)), Phase::Final), spread);
+    }
+    (build(exchange(partial, ExchangeKind::Gather), Phase::Final), Place::Merged)
+}
+
+/// Whether all keys describe rows that were broadcast, strings among them, and none is what these are joined by. Such keys have far fewer
+/// combinations than estimates give them, and leaves group them by the numbers of those rows, which a shuffle would lose.
+fn are_attributes(keys: &[(Field, Expr)], input: &Plan) -> bool {
+    let (mut attributes, mut at) = (Vec::new(), input);
+    loop {
+        at = match &at.node {
+            Node::Filter { input, .. } => input,
+            Node::Join(join) if matches!(join.side(join.build).node, Node::Exchange { kind: ExchangeKind::Broadcast, .. }) => {
+                let is_joined = |id: &ColumnId| join.on.iter().any(|(l, r)| [l.as_column(), r.as_column()].contains(&Some(*id)));
+                attributes.extend(join.side(join.build).fields().iter().map(|field| field.id).filter(|id| !is_joined(id)));
+                join.side(join.build.other())
+            }
+            _ => break,
+        };
+    }
+    keys.iter().all(|(_, key)| key.columns().iter().all(|id| attributes.contains(id)))
+        && keys.iter().any(|(field, _)| field.ty == DataType::Utf8)
+}
+
+/// Whether the state of a group has the values of all its rows.
+fn keeps_rows(call: &AggregateCall) -> bool {
+    use AggregateFunction::{Kurtosis, Median, Mode, PercentileCont, PercentileDisc, Product, Skewness, StringAgg};
+    let keeps =
+        matches!(call.function, Median | PercentileCont | PercentileDisc | Mode | StringAgg | Product | Skewness | Kurtosis);
+    keeps && !call.distinct
+}
