@@ -13,7 +13,7 @@
 //! - No row of a result is made by two fragments: a join that emits unmatched or marked rows of its build side never has that side
 //!   broadcast or replicated under a partitioned probe side.
 
-mod aggregates;
+pub(crate) mod aggregates;
 mod databases;
 mod files;
 pub(crate) mod joins;

@@ -3,11 +3,13 @@
 //! What it keeps true: the rows of a query never change, only how they are found. In debug builds the plan is checked after every rule.
 
 mod apart;
+mod dependent_keys;
 mod distinct;
 mod eager;
 pub(crate) mod eager_keys;
 mod estimate;
 mod first_rows;
+mod members;
 mod null_safe;
 mod order;
 mod outer;
@@ -52,6 +54,8 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     after("null-safe keys", &mut query)?;
     // What rows cost to move depends on how wide they are.
     prune::run(&mut query);
+    dependent_keys::run(&mut query);
+    after("dependent keys", &mut query)?;
     shifted_sums::run(&mut query);
     after("shifted sums", &mut query)?;
     let mut estimator = Estimator::new(statistics, net.leaves);
@@ -65,6 +69,8 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     after("join order", &mut query)?;
     eager_keys::run(&mut query, &estimator);
     after("eager aggregation by join keys", &mut query)?;
+    members::run(&mut query, &estimator);
+    after("distinct members", &mut query)?;
     repeated::run(&mut query, &mut estimator);
     after("shared subplans", &mut query)?;
     first_rows::run(&mut query);

@@ -3,15 +3,15 @@
 use super::{Net, Place, awaits_filters, can_route, exchange, has_whole_groups, place, rename};
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
 
-/// Groups that are merged on the leaves rather than where the query was asked, if there are more.
-const MANY_GROUPS: f64 = 200_000.0;
-/// The same of groups that leaves go on with.
+/// Partial groups of all leaves that are merged on the leaves rather than where the query was asked, if there are more.
+pub(super) const MANY_GROUPS: f64 = 400_000.0;
+/// The same of groups that leaves go on with, or that hardly any rows share.
 const MANY_READ_GROUPS: f64 = 20_000.0;
 /// Groups by rows, if there are that many, from which on rows are sent rather than the states of groups that each leaf makes of its own.
 const MOSTLY_NEW: f64 = 0.3;
 /// The same of rows whose values the states of groups keep, all or those that differ, if there are enough groups to have all leaves make some.
-const MANY_VALUES: f64 = 50_000.0;
-const ENOUGH_GROUPS: f64 = 100.0;
+pub(super) const MANY_VALUES: f64 = 50_000.0;
+pub(super) const ENOUGH_GROUPS: f64 = 100.0;
 
 /// What reads the groups.
 #[derive(Clone, Copy)]
@@ -29,6 +29,11 @@ impl Reader<'_> {
         let key = |id: &ColumnId| keys.iter().find(|(field, key)| field.id == *id && key.as_column().is_some());
         by.iter().map(key).collect::<Option<Vec<_>>>().filter(|keys| !keys.is_empty())
     }
+}
+
+/// Whether so many groups of so many rows are made of the shuffled rows: each leaf's own groups would be hardly fewer.
+pub(crate) fn few_meet(groups: f64, rows: f64) -> bool {
+    groups > MANY_READ_GROUPS.max(MOSTLY_NEW * rows)
 }
 
 /// Places an aggregation that makes about so many groups.
@@ -53,19 +58,21 @@ pub(super) fn place_aggregate(
         return (build(input, phase), after);
     }
     let of_window = reader.keys(&keys);
-    let most = if of_window.is_some() || matches!(reader, Reader::Join) { MANY_READ_GROUPS } else { MANY_GROUPS };
+    let is_read = of_window.is_some() || matches!(reader, Reader::Join);
+    let many_groups = input.rows.min(groups * net.leaves as f64) > MANY_GROUPS || is_read && groups > MANY_READ_GROUPS;
     let by = of_window.unwrap_or_else(|| keys.iter().collect());
     let routed = grouping_sets.is_empty() && !by.is_empty() && by.iter().all(|(field, _)| can_route(field.ty));
     let spread = Place::Spread(vec![by.iter().map(|(field, _)| field.id).collect()]);
     let any = |of: fn(&AggregateCall) -> bool| calls.iter().any(|(_, call)| of(call));
     let many_values = input.rows > MANY_VALUES && groups > ENOUGH_GROUPS;
-    let few_meet = groups > MOSTLY_NEW * input.rows && (groups > most || net.always_shuffle) && !are_attributes(&keys, &input);
-    if net.leaves > 1 && (few_meet || many_values && any(keeps_rows)) && routed && !awaits_filters(&input) {
+    let mostly_new = few_meet(groups, input.rows) || net.always_shuffle && groups > MOSTLY_NEW * input.rows;
+    let as_rows = mostly_new && !are_attributes(&keys, &input);
+    if net.leaves > 1 && (as_rows || many_values && any(keeps_rows)) && routed && !awaits_filters(&input) {
         let by = by.iter().map(|(_, key)| key.clone()).collect();
         return (build(exchange(input, ExchangeKind::Shuffle(by)), Phase::Single), spread);
     }
     let partial = build(input, Phase::Partial);
-    let many = net.leaves > 1 && (groups > most || many_values && any(|call| call.distinct || keeps_rows(call)));
+    let many = net.leaves > 1 && (many_groups || many_values && any(|call| call.distinct || keeps_rows(call)));
     let many = net.always_shuffle || (many && !awaits_filters(&partial));
     if many && routed {
         let by = by.iter().map(|(field, _)| Expr::Column(field.id, field.ty)).collect();

@@ -1,7 +1,8 @@
 //! Tests of distribution.
 
+use super::aggregates::{ENOUGH_GROUPS, MANY_GROUPS, MANY_VALUES};
 use super::*;
-use crate::{Field, FirstRows, Frame, ScanColumn, Window, WindowCall, WindowFunction};
+use crate::{AggregateCall, AggregateFunction, FirstRows, Frame, Phase, ScanColumn, Window, WindowCall, WindowFunction};
 
 fn field(id: u32) -> Field {
     Field { id: ColumnId(id), name: format!("c{id}"), ty: DataType::Int64, nullable: true }
@@ -95,8 +96,8 @@ fn what_is_much_to_merge_is_merged_on_the_leaves() {
     use AggregateFunction::{Count, Median, Sum};
     let (rows, few) = (MANY_VALUES * 2.0, ENOUGH_GROUPS);
     let of = |rows, groups, call| exchanges(grouped(scan(rows), groups, 1, call), 3);
-    assert_eq!(of(1e9, MANY_GROUPS, (Sum, false)), ["gather"]);
-    assert_eq!(of(1e9, MANY_GROUPS * 2.0, (Sum, false)), ["gather", "shuffle"]);
+    assert_eq!(of(1e9, MANY_GROUPS / 4.0, (Sum, false)), ["gather"]);
+    assert_eq!(of(1e9, MANY_GROUPS / 2.0, (Sum, false)), ["gather", "shuffle"], "each of three leaves may have all groups");
     // States that keep values are as large as these are many.
     for call in [(Count, true), (Median, false)] {
         assert_eq!(of(rows, few * 2.0, call), ["gather", "shuffle"]);

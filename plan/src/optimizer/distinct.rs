@@ -11,6 +11,7 @@ use super::estimate::Estimator;
 use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, call, column};
 use crate::distribute::Net;
+use crate::distribute::aggregates::few_meet;
 use crate::{Aggregate, ColumnId, DataType, Expr, Node, Phase, Query};
 
 /// Distinct arguments of all groups from which on leaves share them.
@@ -62,6 +63,10 @@ fn arguments(aggregate: &Aggregate) -> Option<Vec<Expr>> {
 
 fn is_worthwhile(aggregate: &Aggregate, argument: &Expr, estimator: &Estimator<'_>) -> bool {
     let input = estimator.plan(&aggregate.input);
+    // The rows themselves are shuffled by the keys then.
+    if !aggregate.keys.is_empty() && few_meet(input.groups(&aggregate.keys), input.rows) {
+        return false;
+    }
     let keys = aggregate.keys.iter().map(|(_, key)| key).chain([argument]);
     keys.map(|key| input.distinct(key)).product::<f64>().min(input.rows) > MANY
 }

@@ -110,6 +110,20 @@ impl Estimate {
         own.clamp(1.0, self.rows.max(1.0))
     }
 
+    /// How many groups there are, about. Keys are correlated: each further one counts less, and those of one table together have no more
+    /// values than that has rows.
+    pub fn groups(&self, keys: &[(crate::Field, Expr)]) -> f64 {
+        let mut tables: HashMap<Option<ColumnId>, (f64, Vec<f64>)> = HashMap::new();
+        for (_, key) in keys {
+            let origin = key.as_column().and_then(|id| self.columns.get(&id)?.origin);
+            let (_, distincts) =
+                tables.entry(origin.map(|o| o.scan)).or_insert((origin.map_or(f64::INFINITY, |o| o.rows), vec![]));
+            distincts.push(self.distinct(key));
+        }
+        let counts = tables.into_values().map(|(rows, distincts)| correlated(distincts).min(rows.max(1.0)));
+        correlated(counts.collect()).min(self.rows).max(self.rows.min(1.0))
+    }
+
     /// Whether an expression reads a column of whose values nothing is known.
     pub fn is_unknown(&self, expr: &Expr) -> bool {
         match expr {
@@ -382,19 +396,6 @@ fn mean(expr: &Expr, input: &Estimate) -> Option<f64> {
     }
 }
 
-/// How many groups there are, about. Keys are correlated: each further one counts less, and those of one table together have no more
-/// values than that has rows.
-fn group_count(keys: &[(crate::Field, Expr)], input: &Estimate) -> f64 {
-    let mut tables: HashMap<Option<ColumnId>, (f64, Vec<f64>)> = HashMap::new();
-    for (_, key) in keys {
-        let origin = key.as_column().and_then(|id| input.columns.get(&id)?.origin);
-        let (_, distincts) = tables.entry(origin.map(|o| o.scan)).or_insert((origin.map_or(f64::INFINITY, |o| o.rows), vec![]));
-        distincts.push(input.distinct(key));
-    }
-    let counts = tables.into_values().map(|(rows, distincts)| correlated(distincts).min(rows.max(1.0)));
-    correlated(counts.collect()).min(input.rows).max(input.rows.min(1.0))
-}
-
 /// The combinations of values that are correlated.
 fn correlated(mut distincts: Vec<f64>) -> f64 {
     distincts.sort_by(|a, b| b.total_cmp(a));
@@ -410,7 +411,7 @@ fn correlated(mut distincts: Vec<f64>) -> f64 {
 
 fn aggregate_estimate(aggregate: &Aggregate, input: &Estimate) -> Estimate {
     let sets = aggregate.grouping_sets.len().max(1) as f64;
-    let rows = if aggregate.keys.is_empty() { 1.0 } else { group_count(&aggregate.keys, input) } * sets;
+    let rows = if aggregate.keys.is_empty() { 1.0 } else { input.groups(&aggregate.keys) } * sets;
     let mut columns = HashMap::new();
     for (field, expr) in &aggregate.keys {
         let mut column =

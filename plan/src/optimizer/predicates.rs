@@ -162,7 +162,8 @@ pub fn substitute(expr: &mut Expr, map: &HashMap<ColumnId, Expr>) {
     }
 }
 
-/// Folds what is constant in boolean expressions: `NOT TRUE`, `x AND FALSE`, `x OR TRUE`, and operators on TRUE and FALSE.
+/// Folds what is constant in boolean expressions: `NOT TRUE`, `x AND FALSE`, `x OR TRUE`, operators on TRUE and FALSE, and
+/// whether two texts or integers are equal.
 pub fn fold(expr: &mut Expr) {
     for child in expr.children_mut() {
         fold(child);
@@ -181,6 +182,7 @@ fn fold_binary(op: BinaryOp, left: &Expr, right: &Expr) -> Option<Expr> {
     let (dominant, neutral) = match op {
         BinaryOp::And => (false, true),
         BinaryOp::Or => (true, false),
+        BinaryOp::Eq | BinaryOp::NotEq => return are_equal(left, right).map(|equal| boolean(equal == (op == BinaryOp::Eq))),
         _ => return None,
     };
     match (constant(left), constant(right)) {
@@ -191,7 +193,14 @@ fn fold_binary(op: BinaryOp, left: &Expr, right: &Expr) -> Option<Expr> {
     }
 }
 
-fn constant(expr: &Expr) -> Option<bool> {
+fn are_equal(left: &Expr, right: &Expr) -> Option<bool> {
+    let (Expr::Literal(left), Expr::Literal(right)) = (left, right) else { return None };
+    let are_plain = matches!((&left.value, &right.value), (Value::Str(_), Value::Str(_)) | (Value::Int(_), Value::Int(_)));
+    (are_plain && left.ty == right.ty).then(|| left.value == right.value)
+}
+
+/// The value of TRUE or FALSE.
+pub fn constant(expr: &Expr) -> Option<bool> {
     match expr {
         Expr::Literal(Literal { value: Value::Bool(value), .. }) => Some(*value),
         _ => None,

@@ -3,9 +3,9 @@
 use hashbrown::HashMap;
 
 use super::estimate::Estimator;
-use super::predicates::{conjunction, factor, implied_lists, is_volatile, split_conjuncts, substitute};
+use super::predicates::{conjunction, constant, factor, fold, implied_lists, is_volatile, split_conjuncts, substitute};
 use super::region;
-use crate::{Aggregate, ColumnId, DataType, Expr, Generate, JoinKind, Node, Plan, Window};
+use crate::{Aggregate, ColumnId, DataType, Expr, Field, Generate, JoinKind, Node, Plan, Window};
 
 /// Rewrites plans of one query.
 pub struct Rewriter<'a> {
@@ -58,17 +58,7 @@ impl Rewriter<'_> {
                 let input = Box::new(self.rewrite(*input, predicates, &[]));
                 again(Node::Sort { input, keys, fetch: None, skip: 0 })
             }
-            Node::Union { inputs, fields } => {
-                let inputs = inputs.into_iter().map(|(input, ids)| {
-                    let map: HashMap<ColumnId, Expr> =
-                        fields.iter().zip(&ids).map(|(f, id)| (f.id, Expr::Column(*id, f.ty))).collect();
-                    let mut below = predicates.clone();
-                    below.iter_mut().for_each(|p| substitute(p, &map));
-                    (self.rewrite(input, below, &[]), ids)
-                });
-                let inputs = inputs.collect();
-                again(Node::Union { inputs, fields })
-            }
+            Node::Union { inputs, fields } => again(self.union(inputs, fields, &predicates)),
             Node::Window(window) => {
                 let (window, above) = self.window(window, predicates);
                 filtered(again(Node::Window(window)), above)
@@ -81,6 +71,28 @@ impl Rewriter<'_> {
                 }
                 filtered(plan, predicates)
             }
+        }
+    }
+
+    /// Predicates go to every input. Those that they rule out by a constant, as in `SELECT 'web' AS channel`, are not read.
+    fn union(&self, inputs: Vec<(Plan, Vec<ColumnId>)>, fields: Vec<Field>, predicates: &[Expr]) -> Node {
+        let renamed = |ids: &[ColumnId]| -> Vec<(Field, Expr)> {
+            fields.iter().zip(ids).map(|(field, id)| (field.clone(), Expr::Column(*id, field.ty))).collect()
+        };
+        let (mut read, all) = (vec![], inputs.len());
+        for (at, (input, ids)) in inputs.into_iter().enumerate() {
+            let map: HashMap<ColumnId, Expr> = renamed(&ids).into_iter().map(|(field, column)| (field.id, column)).collect();
+            let mut below = predicates.to_vec();
+            below.iter_mut().for_each(|p| substitute(p, &map));
+            below.retain(|p| decided(&input, p) != Some(true));
+            let is_last = read.is_empty() && at + 1 == all;
+            if is_last || !below.iter().any(|p| decided(&input, p) == Some(false)) {
+                read.push((self.rewrite(input, below, &[]), ids));
+            }
+        }
+        match <[_; 1]>::try_from(read) {
+            Ok([(input, ids)]) => Node::Project { input: Box::new(input), exprs: renamed(&ids) },
+            Err(inputs) => Node::Union { inputs, fields },
         }
     }
 
@@ -120,6 +132,16 @@ impl Rewriter<'_> {
         aggregate.input = self.rewrite(input, below, &groups);
         (aggregate, above)
     }
+}
+
+/// Whether a predicate holds for all rows of a plan or for none, if the constants among its columns decide that.
+fn decided(plan: &Plan, predicate: &Expr) -> Option<bool> {
+    let Node::Project { input, exprs } = &plan.node else { return None };
+    let is_simple = |(_, expr): &&(Field, Expr)| matches!(expr, Expr::Literal(_) | Expr::Column(..));
+    let mut predicate = predicate.clone();
+    substitute(&mut predicate, &exprs.iter().filter(is_simple).map(|(field, expr)| (field.id, expr.clone())).collect());
+    fold(&mut predicate);
+    constant(&predicate).or_else(|| decided(input, &predicate))
 }
 
 /// Those of the expressions that are columns and nothing else.

@@ -1,7 +1,8 @@
 //! A hash table from packed keys to the numbers of their groups.
 
+use std::hint::select_unpredictable;
+
 use super::hash::hash_u64;
-use crate::context::PIECE;
 use crate::{CancelToken, Result};
 
 /// What a row's number is before its group is found.
@@ -14,7 +15,6 @@ type Slot = [u64; 2];
 #[derive(Debug)]
 pub(crate) struct GroupTable {
     slots: Vec<Slot>,
-    used: usize,
     hash_zero: bool,
 }
 
@@ -38,48 +38,36 @@ pub(super) fn without_group(ids: &[u32]) -> Vec<u32> {
 impl GroupTable {
     /// A table of the codes of all groups.
     pub(crate) fn new(codes: &[u64], hash_zero: bool, cancel: &CancelToken) -> Result<GroupTable> {
-        let mut table = GroupTable::with_room(codes.len(), hash_zero);
+        GroupTable::with_room(codes, codes.len(), hash_zero, cancel)
+    }
+
+    /// The same, with room for so many groups. It is filled from the codes rather than from a smaller table: whether a slot of that is free
+    /// is a branch that no processor predicts.
+    fn with_room(codes: &[u64], groups: usize, hash_zero: bool, cancel: &CancelToken) -> Result<GroupTable> {
+        let size = (groups * 2).next_power_of_two().max(256);
+        let mut table = GroupTable { slots: vec![[0, 0]; size], hash_zero };
         for piece in cancel.pieces(codes.len()) {
             for group in piece? {
-                table.insert(slot(codes[group], group as u32));
+                let at = table.place(codes[group]);
+                table.slots[at] = slot(codes[group], group as u32);
             }
         }
         Ok(table)
-    }
-
-    fn with_room(groups: usize, hash_zero: bool) -> GroupTable {
-        let size = (groups * 2).next_power_of_two().max(256);
-        GroupTable { slots: vec![[0, 0]; size], used: 0, hash_zero }
     }
 
     pub(crate) fn memory(&self) -> usize {
         self.slots.capacity() * size_of::<Slot>()
     }
 
-    fn home(&self, code: u64) -> usize {
-        if self.hash_zero { 0 } else { hash_u64(code) as usize & (self.slots.len() - 1) }
-    }
-
-    fn insert(&mut self, slot: Slot) {
-        let mut at = self.home(slot[0]);
-        while self.slots[at][1] != 0 {
-            at = (at + 1) & (self.slots.len() - 1);
+    /// The slot that has a code, or the free one where it belongs. One branch, on whether a slot has another code.
+    #[inline]
+    fn place(&self, code: u64) -> usize {
+        let mask = self.slots.len() - 1;
+        let mut at = if self.hash_zero { 0 } else { hash_u64(code) as usize & mask };
+        while self.slots[at][1].min(self.slots[at][0] ^ code) != 0 {
+            at = (at + 1) & mask;
         }
-        self.slots[at] = slot;
-        self.used += 1;
-    }
-
-    fn reserve(&mut self, more: usize, cancel: &CancelToken) -> Result<()> {
-        if (self.used + more) * 2 <= self.slots.len() {
-            return Ok(());
-        }
-        let mut bigger = GroupTable::with_room((self.used + more).max(self.used * 2), self.hash_zero);
-        for slots in self.slots.chunks(PIECE) {
-            cancel.check()?;
-            slots.iter().filter(|slot| slot[1] != 0).for_each(|slot| bigger.insert(*slot));
-        }
-        *self = bigger;
-        Ok(())
+        at
     }
 
     /// The groups of codes; new ones are added to `known`, the codes of all groups. Rows whose home slot holds their code are found
@@ -92,31 +80,25 @@ impl GroupTable {
             } else {
                 for (id, code) in ids.iter_mut().zip(codes) {
                     let slot = self.slots[hash_u64(*code) as usize & mask];
-                    *id = std::hint::select_unpredictable(slot[0] == *code, group(slot), FREE);
+                    *id = select_unpredictable(slot[0] == *code, group(slot), FREE);
                 }
             }
             let missing = without_group(ids);
-            self.reserve(missing.len(), cancel)?;
-            let mask = self.slots.len() - 1;
-            for row in missing {
-                let (id, code) = (&mut ids[row as usize], &codes[row as usize]);
-                let mut at = self.home(*code);
-                loop {
-                    let found = self.slots[at];
-                    if found[1] == 0 {
-                        *id = known.len() as u32;
-                        known.push(*code);
-                        self.slots[at] = slot(*code, *id);
-                        self.used += 1;
-                        break;
-                    }
-                    if found[0] == *code {
-                        *id = group(found);
-                        break;
-                    }
-                    at = (at + 1) & mask;
-                }
+            let mut next = known.len();
+            if (next + missing.len()) * 2 > self.slots.len() {
+                *self = GroupTable::with_room(known, (next + missing.len()).max(next * 2), self.hash_zero, cancel)?;
             }
+            // The code of each row is written as that of the next group, which stays if it is new.
+            known.resize(next + missing.len(), 0);
+            for row in missing {
+                let code = codes[row as usize];
+                let at = self.place(code);
+                let is_new = self.slots[at][1] == 0;
+                let id = select_unpredictable(is_new, next as u32, group(self.slots[at]));
+                (self.slots[at], known[next], ids[row as usize]) = (slot(code, id), code, id);
+                next += usize::from(is_new);
+            }
+            known.truncate(next);
         }
         Ok(())
     }

@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering;
 use arrow::array::{Array, ArrayRef, BooleanArray, DictionaryArray, UInt32Array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::DataType as Arrow;
-use stoa_functions::masks::{bits_of, nulls_of};
+use stoa_functions::masks::{bits_of, nulls_of, passing};
+use stoa_kernels::mask;
 use stoa_plan::DataType;
 
 use super::alternatives::Lookup;
@@ -265,12 +266,16 @@ impl Probe {
     /// The output rows of pairs; `in_place` if they are all rows of the batch, each once.
     fn output(&self, batch: &Batch, pairs: Pairs, in_place: bool) -> Result<Batch> {
         let rows = pairs.probe.len();
+        let is_probed = |origin: &Origin| matches!(origin, Origin::Probe(_));
+        let most = (!in_place && self.how.origins.iter().any(is_probed)).then(|| most_rows(&pairs.probe, batch.rows)).flatten();
+        let kept = most.as_ref().map(Kept::new);
         let (probe, build) = (UInt32Array::from(pairs.probe), UInt32Array::from(pairs.build));
+        let matched = |column: &ArrayRef| kept.as_ref().map_or_else(|| gather(column, &probe), |kept| kept.column(column));
         let (mut probed, mut columns) = (SameCodes::default(), Vec::with_capacity(self.how.origins.len()));
         for origin in &self.how.origins {
             columns.push(match origin {
                 Origin::Probe(i) if in_place => batch.columns[*i].clone(),
-                Origin::Probe(i) => probed.column(&batch.columns[*i], |column| gather(column, &probe))?,
+                Origin::Probe(i) => probed.column(&batch.columns[*i], matched)?,
                 Origin::Build(i) if self.table.by_row.contains(i) => by_row(&self.table.columns[*i], &build)?,
                 Origin::Build(i) => gather(&self.table.columns[*i], &build)?,
                 Origin::Mark => return Err(crate::Error::Internal("pairs have no mark".into())),
@@ -333,6 +338,15 @@ impl Probe {
     pub fn tail(&self) -> Option<Tail<'_>> {
         (self.how.shape.build != Fate::Drop).then_some(Tail { probe: self })
     }
+}
+
+/// The mask of some of so many rows, if they are most of them and each once: columns are compressed faster than gathered then.
+fn most_rows(some: &[u32], rows: usize) -> Option<BooleanArray> {
+    (some.len() * 2 > rows && mask::ascends(some)).then(|| {
+        let mut flags = vec![0u8; rows];
+        some.iter().for_each(|row| flags[*row as usize] = 1);
+        BooleanArray::new(passing(&flags, |flag| flag != 0), None)
+    })
 }
 
 /// Strings of a table as a dictionary whose codes are the numbers of their rows: all columns have the same codes.
