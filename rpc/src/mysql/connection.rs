@@ -144,6 +144,9 @@ impl Connection {
     async fn command(&mut self, payload: Vec<u8>, number: u8) -> Result<(), Ended> {
         let begun = self.port.calls.begin();
         if let Some(response) = self.at_once(&payload, number) {
+            // The commands of other connections that have come run first, while the caches have their code. A response wakes a client,
+            // which takes the core if it is on the same host.
+            tokio::task::yield_now().await;
             self.writer.write_all(&response).await?;
             return Ok(self.writer.flush().await?);
         }

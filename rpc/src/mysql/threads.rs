@@ -13,8 +13,8 @@ use crate::admission::{ConnectionSlot, Role};
 use crate::io::gone;
 use crate::{Io, Result};
 
-/// Threads for each core: one may wait for a part of a table that is not in memory.
-const OF_CORE: usize = 2;
+/// A port has a thread for each core, so that commands come in batches; but two, as one may wait for a part of a table that is not in memory.
+const FEWEST: usize = 2;
 /// The most threads of a port.
 const MOST: usize = 16;
 
@@ -33,7 +33,7 @@ impl Slot {
 /// Starts the threads of a port.
 pub(super) fn start() -> Result<Vec<Io>> {
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    (0..MOST.min(cores * OF_CORE)).map(|_| Io::start("stoa-clients")).collect()
+    (0..cores.clamp(FEWEST, MOST)).map(|_| Io::start("stoa-clients")).collect()
 }
 
 /// Serves a connection on a thread. It ends there when the future ends, which has its slot.
