@@ -69,7 +69,7 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     after("join order", &mut query)?;
     eager_keys::run(&mut query, &estimator);
     after("eager aggregation by join keys", &mut query)?;
-    members::run(&mut query, &estimator);
+    members::run(&mut query, &estimator, net);
     after("distinct members", &mut query)?;
     repeated::run(&mut query, &mut estimator);
     after("shared subplans", &mut query)?;

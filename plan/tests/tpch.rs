@@ -124,3 +124,45 @@ fn rows_are_sorted_where_they_are_and_merged_above() {
     let any = |what: &str| grouped.iter().any(|title| title.starts_with(what));
     assert!(any("Sort by") && !any("Merge"), "{grouped:?}");
 }
+
+fn starting_with(query: &stoa_plan::Query, word: &str) -> Vec<String> {
+    titles(query).into_iter().filter(|title| title.starts_with(word)).collect()
+}
+
+#[test]
+fn keys_that_others_determine_are_not_grouped_by() {
+    let keys = "o_custkey, o_custkey - 1, o_orderkey % 3";
+    let query = Tables::tpch().distribute(&format!("SELECT {keys}, count(*) FROM orders GROUP BY {keys}"));
+    let aggregates = starting_with(&query, "Aggregate");
+    assert!(aggregates.iter().all(|title| !title.contains("- 1")), "{aggregates:?}");
+    assert!(aggregates.iter().any(|title| title.contains("% 3")), "{aggregates:?}");
+}
+
+#[test]
+fn inputs_of_a_union_that_a_constant_rules_out_are_not_read() {
+    let both = "SELECT 'c' AS kind, c_name AS name FROM customer UNION ALL SELECT 's', s_name FROM supplier";
+    let query = Tables::tpch().distribute(&format!("SELECT name FROM ({both}) v WHERE kind = 's'"));
+    assert_eq!(starting_with(&query, "Scan"), ["Scan supplier: s_name"]);
+    assert!(starting_with(&query, "Filter").is_empty());
+}
+
+#[test]
+fn leaves_send_the_keys_of_a_semi_join_once() {
+    let tables = Tables::tpch();
+    let groups = |sql: &str, leaves| starting_with(&tables.distribute_over(sql, leaves), "Aggregate").len();
+    let moved = "SELECT s_name FROM supplier WHERE s_suppkey IN (SELECT l_suppkey FROM lineitem WHERE l_tax > 0.01)";
+    assert_eq!((groups(moved, 3), groups(moved, 1)), (1, 0));
+    assert_eq!(groups("SELECT o_clerk FROM orders WHERE o_orderkey IN (SELECT l_orderkey FROM lineitem)", 3), 0);
+}
+
+#[test]
+fn groups_are_shuffled_once_for_themselves_and_their_window() {
+    let sql =
+        "SELECT sum(sum(l_tax)) OVER (PARTITION BY l_suppkey ORDER BY l_shipmode) FROM lineitem GROUP BY l_shipmode, l_suppkey";
+    let query = Tables::tpch().distribute_over(sql, 3);
+    let shuffles = starting_with(&query, "Shuffle");
+    assert!(shuffles.len() == 1 && shuffles[0].contains("l_suppkey") && !shuffles[0].contains(','), "{shuffles:?}");
+    assert!(
+        titles(&query).iter().position(|title| title == "Gather") < titles(&query).iter().position(|t| t.starts_with("Window"))
+    );
+}

@@ -2,7 +2,7 @@
 
 use super::estimate::Estimator;
 use super::two_steps::column;
-use crate::distribute::spans_partitions;
+use crate::distribute::{Net, spans_partitions};
 use crate::{Aggregate, ColumnId, Expr, Field, Join, JoinKind, Node, Phase, Plan, Query, Side};
 
 /// Fewer rows move in no time.
@@ -11,8 +11,8 @@ const FEW_ROWS: f64 = 50_000.0;
 const WORTHWHILE: f64 = 4.0;
 
 /// Runs the rule on all plans of the query.
-pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
-    if estimator.leaves <= 1 {
+pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
+    if net.leaves <= 1 {
         return;
     }
     let mut next = query.next_column();
@@ -21,7 +21,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
             if let Node::Join(join) = &mut node.node
                 && let Some(side) = members(join)
             {
-                make_distinct(join, side, estimator, &mut next);
+                make_distinct(join, side, estimator, net, &mut next);
             }
         });
     }
@@ -37,7 +37,7 @@ fn members(join: &Join) -> Option<Side> {
     (join.residual.is_none() && !join.on.is_empty()).then_some(side)
 }
 
-fn make_distinct(join: &mut Join, side: Side, estimator: &Estimator<'_>, next: &mut ColumnId) {
+fn make_distinct(join: &mut Join, side: Side, estimator: &Estimator<'_>, net: Net, next: &mut ColumnId) {
     let key = |(id, (left, right)): (u32, &(Expr, Expr))| {
         let key = if side == Side::Left { left } else { right };
         key.as_column()
@@ -45,7 +45,7 @@ fn make_distinct(join: &mut Join, side: Side, estimator: &Estimator<'_>, next: &
     };
     let Some(keys) = (next.0..).zip(&join.on).map(key).collect::<Option<Vec<_>>>() else { return };
     let rows = estimator.plan(join.side(side));
-    if rows.rows < FEW_ROWS.max(WORTHWHILE * estimator.leaves as f64 * rows.groups(&keys)) {
+    if !net.always_shuffle && rows.rows < FEW_ROWS.max(WORTHWHILE * net.leaves as f64 * rows.groups(&keys)) {
         return;
     }
     let (input, grouping_sets) = (join.side_mut(side).take(), vec![]);
