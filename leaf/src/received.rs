@@ -71,16 +71,25 @@ impl Arrived {
     /// The rows in the order in which they were sent. Damaged chunks are an error for every fragment that reads them.
     pub fn batches(&self, pool: &ThreadPool) -> Result<Vec<RecordBatch>> {
         let mut rows = self.rows.lock();
-        let chunks = std::mem::take(&mut rows.as_mut().map_err(|failure| failure.clone())?.chunks);
+        if let Ok(whole) = &mut *rows
+            && let Err(failure) = whole.decode(pool)
+        {
+            *rows = Err(failure);
+        }
+        rows.as_ref().map(|rows| rows.batches.clone()).map_err(Failure::clone)
+    }
+}
+
+impl Rows {
+    fn decode(&mut self, pool: &ThreadPool) -> Result<()> {
+        let chunks = std::mem::take(&mut self.chunks);
         let read = |chunk: Vec<u8>| Ok(read_chunk(chunk)?.1);
         let decoded: Result<Vec<Vec<RecordBatch>>> = if chunks.len() > 1 {
             pool.install(|| chunks.into_par_iter().map(read).collect())
         } else {
             chunks.into_iter().map(read).collect()
         };
-        let decoded = decoded.inspect_err(|failure| *rows = Err(failure.clone()))?;
-        let all = &mut rows.as_mut().map_err(|failure| failure.clone())?.batches;
-        all.extend(decoded.into_iter().flatten());
-        Ok(all.clone())
+        self.batches.extend(decoded?.into_iter().flatten());
+        Ok(())
     }
 }
