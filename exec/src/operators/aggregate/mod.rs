@@ -34,6 +34,7 @@ mod rows;
 mod sets;
 mod sketch;
 mod slot;
+mod sparse;
 mod state;
 mod sums;
 mod table;

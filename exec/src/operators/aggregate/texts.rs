@@ -19,8 +19,6 @@ const NULL: u128 = u128::MAX;
 const SLACK: usize = 64 << 20;
 /// Bytes of strings that are in the cache.
 const CACHED: usize = 1 << 20;
-/// Rows of a batch that show whether most have one string.
-const SAMPLE: usize = 16;
 
 /// One string or byte string per group.
 #[derive(Debug, Default)]
@@ -113,23 +111,6 @@ impl<'a> Views<'a> {
         for ((equal, (row, _)), known) in equal.iter_mut().zip(pairs).zip(known) {
             *equal &= are_equal((self.at(*row as usize), self.buffers), (known, other.buffers));
         }
-    }
-
-    /// If most rows have one short string or NULL, as those of a sparse column do: the other rows and the first of these, and its place
-    /// among them.
-    pub(crate) fn without_repeats(&self) -> Option<(Vec<u32>, usize)> {
-        let rows = self.views.len();
-        let sample: Vec<u128> = (0..rows).step_by((rows / SAMPLE).max(SAMPLE)).map(|row| self.at(row)).collect();
-        let is_most = |view: &&u128| !is_long(**view) && sample.iter().filter(|other| other == view).count() * 3 > SAMPLE * 2;
-        let most = *sample.iter().take(4).find(is_most)?;
-        let first = (0..rows).position(|row| self.at(row) == most)?;
-        let (mut others, mut count) = (vec![0; rows], 0);
-        for row in 0..rows {
-            others[count] = row as u32;
-            count += usize::from((self.at(row) != most) | (row == first));
-        }
-        others.truncate(count);
-        Some((others, first))
     }
 
     /// A hash of the string of each row, combined with those so far.

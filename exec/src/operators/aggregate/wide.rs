@@ -13,8 +13,10 @@ use stoa_plan::DataType;
 
 use super::groups::Choice;
 use super::keys::{KeyFormat, KeyRows, KeyStore};
+use super::sparse::without_repeats;
 use super::table::{FREE, without_group};
 use super::texts::{Texts, Views};
+use crate::batch::columns::gather;
 use crate::context::PIECE;
 use crate::{Bounds, CancelToken, Result};
 
@@ -65,19 +67,17 @@ impl WideGroups {
 
     /// The group of every row.
     pub(crate) fn assign(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<()> {
-        let encoded = self.format.encode(keys, rows)?;
-        let fewer = match (&encoded.words[..], &encoded.texts[..]) {
-            ([], [strings]) => Views::of(strings)?.without_repeats(),
-            _ => None,
-        };
-        if let Some((others, first)) = fewer {
+        if let [strings] = keys
+            && let Some((others, first)) = without_repeats(strings)
+        {
             let (others, mut of_others) = (UInt32Array::from(others), vec![]);
-            let encoded = encoded.gather(&others)?;
+            let encoded = self.format.encode(&[gather(strings, &others)?], others.len())?;
             self.assign_encoded(&encoded, &self.format.hashes(&encoded, others.len())?, &mut of_others)?;
             ids.clear();
             ids.resize(rows, of_others[first]);
             others.values().iter().zip(of_others).for_each(|(row, id)| ids[*row as usize] = id);
         } else {
+            let encoded = self.format.encode(keys, rows)?;
             self.assign_encoded(&encoded, &self.format.hashes(&encoded, rows)?, ids)?;
         }
         self.let_go();
