@@ -29,11 +29,13 @@ impl Executor<'_> {
         let mut all = Rows { layout: Layout::of(&recursive.fields, &[]), batches: vec![], reservations: vec![] };
         let made = self.collect(&recursive.seed.0, scope, OPERATOR)?;
         let mut last = self.new_rows(&made, &recursive.seed.1, &recursive.fields, seen.as_mut())?;
+        let mut count = 0;
         for _ in 0..MOST_ROUNDS {
-            if rows(&last.batches) == 0 || rows(&all.batches) >= self.passing.enough(plan) {
+            if rows(&last.batches) == 0 || count >= self.passing.enough(plan) {
                 self.count(plan, &all.batches);
                 return Ok(self.rows(all, false));
             }
+            count += rows(&last.batches);
             all.batches.extend(last.batches.iter().cloned());
             all.reservations.append(&mut last.reservations);
             let made = self.round(recursive, last)?;
