@@ -3,9 +3,7 @@
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{BinaryOp, DataType, Expr, Join, Side, Value};
 
-use super::distance::{Distance, distances};
-use super::side_key;
-use crate::expression::bounds;
+use super::distance::{Distance, compared_as, distances, holds};
 use crate::operators::join::band::{Limit, Limits};
 use crate::query::executor::Executor;
 use crate::{Layout, Result};
@@ -91,18 +89,20 @@ fn of_distance(join: &Join, side: Side, distance: &Distance<'_>) -> Vec<Comparis
 fn oriented(join: &Join, side: Side, (left, op, right): (&Expr, BinaryOp, &Expr), margin: Option<f64>) -> Option<Comparison> {
     let flipped = op.mirrored().filter(|_| !matches!(op, BinaryOp::Eq | BinaryOp::NotEq))?;
     let is_of = |expr: &Expr, side: Side| expr.reads_only(&join.side(side).fields());
-    let pair = (left.clone(), right.clone());
+    let ty = compared_as(left.data_type(), right.data_type())?;
+    let cast = |value: &Expr| {
+        if value.data_type() == ty { value.clone() } else { Expr::Cast { input: Box::new(value.clone()), ty, safe: false } }
+    };
     let (build, op, probe, margin) = if is_of(left, side) && is_of(right, side.other()) {
-        (side_key(&pair, Side::Left), op, side_key(&pair, Side::Right), margin)
+        (cast(left), op, cast(right), margin)
     } else if is_of(right, side) && is_of(left, side.other()) {
-        (side_key(&pair, Side::Right), flipped, side_key(&pair, Side::Left), margin.map(|margin| -margin))
+        (cast(right), flipped, cast(left), margin.map(|margin| -margin))
     } else {
         return None;
     };
-    let ty = build.data_type();
     // Wide decimals are in order as long as their values fit 64 bits.
     let others = matches!(ty, DataType::Decimal { .. } | DataType::Float32 | DataType::Float64 | DataType::Utf8);
-    let fits = ty == probe.data_type() && (compares_as_integer(ty) || others);
+    let fits = compares_as_integer(ty) || others;
     (fits && is_plain(&build) && !is_volatile(&probe)).then_some(Comparison { build, op, probe, margin })
 }
 
@@ -121,22 +121,12 @@ fn is_plain(expr: &Expr) -> bool {
             is_plain(left) && is_plain(right)
         }
         Expr::Binary { op: BinaryOp::Div, left, right, .. } if is_float(expr) => is_plain(left) && !is_zero(right),
-        Expr::Cast { input, ty: DataType::Decimal { .. }, .. } if matches!(input.data_type(), DataType::Decimal { .. }) => {
-            is_plain(input)
-        }
-        Expr::Cast { input, ty, .. } => holds_integers(*ty, input.data_type()) && is_plain(input),
+        Expr::Cast { input, ty, .. } => holds(*ty, input.data_type()) && is_plain(input),
         Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub, left, right, .. } => {
             is_plain(left) && matches!(**right, Expr::Literal(_))
         }
         _ => false,
     }
-}
-
-/// Whether a type of numbers has all values of a type of integers.
-fn holds_integers(ty: DataType, integers: DataType) -> bool {
-    let ranges = bounds::of_type(ty).zip(bounds::of_type(integers)).filter(|_| ty.is_numeric() && integers.is_integer());
-    let unit = u32::try_from(bounds::scale(ty)).ok().and_then(bounds::power_of_ten);
-    ranges.zip(unit).is_some_and(|((wide, narrow), unit)| wide.0 / unit <= narrow.0 && narrow.1 <= wide.1 / unit)
 }
 
 /// Whether values of a type compare as the integers of 64 bits that they are stored as.

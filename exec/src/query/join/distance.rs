@@ -8,7 +8,7 @@ use stoa_functions::unit::Unit;
 use stoa_plan::functions::{Function, NumberFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
-use crate::operators::join::keys::common_type;
+use crate::expression::bounds;
 
 /// Microseconds of a second.
 const SECOND: f64 = 1e6;
@@ -135,17 +135,27 @@ fn difference<'a>(left: &'a Expr, right: &'a Expr, within: Within) -> Option<Dis
     if let Some((left, right)) = day(left).zip(day(right)) {
         return difference(left, right, within.scaled(1.0 / DAY as f64));
     }
-    let within = match common_type(left.data_type(), right.data_type()) {
-        DataType::Decimal { scale, .. } if matches!(right.data_type(), DataType::Decimal { .. }) => {
-            within.scaled(10f64.powi(scale.into()))
-        }
-        ty if ty != right.data_type() => return None,
+    let within = match compared_as(left.data_type(), right.data_type())? {
+        DataType::Decimal { scale, .. } => within.scaled(10f64.powi(scale.into())),
         DataType::Float32 => within.times(1.0 - FLOAT_ROUNDING, 1.0 + FLOAT_ROUNDING),
         DataType::Float64 | DataType::Date | DataType::Timestamp => within,
         ty if ty.is_integer() => within,
         _ => return None,
     };
     Some(Distance { left, right, within })
+}
+
+/// The type in which two values are put in order: one that has all values of both.
+pub(super) fn compared_as(a: DataType, b: DataType) -> Option<DataType> {
+    let wide = DataType::Decimal { precision: 38, scale: bounds::scale(a).max(bounds::scale(b)) as i8 };
+    if a == b { Some(a) } else { [a, b, wide].into_iter().find(|ty| holds(*ty, a) && holds(*ty, b)) }
+}
+
+/// Whether a type of integers or decimals has all values of another one.
+pub(super) fn holds(ty: DataType, other: DataType) -> bool {
+    let ranges = bounds::of_type(ty).zip(bounds::of_type(other)).filter(|_| ty.is_numeric() && other.is_numeric());
+    let unit = u32::try_from(bounds::scale(ty) - bounds::scale(other)).ok().and_then(bounds::power_of_ten);
+    ranges.zip(unit).is_some_and(|((wide, narrow), unit)| wide.0 / unit <= narrow.0 && narrow.1 <= wide.1 / unit)
 }
 
 fn text(expr: &Expr) -> Option<&str> {
