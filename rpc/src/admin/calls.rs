@@ -352,14 +352,16 @@ mod tests {
     fn every_command_arrives_as_it_was_sent() {
         let commands = [of_nodes(), of_backups_and_users()].concat();
         let recorder = Arc::new(Recorder::default());
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        tokio::task::LocalSet::new().block_on(&runtime, async {
-            let admin: admin::Client = new_client(AdminServer(recorder.clone()));
-            for command in &commands {
+        let (server, sent) = (AdminServer(recorder.clone()), commands.clone());
+        let answered = crate::Io::start("test-io").unwrap().call(|| async move {
+            let admin: admin::Client = new_client(server);
+            for command in sent {
                 let failure = call(admin.clone(), command.clone()).await.unwrap_err();
                 assert_eq!(failure.message, "this session runs commands only", "{command:?}");
             }
+            Ok(())
         });
+        assert_eq!(answered, Ok(()));
         assert_eq!(*recorder.0.lock(), commands);
     }
 }
