@@ -226,7 +226,9 @@ mod tests {
             let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..size));
             let batch = RecordBatch::try_from_iter([("a", column)]).unwrap();
             outbox.put(1, &vec![batch; 2_000_000 / size as usize]).unwrap();
-            assert!(counts[1][1].load(Ordering::Relaxed) > 800_000, "rows that fill chunks wait for the end");
+            assert!(counts[1][1].load(Ordering::Relaxed) > 800_000, "rows that fill many chunks wait to be sent");
+            outbox.send().unwrap();
+            assert!(counts[1][1].load(Ordering::Relaxed) > 1_600_000, "rows that fill chunks wait for the end");
             let sent = outbox.finish().unwrap();
             let [other, [chunks, rows]] = counts.map(|counts| [0, 1].map(|i: usize| counts[i].load(Ordering::Relaxed)));
             assert_eq!((other, rows), ([0, 0], 2_000_000));
