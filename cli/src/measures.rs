@@ -2,8 +2,9 @@
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
-pub(crate) const COUNTERS: [(&str, &str); 5] = [
+pub(crate) const COUNTERS: [(&str, &str); 6] = [
     ("stoa_statements_total", "Statements of clients that ended on this coordinator, by outcome."),
+    ("stoa_lookups_total", "Queries for a few rows that this leaf answered as a whole, without fragments."),
     ("stoa_fragments_total", "Fragments of queries that ended on this leaf, by outcome."),
     ("stoa_sent_bytes_total", "Bytes of rows that fragments sent from this leaf."),
     ("stoa_connections_total", "Connections that were made to this node."),

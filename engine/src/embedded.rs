@@ -10,19 +10,16 @@ use stoa_columnstore::{
     TableWriter,
 };
 use stoa_exec::{
-    CancelToken, ExternalTable, FoundResult, MemoryBudget, Parameters, Profile, Progress, QueryContext, QueryResult, ResultSink,
-    Settings, SmallQuery, Tables, TemporarySpace, stream_query,
+    CancelToken, ExternalTable, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink, Settings,
+    SmallQuery, Tables, TemporarySpace, stream_query,
 };
 use stoa_plan::distribute::{self, Net};
-use stoa_plan::{Query, TableStatistics};
+use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
 use crate::databases::{self, Names};
 use crate::session::{PlanBasis, Plans, Sequences, is_temporary};
 use crate::{Error, FileTables, History, NodeRows, Outcome, Result, Rows, Store, Transaction, admin, information_schema};
-
-/// What a small query may hold: it is one that reads a few rows.
-const SMALL_MEMORY: usize = 16 << 20;
 
 /// One data directory, and the threads and the memory that queries over it may use.
 pub struct Embedded {
@@ -207,10 +204,9 @@ impl Store for Embedded {
         Some(PlanBasis { scope: self.names.scope(), definitions, statistics })
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Parameters, patient: bool) -> Option<FoundResult> {
-        let (settings, memory) = (self.workers.settings.clone(), MemoryBudget::new(SMALL_MEMORY));
-        let context = QueryContext { settings, cancel: CancelToken::default(), memory };
-        query.run(&Committed(self.database.snapshot(), self.names.clone()), values, &context, patient)
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>, patient: bool) -> Option<FoundResult> {
+        let tables = Committed(self.database.snapshot(), self.names.clone());
+        query.run(&tables, values.into_iter().collect(), &self.workers.settings, patient)
     }
 
     fn net(&self) -> Net {

@@ -6,10 +6,10 @@ use arrow::array::{ArrayRef, RecordBatch};
 use stoa_admin::AdminCommand;
 use stoa_columnstore::{AlterTable, MergeStatus, StorageRequest, Table, TableDef};
 use stoa_exec::{
-    CancelToken, FoundResult, MetricsHistory, Parameters, Profile, Progress, QueryResult, ResultSink, SmallQuery, TemporarySpace,
+    CancelToken, FoundResult, MetricsHistory, Profile, Progress, QueryResult, ResultSink, SmallQuery, TemporarySpace,
 };
 use stoa_plan::distribute::Net;
-use stoa_plan::{Query, TableStatistics};
+use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
 use crate::activity::Listed;
@@ -145,9 +145,9 @@ pub trait Store: Send + Sync {
     /// What plans made now hang on; `None` if that is not known.
     fn plan_basis(&self) -> Option<PlanBasis>;
 
-    /// Runs a small query over what is committed, on the calling thread; unless it is `patient`, without waiting for anything. `None` if
-    /// it should take the ordinary way.
-    fn run_small(&self, query: &SmallQuery, values: Parameters, patient: bool) -> Option<FoundResult> {
+    /// Runs a small query over what is committed, without workers; unless it is `patient`, without waiting for anything. `None` if it
+    /// should take the ordinary way.
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>, patient: bool) -> Option<FoundResult> {
         let _ = (query, values, patient);
         None
     }

@@ -162,6 +162,11 @@ impl LeafService for Leaf {
         self.runner.begin(setup, tables)
     }
 
+    fn look_up(&self, setup: QuerySetup, plan: Vec<u8>) -> Option<Vec<u8>> {
+        let tables = self.databases.tables(&setup.database, &setup.ordinals, setup.timestamp).ok()?;
+        self.runner.look_up(&plan, &tables)
+    }
+
     fn progress(&self, query: u64) -> Result<(u64, u64)> {
         Ok(self.runner.query(query).map_or((0, 0), |query| query.progress()))
     }

@@ -89,26 +89,16 @@ impl Query {
     fn run(self: &Arc<Self>, fragment: &FragmentRequest, sink: &mut dyn ChunkSink) -> Result<RunProfile> {
         let plan = decode(&fragment.plan).map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
         let received = self.received_for(&plan, fragment)?;
-        let over = (&plan, &WithFiles::new(&self.tables, &fragment.files, &self.folders)?);
+        let tables = WithFiles::new(&self.tables, &fragment.files, &self.folders)?;
         let mut to = Destination::new(self, fragment, sink)?;
-        let ran = self.stream(over, &received, to.takes_codes(), &mut |batches| to.take(batches))?;
+        let codes = to.takes_codes();
+        // A fragment that waits for the network gives its thread to the next query.
+        let mut take = |batches: &[RecordBatch]| Ok(self.permit.release_while(|| to.take(batches))?);
+        let sink = FragmentSink { codes, take: &mut take };
+        let ran = stream_fragment(&plan, &tables, &received, &self.context, &self.progress, &self.pool, sink)?;
         let sent = self.permit.release_while(|| to.finish())?;
         metrics::counter!("stoa_sent_bytes_total").increment(sent);
         Ok(profile(&ran, sent))
-    }
-
-    /// Runs a fragment and hands its rows to `send` while it runs, strings as codes if they may be.
-    fn stream(
-        &self,
-        (plan, tables): (&stoa_plan::Query, &WithFiles<'_>),
-        received: &stoa_exec::Received,
-        codes: bool,
-        send: &mut dyn FnMut(&[RecordBatch]) -> Result<()>,
-    ) -> Result<Profile> {
-        // A fragment that waits for the network gives its thread to the next query.
-        let mut each = |batches: &[RecordBatch]| Ok(self.permit.release_while(|| send(batches))?);
-        let sink = FragmentSink { codes, take: &mut each };
-        Ok(stream_fragment(plan, tables, received, &self.context, &self.progress, &self.pool, sink)?)
     }
 
     pub fn pool(&self) -> &rayon::ThreadPool {

@@ -7,7 +7,9 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_exec::{Admission, CancelToken, MemoryBudget, QueryContext, TemporarySpace};
+use stoa_exec::{Admission, CancelToken, MemoryBudget, Parameters, QueryContext, SmallQuery, TemporarySpace};
+use stoa_plan::codec::decode;
+use stoa_rpc::ipc::small_chunk;
 use stoa_rpc::leaf::{LeafQuery, QuerySetup};
 use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
 
@@ -59,6 +61,15 @@ impl Runner {
             return Err(Failure::new(FailureKind::Fatal, format!("query {id} has begun here already")));
         }
         Ok(Arc::new(Handle(query)))
+    }
+
+    /// The rows of a small query as one chunk. It needs neither a worker nor admission: it is over in microseconds, or declines.
+    pub fn look_up(&self, plan: &[u8], tables: &Tables) -> Option<Vec<u8>> {
+        let query = SmallQuery::new(&Arc::new(decode(plan).ok()?))?;
+        let (schema, batches) = query.run(tables, Parameters::default(), &self.setup.settings, true)?;
+        let rows = small_chunk(&schema, &batches)?;
+        metrics::counter!("stoa_lookups_total").increment(1);
+        Some(rows)
     }
 
     /// A query that has begun here.

@@ -54,6 +54,15 @@ pub fn one_chunk(batch: &RecordBatch) -> Result<Vec<u8>> {
     chunk(&batch.schema(), &[compact(batch)?])
 }
 
+/// A whole result as one chunk; `None` if it is larger than chunks are, or cannot be sent.
+#[must_use]
+pub fn small_chunk(schema: &SchemaRef, batches: &[RecordBatch]) -> Option<Vec<u8>> {
+    if batches.iter().map(row_bytes).sum::<usize>() > CHUNK_BYTES {
+        return None;
+    }
+    chunk(schema, &batches.iter().map(compact).collect::<Result<Vec<_>>>().ok()?).ok()
+}
+
 /// A chunk of these batches; of none, only their columns.
 ///
 /// # Errors

@@ -95,6 +95,10 @@ interface Leaf {
 
   # Whether all files of a share (files.capnp) are here as the caller knows them, below folders whose files the leaf reads. Since version 1.4.
   hasFiles @23 (share :Data) -> (all :Bool);
+
+  # Runs a whole query (plan.capnp) if it reads a few rows, all of them here. `rows` is one chunk; empty: the query has to run in
+  # fragments, also for its errors. Since version 1.5.
+  lookUp @24 (setup :QuerySetup, plan :Data) -> (rows :Data);
 }
 
 struct StorageRequest {

@@ -275,8 +275,8 @@ fn view(catalog: &Catalog, database: &CatalogDatabase) -> cluster::Database {
         reference: catalog.leaves.values().filter(|leaf| !leaf.behind).map(|leaf| leaf.address.clone()).collect(),
         detached: catalog.leaves.values().filter(|l| l.state == LeafState::Detached).map(|l| l.address.clone()).collect(),
         held: catalog.leaves.values().find(|leaf| leaf.receives).map(|leaf| leaf.address.clone()),
-        tables: database.tables.iter().map(|(key, definition)| (key.clone(), definition.table().clone())).collect(),
-        views: database.views.clone(),
+        tables: Arc::new(database.tables.iter().map(|(key, definition)| (key.clone(), definition.table().clone())).collect()),
+        views: Arc::new(database.views.clone()),
         read: None,
     }
 }

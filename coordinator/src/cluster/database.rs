@@ -27,9 +27,9 @@ pub struct Database {
     /// The leaf that receives the REFERENCE tables: they cannot be changed meanwhile.
     pub held: Option<String>,
     /// Tables, by name in lower case.
-    pub tables: BTreeMap<String, Arc<TableDef>>,
+    pub tables: Arc<BTreeMap<String, Arc<TableDef>>>,
     /// Views, by name in lower case: name as written and text.
-    pub views: BTreeMap<String, (String, String)>,
+    pub views: Arc<BTreeMap<String, (String, String)>>,
     /// The partitions that a query reads; `None`: all.
     pub read: Option<BTreeSet<usize>>,
 }
@@ -57,6 +57,18 @@ impl Database {
             }
         }
         if offline.is_empty() { Ok(leaves) } else { Err(self.offline(&offline)) }
+    }
+
+    /// The leaves of a query: every master of a partition that is read; without any, one leaf for the REFERENCE tables.
+    pub(super) fn readers(&self) -> Result<BTreeMap<String, Vec<u32>>> {
+        let placement = self.placement()?;
+        if !placement.is_empty() {
+            return Ok(placement);
+        }
+        // It refuses what it is not the master of: one that is out of date does not answer.
+        let (home, masters) = (self.home()?, (0u32..).zip(&self.masters));
+        let own = masters.filter(|(_, master)| master.as_ref() == Some(home)).map(|(ordinal, _)| ordinal);
+        Ok(BTreeMap::from([(home.clone(), own.collect())]))
     }
 
     /// REFERENCE tables can be changed.

@@ -111,18 +111,6 @@ impl<'a> QueryOnLeaves<'a> {
         Ok(leaves)
     }
 
-    /// Every leaf that is the master of a partition that is read; without any, one leaf for the REFERENCE tables.
-    fn placement(&self) -> stoa_engine::Result<BTreeMap<String, Vec<u32>>> {
-        let placement = self.database.placement()?;
-        if !placement.is_empty() {
-            return Ok(placement);
-        }
-        // It refuses what it is not the master of: one that is out of date does not answer.
-        let (home, masters) = (self.database.home()?, (0u32..).zip(&self.database.masters));
-        let own = masters.filter(|(_, master)| master.as_ref() == Some(home)).map(|(ordinal, _)| ordinal);
-        Ok(BTreeMap::from([(home.clone(), own.collect())]))
-    }
-
     fn setup(&self, address: &str, ordinals: &[u32]) -> QuerySetup {
         QuerySetup {
             query: self.number,
@@ -136,24 +124,26 @@ impl<'a> QueryOnLeaves<'a> {
 
     /// Begins on every leaf.
     fn begin(&self) -> stoa_engine::Result<Vec<OneLeaf>> {
-        let placement = self.placement()?;
-        let leaves: Vec<(&String, &Vec<u32>)> = placement.iter().collect();
-        let services = leaves.iter().map(|(address, _)| self.shared.leaves.leaf(address)).collect::<Result<Vec<_>, _>>()?;
-        let queries = match self.within {
-            Some(transaction) => {
-                in_parallel(&leaves, |(address, _)| transaction.leaf(address)?.query(self.number).map_err(|e| at(address, e)))?
-            }
-            None => {
-                let asked = leaves.iter().zip(&services).map(|((address, own), leaf)| leaf.begin_soon(self.setup(address, own)));
-                let asked: Vec<_> = asked.zip(placement.keys()).collect();
-                all_or_worst(asked.into_iter().map(|(begun, address)| begun().map_err(|e| at(address, e))))?
-            }
-        };
-        let leaf = |(((address, ordinals), service), query): (((&String, &Vec<u32>), _), _)| {
+        let placement = self.database.readers()?;
+        let connect = |(address, ordinals): (&String, &Vec<u32>)| {
             let partitions = !ordinals.is_empty() || placement.len() == 1;
-            OneLeaf { address: address.clone(), service, query, partitions }
+            Ok((self.setup(address, ordinals), self.shared.leaves.leaf(address)?, partitions))
         };
-        Ok(placement.iter().zip(services).zip(queries).map(leaf).collect())
+        let leaves = placement.iter().map(connect).collect::<Result<Vec<_>, Failure>>()?;
+        let queries = match self.within {
+            Some(transaction) => in_parallel(&leaves, |(QuerySetup { address, .. }, ..)| {
+                transaction.leaf(address)?.query(self.number).map_err(|e| at(address, e))
+            })?,
+            None => {
+                let asked: Vec<_> =
+                    leaves.iter().map(|(setup, leaf, _)| (&setup.address, leaf.begin_soon(setup.clone()))).collect();
+                all_or_worst(asked.into_iter().map(|(address, begun)| begun().map_err(|e| at(address, e))))?
+            }
+        };
+        let begun = leaves.into_iter().zip(queries);
+        Ok(begun
+            .map(|((setup, service, partitions), query)| OneLeaf { address: setup.address, service, query, partitions })
+            .collect())
     }
 }
 
@@ -202,7 +192,7 @@ impl QueryOnLeaves<'_> {
         fragment: &Fragment,
         request: &dyn Fn(RowDestination, usize, usize) -> stoa_engine::Result<FragmentRequest>,
     ) -> stoa_engine::Result<Started> {
-        let placement = self.placement()?;
+        let placement = self.database.readers()?;
         let leaves = placement.iter().filter(|(_, ordinals)| fragment.once || !ordinals.is_empty() || placement.len() == 1);
         let leaves: Vec<_> = leaves.take(if fragment.once { 1 } else { placement.len() }).collect();
         let mut started = Started { addresses: vec![], running: vec![], queries: vec![] };

@@ -10,6 +10,7 @@ mod elsewhere;
 mod fragments;
 mod in_doubt;
 mod load;
+mod lookup;
 mod lost_leaves;
 mod management;
 mod numbers;

@@ -1,6 +1,5 @@
 //! How a query runs on the leaves, from here.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -72,14 +71,8 @@ impl Shared {
             return run(&databases).map_err(Error::from);
         }
         // In a transaction addresses of REFERENCE tables must be of the same leaf, whatever else is read.
-        let anywhere = within.is_none() || !routing::reads_reference(query);
-        let read = match routing::reads_partitions(query) {
-            // Any leaf has all of it, whichever partitions are off line.
-            false => Some(BTreeSet::new()),
-            true => routing::partitions_read(query, database.masters.len()).filter(|_| anywhere),
-        };
-        if let Some(read) = read {
-            database = Arc::new(database.only(&read));
+        if within.is_none() || !routing::reads_reference(query) || !routing::reads_partitions(query) {
+            database = routing::narrowed(database, query);
         }
         let (number, began) = (self.numbers.next(self.admin.node()), Instant::now());
         let leaves = QueryOnLeaves::new(database, self, number, within, files);

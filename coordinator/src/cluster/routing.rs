@@ -1,14 +1,27 @@
 //! Which partitions a query reads at all: equality on every column of a shard key leaves one.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use arrow::compute::{CastOptions, cast_with_options};
 use stoa_columnstore::{partition_of, shard_hashes};
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Node, Plan, Query, Scan, Value};
 
+use super::Database;
+
 /// More combinations of values are read everywhere.
 const MOST_COMBINATIONS: usize = 64;
+
+/// The database with the partitions that a query reads.
+pub(super) fn narrowed(database: Arc<Database>, query: &Query) -> Arc<Database> {
+    // Any leaf has all REFERENCE tables, whichever partitions are off line.
+    let read = if reads_partitions(query) { partitions_read(query, database.masters.len()) } else { Some(BTreeSet::new()) };
+    match read {
+        Some(read) => Arc::new(database.only(&read)),
+        None => database,
+    }
+}
 
 /// The partitions, of so many, that hold every row that a query can read; `None`: all of them.
 pub(super) fn partitions_read(query: &Query, partitions: usize) -> Option<BTreeSet<usize>> {

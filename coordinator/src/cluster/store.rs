@@ -9,9 +9,11 @@ use stoa_engine::{
     ClientProcess, ClusterStore, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, Result, RetryLimit,
     Rows, Sequences, Store, Transaction, existing,
 };
-use stoa_exec::{CancelToken, Profile, Progress, QueryResult, ResultSink, Tables, TemporarySpace, stream_query};
+use stoa_exec::{
+    CancelToken, FoundResult, Profile, Progress, QueryResult, ResultSink, SmallQuery, Tables, TemporarySpace, stream_query,
+};
 use stoa_plan::distribute::{self, Net};
-use stoa_plan::{Query, TableStatistics};
+use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_rpc::leaf::{Change, OptimizeHow, REFERENCE};
 use stoa_sql::Optimize;
 
@@ -196,6 +198,10 @@ impl Store for Cluster {
         let statistics = self.shared.summaries.version(&database, &self.shared.leaves);
         let scope = format!("{}\n{}", self.user, self.database);
         Some(PlanBasis { scope, definitions: self.shared.admin.catalog().version, statistics })
+    }
+
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>, patient: bool) -> Option<FoundResult> {
+        patient.then(|| query.run_elsewhere(&values, &self.shared.settings, |query| self.look_up(query)))?
     }
 
     fn net(&self) -> Net {

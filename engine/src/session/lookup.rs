@@ -38,12 +38,12 @@ impl Session {
 
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
     pub(super) fn found(&self, store: &Arc<dyn Store>, shape: &Shape, patient: bool) -> Option<FoundResult> {
-        // A transaction sees more than what is committed.
-        if store.cluster().is_some() || self.open.try_lock()?.is_some() {
+        // A cluster has to be waited for. A transaction sees more than what is committed.
+        if !patient && store.cluster().is_some() || self.open.try_lock()?.is_some() {
             return None;
         }
         let (query, values) = store.plans().small(shape, &self.plan_basis_in(&**store)?)?;
-        store.run_small(&query, values.into_iter().collect(), patient)
+        store.run_small(&query, values, patient)
     }
 
     fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {

@@ -7,8 +7,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use stoa_columnstore::Predicate;
-use stoa_plan::{Node, NodeId, Plan, Query, Scan};
+use stoa_columnstore::{Predicate, Reads};
+use stoa_plan::{Literal, Node, NodeId, ParameterId, Plan, Query, Scan};
 
 use super::lookup::{Found, FoundResult, Lookup, MOST_ROWS, ScanLookup};
 use crate::context::held::Rows;
@@ -17,18 +17,21 @@ use crate::expression::Parameters;
 use crate::pipeline::Pipeline;
 use crate::query::executor::{Executor, Scope};
 use crate::query::{Storage, guarded, record_batches, run_subplans};
-use crate::{Error, QueryContext, Result};
+use crate::{CancelToken, Error, MemoryBudget, QueryContext, Result, Settings};
 
 /// After so many refusals in a row a plan is tried less often,
 const REFUSALS: u32 = 4;
 /// once in so many times.
 const AGAIN: u32 = 64;
+/// Bytes that a small query may hold.
+const MEMORY: usize = 16 << 20;
 
 /// A query that may read no more than a few rows. It is made of a plan once, and runs with other values each time.
 ///
 /// It declines whatever could take long. A plan that was declined several times in a row is tried only now and then.
 #[derive(Debug)]
 pub struct SmallQuery {
+    plan: Arc<Query>,
     kind: Kind,
     refused: AtomicU32,
 }
@@ -38,7 +41,7 @@ enum Kind {
     /// Of one table.
     Lookup(Box<Lookup>),
     /// Of several, or with operators that see all rows.
-    Plan { plan: Arc<Query>, scans: HashMap<NodeId, ScanLookup>, rows: usize },
+    Plan { scans: HashMap<NodeId, ScanLookup>, rows: usize },
 }
 
 /// How scans look up their rows.
@@ -69,29 +72,26 @@ impl SmallQuery {
                 if !is_small || scans.is_empty() || rows == 0 {
                     return None;
                 }
-                Kind::Plan { plan: plan.clone(), scans, rows }
+                Kind::Plan { scans, rows }
             }
         };
-        Some(SmallQuery { kind, refused: AtomicU32::new(0) })
+        Some(SmallQuery { plan: plan.clone(), kind, refused: AtomicU32::new(0) })
     }
 
     /// Runs it. `None` if the query should take the ordinary way, also with its errors. If it is `patient`, it may take as long as to
     /// make an index, for the next times.
     #[must_use]
-    pub fn run(&self, tables: &dyn Storage, parameters: Parameters, ctx: &QueryContext, patient: bool) -> Option<FoundResult> {
-        let refused = self.refused.load(Ordering::Relaxed);
-        if refused >= REFUSALS && !refused.is_multiple_of(AGAIN) || ctx.settings.no_fast_paths {
-            self.refused.store(refused.wrapping_add(1), Ordering::Relaxed);
-            return None;
-        }
-        let found = guarded(|reads| match &self.kind {
+    pub fn run(&self, tables: &dyn Storage, parameters: Parameters, settings: &Settings, patient: bool) -> Option<FoundResult> {
+        let run = |reads: &Reads| match &self.kind {
             Kind::Lookup(lookup) => {
                 let table = tables.table(lookup.table())?;
                 reads.add(&table);
-                lookup.run(&table, &parameters, &ctx.settings, patient)
+                lookup.run(&table, &parameters, settings, patient)
             }
-            Kind::Plan { plan, scans, rows } => {
-                let mut exec = Executor::new(tables, ctx, Progress::default()).reading(reads);
+            Kind::Plan { scans, rows } => {
+                let (plan, memory) = (&*self.plan, MemoryBudget::new(MEMORY));
+                let ctx = QueryContext { settings: settings.clone(), cancel: CancelToken::default(), memory };
+                let mut exec = Executor::new(tables, &ctx, Progress::default()).reading(reads);
                 exec.lookups = Some(Lookups { scans, rows: *rows, patient });
                 exec.parameters = parameters;
                 run_subplans(plan, &mut exec)?;
@@ -99,10 +99,35 @@ impl SmallQuery {
                 let rows = exec.collect_pipeline(pipeline, &plan.root, "the result")?;
                 Ok(Found::Rows(record_batches(&plan.output, &rows, &ctx.cancel)?))
             }
-        });
-        let refused = if let Ok(Found::Declined) | Err(_) = found { refused.wrapping_add(1) } else { 0 };
-        self.refused.store(refused, Ordering::Relaxed);
-        if let Ok(Found::Rows(found)) = found { Some(found) } else { None }
+        };
+        self.attempt(settings, || guarded(run).unwrap_or(Found::Declined))
+    }
+
+    /// The same where the tables are in another process: `ask` sends the plan there, with its values.
+    pub fn run_elsewhere(
+        &self,
+        values: &[(ParameterId, Literal)],
+        settings: &Settings,
+        ask: impl FnOnce(&Query) -> Option<FoundResult>,
+    ) -> Option<FoundResult> {
+        let is_planned = |(schema, _): &FoundResult| {
+            let planned = self.plan.output.iter().map(|field| field.ty.to_arrow());
+            planned.eq(schema.fields().iter().map(|field| field.data_type().clone()))
+        };
+        self.attempt(settings, || ask(&self.plan.with_values(values)).filter(is_planned).map_or(Found::Declined, Found::Rows))
+    }
+
+    /// Searches unless the plan was declined lately.
+    fn attempt(&self, settings: &Settings, search: impl FnOnce() -> Found<FoundResult>) -> Option<FoundResult> {
+        let refused = self.refused.load(Ordering::Relaxed);
+        let waits = refused >= REFUSALS && !refused.is_multiple_of(AGAIN) || settings.no_fast_paths;
+        let found = if waits { Found::Declined } else { search() };
+        let now = if let Found::Declined = found { refused.wrapping_add(1) } else { 0 };
+        // Threads that run one plan share this cache line.
+        if now != refused {
+            self.refused.store(now, Ordering::Relaxed);
+        }
+        if let Found::Rows(found) = found { Some(found) } else { None }
     }
 }
 

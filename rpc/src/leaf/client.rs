@@ -38,6 +38,10 @@ const QUERY: u16 = 1;
 const CODES: u16 = 3;
 /// The minor version from which on leaves read files.
 const FILES: u16 = 4;
+/// The minor version from which on leaves look up rows.
+const LOOK_UP: u16 = 5;
+/// How long a lookup is waited for. Unlike a fragment it cannot be cancelled, and nothing checks its leaf meanwhile.
+const LOOKUP_TIME: Duration = Duration::from_millis(250);
 /// The shortest silence after which a leaf counts as hung.
 const LEAST_SILENCE: Duration = Duration::from_millis(100);
 
@@ -160,6 +164,19 @@ impl LeafService for RemoteLeaf {
             };
             liveness(leaf).while_query_runs(setup.query, &progress, ran).await
         }))
+    }
+
+    fn look_up(&self, setup: QuerySetup, plan: Vec<u8>) -> Option<Vec<u8>> {
+        if self.open.minor < LOOK_UP {
+            return None;
+        }
+        let mut rows = self.open.remote.start(move |leaf| async move {
+            let mut request = leaf.look_up_request();
+            write_setup(&setup, request.get().init_setup())?;
+            request.get().set_plan(&plan);
+            Ok(request.send().promise.await?.get()?.get_rows()?.to_vec())
+        });
+        within(LOOKUP_TIME, |cx| Pin::new(&mut rows).poll(cx))?.ok()?.ok().filter(|rows| !rows.is_empty())
     }
 
     fn progress(&self, query: u64) -> Result<(u64, u64)> {

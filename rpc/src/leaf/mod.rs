@@ -41,6 +41,13 @@ pub trait LeafService: Send + Sync {
         Ok(self.begin(setup)?.start(fragment))
     }
 
+    /// Runs a whole query, a message of `plan.capnp`, if it reads a few rows: these, as one chunk. `None`: it has to run in fragments, also
+    /// for its errors.
+    fn look_up(&self, setup: QuerySetup, plan: Vec<u8>) -> Option<Vec<u8>> {
+        let _ = (setup, plan);
+        None
+    }
+
     /// How far a query is here: morsels that are done, and morsels of what has begun; nothing if the query is not here.
     ///
     /// # Errors

@@ -91,6 +91,15 @@ impl leaf::Server for LeafServer {
         Ok(())
     }
 
+    async fn look_up(self: Rc<Self>, params: leaf::LookUpParams, mut results: leaf::LookUpResults) -> capnp::Result<()> {
+        let params = params.get()?;
+        let (service, setup, plan) = (self.service.clone(), read_setup(params.get_setup()?)?, params.get_plan()?.to_vec());
+        if let Ok(Some(rows)) = blocking(move || Ok(service.look_up(setup, plan))).await {
+            results.get().set_rows(&rows);
+        }
+        Ok(())
+    }
+
     async fn progress(self: Rc<Self>, params: leaf::ProgressParams, mut results: leaf::ProgressResults) -> capnp::Result<()> {
         let (service, query) = (self.service.clone(), params.get()?.get_query());
         let (done, total) = blocking(move || service.progress(query)).await?;
