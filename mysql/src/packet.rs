@@ -7,6 +7,8 @@ pub const PACKET_BYTES: usize = (1 << 24) - 1;
 const HEADER: usize = 4;
 /// Read bytes that are kept before the buffer is moved together.
 const SLACK: usize = 64 << 10;
+/// Room for a response at first: the columns of a result and a row, mostly.
+const SMALL_RESPONSE: usize = 512;
 /// The least and the most bytes that there is room for when more are to be read.
 const ROOM: (usize, usize) = (4 << 10, 256 << 10);
 
@@ -179,6 +181,9 @@ impl Outgoing {
     /// Adds a payload, which `write` writes behind what is there.
     pub fn packet<T>(&mut self, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
         let start = self.bytes.len();
+        if start == 0 {
+            self.bytes.reserve(SMALL_RESPONSE);
+        }
         self.bytes.extend_from_slice(&[0; HEADER]);
         let written = write(&mut self.bytes);
         let length = self.bytes.len() - start - HEADER;

@@ -120,7 +120,7 @@ pub(super) fn collect<T: Copy + Default>(
         return out;
     }
     let mut out = Vec::with_capacity(total);
-    let mut decoded = [T::default(); PACKED];
+    let mut decoded = None;
     let mut picks = Vec::new();
     for span in spans(first_row, rows, selection) {
         match get {
@@ -129,10 +129,11 @@ pub(super) fn collect<T: Copy + Default>(
                 get(span.block, &picks, &mut out);
             }
             _ => {
-                decode(span.block, &mut decoded);
+                let decoded = decoded.get_or_insert_with(|| [T::default(); PACKED]);
+                decode(span.block, decoded);
                 match span.picks {
                     None => out.extend_from_slice(&decoded[span.skip..span.skip + span.rows]),
-                    Some(picks) => span.pick(picks, &decoded, &mut out),
+                    Some(picks) => span.pick(picks, decoded, &mut out),
                 }
             }
         }

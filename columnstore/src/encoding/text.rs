@@ -6,6 +6,8 @@
 //! `lengths` are those of the decoded strings. Group g's stored bytes are `bytes[starts[g]..starts[g+1]]`; a group decodes alone and
 //! consecutive groups decode as one stream where the store allows it (plain, FSST). Offsets stay below 2^32.
 
+use std::ops::Range;
+
 use arrow::buffer::Buffer;
 
 use super::layout::Reader;
@@ -139,11 +141,15 @@ impl Framing {
         mut place: impl FnMut(usize, usize, usize) -> Result<usize, String>,
     ) -> Result<(), String> {
         let mut offsets = [0; PACKED + 1];
-        let mut wanted = Vec::with_capacity(PACKED);
+        let mut wanted = Vec::new();
         let bits = self.group.trailing_zeros();
         for span in spans(first_row, rows, selection) {
-            let in_block = self.offsets(span.block, &mut offsets)?;
             span.positions(&mut wanted);
+            let in_block = (self.rows - span.block * PACKED).min(PACKED);
+            let (Some(first), Some(last)) = (wanted.first(), wanted.last()) else { continue };
+            let around = (first >> bits << bits) as usize..((((last >> bits) + 1) << bits) as usize).min(in_block);
+            let are_few = around.len() <= FEW;
+            self.offsets(span.block, if are_few { around } else { 0..PACKED }, &mut offsets)?;
             let mut run = |wanted: &[u32]| {
                 let (Some(&first), Some(&last)) = (wanted.first(), wanted.last()) else { return Ok(()) };
                 let groups = (first >> bits) as usize..(last >> bits) as usize + 1;
@@ -160,7 +166,7 @@ impl Framing {
             };
             // Most groups have a wanted row then, or the others are mostly empty.
             let bytes = || wanted.iter().map(|row| offsets[*row as usize + 1] - offsets[*row as usize]).sum::<u64>();
-            if streams && (span.has_one_in(DENSE) || bytes() * DENSE as u64 >= offsets[in_block]) {
+            if streams && (span.has_one_in(DENSE) || !are_few && bytes() * DENSE as u64 >= offsets[in_block]) {
                 run(&wanted)?;
             } else {
                 wanted.chunk_by(|a, b| a >> bits == b >> bits).try_for_each(run)?;
@@ -169,22 +175,29 @@ impl Framing {
         Ok(())
     }
 
-    /// Where each string of a block begins among its decoded bytes, and where the last one ends; returns the rows of the block.
-    fn offsets(&self, block: usize, offsets: &mut [u64; PACKED + 1]) -> Result<usize, String> {
+    /// Where some strings of a block begin among their decoded bytes, and where the last one ends.
+    fn offsets(&self, block: usize, rows: Range<usize>, offsets: &mut [u64; PACKED + 1]) -> Result<(), String> {
         if self.lengths.max(block) >> 40 != 0 {
             return Err("a string is too long".into());
         }
+        offsets[rows.start] = 0;
         let [_, ends @ ..] = offsets;
-        self.lengths.decode(block, ends);
+        if rows.len() == PACKED {
+            self.lengths.decode(block, ends);
+        } else {
+            rows.clone().for_each(|row| ends[row] = self.lengths.get(block, row));
+        }
         let mut sum = 0;
-        for end in ends {
+        for end in &mut ends[rows] {
             sum += *end;
             *end = sum;
         }
-        Ok((self.rows - block * PACKED).min(PACKED))
+        Ok(())
     }
 }
 
+/// Lengths up to which they are unpacked one by one.
+const FEW: usize = 64;
 /// A block is decoded whole if one string in so many is wanted.
 const DENSE: usize = 8;
 

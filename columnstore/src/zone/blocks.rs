@@ -20,6 +20,8 @@ use crate::BLOCK_ROWS;
 use crate::zone::{KeySpace, KeySpan};
 
 const HEADER: usize = 32;
+/// Blocks whose zones are compared together.
+const STRETCH: usize = 32;
 
 /// The block zones of one column, read in place.
 #[derive(Clone, Debug)]
@@ -115,30 +117,40 @@ impl BlockZones {
     /// The first block from `from` on that may have keys within bounds. Of a block of NULLs it is not certain that it has none.
     pub(crate) fn next_within(&self, from: usize, (low, high): (i128, i128)) -> Option<usize> {
         let within = match self.width {
-            1 => self.search::<1>(from, low, high),
-            2 => self.search::<2>(from, low, high),
-            4 => self.search::<4>(from, low, high),
-            8 => self.search::<8>(from, low, high),
+            1 => self.search(from, low, high, u8::from_le_bytes),
+            2 => self.search(from, low, high, u16::from_le_bytes),
+            4 => self.search(from, low, high, u32::from_le_bytes),
+            8 => self.search(from, low, high, u64::from_le_bytes),
             _ => Some(from),
         };
         within.filter(|block| *block < self.blocks)
     }
 
     /// As [`BlockZones::next_within`], for offsets of so many bytes.
-    fn search<const WIDTH: usize>(&self, from: usize, low: i128, high: i128) -> Option<usize> {
-        // Keys are above the base by less than 2^64.
+    fn search<const WIDTH: usize, T>(
+        &self,
+        from: usize,
+        low: i128,
+        high: i128,
+        number: impl Fn([u8; WIDTH]) -> T,
+    ) -> Option<usize>
+    where
+        T: Copy + Ord + Into<i128> + TryFrom<i128>,
+    {
         let above = |key: i128| key.saturating_sub(self.base);
-        let high = u64::try_from(above(high).min(i128::from(u64::MAX))).ok()?;
-        let low = u64::try_from(above(low).max(0)).ok()?;
-        let number = |bytes: &[u8; WIDTH]| {
-            let mut wide = [0; 8];
-            wide[..WIDTH].copy_from_slice(bytes);
-            u64::from_le_bytes(wide)
-        };
+        let high = T::try_from(above(high).min(number([u8::MAX; WIDTH]).into())).ok()?;
+        let low = T::try_from(above(low).max(0)).ok()?;
+        let is_open = |(least, greatest): (&[u8; WIDTH], &[u8; WIDTH])| (number(*least) <= high) & (number(*greatest) >= low);
         let (offsets, _) = self.bytes[HEADER..].as_chunks::<WIDTH>();
         let (least, greatest) = offsets.get(..2 * self.blocks)?.split_at(self.blocks);
-        let mut blocks = least.get(from..)?.iter().zip(&greatest[from..]);
-        blocks.position(|(least, greatest)| number(least) <= high && number(greatest) >= low).map(|at| from + at)
+        let (least, greatest) = (least.get(from..)?, &greatest[from..]);
+        // Without an early exit a stretch is compared in vector registers.
+        let stretches = least.as_chunks::<STRETCH>().0.iter().zip(greatest.as_chunks::<STRETCH>().0);
+        let is_closed = |(least, greatest): &(&[_; STRETCH], &[_; STRETCH])| {
+            !least.iter().zip(*greatest).fold(false, |any, block| any | is_open(block))
+        };
+        let closed = stretches.take_while(is_closed).count() * STRETCH;
+        least[closed..].iter().zip(&greatest[closed..]).position(is_open).map(|at| from + closed + at)
     }
 
     #[inline]
@@ -153,6 +165,27 @@ impl BlockZones {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_next_open_block_is_that_of_a_search_one_by_one() {
+        for step in [1i128, 300, 1 << 20, 1 << 50] {
+            let span = |block: i128| KeySpan {
+                min: (block * 7 % 100 - 50) * step,
+                max: (block * 7 % 100 - 48) * step,
+                nulls: 0,
+                rows: 1024,
+            };
+            let spans: Vec<KeySpan> = (0..100).map(span).collect();
+            let zones = BlockZones::open(Buffer::from_vec(encode_blocks(&spans, &KeySpace::Integer)), 100 * 1024).unwrap();
+            let bounds = (-53..54).map(|key| (key * step, key * step)).chain([(i128::MIN, i128::MAX), (49 * step, i128::MAX)]);
+            for (low, high) in bounds {
+                for from in [0, 1, 33, 99, 100, 101] {
+                    let next = (from..100).find(|block| spans[*block].min <= high && low <= spans[*block].max);
+                    assert_eq!(zones.next_within(from, (low, high)), next, "{low}..={high} from {from}");
+                }
+            }
+        }
+    }
 
     #[test]
     fn spans_survive() {
