@@ -3,14 +3,14 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringViewArray};
 use arrow::buffer::Buffer;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::reader::StreamDecoder;
 use arrow::ipc::writer::StreamWriter;
 
-use crate::{Failure, FailureKind, Result, check_length};
+use crate::{Failure, FailureKind, Result, check_length, ipc_strings};
 
 /// Bytes that a chunk aims at: big enough that calls cost nothing beside it, small enough that several may wait.
 pub const CHUNK_BYTES: usize = 1 << 20;
@@ -91,21 +91,23 @@ pub(crate) fn unsendable(error: ArrowError) -> Failure {
 pub fn read_chunk(bytes: impl Into<Buffer>) -> Result<(SchemaRef, Vec<RecordBatch>)> {
     let refused =
         |why: String| Failure::new(FailureKind::User, format!("rows that came from another process cannot be read: {why}"));
-    let bad = |e: ArrowError| refused(e.to_string());
     // The decoder validates lengths and text and allocates nothing that a length in the bytes asks for, but a hostile schema may
     // still make it panic: that is an error like any other.
-    let mut rest = bytes.into();
-    let read = std::panic::catch_unwind(AssertUnwindSafe(|| {
-        let mut decoder = StreamDecoder::new();
-        let mut batches = Vec::new();
+    let chunk = bytes.into();
+    let read = std::panic::catch_unwind(AssertUnwindSafe(|| ipc_strings::read(&chunk).map_or_else(|| decode([chunk]), Ok)));
+    read.map_err(|_| refused("they are damaged".into()))?.map_err(|error| refused(error.to_string()))
+}
+
+/// Reads a stream that comes in pieces.
+pub(crate) fn decode(pieces: impl IntoIterator<Item = Buffer>) -> std::result::Result<(SchemaRef, Vec<RecordBatch>), ArrowError> {
+    let (mut decoder, mut batches) = (StreamDecoder::new(), Vec::new());
+    for mut rest in pieces {
         while !rest.is_empty() {
-            batches.extend(decoder.decode(&mut rest).map_err(bad)?);
+            batches.extend(decoder.decode(&mut rest)?);
         }
-        decoder.finish().map_err(bad)?;
-        let schema = decoder.schema().ok_or_else(|| bad(ArrowError::IpcError("it names no columns".into())))?;
-        Ok((schema, batches))
-    }));
-    read.unwrap_or_else(|_| Err(refused("they are damaged".into())))
+    }
+    decoder.finish()?;
+    Ok((decoder.schema().ok_or_else(|| ArrowError::IpcError("it names no columns".into()))?, batches))
 }
 
 /// About how many bytes the rows of a batch take, without what their buffers have besides.
@@ -113,7 +115,8 @@ pub fn read_chunk(bytes: impl Into<Buffer>) -> Result<(SchemaRef, Vec<RecordBatc
 pub(crate) fn row_bytes(batch: &RecordBatch) -> usize {
     let rows = batch.num_rows();
     let column = |array: &ArrayRef| match array.data_type() {
-        DataType::Utf8View => 16 * rows + array.as_string_view().lengths().filter(|l| *l > 12).map(|l| l as usize).sum::<usize>(),
+        DataType::Utf8View if has_buffers(array.as_string_view()) => 16 * rows + array.as_string_view().total_buffer_bytes_used(),
+        DataType::Utf8View => 16 * rows,
         DataType::Binary => {
             let offsets = array.as_binary::<i32>().value_offsets();
             4 * rows + (offsets[rows] - offsets[0]) as usize
@@ -128,17 +131,20 @@ pub(crate) fn row_bytes(batch: &RecordBatch) -> usize {
     batch.columns().iter().map(column).sum()
 }
 
+/// Whether there are strings that their views do not hold, or remains of such.
+fn has_buffers(strings: &StringViewArray) -> bool {
+    strings.data_buffers().iter().any(|buffer| !buffer.is_empty())
+}
+
 /// The batch with strings that hold no more bytes than they need: views may share buffers with much larger columns.
 fn compact(batch: &RecordBatch) -> Result<RecordBatch> {
-    let column = |array: &ArrayRef| match array.data_type() {
-        DataType::Utf8View => Arc::new(array.as_string_view().gc()) as ArrayRef,
-        DataType::Dictionary(..) => match array.as_any_dictionary_opt() {
-            Some(codes) if *codes.values().data_type() == DataType::Utf8View => {
-                codes.with_values(Arc::new(codes.values().as_string_view().gc()))
-            }
-            _ => array.clone(),
-        },
+    let strings = |array: &ArrayRef| match array.as_string_view_opt() {
+        Some(strings) if has_buffers(strings) => Arc::new(strings.gc()) as ArrayRef,
         _ => array.clone(),
+    };
+    let column = |array: &ArrayRef| match array.as_any_dictionary_opt() {
+        Some(codes) => codes.with_values(strings(codes.values())),
+        None => strings(array),
     };
     let columns = batch.columns().iter().map(column).collect();
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
@@ -147,7 +153,7 @@ fn compact(batch: &RecordBatch) -> Result<RecordBatch> {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{BinaryArray, Decimal64Array, Decimal128Array, Int64Array, StringViewArray};
+    use arrow::array::{BinaryArray, Decimal64Array, Decimal128Array, Int64Array};
 
     use super::*;
 

@@ -21,6 +21,7 @@ mod fragments;
 mod http;
 mod io;
 pub mod ipc;
+mod ipc_strings;
 pub mod leaf;
 mod listen;
 mod liveness;
