@@ -17,6 +17,8 @@ const SHORTEST: usize = 64;
 /// Times that the keys of one worker may go back, and the groups that earn it a further time.
 const STEPS_BACK: usize = 8;
 const GROUPS_A_STEP: usize = 16 * 1024;
+/// Known groups that may lie between ascending codes, however few these are.
+const CUTS: usize = 3;
 
 /// Groups whose codes ascend, but for a few steps back: segments and partitions are not read in the order of their keys.
 #[derive(Debug, Default)]
@@ -32,14 +34,11 @@ impl Ascending {
         starts.zip(ends).map(|(start, end)| start..end)
     }
 
-    /// A known group with a code from `low` to `high`.
+    /// The known group with the smallest code from `low` to `high`.
     fn find(&self, known: &[u64], low: u64, high: u64) -> Option<usize> {
-        self.runs(known.len()).filter(|run| !run.is_empty() && known[run.start] <= high && low <= known[run.end - 1]).find_map(
-            |run| {
-                let group = run.start + known[run].partition_point(|code| *code < low);
-                (known[group] <= high).then_some(group)
-            },
-        )
+        let overlap = |run: &Range<usize>| !run.is_empty() && known[run.start] <= high && low <= known[run.end - 1];
+        let next = self.runs(known.len()).filter(overlap).map(|run| run.start + known[run].partition_point(|code| *code < low));
+        next.filter(|group| known[*group] <= high).min_by_key(|group| known[*group])
     }
 
     /// The groups of codes; new ones are added to `known`. False if the codes are not in order: only some may have been added then.
@@ -52,27 +51,26 @@ impl Ascending {
         })
     }
 
-    /// Only the first and the last of the codes may be known.
-    fn assign_sorted(&mut self, known: &mut Vec<u64>, codes: &[u64], ids: &mut [u32]) -> bool {
-        let mut new = 0..codes.len();
-        if let Some(group) = codes.first().and_then(|first| self.find(known, *first, *first)) {
-            new.start = codes.partition_point(|code| *code == codes[0]);
-            ids[..new.start].fill(group as u32);
+    /// The codes are cut wherever known ones lie between them, a few times at most: rows of several senders fill each other's gaps.
+    fn assign_sorted(&mut self, known: &mut Vec<u64>, mut codes: &[u64], mut ids: &mut [u32]) -> bool {
+        for _ in 0..CUTS + codes.len() / SHORTEST {
+            let Some((first, last)) = codes.first().zip(codes.last()) else { return true };
+            let next = self.find(known, *first, *last);
+            let new = next.map_or(codes.len(), |group| codes.partition_point(|code| *code < known[group]));
+            if new > 0 {
+                let goes_back = known.last().is_some_and(|before| before > first);
+                if goes_back && self.steps.len() >= STEPS_BACK + known.len() / GROUPS_A_STEP {
+                    return false;
+                }
+                self.steps.extend(goes_back.then_some(known.len()));
+                append(known, &codes[..new], &mut ids[..new]);
+            }
+            let Some(group) = next else { return true };
+            let end = codes.partition_point(|code| *code <= known[group]);
+            ids[new..end].fill(group as u32);
+            (codes, ids) = (&codes[end..], &mut ids[end..]);
         }
-        if let Some(group) = codes[new.clone()].last().and_then(|last| self.find(known, *last, *last)) {
-            new.end = codes.partition_point(|code| *code < known[group]);
-            ids[new.end..].fill(group as u32);
-        }
-        let (codes, ids) = (&codes[new.clone()], &mut ids[new]);
-        let Some((first, last)) = codes.first().zip(codes.last()) else { return true };
-        let goes_back = known.last().is_some_and(|before| before > first);
-        if goes_back && self.steps.len() >= STEPS_BACK + known.len() / GROUPS_A_STEP || self.find(known, *first, *last).is_some()
-        {
-            return false;
-        }
-        self.steps.extend(goes_back.then_some(known.len()));
-        append(known, codes, ids);
-        true
+        codes.is_empty()
     }
 }
 
@@ -181,7 +179,22 @@ mod tests {
         let (mut ascending, mut known, mut ids) = (Ascending::default(), vec![], [0; 4]);
         assert!(ascending.assign(&mut known, &[7, 7, 8, 9], &mut ids) && ascending.assign(&mut known, &[9, 1, 2, 7], &mut ids));
         assert_eq!((ids, &known[..]), ([2, 3, 4, 0], &[7, 8, 9, 1, 2][..]));
-        assert!(!ascending.assign(&mut known, &[6, 8, 8, 10], &mut ids));
+        assert!(!ascending.assign(&mut known, &[1, 2, 7, 8], &mut ids));
+    }
+
+    #[test]
+    fn rows_of_one_sender_fill_the_gaps_of_another() {
+        let (mut ascending, mut known) = (Ascending::default(), vec![]);
+        for sender in 0..2 {
+            // Stretches of a thousand keys; each begins with the last key of the one before.
+            let codes: Vec<u64> = (sender..40).step_by(2).flat_map(|stretch| stretch * 999..=(stretch + 1) * 999).collect();
+            for codes in codes.chunks(4096) {
+                let mut ids = vec![0; codes.len()];
+                assert!(ascending.assign(&mut known, codes, &mut ids));
+                assert!(ids.iter().map(|id| known[*id as usize]).eq(codes.iter().copied()));
+            }
+        }
+        assert_eq!((known.len(), ascending.steps.len()), (40 * 999 + 1, 1));
     }
 
     proptest! {
