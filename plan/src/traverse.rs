@@ -1,6 +1,6 @@
 //! Walks over plans: every node, every expression, every column that a node defines.
 
-use crate::{AggregateCall, ColumnId, Expr, Field, Literal, Node, ParameterId, Plan, Query, SortKey, SubplanKind};
+use crate::{AggregateCall, ColumnId, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, SortKey, SubplanKind};
 
 impl Plan {
     /// Calls `visit` on this node and every one below it, parents first.
@@ -214,6 +214,12 @@ impl Expr {
     pub fn reads_only(&self, fields: &[Field]) -> bool {
         let columns = self.columns();
         !columns.is_empty() && columns.iter().all(|id| fields.iter().any(|field| field.id == *id))
+    }
+
+    /// The value in a type; a cast that fails is an error.
+    #[must_use]
+    pub fn cast(self, ty: DataType) -> Expr {
+        if self.data_type() == ty { self } else { Expr::Cast { input: Box::new(self), ty, safe: false } }
     }
 
     /// The column, if this is nothing but one.

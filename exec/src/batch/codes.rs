@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType as Arrow, FieldRef, Schema, SchemaRef, UInt32Type};
-use stoa_functions::masks::{or_else, passing};
+use stoa_functions::masks::{or_else, passing, rows_of};
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
@@ -57,7 +57,7 @@ pub fn rows_by_part(batch: &RecordBatch, of_rows: &[u32], parts: u32) -> Result<
         let rows = if parts <= FEW_PARTS {
             filter_batch(&all, &BooleanArray::new(mask, None))?
         } else {
-            gather_batch(&all, &mask.set_indices_u32().collect())?
+            gather_batch(&all, &rows_of(&mask).into())?
         };
         with_columns(batch.schema_ref(), rows.columns, rows.rows)
     };
@@ -124,7 +124,7 @@ pub(crate) fn repeats_entries<'a>(arrays: impl Iterator<Item = &'a ArrayRef>) ->
 
 /// Counts the bytes of rows that came from other fragments, with each of their dictionaries once.
 #[derive(Default)]
-pub struct ReceivedBytes {
+pub(crate) struct ReceivedBytes {
     /// The addresses of dictionaries, which stay as long as the rows are kept.
     counted: HashSet<usize>,
 }

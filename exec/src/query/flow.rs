@@ -22,9 +22,9 @@ use crate::query::merge_stream::merge_leaves;
 use crate::query::remote::{Destination, Fragments, Leaves, of_leaves, passing_rows};
 use crate::query::rounds::Rounds;
 use crate::query::{
-    ResultSink, Storage, TakeResult, guarded, output_batches, output_schema, record_batches, run_subplans, with_schema,
+    ResultSink, Storage, TakeResult, guarded, output_batches, output_schema, record_batches, run_subplans, union, with_schema,
 };
-use crate::{Batch, Error, Layout, QueryContext, Reservation, Result};
+use crate::{Batch, Layout, QueryContext, Reservation, Result};
 
 /// Bytes of a result that are held back: one that is no larger comes whole, and the query may be run again until then.
 const HELD: usize = 1 << 20;
@@ -43,7 +43,7 @@ pub enum Tables<'a> {
 /// Runs a distributed query and hands its rows to the sink on the calling thread. Another thread may watch `progress`.
 ///
 /// # Errors
-/// See [`Error`], and those of the sink. A panic of an operator, which would be a defect, is an [`Error::Internal`].
+/// See [`crate::Error`], and those of the sink. A panic of an operator, which would be a defect, is an [`crate::Error::Internal`].
 pub fn stream_query(
     query: &Query,
     tables: Tables<'_>,
@@ -364,8 +364,7 @@ impl<'a> Flow<'a> {
         take: Take<'_>,
     ) -> Result<bool> {
         let exec = self.exec;
-        let wanted = |at: &usize| fields.get(*at).is_some_and(|field| exec.required.wants(plan, field.id));
-        let kept: Vec<usize> = (0..fields.len()).filter(wanted).collect();
+        let kept = union::wanted(exec, plan, fields);
         let layout = Layout::of(&kept.iter().map(|at| fields[*at].clone()).collect::<Vec<_>>(), &[]);
         for (input, ids) in inputs {
             let more = run(input, &mut |rows| {
@@ -391,11 +390,7 @@ fn on<T: Send>(pool: Option<&ThreadPool>, work: impl FnOnce() -> Result<T> + Sen
 
 /// Rows of an input of a union under the union's names: of its columns at the positions `kept`, `ids` are the input's.
 fn renamed(rows: Rows, kept: &[usize], ids: &[ColumnId], layout: &Layout) -> Result<Rows> {
-    let position = |at: &usize| {
-        let id = ids.get(*at).ok_or_else(|| Error::Internal("an input of a union is too narrow".into()))?;
-        rows.layout.position(*id)
-    };
-    let positions = kept.iter().map(position).collect::<Result<Vec<_>>>()?;
+    let positions = union::positions(&rows.layout, ids, kept)?;
     let batches = rows.batches.iter().map(|batch| batch.columns_at(&positions)).collect();
     Ok(Rows { layout: layout.clone(), batches, reservations: rows.reservations })
 }

@@ -17,18 +17,14 @@ pub(crate) fn open(
     fields: &[Field],
     scope: &Scope,
 ) -> Result<Pipeline> {
-    let wanted: Vec<usize> = (0..fields.len()).filter(|at| exec.required.wants(plan, fields[*at].id)).collect();
+    let wanted = wanted(exec, plan, fields);
     let mut opened = Vec::with_capacity(inputs.len());
     for (input, ids) in inputs {
         let mut pipeline = exec.open(input, scope)?;
         if !pipeline.can_run_by_morsel() {
             pipeline = exec.rows(exec.collect_pipeline(pipeline, input, "a union")?, false);
         }
-        let position = |at: &usize| {
-            let id = ids.get(*at).ok_or_else(|| Error::Internal("an input of a union is too narrow".into()))?;
-            pipeline.layout.position(*id)
-        };
-        let positions = wanted.iter().map(position).collect::<Result<_>>()?;
+        let positions = positions(&pipeline.layout, ids, &wanted)?;
         opened.push(UnionInput::new(pipeline, positions));
     }
     let bounds = |column: usize| {
@@ -49,6 +45,17 @@ pub(crate) fn open(
     }
     exec.count(plan, &all.batches);
     Ok(exec.rows(all, false))
+}
+
+/// The places of the columns of a union that are read above it.
+pub(super) fn wanted(exec: &Executor<'_>, plan: &Plan, fields: &[Field]) -> Vec<usize> {
+    (0..fields.len()).filter(|at| exec.required.wants(plan, fields[*at].id)).collect()
+}
+
+/// Where the rows of an input, whose columns are `ids`, have those that are wanted.
+pub(super) fn positions(layout: &Layout, ids: &[ColumnId], wanted: &[usize]) -> Result<Vec<usize>> {
+    let id = |at: &usize| ids.get(*at).ok_or_else(|| Error::Internal("an input of a union is too narrow".into()));
+    wanted.iter().map(|at| layout.position(*id(at)?)).collect()
 }
 
 /// Bounds of the values of either.

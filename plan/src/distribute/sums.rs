@@ -5,7 +5,7 @@
 //! with all keys, which the others are made of above the exchange.
 
 use crate::functions::ConditionFunction;
-use crate::optimizer::two_steps::{MOST_DIGITS, call, cast, column, function, sum_type};
+use crate::optimizer::two_steps::{MOST_DIGITS, call, column, function, sum_type};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, ExchangeKind, Expr, Field, Literal};
 use crate::{Node, Phase, Plan, Query, Value};
 
@@ -134,7 +134,7 @@ impl Sums<'_> {
         let sums = self.part(AggregateCall { function: F::Sum, ty, ..of.clone() });
         let counts = self.part(AggregateCall { function: F::Count, ty: DataType::Int64, ..of.clone() });
         let (mut sum, count) = (self.all(F::Sum, sums, ty), self.all(F::Sum, counts, DataType::Int64));
-        let mut count = cast(function(ConditionFunction::NullIf, count, 0), of.ty);
+        let mut count = function(ConditionFunction::NullIf, count, 0).cast(of.ty);
         let binary = |op, left, right, ty| Expr::Binary { op, left: Box::new(left), right: Box::new(right), ty };
         if scale > 0 {
             let unit = 10i128.pow(scale.into());
@@ -144,6 +144,6 @@ impl Sums<'_> {
             let unit = Expr::Literal(Literal { ty: of.ty, value: Value::Float(unit as f64) });
             count = binary(BinaryOp::Mul, unit, count, of.ty);
         }
-        Some(binary(BinaryOp::Div, cast(sum, of.ty), count, of.ty))
+        Some(binary(BinaryOp::Div, sum.cast(of.ty), count, of.ty))
     }
 }

@@ -84,9 +84,14 @@ impl Rewriter<'_> {
             let map: HashMap<ColumnId, Expr> = renamed(&ids).into_iter().map(|(field, column)| (field.id, column)).collect();
             let mut below = predicates.to_vec();
             below.iter_mut().for_each(|p| substitute(p, &map));
-            below.retain(|p| decided(&input, p) != Some(true));
+            let mut is_ruled_out = false;
+            below.retain(|p| {
+                let holds = decided(&input, p);
+                is_ruled_out |= holds == Some(false);
+                holds != Some(true)
+            });
             let is_last = read.is_empty() && at + 1 == all;
-            if is_last || !below.iter().any(|p| decided(&input, p) == Some(false)) {
+            if is_last || !is_ruled_out {
                 read.push((self.rewrite(input, below, &[]), ids));
             }
         }

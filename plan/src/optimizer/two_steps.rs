@@ -32,10 +32,6 @@ pub(crate) fn column(field: &Field) -> Expr {
     Expr::Column(field.id, field.ty)
 }
 
-pub(crate) fn cast(input: Expr, ty: DataType) -> Expr {
-    if input.data_type() == ty { input } else { Expr::Cast { input: Box::new(input), ty, safe: false } }
-}
-
 pub(crate) fn call(function: F, args: Vec<Expr>, ty: DataType) -> AggregateCall {
     AggregateCall { function, args, distinct: false, filter: None, order_by: vec![], ty }
 }
@@ -49,9 +45,9 @@ pub(crate) fn function(function: ConditionFunction, value: Expr, other: i64) -> 
 /// Numbers in a type in which sums of any of them fit.
 pub(crate) fn summable(value: &Expr) -> Option<Expr> {
     match value.data_type() {
-        DataType::Int64 | DataType::UInt64 if !is_narrow(value) => Some(cast(value.clone(), WIDE)),
-        ty if is_integer(ty) => Some(cast(value.clone(), DataType::Int64)),
-        DataType::Float32 | DataType::Float64 => Some(cast(value.clone(), DataType::Float64)),
+        DataType::Int64 | DataType::UInt64 if !is_narrow(value) => Some(value.clone().cast(WIDE)),
+        ty if is_integer(ty) => Some(value.clone().cast(DataType::Int64)),
+        DataType::Float32 | DataType::Float64 => Some(value.clone().cast(DataType::Float64)),
         _ => None,
     }
 }
@@ -182,14 +178,14 @@ impl<'a> TwoSteps<'a> {
         let wide = numbers.iter().filter_map(|value| summable(value)).map(|value| value.data_type()).max_by_key(|ty| *ty == WIDE);
         let ty = if matches!(value.data_type(), DataType::Decimal { .. }) { ty } else { wide? };
         let sums = self.chosen(value, ty, &mut |steps, value| match value {
-            Expr::Literal(Literal { value: Value::Int(0), .. }) if is_integer(value.data_type()) => cast(value.clone(), ty),
-            Expr::Literal(Literal { value: Value::Decimal(0), .. }) => cast(value.clone(), ty),
+            Expr::Literal(Literal { value: Value::Int(0), .. }) if is_integer(value.data_type()) => value.clone().cast(ty),
+            Expr::Literal(Literal { value: Value::Decimal(0), .. }) => value.clone().cast(ty),
             Expr::Literal(Literal { value: Value::Int(1), .. }) if is_integer(value.data_type()) => {
-                cast(steps.first(call(F::Count, vec![], DataType::Int64)), ty)
+                steps.first(call(F::Count, vec![], DataType::Int64)).cast(ty)
             }
             _ => {
                 let number =
-                    if matches!(value.data_type(), DataType::Decimal { .. }) { value.clone() } else { cast(value.clone(), ty) };
+                    if matches!(value.data_type(), DataType::Decimal { .. }) { value.clone() } else { value.clone().cast(ty) };
                 steps.first(call(F::Sum, vec![number], ty))
             }
         });
@@ -217,11 +213,11 @@ impl<'a> TwoSteps<'a> {
                     self.chosen(arg?, of.ty, &mut |steps, value| steps.first(call(of.function, vec![value.clone()], of.ty)));
                 Some(self.then(call(of.function, vec![ends], of.ty)))
             }
-            F::Sum => Some(cast(self.sum(arg?, of.ty)?, of.ty)),
+            F::Sum => Some(self.sum(arg?, of.ty)?.cast(of.ty)),
             F::Avg if of.ty == DataType::Float64 && !matches!(arg?.data_type(), DataType::Decimal { .. }) => {
                 let sum = self.sum(arg?, of.ty)?;
                 let some = function(ConditionFunction::NullIf, self.count(&of.args), 0);
-                let (left, right) = (Box::new(cast(sum, of.ty)), Box::new(cast(some, of.ty)));
+                let (left, right) = (Box::new(sum.cast(of.ty)), Box::new(some.cast(of.ty)));
                 Some(Expr::Binary { op: BinaryOp::Div, left, right, ty: of.ty })
             }
             _ => None,

@@ -346,7 +346,7 @@ pub(crate) fn for_function(function: F, arg: &Expr) -> Expr {
         | F::RegrSxy => DataType::Float64,
         _ => ty,
     };
-    if ty == target { arg.clone() } else { Expr::Cast { input: Box::new(arg.clone()), ty: target, safe: false } }
+    arg.clone().cast(target)
 }
 
 /// The slots of a function with the positions of their arguments.

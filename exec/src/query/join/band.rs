@@ -90,9 +90,7 @@ fn oriented(join: &Join, side: Side, (left, op, right): (&Expr, BinaryOp, &Expr)
     let flipped = op.mirrored().filter(|_| !matches!(op, BinaryOp::Eq | BinaryOp::NotEq))?;
     let is_of = |expr: &Expr, side: Side| expr.reads_only(&join.side(side).fields());
     let ty = compared_as(left.data_type(), right.data_type())?;
-    let cast = |value: &Expr| {
-        if value.data_type() == ty { value.clone() } else { Expr::Cast { input: Box::new(value.clone()), ty, safe: false } }
-    };
+    let cast = |value: &Expr| value.clone().cast(ty);
     let (build, op, probe, margin) = if is_of(left, side) && is_of(right, side.other()) {
         (cast(left), op, cast(right), margin)
     } else if is_of(right, side) && is_of(left, side.other()) {

@@ -161,7 +161,7 @@ pub(crate) fn side_key(pair: &(Expr, Expr), side: Side) -> Expr {
         Side::Right => (&pair.1, &pair.0),
     };
     let ty = common_type(mine.data_type(), theirs.data_type());
-    if ty == mine.data_type() { mine.clone() } else { Expr::Cast { input: Box::new(mine.clone()), ty, safe: false } }
+    mine.clone().cast(ty)
 }
 
 /// Compiles a residual over the columns of both sides that it reads.
