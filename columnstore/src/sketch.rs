@@ -8,6 +8,8 @@ const EXACT: usize = 96;
 /// log2 of the number of registers.
 const REGISTER_BITS: u32 = 12;
 const REGISTERS: usize = 1 << REGISTER_BITS;
+/// log2 of the registers that are one of a coarse sketch.
+const FOLDED_BITS: u8 = 4;
 /// Registers take a third of their size; there are few of them, so speed is no matter.
 const ZSTD_LEVEL: i32 = 3;
 /// Slots of the exact table; more than twice [`EXACT`], so that probes end.
@@ -28,6 +30,34 @@ pub struct Sketch {
 fn mixed(hash: u64) -> u64 {
     let hash = (hash ^ hash >> 33).wrapping_mul(0xff51_afd7_ed55_8ccd);
     hash ^ hash >> 33
+}
+
+/// The number of distinct values by the registers of a HyperLogLog.
+fn estimate(registers: &[u8]) -> f64 {
+    let m = registers.len() as f64;
+    let sum: f64 = registers.iter().map(|r| (-f64::from(*r)).exp2()).sum();
+    let raw = 0.7213 / (1.0 + 1.079 / m) * m * m / sum;
+    let empty = registers.iter().filter(|r| **r == 0).count();
+    if raw <= 2.5 * m && empty > 0 { m * (m / empty as f64).ln() } else { raw }
+}
+
+/// A sketch that is small enough to be sent for every column: 256 registers, none if nothing is known. Its own estimate is off by 6.5 %, so
+/// it only serves to find out how many values two sets share.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CoarseSketch(pub Vec<u8>);
+
+impl CoarseSketch {
+    /// The sketch of the values of both, and these as a share of the sum of the two counts: a half for equal sets, 1 for disjoint ones.
+    /// `None` if one is not known.
+    #[must_use]
+    pub fn union(&self, other: &CoarseSketch) -> Option<(CoarseSketch, f64)> {
+        if [self, other].iter().any(|sketch| sketch.0.len() != REGISTERS >> FOLDED_BITS) {
+            return None;
+        }
+        let both: Vec<u8> = self.0.iter().zip(&other.0).map(|(a, b)| *a.max(b)).collect();
+        let share = estimate(&both) / (estimate(&self.0) + estimate(&other.0)).max(1.0);
+        Some((CoarseSketch(both), share.min(1.0)))
+    }
 }
 
 impl Default for Sketch {
@@ -97,14 +127,22 @@ impl Sketch {
     /// Number of distinct values.
     #[must_use]
     pub fn estimate(&self) -> u64 {
-        if self.exact.is_some() {
-            return self.count as u64;
-        }
-        let m = REGISTERS as f64;
-        let sum: f64 = self.registers.iter().map(|r| (-f64::from(*r)).exp2()).sum();
-        let raw = 0.7213 / (1.0 + 1.079 / m) * m * m / sum;
-        let empty = self.registers.iter().filter(|r| **r == 0).count();
-        if raw <= 2.5 * m && empty > 0 { (m * (m / empty as f64).ln()).round() as u64 } else { raw.round() as u64 }
+        if self.exact.is_some() { self.count as u64 } else { estimate(&self.registers).round() as u64 }
+    }
+
+    /// The same values in fewer registers.
+    #[must_use]
+    pub fn coarse(&self) -> CoarseSketch {
+        let mut fine = self.clone();
+        fine.switch_to_registers();
+        // The last bits of the number of a fine register are the first of what a coarse one ranks.
+        let rank = |(last_bits, rank): (u32, &u8)| match (*rank, last_bits.checked_ilog2()) {
+            (0, _) => 0,
+            (rank, None) => FOLDED_BITS + rank,
+            (_, Some(highest)) => FOLDED_BITS - highest as u8,
+        };
+        let register = |fine: &[u8]| (0..).zip(fine).map(rank).fold(0, u8::max);
+        CoarseSketch(fine.registers.chunks(1 << FOLDED_BITS).map(register).collect())
     }
 
     /// As stored.
@@ -152,6 +190,25 @@ impl Sketch {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn coarse_sketches_know_what_sets_share() {
+        let coarse = |values: std::ops::Range<u64>| {
+            let mut sketch = Sketch::default();
+            values.for_each(|value| sketch.insert(stoa_kernels::hash::shard_hash(value)));
+            sketch.coarse()
+        };
+        for n in [20, 2000, 200_000] {
+            let alone = estimate(&coarse(0..n).0) / n as f64;
+            assert!((0.8..1.2).contains(&alone), "{alone} of {n}");
+            for (from, right) in [(0, 0.5), (n / 2, 0.75), (n, 1.0)] {
+                let (both, share) = coarse(0..n).union(&coarse(from..from + n)).unwrap();
+                assert!((share - right).abs() < 0.1, "{share} of {n} from {from}");
+                assert_eq!(both, coarse(0..from + n));
+            }
+        }
+        assert_eq!(coarse(0..9).union(&CoarseSketch::default()), None);
+    }
     use stoa_kernels::hash::shard_hash;
 
     #[test]

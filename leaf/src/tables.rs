@@ -109,7 +109,8 @@ impl Tables {
         let summary = |name: String| {
             let table = self.table(&name).ok()?;
             let statistics = stoa_exec::table_statistics(&table);
-            Some(TableSummary { name, bytes: table.bytes_on_disk(), statistics })
+            let sketches = table.statistics().columns.iter().map(|column| column.sketch.0.clone()).collect();
+            Some(TableSummary { name, bytes: table.bytes_on_disk(), statistics, sketches })
         };
         names.into_iter().filter_map(summary).collect()
     }

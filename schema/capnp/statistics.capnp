@@ -21,4 +21,5 @@ struct Column {
   distinct @2 :Float64;      # estimated; negative: not known
   nulls @3 :UInt64;
   averageLength @4 :Float64; # of strings, in bytes; negative: not known
+  sketch @5 :Data;           # of the distinct values: the 256 registers of a HyperLogLog; empty: not known. Since version 1.5.
 }

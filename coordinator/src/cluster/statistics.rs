@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_columnstore::TableDef;
+use stoa_columnstore::{CoarseSketch, TableDef};
 use stoa_engine::Result;
 use stoa_plan::codec::{TableSummary, decode_statistics};
 use stoa_plan::{ColumnStatistics, Value};
@@ -19,6 +19,10 @@ use super::fragments::in_parallel;
 const FRESH: Duration = Duration::from_secs(10);
 /// The pause after leaves did not answer.
 const FAILED: Duration = Duration::from_secs(1);
+/// Distinct values by rows from which on no value seems to come twice.
+const UNIQUE: f64 = 0.95;
+/// From this share on two sketches are within their error of having no value in common. Keys then have a value for each row.
+const DISJOINT: f64 = 0.9;
 
 type ByTable = Arc<BTreeMap<String, TableSummary>>;
 
@@ -103,18 +107,23 @@ fn ask(database: &Database, pool: &LeafPool) -> Result<BTreeMap<String, TableSum
 /// Statistics over the rows of both, which are of different partitions.
 fn merge(def: &TableDef, a: TableSummary, b: TableSummary) -> TableSummary {
     let rows = (a.statistics.rows, b.statistics.rows);
-    let mut statistics = a.statistics;
-    for (ordinal, (mine, theirs)) in statistics.columns.iter_mut().zip(b.statistics.columns).enumerate() {
+    let (mut statistics, mut sketches) = (a.statistics, vec![]);
+    let unions = a.sketches.into_iter().zip(b.sketches).map(|(mine, theirs)| CoarseSketch(mine).union(&CoarseSketch(theirs)));
+    for (ordinal, ((mine, theirs), union)) in statistics.columns.iter_mut().zip(b.statistics.columns).zip(unions).enumerate() {
+        let (sketch, share) = union.unzip();
         // Rows that agree on the shard key are in one partition.
-        let apart = def.shard_key == [ordinal as u32];
-        *mine = merge_column(mine, &theirs, rows, apart);
+        let share = if def.shard_key == [ordinal as u32] { Some(1.0) } else { share };
+        *mine = merge_column(mine, &theirs, rows, share);
+        sketches.push(sketch.unwrap_or_default().0);
     }
     statistics.rows += rows.1;
     statistics.partitions += b.statistics.partitions;
-    TableSummary { name: a.name, bytes: a.bytes + b.bytes, statistics }
+    TableSummary { name: a.name, bytes: a.bytes + b.bytes, statistics, sketches }
 }
 
-fn merge_column(a: &ColumnStatistics, b: &ColumnStatistics, rows: (u64, u64), apart: bool) -> ColumnStatistics {
+/// `share`: the distinct values of both as a share of the sum of their counts. Leaves before version 1.5 send nothing to find that out by: keys
+/// count as disjoint then, and other columns as having the same values.
+fn merge_column(a: &ColumnStatistics, b: &ColumnStatistics, rows: (u64, u64), share: Option<f64>) -> ColumnStatistics {
     if rows.0 == 0 || rows.1 == 0 {
         return if rows.0 == 0 { b.clone() } else { a.clone() };
     }
@@ -124,7 +133,10 @@ fn merge_column(a: &ColumnStatistics, b: &ColumnStatistics, rows: (u64, u64), ap
     };
     let weight = rows.0 as f64 / (rows.0 + rows.1) as f64;
     let all = |(x, y): (f64, f64)| {
-        if apart { x + y } else { distinct_of_ranges((x, rows.0 as f64), (y, rows.1 as f64), shared_range(a, b)) }
+        let is_unique =
+            x >= UNIQUE * (rows.0 - a.nulls.min(rows.0)) as f64 && y >= UNIQUE * (rows.1 - b.nulls.min(rows.1)) as f64;
+        let share = share.unwrap_or(if is_unique { 1.0 } else { 0.0 });
+        ((x + y) * if share > DISJOINT { 1.0 } else { share }).max(x).max(y)
     };
     ColumnStatistics {
         min: extreme(&a.min, &b.min, std::cmp::Ordering::Less),
@@ -148,81 +160,40 @@ fn order(a: &Value, b: &Value) -> Option<std::cmp::Ordering> {
     }
 }
 
-/// The shares of the ranges of two columns that both have: loads put neighbouring rows into one partition, so that each may have days or
-/// numbers of its own.
-fn shared_range(a: &ColumnStatistics, b: &ColumnStatistics) -> (f64, f64) {
-    let ends = |c: &ColumnStatistics| Some((c.min.clone()?, c.max.clone()?));
-    let Some(((a_min, a_max), (b_min, b_max))) = ends(a).zip(ends(b)) else { return (1.0, 1.0) };
-    let is_before = |x: &Value, y: &Value| order(x, y) == Some(std::cmp::Ordering::Less);
-    if is_before(&a_max, &b_min) || is_before(&b_max, &a_min) {
-        return (0.0, 0.0);
-    }
-    let numbers = [&a_min, &a_max, &b_min, &b_max].map(number);
-    let [Some(a_min), Some(a_max), Some(b_min), Some(b_max)] = numbers else { return (1.0, 1.0) };
-    let both = a_max.min(b_max) - a_min.max(b_min) + 1.0;
-    ((both / (a_max - a_min + 1.0)).min(1.0), (both / (b_max - b_min + 1.0)).min(1.0))
-}
-
-/// An integer of any kind as a number.
-fn number(value: &Value) -> Option<f64> {
-    match value {
-        Value::Int(v) => Some(*v as f64),
-        Value::UInt(v) => Some(*v as f64),
-        Value::Decimal(v) => Some(*v as f64),
-        _ => None,
-    }
-}
-
-/// As [`distinct_of_both`], of samples whose ranges have only these shares in common.
-fn distinct_of_ranges(a: (f64, f64), b: (f64, f64), (of_a, of_b): (f64, f64)) -> f64 {
-    let own = a.0 * (1.0 - of_a) + b.0 * (1.0 - of_b);
-    let common = if of_a.min(of_b) > 0.0 { distinct_of_both((a.0 * of_a, a.1 * of_a), (b.0 * of_b, b.1 * of_b)) } else { 0.0 };
-    (own + common).clamp(a.0.max(b.0), (a.0 + b.0).max(1.0))
-}
-
-/// The distinct values of two samples together, each given as (distinct values, rows), if both were drawn at random from one set of
-/// values. The size of the set follows from the larger sample: `n` draws of `d` values show `d (1 - (1 - 1/d)^n)` of them.
-fn distinct_of_both(a: (f64, f64), b: (f64, f64)) -> f64 {
-    let (seen, rows) = if a.1 >= b.1 { a } else { b };
-    let all = a.1 + b.1;
-    let most = (a.0 + b.0).max(1.0);
-    let shown = |values: f64, draws: f64| values * -f64::exp_m1(draws * f64::ln_1p(-1.0 / values.max(1.000_001)));
-    if seen >= rows * 0.99 {
-        return most;
-    }
-    let (mut low, mut high) = (seen.max(1.0), most * 1e3);
-    for _ in 0..60 {
-        let middle = f64::midpoint(low, high);
-        if shown(middle, rows) < seen { low = middle } else { high = middle }
-    }
-    shown(low, all).clamp(a.0.max(b.0), most)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
+    use stoa_columnstore::Sketch;
+    use stoa_plan::TableStatistics;
+
     use super::*;
 
-    #[test]
-    fn distinct_values_of_both() {
-        let near = |found: f64, right: f64| assert!((found - right).abs() / right < 0.05, "{found} is not about {right}");
-        // All values were seen in each half.
-        near(distinct_of_both((7.0, 1e6), (7.0, 1e6)), 7.0);
-        // No value was seen twice.
-        near(distinct_of_both((1e6, 1e6), (1e6, 1e6)), 2e6);
-        // A million draws of a million values show 632 thousand, two million 865.
-        near(distinct_of_both((632_121.0, 1e6), (632_121.0, 1e6)), 864_665.0);
+    /// A column with these values, each in so many rows.
+    fn summary(values: Range<u64>, times: u64) -> TableSummary {
+        let (mut sketch, distinct) = (Sketch::default(), values.end - values.start);
+        values.for_each(|value| sketch.insert(value.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+        let column = ColumnStatistics { distinct: Some(distinct as f64), ..ColumnStatistics::default() };
+        let statistics = TableStatistics { rows: distinct * times, columns: vec![column], partitions: 1 };
+        TableSummary { statistics, sketches: vec![sketch.coarse().0], ..TableSummary::default() }
+    }
+
+    fn distinct(leaves: impl IntoIterator<Item = TableSummary>) -> f64 {
+        let all = leaves.into_iter().reduce(|a, b| merge(&TableDef::default(), a, b)).unwrap();
+        all.statistics.columns[0].distinct.unwrap()
     }
 
     #[test]
-    fn values_of_different_ranges_are_different() {
-        let column = |min: i64, max: i64| {
-            let (min, max, distinct) = (Some(Value::Int(min)), Some(Value::Int(max)), Some((max - min + 1) as f64));
-            ColumnStatistics { min, max, distinct, nulls: 0, average_length: None }
-        };
-        let both = |a, b| merge_column(&a, &b, (36_500, 36_500), false).distinct.unwrap();
-        let near = |found: f64, right: f64| assert!((found - right).abs() / right < 0.05, "{found} is not about {right}");
-        near(both(column(1900, 1999), column(2000, 2099)), 200.0);
-        near(both(column(1900, 2099), column(1900, 2099)), 200.0);
-        near(both(column(1900, 1999), column(1950, 2049)), 150.0);
+    fn values_that_leaves_share_count_once() {
+        assert_eq!(distinct([summary(0..7, 1000), summary(0..7, 1000), summary(0..7, 1000)]), 7.0);
+        let near = |found: f64, right: f64| assert!((found / right - 1.0).abs() < 0.15, "{found} is not about {right}");
+        near(distinct((0..4).map(|leaf| summary(leaf * 50_000..(leaf + 1) * 50_000, 4))), 200_000.0);
+        near(distinct([summary(0..1000, 30), summary(500..1500, 30)]), 1500.0);
+    }
+
+    #[test]
+    fn without_sketches_only_keys_add_up() {
+        let bare = |times| TableSummary { sketches: vec![vec![]], ..summary(0..1000, times) };
+        assert_eq!([1, 9].map(|times| distinct([bare(times), summary(0..1000, times)])), [2000.0, 1000.0]);
     }
 }

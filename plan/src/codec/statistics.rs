@@ -17,6 +17,8 @@ pub struct TableSummary {
     pub bytes: u64,
     /// What the optimizer asks for.
     pub statistics: TableStatistics,
+    /// The distinct values of each column, as storage sketches them; empty: not known.
+    pub sketches: Vec<Vec<u8>>,
 }
 
 /// The message of tables' statistics.
@@ -38,6 +40,9 @@ pub fn encode_statistics(tables: &[TableSummary]) -> Result<Vec<u8>, CodecError>
         let mut columns = to.init_columns(count);
         for (i, column) in (0..count).zip(&table.statistics.columns) {
             encode_column(column, columns.reborrow().get(i));
+        }
+        for (i, sketch) in (0..count).zip(&table.sketches) {
+            columns.reborrow().get(i).set_sketch(sketch);
         }
     }
     let bytes = serialize::write_message_to_words(&message);
@@ -85,7 +90,9 @@ pub fn decode_statistics(bytes: &[u8]) -> Result<Vec<TableSummary>, CodecError> 
     let mut tables = Vec::new();
     for table in root.get_tables()? {
         let columns = table.get_columns()?.iter().map(decode_column).collect::<Result<Vec<_>, CodecError>>()?;
+        let sketches = table.get_columns()?.iter().map(|column| column.get_sketch().map(<[u8]>::to_vec));
         tables.push(TableSummary {
+            sketches: sketches.collect::<capnp::Result<_>>()?,
             name: decode_name(table.get_name()?)?,
             bytes: table.get_bytes(),
             statistics: TableStatistics { rows: table.get_rows(), columns, partitions: table.get_partitions() as usize },
@@ -121,7 +128,7 @@ mod tests {
             average_length: None,
         };
         let statistics = TableStatistics { rows: 10, columns: vec![column, ColumnStatistics::default()], partitions: 3 };
-        let tables = [TableSummary { name: "t".into(), bytes: 99, statistics }];
+        let tables = [TableSummary { name: "t".into(), bytes: 99, statistics, sketches: vec![vec![3; 256], vec![]] }];
         let bytes = encode_statistics(&tables).unwrap();
         assert_eq!(format!("{:?}", decode_statistics(&bytes).unwrap()), format!("{tables:?}"));
         for cut in 0..bytes.len() {

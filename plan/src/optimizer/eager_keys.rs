@@ -88,7 +88,8 @@ fn is_worthwhile(aggregate: &Aggregate, join: &Join, keyed: Side, estimator: &Es
     let joined = estimator.plan(&aggregate.input).rows;
     let has_strings = combinations > FEW_STRINGS && rows.rows > FEW_ROWS && joined * 2.0 >= rows.rows;
     let multiplies = joined > FEW_ROWS && joined >= MULTIPLIED * (rows.rows + with_keys.rows);
-    (has_strings || multiplies) && rows.rows >= WORTHWHILE * groups * estimator.leaves.max(1) as f64
+    // A leaf with as many rows as there are keys has a third fewer groups than rows even if keys come at random, and sends as many fewer.
+    (has_strings || multiplies) && rows.rows >= WORTHWHILE.max(estimator.leaves as f64) * groups
 }
 
 /// The key of the side that is grouped below the join.

@@ -114,7 +114,9 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
     }
     states.sort_by_key(|s| std::cmp::Reverse(s.groups()));
     let total: usize = states.iter().map(AggregateState::groups).sum();
-    if let Some(runs) = (total >= PARALLEL && !plan.serialize_states).then(|| ordered::parts(&states)).flatten() {
+    if let Some(runs) =
+        (total >= PARALLEL && states.len() > 1 && !plan.serialize_states).then(|| ordered::parts(&states)).flatten()
+    {
         states.par_iter_mut().try_for_each(|state| state.slots.iter_mut().try_for_each(Slot::prepare_parts))?;
         return Ok(Merged::Parts(MergedParts::new(states, Cut::Ordered(runs))));
     }
