@@ -141,6 +141,7 @@ const SHAPES: &[Shape] = &[
 /// One engine, or cluster, on a folder of its own.
 struct Connection {
     place: Place,
+    asks_twice: bool,
     _folder: tempfile::TempDir,
 }
 
@@ -158,7 +159,7 @@ impl Connection {
             let (settings, storage) = (&setup.settings, &setup.storage);
             Place::Cluster(leaves::Leaves::start(folder.path(), leaves, storage.default_partitions, settings, storage))
         };
-        Connection { place, _folder: folder }
+        Connection { place, asks_twice: leaves == 1, _folder: folder }
     }
 }
 
@@ -167,6 +168,20 @@ impl sqllogictest::DB for Connection {
     type ColumnType = DefaultColumnType;
 
     fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, stoa::Error> {
+        // The second time a query has a plan. If it reads a few rows, it runs without workers, and as a whole on the leaf that has them.
+        if self.asks_twice && sql.starts_with("SELECT") && !["val(", ";", "insert_id"].iter().any(|effect| sql.contains(effect)) {
+            self.output(sql)?;
+        }
+        self.output(sql)
+    }
+
+    fn engine_name(&self) -> &'static str {
+        "stoa"
+    }
+}
+
+impl Connection {
+    fn output(&self, sql: &str) -> Result<DBOutput<DefaultColumnType>, stoa::Error> {
         let mut output = DBOutput::StatementComplete(0);
         let mut each = |outcome| {
             match (outcome, &mut output) {
@@ -184,10 +199,6 @@ impl sqllogictest::DB for Connection {
             Place::Cluster(leaves) => leaves.session.run(sql, &CancelToken::default(), &Progress::default(), &mut each)?,
         }
         Ok(output)
-    }
-
-    fn engine_name(&self) -> &'static str {
-        "stoa"
     }
 }
 

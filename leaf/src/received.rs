@@ -93,3 +93,28 @@ impl Rows {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{ArrayRef, Int64Array};
+    use stoa_exec::MemoryBudget;
+    use stoa_rpc::ipc::one_chunk;
+
+    use super::*;
+
+    #[test]
+    fn a_damaged_chunk_fails_every_reader() {
+        let pool = rayon::ThreadPoolBuilder::new().num_threads(2).build().unwrap();
+        let batch = RecordBatch::try_from_iter([("a", Arc::new(Int64Array::from(vec![1, 2])) as ArrayRef)]).unwrap();
+        let whole = one_chunk(&batch).unwrap();
+        let arrived = |chunks| Arrived {
+            rows: Mutex::new(Ok(Rows { batches: vec![], chunks })),
+            _reservation: MemoryBudget::new(0).reserve("rows"),
+        };
+        let (good, bad) = (arrived(vec![whole.clone(); 2]), arrived(vec![whole.clone(), whole[..whole.len() / 2].to_vec()]));
+        for _ in 0..2 {
+            assert_eq!(good.batches(&pool).unwrap(), [batch.clone(), batch.clone()]);
+            assert!(bad.batches(&pool).unwrap_err().message.contains("cannot be read"));
+        }
+    }
+}

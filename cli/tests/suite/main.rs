@@ -34,6 +34,7 @@ mod garbled_answers;
 #[path = "../leaves/mod.rs"]
 mod leaves;
 mod load;
+mod lookups;
 mod lost_coordinators;
 mod lost_disks;
 mod lost_partitions;
