@@ -15,7 +15,7 @@ const RUNS: usize = 10_000;
 
 /// Queries whose `?` is another number each time: as a value it leaves their shape as it is, in a name it makes a new one.
 const QUERIES: [(&str, &str); 4] = [
-    ("a constant, shape seen", "SELECT ? AS a"),
+    ("a constant, shape seen", "SELECT 1"),
     ("a constant, shape new", "SELECT 1 AS a?"),
     ("a row by key, shape seen", "SELECT name FROM t WHERE id = ?"),
     ("a row by key, shape new", "SELECT name AS a? FROM t WHERE id = 17"),

@@ -11,7 +11,7 @@ use super::{Cluster, routing};
 impl Cluster {
     /// The rows of a query; `None` if it has to run in fragments, which also find out why a leaf failed.
     pub(super) fn look_up(&self, query: &Query) -> Option<FoundResult> {
-        if query.reads_elsewhere() {
+        if query.reads_elsewhere() || query.scans().is_empty() {
             return None;
         }
         let database = routing::narrowed(self.readable().ok()?, query);

@@ -250,7 +250,7 @@ pub(crate) fn own_bytes(column: &ArrayRef) -> usize {
     let values = match column.data_type() {
         Arrow::Dictionary(..) => rows * 4,
         Arrow::BinaryView => rows * 16 + column.as_binary_view().views().iter().map(|v| long_bytes(*v)).sum::<usize>(),
-        Arrow::Utf8View if column.as_string_view().data_buffers().iter().all(|buffer| buffer.is_empty()) => rows * 16,
+        Arrow::Utf8View if column.as_string_view().data_buffers().iter().all(Buffer::is_empty) => rows * 16,
         Arrow::Utf8View => rows * 16 + column.as_string_view().views().iter().map(|v| long_bytes(*v)).sum::<usize>(),
         Arrow::Binary => {
             let offsets = column.as_binary::<i32>().value_offsets();

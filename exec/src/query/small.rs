@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use stoa_columnstore::{Predicate, Reads};
-use stoa_plan::{Literal, Node, NodeId, ParameterId, Plan, Query, Scan};
+use stoa_plan::{Expr, Literal, Node, NodeId, ParameterId, Plan, Query, Scan};
 
 use super::lookup::{Found, FoundResult, Lookup, MOST_ROWS, ScanLookup};
 use crate::context::held::Rows;
@@ -69,7 +69,7 @@ impl SmallQuery {
                     });
                 }
                 let rows = MOST_ROWS.checked_shr(2 * joins).unwrap_or_default();
-                if !is_small || scans.is_empty() || rows == 0 {
+                if !is_small || scans.is_empty() && !is_constant(plan) || rows == 0 {
                     return None;
                 }
                 Kind::Plan { scans, rows }
@@ -129,6 +129,16 @@ impl SmallQuery {
         }
         if let Found::Rows(found) = found { Some(found) } else { None }
     }
+}
+
+/// Whether a query computes nothing, as the `SELECT 1` by which pools check their connections.
+fn is_constant(query: &Query) -> bool {
+    let mut is_constant = query.subplans.is_empty();
+    query.root.walk(&mut |plan| {
+        let is_value = |expr: &&Expr| matches!(expr, Expr::Literal(_) | Expr::Parameter(..) | Expr::Column(..));
+        is_constant &= matches!(plan.node, Node::Values(_) | Node::Project { .. }) && plan.expressions().iter().all(is_value);
+    });
+    is_constant
 }
 
 impl Executor<'_> {
