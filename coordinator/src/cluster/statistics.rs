@@ -21,7 +21,7 @@ const FRESH: Duration = Duration::from_secs(10);
 const FAILED: Duration = Duration::from_secs(1);
 /// Distinct values by rows from which on no value seems to come twice.
 const UNIQUE: f64 = 0.95;
-/// From this share on two sketches are within their error of having no value in common. Keys then have a value for each row.
+/// From this share on the sketches of two keys are within their error of having no value in common.
 const DISJOINT: f64 = 0.9;
 
 type ByTable = Arc<BTreeMap<String, TableSummary>>;
@@ -132,12 +132,12 @@ fn merge_column(a: &ColumnStatistics, b: &ColumnStatistics, rows: (u64, u64), sh
         Some(if order(x, y)? == first { x.clone() } else { y.clone() })
     };
     let weight = rows.0 as f64 / (rows.0 + rows.1) as f64;
-    let all = |(x, y): (f64, f64)| {
-        let is_unique =
-            x >= UNIQUE * (rows.0 - a.nulls.min(rows.0)) as f64 && y >= UNIQUE * (rows.1 - b.nulls.min(rows.1)) as f64;
-        let share = share.unwrap_or(if is_unique { 1.0 } else { 0.0 });
-        ((x + y) * if share > DISJOINT { 1.0 } else { share }).max(x).max(y)
+    let is_key = |column: &ColumnStatistics, rows: u64| {
+        column.distinct.is_some_and(|distinct| distinct >= UNIQUE * rows.saturating_sub(column.nulls) as f64)
     };
+    let are_disjoint = is_key(a, rows.0) && is_key(b, rows.1) && share.is_none_or(|share| share > DISJOINT);
+    let share = if are_disjoint { 1.0 } else { share.unwrap_or_default() };
+    let all = |(x, y): (f64, f64)| ((x + y) * share).max(x).max(y);
     ColumnStatistics {
         min: extreme(&a.min, &b.min, std::cmp::Ordering::Less),
         max: extreme(&a.max, &b.max, std::cmp::Ordering::Greater),
@@ -189,6 +189,7 @@ mod tests {
         let near = |found: f64, right: f64| assert!((found / right - 1.0).abs() < 0.15, "{found} is not about {right}");
         near(distinct((0..4).map(|leaf| summary(leaf * 50_000..(leaf + 1) * 50_000, 4))), 200_000.0);
         near(distinct([summary(0..1000, 30), summary(500..1500, 30)]), 1500.0);
+        near(distinct((0..60).map(|leaf| summary(leaf % 20 * 1000..(leaf % 20 + 1) * 1000, 3))), 20_000.0);
     }
 
     #[test]
