@@ -156,8 +156,9 @@ fn many_strings_are_grouped_by_their_join_key_first() {
         found
     };
     let all = "name, mail, site, sum(seconds), count(*), max(seconds)";
-    let [once, twice] = [1, 2].map(|leaves| aggregations(all, "name, mail, site", 3 - leaves));
-    assert_eq!(twice, once + 1, "between leaves the rows are joined first");
+    let [once, twice] = [4, 1].map(|leaves| aggregations(all, "name, mail, site", leaves));
+    assert_eq!(twice, once + 1, "leaves with fewer rows than there are keys join them first");
+    assert_eq!(aggregations(all, "name, mail, site", 2), twice, "those with more group them first");
     assert_eq!(aggregations("city, site, sum(seconds)", "city, site", 1), once, "few strings");
     assert_eq!(aggregations("p_key, name, sum(seconds)", "p_key, name", 1), twice, "sums of BIGINTs have more digits below");
     assert_eq!(aggregations("name, mail, max(seconds * 2)", "name, mail", 1), once, "a product that may overflow");

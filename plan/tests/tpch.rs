@@ -48,7 +48,8 @@ fn many_groups_are_whole_where_rows_are_joined() {
         titles.into_iter().filter(|title| title.starts_with("Aggregate")).collect::<Vec<_>>()
     };
     let whole = aggregates("c_custkey, c_name");
-    assert!(whole.len() == 1 && whole[0].starts_with("Aggregate by"), "{whole:?}");
+    // Below the join each leaf adds up its own orders.
+    assert!(whole.len() == 2 && whole[0].starts_with("Aggregate by c_custkey") && whole[1].ends_with("o_custkey"), "{whole:?}");
     assert_eq!(aggregates("c_mktsegment").len(), 2);
 }
 

@@ -32,7 +32,8 @@ fn without_states(plan: &mut Plan, next: &mut ColumnId) {
     let partless = last.keys.is_empty() || !last.grouping_sets.is_empty();
     let (fields, keys, calls) = (last.fields(), last.keys.clone(), last.calls.clone());
     let Some((kind, partial)) = below(last) else { return };
-    let mut sums = Sums { next, partless, below: vec![], above: vec![], computed: vec![] };
+    let mut sums =
+        Sums { next, partless, of_parts: sums_of_parts(&partial.input), below: vec![], above: vec![], computed: vec![] };
     if !has_finest || !calls.iter().all(|(field, of)| sums.call(field, of).is_some()) {
         return;
     }
@@ -57,11 +58,24 @@ fn without_states(plan: &mut Plan, next: &mut ColumnId) {
     }
 }
 
+/// The sums in a plan whose type has room for any number of their values, and so for sums of these sums, as eager aggregation makes them.
+fn sums_of_parts(plan: &Plan) -> Vec<ColumnId> {
+    let mut found = vec![];
+    plan.walk(&mut |plan| {
+        let Node::Aggregate(aggregate) = &plan.node else { return };
+        let has_room = |call: &AggregateCall| call.function == F::Sum && call.args.first().and_then(sum_type) == Some(call.ty);
+        found.extend(aggregate.calls.iter().filter(|(_, call)| has_room(call)).map(|(field, _)| field.id));
+    });
+    found
+}
+
 /// The calls below and above the exchange, and what is computed of the latter.
 struct Sums<'a> {
     next: &'a mut ColumnId,
     /// Whether a group may have no parts.
     partless: bool,
+    /// Columns that are sums of parts already.
+    of_parts: Vec<ColumnId>,
     below: Vec<(Field, AggregateCall)>,
     above: Vec<(Field, AggregateCall)>,
     computed: Vec<(Field, Expr)>,
@@ -105,7 +119,9 @@ impl Sums<'_> {
             }
             F::Count => call(F::Sum, vec![self.part(of.clone())], of.ty),
             F::Sum => {
-                let ty = sum_type(of.args.first()?)?;
+                let value = of.args.first()?;
+                let is_part = value.as_column().is_some_and(|id| self.of_parts.contains(&id));
+                let ty = sum_type(value).or_else(|| is_part.then(|| value.data_type()))?;
                 call(F::Sum, vec![self.part(AggregateCall { ty, ..of.clone() })], of.ty)
             }
             F::Avg if of.ty == DataType::Float64 => {

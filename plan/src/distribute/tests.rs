@@ -249,3 +249,26 @@ fn fragments_send_sums_where_these_make_the_result_and_states_otherwise() {
         assert_eq!(found, Some(sent), "{function:?}");
     }
 }
+
+/// Parts of a sum of 38 digits may overflow where the whole does not, unless they are made of sums of narrower numbers.
+#[test]
+fn sums_of_all_digits_are_sent_as_numbers_if_they_add_up_narrow_ones() {
+    let wide = DataType::Decimal { precision: 38, scale: 0 };
+    let sum = |input, id, value| {
+        let call = crate::optimizer::two_steps::call(AggregateFunction::Sum, vec![value], wide);
+        let (keys, calls) = (vec![(field(id), column(id - 3))], vec![(Field { ty: wide, ..field(id + 1) }, call)]);
+        let phase = if id == 4 { Phase::Local } else { Phase::Single };
+        Plan::new(Node::Aggregate(Box::new(Aggregate { input, keys, grouping_sets: vec![], grouping_id: None, calls, phase })))
+    };
+    for (value, sent) in [(column(0), wide), (column(0).cast(wide), DataType::Binary)] {
+        let root = sum(sum(scan(100.0), 4, value), 7, Expr::Column(ColumnId(5), wide));
+        let query = Query { subplans: vec![], output: root.fields(), root };
+        let mut found = None;
+        distribute_over_leaves(query, Net { leaves: 2, always_shuffle: false }).root.walk(&mut |node| {
+            if let Node::Exchange { input, .. } = &node.node {
+                found = Some(input.fields()[1].ty);
+            }
+        });
+        assert_eq!(found, Some(sent));
+    }
+}
