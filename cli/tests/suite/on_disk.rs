@@ -66,6 +66,20 @@ fn aggregates_that_keep_rows_count_these_and_not_their_segments() {
 }
 
 #[test]
+fn rows_on_their_way_out_fit_beside_groups() {
+    let (folder, mut rows) = (tempfile::tempdir().unwrap(), 0);
+    let mut count = |outcome| {
+        if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
+            rows += batches.iter().map(arrow::array::RecordBatch::num_rows).sum::<usize>();
+        }
+        Ok(())
+    };
+    let groups = "SELECT i * 7919 % 1000003 AS k, count(*), min(i), max(i) FROM range(500000) AS r(i) GROUP BY k";
+    engine(folder.path(), 8 << 20).run(groups, &CancelToken::default(), &mut count).unwrap();
+    assert_eq!(rows, 500_000);
+}
+
+#[test]
 fn a_million_strings_are_grouped_sorted_and_joined_in_64_mib() {
     let folder = tempfile::tempdir().unwrap();
     let large = engine(folder.path(), 4 << 30);

@@ -20,8 +20,8 @@ use crate::pipeline::run::{PipelineRun, RunState};
 use crate::pipeline::source::Input;
 use crate::{Batch, CancelToken, Reservation, Result};
 
-/// Bytes of rows that end a round.
-const ROUND_BYTES: usize = 8 << 20;
+/// Bytes of rows that end a round, at least and at most. Between them it is a piece of the query's memory, of which operators leave little.
+const ROUND_BYTES: (usize, usize) = (256 << 10, 8 << 20);
 
 /// A pipeline in progress between two rounds.
 pub(crate) struct InRounds<S: Sink> {
@@ -80,6 +80,8 @@ impl<S: Sink> InRounds<S> {
 pub(crate) struct Made {
     cancel: CancelToken,
     bytes: AtomicUsize,
+    /// So many bytes end a round.
+    round_bytes: usize,
     /// Rows of all rounds.
     count: AtomicUsize,
     /// So many rows are enough.
@@ -92,12 +94,13 @@ impl Made {
     pub fn new(context: OperatorContext<'_>, wanted: Option<usize>) -> Arc<Made> {
         let rows = Mutex::new((vec![], context.query.memory.reserve("rows on their way out")));
         let cancel = context.query.cancel.clone();
-        Arc::new(Made { cancel, bytes: AtomicUsize::new(0), count: AtomicUsize::new(0), wanted, rows })
+        let round_bytes = context.query.piece().clamp(ROUND_BYTES.0, ROUND_BYTES.1);
+        Arc::new(Made { cancel, bytes: AtomicUsize::new(0), round_bytes, count: AtomicUsize::new(0), wanted, rows })
     }
 
     /// Whether a round is over.
     pub fn enough(&self) -> bool {
-        self.bytes.load(Ordering::Relaxed) >= ROUND_BYTES || self.is_full()
+        self.bytes.load(Ordering::Relaxed) >= self.round_bytes || self.is_full()
     }
 
     /// Whether no more rows are wanted.
