@@ -7,14 +7,12 @@ SUITE is one of shapes.py. What a query needs is `peak memory` of EXPLAIN ANALYZ
 only. The best run counts, and the answers with and without the limit are compared. pip install duckdb pyarrow
 """
 
-import argparse
-import pathlib
 import re
 import time
 
 import pyarrow
 
-from shapes import Stoa, open_suite, same
+from shapes import Stoa, open_suite, same, suite_arguments
 
 
 def peak_megabytes(stoa: Stoa, text: str) -> float:
@@ -36,13 +34,7 @@ def best(stoa: Stoa, text: str, runs: int) -> tuple[float, pyarrow.Table]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
-    parser.add_argument("suite")
-    parser.add_argument("--work", type=pathlib.Path, required=True)
-    parser.add_argument("--stoa", default="target/release/stoa")
-    parser.add_argument("--scale", type=float, default=1)
-    parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--threads", type=int, default=2)
+    parser = suite_arguments(__doc__)
     parser.add_argument("--least", type=float, default=64)
     args = parser.parse_args()
     tables, queries = open_suite(args.suite, args.scale, args.work)

@@ -234,14 +234,20 @@ def summary(results: dict[str, dict[str, float | None]]) -> None:
                   f"geometric mean {mean:.2f}, worst {ratios[worst]:.2f} ({worst})")
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
+def suite_arguments(usage: str | None) -> argparse.ArgumentParser:
+    """The arguments of a script that runs a suite."""
+    parser = argparse.ArgumentParser(description=(usage or "").splitlines()[0])
     parser.add_argument("suite")
     parser.add_argument("--work", type=pathlib.Path, required=True)
     parser.add_argument("--stoa", default="target/release/stoa")
     parser.add_argument("--scale", type=float, default=1)
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--threads", type=int, default=2)
+    return parser
+
+
+def main() -> None:
+    parser = suite_arguments(__doc__)
     parser.add_argument("--engines", default="stoa,duckdb")
     parser.add_argument("--only", default="", help="queries whose names contain this")
     parser.add_argument("--queries", type=pathlib.Path, help="a file with queries in place of those of the suite")
