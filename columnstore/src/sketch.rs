@@ -190,12 +190,13 @@ impl Sketch {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use stoa_kernels::hash::shard_hash;
 
     #[test]
     fn coarse_sketches_know_what_sets_share() {
         let coarse = |values: std::ops::Range<u64>| {
             let mut sketch = Sketch::default();
-            values.for_each(|value| sketch.insert(stoa_kernels::hash::shard_hash(value)));
+            values.for_each(|value| sketch.insert(shard_hash(value)));
             sketch.coarse()
         };
         for n in [20, 2000, 200_000] {
@@ -209,7 +210,6 @@ mod tests {
         }
         assert_eq!(coarse(0..9).union(&CoarseSketch::default()), None);
     }
-    use stoa_kernels::hash::shard_hash;
 
     #[test]
     fn estimates_are_near_and_merge() {

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use crate::native::float_order;
-use crate::sketch::{CoarseSketch, Sketch};
+use crate::sketch::Sketch;
 use crate::table::Table;
 use crate::types::{Domain, domain};
 use crate::{Datum, Result};
@@ -30,8 +30,8 @@ pub struct ColumnStatistics {
     pub nulls: u64,
     /// Estimate of the distinct values that are not NULL.
     pub distinct: u64,
-    /// These values, to be counted together with those of other partitions.
-    pub sketch: CoarseSketch,
+    /// These values, to be counted together with those of other partitions; `None` if a footer cannot be read.
+    pub sketch: Option<Sketch>,
     /// Mean length of the strings that are not NULL, in bytes; 0 for other types.
     pub average_length: f64,
     /// Size of the values before encoding.
@@ -83,7 +83,7 @@ fn column_statistics(table: &Table, ordinal: usize) -> Result<ColumnStatistics> 
     // Deleted NULLs count still.
     let values = table.rows().saturating_sub(merged.nulls);
     merged.distinct = sketch.estimate().min(values);
-    merged.sketch = sketch.coarse();
+    merged.sketch = Some(sketch);
     if domain(&table.def.columns[ordinal].ty) == Domain::Bytes && values > 0 {
         merged.average_length = merged.raw_bytes as f64 / values as f64;
     }
