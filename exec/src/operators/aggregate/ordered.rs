@@ -180,6 +180,8 @@ mod tests {
         assert!(ascending.assign(&mut known, &[7, 7, 8, 9], &mut ids) && ascending.assign(&mut known, &[9, 1, 2, 7], &mut ids));
         assert_eq!((ids, &known[..]), ([2, 3, 4, 0], &[7, 8, 9, 1, 2][..]));
         assert!(!ascending.assign(&mut known, &[1, 2, 7, 8], &mut ids));
+        assert!(ascending.assign(&mut known, &[6, 8, 8, 10], &mut ids));
+        assert_eq!((ids, &known[..]), ([5, 1, 1, 6], &[7, 8, 9, 1, 2, 6, 10][..]));
     }
 
     #[test]
