@@ -10,8 +10,8 @@ use stoa_client::{Cancelled, Client, Failure, Login, Options, Part, Result, Secu
 const POINT_QUERIES: usize = 2000;
 const CLIENTS: usize = 64;
 const LOAD_TIME: Duration = Duration::from_secs(5);
-/// Keys of point queries. Of texts that were asked before a coordinator keeps the plans, 256 of them.
-const KEYS: [(&str, usize); 2] = [("planned each time", 10_000), ("planned before", 100)];
+/// Keys of point queries. Texts that differ in their key share one plan.
+const KEYS: [(&str, usize); 2] = [("10,000 texts", 10_000), ("100 texts", 100)];
 
 fn main() -> Result<()> {
     let address = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:3306".into());
