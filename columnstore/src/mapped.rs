@@ -10,6 +10,7 @@
 //! The handler makes one system call and uses only atomics that are never freed. Faults outside of maps go to the previous
 //! handler.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
@@ -21,6 +22,8 @@ use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::Buffer;
+use arrow::datatypes::DataType;
+use arrow::downcast_primitive_array;
 use fault::Slot;
 use memmap2::{Mmap, MmapOptions};
 use parking_lot::RwLock;
@@ -52,6 +55,8 @@ mod fault {
 
 /// Where the bytes of maps are, by their beginning: the end.
 static MAPS: RwLock<BTreeMap<usize, usize>> = RwLock::new(BTreeMap::new());
+/// How many maps were made.
+static MADE: AtomicU64 = AtomicU64::new(0);
 
 /// Counts the pages that could not be read, in all files.
 static FAILED: AtomicU64 = AtomicU64::new(0);
@@ -115,6 +120,7 @@ pub(crate) fn map(file: &File, length: usize) -> io::Result<FileBytes> {
     let Some(pointer) = NonNull::new(start.cast_mut()) else { return Ok(Buffer::from_vec(Vec::<u8>::new()).into()) };
     let slot = fault::watch(start as usize, length)?;
     MAPS.write().insert(start as usize, start as usize + length);
+    MADE.fetch_add(1, Ordering::Release);
     let map = Arc::new(Map { map, slot });
     // SAFETY: `pointer` is valid for reads of `length` bytes as long as the map lives, which the buffer keeps alive.
     let bytes = unsafe { Buffer::from_custom_allocation(pointer, length, Arc::clone(&map) as _) };
@@ -142,9 +148,12 @@ fn check_maps(there: usize, most: usize) -> io::Result<()> {
 /// # Errors
 /// Those of arrow.
 pub fn in_memory(array: &ArrayRef) -> Result<ArrayRef> {
-    let data = array.to_data();
-    let nulls = data.nulls().map(arrow::buffer::NullBuffer::buffer);
-    if !data.buffers().iter().chain(nulls).any(is_mapped) {
+    let values = downcast_primitive_array!(
+        array => is_mapped(array.values().inner()),
+        DataType::Utf8View => is_mapped(array.as_string_view().views().inner()) || array.as_string_view().data_buffers().iter().any(is_mapped),
+        _ => array.to_data().buffers().iter().any(is_mapped)
+    );
+    if !values && !array.nulls().is_some_and(|nulls| is_mapped(nulls.buffer())) {
         return Ok(Arc::clone(array));
     }
     // One array alone would not be copied.
@@ -153,13 +162,38 @@ pub fn in_memory(array: &ArrayRef) -> Result<ArrayRef> {
 }
 
 fn is_mapped(buffer: &Buffer) -> bool {
-    let at = buffer.as_ptr() as usize;
-    MAPS.read().range(..=at).next_back().is_some_and(|(_, end)| at < *end)
+    thread_local! {
+        /// Addresses without a map, as of so many maps that were made. Most buffers are in one heap, and the lock is shared by all cores.
+        static GAP: Cell<(u64, usize, usize)> = const { Cell::new((0, 0, 0)) };
+    }
+    let (at, made) = (buffer.as_ptr() as usize, MADE.load(Ordering::Acquire));
+    if matches!(GAP.get(), (then, start, end) if then == made && (start..end).contains(&at)) {
+        return false;
+    }
+    let maps = MAPS.read();
+    let start = maps.range(..=at).next_back().map_or(0, |(_, end)| *end);
+    GAP.set((made, start, maps.range(at + 1..).next().map_or(usize::MAX, |(start, _)| *start)));
+    at < start
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The system gives a new map addresses at which this thread has just found none.
+    #[test]
+    fn values_are_copied_out_of_maps_that_are_made_later() {
+        let file = tempfile::tempfile().unwrap();
+        file.set_len(8 << 20).unwrap();
+        let numbers = |bytes: Buffer| Arc::new(arrow::array::Int64Array::new(bytes.into(), None)) as ArrayRef;
+        for _ in 0..3 {
+            let own = numbers(Buffer::from_vec(vec![0i64; 1 << 20]));
+            assert!(Arc::ptr_eq(&in_memory(&own).unwrap(), &own));
+            let mapped = numbers(map(&file, 8 << 20).unwrap().bytes);
+            let copy = in_memory(&mapped).unwrap();
+            assert!(!Arc::ptr_eq(&copy, &mapped) && Arc::ptr_eq(&in_memory(&copy).unwrap(), &copy));
+        }
+    }
 
     #[test]
     fn maps_end_before_the_system_refuses_them() {

@@ -205,7 +205,7 @@ impl Store for Embedded {
     }
 
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>, patient: bool) -> Option<FoundResult> {
-        let tables = Committed(self.database.snapshot(), self.names.clone());
+        let tables = Committed(self.database.snapshot(), &self.names);
         query.run(&tables, values.into_iter().collect(), &self.workers.settings, patient)
     }
 
@@ -218,7 +218,7 @@ impl Store for Embedded {
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
-        self.workers.stream(query, &Committed(self.database.snapshot(), self.names.clone()), cancel, progress, sink)
+        self.workers.stream(query, &Committed(self.database.snapshot(), &self.names), cancel, progress, sink)
     }
 
     fn stream_with_files(
@@ -229,7 +229,7 @@ impl Store for Embedded {
         progress: &Progress,
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
-        let tables = WithFiles { tables: Committed(self.database.snapshot(), self.names.clone()), files: files.clone() };
+        let tables = WithFiles { tables: Committed(self.database.snapshot(), &self.names), files: files.clone() };
         self.workers.stream(query, &tables, cancel, progress, sink)
     }
 
@@ -403,21 +403,21 @@ impl stoa_exec::Storage for OneTable {
     }
 }
 
-struct Committed(Snapshot, Names);
+struct Committed<'a>(Snapshot, &'a Names);
 
-impl stoa_exec::Storage for Committed {
+impl stoa_exec::Storage for Committed<'_> {
     fn table(&self, name: &str) -> stoa_exec::Result<Arc<Table>> {
         self.0.table(&self.1.kept(name)).ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
     }
 }
 
 /// Committed tables, and those of files.
-struct WithFiles {
-    tables: Committed,
+struct WithFiles<'a> {
+    tables: Committed<'a>,
     files: FileTables,
 }
 
-impl stoa_exec::Storage for WithFiles {
+impl stoa_exec::Storage for WithFiles<'_> {
     fn table(&self, name: &str) -> stoa_exec::Result<Arc<Table>> {
         self.tables.table(name)
     }

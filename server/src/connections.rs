@@ -31,7 +31,7 @@ struct Connection {
     /// Its statement, while one runs.
     text: Option<String>,
     /// When that began, or the last one ended.
-    since: Option<Instant>,
+    since: Arc<Mutex<Option<Instant>>>,
     /// What its session runs.
     activity: Option<Arc<Activity>>,
     /// Of the command that runs.
@@ -45,6 +45,7 @@ pub(crate) struct Listed {
     connections: Arc<Connections>,
     session: Arc<()>,
     number: u32,
+    since: Arc<Mutex<Option<Instant>>>,
     killed: Arc<AtomicBool>,
 }
 
@@ -56,11 +57,11 @@ impl Connections {
     pub(crate) fn add(self: &Arc<Self>, number: u32, user: &str, host: &str) -> Listed {
         let session = Arc::new(());
         let (session_of, user, host) = (session.clone(), user.to_owned(), host.to_owned());
-        let since = Some(Instant::now());
-        let connection = Connection { session: session_of, user, host, since, ..Connection::default() };
+        let since = Arc::new(Mutex::new(Some(Instant::now())));
+        let connection = Connection { session: session_of, user, host, since: since.clone(), ..Connection::default() };
         let killed = connection.killed.clone();
         self.0.lock().insert(number, connection);
-        Listed { connections: self.clone(), session, number, killed }
+        Listed { connections: self.clone(), session, number, since, killed }
     }
 
     /// How many commands run.
@@ -112,7 +113,7 @@ impl Clients for Connections {
             user: connection.user.clone(),
             host: connection.host.clone(),
             database: connection.database.clone(),
-            time: connection.since.map_or(Duration::ZERO, |since| since.elapsed()),
+            time: connection.since.lock().map_or(Duration::ZERO, |since| since.elapsed()),
             text: connection.text.clone(),
             progress: connection.activity.as_ref().map_or((0, 0), |activity| activity.progress()),
         };
@@ -144,15 +145,13 @@ impl Listed {
     pub fn runs(&self, database: String, text: &str) {
         if let Some(connection) = self.connections.0.lock().get_mut(&self.number) {
             let text = text[..text.floor_char_boundary(SHOWN)].to_owned();
-            (connection.database, connection.text, connection.since) = (database, Some(text), Some(Instant::now()));
+            (connection.database, connection.text, *connection.since.lock()) = (database, Some(text), Some(Instant::now()));
         }
     }
 
     /// A statement has run that was too short to be listed.
     pub fn ended(&self) {
-        if let Some(connection) = self.connections.0.lock().get_mut(&self.number) {
-            connection.since = Some(Instant::now());
-        }
+        *self.since.lock() = Some(Instant::now());
     }
 
     /// Whether KILL ended the connection.
@@ -164,7 +163,7 @@ impl Listed {
 impl Drop for Running {
     fn drop(&mut self) {
         if let Some(connection) = self.0.0.lock().get_mut(&self.1) {
-            (connection.running, connection.text, connection.since) = (None, None, Some(Instant::now()));
+            (connection.running, connection.text, *connection.since.lock()) = (None, None, Some(Instant::now()));
         }
     }
 }

@@ -6,8 +6,6 @@
 //! `lengths` are those of the decoded strings. Group g's stored bytes are `bytes[starts[g]..starts[g+1]]`; a group decodes alone and
 //! consecutive groups decode as one stream where the store allows it (plain, FSST). Offsets stay below 2^32.
 
-use std::ops::Range;
-
 use arrow::buffer::Buffer;
 
 use super::layout::Reader;
@@ -140,7 +138,8 @@ impl Framing {
         places: &mut Vec<(u32, u32)>,
         mut place: impl FnMut(usize, usize, usize) -> Result<usize, String>,
     ) -> Result<(), String> {
-        let mut offsets = [0; PACKED + 1];
+        // Those of a whole block are not cleared for a lookup of one row.
+        let (mut of_few, mut of_block) = ([0; FEW + 1], None);
         let mut wanted = Vec::new();
         let bits = self.group.trailing_zeros();
         for span in spans(first_row, rows, selection) {
@@ -149,17 +148,23 @@ impl Framing {
             let (Some(first), Some(last)) = (wanted.first(), wanted.last()) else { continue };
             let around = (first >> bits << bits) as usize..((((last >> bits) + 1) << bits) as usize).min(in_block);
             let are_few = around.len() <= FEW;
-            self.offsets(span.block, if are_few { around } else { 0..PACKED }, &mut offsets)?;
+            let (from, offsets): (usize, &mut [u64]) = if are_few {
+                (around.start, &mut of_few[..=around.len()])
+            } else {
+                (0, of_block.get_or_insert_with(|| vec![0; PACKED + 1]))
+            };
+            self.offsets(span.block, from, offsets)?;
+            let offsets = &*offsets;
             let mut run = |wanted: &[u32]| {
                 let (Some(&first), Some(&last)) = (wanted.first(), wanted.last()) else { return Ok(()) };
                 let groups = (first >> bits) as usize..(last >> bits) as usize + 1;
                 let starts = &self.starts[(span.block * PACKED) >> bits..];
-                let low = offsets[groups.start << bits];
-                let total = u32::try_from(offsets[(groups.end << bits).min(in_block)] - low).map_err(|_| TOO_LONG)?;
+                let low = offsets[(groups.start << bits) - from];
+                let total = u32::try_from(offsets[(groups.end << bits).min(in_block) - from] - low).map_err(|_| TOO_LONG)?;
                 // The sum of the run's lengths is below 2^32, and so is the end of the run's place.
                 let at = place(starts[groups.start] as usize, starts[groups.end] as usize, total as usize)? as u64;
                 places.extend(wanted.iter().map(|row| {
-                    let row = *row as usize % PACKED;
+                    let row = *row as usize - from;
                     ((at + offsets[row] - low) as u32, (offsets[row + 1] - offsets[row]) as u32)
                 }));
                 Ok::<(), String>(())
@@ -175,20 +180,18 @@ impl Framing {
         Ok(())
     }
 
-    /// Where some strings of a block begin among their decoded bytes, and where the last one ends.
-    fn offsets(&self, block: usize, rows: Range<usize>, offsets: &mut [u64; PACKED + 1]) -> Result<(), String> {
+    /// Where the strings of a block begin among their decoded bytes, from a row on, and where the last one ends.
+    fn offsets(&self, block: usize, from: usize, offsets: &mut [u64]) -> Result<(), String> {
         if self.lengths.max(block) >> 40 != 0 {
             return Err("a string is too long".into());
         }
-        offsets[rows.start] = 0;
-        let [_, ends @ ..] = offsets;
-        if rows.len() == PACKED {
-            self.lengths.decode(block, ends);
-        } else {
-            rows.clone().for_each(|row| ends[row] = self.lengths.get(block, row));
+        let ends = &mut offsets[1..];
+        match ends.as_mut_array() {
+            Some(all) => self.lengths.decode(block, all),
+            None => (from..).zip(&mut *ends).for_each(|(row, end)| *end = self.lengths.get(block, row)),
         }
         let mut sum = 0;
-        for end in &mut ends[rows] {
+        for end in ends {
             sum += *end;
             *end = sum;
         }

@@ -1,10 +1,13 @@
 //! Arrow arrays out of decoded parts, and values of arrays in the terms in which encodings compare and pack them.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
-use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BinaryArray, StringViewArray, make_array};
+use arrow::array::{
+    Array, ArrayData, ArrayRef, AsArray, BinaryArray, PrimitiveArray, StringViewArray, downcast_primitive, make_array,
+};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
-use arrow::datatypes::{ArrowNativeType, DataType, Float32Type, Float64Type};
+use arrow::datatypes::{ArrowNativeType, ArrowPrimitiveType, DataType, Float32Type, Float64Type};
 use stoa_kernels::views::view;
 
 use super::condition::{Condition, Kind, float_key};
@@ -19,7 +22,23 @@ pub(super) fn damaged(what: impl Into<String>) -> Error {
 
 /// An array of fixed-width values.
 pub(super) fn fixed_array(ty: &DataType, values: Buffer, rows: usize, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
-    Ok(make_array(ArrayData::builder(ty.clone()).len(rows).add_buffer(values).nulls(nulls).build()?))
+    fn typed<T: ArrowPrimitiveType>(ty: &DataType, values: Buffer, rows: usize, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+        if values.len() / size_of::<T::Native>() < rows || !values.as_ptr().cast::<T::Native>().is_aligned() {
+            return Err(damaged("its values are too few or not aligned"));
+        }
+        let nulls = nulls.filter(|nulls| nulls.null_count() > 0);
+        let array = PrimitiveArray::<T>::try_new(ScalarBuffer::new(values, 0, rows), nulls)?;
+        Ok(Arc::new(array.with_data_type(ty.clone())))
+    }
+    macro_rules! of_type {
+        ($type:ty) => {
+            typed::<$type>(ty, values, rows, nulls)
+        };
+    }
+    downcast_primitive! {
+        ty => (of_type),
+        _ => Ok(make_array(ArrayData::builder(ty.clone()).len(rows).add_buffer(values).nulls(nulls).build()?))
+    }
 }
 
 /// An array of strings or binary. Strings are checked to be UTF-8.
@@ -31,7 +50,7 @@ pub(super) fn text_array(kind: Kind, slices: Slices, nulls: Option<NullBuffer>) 
         let views: Vec<u128> = places.iter().map(|&(at, length)| view(bytes, 0, at, length)).collect();
         // SAFETY: every view is of a slice of the one buffer, made from that slice, and the slice is UTF-8.
         let array = unsafe { StringViewArray::new_unchecked(ScalarBuffer::from(views), vec![buffer.clone()], nulls) };
-        return Ok(std::sync::Arc::new(array));
+        return Ok(Arc::new(array));
     }
     let total: usize = places.iter().map(|&(_, length)| length as usize).sum();
     if i32::try_from(total).is_err() {
@@ -44,7 +63,7 @@ pub(super) fn text_array(kind: Kind, slices: Slices, nulls: Option<NullBuffer>) 
         offsets.push(out.len() as i32);
     }
     let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
-    Ok(std::sync::Arc::new(BinaryArray::try_new(offsets, Buffer::from_vec(out), nulls)?))
+    Ok(Arc::new(BinaryArray::try_new(offsets, Buffer::from_vec(out), nulls)?))
 }
 
 fn slice(bytes: &[u8], at: u32, length: u32) -> Result<&[u8]> {

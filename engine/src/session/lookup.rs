@@ -16,24 +16,22 @@ impl Session {
     /// [`Session::run_prepared`] runs it. This may be called on a thread that must not wait.
     #[must_use]
     pub fn look_up(&self, prepared: &Prepared, values: &[Literal]) -> Option<FoundResult> {
-        let (began, store) = (Instant::now(), self.store_in_use());
-        let found = self.found(&store, &prepared.shape_of(values)?, false)?;
-        self.count_lookup(&store, began, prepared.sql());
-        Some(found)
+        self.found_at_once(&prepared.shape_of(values)?, prepared.sql())
     }
 
     /// The same for a text.
     #[must_use]
     pub fn look_up_text(&self, sql: &str) -> Option<FoundResult> {
-        let (began, store) = (Instant::now(), self.store_in_use());
-        let found = self.found(&store, &Shape::of(sql), false)?;
-        self.count_lookup(&store, began, sql);
-        Some(found)
+        self.found_at_once(&Shape::of(sql), sql)
     }
 
-    /// The store of the database that USE chose last.
-    fn store_in_use(&self) -> Arc<dyn Store> {
-        self.used.lock().as_ref().unwrap_or(&self.store).clone()
+    /// What a query finds in the database that USE chose last.
+    fn found_at_once(&self, shape: &Shape, sql: &str) -> Option<FoundResult> {
+        let (began, used) = (Instant::now(), self.used.lock());
+        let store = used.as_ref().unwrap_or(&self.store);
+        let found = self.found(store, shape, false)?;
+        self.count_lookup(store, began, sql);
+        Some(found)
     }
 
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
