@@ -7,6 +7,10 @@ use crate::{ColumnId, DataType, ExchangeKind, Expr, Join, JoinKind, Node, NodeId
 const MAX_KEYS: usize = 16;
 /// How many times the bytes of the other side a build side must be to stay where it is, and that one to be built in its place.
 const NARROW: f64 = 2.0;
+/// Rows up to which one node joins them about as fast as the leaves would after a shuffle.
+const MERGED_ROWS: f64 = 200_000.0;
+/// Keys beyond which a run-time filter is too large to be sent, even as a bitmap without gaps.
+const FILTER_KEYS: f64 = 8e6;
 
 pub(super) fn place_join(id: NodeId, rows: f64, join: Join, net: Net) -> (Plan, Place) {
     let Join { kind, left, right, on, null_equals_null, residual, build, publishes } = join;
@@ -153,11 +157,23 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
         bytes * if is_key(place, columns) { 0.2 } else { (leaves - 1.0) / leaves }
     };
     let shuffled = moves(left, &keys.left, shape.bytes.0) + moves(right, &keys.right, shape.bytes.1);
-    if shape.net.always_shuffle || (!shape.filtered && 2.0 * shuffled < cost) {
+    let is_cheaper = !shape.filtered && 2.0 * shuffled < cost;
+    if shape.net.always_shuffle || is_cheaper || otherwise == Decision::Merge && is_too_large_to_merge(shape) {
         let place = Place::Spread(keys_after(shape, &[keys.left], &[keys.right]));
         return Decision::Shuffle(keys.exprs, place);
     }
     otherwise
+}
+
+/// Whether all leaves should share a join that one node would do otherwise. There the probe side is read with run-time filters, which
+/// outweighs that while it is far larger than the build side, and that is small enough for its filters to be sent.
+fn is_too_large_to_merge(shape: &Shape<'_>) -> bool {
+    let (built, probed) = if shape.build == Side::Left { shape.rows } else { (shape.rows.1, shape.rows.0) };
+    if shape.filtered {
+        built > MERGED_ROWS && (probed < 4.0 * built || built > FILTER_KEYS)
+    } else {
+        built + probed > MERGED_ROWS
+    }
 }
 
 /// The keys by which both sides can be shuffled.

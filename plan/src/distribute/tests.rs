@@ -216,6 +216,27 @@ fn wide_rows_stay_where_they_are_if_narrow_ones_can_go() {
     assert_eq!((built(1.5e5), built(1e7)), (crate::Side::Left, crate::Side::Right));
 }
 
+#[test]
+fn large_outer_joins_are_shared_by_the_leaves() {
+    let joined = |built: f64, probed: f64, filtered: bool| {
+        let Plan { node: Node::Scan(mut other), .. } = scan(probed) else { panic!("a scan") };
+        other.columns = (0..2).map(|ordinal| ScanColumn { ordinal, field: field(20 + ordinal) }).collect();
+        other.runtime_filters.extend(filtered.then_some((crate::FilterId(0), ColumnId(21))));
+        let (on, publishes) = (vec![(column(1), column(21))], other.runtime_filters.iter().map(|(id, _)| (*id, 0)).collect());
+        let (left, right) = (scan(built), Plan { rows: probed, ..Plan::new(Node::Scan(other)) });
+        let (kind, build) = (crate::JoinKind::Left, crate::Side::Left);
+        let join = crate::Join { kind, left, right, on, null_equals_null: false, residual: None, build, publishes };
+        exchanges(Plan::new(Node::Join(Box::new(join))), 2)
+    };
+    let (merged, shuffled) = (["gather", "gather"], ["gather", "shuffle", "shuffle"]);
+    assert_eq!(joined(1e3, 1e5, false), merged);
+    assert_eq!(joined(1e6, 1e7, false), shuffled);
+    // Run-time filters leave few rows of a much larger probe side, as long as they can be sent.
+    assert_eq!(joined(1e6, 1e7, true), merged);
+    assert_eq!(joined(1e6, 2e6, true), shuffled);
+    assert_eq!(joined(1e8, 1e9, true), shuffled);
+}
+
 /// The distributed plan of an aggregation of a table's second column, grouped by it, on two leaves.
 fn parts(function: AggregateFunction, ty: DataType) -> Plan {
     let mut plan = grouped(scan(1e6), 1000.0, 1, (function, false));
