@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_exec::context::profile::Profile;
-use stoa_exec::{AdmissionPermit, FragmentSink, MemoryBudget, Progress, QueryContext, stream_fragment};
+use stoa_exec::{AdmissionPermit, FragmentSink, Progress, QueryContext, stream_fragment};
 use stoa_plan::codec::decode;
 use stoa_plan::{FilterId, SubplanKind};
 use stoa_rpc::leaf::{Delivery, Filter, FilterMembers, FragmentRequest, LeafQuery, NodeProfile, QuerySetup, RunProfile};
@@ -55,8 +55,8 @@ impl Query {
         self.context.cancel.cancel();
     }
 
-    pub fn memory(&self) -> &Arc<MemoryBudget> {
-        &self.context.memory
+    pub fn context(&self) -> &QueryContext {
+        &self.context
     }
 
     /// Morsels that are done, and morsels of what has begun.
@@ -79,8 +79,7 @@ impl Query {
         for subplan in &plan.subplans {
             let SubplanKind::Received(number) = subplan.kind else { continue };
             let senders = self.received.lock().get(&number).cloned().unwrap_or_default();
-            let batches = senders.iter().map(|rows| rows.batches(&self.pool)).collect::<Result<Vec<_>>>()?;
-            rows.insert(number, batches.into_iter().flatten().collect());
+            rows.insert(number, senders.iter().map(|sender| sender.rows(&self.pool)).collect::<Result<_>>()?);
         }
         let filters = fragment.filters.iter().map(|filter| Ok((FilterId(filter.id), Arc::new(key_set(filter)?))));
         Ok(stoa_exec::Received { rows, filters: filters.collect::<Result<_>>()? })

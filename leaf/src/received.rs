@@ -1,4 +1,4 @@
-//! Rows of other fragments on their way into a query. Chunks are decoded by the workers of the first fragment that reads them.
+//! Rows of other fragments on their way into a query. Chunks that fit memory are decoded by the workers of the first fragment that reads them.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use rayon::ThreadPool;
 use rayon::prelude::*;
-use stoa_exec::{Reservation, row_bytes};
+use stoa_exec::{Inbox, ReceivedRows, Reservation};
 use stoa_rpc::ipc::read_chunk;
 use stoa_rpc::leaf::Delivery;
 use stoa_rpc::{ChunkSink, Failure, Result};
@@ -17,13 +17,13 @@ use crate::query::Query;
 pub(crate) struct Incoming {
     query: Arc<Query>,
     number: u32,
-    rows: Rows,
-    reservation: Reservation,
+    inbox: Inbox,
+    /// The first rows, whose memory the inbox holds.
+    chunks: Vec<Vec<u8>>,
 }
 
-#[derive(Default)]
 struct Rows {
-    batches: Vec<RecordBatch>,
+    decoded: ReceivedRows,
     /// Those that are not decoded yet.
     chunks: Vec<Vec<u8>>,
 }
@@ -36,47 +36,52 @@ pub(crate) struct Arrived {
 
 impl Incoming {
     pub fn new(query: Arc<Query>, number: u32) -> Incoming {
-        let reservation = query.memory().reserve("rows from other leaves");
-        Incoming { query, number, rows: Rows::default(), reservation }
+        Incoming { inbox: Inbox::new(query.context()), query, number, chunks: vec![] }
     }
 
     /// Takes rows that are here already.
     pub fn take(&mut self, batches: &[RecordBatch]) -> Result<()> {
-        self.reservation.grow(batches.iter().map(row_bytes).sum())?;
-        self.rows.batches.extend_from_slice(batches);
-        Ok(())
+        Ok(self.inbox.add(batches)?)
     }
 }
 
 impl ChunkSink for Incoming {
     fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
-        if self.query.is_cancelled() {
-            return Err(Failure::cancelled());
-        }
-        self.reservation.grow(chunk.len())?;
-        self.rows.chunks.push(chunk);
-        Ok(())
+        let Some(chunk) = self.keep(chunk)? else { return Ok(()) };
+        read_chunk(chunk)?.1.iter().try_for_each(|batch| Ok(self.inbox.store(batch)?))
     }
 }
 
 impl Delivery for Incoming {
+    fn keep(&mut self, chunk: Vec<u8>) -> Result<Option<Vec<u8>>> {
+        if self.query.is_cancelled() {
+            return Err(Failure::cancelled());
+        }
+        if !self.inbox.reserve(chunk.len())? {
+            return Ok(Some(chunk));
+        }
+        self.chunks.push(chunk);
+        Ok(None)
+    }
+
     fn finish(&mut self) -> Result<()> {
-        let _reservation = std::mem::replace(&mut self.reservation, self.query.memory().reserve("rows from other leaves"));
-        self.query.received(self.number, Arrived { rows: Mutex::new(Ok(std::mem::take(&mut self.rows))), _reservation });
+        let (decoded, _reservation) = std::mem::replace(&mut self.inbox, Inbox::new(self.query.context())).finish();
+        let rows = Rows { decoded, chunks: std::mem::take(&mut self.chunks) };
+        self.query.received(self.number, Arrived { rows: Mutex::new(Ok(rows)), _reservation });
         Ok(())
     }
 }
 
 impl Arrived {
     /// The rows in the order in which they were sent. Damaged chunks are an error for every fragment that reads them.
-    pub fn batches(&self, pool: &ThreadPool) -> Result<Vec<RecordBatch>> {
+    pub fn rows(&self, pool: &ThreadPool) -> Result<ReceivedRows> {
         let mut rows = self.rows.lock();
         if let Ok(whole) = &mut *rows
             && let Err(failure) = whole.decode(pool)
         {
             *rows = Err(failure);
         }
-        rows.as_ref().map(|rows| rows.batches.clone()).map_err(Failure::clone)
+        rows.as_ref().map(|rows| rows.decoded.clone()).map_err(Failure::clone)
     }
 }
 
@@ -89,7 +94,7 @@ impl Rows {
         } else {
             chunks.into_iter().map(read).collect()
         };
-        self.batches.extend(decoded?.into_iter().flatten());
+        self.decoded.in_memory.extend(decoded?.into_iter().flatten());
         Ok(())
     }
 }
@@ -108,13 +113,13 @@ mod tests {
         let batch = RecordBatch::try_from_iter([("a", Arc::new(Int64Array::from(vec![1, 2])) as ArrayRef)]).unwrap();
         let whole = one_chunk(&batch).unwrap();
         let arrived = |chunks| Arrived {
-            rows: Mutex::new(Ok(Rows { batches: vec![], chunks })),
+            rows: Mutex::new(Ok(Rows { decoded: ReceivedRows::default(), chunks })),
             _reservation: MemoryBudget::new(0).reserve("rows"),
         };
         let (good, bad) = (arrived(vec![whole.clone(); 2]), arrived(vec![whole.clone(), whole[..whole.len() / 2].to_vec()]));
         for _ in 0..2 {
-            assert_eq!(good.batches(&pool).unwrap(), [batch.clone(), batch.clone()]);
-            assert!(bad.batches(&pool).unwrap_err().message.contains("cannot be read"));
+            assert_eq!(good.rows(&pool).unwrap().in_memory, [batch.clone(), batch.clone()]);
+            assert!(bad.rows(&pool).unwrap_err().message.contains("cannot be read"));
         }
     }
 }

@@ -7,6 +7,7 @@ use stoa::engine::{Engine, Outcome, Setup};
 use stoa_exec::CancelToken;
 
 use crate::binary::stoa;
+use crate::nodes::Cluster;
 
 /// A million different strings of some 40 bytes, 15 % of them twice, and a number for each.
 const TABLES: &str = "
@@ -40,6 +41,19 @@ fn rows(engine: &Engine, sql: &str) -> String {
     pretty_format_batches(&result.batches).unwrap().to_string()
 }
 
+/// How many rows a query without tables gives with so much memory.
+fn streamed_rows(memory_limit: usize, sql: &str) -> usize {
+    let (folder, mut rows) = (tempfile::tempdir().unwrap(), 0);
+    let mut count = |outcome| {
+        if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
+            rows += batches.iter().map(arrow::array::RecordBatch::num_rows).sum::<usize>();
+        }
+        Ok(())
+    };
+    engine(folder.path(), memory_limit).run(sql, &CancelToken::default(), &mut count).expect(sql);
+    rows
+}
+
 /// What a query did.
 fn explained(engine: &Engine, sql: &str) -> String {
     let mut plan = String::new();
@@ -67,16 +81,8 @@ fn aggregates_that_keep_rows_count_these_and_not_their_segments() {
 
 #[test]
 fn rows_on_their_way_out_fit_beside_groups() {
-    let (folder, mut rows) = (tempfile::tempdir().unwrap(), 0);
-    let mut count = |outcome| {
-        if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
-            rows += batches.iter().map(arrow::array::RecordBatch::num_rows).sum::<usize>();
-        }
-        Ok(())
-    };
     let groups = "SELECT i * 7919 % 1000003 AS k, count(*), min(i), max(i) FROM range(500000) AS r(i) GROUP BY k";
-    engine(folder.path(), 8 << 20).run(groups, &CancelToken::default(), &mut count).unwrap();
-    assert_eq!(rows, 500_000);
+    assert_eq!(streamed_rows(8 << 20, groups), 500_000);
 }
 
 #[test]
@@ -104,4 +110,61 @@ fn a_million_strings_are_grouped_sorted_and_joined_in_64_mib() {
     let refused = stoa(&all).args(["SELECT s FROM text ORDER BY s", "--temp-limit", "1MiB"]).output().unwrap();
     let error = String::from_utf8_lossy(&refused.stderr);
     assert!(!refused.status.success() && error.contains("limit of 1048576 bytes is reached (--temp-limit)"), "{error}");
+}
+
+/// Dense keys in order, the same shuffled, and sparse ones; some are NULL. Few and many strings.
+const KEYS: &str =
+    "CREATE TABLE k AS SELECT i, nullif(i * 7919 % 200003, 5) AS dense, nullif(i * 7919 % 200003, 6) * 1000000007 AS sparse,
+    'kind ' || i % 5 AS kind, 'a string that no view holds ' || i * 31 % 150001 AS s FROM range(200000) AS r(i)";
+
+/// Queries over [`KEYS`] that hold most of it.
+const OF_KEYS: &[&str] = &[
+    "SELECT a.kind, count(*), sum(b.i), max(b.s) FROM k a JOIN k b ON a.dense = b.i GROUP BY 1 ORDER BY 1",
+    "SELECT count(*), count(a.s), count(b.s), sum(a.i - b.i) FROM k a FULL JOIN k b ON a.dense = b.dense + 50000",
+    "SELECT count(*), sum(b.i), min(a.s), max(b.s) FROM k a JOIN k b ON a.sparse = b.sparse WHERE b.i % 3 > 0",
+    "SELECT count(*), min(a.s), max(b.s) FROM k a JOIN k b ON a.dense IS NOT DISTINCT FROM b.dense",
+    "SELECT count(*), count(b.i), sum(b.i) FROM k a LEFT JOIN k b ON a.s = b.s AND a.i < b.i",
+    // A key is computed once for each row.
+    "SELECT count(*), count(b.s) FROM k a LEFT JOIN k b ON CAST(floor(random() * (a.i + 1)) AS BIGINT) = b.i",
+    "SELECT count(*), sum(n), max(s), sum(least) FROM (SELECT s, count(*) AS n, min(dense) AS least FROM k GROUP BY s) AS g",
+    "SELECT count(*), sum(r), max(s) FROM (SELECT s, rank() OVER (PARTITION BY s ORDER BY i) AS r FROM k) AS w",
+    "SELECT count(*), sum(i), max(s) FROM (SELECT s, i FROM k ORDER BY s, i LIMIT 9 OFFSET 190000) AS o",
+    "SELECT count(*), count(a.s), count(b.s), sum(a.i - b.i) FROM k a FULL JOIN k b ON a.dense = b.i",
+];
+
+/// The answers to [`OF_KEYS`] as CSV, of a data directory with so much memory.
+fn answers(data: &Path, memory: &str) -> Vec<String> {
+    let answer = |sql: &&str| {
+        let options =
+            ["sql", "--data", data.to_str().unwrap(), "--threads", "2", "--memory-limit", memory, "--format", "csv", "-c", sql];
+        let output = stoa(&options).output().unwrap();
+        assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    };
+    OF_KEYS.iter().map(answer).collect()
+}
+
+#[test]
+fn joins_of_all_keys_and_rows_from_other_nodes_wait_on_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    engine(folder.path(), 4 << 30).run(KEYS, &CancelToken::default(), &mut |_| Ok(())).unwrap();
+    let expected = answers(folder.path(), "4GiB");
+    assert!(expected[5].ends_with("200000,200000\n"), "{}", expected[5]);
+    assert_eq!(answers(folder.path(), "4MiB"), expected);
+    let filtered = explained(&engine(folder.path(), 4 << 20), OF_KEYS[2]);
+    assert!(filtered.contains("build side on disk") && filtered.contains("run-time filter of 133333 join keys"), "{filtered}");
+
+    let cluster = Cluster::start_with(1, 2, &[("STOA_QUERY_MEMORY", "8MiB")]);
+    cluster.ok(KEYS);
+    for (sql, expected) in OF_KEYS.iter().zip(expected) {
+        assert_eq!(cluster.ok(sql), expected, "{sql}");
+    }
+    let explained = cluster.ok(&format!("EXPLAIN ANALYZE {}", OF_KEYS[9]));
+    assert!(explained.contains("Shuffle") && explained.contains("on disk: "), "{explained}");
+}
+
+#[test]
+fn a_part_with_more_rows_than_memory_leaves_by_way_of_the_disk() {
+    let groups = "SELECT k, repeat('x', 600) || k FROM (SELECT DISTINCT i * 7919 % 1000003 AS k FROM range(500000) AS r(i)) AS g";
+    assert_eq!(streamed_rows(6 << 20, groups), 500_000);
 }

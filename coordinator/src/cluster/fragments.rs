@@ -10,7 +10,7 @@ use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_engine::FileTables;
 use stoa_exec::context::profile::{Profile, ScanCounters};
-use stoa_exec::{Destination, Fragment, Fragments, HowFar, LeafBatches, QueryContext, ReadLeaves};
+use stoa_exec::{Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
 use stoa_rpc::ipc::write_chunks;
 use stoa_rpc::leaf::{Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QuerySetup, RowDestination, RunProfile};
@@ -270,10 +270,10 @@ impl Fragments for QueryOnLeaves<'_> {
     fn run_all(&self, fragments: &[Fragment], ctx: &QueryContext) -> stoa_exec::Result<Vec<(LeafBatches, Profile)>> {
         let started = fragments.iter().map(|fragment| self.start(fragment, true)).collect::<stoa_exec::Result<Vec<_>>>()?;
         let counts: Vec<usize> = started.iter().map(|fragment| fragment.addresses.len()).collect();
-        let mut rows: LeafBatches = vec![vec![]; counts.iter().sum()];
+        let mut rows: LeafBatches = (0..counts.iter().sum()).map(|_| Inbox::new(ctx)).collect();
         let profiles = self.wait(started, ctx, &mut |leaves| {
             while let Some((at, batches)) = leaves.any()? {
-                rows[at].extend(batches);
+                rows[at].add(&batches)?;
             }
             Ok(())
         })?;

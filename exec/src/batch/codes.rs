@@ -24,7 +24,12 @@ const FEW_PARTS: u32 = 4;
 
 /// Whether a column has the codes of a dictionary of strings.
 pub(crate) fn is_coded(array: &dyn Array) -> bool {
-    matches!(array.data_type(), Arrow::Dictionary(key, value) if **key == Arrow::UInt32 && **value == Arrow::Utf8View)
+    are_codes(array.data_type())
+}
+
+/// The same of a type.
+pub(crate) fn are_codes(ty: &Arrow) -> bool {
+    matches!(ty, Arrow::Dictionary(key, value) if **key == Arrow::UInt32 && **value == Arrow::Utf8View)
 }
 
 /// Rows in one batch, in the form in which they are: the strings of a column become codes only if all of them are.

@@ -1,26 +1,39 @@
 //! Rows that do not fit a query's memory wait on disk.
 //!
-//! Every query has one file. It has no name, so that nothing is left of it however the process ends.
+//! Every query has a few files, since the system lets one thread at a time write to a file. They have no names, so that nothing is left of
+//! them however the process ends.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::buffer::{Buffer, MutableBuffer};
 use arrow::datatypes::{DataType as Arrow, Field, Schema};
-use arrow::ipc::reader::StreamDecoder;
+use arrow::ipc::convert::try_schema_from_ipc_buffer;
+use arrow::ipc::reader::FileDecoder;
 use arrow::ipc::writer::StreamWriter;
+use arrow::ipc::{Block, MessageHeader, MetadataVersion, root_as_message};
+use stoa_columnstore::checksum;
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
+use crate::batch::columns::own_bytes;
 use crate::{Batch, Error, Result};
 
 /// Bytes that stay free on the disk where no limit is set.
 const KEPT_FREE: u64 = 1 << 30;
+/// Bytes between two looks at how much of the disk is free.
+const UNCHECKED: u64 = 4 << 20;
+/// Files of a query; its threads share them by their numbers.
+const STRIPES: usize = 8;
+/// A dictionary is written with its codes if a row in so many has an entry of its own.
+const ROWS_AN_ENTRY: usize = 4;
+/// Bytes that describe and pad a column, about.
+const ABOUT: usize = 512;
 
 /// The folder where queries of a node write what does not fit their memory.
 #[derive(Debug)]
@@ -57,6 +70,7 @@ impl TemporarySpace {
         let used = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let refused = match self.limit.load(Ordering::Relaxed) {
             limit if limit < u64::MAX => (used > limit).then(|| format!("the limit of {limit} bytes is reached (--temp-limit)")),
+            _ if used > bytes && used / UNCHECKED == (used - bytes) / UNCHECKED => None,
             _ => {
                 let free = fs4::available_space(&self.folder).map_err(|error| self.failed(&error));
                 let free = free.inspect_err(|_| self.give_back(bytes))?;
@@ -73,11 +87,17 @@ impl TemporarySpace {
     }
 }
 
-/// The file of one query.
+/// The file of one query, in stripes.
 #[derive(Debug)]
 pub(crate) struct TemporaryFile {
     space: Arc<TemporarySpace>,
-    file: File,
+    stripes: [Stripe; STRIPES],
+}
+
+/// A file of the system, which is made when it is first written.
+#[derive(Debug, Default)]
+struct Stripe {
+    file: OnceLock<io::Result<File>>,
     end: AtomicU64,
 }
 
@@ -85,50 +105,78 @@ pub(crate) struct TemporaryFile {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stored {
     pub rows: usize,
+    stripe: usize,
     start: u64,
     pub bytes: usize,
+    /// Of rows with strings, which would take far longer to validate one by one.
+    checksum: Option<u64>,
 }
 
 impl TemporaryFile {
-    pub fn new(space: &Arc<TemporarySpace>) -> Result<TemporaryFile> {
-        let file = tempfile::tempfile_in(&space.folder).map_err(|error| space.failed(&error))?;
-        Ok(TemporaryFile { space: space.clone(), file, end: AtomicU64::new(0) })
+    pub fn new(space: &Arc<TemporarySpace>) -> TemporaryFile {
+        TemporaryFile { space: space.clone(), stripes: Default::default() }
     }
 
     /// Bytes that were written.
     pub fn written(&self) -> u64 {
-        self.end.load(Ordering::Relaxed)
+        self.stripes.iter().map(|stripe| stripe.end.load(Ordering::Relaxed)).sum()
     }
 
-    /// Writes rows. Columns in dictionaries come back as strings.
+    fn file(&self, stripe: usize) -> Result<&File> {
+        let made = self.stripes[stripe].file.get_or_init(|| tempfile::tempfile_in(&self.space.folder));
+        made.as_ref().map_err(|error| self.space.failed(error))
+    }
+
+    /// Writes rows. Codes of a dictionary that is not small beside them come back as strings.
     pub fn store(&self, columns: &[ArrayRef], rows: usize) -> Result<Stored> {
-        let columns = columns.iter().map(compact).collect::<Result<Vec<_>>>()?;
+        let columns = columns.iter().map(as_stored).collect::<Result<Vec<_>>>()?;
+        let has_strings = columns.iter().any(|column| *column.data_type() == Arrow::Utf8View);
+        let room = columns.iter().map(|column| own_bytes(column) + rows / 8 + ABOUT).sum();
         let field = |(at, column): (usize, &ArrayRef)| Field::new(at.to_string(), column.data_type().clone(), true);
         let schema = Arc::new(Schema::new(columns.iter().enumerate().map(field).collect::<Vec<_>>()));
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
         let batch = RecordBatch::try_new_with_options(schema.clone(), columns, &options)?;
-        let mut writer = StreamWriter::try_new(Vec::new(), &schema)?;
+        let mut writer = StreamWriter::try_new(Vec::with_capacity(room), &schema)?;
         writer.write(&batch)?;
         let bytes = writer.into_inner()?;
+        let stripe = rayon::current_thread_index().unwrap_or_default() % STRIPES;
+        let file = self.file(stripe)?;
         self.space.take(bytes.len() as u64)?;
-        let start = self.end.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        self.file.write_all_at(&bytes, start).map_err(|error| self.space.failed(&error))?;
-        Ok(Stored { rows, start, bytes: bytes.len() })
+        let start = self.stripes[stripe].end.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        file.write_all_at(&bytes, start).map_err(|error| self.space.failed(&error))?;
+        Ok(Stored { rows, stripe, start, bytes: bytes.len(), checksum: has_strings.then(|| checksum(&bytes)) })
     }
 
     /// Reads rows back.
     pub fn read(&self, stored: &Stored) -> Result<Batch> {
         let mut bytes = MutableBuffer::from_len_zeroed(stored.bytes);
-        let read = self.file.read_exact_at(bytes.as_slice_mut(), stored.start);
+        let read = self.file(stored.stripe)?.read_exact_at(bytes.as_slice_mut(), stored.start);
         read.map_err(|error| Error::Disk(format!("cannot read what was written to {}: {error}", self.space.folder.display())))?;
-        let mut bytes = Buffer::from(bytes);
-        let mut decoder = StreamDecoder::new();
-        while !bytes.is_empty() {
-            if let Some(batch) = decoder.decode(&mut bytes)? {
-                return Ok(Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() });
-            }
+        if stored.checksum.is_some_and(|written| checksum(&bytes) != written) {
+            return Err(Error::Disk(format!("what was written to {} came back changed", self.space.folder.display())));
         }
-        Err(Error::Internal("rows on disk are cut off".into()))
+        let decoder = FileDecoder::new(Arc::new(try_schema_from_ipc_buffer(&bytes)?), MetadataVersion::V5);
+        // SAFETY: by their checksum these are the bytes that `store` made of valid arrays.
+        let batch = decode(unsafe { decoder.with_skip_validation(stored.checksum.is_some()) }, bytes.into());
+        let batch = batch.ok_or_else(|| Error::Internal("rows on disk are damaged".into()))?;
+        Ok(Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() })
+    }
+}
+
+/// The first batch of an IPC stream, which shares its bytes. Arrow's decoder of streams validates batches even where it is asked not to.
+fn decode(mut decoder: FileDecoder, mut bytes: Buffer) -> Option<RecordBatch> {
+    loop {
+        // A marker and a length are in front of each message, its body is behind it.
+        let header = 8 + u32::from_le_bytes(*bytes.get(4..)?.first_chunk()?) as usize;
+        let message = root_as_message(bytes.get(8..header)?).ok()?;
+        let block = Block::new(0, header.try_into().ok()?, message.bodyLength());
+        let end = header.checked_add(message.bodyLength().try_into().ok()?).filter(|end| *end <= bytes.len())?;
+        match message.header_type() {
+            MessageHeader::RecordBatch => return decoder.read_record_batch(&block, &bytes.slice_with_length(0, end)).ok()?,
+            MessageHeader::DictionaryBatch => decoder.read_dictionary(&block, &bytes.slice_with_length(0, end)).ok()?,
+            _ => {}
+        }
+        bytes = bytes.slice(end);
     }
 }
 
@@ -138,8 +186,16 @@ impl Drop for TemporaryFile {
     }
 }
 
-/// A column without what its buffers hold besides its rows.
-fn compact(column: &ArrayRef) -> Result<ArrayRef> {
+/// A column as it is written.
+fn as_stored(column: &ArrayRef) -> Result<ArrayRef> {
+    match column.as_any_dictionary_opt().filter(|codes| codes.values().len() * ROWS_AN_ENTRY <= codes.len()) {
+        Some(codes) => Ok(codes.with_values(compact(codes.values())?)),
+        None => compact(column),
+    }
+}
+
+/// A column without a dictionary, and without what its buffers hold besides its rows.
+pub(crate) fn compact(column: &ArrayRef) -> Result<ArrayRef> {
     Ok(match column.data_type() {
         Arrow::Dictionary(..) => Arc::new(canonical(column, DataType::Utf8)?.as_string_view().gc()),
         Arrow::Utf8View => Arc::new(column.as_string_view().gc()),
@@ -159,7 +215,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let space = TemporarySpace::new(folder.path());
         space.set_limit(20_000);
-        let file = TemporaryFile::new(&space).unwrap();
+        let file = TemporaryFile::new(&space);
         let words: ArrayRef = Arc::new(StringViewArray::from(vec!["short", "a string that is too long for a view"]));
         let codes = UInt32Array::from(vec![Some(1), None, Some(0)]);
         let money = Decimal64Array::from(vec![Some(-5), None, Some(7)]).with_precision_and_scale(18, 2).unwrap();
@@ -176,6 +232,11 @@ mod tests {
         assert_eq!(back.columns[0].as_string_view(), &texts);
         assert_eq!(back.columns[1..], columns[1..]);
         assert_eq!(file.read(&empty).unwrap().rows, 9);
+        let codes = UInt32Array::from_iter((0..20).map(|row| (row % 3 > 0).then_some(row % 2)));
+        let coded: [ArrayRef; 1] = [Arc::new(DictionaryArray::new(codes, columns[0].as_any_dictionary().values().clone()))];
+        assert_eq!(file.read(&file.store(&coded, 20).unwrap()).unwrap().columns, coded);
+        file.file(stored.stripe).unwrap().write_all_at(b"?", stored.start + stored.bytes as u64 / 2).unwrap();
+        assert!(file.read(&stored).unwrap_err().to_string().contains("came back changed"));
         let error = (0..100).find_map(|_| file.store(&columns, 3).err()).unwrap();
         assert!(error.to_string().contains("limit of 20000 bytes is reached"), "{error}");
         assert!(space.used() > 0);

@@ -50,7 +50,7 @@ impl KeptRows {
             return Ok(file.clone());
         }
         let space = self.space.as_ref().ok_or_else(|| Error::Disk("there is no space for temporary files".into()))?;
-        Ok(self.file.insert(Arc::new(TemporaryFile::new(space)?)).clone())
+        Ok(self.file.insert(Arc::new(TemporaryFile::new(space))).clone())
     }
 
     /// The next rows, in the order in which they came. Columns of dictionaries may have become strings.

@@ -298,13 +298,13 @@ impl QueryContext {
     /// The query's file.
     ///
     /// # Errors
-    /// [`Error::Disk`] if it cannot be made.
+    /// If the query has no disk.
     pub(crate) fn file(&self) -> Result<Arc<TemporaryFile>> {
         let mut file = self.memory.file.lock();
         if let Some(file) = &*file {
             return Ok(file.clone());
         }
         let space = self.memory.space.as_ref().ok_or_else(|| Error::Internal("a query without a disk".into()))?;
-        Ok(file.insert(Arc::new(TemporaryFile::new(space)?)).clone())
+        Ok(file.insert(Arc::new(TemporaryFile::new(space))).clone())
     }
 }

@@ -1,17 +1,18 @@
 //! Radix partitioning: rows in parts by the lowest bits of their hashes, and shares of a part by further bits.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayData, ArrayRef, AsArray, DictionaryArray, UInt32Array, make_array};
-use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
-use arrow::datatypes::{ArrowNativeType, DataType as Arrow, UInt32Type};
-use stoa_functions::masks::{flags_of, passing};
+use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
+use arrow::compute::concat;
+use arrow::datatypes::{ArrowNativeType, DataType as Arrow, UInt32Type, UInt64Type};
+use stoa_functions::masks::{flags_of, passing, rows_of};
 
 use crate::batch::codes::is_coded;
-use crate::batch::columns::{SameCodes, gather};
-use crate::context::disk::Stored;
-use crate::{Batch, QueryContext, Result};
+use crate::batch::columns::{SameCodes, gather, gather_batch, own_bytes};
+use crate::context::disk::{Stored, compact};
+use crate::{Batch, Error, QueryContext, Result};
 
 /// Parts, by the lowest bits of the hash.
 pub(crate) const PARTS: usize = 64;
@@ -29,10 +30,22 @@ pub(crate) struct Share {
 
 /// Bits of the smallest shares.
 const MOST_BITS: u32 = 16;
+/// Bits of the shares whose rows are written again. A share that is still too large below them is mostly one key, which no copy divides.
+const REWRITTEN: RangeInclusive<u32> = 2..=6;
 
 impl Share {
+    /// All shares of so many bits, by their numbers.
+    pub fn all(bits: u32) -> impl Iterator<Item = Share> {
+        (0..1 << bits).map(move |value| Share { bits, value })
+    }
+
+    /// The number of the share of so many bits that has a hash.
+    pub fn number(bits: u32, hash: u64) -> u64 {
+        (hash / PARTS as u64) & ((1 << bits) - 1)
+    }
+
     pub fn has(self, hash: u64) -> bool {
-        (hash / PARTS as u64) & ((1 << self.bits) - 1) == self.value
+        Share::number(self.bits, hash) == self.value
     }
 
     /// Whether it can be cut into smaller ones.
@@ -40,15 +53,71 @@ impl Share {
         self.bits < MOST_BITS
     }
 
-    pub fn divided(self) -> impl Iterator<Item = Share> {
-        (0..4).map(move |n| Share { bits: self.bits + 2, value: self.value | n << self.bits })
-    }
-
     /// The rows with these hashes that it has; `None` if these are all.
     pub fn rows(self, hashes: &[u64]) -> Option<UInt32Array> {
-        let rows = || hashes.iter().enumerate().filter(|(_, hash)| self.has(**hash)).map(|(row, _)| row as u32);
-        (self.bits > 0).then(|| UInt32Array::from_iter_values(rows()))
+        let own = (self.bits > 0).then(|| passing(hashes, |hash| self.has(hash)))?;
+        (own.count_set_bits() < hashes.len()).then(|| rows_of(&own).into())
     }
+
+    /// Has `work` take this share of some `rows`, or its quarters where that gives `None`, and so on; false once `work` gives that. Each
+    /// quarter reads all of the rows, so that those of a smaller share are written again by `rewrite`: the cost grows with the depth.
+    pub fn each<T>(
+        self,
+        rows: &T,
+        work: &mut dyn FnMut(Share, &T) -> Result<Option<bool>>,
+        rewrite: &dyn Fn(Share, &T) -> Result<T>,
+    ) -> Result<bool> {
+        if let Some(more) = work(self, rows)? {
+            return Ok(more);
+        }
+        let own = REWRITTEN.contains(&self.bits).then(|| rewrite(self, rows)).transpose()?;
+        for quarter in 0..4 {
+            let share = Share { bits: self.bits + 2, value: self.value | quarter << self.bits };
+            if !share.each(own.as_ref().unwrap_or(rows), work, rewrite)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Its rows among some batches, which `store` keeps in pieces of a size that is worth a write.
+    pub fn rewritten<S>(
+        self,
+        ctx: &QueryContext,
+        batches: impl Iterator<Item = Result<Batch>>,
+        hashes: impl Fn(&Batch) -> Result<ScalarBuffer<u64>>,
+        store: impl Fn(&Batch) -> Result<S>,
+    ) -> Result<Vec<S>> {
+        let (mut stored, mut waiting, mut bytes) = (vec![], Vec::<Batch>::new(), 0);
+        let mut flush = |waiting: Vec<Batch>| {
+            let Some(first) = waiting.first() else { return Ok(()) };
+            let column = |at: usize| Ok(concat(&waiting.iter().map(|batch| &*batch.columns[at]).collect::<Vec<_>>())?);
+            let columns = (0..first.columns.len()).map(column).collect::<Result<_>>()?;
+            store(&Batch { columns, rows: waiting.iter().map(|batch| batch.rows).sum() }).map(|piece| stored.push(piece))
+        };
+        for batch in batches {
+            ctx.cancel.check()?;
+            let batch = batch?;
+            let own = self.rows(&hashes(&batch)?).map_or_else(|| Ok(batch.clone()), |rows| gather_batch(&batch, &rows))?;
+            let columns: Vec<ArrayRef> = own.columns.iter().map(compact).collect::<Result<_>>()?;
+            // Decimals of one column may have 64 bits in some batches and 128 in others.
+            let differs = |last: &Batch| last.columns.iter().zip(&columns).any(|(a, b)| a.data_type() != b.data_type());
+            if bytes >= ctx.piece() || waiting.last().is_some_and(differs) {
+                flush(std::mem::take(&mut waiting))?;
+                bytes = 0;
+            }
+            bytes += columns.iter().map(own_bytes).sum::<usize>();
+            waiting.push(Batch { columns, rows: own.rows });
+        }
+        flush(waiting)?;
+        Ok(stored)
+    }
+}
+
+/// The hashes of rows, which are their last column.
+pub(crate) fn last_hashes(batch: &Batch) -> Result<ScalarBuffer<u64>> {
+    let hashes = batch.columns.last().and_then(|hashes| hashes.as_primitive_opt::<UInt64Type>());
+    hashes.map(|hashes| hashes.values().clone()).ok_or_else(|| Error::Internal("rows in parts have no hashes".into()))
 }
 
 /// Where rows go so that those of each part are together: a counting sort. Columns are read in order and written at the end of each
@@ -60,36 +129,69 @@ pub(crate) struct Scatter {
     pub parts: Vec<Range<usize>>,
 }
 
+/// The parts of rows, and how many rows of its part came before each.
+#[derive(Debug)]
+pub(crate) struct Ranks {
+    parts: Vec<u8>,
+    ranks: Vec<u32>,
+    counts: [u32; PARTS],
+}
+
+impl Default for Ranks {
+    fn default() -> Ranks {
+        Ranks { parts: vec![], ranks: vec![], counts: [0; PARTS] }
+    }
+}
+
+impl Ranks {
+    /// Adds rows with these hashes.
+    pub fn extend(&mut self, hashes: &[u64]) {
+        assert!(u32::try_from(self.len() + hashes.len()).is_ok(), "rows of one batch");
+        self.parts.extend(hashes.iter().map(|hash| part_of(*hash) as u8));
+        self.ranks.extend(hashes.iter().map(|hash| {
+            let count = &mut self.counts[part_of(*hash)];
+            std::mem::replace(count, *count + 1)
+        }));
+    }
+
+    /// Number of rows.
+    pub fn len(&self) -> usize {
+        self.ranks.len()
+    }
+
+    /// Where the rows go.
+    pub fn scatter(self) -> Scatter {
+        let Ranks { parts, ranks: mut places, counts } = self;
+        let mut end = 0;
+        let starts = counts.map(|count| {
+            end += count;
+            end - count
+        });
+        places.iter_mut().zip(parts).for_each(|(place, part)| *place += starts[usize::from(part) % PARTS]);
+        Scatter {
+            places,
+            parts: starts.iter().zip(counts).map(|(start, count)| *start as usize..(start + count) as usize).collect(),
+        }
+    }
+}
+
 impl Scatter {
-    /// Of rows with these hashes, which come in pieces.
-    pub fn new<'a>(hashes: impl Iterator<Item = &'a [u64]>) -> Scatter {
-        let (mut places, mut next) = (Vec::new(), [0u32; PARTS]);
-        hashes.for_each(|hashes| places.extend(hashes.iter().map(|hash| part_of(*hash) as u32)));
-        assert!(u32::try_from(places.len()).is_ok(), "rows of one batch");
-        places.iter().for_each(|part| next[*part as usize % PARTS] += 1);
-        let (mut parts, mut start) = (Vec::with_capacity(PARTS), 0);
-        for next in &mut next {
-            start += std::mem::replace(next, start);
-            parts.push(*next as usize..start as usize);
-        }
-        for place in &mut places {
-            let next = &mut next[*place as usize % PARTS];
-            (*place, *next) = (*next, *next + 1);
-        }
-        Scatter { places, parts }
+    /// Of rows with these hashes.
+    pub fn new(hashes: &[u64]) -> Scatter {
+        let mut ranks = Ranks::default();
+        ranks.extend(hashes);
+        ranks.scatter()
     }
 
     /// The values of all rows at their new places.
-    pub fn values<'a, T: Copy + 'a>(&self, pieces: impl IntoIterator<Item = &'a [T]>) -> Vec<T> {
-        let (mut out, mut left) = (Vec::with_capacity(self.places.len()), self.places.as_slice());
-        let room = out.spare_capacity_mut();
+    pub fn values<'a, T: Copy + Default + 'a>(&self, pieces: impl IntoIterator<Item = &'a [T]>) -> Vec<T> {
+        // Filling brings the memory into the cache in one stream. The processor does not prefetch for a stream of each part.
+        let (mut out, mut left) = (vec![T::default(); self.places.len()], self.places.as_slice());
         for values in pieces {
-            values.iter().zip(left).for_each(|(value, place)| _ = room[*place as usize].write(*value));
+            values.iter().zip(left).for_each(|(value, place)| out[*place as usize] = *value);
             left = &left[values.len()..];
         }
         assert!(left.is_empty(), "a value for each row");
-        // SAFETY: a value was written to each of the places, which are a permutation of the rows.
-        unsafe { out.set_len(self.places.len()) };
         out
     }
 
@@ -134,15 +236,76 @@ impl Scatter {
 pub(crate) fn store_by_part(
     ctx: &QueryContext,
     rows: &Batch,
-    hashes: &[u64],
+    scatter: &Scatter,
     mut stored: impl FnMut(usize, Stored),
 ) -> Result<()> {
-    let scatter = Scatter::new([hashes].into_iter());
-    let rows = scatter.batch(rows)?;
+    let rows = if scatter.places.is_sorted() { rows.clone() } else { scatter.batch(rows)? };
     let file = ctx.file()?;
-    for (part, range) in scatter.parts.into_iter().enumerate().filter(|(_, range)| !range.is_empty()) {
+    for (part, range) in scatter.parts.iter().enumerate().filter(|(_, range)| !range.is_empty()) {
         ctx.cancel.check()?;
         stored(part, file.store(&rows.slice(range.start, range.len()).columns, range.len())?);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use arrow::array::{StringViewArray, UInt64Array};
+
+    use super::*;
+    use crate::{CancelToken, MemoryBudget, Settings};
+
+    /// Rows of one part: a string of each, and its hash.
+    fn rows(numbers: Range<u64>) -> Batch {
+        let strings = StringViewArray::from_iter_values(numbers.clone().map(|n| format!("the string of row {n}")));
+        let hashes = UInt64Array::from_iter_values(numbers.map(|n| n * PARTS as u64));
+        Batch { rows: hashes.len(), columns: vec![Arc::new(strings), Arc::new(hashes)] }
+    }
+
+    #[test]
+    fn rows_go_to_their_parts_in_their_order() {
+        let hashes: Vec<u64> = (0..1000).map(|row| row * row % 997).collect();
+        let mut ranks = Ranks::default();
+        hashes.chunks(300).for_each(|hashes| ranks.extend(hashes));
+        let (scatter, numbers) = (ranks.scatter(), (0..1000).collect::<Vec<usize>>());
+        let moved = scatter.values(numbers.chunks(7));
+        for (part, range) in scatter.parts.iter().enumerate() {
+            let own: Vec<usize> = numbers.iter().copied().filter(|row| part_of(hashes[*row]) == part).collect();
+            assert_eq!(moved[range.clone()], own, "part {part}");
+        }
+    }
+
+    #[test]
+    fn a_part_of_many_shares_is_not_read_for_each() {
+        const ROWS: u64 = 4096;
+        let ctx =
+            QueryContext { settings: Settings::default(), cancel: CancelToken::default(), memory: MemoryBudget::new(1 << 20) };
+        let (read, mut found) = (Cell::new(0), vec![]);
+        let load = |batch: &Batch| {
+            read.set(read.get() + batch.rows);
+            Ok(batch.clone())
+        };
+        let mut work = |share: Share, pieces: &Vec<Batch>| {
+            if share.bits < 8 {
+                return Ok(None);
+            }
+            for piece in pieces {
+                let piece = load(piece)?;
+                let hashes = last_hashes(&piece)?;
+                let own = hashes.iter().zip(piece.columns[0].as_string_view()).filter(|(hash, _)| share.has(**hash));
+                found.extend(own.map(|(hash, string)| (hash / PARTS as u64, string.unwrap().to_owned())));
+            }
+            Ok(Some(true))
+        };
+        let rewrite = |share: Share, pieces: &Vec<Batch>| {
+            share.rewritten(&ctx, pieces.iter().map(load), last_hashes, |own| Ok(own.clone()))
+        };
+        assert!(Share::default().each(&vec![rows(0..1000), rows(1000..ROWS)], &mut work, &rewrite).unwrap());
+        found.sort();
+        assert_eq!(found, (0..ROWS).map(|n| (n, format!("the string of row {n}"))).collect::<Vec<_>>());
+        // Four times on each of four levels, for 256 shares.
+        assert_eq!(read.get(), 16 * ROWS as usize);
+    }
 }

@@ -18,7 +18,7 @@ use crate::operators::sink::Sink;
 use crate::pipeline::Pipeline;
 use crate::pipeline::run::{PipelineRun, RunState};
 use crate::pipeline::source::Input;
-use crate::{Batch, CancelToken, Reservation, Result};
+use crate::{Batch, QueryContext, Reservation, Result};
 
 /// Bytes of rows that end a round, at least and at most. Between them it is a piece of the query's memory, of which operators leave little.
 const ROUND_BYTES: (usize, usize) = (256 << 10, 8 << 20);
@@ -78,7 +78,7 @@ impl<S: Sink> InRounds<S> {
 
 /// Rows that were made and not yet handed on.
 pub(crate) struct Made {
-    cancel: CancelToken,
+    ctx: QueryContext,
     bytes: AtomicUsize,
     /// So many bytes end a round.
     round_bytes: usize,
@@ -87,15 +87,15 @@ pub(crate) struct Made {
     /// So many rows are enough.
     wanted: Option<usize>,
     /// With the number of their morsel.
-    rows: Mutex<(Vec<(usize, Batch)>, Reservation)>,
+    rows: Mutex<(Vec<(usize, Held)>, Reservation)>,
 }
 
 impl Made {
     pub fn new(context: OperatorContext<'_>, wanted: Option<usize>) -> Arc<Made> {
         let rows = Mutex::new((vec![], context.query.memory.reserve("rows on their way out")));
-        let cancel = context.query.cancel.clone();
+        let ctx = context.query.clone();
         let round_bytes = context.query.piece().clamp(ROUND_BYTES.0, ROUND_BYTES.1);
-        Arc::new(Made { cancel, bytes: AtomicUsize::new(0), round_bytes, count: AtomicUsize::new(0), wanted, rows })
+        Arc::new(Made { ctx, bytes: AtomicUsize::new(0), round_bytes, count: AtomicUsize::new(0), wanted, rows })
     }
 
     /// Whether a round is over.
@@ -115,7 +115,7 @@ impl Made {
         let reservation = std::mem::replace(&mut rows.1, context.query.memory.reserve("rows on their way out"));
         let mut taken = std::mem::take(&mut rows.0);
         taken.sort_by_key(|(order, _)| *order);
-        (taken.into_iter().map(|(_, batch)| batch.into()).collect(), reservation)
+        (taken.into_iter().map(|(_, batch)| batch).collect(), reservation)
     }
 }
 
@@ -146,7 +146,7 @@ impl Sink for Outgoing {
         if batch.rows == 0 {
             return Ok(true);
         }
-        self.made.cancel.check()?;
+        self.made.ctx.cancel.check()?;
         let column = |(field, at): (&Field, &usize)| match &batch.columns[*at] {
             column if self.codes && is_coded(column) => Ok(column.clone()),
             column => canonical(column, field.ty),
@@ -156,8 +156,11 @@ impl Sink for Outgoing {
         let bytes = distinct_bytes(&batch).max(batch.rows);
         self.made.count.fetch_add(batch.rows, Ordering::Relaxed);
         let mut rows = self.made.rows.lock();
-        rows.1.grow(bytes)?;
-        rows.0.push((order, batch));
+        // A round ends between morsels. One that makes far more rows, as a part of the groups or of a join may, goes on on disk.
+        let (ctx, all) = (&self.made.ctx, rows.1.bytes() + bytes);
+        let fits =
+            if all <= 2 * self.made.round_bytes { rows.1.resize(all).map(|()| true)? } else { ctx.hold(&mut rows.1, all)? };
+        rows.0.push((order, if fits { batch.into() } else { Held::store(&ctx.file()?, &batch)? }));
         self.made.bytes.fetch_add(bytes, Ordering::Relaxed);
         Ok(!self.made.is_full())
     }

@@ -105,17 +105,17 @@ impl Executor<'_> {
 
     /// Builds once what is the same in every fragment: join tables over rows that do not depend on the partition, smallest first,
     /// so that the run-time filters of each help the next. True if the fragment should run once over all partitions, as one of them has
-    /// rows that probe instead.
+    /// rows that probe instead, or is on disk, where each partition would make its tables again.
     pub fn prepare(&self, plan: &Plan) -> Result<bool> {
         let mut joins = Vec::new();
         shared_builds(plan, &mut joins);
         joins.sort_by(|a, b| build_side(a.1).rows.total_cmp(&build_side(b.1).rows));
-        let mut swapped = false;
+        let mut once = false;
         for (plan, join) in joins {
             let (built, _) = table_of(self, plan, join, &self.once)?;
-            swapped |= matches!(built, Built::Swapped(_));
+            once |= !matches!(built, Built::Table(_));
         }
-        Ok(swapped)
+        Ok(once)
     }
 }
 

@@ -301,6 +301,7 @@ impl<'a> Executor<'a> {
             columns.push(LayoutColumn { field: field.clone(), ..rows.layout.columns[i] });
         }
         let batches = rows.batches.iter().map(|b| b.columns_at(&positions)).collect();
+        self.recorder.written(plan.id, rows.batches.iter().map(|batch| batch.bytes_on_disk() as u64).sum());
         Ok(self.rows(Rows { layout: Layout { columns }, batches, reservations: vec![] }, false))
     }
 

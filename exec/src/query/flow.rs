@@ -19,7 +19,8 @@ use crate::context::profile::{Profile, Progress};
 use crate::pipeline::Pipeline;
 use crate::query::executor::Executor;
 use crate::query::merge_stream::merge_leaves;
-use crate::query::remote::{Destination, Fragments, Leaves, of_leaves, passing_rows};
+use crate::query::received::passing_rows;
+use crate::query::remote::{Destination, Fragments, Leaves, of_leaves};
 use crate::query::rounds::Rounds;
 use crate::query::{
     ResultSink, Storage, TakeResult, guarded, output_batches, output_schema, record_batches, run_subplans, union, with_schema,
@@ -320,7 +321,7 @@ impl<'a> Flow<'a> {
             Ok((rounds, rows, more))
         })?;
         loop {
-            if !take(rows)? {
+            if !hand_on(rows, take)? {
                 return Ok(false);
             }
             if !more {
@@ -339,19 +340,10 @@ impl<'a> Flow<'a> {
             }
             self.exec.collect_pipeline(pipeline, plan, "rows that pass").map(Ok)
         })?;
-        let rows = match opened {
-            Ok(rows) => rows,
-            Err(later) => return self.all_rounds(|| Rounds::of(self.exec, plan, self.wanted(plan), later), take),
-        };
-        if !rows.batches.iter().any(Held::is_on_disk) {
-            return take(rows);
+        match opened {
+            Ok(rows) => hand_on(rows, take),
+            Err(later) => self.all_rounds(|| Rounds::of(self.exec, plan, self.wanted(plan), later), take),
         }
-        for batch in rows.batches {
-            if !take(Rows { layout: rows.layout.clone(), batches: vec![batch], reservations: vec![] })? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 
     /// The rows of the inputs of a union, one after the other.
@@ -378,6 +370,19 @@ impl<'a> Flow<'a> {
         }
         Ok(true)
     }
+}
+
+/// Hands on rows, batch by batch if some are on disk; whether more would be taken.
+fn hand_on(rows: Rows, take: Take<'_>) -> Result<bool> {
+    if !rows.batches.iter().any(Held::is_on_disk) {
+        return take(rows);
+    }
+    for batch in rows.batches {
+        if !take(Rows { layout: rows.layout.clone(), batches: vec![batch], reservations: vec![] })? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Runs work on the threads of a pool, if there is one.

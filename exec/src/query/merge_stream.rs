@@ -18,7 +18,8 @@ use crate::operators::sort::heap::{Heads, merge_heads};
 use crate::operators::sort::order::OrderKeys;
 use crate::query::executor::Executor;
 use crate::query::flow::Take;
-use crate::query::remote::{Destination, LeafRows, Leaves, passing_rows};
+use crate::query::received::passing_rows;
+use crate::query::remote::{Destination, LeafRows, Leaves};
 use crate::query::sort::compute_keys;
 use crate::{Batch, Layout, Reservation, Result};
 

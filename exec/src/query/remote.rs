@@ -9,21 +9,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
-use arrow::array::{Array, RecordBatch};
+use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_columnstore::{KeySet, Reads};
 use stoa_plan::distribute::{runs_per_partition, spans_partitions};
 use stoa_plan::{Expr, Field, FilterId, Node, NodeId, Phase, Plan, Query, Subplan, SubplanKind, Values};
 
-use crate::batch::codes::{ReceivedBytes, is_coded, repeats_entries};
 use crate::context::held::Rows;
 use crate::context::profile::{LocalCounts, Profile, Progress};
 use crate::pipeline::Pipeline;
 use crate::query::executor::Executor;
+use crate::query::received::{Inbox, ReceivedRows, received_rows};
 use crate::query::sent::Sent;
 use crate::query::{self, Storage};
-use crate::{Batch, Bounds, Error, Layout, QueryContext, Result};
+use crate::{Error, QueryContext, Result};
 
 /// Bytes of a run-time filter that are sent at most.
 const MOST_FILTER_BYTES: usize = 1 << 20;
@@ -46,8 +46,8 @@ pub struct Fragment {
 /// What other fragments sent for a fragment.
 #[derive(Clone, Debug, Default)]
 pub struct Received {
-    /// Rows, by the number under which they were sent.
-    pub rows: HashMap<u32, Vec<RecordBatch>>,
+    /// The rows of each sender, by the number under which they were sent.
+    pub rows: HashMap<u32, Vec<ReceivedRows>>,
     /// Run-time filters.
     pub filters: Vec<(FilterId, Arc<KeySet>)>,
 }
@@ -79,7 +79,7 @@ pub trait Fragments: Send + Sync {
     /// The first error of any leaf, [`Error::Cancelled`], and those of `read`.
     fn run(&self, fragment: &Fragment, ctx: &QueryContext, read: &mut ReadLeaves<'_>) -> Result<Profile>;
 
-    /// Runs several fragments at once: the rows of each, by leaf, and what the leaves did. It keeps all rows in memory.
+    /// Runs several fragments at once: the rows of each, by leaf, and what the leaves did.
     ///
     /// # Errors
     /// As [`Fragments::run`].
@@ -87,9 +87,9 @@ pub trait Fragments: Send + Sync {
         let one = |fragment: &Fragment| {
             let mut leaves: LeafBatches = vec![];
             let profile = self.run(fragment, ctx, &mut |rows| {
-                leaves.resize(rows.leaves(), vec![]);
+                leaves.resize_with(rows.leaves(), || Inbox::new(ctx));
                 while let Some((leaf, batches)) = rows.any()? {
-                    leaves[leaf].extend(batches);
+                    leaves[leaf].add(&batches)?;
                 }
                 Ok(())
             })?;
@@ -106,7 +106,7 @@ pub trait Fragments: Send + Sync {
 }
 
 /// All rows of leaves, by leaf.
-pub type LeafBatches = Vec<Vec<RecordBatch>>;
+pub type LeafBatches = Vec<Inbox>;
 
 /// Reads the rows of leaves.
 pub type ReadLeaves<'a> = dyn FnMut(&mut dyn LeafRows) -> Result<()> + 'a;
@@ -141,8 +141,8 @@ pub(crate) fn fragment_executor<'a>(
     let mut exec = Executor::new(storage, ctx, progress.clone()).reading(reads);
     for subplan in &query.subplans {
         if let SubplanKind::Received(number) = subplan.kind {
-            let batches = received.rows.get(&number).map_or(&[][..], Vec::as_slice);
-            exec.shared.insert(number, received_rows(&subplan.plan.fields(), batches, ctx)?.into());
+            let senders = received.rows.get(&number).map_or(&[][..], Vec::as_slice);
+            exec.shared.insert(number, received_rows(&subplan.plan.fields(), senders, ctx)?.into());
         }
     }
     received.filters.iter().for_each(|(id, keys)| exec.once.publish(*id, keys.clone()));
@@ -222,10 +222,11 @@ impl<'a> Leaves<'a> {
     pub fn gather_parts(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan) -> Result<(Rows, Vec<usize>)> {
         let known = self.ahead.lock().remove(&exchange.id);
         let Gathered { fields, leaves } = known.map_or_else(|| self.gather_now(exec, exchange, input), Ok)?;
-        let parts = leaves.iter().map(|batches| batches.iter().map(RecordBatch::num_rows).sum()).collect();
-        let rows = received_rows(&fields, &leaves.concat(), exec.ctx)?;
+        let (leaves, reservations): (Vec<ReceivedRows>, _) = leaves.into_iter().map(Inbox::finish).unzip();
+        let rows = Rows { reservations, ..received_rows(&fields, &leaves, exec.ctx)? };
         exec.count(exchange, &rows.batches);
-        Ok((rows, parts))
+        exec.recorder.written(exchange.id, leaves.iter().map(ReceivedRows::bytes_on_disk).sum());
+        Ok((rows, leaves.iter().map(ReceivedRows::count).collect()))
     }
 
     fn gather_now(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan) -> Result<Gathered> {
@@ -322,37 +323,6 @@ fn number_subplans(query: &mut Query) {
     for (i, subplan) in query.subplans.iter_mut().enumerate() {
         subplan.plan.id = NodeId(most.saturating_add(1 + i as u32));
     }
-}
-
-/// Rows that came from another process, with the bounds of their values.
-pub(crate) fn received_rows(fields: &[Field], batches: &[RecordBatch], ctx: &QueryContext) -> Result<Rows> {
-    let mut rows = passing_rows(fields, batches, ctx)?;
-    let filled = || batches.iter().filter(|batch| batch.num_rows() > 0);
-    let bounds: Vec<Bounds> = (0..fields.len()).map(|at| Bounds::of(filled().map(|batch| batch.column(at)))).collect();
-    rows.layout = Layout::of(fields, &bounds);
-    for (at, column) in rows.layout.columns.iter_mut().enumerate().filter(|_| !ctx.settings.no_fast_paths) {
-        column.numbered = repeats_entries(filled().map(|batch| batch.column(at)));
-    }
-    Ok(rows)
-}
-
-/// Some of the rows that come from another process: nothing is known of the values of all.
-pub(crate) fn passing_rows(fields: &[Field], batches: &[RecordBatch], ctx: &QueryContext) -> Result<Rows> {
-    let mut reservation = ctx.memory.reserve("rows from other nodes");
-    let (mut out, mut bytes) = (Vec::with_capacity(batches.len()), ReceivedBytes::default());
-    for batch in batches.iter().filter(|b| b.num_rows() > 0) {
-        let same = batch.num_columns() == fields.len()
-            && batch.columns().iter().zip(fields).all(|(c, f)| {
-                let ty = f.ty.to_arrow();
-                *c.data_type() == ty || ty == arrow::datatypes::DataType::Utf8View && is_coded(c)
-            });
-        if !same {
-            return Err(Error::Internal("rows of other columns than were asked for came from another node".into()));
-        }
-        reservation.grow(bytes.of(batch))?;
-        out.push(Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() }.into());
-    }
-    Ok(Rows { layout: Layout::of(fields, &[]), batches: out, reservations: vec![reservation] })
 }
 
 impl crate::context::profile::Recorder {

@@ -9,7 +9,7 @@ use stoa_plan::{
     ColumnId, ExchangeKind, Expr, Field, Node, NodeId, Plan, Subplan, SubplanKind, SubplanScan, Values, is_repeatable, nameless,
 };
 
-use crate::context::held::Rows;
+use crate::context::held::{Held, Rows};
 use crate::query::executor::Executor;
 use crate::query::record_batches;
 use crate::query::remote::{Destination, Leaves, of_leaves};
@@ -159,8 +159,19 @@ impl Leaves<'_> {
     }
 
     fn give(&self, exec: &Executor<'_>, number: u32, fields: &[Field], rows: &Rows) -> Result<()> {
-        let (_, batches) = record_batches(fields, rows, &exec.ctx.cancel)?;
-        self.fragments.give(number, &batches, exec.ctx)
+        let mut bytes = 0;
+        // What is on disk is loaded piece by piece.
+        let goes_on = |batch: &Held, _: &Held| {
+            bytes += batch.bytes_on_disk();
+            let goes_on = bytes <= exec.ctx.piece();
+            bytes = if goes_on { bytes } else { 0 };
+            goes_on
+        };
+        for piece in rows.batches.chunk_by(goes_on) {
+            let piece = Rows { layout: rows.layout.clone(), batches: piece.to_vec(), reservations: vec![] };
+            self.fragments.give(number, &record_batches(fields, &piece, &exec.ctx.cancel)?.1, exec.ctx)?;
+        }
+        Ok(())
     }
 }
 

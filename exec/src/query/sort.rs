@@ -53,7 +53,13 @@ fn fragments(exec: &Executor<'_>, plan: &Plan, exchange: &Plan, below: &Plan, ke
         && of_leaves(below)
     {
         let (rows, parts) = leaves.gather_parts(exec, exchange, below)?;
+        let held: usize = rows.reservations.iter().map(Reservation::bytes).sum();
+        let fits = !rows.batches.iter().any(Held::is_on_disk)
+            && (exec.ctx.is_little(held) || exec.ctx.hold(&mut exec.ctx.memory.reserve("a sort"), held * ROOM)?);
         let mut pipeline = exec.rows(rows, false);
+        if !fits {
+            return first_rows(exec, plan, plan, pipeline, keys, wanted(*fetch, 0));
+        }
         let order = compute_keys(exec, plan, keys, &mut pipeline)?;
         let (batches, reservations) = in_order(pipeline.run(exec.context(), plan.id, &Collect::new(exec.ctx, "a sort"))?);
         return Ok(Unsorted { order, batches: load(&batches)?, parts, stored: vec![], reservations });

@@ -253,6 +253,14 @@ pub trait Delivery: ChunkSink + Send {
         Ok(false)
     }
 
+    /// Takes a chunk if that needs no waiting; otherwise gives it back, for [`ChunkSink::write`].
+    ///
+    /// # Errors
+    /// As that.
+    fn keep(&mut self, chunk: Vec<u8>) -> Result<Option<Vec<u8>>> {
+        Ok(Some(chunk))
+    }
+
     /// No more will come; does not wait, so that the last rows of several deliveries travel at once.
     fn close(&mut self) {}
 

@@ -1,6 +1,5 @@
 //! A [`LeafService`] on a port.
 
-use std::cell::RefCell;
 use std::sync::Arc;
 
 use capnp::capability::Rc;
@@ -110,7 +109,7 @@ impl leaf::Server for LeafServer {
 
     async fn receive(self: Rc<Self>, params: leaf::ReceiveParams, mut results: leaf::ReceiveResults) -> capnp::Result<()> {
         let (query, number) = (params.get()?.get_query(), params.get()?.get_number());
-        let sink = self.service.receive(query, number).map(|delivery| new_client(DeliveryServer(RefCell::new(delivery))));
+        let sink = self.service.receive(query, number).map(|delivery| new_client(DeliveryServer(Arc::new(delivery.into()))));
         write_received(sink, results.get().init_result());
         Ok(())
     }
@@ -285,20 +284,30 @@ impl leaf::Server for LeafServer {
     }
 }
 
-/// A delivery only keeps its chunks, so that no call needs another thread.
-struct DeliveryServer(RefCell<Box<dyn Delivery>>);
+/// Chunks that a delivery only keeps need no other thread. The lock is fair, so that those that wait stay in order.
+struct DeliveryServer(Arc<tokio::sync::Mutex<Box<dyn Delivery>>>);
+
+impl DeliveryServer {
+    async fn take(&self, chunk: Vec<u8>) -> Result<()> {
+        let mut delivery = self.0.clone().lock_owned().await;
+        match delivery.keep(chunk)? {
+            Some(chunk) => blocking(move || delivery.write(chunk)).await,
+            None => Ok(()),
+        }
+    }
+}
 
 impl row_sink::Server for DeliveryServer {
     async fn write(self: Rc<Self>, params: row_sink::WriteParams, _: row_sink::WriteResults) -> capnp::Result<()> {
-        Ok(self.0.borrow_mut().write(params.get()?.get_chunk()?.to_vec())?)
+        Ok(self.take(params.get()?.get_chunk()?.to_vec()).await?)
     }
 
     async fn done(self: Rc<Self>, params: row_sink::DoneParams, _: row_sink::DoneResults) -> capnp::Result<()> {
-        let (last, mut delivery) = (params.get()?.get_chunk()?, self.0.borrow_mut());
+        let last = params.get()?.get_chunk()?.to_vec();
         if !last.is_empty() {
-            delivery.write(last.to_vec())?;
+            self.take(last).await?;
         }
-        Ok(delivery.finish()?)
+        Ok(self.0.lock().await.finish()?)
     }
 }
 

@@ -102,6 +102,13 @@ impl IntFold {
         }
     }
 
+    pub(crate) fn reserve(&mut self, more: usize) {
+        match &mut self.wide {
+            Some(wide) => wide.reserve_exact(more),
+            None => self.small.reserve_exact(more),
+        }
+    }
+
     pub(crate) fn memory(&self) -> usize {
         self.small.capacity() * 8 + self.wide.as_ref().map_or(0, |w| w.capacity() * 16)
     }
@@ -133,6 +140,13 @@ impl IntFold {
     /// The values of all groups, while they have 64 bits.
     pub(crate) fn small(&self) -> Option<&[i64]> {
         self.wide.is_none().then_some(&self.small)
+    }
+
+    /// The same fold with other [`IntFold::small`] values.
+    pub(crate) fn with_small(&self, small: Vec<i64>) -> IntFold {
+        // A sum counts as so many of the largest inputs.
+        let (most, all) = (self.most.max(1), small.iter().map(|sum| i128::from(sum.unsigned_abs())).sum::<i128>());
+        IntFold { fold: self.fold, small, wide: None, most, rows: all / most + 1 }
     }
 
     /// Whether these are sums that still have 64 bits after `rows` more inputs.
@@ -313,6 +327,11 @@ impl FloatFold {
             Fold::Max => f64::from_bits(u64::MAX),
             _ => 0.0,
         }
+    }
+
+    /// The same fold with other values.
+    pub(crate) fn with_values(&self, values: Vec<f64>) -> FloatFold {
+        FloatFold { fold: self.fold, values }
     }
 
     pub(crate) fn resize(&mut self, groups: usize) {

@@ -184,7 +184,7 @@ impl Groups {
     /// The keys of all groups in a format, and their hashes.
     pub(crate) fn encoded(&self, format: &KeyFormat) -> Result<(KeyRows, Vec<u64>)> {
         if let Kind::Wide(groups) = &self.kind {
-            return Ok(groups.encoded());
+            return groups.encoded();
         }
         let rows = format.encode(&self.keys()?, self.len())?;
         let hashes = format.hashes(&rows, self.len())?;

@@ -78,8 +78,9 @@ impl KeyRows {
 
     /// A hash of the keys of each row.
     pub(crate) fn hashes(&self, rows: usize) -> Result<Vec<u64>> {
-        let mut hashes = vec![0; rows];
-        for word in &self.words {
+        let first = self.words.first();
+        let mut hashes = first.map_or_else(|| vec![0; rows], |first| first.iter().map(|word| combine(0, *word)).collect());
+        for word in self.words.iter().skip(1) {
             hashes.iter_mut().zip(word.iter()).for_each(|(hash, word)| *hash = combine(*hash, *word));
         }
         for text in &self.texts {
@@ -171,6 +172,11 @@ impl KeyFormat {
     /// Numbers of words and of strings.
     pub(crate) fn sizes(&self) -> (usize, usize) {
         (self.words, self.texts)
+    }
+
+    /// Whether hashes are kept with keys. Those of a word or two are computed again faster than they are stored and loaded.
+    pub(crate) fn keeps_hashes(&self) -> bool {
+        self.texts > 0 || self.words > 2
     }
 
     /// An empty store of keys.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arrow::array::{ArrayRef, UInt32Array};
+use arrow::buffer::ScalarBuffer;
 use arrow::compute::take;
 use parking_lot::Mutex;
 use rayon::prelude::*;
@@ -22,7 +23,7 @@ use super::{GroupedAggregation, MOST_DENSE_BITS};
 use crate::batch::columns::gather_batch;
 use crate::context::disk::Stored;
 use crate::operators::radix::{PARTS, Share, part_of};
-use crate::{Batch, Result};
+use crate::{Batch, Error, Result};
 
 /// Groups, or rows that calls keep, from which on states are merged in parallel.
 const PARALLEL: usize = 100_000;
@@ -42,7 +43,7 @@ pub(crate) struct MergedParts {
     states: Vec<AggregateState>,
     cut: Cut,
     /// The groups of the part that was merged last: hashes give all about as many.
-    expected: AtomicUsize,
+    pub(super) expected: AtomicUsize,
 }
 
 /// How groups are cut into parts.
@@ -63,6 +64,9 @@ impl GroupedAggregation {
     /// Overflow of a sum; if something does not fit memory.
     pub(crate) fn merge(self: &Arc<Self>, mut states: Vec<AggregateState>) -> Result<Merged> {
         let partial = self.phase == Phase::Partial;
+        if states.iter().any(AggregateState::has_spilled) {
+            states.par_iter_mut().try_for_each(AggregateState::make_room_for_parts)?;
+        }
         let mut at = 0;
         while at < states.len() {
             let rest = states[at].rest.take();
@@ -253,19 +257,39 @@ impl MergedParts {
             }
             Cut::Waiting(split, parts) => (split, parts),
         };
-        let waiting = parts.take(part)?;
-        let mut shares = vec![Share::default()];
-        while let Some(share) = shares.pop() {
-            match self.group((split, parts), part, &waiting, share)? {
-                Some(state) => {
-                    if state.groups() > 0 && !take(state)? {
-                        return Ok(false);
-                    }
-                }
-                None => shares.extend(share.divided()),
-            }
-        }
-        Ok(true)
+        let mut groups = 0;
+        let mut work = |share, waiting: &RadixPartition| {
+            let Some(state) = self.group((split, parts), part, waiting, share)? else { return Ok(None) };
+            groups += state.groups();
+            Ok(Some(state.groups() == 0 || take(state)?))
+        };
+        let rewrite = |share, waiting: &RadixPartition| self.rewritten(parts, waiting, share);
+        let (waiting, expected) = (parts.take(part)?, self.expected.load(Ordering::Relaxed));
+        let most = if expected > 0 { expected } else { waiting.rows.iter().map(|rows| rows.rows).sum() };
+        let more = match waiting.in_shares(most, &self.plan, &parts.ctx)? {
+            Some(cut) => cut
+                .shares
+                .iter()
+                .try_fold(true, |more, (share, rows)| Ok::<_, Error>(more && share.each(rows, &mut work, &rewrite)?))?,
+            None => Share::default().each(&waiting, &mut work, &rewrite)?,
+        };
+        self.expected.store(groups, Ordering::Relaxed);
+        Ok(more)
+    }
+
+    /// What waits of a part, with only a share of it on disk.
+    fn rewritten(&self, parts: &RadixPartitions, waiting: &RadixPartition, share: Share) -> Result<RadixPartition> {
+        let of_rows = |rows: &Batch| EncodedRows::of(rows, &self.plan)?.hashes(&self.plan.format);
+        let rewritten = |pieces: &[Stored], hashes: &dyn Fn(&Batch) -> Result<ScalarBuffer<u64>>| {
+            let pieces = pieces.iter().map(|piece| parts.ctx.file()?.read(piece));
+            share.rewritten(&parts.ctx, pieces, hashes, |rows| parts.store(&rows.columns, rows.rows))
+        };
+        Ok(RadixPartition {
+            rows: waiting.rows.clone(),
+            bytes: 0,
+            stored_rows: rewritten(&waiting.stored_rows, &of_rows)?,
+            stored_groups: rewritten(&waiting.stored_groups, &|groups| Ok(self.hashes(groups)?.into()))?,
+        })
     }
 
     /// The groups of a part, for which no rows wait.
@@ -291,9 +315,9 @@ impl MergedParts {
     ) -> Result<Option<AggregateState>> {
         let plan = &self.plan;
         let mut all = AggregateState::of(plan, &plan.choice, Groups::wide(&plan.keys, &plan.choice))?.with_parts(parts);
-        if share.bits == 0 {
-            all.groups.expect(self.expected.load(Ordering::Relaxed) * 9 / 8)?;
-        }
+        let expected = (self.expected.load(Ordering::Relaxed) >> share.bits) * 17 / 16;
+        all.groups.expect(expected)?;
+        all.slots.iter_mut().for_each(|slot| slot.expect(expected));
         all.take_groups(&self.states, split, part, share)?;
         let read = |stored: &Stored| {
             plan.choice.cancel.check()?;
@@ -323,7 +347,6 @@ impl MergedParts {
             // Only buffers from disk are this part's alone: those in memory stay until the last part is grouped.
             all.groups.let_go();
         }
-        self.expected.store(all.groups(), Ordering::Relaxed);
         Ok(Some(all))
     }
 
@@ -338,10 +361,14 @@ impl AggregateState {
     fn take_waiting(&mut self, rows: &EncodedRows, share: Share) -> Result<bool> {
         let plan = self.plan.clone();
         plan.choice.cancel.check()?;
-        let own = share.rows(&rows.hashes).map(|own| rows.gather(&own)).transpose()?;
+        let mut hashes = rows.hashes(&plan.format)?;
+        let own = share.rows(&hashes).map(|own| rows.gather(&own)).transpose()?;
+        if let Some(own) = &own {
+            hashes = own.hashes(&plan.format)?;
+        }
         let rows = own.as_ref().unwrap_or(rows);
         (self.used, self.has_all_sets) = (true, true);
-        self.groups.assign_encoded(&rows.keys, &rows.hashes, &mut self.ids)?;
+        self.groups.assign_encoded(&rows.keys, &hashes, &mut self.ids)?;
         self.feed(rows.rows, &rows.inputs.clone().selected(&plan)?)?;
         self.has_room(share)
     }

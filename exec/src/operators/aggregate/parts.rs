@@ -7,12 +7,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use arrow::array::ArrayRef;
 use parking_lot::Mutex;
+use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
+use super::GroupedAggregation;
 use super::groups::Groups;
 use super::waiting::EncodedRows;
 use crate::context::disk::Stored;
-use crate::operators::radix::{PARTS, Scatter, store_by_part};
+use crate::operators::radix::{PARTS, Ranks, Scatter, Share, store_by_part};
 use crate::{Batch, QueryContext, Reservation, Result};
 
 /// Rows that one worker gathers before it scatters them.
@@ -36,10 +38,44 @@ pub struct RadixPartitions {
 pub(super) struct RadixPartition {
     pub(super) rows: Vec<EncodedRows>,
     /// The memory that is reserved for `rows`.
-    bytes: usize,
+    pub(super) bytes: usize,
     pub(super) stored_rows: Vec<Stored>,
     /// Groups of states that did not fit memory: several may have the same keys.
     pub(super) stored_groups: Vec<Stored>,
+}
+
+impl RadixPartition {
+    /// The rows in shares whose groups fit the cache, if all of them make so many that do not: a second pass of radix partitioning. `None`
+    /// also where that lacks memory.
+    pub(super) fn in_shares(&self, groups: usize, plan: &GroupedAggregation, ctx: &QueryContext) -> Result<Option<Shares>> {
+        let mut memory = ctx.memory.reserve("an aggregation");
+        let is_stored = !self.stored_rows.is_empty() || !self.stored_groups.is_empty();
+        if groups <= 2 * CACHED || is_stored || !matches!(ctx.hold(&mut memory, 2 * self.bytes), Ok(true)) {
+            return Ok(None);
+        }
+        let bits = if groups <= 8 * CACHED { 4 } else { PARTS.ilog2() };
+        let mut shares: Vec<_> = Share::all(bits).map(|share| (share, RadixPartition::default())).collect();
+        let (mut ranks, mut first) = (Ranks::default(), 0);
+        for (at, rows) in self.rows.iter().enumerate() {
+            ranks.extend(&elementwise::map(&rows.hashes(&plan.format)?, |hash| Share::number(bits, hash)));
+            if ranks.len() >= SCATTERED || at + 1 == self.rows.len() {
+                ctx.cancel.check()?;
+                let scatter = std::mem::take(&mut ranks).scatter();
+                let all = EncodedRows::joined(&self.rows[first..=at], &plan.input_types, Some(&scatter))?;
+                for ((_, share), range) in shares.iter_mut().zip(scatter.parts).filter(|(_, range)| !range.is_empty()) {
+                    share.rows.push(all.slice(range.start, range.len()));
+                }
+                first = at + 1;
+            }
+        }
+        Ok(Some(Shares { shares, _memory: memory }))
+    }
+}
+
+/// The rows of a part, by share.
+pub(super) struct Shares {
+    pub(super) shares: Vec<(Share, RadixPartition)>,
+    _memory: Reservation,
 }
 
 /// What a worker sends past its own groups.
@@ -56,7 +92,7 @@ pub(super) struct Overflow {
     /// Rows that made the groups that are in memory.
     grouped: usize,
     unsorted: Vec<EncodedRows>,
-    rows: usize,
+    ranks: Ranks,
     bytes: usize,
     /// The memory of the worker's state.
     pub(super) memory: Reservation,
@@ -73,7 +109,18 @@ const LOOK: usize = 32 * 1024;
 impl Overflow {
     pub(super) fn new(parts: Arc<RadixPartitions>, able: bool) -> Overflow {
         let memory = parts.ctx.memory.reserve("an aggregation");
-        Overflow { parts, able, on: false, seen: 0, groups: 0, grouped: 0, unsorted: vec![], rows: 0, bytes: 0, memory }
+        Overflow {
+            parts,
+            able,
+            on: false,
+            seen: 0,
+            groups: 0,
+            grouped: 0,
+            unsorted: vec![],
+            ranks: Ranks::default(),
+            bytes: 0,
+            memory,
+        }
     }
 
     pub(super) fn parts(&self) -> &Arc<RadixPartitions> {
@@ -105,29 +152,28 @@ impl Overflow {
         self.on |= self.able && self.parts.ctx.settings.spill;
     }
 
-    /// Takes note that so many groups go to disk: further rows go straight to the parts if it took few rows to make them.
-    pub(super) fn leave(&mut self, groups: usize) {
-        self.on |= std::mem::take(&mut self.grouped) < 3 * groups;
+    /// Takes note that so many groups, or rows that these keep, go to disk: further rows go straight to the parts if it took few to make them.
+    pub(super) fn leave(&mut self, kept: usize) {
+        self.on |= std::mem::take(&mut self.grouped) < 3 * kept;
         (self.seen, self.groups) = (0, 0);
     }
 
-    /// Takes rows; scatters them once there are many.
-    pub(super) fn add(&mut self, rows: EncodedRows, types: &[DataType]) -> Result<()> {
-        self.rows += rows.rows;
+    /// Takes rows with the hashes of their keys; scatters them once there are many.
+    pub(super) fn add(&mut self, rows: EncodedRows, hashes: &[u64], types: &[DataType]) -> Result<()> {
+        self.ranks.extend(hashes);
         self.bytes += rows.bytes();
         self.unsorted.push(rows);
-        if self.rows < SCATTERED && self.bytes < self.parts.ctx.piece() { Ok(()) } else { self.flush(types) }
+        if self.ranks.len() < SCATTERED && self.bytes < self.parts.ctx.piece() { Ok(()) } else { self.flush(types) }
     }
 
     /// Scatters the rows that wait; `types` are those of their inputs.
     pub(super) fn flush(&mut self, types: &[DataType]) -> Result<()> {
         let batches = std::mem::take(&mut self.unsorted);
         let bytes = std::mem::take(&mut self.bytes);
-        self.rows = 0;
         if batches.is_empty() {
             return Ok(());
         }
-        let scatter = Scatter::new(batches.iter().map(|batch| &batch.hashes[..]));
+        let scatter = std::mem::take(&mut self.ranks).scatter();
         let all = EncodedRows::joined(&batches, types, Some(&scatter))?;
         drop(batches);
         self.parts.add(&all, &scatter.parts, bytes, types)
@@ -149,6 +195,11 @@ impl RadixPartitions {
     /// Whether anything came.
     pub(super) fn is_used(&self) -> bool {
         self.used.load(Ordering::Relaxed)
+    }
+
+    /// Whether some of it is on disk.
+    pub(super) fn has_spilled(&self) -> bool {
+        self.written.load(Ordering::Relaxed) > 0
     }
 
     /// Bytes that were written to disk.
@@ -213,13 +264,13 @@ impl RadixPartitions {
     pub(super) fn store_groups(&self, columns: Vec<ArrayRef>, hashes: &[u64]) -> Result<()> {
         self.used.store(true, Ordering::Relaxed);
         let rows = Batch { columns, rows: hashes.len() };
-        store_by_part(&self.ctx, &rows, hashes, |part, stored| {
+        store_by_part(&self.ctx, &rows, &Scatter::new(hashes), |part, stored| {
             self.written.fetch_add(stored.bytes as u64, Ordering::Relaxed);
             self.parts[part].lock().stored_groups.push(stored);
         })
     }
 
-    fn store(&self, columns: &[ArrayRef], rows: usize) -> Result<Stored> {
+    pub(super) fn store(&self, columns: &[ArrayRef], rows: usize) -> Result<Stored> {
         let stored = self.ctx.file()?.store(columns, rows)?;
         self.written.fetch_add(stored.bytes as u64, Ordering::Relaxed);
         Ok(stored)

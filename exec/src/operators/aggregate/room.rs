@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::array::{Array, AsArray};
 use stoa_plan::DataType;
 
+use super::slot::Slot;
 use super::state::AggregateState;
 use super::values::Cursor;
 use crate::operators::radix::Share;
@@ -14,23 +15,59 @@ use crate::{Batch, Error, Result};
 pub(crate) const FEW: usize = 4;
 
 impl AggregateState {
-    /// Reserves the memory that the state takes now. If it is refused, rows that wait go to disk, then groups.
+    /// Reserves the memory that the state takes now. If it is refused, groups that take no more rows go to disk, then rows that wait, then
+    /// all groups. The first of these also make room as soon as rows of their parts are on disk.
     ///
     /// # Errors
     /// If there is no disk, or the state of a single group is too large.
     pub(crate) fn reserve_or_spill(&mut self) -> Result<()> {
-        if self.fits()? {
+        if !self.any(|state| state.is_idle() && state.parts_have_spilled()) && self.fits()? {
             return Ok(());
         }
         self.split_all_sets()?;
+        self.store_groups(AggregateState::is_idle)?;
+        if self.fits()? {
+            return Ok(());
+        }
         self.store_rows()?;
         if self.fits()? {
             return Ok(());
         }
-        self.store_groups()?;
+        self.store_groups(|_| true)?;
         let (held, overflow) = (self.memory(), self.overflow.as_mut());
         overflow
             .map_or(Ok(()), |overflow| if overflow.parts().ctx.is_little(held) { Ok(()) } else { overflow.memory.resize(held) })
+    }
+
+    /// Whether something of this aggregation is on disk.
+    pub(super) fn has_spilled(&self) -> bool {
+        self.any(AggregateState::parts_have_spilled)
+    }
+
+    /// Writes the rest of what is partly on disk, if memory is short: a part whose groups find no room is read again for each of its shares.
+    pub(super) fn make_room_for_parts(&mut self) -> Result<()> {
+        let Some(ctx) = self.overflow.as_ref().map(|overflow| overflow.parts().ctx.clone()) else { return Ok(()) };
+        if ctx.memory.used() < ctx.memory.limit() / 4 {
+            return Ok(());
+        }
+        self.split_all_sets()?;
+        self.store_rows()?;
+        self.store_groups(AggregateState::parts_have_spilled)?;
+        self.fits().map(drop)
+    }
+
+    /// Whether it holds for this state, one of its lists, or the states of its other sets.
+    fn any(&self, holds: fn(&AggregateState) -> bool) -> bool {
+        holds(self) || self.lists.iter().chain(self.rest.as_deref()).any(|state| state.any(holds))
+    }
+
+    fn parts_have_spilled(&self) -> bool {
+        self.overflow.as_ref().is_some_and(|overflow| overflow.parts().has_spilled())
+    }
+
+    /// Whether it has groups, while its rows go to the parts.
+    fn is_idle(&self) -> bool {
+        self.overflow.as_ref().is_some_and(|overflow| overflow.is_on() && overflow.is_able()) && self.groups.len() > 0
     }
 
     fn fits(&mut self) -> Result<bool> {
@@ -53,21 +90,24 @@ impl AggregateState {
         })
     }
 
-    /// Writes the groups and their slots as columns: the keys, then one `LargeBinary` a slot.
-    fn store_groups(&mut self) -> Result<()> {
-        self.lists.iter_mut().try_for_each(AggregateState::store_groups)?;
-        self.rest.iter_mut().try_for_each(|rest| rest.store_groups())?;
-        let rows = self.groups.len();
+    /// Writes the groups of the states that are `chosen` and their slots as columns: the keys, then numbers or a `LargeBinary` a slot.
+    fn store_groups(&mut self, chosen: fn(&AggregateState) -> bool) -> Result<()> {
+        self.lists.iter_mut().chain(self.rest.as_deref_mut()).try_for_each(|state| state.store_groups(chosen))?;
+        let rows = if chosen(self) { self.groups.len() } else { 0 };
         let Some(overflow) = self.overflow.as_ref().filter(|overflow| overflow.is_able() && rows > 0) else { return Ok(()) };
         let mut columns = self.groups.keys()?;
         let hashes = self.plan.format.hashes(&self.plan.format.encode(&columns, rows)?, rows)?;
         for slot in &self.slots {
-            columns.push(Arc::new(slot.write(rows)?.large_column()));
+            columns.push(match slot.numbers(rows) {
+                Some(numbers) => numbers,
+                None => Arc::new(slot.write(rows)?.large_column()),
+            });
         }
         overflow.parts().store_groups(columns, &hashes)?;
+        let kept = self.slots.iter().map(Slot::kept_rows).fold(rows, usize::max);
         let fresh = AggregateState::new(&self.plan, &self.plan.choice)?;
         (self.groups, self.slots) = (fresh.groups, fresh.slots);
-        self.overflow.iter_mut().for_each(|overflow| overflow.leave(rows));
+        self.overflow.iter_mut().for_each(|overflow| overflow.leave(kept));
         Ok(())
     }
 
@@ -78,9 +118,13 @@ impl AggregateState {
         let (keys, slots) = batch.columns.split_at_checked(plan.keys.len()).ok_or_else(damaged)?;
         (self.used, self.has_all_sets) = (true, true);
         self.groups.assign(keys, batch.rows, &mut self.ids)?;
-        let count = self.groups.len();
+        let (count, pairs) = (self.groups.len(), (0..).zip(self.ids.iter().copied()).collect::<Vec<(u32, u32)>>());
         for ((slot, of), column) in self.slots.iter_mut().zip(&plan.calls.slots).zip(slots) {
             slot.resize(count);
+            if let Some(stored) = slot.with_numbers(column) {
+                slot.merge(&stored, &pairs)?;
+                continue;
+            }
             let states = column.as_binary_opt::<i64>().filter(|states| states.null_count() == 0).ok_or_else(damaged)?;
             let ty = of.arg_types.first().map_or(DataType::Null, |(ty, _)| *ty);
             for (row, id) in self.ids.iter().enumerate() {

@@ -39,11 +39,14 @@ fn kept(column: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
 /// Rows as bytes, per group.
 fn written(ids: &[u32], columns: &[ArrayRef], types: &[DataType], groups: usize) -> Result<Written> {
     let (order, starts) = grouped(ids, groups);
+    // In a gather the cache misses of many rows overlap.
+    let order = UInt32Array::from(order);
+    let columns = columns.iter().map(|column| Ok(take(column, &order, None)?)).collect::<Result<Vec<_>>>()?;
     Written::each(groups, |group, out| {
-        let rows = &order[starts[group]..starts[group + 1]];
+        let rows = starts[group]..starts[group + 1];
         put_int(rows.len() as i128, out);
         for row in rows {
-            columns.iter().zip(types).try_for_each(|(column, ty)| put(column, *row as usize, *ty, out))?;
+            columns.iter().zip(types).try_for_each(|(column, ty)| put(column, row, *ty, out))?;
         }
         Ok(())
     })

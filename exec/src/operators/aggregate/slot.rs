@@ -2,7 +2,10 @@
 //!
 //! A call is one or more slots (AVG is a sum and a count), and calls share equal slots.
 
-use arrow::array::{Array, ArrayRef};
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Array};
+use arrow::datatypes::{Float64Type, Int64Type};
 use stoa_functions::masks::nulls_of;
 use stoa_plan::DataType;
 
@@ -98,6 +101,38 @@ impl Slot {
             Slot::Pick(slot) => slot.resize(groups),
             Slot::Sketch(slot) => slot.resize(groups),
         }
+    }
+
+    /// Makes room for so many groups, where growing to them would copy numbers and leave up to half of the memory unused.
+    pub(crate) fn expect(&mut self, groups: usize) {
+        match self {
+            Slot::Count(slot) => slot.0.reserve_exact(groups),
+            Slot::Ints(slot) => slot.reserve(groups),
+            Slot::Floats(slot) => slot.values.reserve_exact(groups),
+            Slot::Moments(slot) => slot.0.reserve_exact(groups),
+            Slot::Bytes(_) | Slot::Collect(_) | Slot::Pick(_) | Slot::Sketch(_) => {}
+        }
+    }
+
+    /// The slots of the first groups as a column, if each is one number of 64 bits.
+    pub(crate) fn numbers(&self, groups: usize) -> Option<ArrayRef> {
+        Some(match self {
+            Slot::Count(slot) => Arc::new(Int64Array::from(slot.0.get(..groups)?.to_vec())),
+            Slot::Ints(slot) => Arc::new(Int64Array::from(slot.small()?.get(..groups)?.to_vec())),
+            Slot::Floats(slot) => Arc::new(Float64Array::from(slot.values.get(..groups)?.to_vec())),
+            _ => return None,
+        })
+    }
+
+    /// A slot of the same kind that has a column of [`Slot::numbers`]; `None` if it is none.
+    pub(crate) fn with_numbers(&self, numbers: &ArrayRef) -> Option<Slot> {
+        let ints = || numbers.as_primitive_opt::<Int64Type>().map(|ints| ints.values().to_vec());
+        Some(match self {
+            Slot::Count(_) => Slot::Count(Counts(ints()?)),
+            Slot::Ints(slot) => Slot::Ints(slot.with_small(ints()?)),
+            Slot::Floats(slot) => Slot::Floats(slot.with_values(numbers.as_primitive_opt::<Float64Type>()?.values().to_vec())),
+            _ => return None,
+        })
     }
 
     /// The rows that it keeps for a final value.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, UInt32Array, new_null_array};
+use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::UInt32Type;
 use stoa_plan::Phase;
 
@@ -13,8 +14,10 @@ use super::inputs::Inputs;
 use super::one_row;
 use super::parts::{Overflow, RadixPartitions};
 use super::slot::{Ids, Slot};
+use super::sparse::without_repeats;
 use super::sums;
 use super::waiting::EncodedRows;
+use crate::batch::columns::gather;
 use crate::batch::selected::Kept;
 use crate::{Batch, Error, Result};
 
@@ -125,6 +128,17 @@ impl AggregateState {
     }
 
     pub(super) fn add(&mut self, keys: &[ArrayRef], rows: usize, inputs: &Inputs) -> Result<()> {
+        // Without calls only the distinct keys matter. Repeats of a frequent one would hide that the others are mostly new.
+        if let ([strings], [], []) = (keys, &self.slots[..], &self.lists[..])
+            && let Some((others, _)) = without_repeats(strings)
+        {
+            let others = UInt32Array::from(others);
+            return self.add_all(&[gather(strings, &others)?], others.len(), inputs);
+        }
+        self.add_all(keys, rows, inputs)
+    }
+
+    fn add_all(&mut self, keys: &[ArrayRef], rows: usize, inputs: &Inputs) -> Result<()> {
         self.used = true;
         for (list, state) in self.plan.lists.iter().zip(&mut self.lists) {
             list.add(state, keys, rows, inputs)?;
@@ -137,9 +151,10 @@ impl AggregateState {
         }
         if let Some(overflow) = self.overflow.as_mut().filter(|overflow| overflow.is_on()) {
             let keys = self.plan.format.encode(keys, rows)?;
-            let hashes = self.plan.format.hashes(&keys, rows)?.into();
+            let hashes = ScalarBuffer::from(self.plan.format.hashes(&keys, rows)?);
+            let kept = self.plan.format.keeps_hashes().then(|| hashes.clone());
             let inputs = inputs.whole(&self.plan, rows)?;
-            return overflow.add(EncodedRows { rows, keys, hashes, inputs }, &self.plan.input_types);
+            return overflow.add(EncodedRows { rows, keys, hashes: kept, inputs }, &hashes, &self.plan.input_types);
         }
         if !self.groups.is_one() {
             self.groups.assign(keys, rows, &mut self.ids)?;

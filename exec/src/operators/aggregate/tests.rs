@@ -9,7 +9,7 @@ use arrow::array::{
     Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Date32Array, Decimal64Array, DictionaryArray, Float64Array, Int64Array,
     StringViewArray, UInt32Array,
 };
-use arrow::datatypes::{Float64Type, UInt32Type};
+use arrow::datatypes::{Float64Type, Int64Type, UInt32Type};
 use arrow::util::display::array_value_to_string;
 use stoa_error::Cause;
 use stoa_plan::{
@@ -409,6 +409,51 @@ fn many_groups_merge_in_parallel() {
             assert_eq!(row, [count.to_string(), (count * key).to_string()]);
         }
     }
+}
+
+/// Parts that are expected to be large are cut into shares, by either number of bits.
+#[test]
+fn a_second_pass_of_partitioning_keeps_groups_whole() {
+    const GROUPS: i64 = 200_000;
+    let calls = vec![call(F::Count, vec![], DataType::Int64), call(F::Sum, vec![column(1)], DataType::Int64)];
+    let (layout, ctx) = (Layout { columns: layout(false).columns[..2].to_vec() }, context(Settings::default()));
+    for (keys, expected) in [(vec![1], 200_000), (vec![0, 1], 1_000_000)] {
+        let whole = aggregate(&keys, vec![], calls.clone(), Phase::Single);
+        let plan = GroupedAggregation::new(&whole, &layout, &Parameters::new(), &ctx).unwrap();
+        let mut state = plan.new_state().with_parts(&RadixPartitions::new(&ctx));
+        for first in (0..2 * GROUPS).step_by(4000) {
+            let numbers = Int64Array::from_iter_values((first..first + 4000).map(|row| row * 7919 % GROUPS));
+            let texts = StringViewArray::from_iter_values(numbers.values().iter().map(|number| (number % 1000).to_string()));
+            state.update(&Batch { columns: vec![Arc::new(texts), Arc::new(numbers)], rows: 4000 }).unwrap();
+        }
+        let Merged::Parts(parts) = plan.merge(vec![state]).unwrap() else { panic!("rows wait in parts") };
+        let (mut states, mut seen) = (0, vec![false; GROUPS as usize]);
+        let mut check = |state| {
+            states += 1;
+            for batch in plan.rows(state)? {
+                let [keys, counts, sums] = [0, 1, 2].map(|at| batch.columns[keys.len() - 1 + at].as_primitive::<Int64Type>());
+                for ((key, count), sum) in keys.values().iter().zip(counts.values()).zip(sums.values()) {
+                    assert_eq!((std::mem::replace(&mut seen[*key as usize], true), *count, *sum), (false, 2, 2 * key));
+                }
+            }
+            Ok(true)
+        };
+        for part in 0..parts.count() {
+            parts.expected.store(expected, std::sync::atomic::Ordering::Relaxed);
+            parts.each(part, &mut check).unwrap();
+        }
+        assert!(states >= 16 * parts.count() && seen.iter().all(|seen| *seen), "{states} states");
+    }
+}
+
+#[test]
+fn stored_sums_that_add_up_to_more_than_64_bits_are_exact() {
+    let mut sums = super::folds::IntFold::new(super::folds::Fold::Sum, (-9, 9));
+    sums.resize(2);
+    for stored in [[5, i64::MAX - 1], [-7, 3]] {
+        sums.merge(&sums.with_small(stored.to_vec()), &[(0, 0), (1, 1)]).unwrap();
+    }
+    assert_eq!([sums.get(0), sums.get(1)], [-2, i128::from(i64::MAX) + 2]);
 }
 
 #[test]

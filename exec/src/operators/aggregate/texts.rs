@@ -139,6 +139,11 @@ impl Texts {
         self.views.capacity() * size_of::<u128>() + self.own
     }
 
+    /// Makes room for more groups.
+    pub(crate) fn reserve(&mut self, more: usize) {
+        self.views.reserve(more);
+    }
+
     /// Adds the strings of the rows `fresh`, each of which is a new group.
     pub(crate) fn extend(&mut self, strings: &Views<'_>, fresh: &[u32]) {
         let mut ours = vec![FOREIGN; strings.buffers.len()];

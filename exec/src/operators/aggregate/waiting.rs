@@ -10,7 +10,7 @@ use stoa_plan::DataType;
 
 use super::GroupedAggregation;
 use super::inputs::Inputs;
-use super::keys::KeyRows;
+use super::keys::{KeyFormat, KeyRows};
 use crate::batch::columns::{concat_arrays, gather, own_bytes};
 use crate::operators::radix::Scatter;
 use crate::{Batch, Error, Result};
@@ -20,7 +20,8 @@ use crate::{Batch, Error, Result};
 pub(super) struct EncodedRows {
     pub(super) rows: usize,
     pub(super) keys: KeyRows,
-    pub(super) hashes: ScalarBuffer<u64>,
+    /// If the format of the keys keeps them.
+    pub(super) hashes: Option<ScalarBuffer<u64>>,
     pub(super) inputs: Inputs,
 }
 
@@ -32,8 +33,8 @@ impl EncodedRows {
     /// All rows of several batches, one behind the other or scattered; `types` are those of the inputs.
     pub(super) fn joined(batches: &[EncodedRows], types: &[DataType], scatter: Option<&Scatter>) -> Result<EncodedRows> {
         let first = batches.first().ok_or_else(cut_off)?;
-        let words = |of: &dyn Fn(&EncodedRows) -> &ScalarBuffer<u64>| -> ScalarBuffer<u64> {
-            let pieces: Vec<&[u64]> = batches.iter().map(|batch| &of(batch)[..]).collect();
+        let words = |of: &dyn Fn(&EncodedRows) -> &[u64]| -> ScalarBuffer<u64> {
+            let pieces: Vec<&[u64]> = batches.iter().map(of).collect();
             scatter.map_or_else(|| pieces.concat(), |scatter| scatter.values(pieces.iter().copied())).into()
         };
         let arrays = |of: &dyn Fn(&EncodedRows) -> ArrayRef, ty: DataType| {
@@ -49,12 +50,17 @@ impl EncodedRows {
                 words: (0..first.keys.words.len()).map(|i| words(&|batch| &batch.keys.words[i])).collect(),
                 texts: texts.collect::<Result<_>>()?,
             },
-            hashes: words(&|batch| &batch.hashes),
+            hashes: first.hashes.is_some().then(|| words(&|batch| batch.hashes.as_deref().unwrap_or_default())),
             inputs: Inputs {
                 computed: computed.collect::<Result<_>>()?,
                 masks: (0..first.inputs.masks.len()).map(mask).collect::<Result<_>>()?,
             },
         })
+    }
+
+    /// The hashes of the keys, which are in this format.
+    pub(super) fn hashes(&self, format: &KeyFormat) -> Result<ScalarBuffer<u64>> {
+        self.hashes.clone().map_or_else(|| Ok(format.hashes(&self.keys, self.rows)?.into()), Ok)
     }
 
     pub(super) fn gather(&self, order: &UInt32Array) -> Result<EncodedRows> {
@@ -64,7 +70,7 @@ impl EncodedRows {
         Ok(EncodedRows {
             rows: order.len(),
             keys: self.keys.gather(order)?,
-            hashes: words(&self.hashes),
+            hashes: self.hashes.as_ref().map(words),
             inputs: Inputs {
                 computed: arrays(&self.inputs.computed)?,
                 masks: self.inputs.masks.iter().map(mask).collect::<Result<_>>()?,
@@ -78,7 +84,7 @@ impl EncodedRows {
         EncodedRows {
             rows,
             keys: self.keys.slice(start, rows),
-            hashes: self.hashes.slice(start, rows),
+            hashes: self.hashes.as_ref().map(|hashes| hashes.slice(start, rows)),
             inputs: Inputs { computed: sliced(&self.inputs.computed), masks },
         }
     }
@@ -86,12 +92,14 @@ impl EncodedRows {
     /// Bytes that it holds.
     pub(super) fn bytes(&self) -> usize {
         let arrays = self.keys.texts.iter().chain(&self.inputs.computed).map(own_bytes).sum::<usize>();
-        self.rows * 8 * (self.keys.words.len() + 1) + arrays + self.inputs.masks.len() * self.rows / 8
+        self.rows * 8 * (self.keys.words.len() + usize::from(self.hashes.is_some()))
+            + arrays
+            + self.inputs.masks.len() * self.rows / 8
     }
 
     /// As columns: words, hashes, strings, inputs, masks.
     pub(super) fn columns(&self) -> Vec<ArrayRef> {
-        let words = self.keys.words.iter().chain([&self.hashes]);
+        let words = self.keys.words.iter().chain(&self.hashes);
         let mut columns: Vec<ArrayRef> = words.map(|word| Arc::new(UInt64Array::new(word.clone(), None)) as ArrayRef).collect();
         columns.extend(self.keys.texts.iter().chain(&self.inputs.computed).cloned());
         columns.extend(self.inputs.masks.iter().map(|mask| Arc::new(mask.clone()) as ArrayRef));
@@ -100,13 +108,16 @@ impl EncodedRows {
 
     /// The opposite of [`EncodedRows::columns`].
     pub(super) fn of(batch: &Batch, plan: &GroupedAggregation) -> Result<EncodedRows> {
-        let (words, texts) = plan.format.sizes();
+        let ((words, texts), hashed) = (plan.format.sizes(), plan.format.keeps_hashes());
         let word = |column: &ArrayRef| column.as_primitive_opt::<UInt64Type>().map(|word| word.values().clone());
         let masks = texts + plan.input_types.len();
-        let (encoded, arrays) =
-            batch.columns.split_at_checked(words + 1).filter(|(_, rest)| rest.len() >= masks).ok_or_else(cut_off)?;
+        let (encoded, arrays) = batch
+            .columns
+            .split_at_checked(words + usize::from(hashed))
+            .filter(|(_, rest)| rest.len() >= masks)
+            .ok_or_else(cut_off)?;
         let mut words = encoded.iter().map(|column| word(column).ok_or_else(cut_off)).collect::<Result<Vec<_>>>()?;
-        let hashes = words.pop().ok_or_else(cut_off)?;
+        let hashes = words.pop_if(|_| hashed);
         Ok(EncodedRows {
             rows: batch.rows,
             keys: KeyRows { words, texts: arrays[..texts].to_vec() },

@@ -17,7 +17,6 @@ use super::sparse::without_repeats;
 use super::table::{FREE, without_group};
 use super::texts::{Texts, Views};
 use crate::batch::columns::gather;
-use crate::context::PIECE;
 use crate::{Bounds, CancelToken, Result};
 
 /// The groups so far.
@@ -25,7 +24,7 @@ use crate::{Bounds, CancelToken, Result};
 pub(crate) struct WideGroups {
     format: KeyFormat,
     keys: KeyStore,
-    /// Of the keys of each group.
+    /// Of the keys of each group, if the format keeps them.
     hashes: Vec<u64>,
     len: usize,
     /// The high half of a hash, then the group plus one; 0 where the slot is free. Open addressing with linear probing from the place that
@@ -40,6 +39,8 @@ fn slot(hash: u64, group: usize) -> u64 {
     (hash & HALF) | (group as u64 + 1)
 }
 
+/// Slots that move to a larger table together.
+const MOVED: usize = 256;
 /// The half of a hash that slots hold.
 const HALF: u64 = !0 << 32;
 
@@ -145,7 +146,9 @@ impl WideGroups {
 
     /// Keeps the keys of new groups.
     fn push(&mut self, rows: &KeyRows, texts: &[Views<'_>], fresh: &[u32], hashes: &[u64]) {
-        self.hashes.extend(fresh.iter().map(|row| hashes[*row as usize]));
+        if self.format.keeps_hashes() {
+            self.hashes.extend(fresh.iter().map(|row| hashes[*row as usize]));
+        }
         for (known, word) in self.keys.words.iter_mut().zip(&rows.words) {
             known.extend(fresh.iter().map(|row| word[*row as usize]));
         }
@@ -200,7 +203,9 @@ impl WideGroups {
 
     /// Makes room for more groups and their keys.
     pub(crate) fn expect(&mut self, more: usize) -> Result<()> {
-        self.keys.words.iter_mut().chain([&mut self.hashes]).for_each(|words| words.reserve(more));
+        let hashes = self.format.keeps_hashes().then_some(&mut self.hashes);
+        self.keys.words.iter_mut().chain(hashes).for_each(|words| words.reserve(more));
+        self.keys.texts.iter_mut().for_each(|texts| texts.reserve(more));
         self.reserve(more)
     }
 
@@ -211,20 +216,28 @@ impl WideGroups {
         }
         let size = ((self.len + more).max(self.len * 2) * 2).next_power_of_two();
         let shift = 64 - size.trailing_zeros();
-        let mut bigger = vec![0; size];
-        for slots in self.slots.chunks(PIECE) {
+        let (mut bigger, mut taken) = (vec![0; size], [0; MOVED]);
+        for slots in self.slots.chunks(MOVED) {
             self.cancel.check()?;
-            slots.iter().filter(|slot| **slot != 0).for_each(|slot| insert(&mut bigger, shift, *slot));
+            // Whether a slot is free is a branch that no processor predicts.
+            let mut count = 0;
+            for slot in slots {
+                taken[count % MOVED] = *slot;
+                count += usize::from(*slot != 0);
+            }
+            taken[..count].iter().for_each(|slot| insert(&mut bigger, shift, *slot));
         }
         (self.slots, self.shift) = (bigger, shift);
         Ok(())
     }
 
     /// The keys of all groups as they are kept, and their hashes.
-    pub(crate) fn encoded(&self) -> (KeyRows, Vec<u64>) {
+    pub(crate) fn encoded(&self) -> Result<(KeyRows, Vec<u64>)> {
         let words = self.keys.words.iter().map(|word| word.clone().into()).collect();
         let texts = self.keys.texts.iter().map(|texts| Arc::new(texts.strings(self.len)) as ArrayRef).collect();
-        (KeyRows { words, texts }, self.hashes.clone())
+        let keys = KeyRows { words, texts };
+        let hashes = if self.format.keeps_hashes() { self.hashes.clone() } else { self.format.hashes(&keys, self.len)? };
+        Ok((keys, hashes))
     }
 
     /// Some of the keys of all groups, one column per key.

@@ -1,5 +1,6 @@
 //! The build side of a hash join: its rows are collected, and then its table is made.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
@@ -16,24 +17,28 @@ use super::index::{Index, Question};
 use super::keys::{KeyForm, integers};
 use super::members::Members;
 use super::parted::{Gathered, StoredSide, room};
+use super::partitioning::Partitioning;
+use super::runtime_filter::GrowingFilters;
 use super::table::{Bits, JoinTable};
 use super::{Fate, Shape};
 use crate::batch::canonical;
 use crate::batch::columns::{concat_column, distinct_bytes};
 use crate::expression::Expression;
 use crate::operators::sink::{Collected, Sink, in_order};
-use crate::{Batch, CancelToken, Error, Layout, QueryContext, Reservation, Result};
+use crate::{Batch, Bounds, CancelToken, Error, Layout, LayoutColumn, QueryContext, Reservation, Result};
 
 /// Bits of the numbers of dictionary entries that are grouped by directly.
 const FEW_BITS: u32 = 12;
 /// A string that so many rows of a join have is worth a number of its own.
 const REPEATED: f64 = 4.0;
+/// Bytes of a string with its view, about.
+const STRING_BYTES: usize = 40;
 /// From here on columns are concatenated on all threads.
 const PARALLEL_ROWS: usize = 64 * 1024;
 
 /// How the table of a join is made, whatever its rows.
 pub(crate) struct TablePlan {
-    /// The columns that are kept, then the keys.
+    /// The columns that are kept, then the keys that are not among them.
     pub columns: Layout,
     /// How many columns are kept.
     pub kept: usize,
@@ -57,9 +62,17 @@ impl TablePlan {
         Layout { columns: self.columns.columns[..self.kept].to_vec() }
     }
 
-    /// An empty build side on disk.
-    pub fn stored_side(&self, ctx: &QueryContext) -> StoredSide {
-        StoredSide::new(ctx, self.columns.clone(), &self.keys.iter().map(|(_, ty)| *ty).collect::<Vec<_>>())
+    /// Types and bounds of the keys.
+    pub fn key_bounds(&self) -> Vec<(DataType, Bounds)> {
+        self.keys.iter().map(|(at, ty)| (*ty, self.columns.columns[*at].bounds)).collect()
+    }
+
+    /// An empty build side on disk, for about so many rows.
+    pub fn stored_side(&self, ctx: &QueryContext, rows: f64) -> StoredSide {
+        let width = |column: &LayoutColumn| column.field.ty.to_arrow().primitive_width().unwrap_or(STRING_BYTES);
+        let bytes = rows * self.columns.columns.iter().map(width).sum::<usize>() as f64;
+        let partitioning = Partitioning::new(ctx, &self.key_bounds(), rows, room(bytes as usize, rows as usize));
+        StoredSide::new(ctx, self.columns.clone(), self.keys.iter().map(|(at, _)| *at).collect(), Arc::new(partitioning))
     }
 
     /// All rows as one batch; large ones on all threads, a column each.
@@ -160,6 +173,7 @@ pub(crate) struct BuildSink<'a> {
     ctx: &'a QueryContext,
     plan: &'a TablePlan,
     side: &'a StoredSide,
+    filters: &'a GrowingFilters,
     /// Whether all rows go to disk.
     full: AtomicBool,
 }
@@ -172,9 +186,9 @@ pub(crate) struct Building {
 }
 
 impl<'a> BuildSink<'a> {
-    /// A collector for the table of a plan; rows that do not fit memory go to `side`.
-    pub fn new(ctx: &'a QueryContext, plan: &'a TablePlan, side: &'a StoredSide) -> BuildSink<'a> {
-        BuildSink { ctx, plan, side, full: AtomicBool::new(false) }
+    /// A collector for the table of a plan; rows that do not fit memory go to `side`, and their keys to `filters`.
+    pub fn new(ctx: &'a QueryContext, plan: &'a TablePlan, side: &'a StoredSide, filters: &'a GrowingFilters) -> BuildSink<'a> {
+        BuildSink { ctx, plan, side, filters, full: AtomicBool::new(false) }
     }
 
     /// All rows and their memory; `None` if they are on disk.
@@ -189,8 +203,8 @@ impl<'a> BuildSink<'a> {
     /// Moves the rows of a worker to the side on disk.
     fn store(&self, local: &mut Building) -> Result<()> {
         for (_, batch) in std::mem::take(&mut local.collected.batches) {
-            let keys = self.plan.keys(&batch);
-            self.side.add(&mut local.gathered, batch, &keys)?;
+            self.filters.add(&self.plan.keys(&batch));
+            self.side.add(&mut local.gathered, batch)?;
         }
         (local.collected.bytes, local.rows) = (0, 0);
         local.collected.reservation.resize(0)

@@ -13,6 +13,7 @@ pub(crate) mod index;
 pub(crate) mod keys;
 pub(crate) mod members;
 pub(crate) mod parted;
+pub(crate) mod partitioning;
 pub(crate) mod probe;
 pub(crate) mod runtime_filter;
 pub(crate) mod table;

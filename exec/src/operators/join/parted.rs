@@ -1,27 +1,26 @@
-//! Joins whose build side does not fit memory: the rows of both sides wait on disk in parts by the hash of their keys, and the join is made
-//! part by part.
+//! Joins whose build side does not fit memory: the rows of both sides wait on disk in parts by their keys, and the join is made part by part.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use arrow::array::{Array, ArrayRef, AsArray, UInt64Array};
-use arrow::datatypes::UInt64Type;
+use arrow::array::Array;
+use arrow::buffer::ScalarBuffer;
 use parking_lot::Mutex;
-use stoa_plan::{DataType, NodeId};
+use stoa_plan::NodeId;
 
 use super::build::TablePlan;
+use super::partitioning::Partitioning;
 use super::probe::{Probe, ProbePlan};
 use crate::batch::columns::{concat_batches, distinct_bytes, gather_batch};
 use crate::context::OperatorContext;
 use crate::context::disk::Stored;
 use crate::context::profile::LocalCounts;
-use crate::expression::Expression;
 use crate::operators::Each;
-use crate::operators::aggregate::{FEW, KeyFormat};
-use crate::operators::radix::{PARTS, Share, store_by_part};
+use crate::operators::aggregate::FEW;
+use crate::operators::radix::{PARTS, Ranks, Share, store_by_part};
 use crate::operators::sink::Sink;
-use crate::{Batch, Bounds, Error, Layout, QueryContext, Reservation, Result};
+use crate::{Batch, Error, Layout, QueryContext, Reservation, Result};
 
 /// Memory of a join table by that of its rows: the rows once more while they are put together, and their keys.
 const ROOM: usize = 3;
@@ -37,7 +36,9 @@ pub(crate) fn room(bytes: usize, rows: usize) -> usize {
 pub(crate) struct StoredSide {
     ctx: QueryContext,
     layout: Layout,
-    format: KeyFormat,
+    /// Where the keys are among its columns.
+    keys: Vec<usize>,
+    partitioning: Arc<Partitioning>,
     parts: Vec<Mutex<Vec<Stored>>>,
     rows: AtomicU64,
     bytes: AtomicU64,
@@ -48,18 +49,18 @@ pub(crate) struct StoredSide {
 #[derive(Default)]
 pub(crate) struct Gathered {
     batches: Vec<Batch>,
-    hashes: Vec<u64>,
+    ranks: Ranks,
     bytes: usize,
 }
 
 impl StoredSide {
-    /// An empty side whose keys have these types.
-    pub fn new(ctx: &QueryContext, layout: Layout, keys: &[DataType]) -> StoredSide {
-        let keys: Vec<(DataType, Bounds)> = keys.iter().map(|ty| (*ty, Bounds::default())).collect();
+    /// An empty side, whose keys are the columns at these positions.
+    pub fn new(ctx: &QueryContext, layout: Layout, keys: Vec<usize>, partitioning: Arc<Partitioning>) -> StoredSide {
         StoredSide {
             ctx: ctx.clone(),
             layout,
-            format: KeyFormat::new(&keys, ctx.settings.hash_zero),
+            keys,
+            partitioning,
             parts: (0..PARTS).map(|_| Mutex::default()).collect(),
             rows: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
@@ -67,15 +68,16 @@ impl StoredSide {
         }
     }
 
-    /// Adds rows with their keys.
-    pub fn add(&self, gathered: &mut Gathered, batch: Batch, keys: &[ArrayRef]) -> Result<()> {
+    /// Adds rows.
+    pub fn add(&self, gathered: &mut Gathered, batch: Batch) -> Result<()> {
         if batch.rows == 0 {
             return Ok(());
         }
+        let keys = batch.columns_at(&self.keys).columns;
         if keys.iter().any(|key| key.logical_null_count() > 0) {
             self.null_keys.store(true, Ordering::Relaxed);
         }
-        gathered.hashes.extend(self.format.hashes(&self.format.encode(keys, batch.rows)?, batch.rows)?);
+        gathered.ranks.extend(&self.partitioning.parts(&keys, batch.rows)?);
         gathered.bytes += distinct_bytes(&batch);
         gathered.batches.push(batch);
         if gathered.bytes < self.ctx.piece() { Ok(()) } else { self.flush(gathered) }
@@ -83,19 +85,22 @@ impl StoredSide {
 
     /// Writes what was gathered.
     pub fn flush(&self, gathered: &mut Gathered) -> Result<()> {
-        let Gathered { batches, hashes, .. } = std::mem::take(gathered);
-        if hashes.is_empty() {
+        let Gathered { batches, ranks, .. } = std::mem::take(gathered);
+        if batches.is_empty() {
             return Ok(());
         }
-        let mut all = concat_batches(&batches, &self.layout)?;
+        let all = concat_batches(&batches, &self.layout)?;
         drop(batches);
-        all.columns.push(Arc::new(UInt64Array::from(hashes.clone())));
-        store_by_part(&self.ctx, &all, &hashes, |part, stored| {
+        store_by_part(&self.ctx, &all, &ranks.scatter(), |part, stored| {
             self.bytes.fetch_add(stored.bytes as u64, Ordering::Relaxed);
             self.parts[part].lock().push(stored);
         })?;
-        self.rows.fetch_add(hashes.len() as u64, Ordering::Relaxed);
+        self.rows.fetch_add(all.rows as u64, Ordering::Relaxed);
         Ok(())
+    }
+
+    fn hashes(&self, rows: &Batch) -> Result<ScalarBuffer<u64>> {
+        Ok(self.partitioning.hashes(&rows.columns_at(&self.keys).columns, rows.rows)?.into())
     }
 
     /// Bytes on disk.
@@ -106,17 +111,27 @@ impl StoredSide {
     /// Those rows of a share of a part that are in a piece on disk.
     fn read(&self, stored: &Stored, share: Share) -> Result<Batch> {
         self.ctx.cancel.check()?;
-        let mut batch = self.ctx.file()?.read(stored)?;
-        let hashes = batch.columns.pop().and_then(|hashes| hashes.as_primitive_opt::<UInt64Type>().cloned());
-        let hashes = hashes.ok_or_else(|| Error::Internal("rows on disk have no hashes".into()))?;
-        share.rows(hashes.values()).map_or(Ok(batch.clone()), |rows| gather_batch(&batch, &rows))
+        let batch = self.ctx.file()?.read(stored)?;
+        let own = if share.bits > 0 { share.rows(&self.hashes(&batch)?) } else { None };
+        own.map_or(Ok(batch.clone()), |rows| gather_batch(&batch, &rows))
+    }
+
+    /// The rows of a share among some pieces, in pieces of their own.
+    fn rewritten(&self, pieces: &[Stored], share: Share) -> Result<Vec<Stored>> {
+        let file = self.ctx.file()?;
+        share.rewritten(
+            &self.ctx,
+            pieces.iter().map(|piece| file.read(piece)),
+            |rows| self.hashes(rows),
+            |rows| file.store(&rows.columns, rows.rows),
+        )
     }
 
     /// The build rows of a share of a part, with the memory for their table; `None` if they do not fit.
-    fn share(&self, part: usize, share: Share) -> Result<Option<(Batch, Reservation)>> {
+    fn share(&self, pieces: &[Stored], share: Share) -> Result<Option<(Batch, Reservation)>> {
         let (mut batches, mut bytes, mut rows) = (vec![], 0, 0);
         let mut reservation = self.ctx.memory.reserve("a join");
-        for stored in &*self.parts[part].lock() {
+        for stored in pieces {
             let batch = self.read(stored, share)?;
             bytes += distinct_bytes(&batch);
             rows += batch.rows;
@@ -147,10 +162,9 @@ pub(crate) struct StoredProbe {
 }
 
 impl StoredProbe {
-    /// An empty probe side, whose batches have this layout.
-    pub fn new(ctx: &QueryContext, layout: Layout, how: ProbePlan) -> StoredProbe {
-        let types: Vec<DataType> = how.keys.iter().map(Expression::data_type).collect();
-        StoredProbe { side: StoredSide::new(ctx, layout, &types), how }
+    /// An empty probe side for a build side. Its batches have this layout, and their keys at these positions.
+    pub fn new(build: &StoredBuild, layout: Layout, keys: Vec<usize>, how: ProbePlan) -> StoredProbe {
+        StoredProbe { side: StoredSide::new(&build.side.ctx, layout, keys, build.side.partitioning.clone()), how }
     }
 
     /// Writes what the workers still hold.
@@ -167,8 +181,7 @@ impl Sink for StoredProbe {
     }
 
     fn consume(&self, local: &mut Gathered, batch: Batch, _order: usize) -> Result<bool> {
-        let keys = self.how.keys.iter().map(|key| key.evaluate(&batch)).collect::<Result<Vec<_>>>()?;
-        self.side.add(local, batch, &keys).map(|()| true)
+        self.side.add(local, batch).map(|()| true)
     }
 }
 
@@ -193,33 +206,31 @@ impl LaterJoin {
 
     /// The rows of a part.
     pub fn part(&self, context: OperatorContext<'_>, part: usize, each: &mut Each<'_>) -> Result<()> {
-        if self.build.side.parts[part].lock().is_empty() && self.probe.parts[part].lock().is_empty() {
+        let sides = [&self.build.side, &self.probe].map(|side| side.parts[part].lock().clone());
+        if sides.iter().all(Vec::is_empty) {
             return Ok(());
         }
-        let mut shares = vec![Share::default()];
-        while let Some(share) = shares.pop() {
-            let Some((rows, reservation)) = self.build.side.share(part, share)? else {
-                shares.extend(share.divided());
-                continue;
-            };
+        let mut work = |share, [built, probed]: &[Vec<Stored>; 2]| {
+            let Some((rows, reservation)) = self.build.side.share(built, share)? else { return Ok(None) };
             let mut table = self.build.plan.table(&self.build.side.ctx, rows, reservation)?;
             // What marks depend on is in other parts too.
             table.null_keys = self.build.side.null_keys.load(Ordering::Relaxed);
             table.is_empty = self.build.side.rows.load(Ordering::Relaxed) == 0;
             table.probed = AtomicBool::new(self.probe.rows.load(Ordering::Relaxed) > 0);
             table.probed_null = AtomicBool::new(self.probe.null_keys.load(Ordering::Relaxed));
-            if !self.joined(context, part, share, &Probe::new(self.how.clone(), Arc::new(table)), each)? {
-                break;
-            }
-        }
-        Ok(())
+            self.joined(context, probed, share, &Probe::new(self.how.clone(), Arc::new(table)), each).map(Some)
+        };
+        let rewrite = |share, [built, probed]: &[Vec<Stored>; 2]| {
+            Ok([self.build.side.rewritten(built, share)?, self.probe.rewritten(probed, share)?])
+        };
+        Share::default().each(&sides, &mut work, &rewrite).map(drop)
     }
 
     /// Probes with the rows of a share; false if no more rows are wanted.
     fn joined(
         &self,
         context: OperatorContext<'_>,
-        part: usize,
+        pieces: &[Stored],
         share: Share,
         probe: &Probe,
         each: &mut Each<'_>,
@@ -233,7 +244,7 @@ impl LaterJoin {
             Ok::<_, Error>(more)
         };
         let mut state = probe.state();
-        for stored in &*self.probe.parts[part].lock() {
+        for stored in pieces {
             let batch = self.probe.read(stored, share)?;
             if batch.rows == 0 {
                 continue;

@@ -2,12 +2,15 @@
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType as Arrow;
+use parking_lot::Mutex;
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
-use stoa_plan::{FilterId, Join, JoinKind, Side};
+use stoa_functions::masks::or_else;
+use stoa_plan::{DataType, FilterId, Join, JoinKind, Side};
 
-use super::keys::{extremes, integers};
-use crate::{CancelToken, Result};
+use super::keys::{Integers, extremes, integers};
+use crate::expression::bounds;
+use crate::{Bounds, CancelToken, Result};
 
 /// A range of at most this many keys is a bitmap: 8 MB.
 const MOST_BITS: u64 = 1 << 26;
@@ -41,20 +44,94 @@ fn drops_probe_rows(join: &Join) -> bool {
     }
 }
 
-/// The keys as a set, if they are integers in the terms of a column.
-fn key_set(array: &ArrayRef) -> Option<KeySet> {
-    let exact = match array.data_type() {
-        Arrow::Float32 | Arrow::Float64 | Arrow::Boolean => return None,
-        Arrow::UInt64 => false,
-        _ => true,
-    };
-    let integers = integers(array, false)?;
-    let Some((min, max)) = extremes(&integers) else {
-        return Some(KeySet { min: 0, max: 0, keys: 0, members: KeyMembers::Bits(vec![0]) });
-    };
-    if !exact && min < 0 {
-        return None;
+/// The run-time filters of a build side that goes to disk, which grow with its rows. Their size is chosen before these are known.
+pub(crate) struct GrowingFilters(Vec<(FilterId, usize, Mutex<Option<GrowingKeys>>)>);
+
+struct GrowingKeys {
+    /// The key of the first bit, if the words are a bitmap; otherwise they are a Bloom filter.
+    first: Option<i64>,
+    /// Empty until keys come.
+    words: Vec<u64>,
+    size: usize,
+    range: Option<(i64, i64)>,
+    rows: usize,
+}
+
+impl GrowingFilters {
+    /// Those of a join whose keys have these bounds, for about so many rows, each of at most so many bytes.
+    pub fn new(join: &Join, keys: &[(DataType, Bounds)], rows: f64, bytes: usize) -> GrowingFilters {
+        let most = (bytes / 8).clamp(1, MOST_BITS as usize / 64);
+        let filter = |(id, on): &(FilterId, u32)| {
+            let (ty, known) = keys.get(*on as usize)?;
+            let is_narrow =
+                |range: &(i128, i128)| bounds::fits_i64(*range) && (0..64 * most as i128).contains(&(range.1 - range.0));
+            let (first, size) = match bounds::effective(*known, *ty).filter(is_narrow) {
+                Some((low, high)) => (Some(low as i64), (high - low) as usize / 64 + 1),
+                None => (None, 1 << (rows as usize / 64).saturating_mul(2 * BLOOM_BITS).clamp(1, most).ilog2()),
+            };
+            Some((*id, *on as usize, Mutex::new(Some(GrowingKeys { first, words: vec![], size, range: None, rows: 0 }))))
+        };
+        GrowingFilters(join.publishes.iter().filter(|_| drops_probe_rows(join)).filter_map(filter).collect())
     }
+
+    /// Adds the keys of rows.
+    pub fn add(&self, keys: &[ArrayRef]) {
+        for (_, on, set) in &self.0 {
+            let (integers, mut set) = (column_integers(&keys[*on]), set.lock());
+            if set.as_mut().zip(integers).and_then(|(set, integers)| set.add(&integers)).is_none() {
+                *set = None;
+            }
+        }
+    }
+
+    /// The filters over all keys.
+    pub fn finish(self) -> impl Iterator<Item = (FilterId, KeySet)> {
+        self.0.into_iter().filter_map(|(id, _, set)| Some((id, set.into_inner()?.finish())))
+    }
+}
+
+impl GrowingKeys {
+    /// `None` if a key is beyond the bitmap.
+    fn add(&mut self, integers: &Integers<'_>) -> Option<()> {
+        let Some((min, max)) = extremes(integers) else { return Some(()) };
+        self.range = Some(self.range.map_or((min, max), |(low, high)| (low.min(min), high.max(max))));
+        self.rows += integers.values.len();
+        self.words.resize(self.size, 0);
+        for key in or_else(&integers.values, integers.valid.as_ref(), min).iter() {
+            let place = |first| key.wrapping_sub(first) as usize;
+            let (word, bits) =
+                self.first.map(place).map_or_else(|| KeySet::bloom_bits(*key, self.size), |at| (at / 64, 1 << (at % 64)));
+            *self.words.get_mut(word)? |= bits;
+        }
+        Some(())
+    }
+
+    fn finish(self) -> KeySet {
+        let Some((min, max)) = self.range else { return no_keys() };
+        let Some(first) = self.first else { return KeySet { min, max, keys: self.rows, members: KeyMembers::Bloom(self.words) } };
+        let word = |key: i64| key.wrapping_sub(first) as usize / 64;
+        let (min, bits) = (first + 64 * word(min) as i64, self.words[word(min)..=word(max)].to_vec());
+        KeySet { min, max, keys: bits.iter().map(|word| word.count_ones() as usize).sum(), members: KeyMembers::Bits(bits) }
+    }
+}
+
+fn no_keys() -> KeySet {
+    KeySet { min: 0, max: 0, keys: 0, members: KeyMembers::Bits(vec![0]) }
+}
+
+/// The keys, if they are integers in the terms of a column.
+fn column_integers(array: &ArrayRef) -> Option<Integers<'_>> {
+    match array.data_type() {
+        Arrow::Float32 | Arrow::Float64 | Arrow::Boolean => None,
+        Arrow::UInt64 => integers(array, false).filter(|integers| extremes(integers).is_none_or(|(min, _)| min >= 0)),
+        _ => integers(array, false),
+    }
+}
+
+/// The keys as a set, if they are such integers.
+fn key_set(array: &ArrayRef) -> Option<KeySet> {
+    let integers = column_integers(array)?;
+    let Some((min, max)) = extremes(&integers) else { return Some(no_keys()) };
     let values: &[i64] = &integers.values;
     let present = |i: &usize| integers.valid.as_ref().is_none_or(|v| v.is_valid(*i));
     let range = (max as u64).wrapping_sub(min as u64);
@@ -84,4 +161,31 @@ fn key_set(array: &ArrayRef) -> Option<KeySet> {
         KeyMembers::Bloom(bloom)
     };
     Some(KeySet { min, max, keys, members })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::Int64Array;
+
+    use super::*;
+
+    fn grown(first: Option<i64>, batches: &[&[Option<i64>]]) -> Option<KeySet> {
+        let keys = GrowingKeys { first, words: vec![], size: 64, range: None, rows: 0 };
+        let filters = GrowingFilters(vec![(FilterId(0), 0, Mutex::new(Some(keys)))]);
+        batches.iter().for_each(|keys| filters.add(&[Arc::new(Int64Array::from(keys.to_vec()))]));
+        filters.finish().next().map(|(_, keys)| keys)
+    }
+
+    #[test]
+    fn growing_filters_have_the_keys_of_all_batches() {
+        let batches: [&[Option<i64>]; 3] = [&[Some(700), None, Some(-300)], &[None], &[Some(3000), Some(700)]];
+        for first in [Some(-1000), None] {
+            let keys = grown(first, &batches).unwrap();
+            assert_eq!((-5000..5000).filter(|key| keys.contains(*key)).collect::<Vec<_>>(), [-300, 700, 3000]);
+            assert!(grown(first, &[&[None]]).unwrap().is_empty());
+        }
+        assert!(grown(Some(0), &batches).is_none(), "a key is beyond the bitmap");
+    }
 }

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use arrow::array::{ArrayRef, AsArray, UInt64Array};
-use arrow::datatypes::UInt64Type;
+use arrow::array::{ArrayRef, UInt64Array};
 use parking_lot::Mutex;
 use stoa_plan::DataType;
 
@@ -12,7 +11,7 @@ use super::compiled::Compiled;
 use crate::batch::columns::{concat_typed, distinct_bytes, gather_batch};
 use crate::context::held::Held;
 use crate::operators::aggregate::{FEW, KeyFormat};
-use crate::operators::radix::{PARTS, Scatter, Share};
+use crate::operators::radix::{PARTS, Scatter, Share, last_hashes};
 use crate::operators::sink::Sink;
 use crate::{Batch, Error, QueryContext, Reservation, Result};
 
@@ -116,7 +115,7 @@ impl Parts {
         drop(batches);
         let keys: Vec<ArrayRef> = self.keys.iter().map(|at| all.columns[*at].clone()).collect();
         let hashes = self.format.hashes(&self.format.encode(&keys, rows)?, rows)?;
-        let scatter = Scatter::new([&hashes[..]].into_iter());
+        let scatter = Scatter::new(&hashes);
         all.columns.push(Arc::new(UInt64Array::from(hashes)));
         let all = scatter.batch(&all)?;
         for (part, range) in scatter.parts.into_iter().enumerate().filter(|(_, range)| !range.is_empty()) {
@@ -153,23 +152,24 @@ impl Parts {
 
     /// Gives the rows of a part to `each`, whole partitions at a time; a part that is too large is cut by further bits of the hash.
     pub fn take(&self, part: usize, each: &mut dyn FnMut(Batch) -> Result<bool>) -> Result<()> {
+        // The parts that workers compute take up to half of the memory.
+        if self.memory.lock().bytes() > self.ctx.memory.limit() / 2 {
+            self.store_all()?;
+        }
         let held = std::mem::take(&mut *self.parts[part].lock());
         if held.is_empty() {
             return Ok(());
         }
         let on_disk = held.iter().any(Held::is_on_disk);
-        let mut shares = vec![Share::default()];
-        while let Some(share) = shares.pop() {
-            let Some(mut rows) = self.share(&held, share, on_disk && !self.keys.is_empty())? else {
-                shares.extend(share.divided());
-                continue;
-            };
+        let mut work = |share, held: &Vec<Held>| {
+            let Some(mut rows) = self.share(held, share, on_disk && !self.keys.is_empty())? else { return Ok(None) };
             rows.columns.truncate(self.types.len() - usize::from(!self.keys.is_empty()));
-            if rows.rows > 0 && !each(rows)? {
-                break;
-            }
-        }
-        Ok(())
+            Ok(Some(rows.rows == 0 || each(rows)?))
+        };
+        let rewrite = |share: Share, held: &Vec<Held>| {
+            share.rewritten(&self.ctx, held.iter().map(Held::load), last_hashes, |batch| self.store(batch))
+        };
+        Share::default().each(&held, &mut work, &rewrite).map(drop)
     }
 
     /// The rows of a share of a part; `None` if they are too many.
@@ -178,12 +178,10 @@ impl Parts {
         for held in held {
             self.ctx.cancel.check()?;
             let mut batch = held.load()?;
-            if share.bits > 0 {
-                let hashes = batch.columns.last().and_then(|hashes| hashes.as_primitive_opt::<UInt64Type>());
-                let hashes = hashes.ok_or_else(|| Error::Internal("rows of a window have no hashes".into()))?;
-                if let Some(chosen) = share.rows(hashes.values()) {
-                    batch = gather_batch(&batch, &chosen)?;
-                }
+            if share.bits > 0
+                && let Some(chosen) = share.rows(&last_hashes(&batch)?)
+            {
+                batch = gather_batch(&batch, &chosen)?;
             }
             bytes += distinct_bytes(&batch);
             rows += batch.rows;

@@ -12,7 +12,7 @@ use crate::operators::join::band::BandColumns;
 use crate::operators::join::build::{BuildSink, TablePlan};
 use crate::operators::join::extremes::Comparison;
 use crate::operators::join::parted::StoredBuild;
-use crate::operators::join::runtime_filter::runtime_filters;
+use crate::operators::join::runtime_filter::{GrowingFilters, runtime_filters};
 use crate::operators::join::{Fate, Shape};
 use crate::operators::project::Output;
 use crate::pipeline::{Operator, Pipeline, Stage};
@@ -30,17 +30,20 @@ pub(super) struct Choice {
 pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choice, scope: &Scope) -> Result<(Built, Layout)> {
     let (pipeline, table_plan) = input(exec, plan, join, choice.side, scope)?;
     let mut layout = table_plan.layout();
-    let side = table_plan.stored_side(exec.ctx);
-    let sink = BuildSink::new(exec.ctx, &table_plan, &side);
+    let expected = join.side(choice.side).rows;
+    let side = table_plan.stored_side(exec.ctx, expected);
+    let filters = GrowingFilters::new(join, &table_plan.key_bounds(), expected, exec.ctx.memory.limit() / 8);
+    let sink = BuildSink::new(exec.ctx, &table_plan, &side, &filters);
     let Some((batches, reservations)) = sink.finish(pipeline.run(exec.context(), plan.id, &sink)?)? else {
         exec.recorder.note(plan.id, "build side on disk".into());
+        filters.finish().filter(|_| choice.side == join.build).for_each(|(id, keys)| exec.publish(scope, id, Arc::new(keys)));
         return Ok((Built::Stored(Arc::new(StoredBuild { side, plan: table_plan })), layout));
     };
     let started = Instant::now();
     let rows = batches.iter().map(|batch| batch.rows).sum();
     if choice.may_swap && swap::is_better(exec, join, rows) {
         exec.recorder.note(plan.id, format!("sides swapped: {rows} rows to build"));
-        return Ok((Built::Swapped(Arc::new(swap::SwappedBuild::new(table_plan.columns, batches, reservations))), layout));
+        return Ok((Built::Swapped(Arc::new(swap::SwappedBuild::new(table_plan, batches, reservations))), layout));
     }
     let all = table_plan.concat(&batches, &exec.ctx.cancel)?;
     drop(batches);
@@ -62,9 +65,21 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
     Ok((Built::Table(Arc::new(table)), layout))
 }
 
-/// The column of a computed key.
-pub(super) fn key_id(key: usize) -> ColumnId {
-    ColumnId(u32::MAX - key as u32)
+/// Where a key over batches of `input` is among the `columns` that `outputs` make of them. It is added unless it is one of them.
+pub(super) fn key_column(
+    exec: &Executor<'_>,
+    key: &Expr,
+    input: &Layout,
+    (outputs, columns): (&mut Vec<Output>, &mut Layout),
+) -> Result<usize> {
+    if let Some(at) = columns.columns.iter().position(|column| *key == Expr::Column(column.field.id, column.field.ty)) {
+        return Ok(at);
+    }
+    let (expression, at) = (exec.compile(key, input)?, columns.columns.len());
+    let field = Field { id: ColumnId(u32::MAX - at as u32), name: "join key".into(), ty: expression.data_type(), nullable: true };
+    columns.columns.push(LayoutColumn::new(field, expression.bounds()));
+    outputs.push(Output::Computed(expression));
+    Ok(at)
 }
 
 /// The pipeline over the build side: the kept columns, then the computed keys.
@@ -87,13 +102,9 @@ fn input(exec: &Executor<'_>, plan: &Plan, join: &Join, side: Side, scope: &Scop
     };
     let grouped = (0..kept).filter(|i| is_grouped(&columns.columns[*i])).collect();
     let mut keys = Vec::with_capacity(join.on.len());
-    for (n, pair) in join.on.iter().enumerate() {
-        let expression = exec.compile(&side_key(pair, side), layout)?;
-        let ty = expression.data_type();
-        keys.push((columns.columns.len(), ty));
-        let field = Field { id: key_id(n), name: "join key".into(), ty, nullable: true };
-        columns.columns.push(LayoutColumn::new(field, expression.bounds()));
-        outputs.push(Output::Computed(expression));
+    for pair in &join.on {
+        let at = key_column(exec, &side_key(pair, side), layout, (&mut outputs, &mut columns))?;
+        keys.push((at, columns.columns[at].field.ty));
     }
     let mut add = |value: &Expr| {
         let expression = exec.compile(value, &pipeline.layout)?;

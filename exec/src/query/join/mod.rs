@@ -18,6 +18,7 @@ use crate::operators::join::keys::common_type;
 use crate::operators::join::parted::{LaterJoin, StoredBuild, StoredProbe};
 use crate::operators::join::probe::{Origin, Probe, ProbePlan, Residual};
 use crate::operators::join::table::JoinTable;
+use crate::operators::project::Output;
 use crate::pipeline::later::Later;
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::exchange::{build_side, probe_side};
@@ -40,16 +41,16 @@ pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, join: &Join, scope: &Scope)
     build_chain(exec, plan, scope)?;
     let (mut built, mut build) = table_of(exec, plan, join, scope)?;
     let mut side = join.build;
-    let (mut pipeline, keys) = if let Built::Swapped(rows) = &built {
-        let probing = (rows.pipeline(exec), rows.keys(exec)?);
+    let (mut pipeline, mut keys) = if let Built::Swapped(rows) = &built {
+        let probing = (rows.pipeline(exec), rows.keys());
         side = side.other();
         (built, build) = build::build(exec, plan, join, Choice { side, may_swap: false }, scope)?;
         probing
     } else {
-        let pipeline = exec.open(probe_side(join), scope)?;
-        let keys = probe_keys(exec, join, &pipeline.layout)?;
-        (pipeline, keys)
+        (exec.open(probe_side(join), scope)?, join.on.iter().map(|pair| side_key(pair, side.other())).collect())
     };
+    let positions = if let Built::Stored(_) = built { keys_as_columns(exec, plan, &mut pipeline, &mut keys)? } else { vec![] };
+    let keys = keys.iter().map(|key| exec.compile(key, &pipeline.layout)).collect::<Result<_>>()?;
     let (how, layout) = probe_plan(exec, plan, (join, side), (&build, &pipeline.layout), keys)?;
     match built {
         Built::Swapped(_) => return Err(crate::Error::Internal("a join was swapped twice".into())),
@@ -59,7 +60,7 @@ pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, join: &Join, scope: &Scope)
             pipeline.layout = layout;
         }
         Built::Stored(build) => {
-            let probe = StoredProbe::new(exec.ctx, pipeline.layout.clone(), how);
+            let probe = StoredProbe::new(&build, pipeline.layout.clone(), positions, how);
             probe.finish(pipeline.run(exec.context(), plan.id, &probe)?)?;
             let later = LaterJoin::new(plan.id, build, probe);
             exec.recorder.written(plan.id, later.bytes());
@@ -150,8 +151,18 @@ fn origin<'a>(build: &'a Layout, probe: &'a Layout, id: stoa_plan::ColumnId) -> 
     }
 }
 
-fn probe_keys(exec: &Executor<'_>, join: &Join, input: &Layout) -> Result<Vec<Expression>> {
-    join.on.iter().map(|pair| exec.compile(&side_key(pair, join.build.other()), input)).collect()
+/// Makes keys columns of a pipeline, so that they go to disk with their rows and are computed once: their positions.
+fn keys_as_columns(exec: &Executor<'_>, plan: &Plan, pipeline: &mut Pipeline, keys: &mut [Expr]) -> Result<Vec<usize>> {
+    let input = pipeline.layout.clone();
+    let (mut outputs, mut positions) = ((0..input.columns.len()).map(Output::Column).collect(), vec![]);
+    for key in keys {
+        let at = build::key_column(exec, key, &input, (&mut outputs, &mut pipeline.layout))?;
+        let field = &pipeline.layout.columns[at].field;
+        *key = Expr::Column(field.id, field.ty);
+        positions.push(at);
+    }
+    pipeline.stages.push(Stage { node: plan.id, operator: Operator::Project(outputs), counted: false });
+    Ok(positions)
 }
 
 /// The key expression of one side of an equality, cast so that both sides have one type.

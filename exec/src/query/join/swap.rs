@@ -4,13 +4,12 @@
 use parking_lot::Mutex;
 use stoa_plan::{Expr, Join, JoinKind, Node, Plan};
 
-use super::build::key_id;
 use crate::context::held::{Held, Rows};
-use crate::expression::Expression;
+use crate::operators::join::build::TablePlan;
 use crate::pipeline::Pipeline;
 use crate::query::exchange::probe_side;
 use crate::query::executor::Executor;
-use crate::{Batch, Layout, Reservation, Result};
+use crate::{Batch, Layout, Reservation};
 
 /// Rows of a build side below which it is not worth it.
 const MANY: usize = if cfg!(test) { 100 } else { 100_000 };
@@ -21,12 +20,14 @@ const TIMES: usize = 3;
 pub(crate) struct SwappedBuild {
     /// Columns, then the computed keys.
     layout: Layout,
+    keys: Vec<Expr>,
     rows: Mutex<(Vec<Batch>, Vec<Reservation>)>,
 }
 
 impl SwappedBuild {
-    pub fn new(layout: Layout, batches: Vec<Batch>, reservations: Vec<Reservation>) -> SwappedBuild {
-        SwappedBuild { layout, rows: Mutex::new((batches, reservations)) }
+    pub fn new(plan: TablePlan, batches: Vec<Batch>, reservations: Vec<Reservation>) -> SwappedBuild {
+        let keys = plan.keys.iter().map(|(at, ty)| Expr::Column(plan.columns.columns[*at].field.id, *ty)).collect();
+        SwappedBuild { layout: plan.columns, keys, rows: Mutex::new((batches, reservations)) }
     }
 
     /// The pipeline over its rows.
@@ -36,11 +37,9 @@ impl SwappedBuild {
         exec.rows(Rows { layout: self.layout.clone(), batches, reservations: std::mem::take(&mut rows.1) }, false)
     }
 
-    /// The keys, which are computed.
-    pub fn keys(&self, exec: &Executor<'_>) -> Result<Vec<Expression>> {
-        let of_key = |n| self.layout.columns.iter().find(|column| column.field.id == key_id(n));
-        let keys = (0..).map_while(of_key).map(|column| Expr::Column(column.field.id, column.field.ty));
-        keys.map(|key| exec.compile(&key, &self.layout)).collect()
+    /// The keys, which are among its columns.
+    pub fn keys(&self) -> Vec<Expr> {
+        self.keys.clone()
     }
 }
 

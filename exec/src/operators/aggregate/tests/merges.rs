@@ -10,8 +10,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::context::held::Rows;
+use crate::query::received::received_rows;
 use crate::query::record_batches;
-use crate::query::remote::received_rows;
 
 /// A row: one value for each of [`TYPES`].
 type Row = (Option<u8>, Option<i64>, Option<u8>, Option<i64>, Option<i16>, Option<u8>, Option<i32>, Option<bool>);
@@ -104,7 +104,7 @@ fn merged(whole: &Aggregate, settings: &Settings, messages: &[Vec<u8>]) -> Aggre
     let read = |m: &Vec<u8>| StreamReader::try_new(&m[..], None).unwrap().map(Result::unwrap).collect::<Vec<RecordBatch>>();
     let batches: Vec<RecordBatch> = messages.iter().flat_map(read).collect();
     let ctx = context(settings.clone());
-    let rows = received_rows(&fields, &batches, &ctx).unwrap();
+    let rows = received_rows(&fields, &[batches.into()], &ctx).unwrap();
     let mut state = GroupedAggregation::new(&last, &rows.layout, &Parameters::new(), &ctx).unwrap().new_state();
     rows.batches.iter().for_each(|b| state.merge_partial(&b.load().unwrap()).unwrap());
     state
