@@ -1,18 +1,19 @@
 #!/usr/bin/env python3
 """The queries of a suite with a quarter of the memory that they need.
 
-usage: memory.py SUITE --work FOLDER [--stoa target/release/stoa] [--scale 1] [--runs 3] [--threads 2] [--least 64]
+usage: memory.py SUITE --work FOLDER [--stoa target/release/stoa] [--scale 1] [--runs 3] [--threads 2] [--least 64] [--queries FILE]
 
-SUITE is one of shapes.py. What a query needs is `peak memory` of EXPLAIN ANALYZE; those that need fewer than LEAST MB run without a limit
-only. The best run counts, and the answers with and without the limit are compared. pip install duckdb pyarrow
+SUITE and FILE are as in shapes.py. What a query needs is `peak memory` of EXPLAIN ANALYZE; those that need fewer than LEAST MB run
+without a limit only. The best run counts, and the answers with and without the limit are compared. pip install duckdb pyarrow
 """
 
+import pathlib
 import re
 import time
 
 import pyarrow
 
-from shapes import Stoa, open_suite, same, suite_arguments
+from shapes import Stoa, named_queries, open_suite, same, suite_arguments
 
 
 def peak_megabytes(stoa: Stoa, text: str) -> float:
@@ -36,8 +37,10 @@ def best(stoa: Stoa, text: str, runs: int) -> tuple[float, pyarrow.Table]:
 def main() -> None:
     parser = suite_arguments(__doc__)
     parser.add_argument("--least", type=float, default=64)
+    parser.add_argument("--queries", type=pathlib.Path)
     args = parser.parse_args()
     tables, queries = open_suite(args.suite, args.scale, args.work)
+    queries = named_queries(args.queries) if args.queries else queries
     stoa = Stoa(args)
     for table, file in tables.items():
         stoa.load(table, file)
