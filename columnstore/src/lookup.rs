@@ -1,4 +1,4 @@
-//! Lookup of a few rows: zone maps leave few blocks of a table open, and only these are read.
+//! Lookup of a few rows: the shard key and zone maps leave few blocks of a table open, and only these are read.
 //!
 //! It declines where that would take long: if many blocks are open, or if a column was not read before, since all of its bytes are
 //! checked then. A scan is always right.
@@ -64,6 +64,9 @@ pub struct FoundRows {
     pub rows: usize,
 }
 
+/// The predicates that the zone maps of a segment do not decide, each with its column.
+type Filters<'a> = [(&'a Column, PreparedFilter)];
+
 /// Whether a lookup goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
@@ -93,11 +96,13 @@ impl Table {
             bytes: 0,
             found: Vec::new(),
         };
-        lookup.key = lookup.wanted_key();
+        let mut keys = self.def.unique_keys.iter().enumerate();
+        lookup.key = keys.find_map(|(number, key)| Some((number, lookup.wanted_hash(&key.columns)?)));
         if lookup.key.is_some() {
             lookup.wanted.rows = wanted.rows.min(1);
         }
-        Ok(match lookup.partitions(&self.partitions)? {
+        let partitions = lookup.wanted_hash(&self.def.shard_key).map_or(&self.partitions[..], |hash| self.partitions_with(hash));
+        Ok(match lookup.partitions(partitions)? {
             Next::GoOn | Next::Enough => Outcome::Found(lookup.found),
             Next::Declined if lookup.indexed => Outcome::Indexed,
             Next::Declined => Outcome::Declined,
@@ -162,36 +167,47 @@ impl Lookup<'_> {
                 Verdict::All => {}
             }
         }
-        let mut from = 0;
-        let next = || next_block(segment, &filters, from).inspect(|block| from = block + 1);
-        let mut open: Vec<usize> = std::iter::from_fn(next).take(MOST_BLOCKS + 1 - self.blocks).collect();
+        let mut open = open_blocks(segment, &filters);
+        // Where rows are ordered by the key, the first open block has it, and the search for more is saved.
+        if self.key.is_some_and(|(number, _)| segment.known_key_index(number).is_none()) {
+            let Some(first) = open.next() else { return Ok(Next::GoOn) };
+            let next = self.blocks(segment, &filters, &[first], is_live)?;
+            if next != Next::GoOn {
+                return Ok(next);
+            }
+        }
+        let mut open: Vec<usize> = open.take(MOST_BLOCKS + 1 - self.blocks).collect();
         if open.len() > UNINDEXED_BLOCKS
             && let Some(index) = self.key_index(segment)?
         {
             open = index;
         }
+        self.blocks(segment, &filters, &open, is_live)
+    }
+
+    /// Reads the rows of some blocks that pass the filters.
+    fn blocks(&mut self, segment: &Segment, filters: &Filters<'_>, open: &[usize], is_live: &dyn Fn(u32) -> bool) -> Result<Next> {
         self.blocks += open.len();
         // Fewer rows than a block has may be in the first ones.
         if self.blocks > MOST_BLOCKS && self.wanted.rows > BLOCK_ROWS {
             return Ok(Next::Declined);
         }
-        let mut columns = None;
         for block in open {
             let first = block * BLOCK_ROWS;
             let rows = BLOCK_ROWS.min(segment.rows() - first);
-            let selection = self.passing(&filters, first, rows, is_live)?;
+            let selection = self.passing(filters, first, rows, is_live)?;
             if selection.is_empty() {
                 continue;
             }
-            if columns.is_none() {
-                let read = self.wanted.columns.iter().map(|ordinal| segment.column_if_read(*ordinal));
-                columns = read.collect::<Result<Option<Vec<&Column>>>>()?;
-            }
-            let Some(columns) = columns.as_ref().filter(|_| self.fits(segment, selection.len())) else {
+            if !self.fits(segment, selection.len()) {
                 return Ok(Next::Declined);
-            };
+            }
             let selected = (selection.len() < rows).then_some(&selection[..]);
-            let columns = columns.iter().map(|column| column.read(first, rows, selected)).collect::<Result<_>>()?;
+            let mut columns = Vec::with_capacity(self.wanted.columns.len());
+            for ordinal in self.wanted.columns {
+                let Some(column) = segment.column_if_read(*ordinal)? else { return Ok(Next::Declined) };
+                columns.push(column.read(first, rows, selected)?);
+            }
             if self.add(columns, selection.len()) {
                 return Ok(Next::Enough);
             }
@@ -199,8 +215,8 @@ impl Lookup<'_> {
         Ok(if self.blocks > MOST_BLOCKS { Next::Declined } else { Next::GoOn })
     }
 
-    /// The number of a unique key all of whose columns have to equal values, and the hash of these.
-    fn wanted_key(&self) -> Option<(usize, u64)> {
+    /// The hash of a key, if all of its columns have to equal values.
+    fn wanted_hash(&self, key: &[u32]) -> Option<u64> {
         let hash = |column: &u32| {
             let ordinal = *column as usize;
             self.wanted.predicates.iter().find_map(|(of, predicate)| match predicate {
@@ -210,10 +226,8 @@ impl Lookup<'_> {
                 _ => None,
             })
         };
-        self.def.unique_keys.iter().enumerate().find_map(|(number, key)| {
-            let hashes = key.columns.iter().map(hash).collect::<Option<Vec<u64>>>()?;
-            Some((number, hashes.into_iter().reduce(combine)?))
-        })
+        let (first, others) = key.split_first()?;
+        others.iter().try_fold(hash(first)?, |before, column| Some(combine(before, hash(column)?)))
     }
 
     /// The blocks that have the key by the index of a segment, if there is a key and an index.
@@ -243,13 +257,7 @@ impl Lookup<'_> {
     }
 
     /// The rows of a block for which all predicates hold, by their places in it.
-    fn passing(
-        &self,
-        filters: &[(&Column, PreparedFilter)],
-        first: usize,
-        rows: usize,
-        is_live: &dyn Fn(u32) -> bool,
-    ) -> Result<Vec<u32>> {
+    fn passing(&self, filters: &Filters<'_>, first: usize, rows: usize, is_live: &dyn Fn(u32) -> bool) -> Result<Vec<u32>> {
         let (mut words, mut counters) = ([u64::MAX; BLOCK_ROWS / 64], FilterCounters::default());
         let passing = &mut words[..rows.div_ceil(64)];
         mask::clear_tail(passing, rows);
@@ -301,8 +309,14 @@ impl Lookup<'_> {
     }
 }
 
+/// The blocks that zone maps leave open; each is searched for when it is asked for.
+fn open_blocks(segment: &Segment, filters: &Filters<'_>) -> impl Iterator<Item = usize> {
+    let mut from = 0;
+    std::iter::from_fn(move || next_block(segment, filters, from).inspect(|block| from = block + 1))
+}
+
 /// The next block that zone maps leave open, from one on.
-fn next_block(segment: &Segment, filters: &[(&Column, PreparedFilter)], mut from: usize) -> Option<usize> {
+fn next_block(segment: &Segment, filters: &Filters<'_>, mut from: usize) -> Option<usize> {
     let Some(((column, filter), others)) = filters.split_first() else {
         return (from < segment.rows().div_ceil(BLOCK_ROWS)).then_some(from);
     };

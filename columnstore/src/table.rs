@@ -172,6 +172,12 @@ impl Table {
         }
     }
 
+    /// The partitions that can have rows whose shard key has this hash: one, unless the table is a leaf's share of a database.
+    pub(crate) fn partitions_with(&self, hash: u64) -> &[Arc<Partition>] {
+        let home = self.partitions.get(crate::partition_of(hash, self.partitions.len())).filter(|_| self.ordinals.is_none());
+        home.map_or(&self.partitions, std::slice::from_ref)
+    }
+
     /// The partition with the fewest rows.
     pub(crate) fn smallest_partition(&self) -> usize {
         (0..self.partitions.len()).min_by_key(|p| self.partitions[*p].rows()).unwrap_or(0)

@@ -51,13 +51,13 @@ pub enum ColumnType {
 
 /// The definition of a column.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Column {
+pub struct Column<'a> {
     /// Its name.
-    pub name: String,
+    pub name: &'a str,
     /// The table that it is of, if that is known.
-    pub table: String,
+    pub table: &'a str,
     /// The database of the table.
-    pub database: String,
+    pub database: &'a str,
     /// Its type.
     pub ty: ColumnType,
     pub(crate) character_set: u16,
@@ -66,19 +66,19 @@ pub struct Column {
     pub(crate) decimals: u8,
 }
 
-impl Column {
+impl Column<'_> {
     /// The definition for a column of a result.
     #[must_use]
-    pub fn of(field: &Field) -> Column {
+    pub fn of(field: &Field) -> Column<'_> {
         let is_json = field.metadata().get("ARROW:extension:name").is_some_and(|name| name == "arrow.json");
         // As MySQL has it: bytes, though they are UTF-8.
         let (ty, length, decimals, flags) =
             if is_json { (ColumnType::Json, u32::MAX, 0, BLOB | IS_BINARY) } else { form(field.data_type()) };
         let is_text = ty == ColumnType::Text && flags & IS_BINARY == 0;
         Column {
-            name: field.name().clone(),
-            table: String::new(),
-            database: String::new(),
+            name: field.name(),
+            table: "",
+            database: "",
             ty,
             character_set: if is_text { UTF8.into() } else { BINARY },
             length,
@@ -89,16 +89,16 @@ impl Column {
 
     /// Writes the definition.
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        for text in ["def", &self.database, &self.table, &self.table, &self.name, &self.name] {
+        put_bytes(out, b"def");
+        for text in [self.database, self.table, self.table, self.name, self.name] {
             put_bytes(out, text.as_bytes());
         }
-        // More than 12 would announce a type of SingleStore.
-        out.push(12);
-        out.extend_from_slice(&self.character_set.to_le_bytes());
-        out.extend_from_slice(&self.length.to_le_bytes());
-        out.push(self.ty as u8);
-        out.extend_from_slice(&self.flags.to_le_bytes());
-        out.extend_from_slice(&[self.decimals, 0, 0]);
+        // Its first byte is the length of the rest; more than 12 would announce a type of SingleStore.
+        let mut fixed = [12, 0, 0, 0, 0, 0, 0, self.ty as u8, 0, 0, self.decimals, 0, 0];
+        fixed[1..3].copy_from_slice(&self.character_set.to_le_bytes());
+        fixed[3..7].copy_from_slice(&self.length.to_le_bytes());
+        fixed[8..10].copy_from_slice(&self.flags.to_le_bytes());
+        out.extend_from_slice(&fixed);
     }
 
     /// Writes it for a list of fields, which has defaults too: here none.

@@ -1,6 +1,6 @@
 //! What a server answers: a summary, an error, or the header and the end of rows.
 
-use arrow::datatypes::Schema;
+use arrow::datatypes::{DataType, Field, Schema};
 
 use crate::wire::{NULL, put_bytes, put_length};
 use crate::{Capabilities, Column, ErrorCode, Outgoing, Status};
@@ -123,9 +123,9 @@ pub fn prepared(out: &mut Outgoing, statement: u32, parameters: u16, schema: &Sc
         out.extend_from_slice(&parameters.to_le_bytes());
         out.extend_from_slice(&[0, 0, 0]);
     });
-    let parameter = Column::of(&arrow::datatypes::Field::new("?", arrow::datatypes::DataType::Utf8, true));
+    let parameter = Field::new("?", DataType::Utf8, true);
     for _ in 0..parameters {
-        out.packet(|out| parameter.write(out));
+        out.packet(|out| Column::of(&parameter).write(out));
     }
     if parameters > 0 && !ending.as_summary {
         end_of(out, status, 0);
@@ -141,7 +141,7 @@ pub fn prepared(out: &mut Outgoing, statement: u32, parameters: u16, schema: &Sc
 /// Writes the columns of a table, as the answer to a list of fields.
 pub fn field_list(out: &mut Outgoing, schema: &Schema, table: &str, ending: Ending, status: Status) {
     for field in schema.fields() {
-        out.packet(|out| Column { table: table.to_owned(), ..Column::of(field) }.write_listed(out));
+        out.packet(|out| Column { table, ..Column::of(field) }.write_listed(out));
     }
     end(out, ending, status, 0);
 }

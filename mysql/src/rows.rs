@@ -7,7 +7,7 @@ use arrow::array::{
 };
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, TimeUnit};
+use arrow::datatypes::{DataType, SchemaRef, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 
 use crate::numbers::{civil, put_clock, put_date, put_date_time, put_decimal, put_float, put_integer};
@@ -26,6 +26,7 @@ pub enum Form {
 /// The rows of a batch.
 #[derive(Debug)]
 pub struct Rows {
+    schema: SchemaRef,
     columns: Vec<Column>,
     rows: usize,
     form: Form,
@@ -33,7 +34,6 @@ pub struct Rows {
 
 #[derive(Debug)]
 struct Column {
-    name: String,
     nulls: Option<NullBuffer>,
     values: Values,
 }
@@ -71,12 +71,12 @@ impl Rows {
     /// # Errors
     /// If a column has values that have no text.
     pub fn new(batch: &RecordBatch, form: Form) -> Result<Rows> {
-        let column = |(field, array): (&std::sync::Arc<arrow::datatypes::Field>, &ArrayRef)| {
+        let (schema, mut columns) = (batch.schema(), Vec::with_capacity(batch.num_columns()));
+        for (field, array) in schema.fields().iter().zip(batch.columns()) {
             let values = values(array).map_err(|what| Error::Value { column: field.name().clone(), what })?;
-            Ok(Column { name: field.name().clone(), nulls: array.logical_nulls(), values })
-        };
-        let columns = batch.schema_ref().fields().iter().zip(batch.columns()).map(column).collect::<Result<_>>()?;
-        Ok(Rows { columns, rows: batch.num_rows(), form })
+            columns.push(Column { nulls: array.logical_nulls(), values });
+        }
+        Ok(Rows { schema, columns, rows: batch.num_rows(), form })
     }
 
     /// How many there are.
@@ -113,7 +113,7 @@ impl Rows {
             if column.is_null(row) {
                 out[nulls + (at + 2) / 8] |= 1 << ((at + 2) % 8);
             } else {
-                column.binary(row, out)?;
+                column.binary(row, out).map_err(|what| Error::Value { column: self.schema.field(at).name().clone(), what })?;
             }
         }
         Ok(())
@@ -217,8 +217,8 @@ impl Column {
         }
     }
 
-    /// Values that are texts in both forms.
-    fn binary(&self, row: usize, out: &mut Vec<u8>) -> Result<()> {
+    /// `Err` describes a value that has no binary form.
+    fn binary(&self, row: usize, out: &mut Vec<u8>) -> std::result::Result<(), String> {
         macro_rules! bytes {
             ($values:expr) => {
                 out.extend_from_slice(&$values.value(row).to_le_bytes())
@@ -238,7 +238,7 @@ impl Column {
             Values::Float32(values) => bytes!(values),
             Values::Float64(values) => bytes!(values),
             Values::Date(values) => {
-                let date = self.date(values.value(row).into())?;
+                let date = date(values.value(row).into())?;
                 short(out, |out| out.extend_from_slice(&date));
             }
             Values::Time(values) => short(out, |out| {
@@ -249,21 +249,20 @@ impl Column {
             }),
             Values::Timestamp(values) => {
                 let micros = values.value(row);
-                let date = self.date(micros.div_euclid(86_400_000_000))?;
+                let date = date(micros.div_euclid(86_400_000_000))?;
                 short(out, |out| put_time(out, date, micros.rem_euclid(86_400_000_000)));
             }
             other => other.string(row, out),
         }
         Ok(())
     }
+}
 
-    fn date(&self, days: i64) -> Result<[u8; 4]> {
-        let (year, month, day) = civil(days);
-        let number = u16::try_from(year).ok().filter(|year| *year <= 9999);
-        let beyond = || Error::Value { column: self.name.clone(), what: format!("a date in the year {year}") };
-        let [low, high] = number.ok_or_else(beyond)?.to_le_bytes();
-        Ok([low, high, month, day])
-    }
+fn date(days: i64) -> std::result::Result<[u8; 4], String> {
+    let (year, month, day) = civil(days);
+    let number = u16::try_from(year).ok().filter(|year| *year <= 9999);
+    let [low, high] = number.ok_or_else(|| format!("a date in the year {year}"))?.to_le_bytes();
+    Ok([low, high, month, day])
 }
 
 /// A date with its time, as far as that is not zero.

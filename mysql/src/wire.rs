@@ -25,8 +25,13 @@ pub(crate) fn put_length(out: &mut Vec<u8>, number: u64) {
 }
 
 /// Writes bytes behind their length.
+#[inline]
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_length(out, bytes.len() as u64);
+    match bytes.len() {
+        0 => return out.push(0),
+        length @ ..0xfb => out.push(length as u8),
+        length => put_length(out, length as u64),
+    }
     out.extend_from_slice(bytes);
 }
 

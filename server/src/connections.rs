@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use stoa_engine::{Activity, ClientProcess, Clients};
@@ -21,7 +21,6 @@ impl Default for Connections {
     }
 }
 
-#[derive(Default)]
 struct Connection {
     /// The session that it has at this time.
     session: Arc<()>,
@@ -31,7 +30,7 @@ struct Connection {
     /// Its statement, while one runs.
     text: Option<String>,
     /// When that began, or the last one ended.
-    since: Arc<Mutex<Option<Instant>>>,
+    since: Arc<Mutex<Instant>>,
     /// What its session runs.
     activity: Option<Arc<Activity>>,
     /// Of the command that runs.
@@ -45,7 +44,7 @@ pub(crate) struct Listed {
     connections: Arc<Connections>,
     session: Arc<()>,
     number: u32,
-    since: Arc<Mutex<Option<Instant>>>,
+    since: Arc<Mutex<Instant>>,
     killed: Arc<AtomicBool>,
 }
 
@@ -55,11 +54,18 @@ pub(crate) struct Running(Arc<Connections>, u32);
 impl Connections {
     /// Adds a connection of a user.
     pub(crate) fn add(self: &Arc<Self>, number: u32, user: &str, host: &str) -> Listed {
-        let session = Arc::new(());
-        let (session_of, user, host) = (session.clone(), user.to_owned(), host.to_owned());
-        let since = Arc::new(Mutex::new(Some(Instant::now())));
-        let connection = Connection { session: session_of, user, host, since: since.clone(), ..Connection::default() };
-        let killed = connection.killed.clone();
+        let (session, since, killed) = (Arc::new(()), Arc::new(Mutex::new(Instant::now())), Arc::new(AtomicBool::new(false)));
+        let connection = Connection {
+            session: session.clone(),
+            user: user.to_owned(),
+            host: host.to_owned(),
+            database: String::new(),
+            text: None,
+            since: since.clone(),
+            activity: None,
+            running: None,
+            killed: killed.clone(),
+        };
         self.0.lock().insert(number, connection);
         Listed { connections: self.clone(), session, number, since, killed }
     }
@@ -113,7 +119,7 @@ impl Clients for Connections {
             user: connection.user.clone(),
             host: connection.host.clone(),
             database: connection.database.clone(),
-            time: connection.since.lock().map_or(Duration::ZERO, |since| since.elapsed()),
+            time: connection.since.lock().elapsed(),
             text: connection.text.clone(),
             progress: connection.activity.as_ref().map_or((0, 0), |activity| activity.progress()),
         };
@@ -145,13 +151,13 @@ impl Listed {
     pub fn runs(&self, database: String, text: &str) {
         if let Some(connection) = self.connections.0.lock().get_mut(&self.number) {
             let text = text[..text.floor_char_boundary(SHOWN)].to_owned();
-            (connection.database, connection.text, *connection.since.lock()) = (database, Some(text), Some(Instant::now()));
+            (connection.database, connection.text, *connection.since.lock()) = (database, Some(text), Instant::now());
         }
     }
 
     /// A statement has run that was too short to be listed.
     pub fn ended(&self) {
-        *self.since.lock() = Some(Instant::now());
+        *self.since.lock() = Instant::now();
     }
 
     /// Whether KILL ended the connection.
@@ -163,7 +169,7 @@ impl Listed {
 impl Drop for Running {
     fn drop(&mut self) {
         if let Some(connection) = self.0.0.lock().get_mut(&self.1) {
-            (connection.running, connection.text, *connection.since.lock()) = (None, None, Some(Instant::now()));
+            (connection.running, connection.text, *connection.since.lock()) = (None, None, Instant::now());
         }
     }
 }

@@ -3,6 +3,8 @@
 //! A shape is found without the parser's tokenizer, in a fraction of a microsecond. What may not be read so has no literals: its shape is the
 //! whole text.
 
+use std::borrow::Cow;
+
 use sqlparser::tokenizer::Location;
 use stoa_plan::{DataType, Literal, Value};
 
@@ -67,11 +69,28 @@ impl Shape {
     /// The shape of a prepared statement with values for its parameters; `None` if it has another number of them.
     #[must_use]
     pub fn with_values(&self, values: &[Literal]) -> Option<Shape> {
-        let mut shape = self.clone();
-        for (at, value) in self.parameters.iter().zip(values) {
-            shape.literals[*at] = value.clone();
+        let literals = self.literals_with(values)?.into_owned();
+        Some(Shape { key: self.key.clone(), literals, places: self.places.clone(), parameters: self.parameters.clone() })
+    }
+
+    /// Its literals, in their order.
+    #[must_use]
+    pub fn literals(&self) -> &[Literal] {
+        &self.literals
+    }
+
+    /// The literals of [`Shape::with_values`], without a copy of the rest.
+    #[must_use]
+    pub fn literals_with<'a>(&self, values: &'a [Literal]) -> Option<Cow<'a, [Literal]>> {
+        if self.parameters.len() != values.len() {
+            return None;
         }
-        (self.parameters.len() == values.len()).then_some(shape)
+        if self.literals.len() == values.len() {
+            return Some(Cow::Borrowed(values));
+        }
+        let mut literals = self.literals.clone();
+        self.parameters.iter().zip(values).for_each(|(at, value)| literals[*at] = value.clone());
+        Some(Cow::Owned(literals))
     }
 
     /// Where the literals are for the parser, which counts lines and characters.

@@ -69,7 +69,7 @@ impl CastQuery {
         }
         let (query, timeless, sharing) = bind(shape_of)?;
         let plan = Arc::new(sharing.undefine(session.physical(sharing.define(query.clone(), shape))?));
-        let (query, values) = (Arc::new(query), sharing.values(shape).unwrap_or_default());
+        let (query, values) = (Arc::new(query), sharing.values(shape.literals()).unwrap_or_default());
         let own = |plan: &Arc<Query>| if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
         let found = CastQuery { bound: own(&query), plan: own(&plan) };
         if timeless {

@@ -16,31 +16,32 @@ impl Session {
     /// [`Session::run_prepared`] runs it. This may be called on a thread that must not wait.
     #[must_use]
     pub fn look_up(&self, prepared: &Prepared, values: &[Literal]) -> Option<FoundResult> {
-        self.found_at_once(&prepared.shape_of(values)?, prepared.sql())
+        self.found_at_once(prepared.shape(), &prepared.shape().literals_with(values)?, prepared.sql())
     }
 
     /// The same for a text.
     #[must_use]
     pub fn look_up_text(&self, sql: &str) -> Option<FoundResult> {
-        self.found_at_once(&Shape::of(sql), sql)
+        let shape = Shape::of(sql);
+        self.found_at_once(&shape, shape.literals(), sql)
     }
 
     /// What a query finds in the database that USE chose last.
-    fn found_at_once(&self, shape: &Shape, sql: &str) -> Option<FoundResult> {
+    fn found_at_once(&self, shape: &Shape, literals: &[Literal], sql: &str) -> Option<FoundResult> {
         let (began, used) = (Instant::now(), self.used.lock());
         let store = used.as_ref().unwrap_or(&self.store);
-        let found = self.found(store, shape, false)?;
+        let found = self.found(store, shape, literals, false)?;
         self.count_lookup(store, began, sql);
         Some(found)
     }
 
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
-    pub(super) fn found(&self, store: &Arc<dyn Store>, shape: &Shape, patient: bool) -> Option<FoundResult> {
+    pub(super) fn found(&self, store: &Arc<dyn Store>, shape: &Shape, literals: &[Literal], patient: bool) -> Option<FoundResult> {
         // A cluster has to be waited for. A transaction sees more than what is committed.
         if !patient && store.cluster().is_some() || self.open.try_lock()?.is_some() {
             return None;
         }
-        let (query, values) = store.plans().small(shape, &self.plan_basis_in(&**store)?)?;
+        let (query, values) = store.plans().small(shape, literals, &self.plan_basis_in(&**store)?)?;
         store.run_small(&query, values, patient)
     }
 

@@ -184,7 +184,7 @@ impl Session {
     /// Runs the plan that there is for a text; `None` if there is none.
     fn run_kept(&self, shape: &Shape, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Option<Result<()>> {
         if cancel.check().is_ok()
-            && let Some((schema, batches)) = self.found(&self.store, shape, true)
+            && let Some((schema, batches)) = self.found(&self.store, shape, shape.literals(), true)
         {
             return Some(out(Outcome::Rows { schema, batches }));
         }
@@ -464,7 +464,7 @@ impl Session {
         let basis = self.plan_basis();
         let (bound, timeless, sharing) = stoa_sql::bind_shared(query, &self.view(), shape, sql)?;
         let plan = Arc::new(sharing.undefine(self.physical(sharing.define(bound, shape))?));
-        let values = sharing.values(shape).unwrap_or_default();
+        let values = sharing.values(shape.literals()).unwrap_or_default();
         let own = if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
         if let (true, Some(basis)) = (timeless, basis) {
             self.store.plans().put(shape, sharing, basis, plan);

@@ -59,16 +59,16 @@ impl Plans {
         let (plan, values) = {
             let mut all = self.0.lock();
             let mut kept = all.get(shape.key())?.iter().filter(|kept| kept.basis == *basis);
-            kept.find_map(|kept| Some((kept.plan.clone(), kept.sharing.values(shape)?)))?
+            kept.find_map(|kept| Some((kept.plan.clone(), kept.sharing.values(shape.literals())?)))?
         };
         Some(if values.is_empty() { plan } else { Arc::new(plan.with_values(&values)) })
     }
 
-    /// The small query that a text is, with the values of its parameters.
-    pub(super) fn small(&self, shape: &Shape, basis: &PlanBasis) -> Option<(Arc<SmallQuery>, Values)> {
+    /// The small query that a text of this shape is with these literals, and the values of its parameters.
+    pub(super) fn small(&self, shape: &Shape, literals: &[Literal], basis: &PlanBasis) -> Option<(Arc<SmallQuery>, Values)> {
         let mut all = self.0.lock();
         let mut kept = all.get(shape.key())?.iter().filter(|kept| kept.basis == *basis);
-        let (small, values) = kept.find_map(|kept| Some((kept.small.clone(), kept.sharing.values(shape)?)))?;
+        let (small, values) = kept.find_map(|kept| Some((kept.small.clone(), kept.sharing.values(literals)?)))?;
         Some((small?, values))
     }
 

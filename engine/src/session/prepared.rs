@@ -24,9 +24,9 @@ impl Prepared {
         &self.sql
     }
 
-    /// The shape of its text with values for its parameters; `None` if they are too many or too few.
-    pub(super) fn shape_of(&self, values: &[Literal]) -> Option<Shape> {
-        self.shape.with_values(values)
+    /// The shape of its text.
+    pub(super) fn shape(&self) -> &Shape {
+        &self.shape
     }
 
     /// How many values it takes.

@@ -27,7 +27,6 @@ mod tests;
 mod text;
 mod value;
 
-use std::collections::HashMap;
 
 use arrow::array::{ArrayRef, BooleanArray, new_empty_array};
 use stoa_plan::{DataType, Expr, Literal, ParameterId};
@@ -42,7 +41,7 @@ pub(crate) use value::{Evaluated, Ints, from_i64, from_i128, int_at, integer, to
 use crate::{Batch, Bounds, Layout, Result, Settings};
 
 /// The values of scalar subplans that ran before.
-pub type Parameters = HashMap<ParameterId, Literal>;
+pub type Parameters = hashbrown::HashMap<ParameterId, Literal>;
 
 /// A compiled expression; shared by the workers of a stage.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stoa_mysql::{Command, ErrorCode, FilePiece, Incoming, Outgoing, Status, Summary};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
@@ -36,9 +36,8 @@ pub(super) async fn serve(port: Arc<Port>, stream: TcpStream, slot: Slot, count:
     let number = port.service.number(count);
     let Ok(Some(entered)) = tokio::time::timeout(ENTRY, log_in(&port, stream, from, number)).await else { return };
     let Entered { stream, login, session, next } = entered;
-    let (reader, writer) = tokio::io::split(stream);
     let connection =
-        Connection { port, reader, writer, incoming: Incoming::new(COMMAND_BYTES), session: Arc::new(Mutex::new(session)) };
+        Connection { port, stream, incoming: Incoming::new(COMMAND_BYTES), session: Arc::new(Mutex::new(session)) };
     let admitted = slot.admit().await.map_err(|failure| MySqlError::new(ErrorCode::TooManyConnections, failure.message));
     // The client sees how its connection ends.
     let _ = connection.run(login, admitted, next, (from, number)).await;
@@ -46,8 +45,7 @@ pub(super) async fn serve(port: Arc<Port>, stream: TcpStream, slot: Slot, count:
 
 struct Connection {
     port: Arc<Port>,
-    reader: ReadHalf<Stream>,
-    writer: WriteHalf<Stream>,
+    stream: Stream,
     incoming: Incoming,
     session: Arc<Mutex<Box<dyn MySqlSession>>>,
 }
@@ -90,14 +88,11 @@ impl Connection {
                 Ok(Command::ChangeUser(change)) => {
                     let mut out = Outgoing::new(payload.next);
                     let changed = match login.change_user(change) {
-                        Ok(step) => {
-                            let mut both = tokio::io::join(&mut self.reader, &mut self.writer);
-                            authenticate(&self.port, &mut both, &mut login, step, &mut out, from).await
-                        }
+                        Ok(step) => authenticate(&self.port, &mut self.stream, &mut login, step, &mut out, from).await,
                         Err(error) => Err(MySqlError::new(error.code(), error.to_string())),
                     };
                     let next = out.number();
-                    self.writer.write_all(&out.take()).await?;
+                    self.stream.write_all(&out.take()).await?;
                     let failed = changed.is_err();
                     self.answer(next, changed.map(|session| *self.session.lock() = session)).await?;
                     if failed {
@@ -120,12 +115,12 @@ impl Connection {
             Ok(()) => stoa_mysql::summary(&mut out, &Summary::default(), Status::AUTOCOMMIT),
             Err(error) => stoa_mysql::error(&mut out, error.code, &error.message),
         }
-        self.writer.write_all(&out.take()).await?;
-        Ok(self.writer.flush().await?)
+        self.stream.write_all(&out.take()).await?;
+        Ok(self.stream.flush().await?)
     }
 
     async fn read(&mut self) -> Result<(), Ended> {
-        match self.reader.read_buf(self.incoming.room()).await? {
+        match self.stream.read_buf(self.incoming.room()).await? {
             0 => Err(Ended),
             _ => Ok(()),
         }
@@ -147,8 +142,8 @@ impl Connection {
             // The commands of other connections that have come run first, while the caches have their code. A response wakes a client,
             // which takes the core if it is on the same host.
             tokio::task::yield_now().await;
-            self.writer.write_all(&response).await?;
-            return Ok(self.writer.flush().await?);
+            self.stream.write_all(&response).await?;
+            return Ok(self.stream.flush().await?);
         }
         drop(begun);
         let (chunks, responses) = channel(WAITING);
@@ -184,14 +179,14 @@ impl Connection {
             let room = self.incoming.waiting() < AHEAD;
             tokio::select! {
                 chunk = responses.recv() => match chunk {
-                    Some(Piece::Bytes(chunk)) => self.writer.write_all(&chunk).await?,
+                    Some(Piece::Bytes(chunk)) => self.stream.write_all(&chunk).await?,
                     Some(Piece::File(to, first)) => {
-                        self.writer.flush().await?;
+                        self.stream.flush().await?;
                         self.file(&to, first, cancelled).await?;
                     }
-                    None => return Ok(self.writer.flush().await?),
+                    None => return Ok(self.stream.flush().await?),
                 },
-                count = self.reader.read(&mut bytes), if room => match count? {
+                count = self.stream.read(&mut bytes), if room => match count? {
                     0 => return Err(Ended),
                     count => self.incoming.push(&bytes[..count]),
                 },

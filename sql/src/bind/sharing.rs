@@ -44,20 +44,24 @@ impl Sharing {
         Sharing { lifted: vec![], fixed: shape.literals.iter().cloned().enumerate().collect() }
     }
 
-    /// The values of the parameters for a text of the same shape; `None` if it needs another plan.
+    /// The values of the parameters for the literals of a text of the same shape; `None` if it needs another plan.
     #[must_use]
-    pub fn values(&self, shape: &Shape) -> Option<Vec<(ParameterId, Literal)>> {
-        if !self.fixed.iter().all(|(at, literal)| shape.literals.get(*at) == Some(literal)) {
+    pub fn values(&self, literals: &[Literal]) -> Option<Vec<(ParameterId, Literal)>> {
+        if !self.fixed.iter().all(|(at, literal)| literals.get(*at) == Some(literal)) {
             return None;
         }
-        self.lifted.iter().map(|lifted| Some((lifted.id, lifted.value(shape.literals.get(lifted.literal)?)?))).collect()
+        let mut values = Vec::with_capacity(self.lifted.len());
+        for lifted in &self.lifted {
+            values.push((lifted.id, lifted.value(literals.get(lifted.literal)?)?));
+        }
+        Some(values)
     }
 
     /// A query with subplans for its parameters, as the optimizer needs it.
     #[must_use]
     pub fn define(&self, mut query: Query, shape: &Shape) -> Query {
         let mut next = query.next_column();
-        for (id, value) in self.values(shape).unwrap_or_default() {
+        for (id, value) in self.values(&shape.literals).unwrap_or_default() {
             let field = Field { id: next, name: "literal".to_owned(), ty: value.ty, nullable: false };
             next.0 += 1;
             let values = Values { fields: vec![field], rows: vec![vec![Expr::Literal(value)]] };
