@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray, StringViewArray};
 use arrow::datatypes::{DataType, UInt32Type};
 
 use crate::Datum;
 use crate::native::{Native, with_primitive};
 use stoa_kernels::hash::{combine, part, shard_hash, shard_hash_bytes};
+use stoa_kernels::{elementwise, mask};
 
 /// What a NULL hashes to.
 const NULL_HASH: u64 = 0x5851_F42D_4C95_7F2D;
@@ -67,11 +68,21 @@ fn column_hashes(array: &ArrayRef) -> Vec<u64> {
     hashes
 }
 
+/// Empty strings are left out, since many columns have them at random: a branch on them would be mispredicted.
+fn string_hashes(strings: &StringViewArray) -> Vec<u64> {
+    let (mut filled, mut rows) = (vec![0; strings.len().div_ceil(64)], vec![]);
+    elementwise::test(strings.views(), &mut filled, |view| view as u32 > 0);
+    mask::to_selection(&filled, &mut rows);
+    let mut hashes = vec![shard_hash_bytes(&[]); strings.len()];
+    rows.into_iter().for_each(|row| hashes[row as usize] = shard_hash_bytes(strings.value(row as usize).as_bytes()));
+    hashes
+}
+
 /// The hashes of the values of a column; those of NULLs are arbitrary.
 fn slot_hashes(array: &ArrayRef) -> Vec<u64> {
     let rows = array.len();
     match array.data_type() {
-        DataType::Utf8View => array.as_string_view().bytes_iter().map(shard_hash_bytes).collect(),
+        DataType::Utf8View => string_hashes(array.as_string_view()),
         DataType::Dictionary(..) => match array.as_dictionary_opt::<UInt32Type>() {
             Some(codes) if codes.values().len() <= rows => {
                 let entries = column_hashes(codes.values());

@@ -9,11 +9,15 @@ use arrow::array::{
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow::datatypes::{ArrowNativeType, ArrowPrimitiveType, DataType, Float32Type, Float64Type};
 use stoa_kernels::views::view;
+use stoa_kernels::{elementwise, mask};
 
 use super::condition::{Condition, Kind, float_key};
 use super::text::Slices;
 use crate::predicate::ValueFunction;
 use crate::{Error, Result};
+
+/// Strings that show whether most are empty.
+const SAMPLE: usize = 64;
 
 /// The error of a damaged blob.
 pub(super) fn damaged(what: impl Into<String>) -> Error {
@@ -46,9 +50,8 @@ pub(super) fn text_array(kind: Kind, slices: Slices, nulls: Option<NullBuffer>) 
     let Slices { buffer, places } = slices;
     let bytes = buffer.as_slice();
     if kind == Kind::Utf8 {
-        check_utf8(bytes, &places)?;
-        let views: Vec<u128> = places.iter().map(|&(at, length)| view(bytes, 0, at, length)).collect();
-        // SAFETY: every view is of a slice of the one buffer, made from that slice, and the slice is UTF-8.
+        let views = checked_views(bytes, &places)?;
+        // SAFETY: every view is empty or of a slice of the one buffer, made from that slice, and the slice is UTF-8.
         let array = unsafe { StringViewArray::new_unchecked(ScalarBuffer::from(views), vec![buffer.clone()], nulls) };
         return Ok(Arc::new(array));
     }
@@ -66,6 +69,23 @@ pub(super) fn text_array(kind: Kind, slices: Slices, nulls: Option<NullBuffer>) 
     Ok(Arc::new(BinaryArray::try_new(offsets, Buffer::from_vec(out), nulls)?))
 }
 
+/// The views of strings that are checked to be UTF-8. Where most are empty, only the others are looked at.
+fn checked_views(bytes: &[u8], places: &[(u32, u32)]) -> Result<Vec<u128>> {
+    let is_sparse = |first: &[(u32, u32); SAMPLE]| first.iter().filter(|(_, length)| *length > 0).count() * 3 < SAMPLE;
+    if !places.first_chunk().is_some_and(is_sparse) {
+        check_utf8(bytes, places)?;
+        return Ok(places.iter().map(|&(at, length)| view(bytes, 0, at, length)).collect());
+    }
+    let (mut filled, mut rows) = (vec![0; places.len().div_ceil(64)], vec![]);
+    elementwise::test(places, &mut filled, |(_, length)| length > 0);
+    mask::to_selection(&filled, &mut rows);
+    let filled: Vec<(u32, u32)> = rows.iter().map(|row| places[*row as usize]).collect();
+    check_utf8(bytes, &filled)?;
+    let mut views = vec![0; places.len()];
+    rows.iter().zip(filled).for_each(|(row, (at, length))| views[*row as usize] = view(bytes, 0, at, length));
+    Ok(views)
+}
+
 fn slice(bytes: &[u8], at: u32, length: u32) -> Result<&[u8]> {
     let end = at as usize + length as usize;
     bytes.get(at as usize..end).ok_or_else(|| damaged("a string past the end"))
@@ -73,7 +93,7 @@ fn slice(bytes: &[u8], at: u32, length: u32) -> Result<&[u8]> {
 
 /// Checks that every string is in the buffer and UTF-8: all at once if what they span is not much more than they are, else one by one.
 fn check_utf8(bytes: &[u8], places: &[(u32, u32)]) -> Result<()> {
-    let (first, end, total) = stoa_kernels::elementwise::fold(places, (u32::MAX, 0, 0), |(first, end, total), (at, length)| {
+    let (first, end, total) = elementwise::fold(places, (u32::MAX, 0, 0), |(first, end, total), (at, length)| {
         (first.min(at), (at as usize + length as usize).max(end), total + length as usize)
     });
     if let Some(all) = bytes.get(first as usize..end).filter(|all| all.len() <= 2 * total + 64 * places.len() + 4096) {

@@ -1,6 +1,5 @@
 //! Taking, filtering and concatenating columns in whatever encoding they are, without giving the encoding up.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow::array::{
@@ -10,6 +9,7 @@ use arrow::array::{
 use arrow::buffer::{Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::{concat, take};
 use arrow::datatypes::{DataType as Arrow, UInt32Type};
+use hashbrown::HashMap;
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
@@ -137,8 +137,8 @@ pub(crate) fn concat_arrays(arrays: &[ArrayRef], ty: DataType) -> Result<ArrayRe
     Ok(concat(&all)?)
 }
 
-/// Entries of several dictionaries stay entries if a row in so many has one of its own.
-const ROWS_AN_ENTRY: usize = 4;
+/// Entries of dictionaries that are joined or written to disk stay entries if a row in so many has one of its own.
+pub(crate) const ROWS_AN_ENTRY: usize = 4;
 
 /// Dictionary columns, of one dictionary or of several that are small beside their rows: concatenates the codes. `None` for anything else.
 fn concat_codes(arrays: &[ArrayRef]) -> Result<Option<ArrayRef>> {

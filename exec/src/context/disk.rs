@@ -10,18 +10,13 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
-use arrow::buffer::{Buffer, MutableBuffer};
-use arrow::datatypes::{DataType as Arrow, Field, Schema};
-use arrow::ipc::convert::try_schema_from_ipc_buffer;
-use arrow::ipc::reader::FileDecoder;
-use arrow::ipc::writer::StreamWriter;
-use arrow::ipc::{Block, MessageHeader, MetadataVersion, root_as_message};
+use arrow::array::ArrayRef;
+use arrow::buffer::MutableBuffer;
+use arrow::datatypes::DataType as Arrow;
 use stoa_columnstore::checksum;
-use stoa_plan::DataType;
 
-use crate::batch::canonical;
-use crate::batch::columns::own_bytes;
+use super::piece::PieceFormat;
+use crate::batch::columns::distinct_bytes;
 use crate::{Batch, Error, Result};
 
 /// Bytes that stay free on the disk where no limit is set.
@@ -30,10 +25,8 @@ const KEPT_FREE: u64 = 1 << 30;
 const UNCHECKED: u64 = 4 << 20;
 /// Files of a query; its threads share them by their numbers.
 const STRIPES: usize = 8;
-/// A dictionary is written with its codes if a row in so many has an entry of its own.
-const ROWS_AN_ENTRY: usize = 4;
-/// Bytes that describe and pad a column, about.
-const ABOUT: usize = 512;
+/// Small pieces are written together until they have so many bytes: the system takes less time for each page then.
+const TOGETHER: usize = 256 << 10;
 
 /// The folder where queries of a node write what does not fit their memory.
 #[derive(Debug)]
@@ -92,6 +85,7 @@ impl TemporarySpace {
 pub(crate) struct TemporaryFile {
     space: Arc<TemporarySpace>,
     stripes: [Stripe; STRIPES],
+    format: PieceFormat,
 }
 
 /// A file of the system, which is made when it is first written.
@@ -114,7 +108,7 @@ pub(crate) struct Stored {
 
 impl TemporaryFile {
     pub fn new(space: &Arc<TemporarySpace>) -> TemporaryFile {
-        TemporaryFile { space: space.clone(), stripes: Default::default() }
+        TemporaryFile { space: space.clone(), stripes: Default::default(), format: PieceFormat::default() }
     }
 
     /// Bytes that were written.
@@ -129,22 +123,38 @@ impl TemporaryFile {
 
     /// Writes rows. Codes of a dictionary that is not small beside them come back as strings.
     pub fn store(&self, columns: &[ArrayRef], rows: usize) -> Result<Stored> {
-        let columns = columns.iter().map(as_stored).collect::<Result<Vec<_>>>()?;
-        let has_strings = columns.iter().any(|column| *column.data_type() == Arrow::Utf8View);
-        let room = columns.iter().map(|column| own_bytes(column) + rows / 8 + ABOUT).sum();
-        let field = |(at, column): (usize, &ArrayRef)| Field::new(at.to_string(), column.data_type().clone(), true);
-        let schema = Arc::new(Schema::new(columns.iter().enumerate().map(field).collect::<Vec<_>>()));
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let batch = RecordBatch::try_new_with_options(schema.clone(), columns, &options)?;
-        let mut writer = StreamWriter::try_new(Vec::with_capacity(room), &schema)?;
-        writer.write(&batch)?;
-        let bytes = writer.into_inner()?;
+        Ok(self.store_each([Ok(Batch { columns: columns.to_vec(), rows })])?[0])
+    }
+
+    /// The same of several pieces, each of which can be read by itself.
+    pub fn store_each(&self, pieces: impl IntoIterator<Item = Result<Batch>>) -> Result<Vec<Stored>> {
         let stripe = rayon::current_thread_index().unwrap_or_default() % STRIPES;
+        let (mut stored, mut written, mut bytes) = (Vec::<Stored>::new(), 0, vec![]);
+        for piece in pieces {
+            let (piece, start) = (piece?, bytes.len());
+            bytes.reserve(distinct_bytes(&piece) * 9 / 8);
+            self.format.write(&piece.columns, &mut bytes)?;
+            let has_strings = piece.columns.iter().any(|c| matches!(c.data_type(), Arrow::Utf8View | Arrow::Dictionary(..)));
+            let checksum = has_strings.then(|| checksum(&bytes[start..]));
+            stored.push(Stored { rows: piece.rows, stripe, start: start as u64, bytes: bytes.len() - start, checksum });
+            if bytes.len() >= TOGETHER {
+                self.append(&bytes, &mut stored[written..])?;
+                written = stored.len();
+                bytes.clear();
+            }
+        }
+        self.append(&bytes, &mut stored[written..])?;
+        Ok(stored)
+    }
+
+    /// Writes the bytes of some pieces, whose places in these become places in their stripe.
+    fn append(&self, bytes: &[u8], pieces: &mut [Stored]) -> Result<()> {
+        let Some(stripe) = pieces.first().map(|piece| piece.stripe) else { return Ok(()) };
         let file = self.file(stripe)?;
         self.space.take(bytes.len() as u64)?;
         let start = self.stripes[stripe].end.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        file.write_all_at(&bytes, start).map_err(|error| self.space.failed(&error))?;
-        Ok(Stored { rows, stripe, start, bytes: bytes.len(), checksum: has_strings.then(|| checksum(&bytes)) })
+        pieces.iter_mut().for_each(|piece| piece.start += start);
+        file.write_all_at(bytes, start).map_err(|error| self.space.failed(&error))
     }
 
     /// Reads rows back.
@@ -155,28 +165,12 @@ impl TemporaryFile {
         if stored.checksum.is_some_and(|written| checksum(&bytes) != written) {
             return Err(Error::Disk(format!("what was written to {} came back changed", self.space.folder.display())));
         }
-        let decoder = FileDecoder::new(Arc::new(try_schema_from_ipc_buffer(&bytes)?), MetadataVersion::V5);
-        // SAFETY: by their checksum these are the bytes that `store` made of valid arrays.
-        let batch = decode(unsafe { decoder.with_skip_validation(stored.checksum.is_some()) }, bytes.into());
-        let batch = batch.ok_or_else(|| Error::Internal("rows on disk are damaged".into()))?;
-        Ok(Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() })
-    }
-}
-
-/// The first batch of an IPC stream, which shares its bytes. Arrow's decoder of streams validates batches even where it is asked not to.
-fn decode(mut decoder: FileDecoder, mut bytes: Buffer) -> Option<RecordBatch> {
-    loop {
-        // A marker and a length are in front of each message, its body is behind it.
-        let header = 8 + u32::from_le_bytes(*bytes.get(4..)?.first_chunk()?) as usize;
-        let message = root_as_message(bytes.get(8..header)?).ok()?;
-        let block = Block::new(0, header.try_into().ok()?, message.bodyLength());
-        let end = header.checked_add(message.bodyLength().try_into().ok()?).filter(|end| *end <= bytes.len())?;
-        match message.header_type() {
-            MessageHeader::RecordBatch => return decoder.read_record_batch(&block, &bytes.slice_with_length(0, end)).ok()?,
-            MessageHeader::DictionaryBatch => decoder.read_dictionary(&block, &bytes.slice_with_length(0, end)).ok()?,
-            _ => {}
+        // SAFETY: by their checksum these are the bytes that were written.
+        let columns = unsafe { self.format.read(bytes.into(), stored.checksum.is_some()) }?;
+        if columns.iter().any(|column| column.len() != stored.rows) {
+            return Err(Error::Internal("rows on disk are damaged".into()));
         }
-        bytes = bytes.slice(end);
+        Ok(Batch { columns, rows: stored.rows })
     }
 }
 
@@ -186,29 +180,24 @@ impl Drop for TemporaryFile {
     }
 }
 
-/// A column as it is written.
-fn as_stored(column: &ArrayRef) -> Result<ArrayRef> {
-    match column.as_any_dictionary_opt().filter(|codes| codes.values().len() * ROWS_AN_ENTRY <= codes.len()) {
-        Some(codes) => Ok(codes.with_values(compact(codes.values())?)),
-        None => compact(column),
-    }
-}
-
-/// A column without a dictionary, and without what its buffers hold besides its rows.
-pub(crate) fn compact(column: &ArrayRef) -> Result<ArrayRef> {
-    Ok(match column.data_type() {
-        Arrow::Dictionary(..) => Arc::new(canonical(column, DataType::Utf8)?.as_string_view().gc()),
-        Arrow::Utf8View => Arc::new(column.as_string_view().gc()),
-        Arrow::BinaryView => Arc::new(column.as_binary_view().gc()),
-        _ => column.clone(),
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use arrow::array::{BooleanArray, Decimal64Array, DictionaryArray, NullArray, StringViewArray, UInt32Array};
+    use arrow::array::{AsArray, BooleanArray, Decimal64Array, DictionaryArray, NullArray, StringViewArray, UInt32Array};
 
     use super::*;
+
+    #[test]
+    fn pieces_that_are_written_together_come_back_one_by_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = TemporaryFile::new(&TemporarySpace::new(folder.path()));
+        let piece = |first: u32| {
+            let numbers = UInt32Array::from_iter_values(first..first + 10_001);
+            Batch { rows: numbers.len(), columns: vec![Arc::new(numbers)] }
+        };
+        let stored = file.store_each((0..20).map(|first| Ok(piece(first)))).unwrap();
+        assert!(stored.len() == 20 && file.written() > 2 * TOGETHER as u64);
+        assert!((0..).zip(&stored).all(|(first, stored)| file.read(stored).unwrap().columns == piece(first).columns));
+    }
 
     #[test]
     fn rows_come_back_and_space_has_a_limit() {

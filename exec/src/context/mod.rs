@@ -2,6 +2,7 @@
 
 pub(crate) mod disk;
 pub(crate) mod held;
+pub(crate) mod piece;
 pub(crate) mod kept;
 pub mod metrics_history;
 pub mod profile;

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayData, ArrayRef, AsArray, DictionaryArray, UInt32Array, make_array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::concat;
-use arrow::datatypes::{ArrowNativeType, DataType as Arrow, UInt32Type, UInt64Type};
+use arrow::datatypes::{ArrowNativeType, DataType as Arrow, UInt32Type};
 use stoa_functions::masks::{flags_of, passing, rows_of};
 
 use crate::batch::codes::is_coded;
 use crate::batch::columns::{SameCodes, gather, gather_batch, own_bytes};
-use crate::context::disk::{Stored, compact};
-use crate::{Batch, Error, QueryContext, Result};
+use crate::context::disk::Stored;
+use crate::context::piece::compact;
+use crate::{Batch, QueryContext, Result};
 
 /// Parts, by the lowest bits of the hash.
 pub(crate) const PARTS: usize = 64;
@@ -112,12 +113,6 @@ impl Share {
         flush(waiting)?;
         Ok(stored)
     }
-}
-
-/// The hashes of rows, which are their last column.
-pub(crate) fn last_hashes(batch: &Batch) -> Result<ScalarBuffer<u64>> {
-    let hashes = batch.columns.last().and_then(|hashes| hashes.as_primitive_opt::<UInt64Type>());
-    hashes.map(|hashes| hashes.values().clone()).ok_or_else(|| Error::Internal("rows in parts have no hashes".into()))
 }
 
 /// Where rows go so that those of each part are together: a counting sort. Columns are read in order and written at the end of each
@@ -240,11 +235,9 @@ pub(crate) fn store_by_part(
     mut stored: impl FnMut(usize, Stored),
 ) -> Result<()> {
     let rows = if scatter.places.is_sorted() { rows.clone() } else { scatter.batch(rows)? };
-    let file = ctx.file()?;
-    for (part, range) in scatter.parts.iter().enumerate().filter(|(_, range)| !range.is_empty()) {
-        ctx.cancel.check()?;
-        stored(part, file.store(&rows.slice(range.start, range.len()).columns, range.len())?);
-    }
+    let filled = || scatter.parts.iter().enumerate().filter(|(_, range)| !range.is_empty());
+    let pieces = filled().map(|(_, range)| ctx.cancel.check().map(|()| rows.slice(range.start, range.len())));
+    filled().zip(ctx.file()?.store_each(pieces)?).for_each(|((part, _), piece)| stored(part, piece));
     Ok(())
 }
 
@@ -253,6 +246,7 @@ mod tests {
     use std::cell::Cell;
 
     use arrow::array::{StringViewArray, UInt64Array};
+    use arrow::datatypes::UInt64Type;
 
     use super::*;
     use crate::{CancelToken, MemoryBudget, Settings};
@@ -262,6 +256,10 @@ mod tests {
         let strings = StringViewArray::from_iter_values(numbers.clone().map(|n| format!("the string of row {n}")));
         let hashes = UInt64Array::from_iter_values(numbers.map(|n| n * PARTS as u64));
         Batch { rows: hashes.len(), columns: vec![Arc::new(strings), Arc::new(hashes)] }
+    }
+
+    fn hashes(rows: &Batch) -> Result<ScalarBuffer<u64>> {
+        Ok(rows.columns[1].as_primitive::<UInt64Type>().values().clone())
     }
 
     #[test]
@@ -293,14 +291,14 @@ mod tests {
             }
             for piece in pieces {
                 let piece = load(piece)?;
-                let hashes = last_hashes(&piece)?;
+                let hashes = hashes(&piece)?;
                 let own = hashes.iter().zip(piece.columns[0].as_string_view()).filter(|(hash, _)| share.has(**hash));
                 found.extend(own.map(|(hash, string)| (hash / PARTS as u64, string.unwrap().to_owned())));
             }
             Ok(Some(true))
         };
         let rewrite = |share: Share, pieces: &Vec<Batch>| {
-            share.rewritten(&ctx, pieces.iter().map(load), last_hashes, |own| Ok(own.clone()))
+            share.rewritten(&ctx, pieces.iter().map(load), hashes, |own| Ok(own.clone()))
         };
         assert!(Share::default().each(&vec![rows(0..1000), rows(1000..ROWS)], &mut work, &rewrite).unwrap());
         found.sort();

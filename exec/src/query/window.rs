@@ -1,5 +1,7 @@
 //! Windows as pipelines: the input is gathered at once, and the rows are computed when they are read.
 
+use std::sync::Arc;
+
 use arrow::compute::SortOptions;
 use stoa_plan::{ColumnId, Expr, Field, Frame, Plan, Window, WindowCall, WindowFunction};
 
@@ -14,7 +16,7 @@ use crate::{Layout, LayoutColumn, Result};
 /// The pipeline over the rows of a window.
 pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, window: &Window, scope: &Scope) -> Result<Pipeline> {
     let mut pipeline = exec.open(&window.input, scope)?;
-    let compiled = compile(exec, plan, window, &mut pipeline)?;
+    let compiled = Arc::new(compile(exec, plan, window, &mut pipeline)?);
     let parts = Parts::new(exec.ctx, &compiled);
     for mut gathered in pipeline.run(exec.context(), plan.id, &parts)? {
         parts.flush(&mut gathered)?;

@@ -239,17 +239,22 @@ impl RadixPartitions {
 
     /// Writes all rows that wait to disk. No part may be taken meanwhile: it would lack the rows that are being written.
     pub(super) fn store_rows(&self, types: &[DataType]) -> Result<()> {
-        for part in &self.parts {
+        let mut filled = vec![];
+        let pieces = self.parts.iter().filter_map(|part| {
             let (rows, bytes) = {
                 let mut part = part.lock();
                 (std::mem::take(&mut part.rows), std::mem::take(&mut part.bytes))
             };
-            if !rows.is_empty() {
+            (!rows.is_empty()).then(|| {
+                filled.push(part);
                 let rows = EncodedRows::joined(&rows, types, None)?;
-                let stored = self.store(&rows.columns(), rows.rows)?;
-                part.lock().stored_rows.push(stored);
-                self.release(bytes)?;
-            }
+                self.release(bytes).map(|()| Batch { columns: rows.columns(), rows: rows.rows })
+            })
+        });
+        let stored = self.ctx.file()?.store_each(pieces)?;
+        for (part, stored) in filled.into_iter().zip(stored) {
+            self.written.fetch_add(stored.bytes as u64, Ordering::Relaxed);
+            part.lock().stored_rows.push(stored);
         }
         Ok(())
     }

@@ -1,12 +1,13 @@
 //! The string keys of groups: views of buffers that are shared with the batches where they came from.
 
-use std::collections::HashMap;
+use std::hint::select_unpredictable;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, BinaryViewArray, StringViewArray};
 use arrow::buffer::{Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::cast;
 use arrow::datatypes::DataType as Arrow;
+use hashbrown::HashMap;
 use stoa_kernels::hash::hash_bytes;
 use stoa_plan::DataType;
 
@@ -38,7 +39,7 @@ fn length(view: u128) -> usize {
 }
 
 fn is_long(view: u128) -> bool {
-    length(view) > 12 && view != NULL
+    (13..u32::MAX).contains(&(view as u32))
 }
 
 fn buffer_of(view: u128) -> usize {
@@ -146,21 +147,26 @@ impl Texts {
 
     /// Adds the strings of the rows `fresh`, each of which is a new group.
     pub(crate) fn extend(&mut self, strings: &Views<'_>, fresh: &[u32]) {
-        let mut ours = vec![FOREIGN; strings.buffers.len()];
-        self.views.reserve(fresh.len());
-        for row in fresh {
+        // The last number is for strings that are in their views: which are is a branch that no processor predicts.
+        let (mut ours, inline) = (vec![FOREIGN; strings.buffers.len() + 1], strings.buffers.len());
+        ours[inline] = 0;
+        let (mut views, mut own) = (std::mem::take(&mut self.views), 0);
+        views.extend(fresh.iter().map(|row| {
             let view = strings.at(*row as usize);
-            if !is_long(view) {
-                self.views.push(view);
-                continue;
+            let long = is_long(view);
+            let at = select_unpredictable(long, buffer_of(view), inline);
+            if ours[at] == FOREIGN {
+                ours[at] = self.keep(&strings.buffers[at]);
             }
-            let buffer = &mut ours[buffer_of(view)];
-            if *buffer == FOREIGN {
-                *buffer = self.keep(&strings.buffers[buffer_of(view)]);
-            }
-            self.own += length(view);
-            self.views.push(with_buffer(view, *buffer));
-        }
+            own += select_unpredictable(long, length(view), 0);
+            with_buffer(view, select_unpredictable(long, ours[at], buffer_of(view) as u32))
+        }));
+        (self.views, self.own) = (views, self.own + own);
+    }
+
+    /// The string of each group.
+    pub(crate) fn views(&self) -> Views<'_> {
+        Views { views: &self.views, buffers: &self.buffers, nulls: None }
     }
 
     /// Calls `differs` with each row whose string is not that of its group, until it returns false.
@@ -186,6 +192,7 @@ impl Texts {
         are_equal((strings.at(row), strings.buffers), (self.views[group as usize], &self.buffers))
     }
 
+    #[inline(never)]
     fn keep(&mut self, buffer: &Buffer) -> u32 {
         let next = self.buffers.len() as u32;
         let number = *self.numbers.entry((buffer.as_ptr() as usize, buffer.len())).or_insert(next);

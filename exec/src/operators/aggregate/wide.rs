@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::buffer::ScalarBuffer;
+use stoa_kernels::mask;
 use stoa_plan::DataType;
 
 use super::groups::Choice;
@@ -41,6 +42,8 @@ fn slot(hash: u64, group: usize) -> u64 {
 
 /// Slots that move to a larger table together.
 const MOVED: usize = 256;
+/// Groups for which a table has room that is in the cache even if it is only a quarter full: fewer rows miss their first slot then.
+const SPARSE: usize = 16 * 1024;
 /// The half of a hash that slots hold.
 const HALF: u64 = !0 << 32;
 
@@ -110,15 +113,15 @@ impl WideGroups {
         ids.extend(hashes.iter().map(|hash| candidate(slots[(hash >> shift) as usize], *hash)));
         let texts = rows.texts.iter().map(Views::of).collect::<Result<Vec<_>>>()?;
         let missing = without_group(ids);
-        if !missing.is_empty() {
-            self.reserve(missing.len())?;
-            let fresh = self.probe(hashes, missing, ids);
-            self.push(rows, &texts, &fresh, hashes);
-            if fresh.len() == ids.len() {
-                return Ok(());
-            }
-        }
-        for row in self.differing(rows, &texts, ids) {
+        self.reserve(missing.len())?;
+        let fresh = self.probe(hashes, missing, ids);
+        self.push(rows, &texts, &fresh, hashes);
+        let differing = match ids.len() - fresh.len() {
+            0 => vec![],
+            others if others < 3 * fresh.len() && !texts.is_empty() => self.differing_of(rows, &texts, &without(&fresh, ids)),
+            _ => self.differing(rows, &texts, ids),
+        };
+        for row in differing {
             ids[row] = self.find(rows, &texts, row, hashes)?;
         }
         Ok(())
@@ -178,6 +181,18 @@ impl WideGroups {
         differing
     }
 
+    /// The same of some rows, each with its group.
+    fn differing_of(&self, rows: &KeyRows, texts: &[Views<'_>], pairs: &[(u32, u32)]) -> Vec<usize> {
+        let mut equal = vec![true; pairs.len()];
+        for (known, word) in self.keys.words.iter().zip(&rows.words) {
+            equal.iter_mut().zip(pairs).for_each(|(equal, (row, id))| *equal &= known[*id as usize] == word[*row as usize]);
+        }
+        for (known, strings) in self.keys.texts.iter().zip(texts) {
+            strings.compare(&known.views(), pairs, &mut equal);
+        }
+        pairs.iter().zip(equal).filter(|(_, equal)| !equal).map(|((row, _), _)| *row as usize).collect()
+    }
+
     /// The group of one row: that with its keys, or a new one.
     fn find(&mut self, rows: &KeyRows, texts: &[Views<'_>], row: usize, hashes: &[u64]) -> Result<u32> {
         let hash = hashes[row];
@@ -206,7 +221,7 @@ impl WideGroups {
         let hashes = self.format.keeps_hashes().then_some(&mut self.hashes);
         self.keys.words.iter_mut().chain(hashes).for_each(|words| words.reserve(more));
         self.keys.texts.iter_mut().for_each(|texts| texts.reserve(more));
-        self.reserve(more)
+        self.reserve(more.max((2 * more).min(SPARSE)))
     }
 
     /// Makes room in the table for more groups.
@@ -244,6 +259,15 @@ impl WideGroups {
     pub(crate) fn keys(&self, wanted: Range<usize>) -> Result<Vec<ArrayRef>> {
         self.format.columns(&self.keys, self.len, wanted)
     }
+}
+
+/// The rows with their groups, but for those that have just made theirs: these need no comparison.
+fn without(fresh: &[u32], ids: &[u32]) -> Vec<(u32, u32)> {
+    let (mut others, mut rows) = (vec![u64::MAX; ids.len().div_ceil(64)], vec![]);
+    mask::clear_tail(&mut others, ids.len());
+    fresh.iter().for_each(|row| others[*row as usize / 64] ^= 1 << (row % 64));
+    mask::to_selection(&others, &mut rows);
+    rows.into_iter().map(|row| (row, ids[row as usize])).collect()
 }
 
 fn insert(slots: &mut [u64], shift: u32, slot: u64) {

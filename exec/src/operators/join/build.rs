@@ -1,13 +1,13 @@
 //! The build side of a hash join: its rows are collected, and then its table is made.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use arrow::datatypes::UInt32Type;
 use rayon::iter::{IntoParallelIterator, ParallelIterator};
 use stoa_functions::masks::nulls_of;
-use stoa_plan::DataType;
+use stoa_plan::{DataType, Join};
 
 use super::alternatives::Alternatives;
 use super::band::{Band, BandColumns};
@@ -63,12 +63,12 @@ impl TablePlan {
     }
 
     /// Types and bounds of the keys.
-    pub fn key_bounds(&self) -> Vec<(DataType, Bounds)> {
+    fn key_bounds(&self) -> Vec<(DataType, Bounds)> {
         self.keys.iter().map(|(at, ty)| (*ty, self.columns.columns[*at].bounds)).collect()
     }
 
     /// An empty build side on disk, for about so many rows.
-    pub fn stored_side(&self, ctx: &QueryContext, rows: f64) -> StoredSide {
+    fn stored_side(&self, ctx: &QueryContext, rows: f64) -> StoredSide {
         let width = |column: &LayoutColumn| column.field.ty.to_arrow().primitive_width().unwrap_or(STRING_BYTES);
         let bytes = rows * self.columns.columns.iter().map(width).sum::<usize>() as f64;
         let partitioning = Partitioning::new(ctx, &self.key_bounds(), rows, room(bytes as usize, rows as usize));
@@ -172,10 +172,23 @@ impl TablePlan {
 pub(crate) struct BuildSink<'a> {
     ctx: &'a QueryContext,
     plan: &'a TablePlan,
-    side: &'a StoredSide,
-    filters: &'a GrowingFilters,
-    /// Whether all rows go to disk.
-    full: AtomicBool,
+    join: &'a Join,
+    /// The estimate of the rows.
+    expected: f64,
+    /// Once it is there, all rows go to disk.
+    on_disk: OnceLock<Box<OnDisk>>,
+}
+
+/// A build side on disk, and the run-time filters of its keys.
+pub(crate) struct OnDisk {
+    pub side: StoredSide,
+    pub filters: GrowingFilters,
+}
+
+/// All rows of a build side.
+pub(crate) enum BuildRows {
+    InMemory(Vec<Batch>, Vec<Reservation>),
+    OnDisk(Box<OnDisk>),
 }
 
 /// What one worker collected.
@@ -186,25 +199,36 @@ pub(crate) struct Building {
 }
 
 impl<'a> BuildSink<'a> {
-    /// A collector for the table of a plan; rows that do not fit memory go to `side`, and their keys to `filters`.
-    pub fn new(ctx: &'a QueryContext, plan: &'a TablePlan, side: &'a StoredSide, filters: &'a GrowingFilters) -> BuildSink<'a> {
-        BuildSink { ctx, plan, side, filters, full: AtomicBool::new(false) }
+    /// A collector for the table of a plan, of about so many rows.
+    pub fn new(ctx: &'a QueryContext, plan: &'a TablePlan, join: &'a Join, expected: f64) -> BuildSink<'a> {
+        BuildSink { ctx, plan, join, expected, on_disk: OnceLock::new() }
     }
 
-    /// All rows and their memory; `None` if they are on disk.
-    pub fn finish(&self, mut locals: Vec<Building>) -> Result<Option<(Vec<Batch>, Vec<Reservation>)>> {
-        if self.full.load(Ordering::Relaxed) {
-            locals.iter_mut().try_for_each(|local| self.store(local).and_then(|()| self.side.flush(&mut local.gathered)))?;
-            return Ok(None);
+    /// What the workers have collected.
+    pub fn finish(mut self, mut locals: Vec<Building>) -> Result<BuildRows> {
+        let Some(on_disk) = self.on_disk.take() else {
+            let (batches, reservations) = in_order(locals.into_iter().map(|local| local.collected).collect());
+            return Ok(BuildRows::InMemory(batches, reservations));
+        };
+        for local in &mut locals {
+            self.store(local, &on_disk)?;
+            on_disk.side.flush(&mut local.gathered)?;
         }
-        Ok(Some(in_order(locals.into_iter().map(|local| local.collected).collect())))
+        Ok(BuildRows::OnDisk(on_disk))
+    }
+
+    fn on_disk(&self) -> &OnDisk {
+        self.on_disk.get_or_init(|| {
+            let filters = GrowingFilters::new(self.join, &self.plan.key_bounds(), self.expected, self.ctx.memory.limit() / 8);
+            Box::new(OnDisk { side: self.plan.stored_side(self.ctx, self.expected), filters })
+        })
     }
 
     /// Moves the rows of a worker to the side on disk.
-    fn store(&self, local: &mut Building) -> Result<()> {
+    fn store(&self, local: &mut Building, to: &OnDisk) -> Result<()> {
         for (_, batch) in std::mem::take(&mut local.collected.batches) {
-            self.filters.add(&self.plan.keys(&batch));
-            self.side.add(&mut local.gathered, batch)?;
+            to.filters.add(&self.plan.keys(&batch));
+            to.side.add(&mut local.gathered, batch)?;
         }
         (local.collected.bytes, local.rows) = (0, 0);
         local.collected.reservation.resize(0)
@@ -231,11 +255,10 @@ impl Sink for BuildSink<'_> {
         let held = room(collected.bytes, local.rows);
         if self.plan.keys.is_empty() {
             collected.reservation.resize(held)?;
-        } else if self.full.load(Ordering::Relaxed)
+        } else if self.on_disk.get().is_some()
             || !self.ctx.hold(&mut collected.reservation, held)? && !self.ctx.is_little(held)
         {
-            self.full.store(true, Ordering::Relaxed);
-            self.store(local)?;
+            self.store(local, self.on_disk())?;
         }
         Ok(true)
     }

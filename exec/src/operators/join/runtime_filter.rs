@@ -1,6 +1,7 @@
 //! Run-time filters: the keys of a build side, for scans that start later.
 
 use arrow::array::ArrayRef;
+use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType as Arrow;
 use parking_lot::Mutex;
 use stoa_columnstore::KeySet;
@@ -69,7 +70,7 @@ impl GrowingFilters {
                 Some((low, high)) => (Some(low as i64), (high - low) as usize / 64 + 1),
                 None => (None, 1 << (rows as usize / 64).saturating_mul(2 * BLOOM_BITS).clamp(1, most).ilog2()),
             };
-            Some((*id, *on as usize, Mutex::new(Some(GrowingKeys { first, words: vec![], size, range: None, rows: 0 }))))
+            Some((*id, *on as usize, Mutex::new(Some(GrowingKeys::new(first, size)))))
         };
         GrowingFilters(join.publishes.iter().filter(|_| drops_probe_rows(join)).filter_map(filter).collect())
     }
@@ -91,27 +92,44 @@ impl GrowingFilters {
 }
 
 impl GrowingKeys {
+    /// No keys yet, in so many words.
+    fn new(first: Option<i64>, size: usize) -> GrowingKeys {
+        GrowingKeys { first, words: vec![], size, range: None, rows: 0 }
+    }
+
     /// `None` if a key is beyond the bitmap.
     fn add(&mut self, integers: &Integers<'_>) -> Option<()> {
-        let Some((min, max)) = extremes(integers) else { return Some(()) };
+        extremes(integers).map_or(Some(()), |range| self.add_within(integers, range))
+    }
+
+    /// The same of keys whose least and greatest are known.
+    fn add_within(&mut self, integers: &Integers<'_>, (min, max): (i64, i64)) -> Option<()> {
         self.range = Some(self.range.map_or((min, max), |(low, high)| (low.min(min), high.max(max))));
-        self.rows += integers.values.len();
-        self.words.resize(self.size, 0);
-        for key in or_else(&integers.values, integers.valid.as_ref(), min).iter() {
-            let place = |first| key.wrapping_sub(first) as usize;
-            let (word, bits) =
-                self.first.map(place).map_or_else(|| KeySet::bloom_bits(*key, self.size), |at| (at / 64, 1 << (at % 64)));
-            *self.words.get_mut(word)? |= bits;
+        self.rows += integers.values.len() - integers.valid.as_ref().map_or(0, NullBuffer::null_count);
+        if self.words.is_empty() {
+            self.words = vec![0; self.size];
         }
-        Some(())
+        let (keys, words) = (or_else(&integers.values, integers.valid.as_ref(), min), &mut self.words[..]);
+        let size = words.len();
+        let mut set = |(word, bits): (usize, u64)| words.get_mut(word).map(|word| *word |= bits);
+        match self.first {
+            Some(first) => keys.iter().map(|key| key.wrapping_sub(first) as usize).try_for_each(|at| set((at / 64, 1 << (at % 64)))),
+            None => keys.iter().try_for_each(|key| set(KeySet::bloom_bits(*key, size))),
+        }
     }
 
     fn finish(self) -> KeySet {
         let Some((min, max)) = self.range else { return no_keys() };
         let Some(first) = self.first else { return KeySet { min, max, keys: self.rows, members: KeyMembers::Bloom(self.words) } };
-        let word = |key: i64| key.wrapping_sub(first) as usize / 64;
-        let (min, bits) = (first + 64 * word(min) as i64, self.words[word(min)..=word(max)].to_vec());
-        KeySet { min, max, keys: bits.iter().map(|word| word.count_ones() as usize).sum(), members: KeyMembers::Bits(bits) }
+        let keys: usize = self.words.iter().map(|word| word.count_ones() as usize).sum();
+        if keys as u64 == max.abs_diff(min) + 1 {
+            return KeySet { min, max, keys, members: KeyMembers::All };
+        }
+        let (word, mut bits) = (|key: i64| key.wrapping_sub(first) as usize / 64, self.words);
+        bits.truncate(word(max) + 1);
+        bits.drain(..word(min));
+        bits.shrink_to_fit();
+        KeySet { min: first + 64 * word(min) as i64, max, keys, members: KeyMembers::Bits(bits) }
     }
 }
 
@@ -132,35 +150,12 @@ fn column_integers(array: &ArrayRef) -> Option<Integers<'_>> {
 fn key_set(array: &ArrayRef) -> Option<KeySet> {
     let integers = column_integers(array)?;
     let Some((min, max)) = extremes(&integers) else { return Some(no_keys()) };
-    let values: &[i64] = &integers.values;
-    let present = |i: &usize| integers.valid.as_ref().is_none_or(|v| v.is_valid(*i));
-    let range = (max as u64).wrapping_sub(min as u64);
-    let mut keys = values.len() - integers.valid.as_ref().map_or(0, arrow::buffer::NullBuffer::null_count);
-    let members = if range < MOST_BITS {
-        let mut bits = vec![0u64; range as usize / 64 + 1];
-        if integers.valid.is_none() {
-            for value in values {
-                let at = value.wrapping_sub(min) as usize;
-                bits[at / 64] |= 1 << (at % 64);
-            }
-        } else {
-            for i in (0..values.len()).filter(present) {
-                let at = values[i].wrapping_sub(min) as usize;
-                bits[at / 64] |= 1 << (at % 64);
-            }
-        }
-        keys = bits.iter().map(|word| word.count_ones() as usize).sum();
-        if keys as u64 == range + 1 { KeyMembers::All } else { KeyMembers::Bits(bits) }
-    } else {
-        let words = (keys * BLOOM_BITS / 64).max(1).next_power_of_two();
-        let mut bloom = vec![0u64; words];
-        for i in (0..values.len()).filter(present) {
-            let (word, bits) = KeySet::bloom_bits(values[i], words);
-            bloom[word] |= bits;
-        }
-        KeyMembers::Bloom(bloom)
+    let mut keys = match max.abs_diff(min) {
+        range @ ..MOST_BITS => GrowingKeys::new(Some(min), range as usize / 64 + 1),
+        _ => GrowingKeys::new(None, (integers.values.len() * BLOOM_BITS / 64).next_power_of_two()),
     };
-    Some(KeySet { min, max, keys, members })
+    keys.add_within(&integers, (min, max))?;
+    Some(keys.finish())
 }
 
 #[cfg(test)]
@@ -172,7 +167,7 @@ mod tests {
     use super::*;
 
     fn grown(first: Option<i64>, batches: &[&[Option<i64>]]) -> Option<KeySet> {
-        let keys = GrowingKeys { first, words: vec![], size: 64, range: None, rows: 0 };
+        let keys = GrowingKeys::new(first, 64);
         let filters = GrowingFilters(vec![(FilterId(0), 0, Mutex::new(Some(keys)))]);
         batches.iter().for_each(|keys| filters.add(&[Arc::new(Int64Array::from(keys.to_vec()))]));
         filters.finish().next().map(|(_, keys)| keys)

@@ -40,7 +40,7 @@ const ROOM: usize = 3;
 
 /// The rows of a window, computed part by part.
 pub(crate) struct LaterWindow {
-    pub compiled: Compiled,
+    pub compiled: Arc<Compiled>,
     pub parts: Parts,
     pub node: NodeId,
 }

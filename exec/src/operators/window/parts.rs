@@ -1,28 +1,39 @@
 //! The input of a window, scattered by the hash of the PARTITION BY keys. What does not fit memory waits on disk.
+//!
+//! Where only the first rows of each partition are wanted, workers drop those that are not among the first of their own (top-N by group).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use arrow::array::{ArrayRef, UInt64Array};
+use arrow::array::{ArrayRef, AsArray, UInt64Array};
+use arrow::buffer::ScalarBuffer;
+use arrow::datatypes::UInt64Type;
 use parking_lot::Mutex;
 use stoa_plan::DataType;
 
+use super::arrange::arrange;
 use super::compiled::Compiled;
+use crate::batch::codes::is_coded;
 use crate::batch::columns::{concat_typed, distinct_bytes, gather_batch};
 use crate::context::held::Held;
+use crate::context::piece::compact;
 use crate::operators::aggregate::{FEW, KeyFormat};
-use crate::operators::radix::{PARTS, Scatter, Share, last_hashes};
+use crate::operators::radix::{PARTS, Scatter, Share};
 use crate::operators::sink::Sink;
 use crate::{Batch, Error, QueryContext, Reservation, Result};
 
 /// Rows that one worker gathers before it scatters them.
 const SCATTERED: usize = 256 * 1024;
+/// Rows among which a worker looks for the first ones: few, since that is in vain where partitions are small.
+const THINNED: usize = 32 * 1024;
 
 /// The parts.
 pub(crate) struct Parts {
     ctx: QueryContext,
-    /// Positions of the PARTITION BY keys; without any there is one part.
-    keys: Vec<usize>,
+    /// Without PARTITION BY keys there is one part.
+    compiled: Arc<Compiled>,
+    /// Whether only first rows are wanted, and most rows have been none so far.
+    thins: AtomicBool,
     format: KeyFormat,
     types: Vec<DataType>,
     parts: Vec<Mutex<Vec<Held>>>,
@@ -52,7 +63,11 @@ impl Sink for Parts {
             gathered.rows += batch.rows;
             gathered.bytes += distinct_bytes(&batch);
             gathered.batches.push(batch);
-            if gathered.rows >= SCATTERED || gathered.bytes >= self.ctx.piece() {
+            let thins = self.thins.load(Ordering::Relaxed);
+            if gathered.rows >= if thins { THINNED } else { SCATTERED } || gathered.bytes >= self.ctx.piece() {
+                if thins && self.thin(gathered)? {
+                    return Ok(true);
+                }
                 self.flush(gathered)?;
             }
         }
@@ -61,7 +76,7 @@ impl Sink for Parts {
 }
 
 impl Parts {
-    pub fn new(ctx: &QueryContext, compiled: &Compiled) -> Parts {
+    pub fn new(ctx: &QueryContext, compiled: &Arc<Compiled>) -> Parts {
         let columns = &compiled.layout.columns;
         let keys: Vec<_> = compiled.partition_by.iter().map(|at| (columns[*at].field.ty, columns[*at].bounds)).collect();
         let count = if keys.is_empty() { 1 } else { PARTS };
@@ -69,7 +84,8 @@ impl Parts {
         types.extend((!keys.is_empty()).then_some(DataType::UInt64));
         Parts {
             ctx: ctx.clone(),
-            keys: compiled.partition_by.clone(),
+            compiled: compiled.clone(),
+            thins: AtomicBool::new(compiled.first.is_some() && !ctx.settings.no_fast_paths),
             format: KeyFormat::new(&keys, ctx.settings.hash_zero),
             types,
             parts: (0..count).map(|_| Mutex::default()).collect(),
@@ -94,6 +110,24 @@ impl Parts {
         self.written.load(Ordering::Relaxed)
     }
 
+    /// Keeps the first rows of each partition among those that a worker has gathered: a row has no higher rank among some rows than among
+    /// all. Whether they are so few that they stay with the worker, to be compared with the next ones.
+    fn thin(&self, gathered: &mut Gathered) -> Result<bool> {
+        let all = concat_typed(&gathered.batches, &self.types[..self.compiled.layout.columns.len()])?;
+        let (Some(first), _) = arrange(&self.compiled, &all, &self.ctx.cancel)? else { return Ok(false) };
+        if first.len() * 2 > all.rows {
+            self.thins.store(false, Ordering::Relaxed);
+            return Ok(false);
+        }
+        let first = gather_batch(&all, &first)?;
+        // Strings would keep the buffers of the rows that are dropped.
+        let column = |column: &ArrayRef| if is_coded(column) { Ok(column.clone()) } else { compact(column) };
+        let first = Batch { columns: first.columns.iter().map(column).collect::<Result<_>>()?, rows: first.rows };
+        let stay = first.rows * 4 <= all.rows;
+        *gathered = Gathered { rows: first.rows, bytes: distinct_bytes(&first), batches: vec![first] };
+        Ok(stay)
+    }
+
     /// Scatters what a worker has gathered.
     pub fn flush(&self, gathered: &mut Gathered) -> Result<()> {
         let Gathered { batches, rows, bytes } = std::mem::take(gathered);
@@ -108,12 +142,12 @@ impl Parts {
         if !fits {
             self.store_all()?;
         }
-        if self.keys.is_empty() {
+        if self.compiled.partition_by.is_empty() {
             return batches.into_iter().try_for_each(|batch| self.add(0, batch, fits));
         }
         let mut all = concat_typed(&batches, &self.types[..self.types.len() - 1])?;
         drop(batches);
-        let keys: Vec<ArrayRef> = self.keys.iter().map(|at| all.columns[*at].clone()).collect();
+        let keys: Vec<ArrayRef> = self.compiled.partition_by.iter().map(|at| all.columns[*at].clone()).collect();
         let hashes = self.format.hashes(&self.format.encode(&keys, rows)?, rows)?;
         let scatter = Scatter::new(&hashes);
         all.columns.push(Arc::new(UInt64Array::from(hashes)));
@@ -162,8 +196,8 @@ impl Parts {
         }
         let on_disk = held.iter().any(Held::is_on_disk);
         let mut work = |share, held: &Vec<Held>| {
-            let Some(mut rows) = self.share(held, share, on_disk && !self.keys.is_empty())? else { return Ok(None) };
-            rows.columns.truncate(self.types.len() - usize::from(!self.keys.is_empty()));
+            let Some(mut rows) = self.share(held, share, on_disk && !self.compiled.partition_by.is_empty())? else { return Ok(None) };
+            rows.columns.truncate(self.types.len() - usize::from(!self.compiled.partition_by.is_empty()));
             Ok(Some(rows.rows == 0 || each(rows)?))
         };
         let rewrite = |share: Share, held: &Vec<Held>| {
@@ -204,4 +238,10 @@ impl Parts {
         let workers = rayon::current_num_threads().max(1);
         bytes.saturating_mul(super::ROOM + 1) > self.ctx.memory.limit() / 2 / workers
     }
+}
+
+/// The hashes of rows, which are their last column.
+fn last_hashes(batch: &Batch) -> Result<ScalarBuffer<u64>> {
+    let hashes = batch.columns.last().and_then(|hashes| hashes.as_primitive_opt::<UInt64Type>());
+    hashes.map(|hashes| hashes.values().clone()).ok_or_else(|| Error::Internal("rows in parts have no hashes".into()))
 }

@@ -9,10 +9,10 @@ use super::band::Bands;
 use super::{Built, alternatives, side_key, swap};
 use crate::context::profile::LocalCounts;
 use crate::operators::join::band::BandColumns;
-use crate::operators::join::build::{BuildSink, TablePlan};
+use crate::operators::join::build::{BuildRows, BuildSink, TablePlan};
 use crate::operators::join::extremes::Comparison;
 use crate::operators::join::parted::StoredBuild;
-use crate::operators::join::runtime_filter::{GrowingFilters, runtime_filters};
+use crate::operators::join::runtime_filter::runtime_filters;
 use crate::operators::join::{Fate, Shape};
 use crate::operators::project::Output;
 use crate::pipeline::{Operator, Pipeline, Stage};
@@ -30,14 +30,16 @@ pub(super) struct Choice {
 pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choice, scope: &Scope) -> Result<(Built, Layout)> {
     let (pipeline, table_plan) = input(exec, plan, join, choice.side, scope)?;
     let mut layout = table_plan.layout();
-    let expected = join.side(choice.side).rows;
-    let side = table_plan.stored_side(exec.ctx, expected);
-    let filters = GrowingFilters::new(join, &table_plan.key_bounds(), expected, exec.ctx.memory.limit() / 8);
-    let sink = BuildSink::new(exec.ctx, &table_plan, &side, &filters);
-    let Some((batches, reservations)) = sink.finish(pipeline.run(exec.context(), plan.id, &sink)?)? else {
-        exec.recorder.note(plan.id, "build side on disk".into());
-        filters.finish().filter(|_| choice.side == join.build).for_each(|(id, keys)| exec.publish(scope, id, Arc::new(keys)));
-        return Ok((Built::Stored(Arc::new(StoredBuild { side, plan: table_plan })), layout));
+    let sink = BuildSink::new(exec.ctx, &table_plan, join, join.side(choice.side).rows);
+    let locals = pipeline.run(exec.context(), plan.id, &sink)?;
+    let (batches, reservations) = match sink.finish(locals)? {
+        BuildRows::InMemory(batches, reservations) => (batches, reservations),
+        BuildRows::OnDisk(rows) => {
+            exec.recorder.note(plan.id, "build side on disk".into());
+            let filters = rows.filters.finish().filter(|_| choice.side == join.build);
+            filters.for_each(|(id, keys)| exec.publish(scope, id, Arc::new(keys)));
+            return Ok((Built::Stored(Arc::new(StoredBuild { side: rows.side, plan: table_plan })), layout));
+        }
     };
     let started = Instant::now();
     let rows = batches.iter().map(|batch| batch.rows).sum();
