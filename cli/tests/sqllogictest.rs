@@ -1,5 +1,5 @@
 //! Runs every file of `tests/slt/` on every shape of the engine: as shipped, and under hostile settings that make each collision,
-//! boundary and merge path run. Each file on each shape is a test of its own.
+//! boundary and merge path run. Each file on each shape is a test of its own. The files of `tests/slt/large/` run on some shapes.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -138,6 +138,9 @@ const SHAPES: &[Shape] = &[
     },
 ];
 
+/// The shapes that read large tables quickly: with equal hashes or vectors of two rows each file would take minutes.
+const FOR_LARGE: [&str; 3] = ["plain", "four_leaves", "shuffled"];
+
 /// One engine, or cluster, on a folder of its own.
 struct Connection {
     place: Place,
@@ -244,9 +247,9 @@ fn run_file(path: &Path, setup: &Setup, leaves: usize) -> Result<(), Failed> {
     runner.run_file(path).map_err(|e| Failed::from(e.to_string()))
 }
 
-fn files() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/slt");
-    let mut files: Vec<PathBuf> = std::fs::read_dir(folder).expect("tests/slt").filter_map(|e| Some(e.ok()?.path())).collect();
+fn files(folder: &str) -> Vec<PathBuf> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
+    let mut files: Vec<PathBuf> = std::fs::read_dir(folder).expect("the folder").filter_map(|e| Some(e.ok()?.path())).collect();
     files.retain(|f| f.extension().is_some_and(|e| e == "slt"));
     files.sort();
     files
@@ -263,7 +266,8 @@ fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     let mut trials = Vec::new();
     for shape in SHAPES {
-        for file in files() {
+        let large = FOR_LARGE.contains(&shape.name).then(|| files("tests/slt/large"));
+        for file in files("tests/slt").into_iter().chain(large.unwrap_or_default()) {
             let name = format!("{}::{}", shape.name, file.file_stem().unwrap_or_default().to_string_lossy());
             trials.push(Trial::test(name, move || run_file(&file, &(shape.setup)(), shape.leaves)));
         }

@@ -186,7 +186,13 @@ impl Lookup<'_> {
     }
 
     /// Reads the rows of some blocks that pass the filters.
-    fn blocks(&mut self, segment: &Segment, filters: &Filters<'_>, open: &[usize], is_live: &dyn Fn(u32) -> bool) -> Result<Next> {
+    fn blocks(
+        &mut self,
+        segment: &Segment,
+        filters: &Filters<'_>,
+        open: &[usize],
+        is_live: &dyn Fn(u32) -> bool,
+    ) -> Result<Next> {
         self.blocks += open.len();
         // Fewer rows than a block has may be in the first ones.
         if self.blocks > MOST_BLOCKS && self.wanted.rows > BLOCK_ROWS {

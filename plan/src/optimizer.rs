@@ -9,6 +9,7 @@ mod eager;
 pub(crate) mod eager_keys;
 mod estimate;
 mod first_rows;
+mod late_keys;
 mod members;
 mod null_safe;
 mod order;
@@ -61,6 +62,8 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     let mut estimator = Estimator::new(statistics, net.leaves);
     eager::run(&mut query, &estimator);
     after("eager aggregation", &mut query)?;
+    late_keys::run(&mut query, &estimator);
+    after("late keys", &mut query)?;
     pivot::run(&mut query, &estimator);
     after("conditional sums", &mut query)?;
     distinct::run(&mut query, &estimator, net);

@@ -86,6 +86,14 @@ fn rows_on_their_way_out_fit_beside_groups() {
 }
 
 #[test]
+fn the_first_rows_of_partitions_larger_than_memory_are_found() {
+    let rows_of =
+        "SELECT i % 2 AS p, i * 7919 % 1000003 AS k, 'a string that no view holds ' || i AS s FROM range(600000) AS r(i)";
+    let first = format!("SELECT s FROM ({rows_of}) AS t QUALIFY rank() OVER (PARTITION BY p ORDER BY k) <= 100");
+    assert_eq!(streamed_rows(8 << 20, &first), 200);
+}
+
+#[test]
 fn a_million_strings_are_grouped_sorted_and_joined_in_64_mib() {
     let folder = tempfile::tempdir().unwrap();
     let large = engine(folder.path(), 4 << 30);

@@ -67,6 +67,19 @@ fn rows_in_the_order_of_their_keys_are_grouped_without_a_table() {
 }
 
 #[test]
+fn keys_of_columns_with_few_values_are_computed_once_for_each_combination() {
+    let place = Place::new();
+    place.csv("CREATE TABLE t AS SELECT i, 'a' || i % 3 AS a, 'b' || i % 5 AS b FROM range(60000) s (i)");
+    let steps = |query: &str| {
+        let plan = place.csv(&format!("EXPLAIN {query}"));
+        plan.matches("Aggregate").count() - plan.matches("Aggregate (final)").count()
+    };
+    assert_eq!(steps("SELECT a || b, count(*) FROM t GROUP BY 1"), 2);
+    assert_eq!(steps("SELECT a || i, count(*) FROM t GROUP BY 1"), 1, "the combinations are as many as the rows");
+    assert_eq!(steps("SELECT DISTINCT a || b FROM t LIMIT 3"), 1, "the first rows have enough keys");
+}
+
+#[test]
 fn joins_by_a_distance_look_at_a_range_of_rows() {
     let place = Place::new();
     let columns = "i, i * 0.5e0 AS f, DATE '2000-01-01' + CAST(i AS INT) AS d, TIMESTAMP '2000-01-01' + i * INTERVAL '1 minute' AS at, \

@@ -36,7 +36,13 @@ impl Session {
     }
 
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
-    pub(super) fn found(&self, store: &Arc<dyn Store>, shape: &Shape, literals: &[Literal], patient: bool) -> Option<FoundResult> {
+    pub(super) fn found(
+        &self,
+        store: &Arc<dyn Store>,
+        shape: &Shape,
+        literals: &[Literal],
+        patient: bool,
+    ) -> Option<FoundResult> {
         // A cluster has to be waited for. A transaction sees more than what is committed.
         if !patient && store.cluster().is_some() || self.open.try_lock()?.is_some() {
             return None;

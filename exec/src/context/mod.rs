@@ -2,9 +2,9 @@
 
 pub(crate) mod disk;
 pub(crate) mod held;
-pub(crate) mod piece;
 pub(crate) mod kept;
 pub mod metrics_history;
+pub(crate) mod piece;
 pub mod profile;
 
 use std::ops::Range;

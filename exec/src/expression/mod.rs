@@ -27,7 +27,6 @@ mod tests;
 mod text;
 mod value;
 
-
 use arrow::array::{ArrayRef, BooleanArray, new_empty_array};
 use stoa_plan::{DataType, Expr, Literal, ParameterId};
 

@@ -297,9 +297,8 @@ mod tests {
             }
             Ok(Some(true))
         };
-        let rewrite = |share: Share, pieces: &Vec<Batch>| {
-            share.rewritten(&ctx, pieces.iter().map(load), hashes, |own| Ok(own.clone()))
-        };
+        let rewrite =
+            |share: Share, pieces: &Vec<Batch>| share.rewritten(&ctx, pieces.iter().map(load), hashes, |own| Ok(own.clone()));
         assert!(Share::default().each(&vec![rows(0..1000), rows(1000..ROWS)], &mut work, &rewrite).unwrap());
         found.sort();
         assert_eq!(found, (0..ROWS).map(|n| (n, format!("the string of row {n}"))).collect::<Vec<_>>());

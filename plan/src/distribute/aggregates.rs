@@ -9,8 +9,11 @@ pub(super) const MANY_GROUPS: f64 = 400_000.0;
 const MANY_READ_GROUPS: f64 = 20_000.0;
 /// Groups by rows, if there are that many, from which on rows are sent rather than the states of groups that each leaf makes of its own.
 const MOSTLY_NEW: f64 = 0.3;
-/// The same of rows whose values the states of groups keep, all or those that differ, if there are enough groups to have all leaves make some.
+/// The same of the groups of all leaves, where these are states: each is written and read by itself, rows are sent column by column.
+const MOSTLY_STATES: f64 = 0.1;
+/// Rows from which on states that keep their values are too large to be sent: these are written and read value by value.
 pub(super) const MANY_VALUES: f64 = 50_000.0;
+/// Groups that are enough to have all leaves merge some states.
 pub(super) const ENOUGH_GROUPS: f64 = 100.0;
 
 /// What reads the groups.
@@ -66,10 +69,17 @@ pub(super) fn place_aggregate(
     let any = |of: fn(&AggregateCall) -> bool| calls.iter().any(|(_, call)| of(call));
     let many_values = input.rows > MANY_VALUES && groups > ENOUGH_GROUPS;
     let mostly_new = few_meet(groups, input.rows) || net.always_shuffle && groups > MOSTLY_NEW * input.rows;
-    let as_rows = mostly_new && !are_attributes(&keys, &input);
-    if net.leaves > 1 && (as_rows || many_values && any(keeps_rows)) && routed && !awaits_filters(&input) {
+    let many_states = groups > MANY_READ_GROUPS.max(MOSTLY_STATES * input.rows / net.leaves as f64) && any(has_state);
+    let as_rows = (mostly_new || many_states && !reduces_strings(&keys, &calls)) && !are_attributes(&keys, &input);
+    let kept = net.leaves > 1 && input.rows > MANY_VALUES && any(keeps_rows) && (many_values || !reduces_strings(&keys, &calls));
+    if (net.leaves > 1 && as_rows || kept) && routed && !awaits_filters(&input) {
         let by = by.iter().map(|(_, key)| key.clone()).collect();
         return (build(exchange(input, ExchangeKind::Shuffle(by)), Phase::Single), spread);
+    }
+    // The states of each set would have the distinct arguments again, which the aggregation below has made as few as they can be.
+    let repeats = !grouping_sets.is_empty() && any(|call| call.distinct) && matches!(input.node, Node::Aggregate(_));
+    if kept && !routed || net.leaves > 1 && repeats {
+        return (build(exchange(input, ExchangeKind::Gather), Phase::Single), Place::Merged);
     }
     let partial = build(input, Phase::Partial);
     let many = net.leaves > 1 && (many_groups || many_values && any(|call| call.distinct || keeps_rows(call)));
@@ -98,6 +108,22 @@ fn are_attributes(keys: &[(Field, Expr)], input: &Plan) -> bool {
     }
     keys.iter().all(|(_, key)| key.columns().iter().all(|id| attributes.contains(id)))
         && keys.iter().any(|(field, _)| field.ty == DataType::Utf8)
+}
+
+/// Whether strings are read by expressions, whose values may be far shorter than the rows.
+fn reduces_strings(keys: &[(Field, Expr)], calls: &[(Field, AggregateCall)]) -> bool {
+    let all = keys.iter().map(|(_, key)| key).chain(calls.iter().flat_map(|(_, call)| call.expressions()));
+    let mut found = false;
+    for computed in all.filter(|expr| expr.as_column().is_none()) {
+        computed.walk(&mut |part| found |= matches!(part, Expr::Column(_, DataType::Utf8 | DataType::Binary)));
+    }
+    found
+}
+
+/// Whether leaves can only send states of a call, and no plain values of parts: see [`super::sums`].
+fn has_state(call: &AggregateCall) -> bool {
+    use AggregateFunction::{Avg, BitAnd, BitOr, BitXor, BoolAnd, BoolOr, Count, Max, Min, Sum};
+    call.distinct || !matches!(call.function, Count | Sum | Avg | Min | Max | BoolAnd | BoolOr | BitAnd | BitOr | BitXor)
 }
 
 /// Whether the state of a group has the values of all its rows.

@@ -101,10 +101,33 @@ fn what_is_much_to_merge_is_merged_on_the_leaves() {
     // States that keep values are as large as these are many.
     for call in [(Count, true), (Median, false)] {
         assert_eq!(of(rows, few * 2.0, call), ["gather", "shuffle"]);
-        assert_eq!(of(rows, few, call), ["gather"], "few groups are few leaves' work");
         assert_eq!(of(rows / 2.0, few * 2.0, call), ["gather"]);
         assert_eq!(exchanges(grouped(scan(rows), few * 2.0, 1, call), 1), ["gather"], "one leaf merges nothing");
     }
+    assert_eq!(of(rows, few, (Count, true)), ["gather"], "few groups are few leaves' work");
+}
+
+#[test]
+fn rows_are_sent_in_place_of_states_that_would_keep_them() {
+    let net = Net { leaves: 3, always_shuffle: false };
+    let below = |rows, change: fn(&mut Aggregate)| {
+        let mut plan = grouped(scan(rows), 7.0, 1, (AggregateFunction::Median, false));
+        let Node::Aggregate(aggregate) = &mut plan.node else { panic!("an aggregation") };
+        change(aggregate);
+        let Node::Aggregate(placed) = place(plan, net).0.node else { panic!("an aggregation") };
+        let Node::Exchange { kind, .. } = placed.input.node else { panic!("an exchange") };
+        (placed.phase, kind)
+    };
+    let of_strings = |aggregate: &mut Aggregate| {
+        aggregate.calls[0].1.args[0] = Expr::Column(ColumnId(1), DataType::Utf8).cast(DataType::Int64);
+    };
+    assert_eq!(below(1e6, |_| {}), (Phase::Single, ExchangeKind::Shuffle(vec![column(1)])));
+    assert_eq!(below(1e6, |aggregate| aggregate.keys.clear()), (Phase::Single, ExchangeKind::Gather));
+    let deviations = |groups| place(grouped(scan(1e6), groups, 1, (AggregateFunction::StddevPop, false)), net).0.node;
+    assert!(matches!(deviations(5e4), Node::Aggregate(last) if last.phase == Phase::Single));
+    assert!(matches!(deviations(5e3), Node::Aggregate(last) if last.phase == Phase::Final));
+    assert_eq!(below(1e3, |_| {}), (Phase::Final, ExchangeKind::Gather));
+    assert_eq!(below(1e6, of_strings), (Phase::Final, ExchangeKind::Gather), "the rows have strings, the states numbers");
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use hashbrown::HashMap;
 
 use super::predicates::{is_volatile, substitute};
-use super::two_steps::column;
-use crate::{Aggregate, ColumnId, DataType, Expr, Field, Node, Phase, Plan, Query};
+use super::two_steps::{column, is_exact};
+use crate::{Aggregate, ColumnId, Expr, Field, Node, Phase, Plan, Query};
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query) {
@@ -24,8 +24,6 @@ fn without_dependent(aggregate: &mut Aggregate) -> Option<Vec<(Field, Expr)>> {
     if aggregate.phase != Phase::Single || !aggregate.grouping_sets.is_empty() || aggregate.keys.len() < 2 {
         return None;
     }
-    // Values of these types can be one group and still differ: 0 and -0, a day and 24 hours.
-    let is_exact = |ty| !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval);
     let bare = aggregate.keys.iter().filter(|(field, _)| is_exact(field.ty));
     let bare: HashMap<ColumnId, Expr> = bare.filter_map(|(field, key)| Some((key.as_column()?, column(field)))).collect();
     let mut computed: HashMap<ColumnId, Expr> = HashMap::new();

@@ -4,6 +4,8 @@
 //! Each leaf merges its share of the first groups then, where otherwise one node would merge the distinct arguments of all. One process
 //! needs no plan for that: the operator groups distinct arguments like this by itself.
 //!
+//! Of grouping sets the first aggregation makes the finest, and the second counts its distinct arguments for each set.
+//!
 //! Beside other aggregates the first groups would carry the parts of these through the network: see [`super::apart`].
 
 use super::apart;
@@ -12,7 +14,7 @@ use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, call, column};
 use crate::distribute::Net;
 use crate::distribute::aggregates::few_meet;
-use crate::{Aggregate, ColumnId, DataType, Expr, Node, Phase, Query};
+use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, Expr, Node, Phase, Query};
 
 /// Distinct arguments of all groups from which on leaves share them.
 const MANY: f64 = 50_000.0;
@@ -27,15 +29,14 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
     let mut next = query.next_column();
     for plan in query.plans_mut() {
         plan.walk_mut(&mut |node| {
-            if let Node::Aggregate(aggregate) = &mut node.node
-                && let Some(arguments) = arguments(aggregate)
+            let Node::Aggregate(aggregate) = &mut node.node else { return };
+            aggregate.calls.iter_mut().for_each(|(_, call)| filter_argument(call));
+            if let Some(arguments) = arguments(aggregate)
                 && (net.always_shuffle || arguments.iter().any(|argument| is_worthwhile(aggregate, argument, estimator)))
             {
-                if apart::is_worthwhile(aggregate, &arguments, estimator) {
+                if aggregate.grouping_sets.is_empty() && apart::is_worthwhile(aggregate, &arguments, estimator) {
                     *node = apart::plan(aggregate, &arguments, &mut next);
-                } else if let [argument] = &arguments[..]
-                    && let Some(steps) = split(aggregate, argument, &mut next)
-                {
+                } else if let Some(steps) = split(aggregate, &arguments, &mut next) {
                     *node = steps.plan(aggregate.input.take());
                 }
             }
@@ -43,9 +44,20 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
     }
 }
 
+/// Makes the FILTER of a distinct call that skips NULLs a condition of its argument.
+fn filter_argument(call: &mut AggregateCall) {
+    if let ([argument], true, F::Count | F::Sum | F::Avg) = (&mut call.args[..], call.distinct, call.function)
+        && let Some(filter) = call.filter.take()
+    {
+        *argument = Expr::Case { branches: vec![(filter, argument.clone())], otherwise: None, ty: argument.data_type() };
+    }
+}
+
 /// The arguments of the distinct calls, each once, if they can be keys.
 fn arguments(aggregate: &Aggregate) -> Option<Vec<Expr>> {
-    if aggregate.phase != Phase::Single || !aggregate.grouping_sets.is_empty() {
+    // Grouping sets over groups may be the second of two aggregations already.
+    let is_second = !aggregate.grouping_sets.is_empty() && matches!(aggregate.input.node, Node::Aggregate(_));
+    if aggregate.phase != Phase::Single || is_second {
         return None;
     }
     let mut arguments = vec![];
@@ -64,23 +76,31 @@ fn arguments(aggregate: &Aggregate) -> Option<Vec<Expr>> {
 fn is_worthwhile(aggregate: &Aggregate, argument: &Expr, estimator: &Estimator<'_>) -> bool {
     let input = estimator.plan(&aggregate.input);
     // The rows themselves are shuffled by the keys then.
-    if !aggregate.keys.is_empty() && few_meet(input.groups(&aggregate.keys), input.rows) {
+    if !aggregate.keys.is_empty() && aggregate.grouping_sets.is_empty() && few_meet(input.groups(&aggregate.keys), input.rows) {
         return false;
     }
     let keys = aggregate.keys.iter().map(|(_, key)| key).chain([argument]);
     keys.map(|key| input.distinct(key)).product::<f64>().min(input.rows) > MANY
 }
 
-/// The two aggregations, where all calls can be split.
-fn split<'a>(aggregate: &Aggregate, argument: &Expr, next: &'a mut ColumnId) -> Option<TwoSteps<'a>> {
+/// The two aggregations, where all calls can be split. Without grouping sets the second needs no DISTINCT, if there is one argument.
+fn split<'a>(aggregate: &Aggregate, arguments: &[Expr], next: &'a mut ColumnId) -> Option<TwoSteps<'a>> {
+    let has_sets = !aggregate.grouping_sets.is_empty();
+    if arguments.len() > 1 && !has_sets {
+        return None;
+    }
     let mut steps = TwoSteps::new(aggregate, next);
-    let distinct = steps.key("distinct", argument);
+    let keys: Vec<Expr> = arguments.iter().map(|argument| column(&steps.key("distinct", argument))).collect();
     for (field, of) in &aggregate.calls {
         if of.filter.is_some() || !of.order_by.is_empty() {
             return None;
         }
-        let value =
-            if of.distinct { steps.then(call(of.function, vec![column(&distinct)], of.ty)) } else { steps.in_parts(of)? };
+        let value = if of.distinct {
+            let key = &keys[arguments.iter().position(|argument| of.args.first() == Some(argument))?];
+            steps.then(AggregateCall { distinct: has_sets, ..call(of.function, vec![key.clone()], of.ty) })
+        } else {
+            steps.in_parts(of)?
+        };
         steps.output(field, value);
     }
     Some(steps)

@@ -2,6 +2,7 @@
 
 use hashbrown::HashMap;
 
+use super::eager_keys::can_fail;
 use super::predicates::substitute;
 use crate::functions::{ConditionFunction, Function};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase};
@@ -25,11 +26,29 @@ pub(super) struct TwoSteps<'a> {
     first: Vec<(Field, AggregateCall)>,
     second_keys: Vec<(Field, Expr)>,
     second: Vec<(Field, AggregateCall)>,
+    /// Those of the second aggregation, and its grouping id.
+    sets: (Vec<Vec<u32>>, Option<Field>),
     outputs: Vec<(Field, Expr)>,
 }
 
 pub(crate) fn column(field: &Field) -> Expr {
     Expr::Column(field.id, field.ty)
+}
+
+/// The columns that an expression reads, each once.
+pub(super) fn typed_columns(expr: &Expr) -> Vec<Expr> {
+    let mut columns = vec![];
+    expr.walk(&mut |part| {
+        if part.as_column().is_some() && !columns.contains(part) {
+            columns.push(part.clone());
+        }
+    });
+    columns
+}
+
+/// Whether the values of a type that are one group are the same: 0 and -0 are not, nor a day and 24 hours.
+pub(super) fn is_exact(ty: DataType) -> bool {
+    !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval)
 }
 
 pub(crate) fn call(function: F, args: Vec<Expr>, ty: DataType) -> AggregateCall {
@@ -93,6 +112,11 @@ fn branches<'a>(value: &'a Expr, found: &mut Vec<&'a Expr>) {
 impl<'a> TwoSteps<'a> {
     /// Two aggregations by the keys of one, without its calls.
     pub fn new(aggregate: &Aggregate, next: &'a mut ColumnId) -> TwoSteps<'a> {
+        TwoSteps::with_late_keys(aggregate, |_| false, next)
+    }
+
+    /// The same; the first one groups by the columns of the keys that are late, and the second computes these.
+    pub fn with_late_keys(aggregate: &Aggregate, is_late: fn(&Expr) -> bool, next: &'a mut ColumnId) -> TwoSteps<'a> {
         let mut steps = TwoSteps {
             next,
             shared: HashMap::new(),
@@ -100,18 +124,34 @@ impl<'a> TwoSteps<'a> {
             first: vec![],
             second_keys: vec![],
             second: vec![],
+            sets: (aggregate.grouping_sets.clone(), aggregate.grouping_id.clone()),
             outputs: vec![],
         };
         for (field, key) in &aggregate.keys {
-            let own = steps.key(&field.name, key);
-            steps.second_keys.push((field.clone(), column(&own)));
+            let mut second = key.clone();
+            if is_late(key) {
+                typed_columns(key).iter().for_each(|read| drop(steps.key(&field.name, read)));
+                substitute(&mut second, &steps.shared);
+            } else {
+                second = column(&steps.key(&field.name, key));
+            }
+            steps.second_keys.push((field.clone(), second));
             steps.output(field, column(field));
         }
+        aggregate.grouping_id.iter().for_each(|field| steps.output(field, column(field)));
         steps
     }
 
-    /// A key of the first aggregation.
+    /// The keys of the first aggregation.
+    pub fn first_keys(&self) -> impl Iterator<Item = &Expr> {
+        self.first_keys.iter().map(|(_, key)| key)
+    }
+
+    /// A key of the first aggregation; a column is one only once.
     pub fn key(&mut self, name: &str, key: &Expr) -> Field {
+        if let Some((known, _)) = self.first_keys.iter().find(|(_, known)| known == key && key.as_column().is_some()) {
+            return known.clone();
+        }
         let field = self.new_field(name, key.data_type());
         self.shared.extend(key.as_column().map(|id| (id, column(&field))));
         self.first_keys.push((field.clone(), key.clone()));
@@ -148,10 +188,12 @@ impl<'a> TwoSteps<'a> {
         })
     }
 
-    /// Whether a value is chosen by conditions that are the same for all rows of a group.
-    pub fn is_chosen(&self, value: &Expr) -> bool {
+    /// Whether a value is chosen by conditions that are the same for all rows of a group, among values that any row has.
+    fn is_chosen(&self, value: &Expr) -> bool {
+        let Expr::Case { branches: cases, otherwise, .. } = value else { return false };
+        let mut values = cases.iter().map(|(_, value)| value).chain(otherwise.as_deref());
         let is_shared = |(condition, _): &(Expr, Expr)| condition.columns().iter().all(|id| self.shared.contains_key(id));
-        matches!(value, Expr::Case { branches, .. } if branches.iter().all(is_shared))
+        cases.iter().all(is_shared) && !values.any(can_fail)
     }
 
     /// What `part` makes of a value; of each branch, where all rows of a group have the same one.
@@ -226,13 +268,12 @@ impl<'a> TwoSteps<'a> {
 
     /// The two aggregations over an input, and the columns of the former one.
     pub fn plan(self, input: Plan) -> Plan {
-        let aggregate = |input, keys, calls| {
-            let (grouping_sets, grouping_id) = (vec![], None);
+        let aggregate = |input, keys, calls, (grouping_sets, grouping_id)| {
             let aggregate = Aggregate { input, keys, grouping_sets, grouping_id, calls, phase: Phase::Single };
             Plan::new(Node::Aggregate(Box::new(aggregate)))
         };
-        let first = aggregate(input, self.first_keys, self.first);
-        let second = aggregate(first, self.second_keys, self.second);
+        let first = aggregate(input, self.first_keys, self.first, (vec![], None));
+        let second = aggregate(first, self.second_keys, self.second, self.sets);
         Plan::new(Node::Project { input: Box::new(second), exprs: self.outputs })
     }
 }

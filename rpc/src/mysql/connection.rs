@@ -36,8 +36,7 @@ pub(super) async fn serve(port: Arc<Port>, stream: TcpStream, slot: Slot, count:
     let number = port.service.number(count);
     let Ok(Some(entered)) = tokio::time::timeout(ENTRY, log_in(&port, stream, from, number)).await else { return };
     let Entered { stream, login, session, next } = entered;
-    let connection =
-        Connection { port, stream, incoming: Incoming::new(COMMAND_BYTES), session: Arc::new(Mutex::new(session)) };
+    let connection = Connection { port, stream, incoming: Incoming::new(COMMAND_BYTES), session: Arc::new(Mutex::new(session)) };
     let admitted = slot.admit().await.map_err(|failure| MySqlError::new(ErrorCode::TooManyConnections, failure.message));
     // The client sees how its connection ends.
     let _ = connection.run(login, admitted, next, (from, number)).await;

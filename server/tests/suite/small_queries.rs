@@ -133,6 +133,36 @@ fn keys_in_no_order_are_found_by_an_index() {
 }
 
 #[test]
+fn rows_are_found_in_the_partition_of_their_shard_key_of_any_type() {
+    let folder = tempfile::tempdir().unwrap();
+    let store =
+        Embedded::open(folder.path(), Options { default_partitions: 7, ..Options::default() }, Settings::default(), 1, 1 << 28);
+    let session = Session::new(Arc::new(store.unwrap()));
+    let keys: [(&str, fn(i32) -> String); 8] = [
+        ("TINYINT", |x| format!("{}", x - 10)),
+        ("BIGINT UNSIGNED", |x| format!("{}", u64::MAX - x as u64)),
+        ("DECIMAL(9,2)", |x| format!("{}.25", x - 10)),
+        ("DECIMAL(30,2)", |x| format!("{}.25", i128::from(x - 10) << 70)),
+        ("FLOAT", |x| format!("{}.5", x - 10)),
+        ("DOUBLE", |x| format!("{}.5", x - 10)),
+        ("DATE", |x| format!("'{}-01-01'", 1960 + x)),
+        ("TEXT", |x| format!("'{}'", "k".repeat(x as usize))),
+    ];
+    for (ty, key) in keys {
+        for (shard, also) in [("k", ""), ("one, k", "AND one = 1")] {
+            let rows: Vec<String> = (0..20).map(|x| format!("({}, 1, {x})", key(x))).collect();
+            run(&session, &format!("DROP TABLE IF EXISTS t; CREATE TABLE t (k {ty}, one INT, x INT, SHARD KEY ({shard}))"));
+            run(&session, &format!("INSERT INTO t VALUES {}", rows.join(", ")));
+            for x in 0..20 {
+                let sql = format!("SELECT x FROM t WHERE k = {} {also}", key(x));
+                run(&session, &sql);
+                assert_eq!(text(&session.look_up_text(&sql).expect(&sql).1), [format!("| {x} |")], "{ty}: {sql}");
+            }
+        }
+    }
+}
+
+#[test]
 fn a_transaction_and_what_is_not_known_take_the_ordinary_way() {
     let folder = tempfile::tempdir().unwrap();
     let session = session(folder.path());

@@ -30,6 +30,7 @@ impl AggregateState {
         self.take_lists(true)?;
         let mut columns = self.groups.keys()?;
         let rows = self.groups.len();
+        self.thin(rows)?;
         let sent = |call: &CallPlan| call.list.map_or_else(|| call.slots.clone(), |(_, wire)| vec![wire]);
         let mut written: Vec<Option<Written>> = self.slots.iter().map(|_| None).collect();
         for call in &self.plan.calls.calls {

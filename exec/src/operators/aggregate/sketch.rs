@@ -1,6 +1,8 @@
 //! Approximate counts of distinct values: hashes while they are few, then HyperLogLog (Flajolet et al. 2007) with the estimator of
 //! Ertl ("New cardinality estimation algorithms for HyperLogLog sketches", 2017), which needs no correction for small or large counts.
 
+use std::hint::{black_box, select_unpredictable};
+
 use arrow::array::{Array, ArrayRef};
 
 use super::hash::column_hashes;
@@ -10,59 +12,78 @@ use crate::{Error, Result};
 
 const BITS: u32 = 12;
 const REGISTERS: usize = 1 << BITS;
+const WORDS: usize = REGISTERS / 8;
 const FEW: usize = 128;
+/// Rows whose sketches are loaded into the cache together.
+const TOUCHED: usize = 64;
 /// The rank of a hash without any bit behind those of the register.
 const MAX_RANK: usize = 64 - BITS as usize + 1;
 
-#[derive(Clone, Debug)]
-enum Sketch {
-    /// Distinct hashes, ascending.
-    Few(Vec<u64>),
-    Registers(Box<[u8]>),
-}
+/// Up to [`FEW`] distinct hashes, or [`WORDS`] of eight registers each. One form, so that either is loaded without a branch.
+#[derive(Clone, Debug, Default)]
+struct Sketch(Vec<u64>);
 
 impl Sketch {
+    fn has_registers(&self) -> bool {
+        self.0.len() == WORDS
+    }
+
+    /// A word that [`Sketch::add`] will read.
+    fn touch(&self, hash: u64) -> u64 {
+        let at = select_unpredictable(self.has_registers(), register(hash) / 8, 0);
+        self.0.get(at).copied().unwrap_or_default()
+    }
+
+    #[inline]
     fn add(&mut self, hash: u64) {
-        match self {
-            Sketch::Few(hashes) => {
-                let Err(at) = hashes.binary_search(&hash) else { return };
-                hashes.insert(at, hash);
-                if hashes.len() > FEW {
-                    let all = std::mem::take(hashes);
-                    *self = Sketch::Registers(vec![0; REGISTERS].into());
-                    all.into_iter().for_each(|h| self.add(h));
-                }
+        if self.has_registers() {
+            return self.raise(hash);
+        }
+        if !self.0.iter().fold(false, |known, other| known | (*other == hash)) {
+            if self.0.len() < FEW {
+                return self.0.push(hash);
             }
-            Sketch::Registers(registers) => {
-                let rank = ((hash << BITS) | (1 << (BITS - 1))).leading_zeros() as u8 + 1;
-                let register = &mut registers[(hash >> (64 - BITS)) as usize];
-                *register = (*register).max(rank);
-            }
+            self.make_registers();
+            self.raise(hash);
+        }
+    }
+
+    fn raise(&mut self, hash: u64) {
+        let rank = ((hash << BITS) | (1 << (BITS - 1))).leading_zeros() as u8 + 1;
+        let (word, shift) = (&mut self.0[register(hash) / 8], register(hash) % 8 * 8);
+        *word += u64::from(rank.saturating_sub((*word >> shift) as u8)) << shift;
+    }
+
+    fn make_registers(&mut self) {
+        if !self.has_registers() {
+            std::mem::replace(&mut self.0, vec![0; WORDS]).into_iter().for_each(|hash| self.raise(hash));
         }
     }
 
     fn merge(&mut self, other: &Sketch) {
-        match other {
-            Sketch::Few(hashes) => hashes.iter().for_each(|h| self.add(*h)),
-            Sketch::Registers(theirs) => {
-                if let Sketch::Few(hashes) = self {
-                    let all = std::mem::take(hashes);
-                    *self = other.clone();
-                    all.into_iter().for_each(|h| self.add(h));
-                } else if let Sketch::Registers(ours) = self {
-                    ours.iter_mut().zip(theirs.iter()).for_each(|(a, b)| *a = (*a).max(*b));
-                }
-            }
+        if self.0.is_empty() {
+            return self.0.clone_from(&other.0);
+        }
+        if !other.has_registers() {
+            return other.0.iter().for_each(|hash| self.add(*hash));
+        }
+        self.make_registers();
+        for (ours, theirs) in self.0.iter_mut().zip(&other.0) {
+            let (a, b) = (ours.to_le_bytes(), theirs.to_le_bytes());
+            *ours = u64::from_le_bytes(std::array::from_fn(|at| a[at].max(b[at])));
         }
     }
 
     fn estimate(&self) -> u64 {
-        let registers = match self {
-            Sketch::Few(hashes) => return hashes.len() as u64,
-            Sketch::Registers(registers) => registers,
-        };
-        let mut counts = [0f64; MAX_RANK + 1];
-        registers.iter().for_each(|rank| counts[usize::from(*rank).min(MAX_RANK)] += 1.0);
+        if !self.has_registers() {
+            return self.0.len() as u64;
+        }
+        // Most registers have the same few ranks: an increment of one counter would wait for the last.
+        let mut lanes = [[0u16; 8]; MAX_RANK + 1];
+        for word in &self.0 {
+            (0..8).zip(word.to_le_bytes()).for_each(|(lane, rank)| lanes[usize::from(rank).min(MAX_RANK)][lane] += 1);
+        }
+        let counts = lanes.map(|lanes| f64::from(lanes.iter().sum::<u16>()));
         let m = REGISTERS as f64;
         let mut z = m * tau(1.0 - counts[MAX_RANK] / m);
         for count in counts[1..MAX_RANK].iter().rev() {
@@ -71,6 +92,10 @@ impl Sketch {
         z += m * sigma(counts[0] / m);
         (m * m / (2.0 * std::f64::consts::LN_2 * z)).round() as u64
     }
+}
+
+fn register(hash: u64) -> usize {
+    (hash >> (64 - BITS)) as usize
 }
 
 /// What registers without a value add, whose share is `x`.
@@ -116,76 +141,99 @@ fn mixed(mut hash: u64) -> u64 {
 
 /// Sketches per group.
 #[derive(Debug, Default)]
-pub(crate) struct Sketches(Vec<Sketch>);
+pub(crate) struct Sketches {
+    groups: Vec<Sketch>,
+    /// Those that all of them have room for.
+    words: usize,
+}
 
 impl Sketches {
     pub(crate) fn resize(&mut self, groups: usize) {
-        self.0.resize(groups, Sketch::Few(Vec::new()));
+        self.groups.resize(groups, Sketch::default());
     }
 
     pub(crate) fn memory(&self) -> usize {
-        let one = |s: &Sketch| match s {
-            Sketch::Few(hashes) => hashes.capacity() * 8,
-            Sketch::Registers(_) => REGISTERS,
-        };
-        self.0.capacity() * size_of::<Sketch>() + self.0.iter().map(one).sum::<usize>()
+        self.groups.capacity() * size_of::<Sketch>() + self.words * 8
+    }
+
+    #[inline]
+    fn change(&mut self, group: usize, change: impl FnOnce(&mut Sketch)) {
+        let sketch = &mut self.groups[group];
+        self.words -= sketch.0.capacity();
+        change(sketch);
+        self.words += sketch.0.capacity();
     }
 
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) -> Result<()> {
         let (hashes, nulls) = (column_hashes(values)?, values.nulls());
-        for (row, hash) in hashes.into_iter().enumerate().filter(|(row, _)| nulls.is_none_or(|nulls| nulls.is_valid(*row))) {
-            self.0[ids.at(row)].add(mixed(hash));
+        let valid = hashes.into_iter().enumerate().filter(|(row, _)| nulls.is_none_or(|nulls| nulls.is_valid(*row)));
+        let rows: Vec<(usize, u64)> = valid.map(|(row, hash)| (ids.at(row), mixed(hash))).collect();
+        for rows in rows.chunks(TOUCHED) {
+            if self.groups.len() > TOUCHED {
+                black_box(rows.iter().fold(0, |all, (group, hash)| all ^ self.groups[*group].touch(*hash)));
+            }
+            rows.iter().for_each(|(group, hash)| self.change(*group, |sketch| sketch.add(*hash)));
         }
         Ok(())
     }
 
     pub(crate) fn merge(&mut self, other: &Sketches, pairs: &[(u32, u32)]) {
         for (from, to) in pairs {
-            self.0[*to as usize].merge(&other.0[*from as usize]);
+            self.change(*to as usize, |sketch| sketch.merge(&other.groups[*from as usize]));
         }
     }
 
     pub(crate) fn estimate(&self, group: usize) -> u64 {
-        self.0[group].estimate()
+        self.groups[group].estimate()
     }
 
     pub(crate) fn write(&self, group: usize, out: &mut Vec<u8>) {
-        match &self.0[group] {
-            Sketch::Few(hashes) => {
-                out.push(hashes.len() as u8);
-                hashes.iter().for_each(|h| out.extend_from_slice(&h.to_le_bytes()));
-            }
-            Sketch::Registers(registers) => {
-                out.push(u8::MAX);
-                out.extend_from_slice(registers);
-            }
-        }
+        let sketch = &self.groups[group];
+        out.push(if sketch.has_registers() { u8::MAX } else { sketch.0.len() as u8 });
+        out.extend(sketch.0.iter().flat_map(|word| word.to_le_bytes()));
     }
 
     pub(crate) fn read(&mut self, group: usize, from: &mut Cursor<'_>) -> Result<()> {
-        let other = match from.byte()? {
-            u8::MAX => Sketch::Registers(from.take(REGISTERS)?.into()),
-            n if usize::from(n) <= FEW => {
-                let hashes = from.take(usize::from(n) * 8)?.chunks_exact(8);
-                let mut all = Sketch::Few(Vec::new());
-                hashes.for_each(|h| all.add(u64::from_le_bytes(h.try_into().unwrap_or_default())));
-                all
-            }
+        let words = match from.byte()? {
+            u8::MAX => WORDS,
+            few if usize::from(few) <= FEW => few.into(),
             _ => return Err(Error::Internal("a serialized sketch is damaged".into())),
         };
-        self.0[group].merge(&other);
+        let other = Sketch(from.take(words * 8)?.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect());
+        self.change(group, |sketch| sketch.merge(&other));
         Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::Int64Array;
+
     use super::*;
+
+    #[test]
+    fn sketches_that_were_written_merge_to_that_of_all_values() {
+        let of = |values: std::ops::Range<i64>| {
+            let (mut sketches, values): (_, ArrayRef) = (Sketches::default(), Arc::new(Int64Array::from_iter_values(values)));
+            sketches.resize(1);
+            sketches.update(&Ids::One(values.len()), &values).unwrap();
+            sketches
+        };
+        for (end, start, all) in [(0, 0, 9), (90, 50, 128), (90, 50, 200), (90, 50, 900), (900, 850, 950), (900, 500, 2000)] {
+            let (mut merged, mut bytes) = (of(0..end), vec![]);
+            of(start..all).write(0, &mut bytes);
+            merged.read(0, &mut Cursor::new(&bytes)).unwrap();
+            assert_eq!(merged.estimate(0), of(0..all).estimate(0));
+            assert_eq!(merged.words, merged.groups[0].0.capacity());
+        }
+    }
 
     #[test]
     fn estimates_are_near_for_any_count() {
         for count in [129u64, 1000, 2000, 5000, 10_000, 20_000, 100_000, 1_000_000] {
-            let mut sketch = Sketch::Few(vec![]);
+            let mut sketch = Sketch::default();
             (0..count).for_each(|value| sketch.add(mixed(value.wrapping_mul(0x9e37_79b9_7f4a_7c15))));
             let error = (sketch.estimate() as f64 / count as f64 - 1.0).abs();
             assert!(error < 0.05, "{count}: {}", sketch.estimate());

@@ -228,17 +228,17 @@ impl AggregateState {
         if few {
             sums::update(&self.ids, count, together)?;
         }
-        self.thin(count)
+        self.thin(MANY.max(4 * count))
     }
 
-    /// Leaves out rows that a call which picks one of each group will not pick.
-    fn thin(&mut self, groups: usize) -> Result<()> {
-        let calls = &self.plan.calls.calls;
+    /// Leaves out rows that a call which picks one of each group will not pick, if it keeps more than so many.
+    pub(super) fn thin(&mut self, most: usize) -> Result<()> {
+        let (calls, groups) = (&self.plan.calls.calls, self.groups.len());
         for (at, call) in calls.iter().enumerate().filter(|(_, call)| one_row::is_of_order(call)) {
             let others = || calls.iter().enumerate().filter(|(other, _)| *other != at);
             if let [slot] = call.slots[..]
                 && let Slot::Collect(rows) = &mut self.slots[slot]
-                && rows.ids().len() > MANY.max(4 * groups)
+                && rows.ids().len() > most
                 && !others().any(|(_, other)| other.all_slots().any(|used| *used == slot))
                 && let Some(picked) = one_row::picked(call, &rows.columns()?, rows.ids(), groups, &self.plan.choice.cancel)?
             {

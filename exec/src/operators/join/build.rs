@@ -255,9 +255,7 @@ impl Sink for BuildSink<'_> {
         let held = room(collected.bytes, local.rows);
         if self.plan.keys.is_empty() {
             collected.reservation.resize(held)?;
-        } else if self.on_disk.get().is_some()
-            || !self.ctx.hold(&mut collected.reservation, held)? && !self.ctx.is_little(held)
-        {
+        } else if self.on_disk.get().is_some() || !self.ctx.hold(&mut collected.reservation, held)? && !self.ctx.is_little(held) {
             self.store(local, self.on_disk())?;
         }
         Ok(true)

@@ -113,7 +113,9 @@ impl GrowingKeys {
         let size = words.len();
         let mut set = |(word, bits): (usize, u64)| words.get_mut(word).map(|word| *word |= bits);
         match self.first {
-            Some(first) => keys.iter().map(|key| key.wrapping_sub(first) as usize).try_for_each(|at| set((at / 64, 1 << (at % 64)))),
+            Some(first) => {
+                keys.iter().map(|key| key.wrapping_sub(first) as usize).try_for_each(|at| set((at / 64, 1 << (at % 64))))
+            }
             None => keys.iter().try_for_each(|key| set(KeySet::bloom_bits(*key, size))),
         }
     }

@@ -112,6 +112,17 @@ fn combined<C: Combine>(call: &Call, sorted: &Sorted<'_>, frames: &Frames, taken
     Ok(results)
 }
 
+/// The same of sums, which are the most frequent: they are compiled for themselves, without a call for each row.
+fn sums<T: Copy>(
+    call: &Call,
+    (sorted, frames): (&Sorted<'_>, &Frames),
+    taken: &Taken,
+    (values, zero): (&[T], T),
+    add: impl Fn(T, T) -> T,
+) -> Result<Vec<T>> {
+    combined(call, sorted, frames, taken, &Fold { values: taken.values(values, zero, |value| value), empty: zero, combine: add })
+}
+
 /// Values that a function combines.
 struct Fold<T, F> {
     values: Vec<T>,
@@ -142,10 +153,10 @@ fn ints(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken: &
     let (ty, known) = call.arg_types[0];
     let range = bounds::effective(known, ty).ok_or_else(|| unsupported(call, function))?;
     let most = range.0.unsigned_abs().max(range.1.unsigned_abs());
-    let sums = matches!(function, F::Sum | F::Avg);
+    let adds = matches!(function, F::Sum | F::Avg);
     let values = Evaluated::Array(sorted.rows.columns[call.args[0]].clone());
     let rows = sorted.rows.rows as u128;
-    let total = if sums { most.saturating_mul(rows.max(1)) } else { most };
+    let total = if adds { most.saturating_mul(rows.max(1)) } else { most };
     if total <= i64::MAX as u128 {
         let ints = Ints::<i64>::of(&values)?;
         let of = |empty, combine: fn(i64, i64) -> i64| {
@@ -153,7 +164,7 @@ fn ints(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken: &
             combined(call, sorted, frames, taken, &Fold { values, empty, combine })
         };
         let results = match function {
-            F::Sum | F::Avg => of(0, |a, b| a + b),
+            F::Sum | F::Avg => sums(call, (sorted, frames), taken, (ints.slice().unwrap_or_default(), 0), |a, b| a + b),
             F::Min | F::BoolAnd => of(i64::MAX, i64::min),
             F::Max | F::BoolOr => of(i64::MIN, i64::max),
             F::BitAnd => of(-1, |a, b| a & b),
@@ -221,7 +232,7 @@ fn floats(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken:
         // The ends of the total order.
         F::Min => of(f64::from_bits(0x7FFF_FFFF_FFFF_FFFF), |a, b| if b.total_cmp(&a).is_lt() { b } else { a }),
         F::Max => of(f64::from_bits(u64::MAX), |a, b| if b.total_cmp(&a).is_gt() { b } else { a }),
-        _ => of(0.0, |a, b| a + b),
+        _ => sums(call, (sorted, frames), taken, (column.values(), 0.0), |a, b| a + b),
     }?;
     if function == F::Avg {
         results.iter_mut().zip(&taken.counts).for_each(|(sum, count)| *sum /= *count as f64);

@@ -196,7 +196,9 @@ impl Parts {
         }
         let on_disk = held.iter().any(Held::is_on_disk);
         let mut work = |share, held: &Vec<Held>| {
-            let Some(mut rows) = self.share(held, share, on_disk && !self.compiled.partition_by.is_empty())? else { return Ok(None) };
+            let Some(mut rows) = self.share(held, share, on_disk && !self.compiled.partition_by.is_empty())? else {
+                return Ok(None);
+            };
             rows.columns.truncate(self.types.len() - usize::from(!self.compiled.partition_by.is_empty()));
             Ok(Some(rows.rows == 0 || each(rows)?))
         };

@@ -77,7 +77,12 @@ pub(super) fn combined<C: Combine>(frames: &Frames, of: &C, cancel: &CancelToken
     for piece in cancel.pieces(frames.starts.len()) {
         let piece = piece?;
         if frames.excluded.is_none() {
-            results.extend(piece.map(|row| first.move_to(frames.range(row), of)));
+            // Frames with the same rows are of one partition, in which none goes back: all between them are the same.
+            if frames.range(piece.start) == frames.range(piece.end - 1) && !frames.range(piece.start).is_empty() {
+                results.resize(piece.end, first.move_to(frames.range(piece.start), of));
+            } else {
+                results.extend(piece.map(|row| first.move_to(frames.range(row), of)));
+            }
             continue;
         }
         for row in piece {
