@@ -132,13 +132,16 @@ fn keys_in_no_order_are_found_by_an_index() {
     assert!(found > 30, "{found}");
 }
 
+/// The literal of the key of a row.
+type KeyText = fn(i32) -> String;
+
 #[test]
 fn rows_are_found_in_the_partition_of_their_shard_key_of_any_type() {
     let folder = tempfile::tempdir().unwrap();
     let store =
         Embedded::open(folder.path(), Options { default_partitions: 7, ..Options::default() }, Settings::default(), 1, 1 << 28);
     let session = Session::new(Arc::new(store.unwrap()));
-    let keys: [(&str, fn(i32) -> String); 8] = [
+    let keys: [(&str, KeyText); 8] = [
         ("TINYINT", |x| format!("{}", x - 10)),
         ("BIGINT UNSIGNED", |x| format!("{}", u64::MAX - x as u64)),
         ("DECIMAL(9,2)", |x| format!("{}.25", x - 10)),
