@@ -165,9 +165,10 @@ mod tests {
     }
 
     #[test]
-    fn damaged_bytes_are_an_error_or_valid_columns() {
+    fn damaged_numbers_are_an_error_or_valid_columns() {
         let (format, mut bytes) = (PieceFormat::default(), vec![]);
-        format.write(&columns(20)[..6], &mut bytes).unwrap();
+        // Pieces with strings have a checksum instead.
+        format.write(&[0, 1, 3, 4, 5].map(|at| columns(20)[at].clone()), &mut bytes).unwrap();
         // SAFETY: the bytes are validated.
         let read = |bytes: &[u8]| unsafe { format.read(Buffer::from_slice_ref(bytes), false) };
         for at in 0..bytes.len() {
