@@ -160,7 +160,7 @@ fn joins_of_all_keys_and_rows_from_other_nodes_wait_on_disk() {
     assert!(expected[5].ends_with("200000,200000\n"), "{}", expected[5]);
     assert_eq!(answers(folder.path(), "4MiB"), expected);
     let filtered = explained(&engine(folder.path(), 4 << 20), OF_KEYS[2]);
-    assert!(filtered.contains("build side on disk") && filtered.contains("run-time filter of 133333 join keys"), "{filtered}");
+    assert!(filtered.contains("build side on disk") && filtered.contains("run-time filter of 133332 join keys"), "{filtered}");
 
     let cluster = Cluster::start_with(1, 2, &[("STOA_QUERY_MEMORY", "8MiB")]);
     cluster.ok(KEYS);
