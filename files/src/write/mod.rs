@@ -8,7 +8,7 @@ mod target;
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use arrow::array::{Array, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use arrow::ipc::writer::StreamWriter;
@@ -125,7 +125,7 @@ impl RowWriter {
             Open::Delimited(delimited) => delimited.rows(out, batch),
             Open::Json { first } => json::rows(out, batch, first.as_mut()),
             Open::Arrow(writer) => {
-                writer.write(batch).map_err(io::Error::other)?;
+                writer.write(&with_own_strings(batch)?).map_err(io::Error::other)?;
                 hand_on(out, writer.get_mut())
             }
             Open::Parquet { writer, schema } => {
@@ -164,6 +164,14 @@ impl RowWriter {
             Open::Parquet { writer, .. } => out.write_all(&writer.into_inner().map_err(io::Error::other)?),
         }
     }
+}
+
+/// The batch with strings that have buffers of their own: Arrow IPC writes whole buffers, which views may share with many other batches.
+fn with_own_strings(batch: &RecordBatch) -> io::Result<RecordBatch> {
+    let own = |column: &ArrayRef| column.as_string_view_opt().map_or_else(|| column.clone(), |texts| Arc::new(texts.gc()) as _);
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    RecordBatch::try_new_with_options(batch.schema(), batch.columns().iter().map(own).collect(), &options)
+        .map_err(io::Error::other)
 }
 
 /// How columns of Parquet are compressed.
