@@ -102,7 +102,7 @@ pub(crate) struct Stored {
     stripe: usize,
     start: u64,
     pub bytes: usize,
-    /// Of rows with strings, which would take far longer to validate one by one.
+    /// Of rows with strings or bytes, which would take far longer to validate one by one.
     checksum: Option<u64>,
 }
 
@@ -134,8 +134,8 @@ impl TemporaryFile {
             let (piece, start) = (piece?, bytes.len());
             bytes.reserve(distinct_bytes(&piece) * 9 / 8);
             self.format.write(&piece.columns, &mut bytes)?;
-            let has_strings = piece.columns.iter().any(|c| matches!(c.data_type(), Arrow::Utf8View | Arrow::Dictionary(..)));
-            let checksum = has_strings.then(|| checksum(&bytes[start..]));
+            let is_fixed = |ty: &Arrow| ty.is_primitive() || matches!(ty, Arrow::Boolean | Arrow::Null);
+            let checksum = (!piece.columns.iter().all(|column| is_fixed(column.data_type()))).then(|| checksum(&bytes[start..]));
             stored.push(Stored { rows: piece.rows, stripe, start: start as u64, bytes: bytes.len() - start, checksum });
             if bytes.len() >= TOGETHER {
                 self.append(&bytes, &mut stored[written..])?;

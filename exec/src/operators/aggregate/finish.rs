@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, BinaryArray, Float64Array, StringViewBuilder};
+use arrow::array::{Array, ArrayRef, Float64Array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use stoa_functions::masks::{or_else, passing};
@@ -40,14 +40,7 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
             let nulls = empty(&counts.0);
             as_type(Arc::new(Float64Array::new(or_else(&floats.values, nulls.as_ref(), 0.0).into_owned().into(), nulls)), ty)
         }
-        (_, [Slot::Bytes(bytes)]) => {
-            if call.arg_types[0] == DataType::Utf8 {
-                let mut builder = StringViewBuilder::with_capacity(groups);
-                bytes.values.iter().for_each(|v| builder.append_option(v.as_ref().map(|v| String::from_utf8_lossy(v))));
-                return as_type(Arc::new(builder.finish()), ty);
-            }
-            as_type(Arc::new(bytes.values.iter().map(|v| v.as_deref()).collect::<BinaryArray>()), ty)
-        }
+        (_, [Slot::Bytes(bytes)]) => as_type(bytes.values(call.arg_types[0] == DataType::Utf8)?, ty),
         (function, [Slot::Moments(moments)]) => {
             let values = moments.0.iter().map(|m| statistic(function, m));
             as_type(Arc::new(values.collect::<Float64Array>()), ty)

@@ -12,6 +12,7 @@ mod calls;
 mod determined;
 mod distinct;
 mod entries;
+mod extremes;
 mod fields;
 mod finish;
 mod folds;

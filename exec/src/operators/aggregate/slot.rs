@@ -9,7 +9,8 @@ use arrow::datatypes::{Float64Type, Int64Type};
 use stoa_functions::masks::nulls_of;
 use stoa_plan::DataType;
 
-use super::folds::{BytesFold, Counts, FloatFold, Fold, IntFold};
+use super::extremes::BytesFold;
+use super::folds::{Counts, FloatFold, Fold, IntFold};
 use super::moments::MomentFold;
 use super::rows::{Collected, Picked};
 use super::sketch::Sketches;

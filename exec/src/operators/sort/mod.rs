@@ -13,7 +13,7 @@ mod word;
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
-use arrow::buffer::BooleanBuffer;
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::SortOptions;
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
@@ -147,10 +147,8 @@ pub(crate) struct Order {
     /// Columns that leave the sort; behind them are computed keys.
     pub payload: usize,
     keys: Vec<(usize, DataType)>,
-    /// How the first key sorts.
-    options: SortOptions,
-    /// Of each key.
-    descending: Vec<bool>,
+    /// How each key sorts.
+    options: Vec<SortOptions>,
     converter: RowConverter,
     pub layout: Layout,
 }
@@ -160,8 +158,7 @@ impl Order {
     pub fn new(payload: usize, keys: Vec<(usize, DataType)>, options: &[SortOptions], layout: Layout) -> Result<Order> {
         let fields = keys.iter().zip(options).map(|((_, ty), options)| SortField::new_with_options(ty.to_arrow(), *options));
         let converter = RowConverter::new(fields.collect())?;
-        let descending = options.iter().map(|options| options.descending).collect();
-        Ok(Order { payload, keys, descending, options: options.first().copied().unwrap_or_default(), converter, layout })
+        Ok(Order { payload, keys, options: options.to_vec(), converter, layout })
     }
 
     /// The keys of a batch in a form whose bytes compare as the keys do.
@@ -170,21 +167,19 @@ impl Order {
         OrderKeys::new(&self.converter, &columns, batch.rows, cancel)
     }
 
-    /// Leaves out rows that sort behind the row `last`, key by key as long as there are ties and values alone decide.
-    fn not_behind(&self, batch: &Batch, last: &Batch) -> Result<Batch> {
+    /// Leaves out rows that do not sort before the row `last`, key by key as long as there are ties and values alone decide.
+    fn before(&self, batch: &Batch, last: &Batch) -> Result<Batch> {
         let (mut before, mut tied) = (BooleanBuffer::new_unset(batch.rows), BooleanBuffer::new_set(batch.rows));
-        for ((at, ty), descending) in self.keys.iter().zip(&self.descending) {
-            let (keys, last) = (&batch.columns[*at], &last.columns[*at]);
-            let is_plain = matches!(ty, DataType::Utf8 | DataType::Interval) || bounds::of_type(*ty).is_some();
-            if !is_plain || tied.count_set_bits() * 16 < batch.rows || keys.logical_null_count() + last.logical_null_count() > 0 {
-                break;
+        for ((at, ty), options) in self.keys.iter().zip(&self.options) {
+            let is_plain = matches!(ty, DataType::Utf8 | DataType::Interval | DataType::Bool) || bounds::of_type(*ty).is_some();
+            if !is_plain || tied.count_set_bits() * 16 < batch.rows {
+                return filter_batch(batch, &(&before | &tied).into());
             }
-            let (keys, last) = (by_length(canonical(keys, *ty)?), by_length(canonical(last, *ty)?));
-            let compared = |op| compare(op, &Evaluated::Array(keys.clone()), &Evaluated::Scalar(last.clone()), batch.rows);
-            before = &before | &(&tied & compared(if *descending { BinaryOp::Gt } else { BinaryOp::Lt })?.values());
-            tied = &tied & compared(BinaryOp::Eq)?.values();
+            let (less, equal) = compared(canonical(&batch.columns[*at], *ty)?, canonical(&last.columns[*at], *ty)?, *options)?;
+            before = &before | &(&tied & &less);
+            tied = &tied & &equal;
         }
-        filter_batch(batch, &(&before | &tied).into())
+        filter_batch(batch, &before.into())
     }
 
     /// The first `limit` rows of a batch in order.
@@ -199,9 +194,33 @@ impl Order {
         keys.sort(&mut rows, cancel)?;
         Ok(rows.into_iter().map(|(_, row)| row).collect())
     }
+
+    /// The same in no order, but that the last of them is last.
+    fn least(&self, batch: &Batch, limit: usize, cancel: &CancelToken) -> Result<Vec<u32>> {
+        let keys = self.rows(batch, cancel)?;
+        let mut rows = keys.all();
+        if let Some(last) = limit.min(rows.len()).checked_sub(1) {
+            rows.select_nth_unstable_by(last, |a, b| keys.compare(a, b));
+        }
+        Ok(rows.into_iter().take(limit).map(|(_, row)| row).collect())
+    }
 }
 
-/// The sink of top-k. A row that sorts behind the `wanted`-th of any worker is dropped at once.
+/// Which keys sort before a single one, and which are its peers.
+fn compared(keys: ArrayRef, last: ArrayRef, options: SortOptions) -> Result<(BooleanBuffer, BooleanBuffer)> {
+    let rows = keys.len();
+    let valid = keys.logical_nulls().map_or_else(|| BooleanBuffer::new_set(rows), NullBuffer::into_inner);
+    if last.logical_null_count() > 0 {
+        let nulls = !&valid;
+        return Ok((if options.nulls_first { BooleanBuffer::new_unset(rows) } else { valid }, nulls));
+    }
+    let (keys, last) = (Evaluated::Array(by_length(keys)), Evaluated::Scalar(by_length(last)));
+    let less = compare(if options.descending { BinaryOp::Gt } else { BinaryOp::Lt }, &keys, &last, rows)?;
+    let less = if options.nulls_first { less.values() | &!&valid } else { less.values() & &valid };
+    Ok((less, compare(BinaryOp::Eq, &keys, &last, rows)?.values() & &valid))
+}
+
+/// The sink of top-k. A row that does not sort before the `wanted`-th of any worker is dropped at once.
 pub(crate) struct TopK<'a> {
     order: &'a Order,
     wanted: usize,
@@ -238,16 +257,13 @@ impl Sink for TopK<'_> {
             None => batch,
         };
         let batch = match &local.last {
-            // A single key has met the threshold, but for an INTERVAL, which has none.
-            Some(last) if batch.rows > 1 && !matches!(self.order.keys[..], [(_, ty)] if ty != DataType::Interval) => {
-                self.order.not_behind(&batch, last)?
-            }
+            Some(last) if batch.rows > 1 => self.order.before(&batch, last)?,
             _ => batch,
         };
         let batch = match &local.threshold {
             Some(threshold) => {
                 let rows = self.order.rows(&batch, &self.ctx.cancel)?;
-                let kept: Vec<u32> = (0..batch.rows as u32).filter(|i| rows.row(*i).as_ref() <= &**threshold).collect();
+                let kept: Vec<u32> = (0..batch.rows as u32).filter(|i| rows.row(*i).as_ref() < &**threshold).collect();
                 if kept.len() == batch.rows { batch } else { gather_batch(&batch, &kept.into())? }
             }
             None => batch,
@@ -267,7 +283,7 @@ impl Sink for TopK<'_> {
 impl<'a> TopK<'a> {
     /// Keeps the first `wanted` rows.
     pub fn new(order: &'a Order, wanted: usize, ctx: &'a QueryContext) -> Result<TopK<'a>> {
-        let first = order.keys.first().map(|(_, ty)| Threshold::new(*ty, order.options, wanted).map(Arc::new));
+        let first = order.keys.first().map(|(_, ty)| Threshold::new(*ty, order.options[0], wanted).map(Arc::new));
         Ok(TopK { order, wanted, ctx, threshold: Mutex::new(None), scanned: first.transpose()? })
     }
 
@@ -292,7 +308,7 @@ impl<'a> TopK<'a> {
     /// Keeps the best `wanted` candidates and lowers the threshold.
     fn compact(&self, local: &mut Candidates) -> Result<()> {
         let all = concat_batches(&local.batches, &self.order.layout)?;
-        let rows = self.order.first(&all, self.wanted, &self.ctx.cancel)?;
+        let rows = self.order.least(&all, self.wanted, &self.ctx.cancel)?;
         let best = gather_batch(&all, &rows.into())?;
         if best.rows == self.wanted {
             let last = best.slice(best.rows - 1, 1);
