@@ -17,6 +17,7 @@ pub(crate) mod aggregates;
 mod databases;
 mod files;
 pub(crate) mod joins;
+mod limits;
 pub mod shared;
 mod sums;
 #[cfg(test)]
@@ -85,6 +86,9 @@ pub fn distribute(query: Query) -> Query {
 
 /// `keeps`: leaves may keep rows of shared subplans.
 fn distribute_on(mut query: Query, net: Net, keeps: bool) -> Query {
+    if net.leaves > 1 {
+        limits::run(&mut query);
+    }
     for at in 0..query.subplans.len() {
         let (placed, place) = place(query.subplans[at].plan.take(), net);
         if keeps && shared::is_kept(&query.subplans[at].kind, &placed, &place, net) {
@@ -112,7 +116,12 @@ fn compute_keys(query: &mut Query) {
                 && let Node::Exchange { input, kind: ExchangeKind::Shuffle(by) } = &mut aggregate.input.node
                 && by.iter().any(|key| key.as_column().is_none())
             {
-                let mut exprs: Vec<_> = input.fields().into_iter().map(|f| (f.clone(), Expr::Column(f.id, f.ty))).collect();
+                // Exchanges below send no column that only this projection would name.
+                let bare = aggregate.keys.iter().filter_map(|(_, key)| key.as_column());
+                let read: Vec<ColumnId> =
+                    aggregate.calls.iter().flat_map(|(_, call)| call.expressions()).flat_map(Expr::columns).chain(bare).collect();
+                let passed = input.fields().into_iter().filter(|field| read.contains(&field.id));
+                let mut exprs: Vec<_> = passed.map(|f| (f.clone(), Expr::Column(f.id, f.ty))).collect();
                 for (by, (field, key)) in by.iter_mut().zip(&mut aggregate.keys).filter(|(by, _)| by.as_column().is_none()) {
                     let field = Field { id: ColumnId(next), ..field.clone() };
                     next += 1;
@@ -260,21 +269,13 @@ fn place(plan: Plan, net: Net) -> (Plan, Place) {
             let input = if place.is_apart() { first_rows(input, keep, below) } else { input };
             (again(Node::Sort { input: Box::new(input), keys, fetch, skip }), Place::Merged)
         }
-        Node::Limit { input, fetch, skip } => {
-            let (input, place) = place(*input, net);
-            let below = |input, fetch| Node::Limit { input, fetch, skip: 0 };
-            let input = match fetch.and_then(|fetch| fetch.checked_add(skip)) {
-                Some(keep) if place.is_apart() => first_rows(input, Some(keep), below),
-                _ => merged(input, &place),
-            };
-            (again(Node::Limit { input: Box::new(input), fetch, skip }), Place::Merged)
-        }
+        Node::Limit { input, fetch, skip } => (place_limit(again, *input, fetch, skip, net), Place::Merged),
         Node::Union { inputs, fields } => {
             let (inputs, place) = place_union(inputs, &fields, net);
             (again(Node::Union { inputs, fields }), place)
         }
         Node::Window(window) => {
-            let (window, place) = windows::place_window(*window, net);
+            let (window, place) = windows::place_window(*window, rows, net);
             (again(Node::Window(Box::new(window))), place)
         }
         Node::Exchange { input, kind: ExchangeKind::Shuffle(by) } => {
@@ -310,6 +311,17 @@ fn covers(place: &Place, has: &dyn Fn(ColumnId) -> bool) -> bool {
         Place::Partitioned(keys) | Place::Spread(keys) => keys.iter().any(|key| key.iter().all(|id| has(*id))),
         Place::Merged | Place::Everywhere => true,
     }
+}
+
+/// Each fragment sends no more rows than a limit reads.
+fn place_limit(again: impl Fn(Node) -> Plan, input: Plan, fetch: Option<u64>, skip: u64, net: Net) -> Plan {
+    let is_local = limits::is_local(&input);
+    let (input, place) = place(input, net);
+    let input = match fetch.and_then(|fetch| fetch.checked_add(skip)) {
+        Some(keep) if place.is_apart() => first_rows(input, Some(keep), |input, fetch| Node::Limit { input, fetch, skip: 0 }),
+        _ => merged(input, &place),
+    };
+    if is_local { input } else { again(Node::Limit { input: Box::new(input), fetch, skip }) }
 }
 
 /// A gather over `below`, by which each fragment sends the first `keep` of its rows, or all of them in order.

@@ -24,6 +24,7 @@ mod repeated;
 pub(crate) mod runtime_filters;
 mod selectivity;
 mod shifted_sums;
+mod totals;
 pub(crate) mod two_steps;
 
 use crate::distribute::Net;
@@ -70,6 +71,8 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     after("distinct arguments", &mut query)?;
     reorder(&mut query, &mut estimator);
     after("join order", &mut query)?;
+    totals::run(&mut query, &estimator);
+    after("totals of partitions", &mut query)?;
     eager_keys::run(&mut query, &estimator);
     after("eager aggregation by join keys", &mut query)?;
     members::run(&mut query, &estimator, net);

@@ -1,6 +1,7 @@
 //! Where groups are made: where their rows are, of shuffled rows, or of the partial groups of leaves, which are shuffled or gathered.
 
 use super::{Net, Place, awaits_filters, can_route, exchange, has_whole_groups, place, rename};
+use crate::optimizer::two_steps::typed_columns;
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
 
 /// Partial groups of all leaves that are merged on the leaves rather than where the query was asked, if there are more.
@@ -113,11 +114,10 @@ fn are_attributes(keys: &[(Field, Expr)], input: &Plan) -> bool {
 /// Whether strings are read by expressions, whose values may be far shorter than the rows.
 fn reduces_strings(keys: &[(Field, Expr)], calls: &[(Field, AggregateCall)]) -> bool {
     let all = keys.iter().map(|(_, key)| key).chain(calls.iter().flat_map(|(_, call)| call.expressions()));
-    let mut found = false;
-    for computed in all.filter(|expr| expr.as_column().is_none()) {
-        computed.walk(&mut |part| found |= matches!(part, Expr::Column(_, DataType::Utf8 | DataType::Binary)));
-    }
-    found
+    let all: Vec<&Expr> = all.collect();
+    // Strings that are arguments themselves are in the states too.
+    let is_reduced = |part: &Expr| matches!(part, Expr::Column(_, DataType::Utf8 | DataType::Binary)) && !all.contains(&part);
+    all.iter().flat_map(|expr| typed_columns(expr)).any(|column| is_reduced(&column))
 }
 
 /// Whether leaves can only send states of a call, and no plain values of parts: see [`super::sums`].

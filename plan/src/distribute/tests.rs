@@ -316,3 +316,14 @@ fn sums_of_all_digits_are_sent_as_numbers_if_they_add_up_narrow_ones() {
         assert_eq!(found, Some(sent));
     }
 }
+
+#[test]
+fn fragments_stop_at_their_first_distinct_rows() {
+    let mut distinct = grouped(scan(1e7), 1e7, 1, (AggregateFunction::Count, false));
+    if let Node::Aggregate(aggregate) = &mut distinct.node {
+        aggregate.calls.clear();
+    }
+    let limited = |fetch| Plan::new(Node::Limit { input: Box::new(distinct.clone()), fetch: Some(fetch), skip: 0 });
+    assert_eq!(exchanges(limited(10), 2), ["gather"]);
+    assert_eq!(exchanges(limited(1_000_000), 2), ["gather", "shuffle"]);
+}

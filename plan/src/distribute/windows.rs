@@ -5,7 +5,7 @@ use super::{Net, Place, Reader, awaits_filters, can_route, covers, exchange, mer
 use crate::{ColumnId, ExchangeKind, Node, Plan, Window, WindowFunction};
 
 /// Places a window.
-pub(super) fn place_window(mut window: Window, net: Net) -> (Window, Place) {
+pub(super) fn place_window(mut window: Window, rows: f64, net: Net) -> (Window, Place) {
     // Of rows that are numbered in order, the first ones are known as soon as they are sorted.
     let fetch = window.first.filter(|first| first.by == WindowFunction::RowNumber).map(|first| first.rank);
     if window.partition_by.is_empty() && !window.order_by.is_empty() && (net.leaves > 1 || fetch.is_some()) {
@@ -22,7 +22,9 @@ pub(super) fn place_window(mut window: Window, net: Net) -> (Window, Place) {
     }
     let routed = window.partition_by.iter().all(|key| can_route(key.data_type()));
     let moves = place.is_apart() && net.leaves > 1 && routed && !awaits_filters(&input);
-    let input = if place.is_apart() && net.leaves > 1 { first(input, &window) } else { input };
+    // Leaves that have about as many rows of a partition as are wanted would drop none.
+    let drops = net.always_shuffle || rows * net.leaves as f64 * 2.0 <= input.rows;
+    let input = if place.is_apart() && net.leaves > 1 && drops { first(input, &window) } else { input };
     if let Some(by) = by.filter(|by| moves && !by.is_empty()) {
         window.input = exchange(input, ExchangeKind::Shuffle(window.partition_by.clone()));
         return (window, Place::Spread(vec![by]));

@@ -10,8 +10,8 @@ use super::predicates::is_volatile;
 use super::two_steps::{MOST_DIGITS, column, function, sum_type};
 use crate::functions::ConditionFunction;
 use crate::{
-    Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Phase,
-    Plan, Query, Side,
+    Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Literal, Node,
+    Phase, Plan, Query, Side, Value,
 };
 
 /// Rows a group, about, from which on the aggregation below the join is worth its cost.
@@ -68,7 +68,7 @@ fn is_worthwhile(aggregate: &Aggregate, join: &Join, keyed: Side, estimator: &Es
     let is_there = |id: &ColumnId| fields.iter().any(|field| field.id == *id);
     let (theirs, ours): (Vec<&Expr>, Vec<&Expr>) =
         aggregate.keys.iter().map(|(_, key)| key).partition(|key| key.columns().iter().any(is_there));
-    let stays = |e: &Expr| !e.columns().iter().any(is_there) && !is_volatile(e) && !can_fail(e) && !can_overflow(e);
+    let stays = |e: &Expr| !e.columns().iter().any(is_there) && !is_volatile(e) && is_total(e);
     let is_column = |key: &&Expr| key.as_column().is_some();
     let can_join = |pair: &(Expr, Expr)| {
         let key = other(pair, keyed);
@@ -106,19 +106,37 @@ fn part_type(call: &AggregateCall) -> Option<DataType> {
     if call.function == F::Sum { sum_type(call.args.first()?) } else { Some(call.ty) }
 }
 
+/// Whether an expression has a value for any row, so that it may be computed for rows that the query does not ask it of.
+pub(super) fn is_total(expr: &Expr) -> bool {
+    !can_fail(expr) && !can_overflow(expr)
+}
+
 /// Whether an expression has arithmetic whose result may not fit its type.
 fn can_overflow(expr: &Expr) -> bool {
     let mut found = false;
     expr.walk(&mut |part| {
-        let has_room = match part.data_type() {
-            DataType::Bool | DataType::Float32 | DataType::Float64 => true,
+        let has_room = match (part.data_type(), part) {
+            (DataType::Bool | DataType::Float32 | DataType::Float64, _) => true,
             // The type of a result has all digits that its operands can give, unless those are more than the most.
-            DataType::Decimal { precision, .. } => precision < MOST_DIGITS,
+            (DataType::Decimal { precision, .. }, _) => precision < MOST_DIGITS,
+            (DataType::Int64, Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul, left, right, .. }) => {
+                fits_32_bits(left) && fits_32_bits(right)
+            }
             _ => false,
         };
         found |= !has_room && matches!(part, Expr::Binary { .. } | Expr::Unary { .. });
     });
     found
+}
+
+/// Whether all values of an integer expression are those of an INTEGER.
+fn fits_32_bits(value: &Expr) -> bool {
+    use DataType::{Int8, Int16, Int32, UInt8, UInt16};
+    match value {
+        Expr::Cast { input, ty: DataType::Int64, .. } => fits_32_bits(input),
+        Expr::Literal(Literal { value: Value::Int(number), .. }) => i32::try_from(*number).is_ok(),
+        _ => matches!(value.data_type(), Int8 | Int16 | Int32 | UInt8 | UInt16),
+    }
 }
 
 /// Whether an expression may have no value for some row. That row may have no match in the join, and then it must not matter.

@@ -3,9 +3,11 @@
 //! Base facts are the tables' statistics; predicates are in [`super::selectivity`]. Joins assume that the side with fewer distinct
 //! keys is contained in the other. Everything here is a guess that only speed depends on.
 
+mod computed;
 mod generated;
 mod joins;
 mod texts;
+mod windows;
 
 use std::cell::RefCell;
 
@@ -14,7 +16,6 @@ use hashbrown::HashMap;
 pub use self::joins::{JoinShape, equalities, joined};
 use self::texts::TextScale;
 use super::selectivity;
-use crate::functions::{Function, TimeFunction};
 use crate::{
     Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Node, Plan, Query, Scan, StatisticsSource,
     SubplanKind, TableStatistics, Value,
@@ -43,6 +44,8 @@ pub struct ColumnEstimate {
     texts: Option<TextScale>,
     /// Fraction of NULLs.
     pub nulls: f64,
+    /// Fraction of empty strings, where there are some.
+    pub empty: Option<f64>,
     /// Mean of an aggregate's result, where it can be guessed.
     pub mean: Option<f64>,
     /// The scan that it comes from.
@@ -72,6 +75,7 @@ impl ColumnEstimate {
             max: None,
             texts: None,
             nulls: 0.0,
+            empty: None,
             mean: None,
             origin: None,
             unknown: false,
@@ -101,11 +105,10 @@ impl Estimate {
         let own = match expr {
             Expr::Column(id, _) => self.columns.get(id).map_or(self.rows, |c| c.distinct),
             Expr::Literal(_) | Expr::Parameter(..) => 1.0,
-            Expr::Function { function: Function::Time(TimeFunction::DatePart), args, .. } => {
-                let years = args.iter().flat_map(Expr::columns).filter_map(|id| self.columns.get(&id));
-                years.map(|c| (c.distinct / 365.0).max(1.0)).fold(12.0, f64::min)
+            other => {
+                let columns = other.columns().into_iter().map(|id| self.columns.get(&id).map_or(self.rows, |c| c.distinct));
+                columns.product::<f64>().min(computed::most_values(other, self).unwrap_or(f64::MAX))
             }
-            other => other.columns().iter().map(|id| self.columns.get(id).map_or(self.rows, |c| c.distinct)).product(),
         };
         own.clamp(1.0, self.rows.max(1.0))
     }
@@ -114,7 +117,9 @@ impl Estimate {
     /// values than that has rows.
     pub fn groups(&self, keys: &[(crate::Field, Expr)]) -> f64 {
         let mut tables: HashMap<Option<ColumnId>, (f64, Vec<f64>)> = HashMap::new();
-        for (_, key) in keys {
+        let is_key = |id: &ColumnId| keys.iter().any(|(_, key)| key.as_column() == Some(*id));
+        // What is computed from other keys makes no further groups.
+        for (_, key) in keys.iter().filter(|(_, key)| key.as_column().is_some() || !key.columns().iter().all(is_key)) {
             let origin = key.as_column().and_then(|id| self.columns.get(&id)?.origin);
             let (_, distincts) =
                 tables.entry(origin.map(|o| o.scan)).or_insert((origin.map_or(f64::INFINITY, |o| o.rows), vec![]));
@@ -285,12 +290,7 @@ impl<'a> Estimator<'a> {
                 }
                 Estimate { rows, unfiltered: rows, columns }
             }
-            Node::Window(window) => {
-                let mut out = first;
-                let rows = out.rows;
-                out.columns.extend(window.calls.iter().map(|(field, _)| (field.id, ColumnEstimate::of(rows))));
-                out
-            }
+            Node::Window(window) => windows::estimate(window, first),
             Node::Recursive(recursive) => {
                 let rows = first.rows * ROUNDS;
                 let columns = recursive.fields.iter().map(|f| (f.id, ColumnEstimate::of(rows))).collect();
@@ -324,8 +324,9 @@ impl<'a> Estimator<'a> {
             let nulls = known.map_or(0.0, |c| c.nulls as f64 / rows.max(1.0));
             // The strings of two columns have no scale in common.
             let density = min.zip(max).filter(|_| texts.is_none()).map(|(min, max)| distinct / (max - min + 1.0));
+            let empty = known.and_then(|known| texts::empty_share(known, distinct / rows.max(1.0)));
             let all = ColumnEstimate::of(distinct);
-            columns.insert(column.field.id, ColumnEstimate { density, min, max, texts, nulls, unknown, ..all });
+            columns.insert(column.field.id, ColumnEstimate { density, min, max, texts, nulls, empty, unknown, ..all });
         }
         let mut out = Estimate { rows, unfiltered: rows, columns };
         selectivity::apply(&scan.filters, &mut out);
@@ -420,8 +421,11 @@ fn aggregate_estimate(aggregate: &Aggregate, input: &Estimate) -> Estimate {
         columns.insert(field.id, column);
     }
     for (field, call) in &aggregate.calls {
-        let mean = call_mean(call, input, rows);
-        columns.insert(field.id, ColumnEstimate { mean, ..ColumnEstimate::of(rows) });
+        use AggregateFunction::{AnyValue, FirstValue, LastValue, Max, Min};
+        // Some functions give one of the values of their argument.
+        let picked = call.args.first().filter(|_| matches!(call.function, Min | Max | AnyValue | FirstValue | LastValue));
+        let distinct = picked.map_or(rows, |value| input.distinct(value).min(rows));
+        columns.insert(field.id, ColumnEstimate { mean: call_mean(call, input, rows), ..ColumnEstimate::of(distinct) });
     }
     Estimate { rows, unfiltered: rows, columns }
 }

@@ -41,9 +41,7 @@ fn is_late(key: &Expr) -> bool {
 /// The two aggregations, if the first leaves few rows.
 fn split<'a>(aggregate: &Aggregate, estimator: &Estimator<'_>, next: &'a mut ColumnId) -> Option<TwoSteps<'a>> {
     let are_plain = aggregate.calls.iter().all(|(_, call)| !call.distinct && call.filter.is_none() && call.order_by.is_empty());
-    // Two steps would compute the values of a CASE also for rows that it does not choose, where they may overflow.
-    let chooses = aggregate.calls.iter().any(|(_, call)| matches!(call.args.first(), Some(Expr::Case { .. })));
-    if aggregate.phase != Phase::Single || !are_plain || chooses || !aggregate.keys.iter().any(|(_, key)| is_late(key)) {
+    if aggregate.phase != Phase::Single || !are_plain || !aggregate.keys.iter().any(|(_, key)| is_late(key)) {
         return None;
     }
     let mut steps = TwoSteps::with_late_keys(aggregate, is_late, next);

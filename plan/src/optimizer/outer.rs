@@ -1,13 +1,15 @@
 //! Outer joins that are none.
 //!
 //! A row that found no match has NULLs on the other side. Where a condition above drops such rows the join is an inner one, and can be
-//! ordered like others; where a condition keeps nothing else it is an anti join, which makes no pairs.
+//! ordered like others; where a condition keeps nothing else it is an anti join, which makes no pairs. A full join loses
+//! such rows side by side.
 
 use hashbrown::HashSet;
 
 use super::predicates::{binary, is_volatile, split_conjuncts};
 use super::region::Dependent;
-use crate::{BinaryOp, ColumnId, Expr, Field, JoinKind, Literal, Node, Plan, UnaryOp, Value};
+use super::runtime_filters::droppable;
+use crate::{BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Literal, Node, Plan, Side, UnaryOp, Value};
 
 type Item = (Plan, Option<Dependent>);
 
@@ -31,6 +33,43 @@ pub fn simplify(items: &mut [Item], conjuncts: &mut Vec<Expr>) -> Vec<Field> {
         }
     }
     missing
+}
+
+/// Turns full joins, this one and those that it reads, into left and right joins. `above`: conditions that its rows must pass.
+pub fn narrow(join: &mut Join, above: &[&Expr]) {
+    let is_needed = |side: &Plan| {
+        let own = side.fields().iter().map(|field| field.id).collect();
+        above.iter().any(|condition| drops(condition, &own))
+    };
+    if join.kind == JoinKind::Full && !join.null_equals_null {
+        if is_needed(&join.left) {
+            join.kind = JoinKind::Left;
+        } else if is_needed(&join.right) {
+            join.kind = JoinKind::Right;
+        }
+    }
+    let is_inner = join.kind == JoinKind::Left && is_needed(&join.right) || join.kind == JoinKind::Right && is_needed(&join.left);
+    let Join { kind, left, right, on, null_equals_null, residual, .. } = join;
+    for (side, input) in [(Side::Left, left), (Side::Right, right)] {
+        let mut conditions = above.to_vec();
+        if (is_inner || droppable(kind, side)) && !*null_equals_null {
+            // A key counts as a condition: it drops a row where it is NULL.
+            let keys = on.iter().map(|(left, right)| if side == Side::Left { left } else { right });
+            conditions.extend(keys.filter(|key| key.data_type() != DataType::Bool).chain(residual.as_ref()));
+        }
+        narrow_below(input, conditions);
+    }
+}
+
+fn narrow_below<'a>(plan: &'a mut Plan, mut above: Vec<&'a Expr>) {
+    match &mut plan.node {
+        Node::Filter { input, predicate } => {
+            above.push(predicate);
+            narrow_below(input, above);
+        }
+        Node::Join(join) => narrow(join, &above),
+        _ => {}
+    }
 }
 
 /// `plan` with columns that are NULL.

@@ -1,9 +1,9 @@
 //! `sum(CASE WHEN day = 'Monday' THEN x END), sum(CASE WHEN day = 'Tuesday' ...` as one sum by day, of whose few groups the cases choose.
 
-use super::eager_keys::can_fail;
+use super::eager_keys::is_total;
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
-use super::two_steps::TwoSteps;
+use super::two_steps::{TwoSteps, is_exact, typed_columns};
 use crate::{Aggregate, AggregateCall, ColumnId, DataType, Expr, Node, Phase, Query};
 
 /// Calls with conditions from which on a second aggregation costs less.
@@ -37,19 +37,17 @@ fn split<'a>(aggregate: &Aggregate, estimator: &Estimator<'_>, next: &'a mut Col
     let (mut columns, mut many) = (vec![], 0);
     for condition in conditions {
         many += 1;
-        for (id, ty) in condition? {
-            if !columns.contains(&(id, ty)) {
-                columns.push((id, ty));
+        for column in condition? {
+            if !columns.contains(&column) {
+                columns.push(column);
             }
         }
     }
-    if many < MANY || columns.iter().any(|(_, ty)| matches!(ty, DataType::Float32 | DataType::Float64)) {
+    if many < MANY || !columns.iter().all(|column| is_exact(column.data_type())) {
         return None;
     }
     let input = estimator.plan(&aggregate.input);
-    let further =
-        columns.iter().map(|(id, ty)| Expr::Column(*id, *ty)).filter(|key| aggregate.keys.iter().all(|(_, own)| own != key));
-    let further: Vec<Expr> = further.collect();
+    let further: Vec<Expr> = columns.into_iter().filter(|key| aggregate.keys.iter().all(|(_, own)| own != key)).collect();
     let keys = aggregate.keys.iter().map(|(_, key)| key).chain(&further);
     let groups = keys.map(|key| input.distinct(key)).product::<f64>();
     if input.rows < FEW_ROWS || input.rows < WORTHWHILE * groups {
@@ -83,20 +81,13 @@ fn without_filter(call: &AggregateCall) -> Option<AggregateCall> {
 }
 
 /// The columns that choose a value; `Some(None)` if it may fail for rows that are not chosen.
-fn conditions(value: &Expr) -> Option<Option<Vec<(ColumnId, DataType)>>> {
+fn conditions(value: &Expr) -> Option<Option<Vec<Expr>>> {
     let Expr::Case { branches, otherwise, .. } = value else { return None };
     let values = branches.iter().map(|(_, value)| value).chain(otherwise.as_deref());
-    if values.clone().any(can_fail) {
+    if !values.clone().all(is_total) {
         return Some(None);
     }
-    let mut columns = vec![];
-    for (condition, _) in branches {
-        condition.walk(&mut |part| {
-            if let Expr::Column(id, ty) = part {
-                columns.push((*id, *ty));
-            }
-        });
-    }
+    let mut columns: Vec<Expr> = branches.iter().flat_map(|(condition, _)| typed_columns(condition)).collect();
     for nested in values.filter_map(conditions) {
         columns.extend(nested?);
     }

@@ -4,7 +4,7 @@ use hashbrown::HashMap;
 
 use super::estimate::Estimator;
 use super::predicates::{conjunction, constant, factor, fold, implied_lists, is_volatile, split_conjuncts, substitute};
-use super::region;
+use super::{outer, region};
 use crate::{Aggregate, ColumnId, DataType, Expr, Field, Generate, JoinKind, Node, Plan, Window};
 
 /// Rewrites plans of one query.
@@ -41,11 +41,14 @@ impl Rewriter<'_> {
                 let input = Box::new(self.rewrite(*input, below, &groups));
                 filtered(again(Node::Project { input, exprs }), above)
             }
-            Node::Join(join) => match join.kind {
-                JoinKind::Full => self.opaque_join(*join, predicates),
-                JoinKind::Inner if join.null_equals_null => self.opaque_join(*join, predicates),
-                _ => region::rewrite(self, again(Node::Join(join)), predicates, groups),
-            },
+            Node::Join(mut join) => {
+                outer::narrow(&mut join, &predicates.iter().collect::<Vec<_>>());
+                match join.kind {
+                    JoinKind::Full => self.opaque_join(*join, predicates),
+                    JoinKind::Inner if join.null_equals_null => self.opaque_join(*join, predicates),
+                    _ => region::rewrite(self, again(Node::Join(join)), predicates, groups),
+                }
+            }
             Node::Aggregate(aggregate) => {
                 let (aggregate, above) = self.aggregate(*aggregate, predicates);
                 filtered(again(Node::Aggregate(Box::new(aggregate))), above)

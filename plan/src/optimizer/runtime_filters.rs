@@ -94,7 +94,7 @@ fn assign(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut u32) -> Held {
 }
 
 /// Whether rows of `side` without a match may be dropped before the join.
-fn droppable(kind: &JoinKind, side: Side) -> bool {
+pub(super) fn droppable(kind: &JoinKind, side: Side) -> bool {
     match kind {
         JoinKind::Inner | JoinKind::LeftSemi | JoinKind::RightSemi => true,
         JoinKind::Left | JoinKind::LeftAnti => side == Side::Right,

@@ -81,6 +81,12 @@ fn values_kept(conjunct: &Expr, estimate: &Estimate, share: f64) -> Option<(Colu
     let columns = conjunct.columns();
     let [id] = columns.as_slice() else { return None };
     let column = estimate.columns.get(id)?;
+    // The empty string is one value, however many rows have it.
+    let share = match (empty_share(conjunct, estimate), conjunct) {
+        (Some(_), Expr::Binary { op: BinaryOp::Eq, .. }) => 0.0,
+        (Some(_), _) => return None,
+        (None, _) => share,
+    };
     Some((*id, (column.distinct * share).max(1.0)))
 }
 
@@ -175,7 +181,7 @@ fn compare(op: BinaryOp, left: &Expr, right: &Expr, whole: &Expr, estimate: &Est
     let columns = (!left.columns().is_empty(), !right.columns().is_empty());
     let equal = || {
         let widest = values(left, estimate).max(values(right, estimate));
-        1.0 / widest.max(1.0)
+        empty_share(whole, estimate).unwrap_or(1.0 / widest.max(1.0))
     };
     match op {
         BinaryOp::Eq | BinaryOp::IsNotDistinctFrom => match comparison(whole) {
@@ -192,6 +198,12 @@ fn compare(op: BinaryOp, left: &Expr, right: &Expr, whole: &Expr, estimate: &Est
         BinaryOp::RegexNotMatch | BinaryOp::RegexNotIMatch => 1.0 - CONTAINS,
         _ => UNKNOWN,
     }
+}
+
+/// The share of rows that equal the empty string, if that is what a column is compared with, and many do.
+fn empty_share(compared: &Expr, estimate: &Estimate) -> Option<f64> {
+    let (_, id, literal) = comparison(compared)?;
+    estimate.columns.get(&id)?.empty.filter(|_| matches!(&literal.value, Value::Str(text) if text.is_empty()))
 }
 
 /// Almost nothing equals a value outside the column's range.

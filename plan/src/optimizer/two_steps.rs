@@ -2,7 +2,7 @@
 
 use hashbrown::HashMap;
 
-use super::eager_keys::can_fail;
+use super::eager_keys::is_total;
 use super::predicates::substitute;
 use crate::functions::{ConditionFunction, Function};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase};
@@ -36,7 +36,7 @@ pub(crate) fn column(field: &Field) -> Expr {
 }
 
 /// The columns that an expression reads, each once.
-pub(super) fn typed_columns(expr: &Expr) -> Vec<Expr> {
+pub(crate) fn typed_columns(expr: &Expr) -> Vec<Expr> {
     let mut columns = vec![];
     expr.walk(&mut |part| {
         if part.as_column().is_some() && !columns.contains(part) {
@@ -193,7 +193,7 @@ impl<'a> TwoSteps<'a> {
         let Expr::Case { branches: cases, otherwise, .. } = value else { return false };
         let mut values = cases.iter().map(|(_, value)| value).chain(otherwise.as_deref());
         let is_shared = |(condition, _): &(Expr, Expr)| condition.columns().iter().all(|id| self.shared.contains_key(id));
-        cases.iter().all(is_shared) && !values.any(can_fail)
+        cases.iter().all(is_shared) && values.all(is_total)
     }
 
     /// What `part` makes of a value; of each branch, where all rows of a group have the same one.

@@ -4,6 +4,9 @@
 
 use std::sync::Arc;
 
+use super::bytes;
+use crate::ColumnStatistics;
+
 /// Bytes behind the prefix that count.
 const BYTES: usize = 6;
 
@@ -40,6 +43,14 @@ impl TextScale {
     }
 }
 
+/// The share of empty strings, which often stand for "none", if there are some and the average length is far below that of the greatest
+/// string. `distinct`: the distinct values for each row; as many rows are not empty.
+pub fn empty_share(column: &ColumnStatistics, distinct: f64) -> Option<f64> {
+    let (least, greatest) = (bytes(column.min.as_ref()?)?, bytes(column.max.as_ref()?)?);
+    let filled = (column.average_length? / greatest.len().max(1) as f64).max(distinct);
+    (least.is_empty() && filled < 0.5).then_some(1.0 - filled)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -53,6 +64,16 @@ mod tests {
         let ascending = ["", "Brand", "Brand 1", "Brand 10", "Brand 2", "Brand 21", "Brand 999", "Brand x", "C"];
         assert!(ascending.map(number).is_sorted());
         assert!(number("A") < number("Brand 1") && number("Brand 999") < number("C"));
+    }
+
+    #[test]
+    fn a_short_average_tells_of_empty_strings() {
+        let share = |least: &str, average_length, distinct| {
+            let (min, max) = (Some(crate::Value::Str(least.into())), Some(crate::Value::Str("z".repeat(20).as_str().into())));
+            empty_share(&ColumnStatistics { min, max, average_length: Some(average_length), ..Default::default() }, distinct)
+        };
+        assert_eq!((share("", 2.5, 0.01), share("", 2.5, 0.25)), (Some(0.875), Some(0.75)));
+        assert_eq!((share("a", 2.5, 0.01), share("", 18.0, 0.01)), (None, None));
     }
 
     #[test]
