@@ -53,7 +53,7 @@ def fingerprint(rows: pyarrow.Table, expected: pyarrow.Schema) -> tuple[Any, ...
             is_number = pyarrow.types.is_integer(field.type) or pyarrow.types.is_decimal(field.type)
             exact.append(f"c{at}::{'DECIMAL(38, 4)' if is_number else 'VARCHAR'}")
     relation = duckdb.from_arrow(rows.rename_columns([f"c{at}" for at in range(rows.num_columns)]))
-    return relation.project(f"*, hash({', '.join(exact)}) AS row").aggregate(", ".join(["count(*), sum(row)", *sums])).fetchall()[0]
+    return tuple(relation.project(f"*, hash({', '.join(exact)}) AS row").aggregate(", ".join(["count(*), sum(row)", *sums])).fetchall()[0])
 
 
 def failure(rows: pyarrow.Table, expected: pyarrow.Table) -> str | None:

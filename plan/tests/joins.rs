@@ -98,6 +98,11 @@ fn outer_joins_are_what_the_conditions_above_make_of_them() {
     assert_eq!(kinds(&format!("{sales} WHERE b_key IS NULL")), [JoinKind::LeftAnti]);
     assert_eq!(kinds(&format!("{sales} WHERE b_key IS NULL OR b_city = 'x'")), [JoinKind::Left]);
     assert_eq!(kinds(&format!("{sales} WHERE coalesce(b_city, 'x') = 'x'")), [JoinKind::Left]);
+    let full = "sales FULL JOIN buyers ON o_buyer = b_key";
+    assert_eq!(kinds(&format!("{full} WHERE o_revenue > 0 OR b_city = 'x'")), [JoinKind::Full]);
+    assert_eq!(kinds(&format!("{full} WHERE o_revenue > 0")), [JoinKind::Left]);
+    assert_eq!(kinds(&format!("{full} WHERE o_revenue > 0 AND b_city = 'x'")), [JoinKind::Inner]);
+    assert_eq!(kinds(&format!("{full} JOIN shops ON o_shop = s_key")), [JoinKind::Inner, JoinKind::Left]);
 }
 
 /// Scans of tables, and of shared subplans.
@@ -195,4 +200,15 @@ fn comparisons_that_take_nulls_as_equal_are_keys() {
         let sql = format!("SELECT count(s_city) FROM sales {join} o_shop IS NOT DISTINCT FROM s_key");
         assert_eq!(products(&tables.optimize(&sql, 1)), 0, "{sql}");
     }
+}
+
+#[test]
+fn totals_of_few_partitions_are_joined() {
+    let tables = star();
+    let count =
+        |window: &str| joins(&tables.optimize(&format!("SELECT o_buyer, sum(o_revenue) OVER ({window}) FROM sales"), 1)).len();
+    assert_eq!(
+        ["", "PARTITION BY o_shop", "PARTITION BY o_shop ORDER BY o_day", "PARTITION BY o_revenue"].map(count),
+        [1, 1, 0, 0]
+    );
 }

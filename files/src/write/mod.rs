@@ -199,3 +199,20 @@ fn parquet_schema(schema: &SchemaRef) -> SchemaRef {
     };
     Arc::new(Schema::new(schema.fields().iter().map(field).collect::<Vec<_>>()))
 }
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::StringViewArray;
+
+    use super::*;
+
+    #[test]
+    fn arrow_has_only_the_strings_of_its_rows() {
+        let texts = StringViewArray::from_iter_values((0..10_000).map(|n| format!("a text that is too long for a view: {n}")));
+        let batch = RecordBatch::try_from_iter([("text", Arc::new(texts) as ArrayRef)]).unwrap();
+        let mut out = vec![];
+        let mut writer = RowWriter::begin(&mut out, Format::Arrow, &Options::default(), &batch.schema()).unwrap();
+        writer.rows(&mut out, &batch.slice(5, 10)).unwrap();
+        assert!(out.len() < 4096, "{}", out.len());
+    }
+}
