@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_average_tells_of_empty_strings() {
+    fn a_short_average_length_means_empty_strings() {
         let share = |least: &str, average_length, distinct| {
             let (min, max) = (Some(crate::Value::Str(least.into())), Some(crate::Value::Str("z".repeat(20).as_str().into())));
             empty_share(&ColumnStatistics { min, max, average_length: Some(average_length), ..Default::default() }, distinct)
