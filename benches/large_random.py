@@ -24,7 +24,7 @@ import pyarrow
 import shapes
 from suites import generated
 
-# Seconds that are added to both times of a ratio: queries that take no longer say nothing about plans.
+# Seconds that are added to both times of a ratio: the ratios of shorter queries are noise.
 NOISE = 0.01
 
 

@@ -64,7 +64,6 @@ def columns_of(table: str) -> list[Column]:
     rows = ROWS[table]
     kinds = {"int": {"id": rows, "few": 6, "run": 500, "small": 800, "skew": 70_000, "many": 160_000, "wide": 90_000},
              "decimal": {"price": 200_000}, "date": {"day": 1000}, "bool": {"flag": 2}, "double": {"share": 4000}, "time": {"time": rows},
-            
              "text": {"kind": 5, "city": 900, "name": rows, "note": 40_000}}
     return [Column(f"{table}_{name}", kind, min(values, rows)) for kind, all in kinds.items() for name, values in all.items()]
 

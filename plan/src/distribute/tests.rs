@@ -327,3 +327,19 @@ fn fragments_stop_at_their_first_distinct_rows() {
     assert_eq!(exchanges(limited(10), 2), ["gather"]);
     assert_eq!(exchanges(limited(1_000_000), 2), ["gather", "shuffle"]);
 }
+
+#[test]
+fn a_computed_key_is_shuffled_without_its_columns() {
+    let mut root = grouped(scan(1e7), 1e7, 0, (AggregateFunction::Sum, false));
+    if let Node::Aggregate(aggregate) = &mut root.node {
+        aggregate.keys[0].1 = crate::optimizer::two_steps::function(crate::functions::ConditionFunction::Coalesce, column(0), 0);
+    }
+    let query = Query { subplans: vec![], output: root.fields(), root };
+    let mut sent = vec![];
+    distribute_over_leaves(query, Net { leaves: 2, always_shuffle: false }).root.walk(&mut |node| {
+        if let Node::Exchange { input, kind: ExchangeKind::Shuffle(_) } = &node.node {
+            sent.extend(input.fields().into_iter().map(|field| field.name));
+        }
+    });
+    assert_eq!(sent, ["c1", "c2"]);
+}

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, BinaryViewBuilder};
+use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, BinaryViewBuilder, StringViewArray};
 
 use super::slot::Ids;
 use super::values::{Cursor, put_bytes};
@@ -12,7 +12,7 @@ use crate::{Error, Result};
 
 /// Bytes of a string that a word holds.
 const SHORT: usize = 12;
-/// Bytes of strings that are in the cache; so many that no group has any more are not worth copying the others for.
+/// Bytes of strings that fit the cache. Fewer remains of replaced strings are not worth a compaction.
 const CACHED: usize = 1 << 20;
 
 /// A string: its first 12 bytes, the first one highest, and below them its length. A long one has 4 bytes, and then where it starts.
@@ -26,7 +26,7 @@ impl Word {
     /// The word of a view of Arrow; a long string has no start yet.
     #[inline]
     fn of_view(view: u128) -> Word {
-        Word((view >> 32).swap_bytes() | u128::from(view as u32))
+        Word(StringViewArray::inline_key_fast(view))
     }
 
     fn of(value: &[u8]) -> Word {
@@ -205,7 +205,6 @@ impl BytesFold {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::StringViewArray;
     use proptest::collection::vec;
     use proptest::option;
     use proptest::prelude::*;

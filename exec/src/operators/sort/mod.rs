@@ -28,7 +28,7 @@ use crate::operators::sink::{Collected, Sink};
 use crate::operators::threshold::Threshold;
 use crate::{Batch, CancelToken, Error, Layout, QueryContext, Reservation, Result};
 use merge::SortedRuns;
-use order::OrderKeys;
+use order::{OrderKeys, Prefixed};
 use runs::StoredRun;
 
 /// Rows that are to be sorted.
@@ -186,24 +186,20 @@ impl Order {
     fn first(&self, batch: &Batch, limit: usize, cancel: &CancelToken) -> Result<Vec<u32>> {
         let keys = self.rows(batch, cancel)?;
         cancel.check()?;
-        let mut rows = keys.all();
-        if limit < rows.len() {
-            rows.select_nth_unstable_by(limit, |a, b| keys.compare(a, b));
-            rows.truncate(limit);
-        }
+        let mut rows = least(&keys, limit);
         keys.sort(&mut rows, cancel)?;
         Ok(rows.into_iter().map(|(_, row)| row).collect())
     }
+}
 
-    /// The same in no order, but that the last of them is last.
-    fn least(&self, batch: &Batch, limit: usize, cancel: &CancelToken) -> Result<Vec<u32>> {
-        let keys = self.rows(batch, cancel)?;
-        let mut rows = keys.all();
-        if let Some(last) = limit.min(rows.len()).checked_sub(1) {
-            rows.select_nth_unstable_by(last, |a, b| keys.compare(a, b));
-        }
-        Ok(rows.into_iter().take(limit).map(|(_, row)| row).collect())
+/// The first `limit` rows in no order, but that the last of them is last.
+fn least(keys: &OrderKeys, limit: usize) -> Vec<Prefixed> {
+    let mut rows = keys.all();
+    if let Some(last) = limit.min(rows.len()).checked_sub(1) {
+        rows.select_nth_unstable_by(last, |a, b| keys.compare(a, b));
     }
+    rows.truncate(limit);
+    rows
 }
 
 /// Which keys sort before a single one, and which are its peers.
@@ -308,8 +304,8 @@ impl<'a> TopK<'a> {
     /// Keeps the best `wanted` candidates and lowers the threshold.
     fn compact(&self, local: &mut Candidates) -> Result<()> {
         let all = concat_batches(&local.batches, &self.order.layout)?;
-        let rows = self.order.least(&all, self.wanted, &self.ctx.cancel)?;
-        let best = gather_batch(&all, &rows.into())?;
+        let rows = least(&self.order.rows(&all, &self.ctx.cancel)?, self.wanted);
+        let best = gather_batch(&all, &rows.into_iter().map(|(_, row)| row).collect())?;
         if best.rows == self.wanted {
             let last = best.slice(best.rows - 1, 1);
             if let Some(threshold) = &self.scanned {
