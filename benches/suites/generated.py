@@ -140,6 +140,19 @@ class Queries:
             text += f" {kind}JOIN {self.table(table)} ON {self.random.choice(JOINS[table])}" + (f" AND {further}" if self.chance(0.25) else "")
         return text
 
+    def multiplied(self) -> str:
+        """Joins of parts of tables by columns with few values, which give many times their rows."""
+        pick = self.random.choice
+        self.columns, text, before = columns_of("f"), "(SELECT * FROM f WHERE f_id < 2000) f", "f"
+        for table, rows in [("d", 900), ("s", 30)][:pick([1, 2])]:
+            self.columns += columns_of(table)
+            other, key = pick(before), pick(["few", "kind"])
+            on = pick([f"{other}_{key} = {table}_{key}"] * 4 + [f"{other}_few > {table}_few + 2", f"{other}_few = {table}_id % 8"])
+            text += f" {pick(['', '', 'LEFT ', 'LEFT ', 'RIGHT ', 'FULL '])}JOIN (SELECT * FROM {table} WHERE {table}_id < {rows}) {table} ON {on}"
+            text += f" AND {self.condition(10)}" if self.chance(0.25) else ""
+            before += table
+        return text
+
     def where(self) -> str:
         where = [self.subquery() if self.chance(0.2) else self.condition() for _ in range(self.random.choice([0, 0, 1, 1, 2]))]
         return " WHERE " + " AND ".join(where) if where else ""
@@ -171,7 +184,7 @@ class Queries:
 
     def aggregation(self) -> tuple[str, list[str]]:
         """A query, and those of its columns that are exact."""
-        tables = self.joined() + self.where()
+        tables = (self.multiplied() if self.chance(0.35) else self.joined()) + self.where()
         keys = list(dict.fromkeys(self.key() for _ in range(self.random.choice([0, 1, 1, 1, 2, 2, 3, 5]))))
         calls = [self.call() for _ in range(self.random.choice([1, 1, 2, 3, 5]))]
         described = self.random.choice(self.columns).name[0]

@@ -262,13 +262,7 @@ fn place(plan: Plan, net: Net) -> (Plan, Place) {
         }
         Node::Join(join) => joins::place_join(id, rows, *join, net),
         Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, rows, Reader::Other, net),
-        Node::Sort { input, keys, fetch, skip } => {
-            let (input, place) = place(*input, net);
-            let below = |input, fetch| Node::Sort { input, keys: keys.clone(), fetch, skip: 0 };
-            let keep = fetch.and_then(|fetch| fetch.checked_add(skip));
-            let input = if place.is_apart() { first_rows(input, keep, below) } else { input };
-            (again(Node::Sort { input: Box::new(input), keys, fetch, skip }), Place::Merged)
-        }
+        Node::Sort { input, keys, fetch, skip } => place_sort(again, *input, keys, (fetch, skip), net),
         Node::Limit { input, fetch, skip } => (place_limit(again, *input, fetch, skip, net), Place::Merged),
         Node::Union { inputs, fields } => {
             let (inputs, place) = place_union(inputs, &fields, net);
@@ -311,6 +305,26 @@ fn covers(place: &Place, has: &dyn Fn(ColumnId) -> bool) -> bool {
         Place::Partitioned(keys) | Place::Spread(keys) => keys.iter().any(|key| key.iter().all(|id| has(*id))),
         Place::Merged | Place::Everywhere => true,
     }
+}
+
+/// Each fragment sorts its rows, which are merged unless the sort is a local one.
+fn place_sort(
+    again: impl Fn(Node) -> Plan,
+    input: Plan,
+    keys: Vec<SortKey>,
+    (fetch, skip): (Option<u64>, u64),
+    net: Net,
+) -> (Plan, Place) {
+    let is_local = limits::is_local(&input);
+    let (mut input, mut place) = place(input, net);
+    if !is_local {
+        if place.is_apart() {
+            let below = |input, fetch| Node::Sort { input, keys: keys.clone(), fetch, skip: 0 };
+            input = first_rows(input, fetch.and_then(|fetch| fetch.checked_add(skip)), below);
+        }
+        place = Place::Merged;
+    }
+    (again(Node::Sort { input: Box::new(input), keys, fetch, skip }), place)
 }
 
 /// Each fragment sends no more rows than a limit reads.

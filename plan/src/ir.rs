@@ -289,6 +289,22 @@ pub enum JoinKind {
     LeftMark(Field),
 }
 
+impl JoinKind {
+    /// The side that is only searched for a match: none of its columns is in the output.
+    pub(crate) fn searched(&self) -> Option<Side> {
+        match self {
+            JoinKind::LeftSemi | JoinKind::LeftAnti | JoinKind::LeftMark(_) => Some(Side::Right),
+            JoinKind::RightSemi | JoinKind::RightAnti => Some(Side::Left),
+            JoinKind::Inner | JoinKind::Left | JoinKind::Right | JoinKind::Full => None,
+        }
+    }
+
+    /// Whether the columns of a side are NULL where a row of the other one has no match.
+    pub(crate) fn pads(&self, side: Side) -> bool {
+        matches!((self, side), (JoinKind::Full, _) | (JoinKind::Left, Side::Right) | (JoinKind::Right, Side::Left))
+    }
+}
+
 /// One side of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Side {
@@ -451,6 +467,11 @@ impl Join {
         if side == Side::Left { &self.left } else { &self.right }
     }
 
+    /// The expressions of one side in its equalities.
+    pub(crate) fn keys(&self, side: Side) -> impl Iterator<Item = &Expr> {
+        self.on.iter().map(move |(left, right)| if side == Side::Left { left } else { right })
+    }
+
     /// One of its inputs, mutable.
     pub fn side_mut(&mut self, side: Side) -> &mut Plan {
         if side == Side::Left { &mut self.left } else { &mut self.right }
@@ -472,10 +493,8 @@ impl Join {
                 fields
             }
             JoinKind::Inner | JoinKind::Left | JoinKind::Right | JoinKind::Full => {
-                let left_null = matches!(self.kind, JoinKind::Right | JoinKind::Full);
-                let right_null = matches!(self.kind, JoinKind::Left | JoinKind::Full);
-                let mut fields = nullable(self.left.fields(), left_null);
-                fields.extend(nullable(self.right.fields(), right_null));
+                let mut fields = nullable(self.left.fields(), self.kind.pads(Side::Left));
+                fields.extend(nullable(self.right.fields(), self.kind.pads(Side::Right)));
                 fields
             }
         }

@@ -6,8 +6,11 @@ mod apart;
 mod dependent_keys;
 mod distinct;
 mod eager;
-pub(crate) mod eager_keys;
+mod eager_keys;
+mod early_limits;
+mod empty;
 mod estimate;
+pub(crate) mod fallible;
 mod first_rows;
 mod late_keys;
 mod members;
@@ -26,6 +29,7 @@ mod selectivity;
 mod shifted_sums;
 mod totals;
 pub(crate) mod two_steps;
+mod unread;
 
 use crate::distribute::Net;
 use crate::{Query, StatisticsSource, SubplanKind};
@@ -52,6 +56,7 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     renames::run(&mut query);
     after("renames", &mut query)?;
     fold(&mut query);
+    empty::run(&mut query);
     null_safe::run(&mut query);
     after("null-safe keys", &mut query)?;
     // What rows cost to move depends on how wide they are.
@@ -69,8 +74,12 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     after("conditional sums", &mut query)?;
     distinct::run(&mut query, &estimator, net);
     after("distinct arguments", &mut query)?;
+    early_limits::run(&mut query, &estimator);
+    after("limits below outer joins", &mut query)?;
     reorder(&mut query, &mut estimator);
     after("join order", &mut query)?;
+    unread::run(&mut query, &estimator);
+    after("unread joins and sorts", &mut query)?;
     totals::run(&mut query, &estimator);
     after("totals of partitions", &mut query)?;
     eager_keys::run(&mut query, &estimator);

@@ -188,6 +188,12 @@ impl AggregateCall {
         !self.distinct && self.filter.is_none() && self.order_by.is_empty()
     }
 
+    /// Whether its value is the same however often each row comes.
+    pub(crate) fn ignores_duplicates(&self) -> bool {
+        use crate::AggregateFunction::{ApproxDistinct, BitAnd, BitOr, BoolAnd, BoolOr, Max, Min};
+        self.distinct || matches!(self.function, Min | Max | BoolAnd | BoolOr | BitAnd | BitOr | ApproxDistinct)
+    }
+
     /// All expressions of the call.
     #[must_use]
     pub fn expressions(&self) -> Vec<&Expr> {

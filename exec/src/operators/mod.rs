@@ -4,6 +4,7 @@ pub mod aggregate;
 pub(crate) mod coalesce;
 pub mod external;
 pub(crate) mod files;
+pub(crate) mod first_groups;
 pub(crate) mod generate;
 pub(crate) mod join;
 pub(crate) mod project;

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use crate::batch::columns::distinct_bytes;
 use crate::context::held::Held;
 use crate::operators::aggregate::{AggregateState, GroupedAggregation, RadixPartitions};
+use crate::operators::first_groups::GroupFilter;
 use crate::{Batch, QueryContext, Reservation, Result};
 
 /// Where the batches of a pipeline end.
@@ -96,6 +97,8 @@ pub(crate) struct AggregateSink<'a> {
     pub parts: &'a Arc<RadixPartitions>,
     /// The input ends when a state has so many groups.
     pub enough: usize,
+    /// Drops the rows of groups that are not read.
+    pub first: Option<GroupFilter>,
 }
 
 impl Sink for AggregateSink<'_> {
@@ -110,6 +113,8 @@ impl Sink for AggregateSink<'_> {
     fn consume(&self, state: &mut AggregateState, batch: Batch, _order: usize) -> Result<bool> {
         if self.merge {
             state.merge_partial(&batch)?;
+        } else if let Some(first) = &self.first {
+            first.passing(batch)?.map_or(Ok(()), |batch| state.update(&batch))?;
         } else {
             state.update(&batch)?;
         }

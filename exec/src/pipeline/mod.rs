@@ -113,13 +113,9 @@ impl Pipeline {
         self.stages.push(Stage { node: plan.id, operator: Operator::Coalesce(types), counted: false });
     }
 
-    /// Gives the threshold to the scan that the pipeline starts with, if column `key` behind the last stage is one of the scan's.
-    pub fn attach(&mut self, key: usize, threshold: &Arc<Threshold>) -> Result<()> {
-        self.attach_below(key, threshold, true)
-    }
-
+    /// Gives the threshold to the scan that the pipeline starts with, if column `at` behind the last stage is one of the scan's.
     /// `is_direct`: all rows behind the last stage reach the sort.
-    fn attach_below(&mut self, mut at: usize, threshold: &Arc<Threshold>, mut is_direct: bool) -> Result<()> {
+    pub fn attach(&mut self, mut at: usize, threshold: &Arc<Threshold>, mut is_direct: bool) -> Result<()> {
         for stage in self.stages.iter().rev() {
             at = match &stage.operator {
                 Operator::Coalesce(_) => at,
@@ -153,10 +149,9 @@ impl Pipeline {
         match &mut self.source {
             Source::Scan(scan) => scan.set_top(at, threshold.clone(), is_direct),
             Source::Later(later) => match &mut **later {
-                Later::Union(union) => union
-                    .inputs
-                    .iter_mut()
-                    .try_for_each(|input| input.pipeline.attach_below(input.positions[at], threshold, is_direct)),
+                Later::Union(union) => {
+                    union.inputs.iter_mut().try_for_each(|input| input.pipeline.attach(input.positions[at], threshold, is_direct))
+                }
                 _ => Ok(()),
             },
             Source::Batches(_) | Source::External(_) => Ok(()),

@@ -13,6 +13,7 @@ use crate::context::held::{Held, Rows, cut, rows};
 use crate::context::profile::{LocalCounts, Progress, Recorder};
 use crate::expression::{Expression, Parameters};
 use crate::operators::aggregate::{AggregateState, GroupedAggregation, Merged, RadixPartitions};
+use crate::operators::first_groups::GroupFilter;
 use crate::operators::project::Output;
 use crate::operators::scan::{ScanInput, ScanSource, asks_for_extremes};
 use crate::operators::sink::{AggregateSink, Collect, LimitSink, Sink, in_order};
@@ -388,8 +389,15 @@ impl<'a> Executor<'a> {
             }
         };
         let merge = aggregate.phase == Phase::Final;
-        let sink =
-            AggregateSink { aggregation: aggregation.clone(), merge, left: states, parts, enough: self.passing.enough(plan) };
+        let first = self.first_groups(plan, aggregate, &mut pipeline)?;
+        let sink = AggregateSink {
+            aggregation: aggregation.clone(),
+            merge,
+            first,
+            left: states,
+            parts,
+            enough: self.passing.enough(plan),
+        };
         if asks_for_extremes(aggregate)
             && pipeline.stages.is_empty()
             && let Source::Scan(scan) = &mut pipeline.source
@@ -402,6 +410,18 @@ impl<'a> Executor<'a> {
         let locals = pipeline.run(self.context(), plan.id, &sink)?;
         states.lock().extend(locals);
         Ok(aggregation)
+    }
+
+    /// What drops the rows of groups that a sort above does not read. The scan of the pipeline gets its threshold.
+    fn first_groups(&self, plan: &Plan, aggregate: &Aggregate, pipeline: &mut Pipeline) -> Result<Option<GroupFilter>> {
+        let Some(first) = self.passing.first_groups(plan) else { return Ok(None) };
+        let keys =
+            first.keys.iter().map(|at| self.compile(&aggregate.keys[*at].1, &pipeline.layout)).collect::<Result<Vec<_>>>()?;
+        if let Some(column) = keys[0].column() {
+            pipeline.attach(column, &first.threshold, false)?;
+        }
+        self.recorder.note(plan.id, format!("first {} groups by their keys", first.wanted));
+        Ok(Some(GroupFilter { first, keys }))
     }
 
     /// The pipeline over what leaves an aggregation. Of many groups, the rows are made when they are read.

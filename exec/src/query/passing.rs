@@ -1,15 +1,24 @@
 //! What the parts of a streaming result share: rows that wait to be read, and the counts of limits.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stoa_plan::{ExchangeKind, Node, NodeId, Phase, Plan};
+use stoa_plan::{Aggregate, ExchangeKind, Node, NodeId, Phase, Plan, SortKey};
 
+use crate::Result;
 use crate::context::held::Rows;
+use crate::operators::first_groups::FirstGroups;
 
 /// How many rows a limit reads of its input.
 pub(crate) fn read_by(fetch: Option<u64>, skip: u64) -> usize {
     fetch.and_then(|fetch| usize::try_from(fetch.saturating_add(skip)).ok()).unwrap_or(usize::MAX)
+}
+
+/// The partial aggregation whose states a final one gathers.
+fn partial_of(aggregate: &Aggregate) -> Option<&Plan> {
+    let Node::Exchange { input, kind: ExchangeKind::Gather } = &aggregate.input.node else { return None };
+    matches!(&input.node, Node::Aggregate(partial) if partial.phase == Phase::Partial).then_some(input)
 }
 
 /// What passes through a plan: the parts that wait to be read, and what limits still skip and let pass.
@@ -19,6 +28,8 @@ pub(crate) struct Passing {
     left: Mutex<HashMap<NodeId, (Option<u64>, u64)>>,
     /// How many rows of a recursive query or of a DISTINCT are read, where that is known.
     enough: Mutex<HashMap<NodeId, usize>>,
+    /// Aggregations of which only the groups with the first keys are read.
+    first: Mutex<HashMap<NodeId, Arc<FirstGroups>>>,
 }
 
 impl Passing {
@@ -30,15 +41,28 @@ impl Passing {
             Node::Recursive(_) => drop(self.enough.lock().insert(input.id, rows)),
             Node::Aggregate(aggregate) if aggregate.calls.is_empty() && aggregate.grouping_sets.is_empty() => {
                 self.enough.lock().insert(input.id, rows);
-                if let (Phase::Final, Node::Exchange { input: partial, kind: ExchangeKind::Gather }) =
-                    (aggregate.phase, &aggregate.input.node)
-                    && matches!(&partial.node, Node::Aggregate(partial) if partial.phase == Phase::Partial)
-                {
+                if let Some(partial) = partial_of(aggregate) {
                     self.read_at_most(partial, rows);
                 }
             }
             _ => {}
         }
+    }
+
+    /// Remembers that a sort reads the first rows of its input, if these are groups that their keys decide on.
+    pub fn read_first(&self, input: &Plan, keys: &[SortKey], rows: usize) -> Result<()> {
+        if let Node::Aggregate(aggregate) = &input.node
+            && let Some(of_rows) = if aggregate.phase == Phase::Final { partial_of(aggregate) } else { Some(input) }
+            && let Some(first) = FirstGroups::new(aggregate, input.rows, keys, rows)?
+        {
+            self.first.lock().entry(of_rows.id).or_insert_with(|| Arc::new(first));
+        }
+        Ok(())
+    }
+
+    /// The groups of an aggregation that are read, if these are not all.
+    pub fn first_groups(&self, plan: &Plan) -> Option<Arc<FirstGroups>> {
+        self.first.lock().get(&plan.id).cloned()
     }
 
     /// After how many rows a node may end.

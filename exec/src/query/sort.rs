@@ -33,14 +33,14 @@ pub(crate) fn open(
 ) -> Result<Pipeline> {
     let rows = match sorted_below(input, keys) {
         Some(below) => fragments(exec, plan, input, below, keys)?,
-        None => first_rows(exec, plan, plan, exec.open(input, scope)?, keys, wanted(fetch, skip))?,
+        None => first_of(exec, (plan, plan), input, keys, wanted(fetch, skip), scope)?,
     };
     merged(exec, plan, rows, fetch, skip)
 }
 
 /// The rows of a fragment whose last step is the sort `plan`: those of all partitions in one order.
 pub(crate) fn fragment(exec: &Executor<'_>, plan: &Plan, input: &Plan, keys: &[SortKey], fetch: Option<u64>) -> Result<Pipeline> {
-    let parts = exec.fragments(plan, |scope| first_rows(exec, plan, plan, exec.open(input, scope)?, keys, wanted(fetch, 0)))?;
+    let parts = exec.fragments(plan, |scope| first_of(exec, (plan, plan), input, keys, wanted(fetch, 0), scope))?;
     merged(exec, plan, Unsorted::joined(parts)?, fetch, 0)
 }
 
@@ -65,13 +65,28 @@ fn fragments(exec: &Executor<'_>, plan: &Plan, exchange: &Plan, below: &Plan, ke
         return Ok(Unsorted { order, batches: load(&batches)?, parts, stored: vec![], reservations });
     }
     let parts = exec.fragments(below, |scope| {
-        let part = first_rows(exec, below, plan, exec.open(input, scope)?, keys, wanted(*fetch, 0))?;
+        let part = first_of(exec, (below, plan), input, keys, wanted(*fetch, 0), scope)?;
         exec.recorder.add(below.id, &part.counts());
         Ok(part)
     })?;
     let rows = Unsorted::joined(parts)?;
     exec.recorder.add(exchange.id, &rows.counts());
     Ok(rows)
+}
+
+/// [`first_rows`] of a plan.
+fn first_of(
+    exec: &Executor<'_>,
+    (plan, reader): (&Plan, &Plan),
+    input: &Plan,
+    keys: &[SortKey],
+    wanted: Option<usize>,
+    scope: &Scope,
+) -> Result<Unsorted> {
+    if let Some(wanted) = wanted.filter(|_| !exec.ctx.settings.no_fast_paths) {
+        exec.passing.read_first(input, keys, wanted)?;
+    }
+    first_rows(exec, plan, reader, exec.open(input, scope)?, keys, wanted)
 }
 
 /// Rows of a pipeline among which the first `wanted` are, with the columns that are read above `reader`.
@@ -163,7 +178,7 @@ fn top_k(
 ) -> Result<(Vec<Batch>, Vec<Reservation>)> {
     let sink = TopK::new(order, wanted, exec.ctx)?;
     if let Some(threshold) = sink.scanned() {
-        pipeline.attach(order.payload, threshold)?;
+        pipeline.attach(order.payload, threshold, true)?;
     }
     let locals = pipeline.run(exec.context(), plan.id, &sink)?;
     exec.recorder.note(plan.id, format!("top {wanted}"));

@@ -1,12 +1,16 @@
 //! `SELECT DISTINCT ... LIMIT n` between leaves: each fragment stops at its first n distinct rows, among all of which there are enough.
+//!
+//! `GROUP BY k ORDER BY k LIMIT n` likewise: the first n groups of all are among the first n of each fragment that has rows of them.
 
-use crate::optimizer::two_steps::column;
-use crate::{Aggregate, ColumnId, Field, Node, Phase, Plan, Query};
+use crate::optimizer::two_steps::{TwoSteps, column, is_exact};
+use crate::{Aggregate, ColumnId, Field, Node, Phase, Plan, Query, SortKey};
 
 /// The most rows of a limit for which all fragments send theirs to one node.
 const FEW: u64 = 100_000;
+/// Fewer groups that are left out move in no time.
+const FEW_GROUPS: f64 = 10_000.0;
 
-/// Puts a limited [`Phase::Local`] aggregation below each limited DISTINCT.
+/// Puts a limited [`Phase::Local`] aggregation below each limited DISTINCT, and below groups of which the first keys are wanted.
 pub(super) fn run(query: &mut Query) {
     let mut next = query.next_column();
     for plan in query.plans_mut() {
@@ -16,11 +20,18 @@ pub(super) fn run(query: &mut Query) {
             {
                 limit(input, *fetch + *skip, &mut next);
             }
+            if let Node::Sort { input, keys, fetch: Some(fetch), skip } = &mut node.node
+                && let wanted @ ..=FEW = fetch.saturating_add(*skip)
+                && input.rows > FEW_GROUPS.max(16.0 * wanted as f64)
+                && let Some(first) = first_groups(input, keys, wanted, &mut next)
+            {
+                **input = first;
+            }
         });
     }
 }
 
-/// Whether a limit over this input counts the rows of each fragment by themselves.
+/// Whether a limit or a sort over this input takes the rows of each fragment by themselves.
 pub(super) fn is_local(input: &Plan) -> bool {
     matches!(&input.node, Node::Aggregate(aggregate) if aggregate.phase == Phase::Local)
 }
@@ -43,6 +54,36 @@ fn limit(plan: &mut Plan, fetch: u64, next: &mut ColumnId) {
         }
         _ => {}
     }
+}
+
+/// An aggregation over the first groups of each fragment. The sort gets the keys of the groups that it lacks, so that all fragments break
+/// ties as it does.
+fn first_groups(plan: &mut Plan, order: &mut Vec<SortKey>, wanted: u64, next: &mut ColumnId) -> Option<Plan> {
+    let Node::Aggregate(all) = &mut plan.node else { return None };
+    let is_plain =
+        all.phase == Phase::Single && all.grouping_sets.is_empty() && all.calls.iter().all(|(_, call)| call.is_plain());
+    if !is_plain || !all.keys.iter().all(|(field, _)| is_exact(field.ty)) || !super::spans_partitions(all) {
+        return None;
+    }
+    let others = all.keys.iter().map(|(field, _)| column(field)).filter(|key| order.iter().all(|own| own.expr != *key));
+    let others: Vec<SortKey> = others.map(|expr| SortKey { expr, descending: false, nulls_first: false }).collect();
+    let mut steps = TwoSteps::new(all, next);
+    let local = |key: &SortKey| Some(SortKey { expr: steps.second_key(key.expr.as_column()?)?.clone(), ..*key });
+    let keys = order.iter().chain(&others).map(local).collect::<Option<_>>()?;
+    for (field, call) in &all.calls {
+        let value = steps.in_parts(call)?;
+        steps.output(field, value);
+    }
+    order.extend(others);
+    let mut first = steps.plan_with(all.input.take(), |mut groups| {
+        if let Node::Aggregate(local) = &mut groups.node {
+            (local.phase, groups.rows) = (Phase::Local, plan.rows);
+        }
+        Plan { rows: wanted as f64, ..Plan::new(Node::Sort { input: Box::new(groups), keys, fetch: Some(wanted), skip: 0 }) }
+    });
+    first.rows = wanted as f64;
+    first.inputs_mut().into_iter().for_each(|groups| groups.rows = wanted as f64);
+    Some(first)
 }
 
 fn is_distinct(aggregate: &Aggregate) -> bool {

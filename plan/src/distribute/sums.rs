@@ -5,9 +5,9 @@
 //! with all keys, which the others are made of above the exchange.
 
 use crate::functions::ConditionFunction;
-use crate::optimizer::two_steps::{MOST_DIGITS, call, column, function, sum_type};
-use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, ExchangeKind, Expr, Field, Literal};
-use crate::{Node, Phase, Plan, Query, Value};
+use crate::optimizer::two_steps::{average, average_sum_type, call, column, function, new_field, sum_type};
+use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, ExchangeKind, Expr, Field};
+use crate::{Node, Phase, Plan, Query};
 
 /// Replaces the states of aggregations, where that is possible.
 pub(super) fn run(query: &mut Query) {
@@ -37,7 +37,7 @@ fn without_states(plan: &mut Plan, next: &mut ColumnId) {
     if !has_finest || !calls.iter().all(|(field, of)| sums.call(field, of).is_some()) {
         return;
     }
-    let own: Vec<Field> = keys.iter().map(|(field, key)| sums.field(&field.name, key.data_type())).collect();
+    let own: Vec<Field> = keys.iter().map(|(field, key)| new_field(sums.next, &field.name, key.data_type())).collect();
     if let ExchangeKind::Shuffle(by) = kind {
         let renamed = |by: &Expr| keys.iter().zip(&own).find(|((field, _), _)| by.as_column() == Some(field.id));
         *by = by.iter().filter_map(renamed).map(|(_, own)| column(own)).collect();
@@ -82,25 +82,19 @@ struct Sums<'a> {
 }
 
 impl Sums<'_> {
-    fn field(&mut self, name: &str, ty: DataType) -> Field {
-        let id = *self.next;
-        self.next.0 += 1;
-        Field { id, name: name.to_owned(), ty, nullable: true }
-    }
-
     /// The value of a call below the exchange.
     fn part(&mut self, call: AggregateCall) -> Expr {
         if let Some((field, _)) = self.below.iter().find(|(_, known)| *known == call) {
             return column(field);
         }
-        let field = self.field("part", call.ty);
+        let field = new_field(self.next, "part", call.ty);
         self.below.push((field.clone(), call));
         column(&field)
     }
 
     /// The value of a call above the exchange.
     fn all(&mut self, function: F, part: Expr, ty: DataType) -> Expr {
-        let field = self.field("all", ty);
+        let field = new_field(self.next, "all", ty);
         self.above.push((field.clone(), call(function, vec![part], ty)));
         column(&field)
     }
@@ -124,7 +118,7 @@ impl Sums<'_> {
                 let ty = sum_type(value).or_else(|| is_part.then(|| value.data_type()))?;
                 call(F::Sum, vec![self.part(AggregateCall { ty, ..of.clone() })], of.ty)
             }
-            F::Avg if of.ty == DataType::Float64 => {
+            F::Avg => {
                 let average = self.average(of)?;
                 self.computed.push((field.clone(), average));
                 return Some(());
@@ -138,28 +132,11 @@ impl Sums<'_> {
         Some(())
     }
 
-    /// An average as the quotient of a sum and a count: that of decimals is divided as the integer that it is stored as.
+    /// An average as the quotient of a sum and a count.
     fn average(&mut self, of: &AggregateCall) -> Option<Expr> {
-        let value = of.args.first()?;
-        let ty = sum_type(value)?;
-        let (digits, scale) =
-            if let DataType::Decimal { precision, scale } = ty { (precision, u8::try_from(scale).ok()?) } else { (0, 0) };
-        if digits + scale > MOST_DIGITS {
-            return None;
-        }
+        let ty = average_sum_type(of)?;
         let sums = self.part(AggregateCall { function: F::Sum, ty, ..of.clone() });
         let counts = self.part(AggregateCall { function: F::Count, ty: DataType::Int64, ..of.clone() });
-        let (mut sum, count) = (self.all(F::Sum, sums, ty), self.all(F::Sum, counts, DataType::Int64));
-        let mut count = function(ConditionFunction::NullIf, count, 0).cast(of.ty);
-        let binary = |op, left, right, ty| Expr::Binary { op, left: Box::new(left), right: Box::new(right), ty };
-        if scale > 0 {
-            let unit = 10i128.pow(scale.into());
-            let (digits, whole) =
-                (DataType::Decimal { precision: scale + 1, scale: 0 }, DataType::Decimal { precision: MOST_DIGITS, scale: 0 });
-            sum = binary(BinaryOp::Mul, sum, Expr::Literal(Literal { ty: digits, value: Value::Decimal(unit) }), whole);
-            let unit = Expr::Literal(Literal { ty: of.ty, value: Value::Float(unit as f64) });
-            count = binary(BinaryOp::Mul, unit, count, of.ty);
-        }
-        Some(binary(BinaryOp::Div, sum.cast(of.ty), count, of.ty))
+        Some(average(self.all(F::Sum, sums, ty), self.all(F::Sum, counts, DataType::Int64)))
     }
 }

@@ -1,7 +1,8 @@
-//! Distinct aggregates and all others of a grouping, each computed for itself, where there are several leaves.
+//! Distinct aggregates and all others of a grouping, each computed for itself.
 //!
 //! Leaves have to send each other the distinct arguments, and would send parts of the other aggregates with each of them. Rows of a table are
-//! rather read several times: once for each distinct argument, and once for all else.
+//! rather read several times: once for each distinct argument, and once for all else. Over joins that multiply rows, each
+//! part can be grouped early: see [`super::eager_keys`].
 
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
@@ -12,16 +13,20 @@ use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Exp
 /// Groups that one node puts together at most.
 const MOST_GROUPS: f64 = 100_000.0;
 
-/// Whether there are other aggregates beside those of one distinct argument, over rows that cost little to read again.
+/// Whether an aggregation has parts, over rows that cost little to read again.
 pub(super) fn is_worthwhile(aggregate: &Aggregate, arguments: &[Expr], estimator: &Estimator<'_>) -> bool {
     let input = estimator.plan(&aggregate.input);
     let groups = aggregate.keys.iter().map(|(_, key)| input.distinct(key)).product::<f64>().min(input.rows);
+    groups <= MOST_GROUPS && is_scanned(&aggregate.input) && has_parts(aggregate, arguments)
+}
+
+/// Whether there are other aggregates beside those of one distinct argument, and each can be computed for itself.
+pub(super) fn has_parts(aggregate: &Aggregate, arguments: &[Expr]) -> bool {
     let can_be_apart = |call: &AggregateCall| {
         let is_plain = call.filter.is_none() && call.order_by.is_empty();
         !matches!(call.ty, DataType::Interval | DataType::Null) && (is_plain || !call.distinct)
     };
-    groups <= MOST_GROUPS
-        && is_scanned(&aggregate.input)
+    aggregate.grouping_sets.is_empty()
         && (arguments.len() > 1 || aggregate.calls.iter().any(|(_, call)| !call.distinct))
         && aggregate.calls.iter().all(|(_, call)| can_be_apart(call))
 }

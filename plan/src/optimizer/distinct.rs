@@ -34,7 +34,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
             if let Some(arguments) = arguments(aggregate)
                 && (net.always_shuffle || arguments.iter().any(|argument| is_worthwhile(aggregate, argument, estimator)))
             {
-                if aggregate.grouping_sets.is_empty() && apart::is_worthwhile(aggregate, &arguments, estimator) {
+                if apart::is_worthwhile(aggregate, &arguments, estimator) {
                     *node = apart::plan(aggregate, &arguments, &mut next);
                 } else if let Some(steps) = split(aggregate, &arguments, &mut next) {
                     *node = steps.plan(aggregate.input.take());
@@ -54,7 +54,7 @@ fn filter_argument(call: &mut AggregateCall) {
 }
 
 /// The arguments of the distinct calls, each once, if they can be keys.
-fn arguments(aggregate: &Aggregate) -> Option<Vec<Expr>> {
+pub(super) fn arguments(aggregate: &Aggregate) -> Option<Vec<Expr>> {
     // Grouping sets over groups may be the second of two aggregations already.
     let is_second = !aggregate.grouping_sets.is_empty() && matches!(aggregate.input.node, Node::Aggregate(_));
     if aggregate.phase != Phase::Single || is_second {

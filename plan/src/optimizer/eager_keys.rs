@@ -1,18 +1,19 @@
-//! Eager aggregation below the join that brings the strings which are grouped by: first by the join's key, then by the strings, of which
-//! each is looked at once a key (Yan and Larson, "Eager aggregation and lazy aggregation", VLDB 1995).
+//! Eager aggregation by the keys of joins (Yan and Larson, "Eager aggregation and lazy aggregation", VLDB 1995): where it pays.
 //!
-//! The same below a join that gives many times the rows of its inputs.
-//!
-//! Rows with one join key meet the same rows of the other side, however many these are, so that sums of sums are right in any case.
+//! - Below a join that gives many times the rows of a side, so that the cost follows the tables and not the pairs. The new aggregations
+//!   are split again, down a chain of such joins.
+//! - Below the join that brings the strings which are grouped by: each of these is looked at once a key.
+
+mod calls;
+mod side;
 
 use super::estimate::Estimator;
-use super::predicates::is_volatile;
-use super::two_steps::{MOST_DIGITS, column, function, sum_type};
-use crate::functions::ConditionFunction;
-use crate::{
-    Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Literal, Node,
-    Phase, Plan, Query, Side, Value,
-};
+use super::predicates::{is_volatile, substitute};
+use super::pushdown::filtered;
+use super::{apart, distinct, totals};
+use crate::nameless::is_repeatable;
+use crate::{Aggregate, ColumnId, DataType, Expr, Join, Node, Phase, Plan, Query, Side};
+use side::GroupedSide;
 
 /// Rows a group, about, from which on the aggregation below the join is worth its cost.
 const WORTHWHILE: f64 = 2.0;
@@ -20,184 +21,145 @@ const WORTHWHILE: f64 = 2.0;
 const FEW_ROWS: f64 = 50_000.0;
 /// Strings with fewer combinations are grouped by the codes of dictionaries.
 const FEW_STRINGS: f64 = 65_536.0;
-/// How many times the rows of its inputs a join gives that multiplies them.
+/// Pairs that must be saved for each row that is grouped.
+const SAVED: f64 = 2.5;
+/// How many times the rows of their inputs joins give that multiply them.
 const MULTIPLIED: f64 = 4.0;
 
-/// Runs the rule on all plans of the query. Between leaves each groups its own rows: those of a key need not meet before the join.
+/// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
-    let phase = if estimator.leaves > 1 { Phase::Local } else { Phase::Single };
-    let mut next = query.next_column();
-    for plan in query.plans_mut() {
-        plan.walk_mut(&mut |node| {
-            if let Node::Aggregate(aggregate) = &mut node.node
-                && let Some(side) = keys_side(aggregate, estimator)
-            {
-                let is_count = |(_, call): &(Field, AggregateCall)| call.function == F::Count && aggregate.keys.is_empty();
-                let counts: Vec<bool> = aggregate.calls.iter().map(is_count).collect();
-                split(aggregate, side, phase, &mut next);
-                count_from_zero(node, &counts, &mut next);
-            }
+    let mut rule = Rule { estimator, next: query.next_column() };
+    query.plans_mut().into_iter().for_each(|plan| rule.rewrite(plan));
+}
+
+struct Rule<'a> {
+    estimator: &'a Estimator<'a>,
+    next: ColumnId,
+}
+
+impl Rule<'_> {
+    fn rewrite(&mut self, plan: &mut Plan) {
+        if let Node::Aggregate(aggregate) = &plan.node
+            && let Some(better) = self.each_argument_apart(aggregate).or_else(|| self.split(aggregate))
+        {
+            *plan = better;
+            return;
+        }
+        plan.inputs_mut().into_iter().for_each(|input| self.rewrite(input));
+    }
+
+    /// Distinct arguments keep the rows of their tables apart. With an aggregation for each of them the other tables can be grouped.
+    fn each_argument_apart(&mut self, aggregate: &Aggregate) -> Option<Plan> {
+        let arguments = distinct::arguments(aggregate).filter(|arguments| apart::has_parts(aggregate, arguments))?;
+        let read = totals::rows_read(&aggregate.input, self.estimator)?;
+        if !self.multiplies(&aggregate.input) {
+            return None;
+        }
+        let mut apart = apart::plan(&mut aggregate.clone(), &arguments, &mut self.next);
+        self.rewrite(&mut apart);
+        let together = self.split(aggregate);
+        let (cost, other) = (self.pairs(&apart), self.pairs(together.as_ref().unwrap_or(&aggregate.input)));
+        let is_cheaper = WORTHWHILE * cost + read * arguments.len() as f64 / MULTIPLIED < other;
+        if is_cheaper && is_repeatable(&apart) { Some(apart) } else { together }
+    }
+
+    /// The aggregation with those sides of its join grouped for which that pays. Between leaves each groups its own rows: those of a key
+    /// need not meet before the join.
+    fn split(&mut self, aggregate: &Aggregate) -> Option<Plan> {
+        let (mut above, mut condition, joined) = over_join(aggregate)?;
+        let Node::Join(join) = &joined.node else { return None };
+        let mut next = self.next;
+        let sides = [Side::Left, Side::Right].map(|side| GroupedSide::new(&above, condition.as_ref(), join, side, &mut next));
+        let mut sides = self.worthwhile(&above, joined, join, sides.into_iter().flatten().collect());
+        if sides.is_empty() {
+            return None;
+        }
+        let outputs = calls::split(&mut above, &mut sides, &mut next)?;
+        self.next = next;
+        let mut join = join.clone();
+        let phase = if self.estimator.leaves > 1 { Phase::Local } else { Phase::Single };
+        for side in sides {
+            let pairs = join.on.iter_mut().flat_map(|(left, right)| [left, right]).chain(&mut join.residual);
+            let arguments = above.calls.iter_mut().flat_map(|(_, call)| call.expressions_mut());
+            let keys = above.keys.iter_mut().map(|(_, key)| key);
+            pairs.chain(&mut condition).chain(keys).chain(arguments).for_each(|expr| side.read_groups(expr));
+            side.group(&mut join, phase);
+        }
+        self.rewrite(&mut join.left);
+        self.rewrite(&mut join.right);
+        above.input = filtered(Plan::new(Node::Join(join)), condition.into_iter().collect());
+        let plan = Plan::new(Node::Aggregate(Box::new(above)));
+        let is_computed = outputs.iter().any(|(field, value)| value.as_column() != Some(field.id));
+        Some(if is_computed { Plan::new(Node::Project { input: Box::new(plan), exprs: outputs }) } else { plan })
+    }
+
+    /// The sides that are worth an aggregation. The smaller one is decided on first, and leaves fewer pairs for the other to save.
+    fn worthwhile(&self, above: &Aggregate, joined: &Plan, join: &Join, sides: Vec<GroupedSide>) -> Vec<GroupedSide> {
+        let mut pairs = self.estimator.plan(joined).rows;
+        let mut sides: Vec<_> = sides.into_iter().map(|side| (self.estimator.plan(join.side(side.side)), side)).collect();
+        sides.sort_by(|a, b| a.0.rows.total_cmp(&b.0.rows));
+        sides.retain(|(input, side)| {
+            let (rows, a_group) = (input.rows, input.rows / input.groups(&side.keys).max(1.0));
+            // A leaf with as many rows as there are keys has a third fewer groups than rows even if keys come at random.
+            let pays = a_group >= WORTHWHILE.max(self.estimator.leaves as f64)
+                && (pairs > FEW_ROWS && pairs - pairs / a_group >= SAVED * rows
+                    || a_group >= MULTIPLIED && self.multiplies(join.side(side.side))
+                    || rows > FEW_ROWS && pairs * 2.0 >= rows && self.brings_strings(above, join, side.side.other()));
+            pairs /= if pays { a_group } else { 1.0 };
+            pays
         });
+        sides.into_iter().map(|(_, side)| side).collect()
+    }
+
+    /// Whether a side of a join has strings of many combinations that are grouped by.
+    fn brings_strings(&self, above: &Aggregate, join: &Join, side: Side) -> bool {
+        let (fields, rows) = (join.side(side).fields(), self.estimator.plan(join.side(side)));
+        let is_string = |key: &&Expr| matches!(key, Expr::Column(_, DataType::Utf8)) && key.reads_only(&fields);
+        above.keys.iter().map(|(_, key)| key).filter(is_string).map(|key| rows.distinct(key)).product::<f64>() > FEW_STRINGS
+    }
+
+    /// Whether the joins of a plan give many times the rows of their inputs.
+    fn multiplies(&self, plan: &Plan) -> bool {
+        self.estimator.plan(plan).rows > FEW_ROWS.max(MULTIPLIED * self.rows_below_joins(plan))
+    }
+
+    fn rows_below_joins(&self, plan: &Plan) -> f64 {
+        match plan.node {
+            Node::Join(_) | Node::Filter { .. } | Node::Project { .. } => {
+                plan.inputs().into_iter().map(|input| self.rows_below_joins(input)).sum()
+            }
+            _ => self.estimator.plan(plan).rows,
+        }
+    }
+
+    /// The rows of all joins in a plan.
+    fn pairs(&self, plan: &Plan) -> f64 {
+        let own = if let Node::Join(_) = plan.node { self.estimator.plan(plan).rows } else { 0.0 };
+        own + plan.inputs().into_iter().map(|input| self.pairs(input)).sum::<f64>()
     }
 }
 
-/// Makes 0 of the NULL that a sum of counts is over no rows, for the calls of an aggregation without keys that `counts` marks.
-fn count_from_zero(plan: &mut Plan, counts: &[bool], next: &mut ColumnId) {
-    let (Node::Aggregate(aggregate), true) = (&mut plan.node, counts.contains(&true)) else { return };
-    let mut exprs = Vec::with_capacity(counts.len());
-    for ((field, _), is_count) in aggregate.calls.iter_mut().zip(counts) {
-        let above = std::mem::replace(field, Field { id: *next, nullable: true, ..field.clone() });
-        next.0 += 1;
-        exprs.push((above, if *is_count { function(ConditionFunction::Coalesce, column(field), 0) } else { column(field) }));
-    }
-    *plan = Plan::new(Node::Project { input: Box::new(plan.take()), exprs });
-}
-
-/// The side of the join below an aggregation that has nothing but keys to group by, if the other side is worth an aggregation.
-fn keys_side(aggregate: &Aggregate, estimator: &Estimator<'_>) -> Option<Side> {
-    let Node::Join(join) = &aggregate.input.node else { return None };
-    let is_plain = join.kind == JoinKind::Inner && !join.null_equals_null && join.residual.is_none() && !join.on.is_empty();
-    if aggregate.phase != Phase::Single || !aggregate.grouping_sets.is_empty() || !is_plain {
+/// An aggregation without its input, over the columns of the join below it; the condition between them; the join.
+fn over_join(aggregate: &Aggregate) -> Option<(Aggregate, Option<Expr>, &Plan)> {
+    let (below, computed) = match &aggregate.input.node {
+        Node::Project { input, exprs } => (&**input, &exprs[..]),
+        _ => (&aggregate.input, &[][..]),
+    };
+    let (joined, condition) = match &below.node {
+        Node::Filter { input, predicate } => (&**input, Some(predicate)),
+        _ => (below, None),
+    };
+    if !matches!(joined.node, Node::Join(_)) || !matches!(aggregate.phase, Phase::Single | Phase::Local) {
         return None;
     }
-    [Side::Left, Side::Right].into_iter().find(|side| is_worthwhile(aggregate, join, *side, estimator))
-}
-
-fn is_worthwhile(aggregate: &Aggregate, join: &Join, keyed: Side, estimator: &Estimator<'_>) -> bool {
-    let fields = join.side(keyed).fields();
-    let is_there = |id: &ColumnId| fields.iter().any(|field| field.id == *id);
-    let (theirs, ours): (Vec<&Expr>, Vec<&Expr>) =
-        aggregate.keys.iter().map(|(_, key)| key).partition(|key| key.columns().iter().any(is_there));
-    let stays = |e: &Expr| !e.columns().iter().any(is_there) && !is_volatile(e) && is_total(e);
-    let is_column = |key: &&Expr| key.as_column().is_some();
-    let can_join = |pair: &(Expr, Expr)| {
-        let key = other(pair, keyed);
-        key.as_column().is_some() && !matches!(key.data_type(), DataType::Float32 | DataType::Float64)
-    };
-    if !theirs.iter().all(is_column) || !ours.iter().all(|key| stays(key)) || !join.on.iter().all(can_join) {
-        return false;
+    let (mut keys, mut calls) = (aggregate.keys.clone(), aggregate.calls.clone());
+    let computed = computed.iter().map(|(field, value)| (field.id, value.clone())).collect();
+    let mut varies = joined.expressions().into_iter().chain(condition).any(is_volatile);
+    for expr in keys.iter_mut().map(|(_, key)| key).chain(calls.iter_mut().flat_map(|(_, call)| call.expressions_mut())) {
+        substitute(expr, &computed);
+        varies |= is_volatile(expr);
     }
-    if !aggregate.calls.iter().all(|(_, call)| adds_up(call) && call.args.iter().all(stays)) {
-        return false;
-    }
-    let (with_keys, rows) = (estimator.plan(join.side(keyed)), estimator.plan(join.side(keyed.other())));
-    let combinations: f64 =
-        theirs.iter().filter(|key| key.data_type() == DataType::Utf8).map(|key| with_keys.distinct(key)).product();
-    let keys = join.on.iter().map(|pair| other(pair, keyed)).chain(ours);
-    let groups = keys.map(|key| rows.distinct(key)).product::<f64>();
-    let joined = estimator.plan(&aggregate.input).rows;
-    let has_strings = combinations > FEW_STRINGS && rows.rows > FEW_ROWS && joined * 2.0 >= rows.rows;
-    let multiplies = joined > FEW_ROWS && joined >= MULTIPLIED * (rows.rows + with_keys.rows);
-    // A leaf with as many rows as there are keys has a third fewer groups than rows even if keys come at random, and sends as many fewer.
-    (has_strings || multiplies) && rows.rows >= WORTHWHILE.max(estimator.leaves as f64) * groups
-}
-
-/// The key of the side that is grouped below the join.
-fn other(pair: &(Expr, Expr), keyed: Side) -> &Expr {
-    if keyed == Side::Left { &pair.1 } else { &pair.0 }
-}
-
-/// Whether the value of a group comes from the values of its parts, and any rows have one: also those that the join drops.
-fn adds_up(call: &AggregateCall) -> bool {
-    matches!(call.function, F::Count | F::Sum | F::Min | F::Max) && call.is_plain() && part_type(call).is_some()
-}
-
-fn part_type(call: &AggregateCall) -> Option<DataType> {
-    if call.function == F::Sum { sum_type(call.args.first()?) } else { Some(call.ty) }
-}
-
-/// Whether an expression has a value for any row, so that it may be computed for rows that the query does not ask it of.
-pub(super) fn is_total(expr: &Expr) -> bool {
-    !can_fail(expr) && !can_overflow(expr)
-}
-
-/// Whether an expression has arithmetic whose result may not fit its type.
-fn can_overflow(expr: &Expr) -> bool {
-    let mut found = false;
-    expr.walk(&mut |part| {
-        let has_room = match (part.data_type(), part) {
-            (DataType::Bool | DataType::Float32 | DataType::Float64, _) => true,
-            // The type of a result has all digits that its operands can give, unless those are more than the most.
-            (DataType::Decimal { precision, .. }, _) => precision < MOST_DIGITS,
-            (DataType::Int64, Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul, left, right, .. }) => {
-                fits_32_bits(left) && fits_32_bits(right)
-            }
-            _ => false,
-        };
-        found |= !has_room && matches!(part, Expr::Binary { .. } | Expr::Unary { .. });
-    });
-    found
-}
-
-/// Whether all values of an integer expression are those of an INTEGER.
-fn fits_32_bits(value: &Expr) -> bool {
-    use DataType::{Int8, Int16, Int32, UInt8, UInt16};
-    match value {
-        Expr::Cast { input, ty: DataType::Int64, .. } => fits_32_bits(input),
-        Expr::Literal(Literal { value: Value::Int(number), .. }) => i32::try_from(*number).is_ok(),
-        _ => matches!(value.data_type(), Int8 | Int16 | Int32 | UInt8 | UInt16),
-    }
-}
-
-/// Whether an expression may have no value for some row. That row may have no match in the join, and then it must not matter.
-pub fn can_fail(expr: &Expr) -> bool {
-    let mut found = false;
-    expr.walk(&mut |part| {
-        found |= match part {
-            Expr::Function { .. } => true,
-            Expr::Cast { input, ty, safe } => !safe && !widens(input.data_type(), *ty),
-            Expr::Binary { op: BinaryOp::Div | BinaryOp::Mod, right, .. } => !matches!(**right, Expr::Literal(_)),
-            _ => false,
-        }
-    });
-    found
-}
-
-/// Whether every number of one type is one of the other, at least about.
-fn widens(from: DataType, to: DataType) -> bool {
-    use DataType as T;
-    let is_small = matches!(from, T::Int8 | T::Int16 | T::Int32 | T::UInt8 | T::UInt16 | T::UInt32);
-    match (from, to) {
-        (T::Decimal { precision, scale }, T::Decimal { precision: digits, scale: behind }) => {
-            behind >= scale && i16::from(digits) - i16::from(behind) >= i16::from(precision) - i16::from(scale)
-        }
-        (T::Decimal { .. } | T::Int64 | T::UInt64 | T::Float32, T::Float64) => true,
-        _ => is_small && matches!(to, T::Int64 | T::Float64),
-    }
-}
-
-/// Puts an aggregation below the join, on the side that is not `keyed`.
-fn split(aggregate: &mut Aggregate, keyed: Side, phase: Phase, next: &mut ColumnId) {
-    let Aggregate { input, keys, calls, .. } = aggregate;
-    let Node::Join(join) = &mut input.node else { return };
-    let fields = join.side(keyed).fields();
-    let mut new = |name: &str, ty, nullable| {
-        let id = *next;
-        next.0 += 1;
-        Field { id, name: name.to_owned(), ty, nullable }
-    };
-    let mut below: Vec<(Field, Expr)> = Vec::new();
-    let mut moved = |key: &mut Expr, name: &str| {
-        let group = new(name, key.data_type(), true);
-        let above = Expr::Column(group.id, group.ty);
-        below.push((group, std::mem::replace(key, above)));
-    };
-    for (left, right) in &mut join.on {
-        moved(if keyed == Side::Left { right } else { left }, "key");
-    }
-    for (field, key) in keys.iter_mut().filter(|(_, key)| !key.columns().iter().any(|id| fields.iter().any(|f| f.id == *id))) {
-        moved(key, &field.name);
-    }
-    let mut parts = Vec::new();
-    for (field, call) in calls {
-        let part = new(&field.name, part_type(call).unwrap_or(call.ty), true);
-        let function = if call.function == F::Count { F::Sum } else { call.function };
-        let above = AggregateCall { function, args: vec![Expr::Column(part.id, part.ty)], ..call.clone() };
-        let below = AggregateCall { ty: part.ty, ..std::mem::replace(call, above) };
-        parts.push((part, below));
-    }
-    let side = join.side_mut(keyed.other());
-    let (grouping_sets, grouping_id) = (vec![], None);
-    let below = Aggregate { input: side.take(), keys: below, grouping_sets, grouping_id, calls: parts, phase };
-    *side = Plan::new(Node::Aggregate(Box::new(below)));
+    let (grouping_sets, grouping_id) = (aggregate.grouping_sets.clone(), aggregate.grouping_id.clone());
+    let above = Aggregate { input: Plan::empty(), keys, grouping_sets, grouping_id, calls, phase: aggregate.phase };
+    (!varies).then(|| (above, condition.cloned(), joined))
 }

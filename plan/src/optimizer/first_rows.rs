@@ -1,9 +1,15 @@
 //! `row_number() <= 3` and its like above a window: the window keeps so many rows of a partition, which may be dropped before they are sent.
+//!
+//! The same below an `ORDER BY ... LIMIT` by a rank, or by the order of the window.
 
 use super::predicates::split_conjuncts;
 use crate::{
-    BinaryOp, Expr, FirstRows, FrameBound, FrameUnits, Literal, Node, Query, Value, Window, WindowCall, WindowFunction as F,
+    BinaryOp, Expr, FirstRows, FrameBound, FrameUnits, Literal, Node, Query, SortKey, Value, Window, WindowCall,
+    WindowFunction as F,
 };
+
+/// The most rows of a limit for which a window drops the others.
+const FEW: u64 = 10_000;
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query) {
@@ -17,8 +23,26 @@ pub fn run(query: &mut Query) {
                 let wanted = conjuncts.iter().filter_map(|conjunct| first(conjunct, window));
                 window.first = wanted.min_by_key(|first| first.rank);
             }
+            if let Node::Sort { input, keys, fetch: Some(fetch), skip } = &mut node.node
+                && let Node::Window(window) = &mut input.node
+                && let rank @ ..=FEW = fetch.saturating_add(*skip)
+            {
+                window.first = window.first.or(sorted_by(keys, window).map(|by| FirstRows { by, rank }));
+            }
         });
     }
+}
+
+/// The rank that ascends with the keys of a sort, within each partition, if no call of the window reads rows of a higher one.
+fn sorted_by(keys: &[SortKey], window: &Window) -> Option<F> {
+    let first = keys.first()?;
+    let by = match window.calls.iter().find(|(field, _)| first.expr.as_column() == Some(field.id)) {
+        Some((_, call)) if matches!(call.function, F::RowNumber | F::Rank | F::DenseRank) && !first.descending => call.function,
+        None if !window.order_by.is_empty() && keys.starts_with(&window.order_by) => F::Rank,
+        _ => return None,
+    };
+    let is_stable = !keys.iter().any(|key| super::is_volatile(&key.expr));
+    (is_stable && window.calls.iter().all(|(_, call)| looks_back(call, by))).then_some(by)
 }
 
 /// The rows that pass a condition, if no call of the window reads others.

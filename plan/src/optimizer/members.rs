@@ -3,7 +3,7 @@
 use super::estimate::Estimator;
 use super::two_steps::column;
 use crate::distribute::{Net, spans_partitions};
-use crate::{Aggregate, ColumnId, Expr, Field, Join, JoinKind, Node, Phase, Plan, Query, Side};
+use crate::{Aggregate, ColumnId, Expr, Field, Join, Node, Phase, Plan, Query, Side};
 
 /// Fewer rows move in no time.
 const FEW_ROWS: f64 = 50_000.0;
@@ -29,12 +29,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
 
 /// The side of which only the set of its keys matters.
 fn members(join: &Join) -> Option<Side> {
-    let side = match join.kind {
-        JoinKind::LeftSemi | JoinKind::LeftAnti | JoinKind::LeftMark(_) => Side::Right,
-        JoinKind::RightSemi | JoinKind::RightAnti => Side::Left,
-        JoinKind::Inner | JoinKind::Left | JoinKind::Right | JoinKind::Full => return None,
-    };
-    (join.residual.is_none() && !join.on.is_empty()).then_some(side)
+    join.kind.searched().filter(|_| join.residual.is_none() && !join.on.is_empty())
 }
 
 fn make_distinct(join: &mut Join, side: Side, estimator: &Estimator<'_>, net: Net, next: &mut ColumnId) {

@@ -6,9 +6,12 @@
 
 use hashbrown::HashSet;
 
+use super::fallible::is_total;
 use super::predicates::{binary, is_volatile, split_conjuncts};
 use super::region::Dependent;
 use super::runtime_filters::droppable;
+use super::two_steps::is_exact;
+use crate::functions::Function;
 use crate::{BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Literal, Node, Plan, Side, UnaryOp, Value};
 
 type Item = (Plan, Option<Dependent>);
@@ -72,6 +75,27 @@ fn narrow_below<'a>(plan: &'a mut Plan, mut above: Vec<&'a Expr>) {
     }
 }
 
+/// Conditions on `coalesce(a.key, b.key)` above a full join by that key, as conditions on the key of one side: rows that meet pass or fail
+/// together.
+pub fn on_merged_keys(join: &Join, above: &[Expr], side: Side) -> Vec<Expr> {
+    let own_key = |expr: &Expr| {
+        let Expr::Function { function: Function::COALESCE, args, .. } = expr else { return None };
+        let is_pair = |(left, right): &&(Expr, Expr)| args.len() == 2 && args.contains(left) && args.contains(right);
+        let (left, right) = join.on.iter().find(is_pair)?;
+        let are_columns = left.as_column().is_some() && right.as_column().is_some() && is_exact(left.data_type());
+        are_columns.then_some(if side == Side::Left { left } else { right })
+    };
+    let of_side = |condition: &Expr| {
+        let (mut condition, mut other_columns) = (condition.clone(), 0);
+        condition.walk_mut(&mut |part| match own_key(part) {
+            Some(key) => *part = key.clone(),
+            None => other_columns += usize::from(part.as_column().is_some()),
+        });
+        (other_columns == 0 && !is_volatile(&condition) && is_total(&condition)).then_some(condition)
+    };
+    above.iter().filter_map(of_side).collect()
+}
+
 /// `plan` with columns that are NULL.
 pub fn with_nulls(plan: Plan, missing: Vec<Field>) -> Plan {
     if missing.is_empty() {
@@ -107,8 +131,12 @@ fn only_unmatched(at: usize, items: &[Item], conjuncts: &[Expr]) -> Option<usize
         Expr::Unary { op: UnaryOp::IsNull, input } => input.as_column().filter(|id| own.contains(id)),
         _ => None,
     };
-    // What is equal to something is NULL only where nothing was.
-    let matched = |id: &ColumnId| dependent.on.iter().any(|(_, right)| right.as_column() == Some(*id));
+    // What is equal to something is NULL only where nothing was, as is a column that is declared NOT NULL.
+    let is_declared = |id: &ColumnId| match &items[at].0.node {
+        Node::Scan(scan) => scan.columns.iter().any(|column| column.field.id == *id && !column.field.nullable),
+        _ => false,
+    };
+    let matched = |id: &ColumnId| is_declared(id) || dependent.on.iter().any(|(_, right)| right.as_column() == Some(*id));
     let found = conjuncts.iter().position(|conjunct| tests(conjunct).as_ref().is_some_and(matched))?;
     let reads = |expr: &Expr| expr.columns().iter().any(|id| own.contains(id));
     let others = items.iter().enumerate().filter(|(other, _)| *other != at).filter_map(|(_, (_, dependent))| dependent.as_ref());
@@ -118,7 +146,7 @@ fn only_unmatched(at: usize, items: &[Item], conjuncts: &[Expr]) -> Option<usize
 }
 
 /// Whether a condition is not true where all of these columns are NULL.
-fn drops(condition: &Expr, nulls: &HashSet<ColumnId>) -> bool {
+pub(super) fn drops(condition: &Expr, nulls: &HashSet<ColumnId>) -> bool {
     match condition {
         Expr::Binary { op: BinaryOp::And, left, right, .. } => drops(left, nulls) || drops(right, nulls),
         Expr::Binary { op: BinaryOp::Or, left, right, .. } => drops(left, nulls) && drops(right, nulls),
@@ -129,7 +157,7 @@ fn drops(condition: &Expr, nulls: &HashSet<ColumnId>) -> bool {
 }
 
 /// Whether an expression is NULL where all of these columns are.
-fn is_null(expr: &Expr, nulls: &HashSet<ColumnId>) -> bool {
+pub(super) fn is_null(expr: &Expr, nulls: &HashSet<ColumnId>) -> bool {
     match expr {
         Expr::Column(id, _) => nulls.contains(id),
         Expr::Binary { op, left, right, .. } => match op {

@@ -1,7 +1,7 @@
 //! `sum(CASE WHEN day = 'Monday' THEN x END), sum(CASE WHEN day = 'Tuesday' ...` as one sum by day, of whose few groups the cases choose.
 
-use super::eager_keys::is_total;
 use super::estimate::Estimator;
+use super::fallible::is_total;
 use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, is_exact, typed_columns};
 use crate::{Aggregate, AggregateCall, ColumnId, DataType, Expr, Node, Phase, Query};

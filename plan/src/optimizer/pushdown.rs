@@ -106,8 +106,9 @@ impl Rewriter<'_> {
 
     /// A join that is not reordered; its build side is the smaller one.
     fn opaque_join(&self, mut join: crate::Join, predicates: Vec<Expr>) -> Plan {
-        join.left = self.rewrite(join.left, vec![], &[]);
-        join.right = self.rewrite(join.right, vec![], &[]);
+        let [left, right] = [crate::Side::Left, crate::Side::Right].map(|side| outer::on_merged_keys(&join, &predicates, side));
+        join.left = self.rewrite(join.left, left, &[]);
+        join.right = self.rewrite(join.right, right, &[]);
         let smaller = self.estimator.plan(&join.left).rows < self.estimator.plan(&join.right).rows;
         join.build = if smaller { crate::Side::Left } else { crate::Side::Right };
         filtered(Plan::new(Node::Join(Box::new(join))), predicates)

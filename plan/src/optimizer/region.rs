@@ -8,6 +8,7 @@
 use hashbrown::HashMap;
 
 use super::estimate::Estimate;
+use super::fallible::is_total;
 use super::predicates::{binary, factor, implied, split_conjuncts};
 use super::pushdown::{Rewriter, filtered};
 use super::{order, outer};
@@ -81,6 +82,7 @@ pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, group
     flatten(plan, &mut parts);
     let JoinInputs { mut items, conjuncts, .. } = parts;
     let mut conjuncts = factor(conjuncts);
+    compare_with_constants(&items, &mut conjuncts);
     let missing = outer::simplify(&mut items, &mut conjuncts);
     let owners = owners(&items);
     let mut pushed: Vec<Vec<Expr>> = items.iter().map(|_| vec![]).collect();
@@ -111,6 +113,29 @@ pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, group
     }
     close_needs(&mut region);
     filtered(outer::with_nulls(order::run(region, rewriter.estimator.leaves, groups), missing), above)
+}
+
+/// Puts the values of items that are one row of constants, as in `WITH p AS (SELECT DATE '2024-01-01' AS since)`, into the conjuncts that
+/// compare a column with them, which then go to its scan.
+fn compare_with_constants(items: &[(Plan, Option<Dependent>)], conjuncts: &mut [Expr]) {
+    let mut constants = HashMap::new();
+    for (plan, _) in items.iter().filter(|(_, dependent)| dependent.is_none()) {
+        if let Node::Project { input, exprs } = &plan.node
+            && matches!(&input.node, Node::Values(values) if values.rows.len() == 1)
+        {
+            let values = exprs.iter().filter(|(_, value)| matches!(value, Expr::Literal(_) | Expr::Parameter(..)));
+            constants.extend(values.map(|(field, value)| (field.id, value.clone())));
+        }
+    }
+    for conjunct in conjuncts.iter_mut().filter(|_| !constants.is_empty()) {
+        if let Expr::Binary { op, left, right, .. } = conjunct
+            && op.mirrored().is_some()
+        {
+            let is_constant =
+                |side: &&mut Box<Expr>| side.columns().iter().all(|id| constants.contains_key(id)) && is_total(side);
+            [left, right].into_iter().filter(is_constant).for_each(|side| super::predicates::substitute(side, &constants));
+        }
+    }
 }
 
 /// The set of one item.

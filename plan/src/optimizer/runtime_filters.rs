@@ -179,7 +179,7 @@ fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Esti
     held
 }
 
-fn filterable(ty: DataType) -> bool {
+pub(super) fn filterable(ty: DataType) -> bool {
     use DataType as T;
     let integer = matches!(ty, T::Int8 | T::Int16 | T::Int32 | T::Int64 | T::UInt8 | T::UInt16 | T::UInt32 | T::UInt64);
     integer || matches!(ty, T::Date | T::Utf8)

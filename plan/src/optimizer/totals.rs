@@ -90,7 +90,7 @@ fn of_partition(call: &WindowCall, window: &Window, ty: DataType) -> Option<Aggr
 }
 
 /// The rows of the tables that a plan reads; `None` unless it only filters, computes and joins rows of tables, which stay as they are.
-fn rows_read(plan: &Plan, estimator: &Estimator<'_>) -> Option<f64> {
+pub(super) fn rows_read(plan: &Plan, estimator: &Estimator<'_>) -> Option<f64> {
     match &plan.node {
         Node::Scan(scan) if !scan.is_external() && !scan.is_on_leaves() => Some(estimator.table(&scan.table)?.rows as f64),
         Node::Filter { .. } | Node::Project { .. } | Node::Join(_) | Node::Union { .. } => {

@@ -2,7 +2,7 @@
 
 use hashbrown::HashMap;
 
-use super::eager_keys::is_total;
+use super::fallible::is_total;
 use super::predicates::substitute;
 use crate::functions::{ConditionFunction, Function};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase};
@@ -18,7 +18,7 @@ const LEAST_MORE_DIGITS: u8 = 4;
 pub(crate) const MOST_DIGITS: u8 = 38;
 
 /// The two aggregations, and what makes the columns of the one of them.
-pub(super) struct TwoSteps<'a> {
+pub(crate) struct TwoSteps<'a> {
     next: &'a mut ColumnId,
     /// Columns that all rows of a group of the first aggregation share, and its keys that have their values.
     shared: HashMap<ColumnId, Expr>,
@@ -47,7 +47,7 @@ pub(crate) fn typed_columns(expr: &Expr) -> Vec<Expr> {
 }
 
 /// Whether the values of a type that are one group are the same: 0 and -0 are not, nor a day and 24 hours.
-pub(super) fn is_exact(ty: DataType) -> bool {
+pub(crate) fn is_exact(ty: DataType) -> bool {
     !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval)
 }
 
@@ -80,6 +80,39 @@ pub(crate) fn sum_type(value: &Expr) -> Option<DataType> {
         }
         _ => summable(value).map(|value| value.data_type()),
     }
+}
+
+/// The type of the sum that [`average`] makes the value of a call of, if there is one.
+pub(crate) fn average_sum_type(of: &AggregateCall) -> Option<DataType> {
+    let has_room = |ty: &DataType| match *ty {
+        DataType::Decimal { precision, scale } => u8::try_from(scale).is_ok_and(|scale| precision + scale <= MOST_DIGITS),
+        _ => true,
+    };
+    sum_type(of.args.first()?).filter(|ty| of.ty == DataType::Float64 && has_room(ty))
+}
+
+/// The quotient of a sum and a count. A decimal is divided as the integer that it is stored as, so that it rounds as in `avg`.
+pub(crate) fn average(mut sum: Expr, count: Expr) -> Expr {
+    const DOUBLE: DataType = DataType::Float64;
+    let mut count = function(ConditionFunction::NullIf, count, 0).cast(DOUBLE);
+    if let DataType::Decimal { scale: scale @ 1.., .. } = sum.data_type() {
+        let (scale, literal) = (scale.unsigned_abs(), |ty, value| Expr::Literal(Literal { ty, value }));
+        let unit = 10i128.pow(scale.into());
+        sum = product(sum, literal(DataType::Decimal { precision: scale + 1, scale: 0 }, Value::Decimal(unit)), WIDE);
+        count = product(literal(DOUBLE, Value::Float(unit as f64)), count, DOUBLE);
+    }
+    Expr::Binary { op: BinaryOp::Div, left: Box::new(sum.cast(DOUBLE)), right: Box::new(count), ty: DOUBLE }
+}
+
+pub(super) fn product(left: Expr, right: Expr, ty: DataType) -> Expr {
+    Expr::Binary { op: BinaryOp::Mul, left: Box::new(left), right: Box::new(right), ty }
+}
+
+/// A column that may be NULL, with the next free id.
+pub(crate) fn new_field(next: &mut ColumnId, name: &str, ty: DataType) -> Field {
+    let id = *next;
+    next.0 += 1;
+    Field { id, name: name.to_owned(), ty, nullable: true }
 }
 
 fn is_integer(ty: DataType) -> bool {
@@ -147,12 +180,17 @@ impl<'a> TwoSteps<'a> {
         self.first_keys.iter().map(|(_, key)| key)
     }
 
+    /// A key of the former aggregation, by the columns of the first one.
+    pub fn second_key(&self, id: ColumnId) -> Option<&Expr> {
+        self.second_keys.iter().find(|(field, _)| field.id == id).map(|(_, key)| key)
+    }
+
     /// A key of the first aggregation; a column is one only once.
     pub fn key(&mut self, name: &str, key: &Expr) -> Field {
         if let Some((known, _)) = self.first_keys.iter().find(|(_, known)| known == key && key.as_column().is_some()) {
             return known.clone();
         }
-        let field = self.new_field(name, key.data_type());
+        let field = new_field(self.next, name, key.data_type());
         self.shared.extend(key.as_column().map(|id| (id, column(&field))));
         self.first_keys.push((field.clone(), key.clone()));
         field
@@ -163,15 +201,9 @@ impl<'a> TwoSteps<'a> {
         self.outputs.push((field.clone(), value));
     }
 
-    fn new_field(&mut self, name: &str, ty: DataType) -> Field {
-        let id = *self.next;
-        self.next.0 += 1;
-        Field { id, name: name.to_owned(), ty, nullable: true }
-    }
-
     /// The value of a call of the second aggregation.
     pub fn then(&mut self, call: AggregateCall) -> Expr {
-        let field = self.new_field("all", call.ty);
+        let field = new_field(self.next, "all", call.ty);
         let value = column(&field);
         self.second.push((field, call));
         value
@@ -181,7 +213,7 @@ impl<'a> TwoSteps<'a> {
     fn first(&mut self, call: AggregateCall) -> Expr {
         let known = self.first.iter().find(|(_, known)| *known == call).map(|(field, _)| column(field));
         known.unwrap_or_else(|| {
-            let field = self.new_field("part", call.ty);
+            let field = new_field(self.next, "part", call.ty);
             let value = column(&field);
             self.first.push((field, call));
             value
@@ -257,10 +289,7 @@ impl<'a> TwoSteps<'a> {
             }
             F::Sum => Some(self.sum(arg?, of.ty)?.cast(of.ty)),
             F::Avg if of.ty == DataType::Float64 && !matches!(arg?.data_type(), DataType::Decimal { .. }) => {
-                let sum = self.sum(arg?, of.ty)?;
-                let some = function(ConditionFunction::NullIf, self.count(&of.args), 0);
-                let (left, right) = (Box::new(sum.cast(of.ty)), Box::new(some.cast(of.ty)));
-                Some(Expr::Binary { op: BinaryOp::Div, left, right, ty: of.ty })
+                Some(average(self.sum(arg?, of.ty)?, self.count(&of.args)))
             }
             _ => None,
         }
@@ -268,12 +297,17 @@ impl<'a> TwoSteps<'a> {
 
     /// The two aggregations over an input, and the columns of the former one.
     pub fn plan(self, input: Plan) -> Plan {
+        self.plan_with(input, |first| first)
+    }
+
+    /// The same; the second aggregation reads what `between` makes of the first.
+    pub fn plan_with(self, input: Plan, between: impl FnOnce(Plan) -> Plan) -> Plan {
         let aggregate = |input, keys, calls, (grouping_sets, grouping_id)| {
             let aggregate = Aggregate { input, keys, grouping_sets, grouping_id, calls, phase: Phase::Single };
             Plan::new(Node::Aggregate(Box::new(aggregate)))
         };
         let first = aggregate(input, self.first_keys, self.first, (vec![], None));
-        let second = aggregate(first, self.second_keys, self.second, self.sets);
+        let second = aggregate(between(first), self.second_keys, self.second, self.sets);
         Plan::new(Node::Project { input: Box::new(second), exprs: self.outputs })
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 
 use super::{Result, Unnester, outer_columns};
-use crate::optimizer::eager_keys::can_fail;
+use crate::optimizer::fallible::can_fail;
 use crate::optimizer::predicates::{conjunction, is_volatile, split_conjuncts};
 use crate::{
     Aggregate, AggregateFunction, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Phase, Plan, Subplan, SubplanKind,

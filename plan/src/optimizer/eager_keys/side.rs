@@ -1,0 +1,101 @@
+//! The aggregation of one side of a join. Its keys are all that is read of the side above, but for the arguments of the calls that it takes
+//! over. The rows of a group therefore meet the same rows of the other side, and end in the same groups.
+
+use hashbrown::HashSet;
+
+use crate::functions::ConditionFunction;
+use crate::optimizer::fallible::is_total;
+use crate::optimizer::outer::{drops, is_null};
+use crate::optimizer::two_steps::{call, column, function, is_exact, new_field, sum_type, typed_columns};
+use crate::{
+    Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, Expr, Field, Join, Literal, Node, Phase, Plan, Side,
+    Value,
+};
+
+/// See the module.
+pub(super) struct GroupedSide {
+    pub side: Side,
+    pub keys: Vec<(Field, Expr)>,
+    /// Whether its columns are NULL in rows of the other side without a match.
+    pub is_padded: bool,
+    columns: HashSet<ColumnId>,
+    calls: Vec<(Field, AggregateCall)>,
+}
+
+impl GroupedSide {
+    /// For an aggregation over those rows of a join that pass a condition; `None` if the side cannot be grouped.
+    pub fn new(above: &Aggregate, condition: Option<&Expr>, join: &Join, side: Side, next: &mut ColumnId) -> Option<GroupedSide> {
+        if join.kind.searched() == Some(side) {
+            return None;
+        }
+        let fields = join.side(side).fields();
+        let columns = fields.iter().map(|field| field.id).collect();
+        let mut grouped = GroupedSide { side, keys: vec![], is_padded: join.kind.pads(side), columns, calls: vec![] };
+        let others = above.calls.iter().filter(|(_, call)| !grouped.takes(call)).flat_map(|(_, call)| call.expressions());
+        let read = join.keys(side).chain(&join.residual).chain(condition).chain(above.keys.iter().map(|(_, key)| key));
+        let keys = read.chain(others).flat_map(|expr| {
+            let is_key = expr.reads_only(&fields) && is_total(expr) && !grouped.is_padded;
+            if is_key { vec![expr.clone()] } else { typed_columns(expr) }
+        });
+        let mut keys: Vec<Expr> = keys.filter(|key| key.reads_only(&fields)).collect();
+        if keys.is_empty() {
+            // Without keys there would be a group over no rows.
+            keys.push(Expr::Literal(Literal { ty: DataType::Int32, value: Value::Int(0) }));
+        }
+        for key in keys {
+            if !is_exact(key.data_type()) || key.data_type() == DataType::Json {
+                return None;
+            }
+            if grouped.keys.iter().all(|(_, known)| *known != key) {
+                let name = fields.iter().find(|field| key.as_column() == Some(field.id)).map_or("key", |field| &field.name);
+                grouped.keys.push((new_field(next, name, key.data_type()), key));
+            }
+        }
+        Some(grouped)
+    }
+
+    /// Whether the side computes the parts of a call. It does so for rows that the join drops too, and not for those that it pads.
+    pub fn takes(&self, of: &AggregateCall) -> bool {
+        let has_parts = match of.function {
+            F::Sum | F::Avg => of.args.first().and_then(sum_type).is_some(),
+            function => matches!(function, F::Count | F::Min | F::Max | F::BoolAnd | F::BoolOr) && of.ty != DataType::Null,
+        };
+        let read: Vec<ColumnId> = of.expressions().into_iter().flat_map(Expr::columns).collect();
+        let is_own = !read.is_empty() && read.iter().all(|id| self.columns.contains(id));
+        let skips_padded =
+            of.args.iter().any(|arg| is_null(arg, &self.columns)) || of.filter.iter().any(|filter| drops(filter, &self.columns));
+        let is_safe = of.expressions().into_iter().all(is_total) && (skips_padded || !self.is_padded);
+        has_parts && !of.distinct && of.order_by.is_empty() && is_own && is_safe
+    }
+
+    /// The value of a call for a group.
+    pub fn part(&mut self, of: AggregateCall, next: &mut ColumnId) -> Expr {
+        let at = self.calls.iter().position(|(_, known)| *known == of).unwrap_or(self.calls.len());
+        if at == self.calls.len() {
+            self.calls.push((new_field(next, "part", of.ty), of));
+        }
+        column(&self.calls[at].0)
+    }
+
+    /// For how many of its rows a row of the join stands.
+    pub fn weight(&mut self, next: &mut ColumnId) -> Expr {
+        let rows = self.part(call(F::Count, vec![], DataType::Int64), next);
+        if self.is_padded { function(ConditionFunction::Coalesce, rows, 1) } else { rows }
+    }
+
+    /// Has an expression read the keys of the groups in the place of the rows.
+    pub fn read_groups(&self, expr: &mut Expr) {
+        expr.walk_mut(&mut |part| {
+            if let Some((field, _)) = self.keys.iter().find(|(_, key)| key == part && !matches!(key, Expr::Literal(_))) {
+                *part = column(field);
+            }
+        });
+    }
+
+    /// Puts the aggregation below the join.
+    pub fn group(self, join: &mut Join, phase: Phase) {
+        let (input, GroupedSide { side, keys, calls, .. }) = (join.side_mut(self.side).take(), self);
+        let groups = Aggregate { input, keys, grouping_sets: vec![], grouping_id: None, calls, phase };
+        *join.side_mut(side) = Plan::new(Node::Aggregate(Box::new(groups)));
+    }
+}

@@ -1,0 +1,88 @@
+//! Limit pushdown below left joins: each left row gives at least one row, so that the first n rows come from the first n left ones.
+//!
+//! The keys of these then thin out the right side by a run-time filter. That side may be a subquery of the SELECT list.
+
+use super::estimate::Estimator;
+use super::fallible::is_total;
+use super::predicates::{is_volatile, substitute};
+use super::pushdown::filtered;
+use super::runtime_filters::filterable;
+use crate::{Expr, Join, JoinKind, Node, Plan, Query, Side, SortKey};
+
+/// The most rows of a limit that one node joins.
+const FEW: u64 = 10_000;
+/// Rows of either side for each row of the limit, at least.
+const WORTHWHILE: f64 = 16.0;
+
+/// The rows that are read of a plan: the first so many of those that pass the conditions.
+#[derive(Clone)]
+struct Wanted {
+    rows: u64,
+    order: Vec<SortKey>,
+    conditions: Vec<Expr>,
+}
+
+/// Runs the rule on all plans of the query.
+pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
+    for plan in query.plans_mut() {
+        plan.walk_mut(&mut |node| {
+            let (input, order, rows) = match &mut node.node {
+                Node::Sort { input, keys, fetch: Some(fetch), skip } => (input, keys.clone(), fetch.saturating_add(*skip)),
+                // Pages without an order would overlap.
+                Node::Limit { input, fetch: Some(fetch), skip: 0 } => (input, vec![], *fetch),
+                _ => return,
+            };
+            if rows <= FEW {
+                push(input, Wanted { rows, order, conditions: vec![] }, estimator);
+            }
+        });
+    }
+}
+
+/// Limits the left side of the lowest join that gains by it; whether there was one.
+fn push(plan: &mut Plan, mut wanted: Wanted, estimator: &Estimator<'_>) -> bool {
+    match &mut plan.node {
+        Node::Project { input, exprs } => {
+            let passes = |(field, value): &(crate::Field, Expr)| is_total(value).then(|| (field.id, value.clone()));
+            let values = exprs.iter().filter_map(passes).collect();
+            // What reads other values stays above any join, which does not have these.
+            wanted
+                .order
+                .iter_mut()
+                .filter(|key| key.expr.as_column().is_some())
+                .for_each(|key| substitute(&mut key.expr, &values));
+            push(input, wanted, estimator)
+        }
+        Node::Filter { input, predicate } => {
+            wanted.conditions.insert(0, predicate.clone());
+            push(input, wanted, estimator)
+        }
+        Node::Join(join) if join.kind == JoinKind::Left && is_decided_left(join, &wanted) => {
+            push(&mut join.left, wanted.clone(), estimator) || limit_left(join, wanted, estimator)
+        }
+        _ => false,
+    }
+}
+
+/// Whether the left rows decide on the first rows of a join, and their keys can filter its right side.
+fn is_decided_left(join: &Join, wanted: &Wanted) -> bool {
+    let fields = join.left.fields();
+    let mut read = wanted.order.iter().map(|key| &key.expr).chain(&wanted.conditions);
+    let filters =
+        !join.null_equals_null && join.keys(Side::Right).any(|key| key.as_column().is_some() && filterable(key.data_type()));
+    filters && read.all(|expr| expr.reads_only(&fields) && !is_volatile(expr))
+}
+
+fn limit_left(join: &mut Join, Wanted { rows, order, conditions }: Wanted, estimator: &Estimator<'_>) -> bool {
+    let input = Box::new(filtered(join.left.clone(), conditions));
+    if estimator.plan(&input).rows.min(estimator.plan(&join.right).rows) < WORTHWHILE * rows as f64 {
+        return false;
+    }
+    let fetch = Some(rows);
+    join.left = Plan::new(if order.is_empty() {
+        Node::Limit { input, fetch, skip: 0 }
+    } else {
+        Node::Sort { input, keys: order, fetch, skip: 0 }
+    });
+    true
+}

@@ -1,0 +1,121 @@
+//! Join and sort elimination: work whose outcome nothing above reads.
+//!
+//! `DISTINCT`, `min`, `EXISTS` and their like ignore duplicates. Below them a join with a side whose columns are not read only tests for a
+//! match: an inner join is a semi join, and an outer join is none. Nor is an outer join with the groups of its keys.
+
+use hashbrown::HashSet;
+
+use super::estimate::Estimator;
+use super::predicates::is_volatile;
+use super::two_steps::is_exact;
+use crate::nameless::is_repeatable;
+use crate::{AggregateCall, AggregateFunction as F, ColumnId, Expr, Join, JoinKind, Node, Phase, Plan, Query, Side};
+
+/// Rows for each key above which a table is thought to repeat its keys; counts of distinct values are estimates.
+const REPEATED: f64 = 1.2;
+
+/// What the readers of a plan depend on beside its columns.
+#[derive(Clone, Copy)]
+struct Reads {
+    duplicates: bool,
+    order: bool,
+}
+
+const ALL: Reads = Reads { duplicates: true, order: true };
+
+/// Runs the rule on all plans of the query.
+pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
+    rewrite(&mut query.root, query.output.iter().map(|field| field.id).collect(), ALL, estimator);
+    for subplan in &mut query.subplans {
+        let columns = subplan.plan.fields().iter().map(|field| field.id).collect();
+        rewrite(&mut subplan.plan, columns, ALL, estimator);
+    }
+}
+
+fn rewrite(plan: &mut Plan, mut columns: HashSet<ColumnId>, reads: Reads, estimator: &Estimator<'_>) {
+    while let Some(input) = simplify(plan, &columns, reads, estimator) {
+        *plan = input;
+    }
+    let expressions = plan.expressions();
+    columns.extend(expressions.iter().flat_map(|expr| expr.columns()));
+    let is_stable = !expressions.into_iter().any(is_volatile);
+    match &plan.node {
+        Node::Union { inputs, .. } => columns.extend(inputs.iter().flat_map(|(_, ids)| ids)),
+        Node::Recursive(_) | Node::Exchange { .. } => return,
+        _ => {}
+    }
+    let below: Vec<Reads> = (0..plan.inputs().len()).map(|at| if is_stable { of_input(plan, at, reads) } else { ALL }).collect();
+    for (input, reads) in plan.inputs_mut().into_iter().zip(below) {
+        let own = input.fields().into_iter().map(|field| field.id).filter(|id| columns.contains(id)).collect();
+        rewrite(input, own, reads, estimator);
+    }
+}
+
+/// What a node depends on of its input at a position.
+fn of_input(plan: &Plan, at: usize, reads: Reads) -> Reads {
+    match &plan.node {
+        Node::Join(join) if join.kind.searched() == Some([Side::Left, Side::Right][at]) => {
+            Reads { duplicates: false, order: false }
+        }
+        Node::Join(_) | Node::Filter { .. } | Node::Project { .. } | Node::Union { .. } => reads,
+        Node::Sort { input, .. } if matches!(input.node, Node::Aggregate(_)) => Reads { order: false, ..ALL },
+        Node::Aggregate(aggregate) if aggregate.phase == Phase::Single => Reads {
+            duplicates: !aggregate.calls.iter().all(|(_, call)| call.ignores_duplicates()),
+            // Groups of sorted rows often come in their order, which queries rely on.
+            order: reads.order && !aggregate.keys.is_empty() || !aggregate.calls.iter().all(|(_, call)| ignores_order(call)),
+        },
+        _ => ALL,
+    }
+}
+
+/// Whether a call has the same value for rows in any order, to the last digit.
+fn ignores_order(call: &AggregateCall) -> bool {
+    match call.function {
+        F::Sum | F::Avg => call.args.iter().all(|arg| is_exact(arg.data_type())),
+        function => matches!(function, F::Count | F::Min | F::Max | F::BoolAnd | F::BoolOr | F::ApproxDistinct),
+    }
+}
+
+/// Makes a semi join of a node, or gives the input that can stand for it.
+fn simplify(plan: &mut Plan, columns: &HashSet<ColumnId>, reads: Reads, estimator: &Estimator<'_>) -> Option<Plan> {
+    let join = match &mut plan.node {
+        Node::Sort { input, fetch: None, skip: 0, .. } if !reads.order => return Some(input.take()),
+        Node::Join(join) => join,
+        _ => return None,
+    };
+    let side = match join.kind {
+        JoinKind::Left => Side::Right,
+        JoinKind::Right => Side::Left,
+        // A semi join that gives its build rows needs all probe rows on one node.
+        JoinKind::Inner if !reads.duplicates => join.build,
+        _ => return None,
+    };
+    if join.side(side).fields().iter().any(|field| columns.contains(&field.id)) || !is_repeatable(join.side(side)) {
+        return None;
+    }
+    if join.kind != JoinKind::Inner {
+        let keys: Vec<ColumnId> = join.keys(side).filter_map(Expr::as_column).collect();
+        return (!reads.duplicates || is_grouped_by(join.side(side), &keys)).then(|| join.side_mut(side.other()).take());
+    }
+    if repeats_keys(join, estimator) {
+        join.kind = if side == Side::Right { JoinKind::LeftSemi } else { JoinKind::RightSemi };
+    }
+    None
+}
+
+/// Whether the build side is thought to have several rows for a key.
+fn repeats_keys(join: &Join, estimator: &Estimator<'_>) -> bool {
+    let built = estimator.plan(join.side(join.build));
+    built.unfiltered.max(built.rows) > REPEATED * join.keys(join.build).map(|key| built.domain(key)).product::<f64>()
+}
+
+/// Whether a plan has one row at most for any values of these columns.
+fn is_grouped_by(plan: &Plan, keys: &[ColumnId]) -> bool {
+    match &plan.node {
+        Node::Filter { input, .. } | Node::Project { input, .. } => is_grouped_by(input, keys),
+        Node::Aggregate(aggregate) if aggregate.phase == Phase::Single && aggregate.grouping_sets.is_empty() => {
+            aggregate.keys.iter().all(|(field, _)| keys.contains(&field.id) && is_exact(field.ty))
+        }
+        _ => false,
+    }
+}
