@@ -42,7 +42,7 @@ pub(crate) enum Place {
 
 impl Place {
     /// Whether the rows are on the leaves, each in one fragment.
-    fn is_apart(&self) -> bool {
+    pub(crate) fn is_apart(&self) -> bool {
         matches!(self, Place::Partitioned(_) | Place::Spread(_))
     }
 

@@ -29,6 +29,7 @@ mod selectivity;
 mod shifted_sums;
 mod totals;
 pub(crate) mod two_steps;
+mod unions;
 mod unread;
 
 use crate::distribute::Net;
@@ -82,6 +83,8 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     after("unread joins and sorts", &mut query)?;
     totals::run(&mut query, &estimator);
     after("totals of partitions", &mut query)?;
+    unions::run(&mut query, &estimator);
+    after("inputs of unions", &mut query)?;
     eager_keys::run(&mut query, &estimator);
     after("eager aggregation by join keys", &mut query)?;
     members::run(&mut query, &estimator, net);

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stoa_columnstore::{KeySet, Reads};
+use stoa_columnstore::Reads;
 use stoa_plan::{Aggregate, ColumnId, Expr, Field, FilterId, Node, NodeId, Phase, Plan, Scan};
 
 use crate::batch::columns::distinct_bytes;
@@ -14,6 +14,7 @@ use crate::context::profile::{LocalCounts, Progress, Recorder};
 use crate::expression::{Expression, Parameters};
 use crate::operators::aggregate::{AggregateState, GroupedAggregation, Merged, RadixPartitions};
 use crate::operators::first_groups::GroupFilter;
+use crate::operators::join::runtime_filter::FilterKeys;
 use crate::operators::project::Output;
 use crate::operators::scan::{ScanInput, ScanSource, asks_for_extremes};
 use crate::operators::sink::{AggregateSink, Collect, LimitSink, Sink, in_order};
@@ -63,7 +64,7 @@ pub(crate) struct Executor<'a> {
 pub(crate) struct Scope {
     /// The partition; `None` reads all.
     pub partition: Option<usize>,
-    filters: Mutex<HashMap<FilterId, Arc<KeySet>>>,
+    filters: Mutex<HashMap<FilterId, FilterKeys>>,
     tables: Mutex<HashMap<NodeId, (Built, Layout)>>,
 }
 
@@ -74,7 +75,7 @@ impl Scope {
     }
 
     /// Publishes a run-time filter to scans that start later.
-    pub fn publish(&self, id: FilterId, keys: Arc<KeySet>) {
+    pub fn publish(&self, id: FilterId, keys: FilterKeys) {
         self.filters.lock().insert(id, keys);
     }
 
@@ -122,7 +123,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Publishes a run-time filter to scans that start later: those of the scope, and if it reads all partitions, those of fragments below.
-    pub fn publish(&self, scope: &Scope, id: FilterId, keys: Arc<KeySet>) {
+    pub fn publish(&self, scope: &Scope, id: FilterId, keys: FilterKeys) {
         if scope.partition.is_none() {
             self.once.publish(id, keys.clone());
         }
@@ -130,7 +131,7 @@ impl<'a> Executor<'a> {
     }
 
     /// A run-time filter, if it has been published for this scope.
-    pub fn filter(&self, scope: &Scope, id: FilterId) -> Option<Arc<KeySet>> {
+    pub fn filter(&self, scope: &Scope, id: FilterId) -> Option<FilterKeys> {
         let own = scope.filters.lock().get(&id).cloned();
         own.or_else(|| self.once.filters.lock().get(&id).cloned())
     }

@@ -14,10 +14,11 @@ use parking_lot::Mutex;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_columnstore::{KeySet, Reads};
 use stoa_plan::distribute::{runs_per_partition, spans_partitions};
-use stoa_plan::{Expr, Field, FilterId, Node, NodeId, Phase, Plan, Query, Subplan, SubplanKind, Values};
+use stoa_plan::{Expr, Field, FilterId, Literal, Node, NodeId, Phase, Plan, Query, Subplan, SubplanKind, Value, Values};
 
 use crate::context::held::Rows;
 use crate::context::profile::{LocalCounts, Profile, Progress};
+use crate::operators::join::runtime_filter::FilterKeys;
 use crate::pipeline::Pipeline;
 use crate::query::executor::Executor;
 use crate::query::received::{Inbox, ReceivedRows, received_rows};
@@ -27,6 +28,8 @@ use crate::{Error, QueryContext, Result};
 
 /// Bytes of a run-time filter that are sent at most.
 const MOST_FILTER_BYTES: usize = 1 << 20;
+/// Strings of all run-time filters that go with a fragment, at most.
+const MOST_FILTER_STRINGS: usize = 30_000;
 
 /// A part of a query that leaves run.
 #[derive(Clone, Debug)]
@@ -145,7 +148,7 @@ pub(crate) fn fragment_executor<'a>(
             exec.shared.insert(number, received_rows(&subplan.plan.fields(), senders, ctx)?.into());
         }
     }
-    received.filters.iter().for_each(|(id, keys)| exec.once.publish(*id, keys.clone()));
+    received.filters.iter().for_each(|(id, keys)| exec.once.publish(*id, FilterKeys::Integers(keys.clone())));
     query::run_subplans(query, &mut exec)?;
     Ok(exec)
 }
@@ -278,6 +281,7 @@ fn bind(root: &mut Plan, exec: &Executor<'_>, subplans: &mut Vec<Subplan>) -> Ve
         }
     });
     let mut filters: Vec<(FilterId, Arc<KeySet>)> = Vec::new();
+    let mut strings = 0;
     root.walk_mut(&mut |node| {
         if let Node::Scan(scan) = &mut node.node {
             let columns: Vec<Field> = scan.columns.iter().chain(&scan.filter_columns).map(|c| c.field.clone()).collect();
@@ -287,7 +291,14 @@ fn bind(root: &mut Plan, exec: &Executor<'_>, subplans: &mut Vec<Subplan>) -> Ve
                 }
                 let field = columns.iter().find(|f| f.id == *column);
                 let Some((keys, field)) = exec.filter(&exec.once, *id).zip(field) else { return false };
-                filters.push((*id, sendable(&keys)));
+                match keys {
+                    FilterKeys::Integers(keys) => filters.push((*id, sendable(&keys))),
+                    FilterKeys::Strings(keys) => {
+                        strings += keys.len();
+                        scan.filters.extend((strings <= MOST_FILTER_STRINGS).then(|| one_of(field, &keys)));
+                        return false;
+                    }
+                }
                 let plan = Plan::new(Node::Values(Values { fields: vec![field.clone()], rows: vec![] }));
                 subplans.push(Subplan { kind: SubplanKind::Filter(*id), plan });
                 true
@@ -304,6 +315,14 @@ fn bind(root: &mut Plan, exec: &Executor<'_>, subplans: &mut Vec<Subplan>) -> Ve
         }
     });
     filters
+}
+
+/// A filter of strings as a condition of the plan, which leaves of any version understand.
+fn one_of(column: &Field, keys: &[String]) -> Expr {
+    let literal = |key: &String| Expr::Literal(Literal { ty: column.ty, value: Value::Str(key.clone()) });
+    // A list has at least one value, and a filter may let rows pass that have no match.
+    let list = if keys.is_empty() { vec![literal(&String::new())] } else { keys.iter().map(literal).collect() };
+    Expr::InList { input: Box::new(Expr::Column(column.id, column.ty)), list, negated: false }
 }
 
 /// The filter as it is sent: the range of its keys alone if their members are too much to send.

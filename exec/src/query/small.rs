@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use stoa_columnstore::{Predicate, Reads};
+use stoa_columnstore::Reads;
 use stoa_plan::{Expr, Literal, Node, NodeId, ParameterId, Plan, Query, Scan};
 
 use super::lookup::{Found, FoundResult, Lookup, MOST_ROWS, ScanLookup};
@@ -151,7 +151,7 @@ impl Executor<'_> {
         // The keys of a join's build side, which are few.
         let keys = scan.runtime_filters.iter().filter_map(|(id, column)| {
             let column = lookup.columns().find(|own| own.field.id == *column)?;
-            Some((column.ordinal as usize, Predicate::KeySet(self.filter(scope, *id)?)))
+            Some((column.ordinal as usize, self.filter(scope, *id)?.predicate()))
         });
         let (keys, most) = (keys.collect(), lookups.rows);
         let found = lookup.rows(&table, keys, most.saturating_add(1), (&self.parameters, &self.ctx.settings), lookups.patient)?;

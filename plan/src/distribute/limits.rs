@@ -60,22 +60,17 @@ fn limit(plan: &mut Plan, fetch: u64, next: &mut ColumnId) {
 /// ties as it does.
 fn first_groups(plan: &mut Plan, order: &mut Vec<SortKey>, wanted: u64, next: &mut ColumnId) -> Option<Plan> {
     let Node::Aggregate(all) = &mut plan.node else { return None };
-    let is_plain =
-        all.phase == Phase::Single && all.grouping_sets.is_empty() && all.calls.iter().all(|(_, call)| call.is_plain());
+    let is_plain = all.phase == Phase::Single && all.grouping_sets.is_empty();
     if !is_plain || !all.keys.iter().all(|(field, _)| is_exact(field.ty)) || !super::spans_partitions(all) {
         return None;
     }
     let others = all.keys.iter().map(|(field, _)| column(field)).filter(|key| order.iter().all(|own| own.expr != *key));
     let others: Vec<SortKey> = others.map(|expr| SortKey { expr, descending: false, nulls_first: false }).collect();
-    let mut steps = TwoSteps::new(all, next);
+    let steps = TwoSteps::of_parts(all, next)?;
     let local = |key: &SortKey| Some(SortKey { expr: steps.second_key(key.expr.as_column()?)?.clone(), ..*key });
     let keys = order.iter().chain(&others).map(local).collect::<Option<_>>()?;
-    for (field, call) in &all.calls {
-        let value = steps.in_parts(call)?;
-        steps.output(field, value);
-    }
     order.extend(others);
-    let mut first = steps.plan_with(all.input.take(), |mut groups| {
+    let mut first = steps.plan_with(all.input.take(), |mut groups, _| {
         if let Node::Aggregate(local) = &mut groups.node {
             (local.phase, groups.rows) = (Phase::Local, plan.rows);
         }

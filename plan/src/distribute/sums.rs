@@ -5,7 +5,7 @@
 //! with all keys, which the others are made of above the exchange.
 
 use crate::functions::ConditionFunction;
-use crate::optimizer::two_steps::{average, average_sum_type, call, column, function, new_field, sum_type};
+use crate::optimizer::two_steps::{average, average_sum_type, call, column, function, has_room, new_field, sum_type};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, ExchangeKind, Expr, Field};
 use crate::{Node, Phase, Plan, Query};
 
@@ -63,7 +63,6 @@ fn sums_of_parts(plan: &Plan) -> Vec<ColumnId> {
     let mut found = vec![];
     plan.walk(&mut |plan| {
         let Node::Aggregate(aggregate) = &plan.node else { return };
-        let has_room = |call: &AggregateCall| call.function == F::Sum && call.args.first().and_then(sum_type) == Some(call.ty);
         found.extend(aggregate.calls.iter().filter(|(_, call)| has_room(call)).map(|(field, _)| field.id));
     });
     found

@@ -8,7 +8,9 @@ use crate::{ColumnId, ExchangeKind, Node, Plan, Window, WindowFunction};
 pub(super) fn place_window(mut window: Window, rows: f64, net: Net) -> (Window, Place) {
     // Of rows that are numbered in order, the first ones are known as soon as they are sorted.
     let fetch = window.first.filter(|first| first.by == WindowFunction::RowNumber).map(|first| first.rank);
-    if window.partition_by.is_empty() && !window.order_by.is_empty() && (net.leaves > 1 || fetch.is_some()) {
+    // Leaves that have about as many rows of a partition as are wanted would drop none.
+    let drops = window.first.is_some() && (net.always_shuffle || rows * net.leaves as f64 * 2.0 <= window.input.rows);
+    if window.partition_by.is_empty() && !window.order_by.is_empty() && (net.leaves > 1 && !drops || fetch.is_some()) {
         let (keys, rows, input) = (window.order_by.clone(), window.input.rows, Box::new(window.input.take()));
         let sort = Plan { rows, ..Plan::new(Node::Sort { input, keys, fetch, skip: 0 }) };
         window.input = place(sort, net).0;
@@ -22,8 +24,6 @@ pub(super) fn place_window(mut window: Window, rows: f64, net: Net) -> (Window, 
     }
     let routed = window.partition_by.iter().all(|key| can_route(key.data_type()));
     let moves = place.is_apart() && net.leaves > 1 && routed && !awaits_filters(&input);
-    // Leaves that have about as many rows of a partition as are wanted would drop none.
-    let drops = net.always_shuffle || rows * net.leaves as f64 * 2.0 <= input.rows;
     let input = if place.is_apart() && net.leaves > 1 && drops { first(input, &window) } else { input };
     if let Some(by) = by.filter(|by| moves && !by.is_empty()) {
         window.input = exchange(input, ExchangeKind::Shuffle(window.partition_by.clone()));
@@ -34,11 +34,8 @@ pub(super) fn place_window(mut window: Window, rows: f64, net: Net) -> (Window, 
     (window, Place::Merged)
 }
 
-/// The input; if only the first rows of each partition are wanted, those of each fragment.
+/// The first rows of each partition among those of each fragment.
 fn first(input: Plan, window: &Window) -> Plan {
-    if window.first.is_none() {
-        return input;
-    }
     let (partition_by, order_by, first) = (window.partition_by.clone(), window.order_by.clone(), window.first);
     let rows = input.rows;
     Plan { rows, ..Plan::new(Node::Window(Box::new(Window { input, partition_by, order_by, calls: vec![], first }))) }

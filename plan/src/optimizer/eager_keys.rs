@@ -2,6 +2,7 @@
 //!
 //! - Below a join that gives many times the rows of a side, so that the cost follows the tables and not the pairs. The new aggregations
 //!   are split again, down a chain of such joins.
+//! - On the large side of `dimension LEFT JOIN facts`, which would move as a whole since the other side cannot be broadcast.
 //! - Below the join that brings the strings which are grouped by: each of these is looked at once a key.
 
 mod calls;
@@ -25,6 +26,8 @@ const FEW_STRINGS: f64 = 65_536.0;
 const SAVED: f64 = 2.5;
 /// How many times the rows of their inputs joins give that multiply them.
 const MULTIPLIED: f64 = 4.0;
+/// Rows a group from which on the padded side of an outer join is grouped. In one process it probes faster than it makes many groups.
+const PADDED: f64 = 3.0;
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
@@ -99,12 +102,15 @@ impl Rule<'_> {
         let mut sides: Vec<_> = sides.into_iter().map(|side| (self.estimator.plan(join.side(side.side)), side)).collect();
         sides.sort_by(|a, b| a.0.rows.total_cmp(&b.0.rows));
         sides.retain(|(input, side)| {
-            let (rows, a_group) = (input.rows, input.rows / input.groups(&side.keys).max(1.0));
+            let (rows, groups) = (input.rows, input.groups(&side.keys).max(1.0));
+            let (a_group, leaves) = (rows / groups, self.estimator.leaves as f64);
+            let saves_pairs = pairs > FEW_ROWS && pairs - pairs / a_group >= SAVED * rows
+                || a_group >= MULTIPLIED && self.multiplies(join.side(side.side));
+            let saves_moves =
+                side.is_padded && a_group >= PADDED && (leaves > 1.0 || join.build == side.side || groups < FEW_ROWS);
+            let saves_strings = || pairs * 2.0 >= rows && self.brings_strings(above, join, side.side.other());
             // A leaf with as many rows as there are keys has a third fewer groups than rows even if keys come at random.
-            let pays = a_group >= WORTHWHILE.max(self.estimator.leaves as f64)
-                && (pairs > FEW_ROWS && pairs - pairs / a_group >= SAVED * rows
-                    || a_group >= MULTIPLIED && self.multiplies(join.side(side.side))
-                    || rows > FEW_ROWS && pairs * 2.0 >= rows && self.brings_strings(above, join, side.side.other()));
+            let pays = a_group >= WORTHWHILE.max(leaves) && (saves_pairs || rows > FEW_ROWS && (saves_moves || saves_strings()));
             pairs /= if pays { a_group } else { 1.0 };
             pays
         });

@@ -1,6 +1,7 @@
 //! Which expressions may fail for some row: a rule must not compute these for rows that the query leaves out.
 
 use super::two_steps::MOST_DIGITS;
+use crate::functions::Function;
 use crate::{BinaryOp, DataType, Expr, Literal, Value};
 
 /// Whether an expression has a value for any row, so that it may be computed for rows that the query does not ask it of.
@@ -15,7 +16,7 @@ fn can_overflow(expr: &Expr) -> bool {
         let has_room = match (part.data_type(), part) {
             (DataType::Bool | DataType::Float32 | DataType::Float64, _) => true,
             // The type of a result has all digits that its operands can give, unless those are more than the most.
-            (DataType::Decimal { precision, .. }, _) => precision < MOST_DIGITS,
+            (DataType::Decimal { .. }, _) => digits(part).is_some_and(|digits| digits < MOST_DIGITS),
             (DataType::Int64, Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul, left, right, .. }) => {
                 fits_32_bits(left) && fits_32_bits(right)
             }
@@ -24,6 +25,46 @@ fn can_overflow(expr: &Expr) -> bool {
         found |= !has_room && matches!(part, Expr::Binary { .. } | Expr::Unary { .. });
     });
     found
+}
+
+/// The most digits of the values of a decimal expression. Its type may have far more, as `1 - discount` has room for any BIGINT.
+pub(super) fn digits(value: &Expr) -> Option<u8> {
+    let DataType::Decimal { precision, scale } = value.data_type() else { return None };
+    let found = whole_digits(value).and_then(|whole| u8::try_from(whole + i32::from(scale)).ok());
+    Some(found.map_or(precision, |digits| digits.min(precision)))
+}
+
+/// The most digits before the point.
+fn whole_digits(value: &Expr) -> Option<i32> {
+    let of_number = |number: u128| number.checked_ilog10().map_or(0, |log| log as i32 + 1);
+    let (of_type, scale) = match value.data_type() {
+        DataType::Decimal { precision, scale } => (i32::from(precision) - i32::from(scale), i32::from(scale)),
+        ty if ty.is_integer() => (if fits_32_bits(value) { 10 } else { 20 }, 0),
+        _ => return None,
+    };
+    // A value that loses places behind the point may be rounded up.
+    let rounded = |of: &[&Expr]| {
+        let places = |value: &&Expr| if let DataType::Decimal { scale, .. } = value.data_type() { i32::from(scale) } else { 0 };
+        i32::from(of.iter().map(places).sum::<i32>() > scale)
+    };
+    let of_operands = || match value {
+        Expr::Literal(Literal { value: Value::Decimal(number), .. }) => Some((of_number(number.unsigned_abs()) - scale).max(0)),
+        Expr::Literal(Literal { value: Value::Int(number), .. }) => Some(of_number(number.unsigned_abs().into())),
+        Expr::Cast { input, .. } => Some(whole_digits(input)? + rounded(&[input])),
+        Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub, left, right, .. } => {
+            Some(whole_digits(left)?.max(whole_digits(right)?) + 1)
+        }
+        Expr::Binary { op: BinaryOp::Mul, left, right, .. } => {
+            Some(whole_digits(left)? + whole_digits(right)? + rounded(&[left, right]))
+        }
+        Expr::Case { branches, otherwise, .. } => branches
+            .iter()
+            .map(|(_, value)| value)
+            .chain(otherwise.as_deref())
+            .try_fold(0, |most, value| Some(most.max(whole_digits(value)?))),
+        _ => None,
+    };
+    Some(of_operands().map_or(of_type, |digits| digits.min(of_type)))
 }
 
 /// Whether all values of an integer expression are those of an INTEGER.
@@ -41,13 +82,19 @@ pub fn can_fail(expr: &Expr) -> bool {
     let mut found = false;
     expr.walk(&mut |part| {
         found |= match part {
-            Expr::Function { .. } => true,
+            Expr::Function { function, .. } => !matches!(function, Function::Condition(_)),
             Expr::Cast { input, ty, safe } => !safe && !widens(input.data_type(), *ty),
-            Expr::Binary { op: BinaryOp::Div | BinaryOp::Mod, right, .. } => !matches!(**right, Expr::Literal(_)),
+            Expr::Binary { op: BinaryOp::Div | BinaryOp::Mod, right, .. } => !is_divisor(right),
             _ => false,
         }
     });
     found
+}
+
+/// Whether a value is a constant other than zero.
+fn is_divisor(value: &Expr) -> bool {
+    let zeros = [Value::Int(0), Value::UInt(0), Value::Decimal(0), Value::Float(0.0)];
+    matches!(value, Expr::Literal(literal) if !zeros.contains(&literal.value))
 }
 
 /// Whether every number of one type is one of the other, at least about.
@@ -59,6 +106,9 @@ fn widens(from: DataType, to: DataType) -> bool {
             behind >= scale && i16::from(digits) - i16::from(behind) >= i16::from(precision) - i16::from(scale)
         }
         (T::Decimal { .. } | T::Int64 | T::UInt64 | T::Float32, T::Float64) => true,
+        (_, T::Decimal { precision, scale }) => {
+            from.is_integer() && i16::from(precision) - i16::from(scale) >= if is_small { 10 } else { 20 }
+        }
         _ => is_small && matches!(to, T::Int64 | T::Float64),
     }
 }

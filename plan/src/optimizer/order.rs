@@ -39,6 +39,8 @@ const OUTPUT: f64 = 0.5;
 /// Cost of a row that is broadcast, and of one that leaves the parallel part of the plan.
 const BROADCAST: f64 = 0.3;
 const MERGED: f64 = 3.0;
+/// Rows of a left join for each left row, above which the right side should probe.
+const FAN_OUT: f64 = 5.0;
 /// Cost of a byte that is written, sent to another leaf, and read.
 const SENT: f64 = 0.1;
 /// Bytes of the states of a group, about.
@@ -276,7 +278,10 @@ impl Search<'_> {
         // Rows of the left side that every fragment has cannot be emitted by each of them.
         let merge = if !spread(&l.keys) && spread(&r.keys) { MERGED * right } else { 0.0 };
         let build_right = base + work(left, right, out.rows) + moved + merge;
-        let merge = if collocated || !spread(&r.keys) { 0.0 } else { MERGED * (left + self.reduced(dependent, l, r)) };
+        // In one process a gather costs what a broadcast does, and a few left rows that probe would keep one worker busy with all pairs.
+        let fans_out = self.leaves < 2.0 && dependent.kind == JoinKind::Left && out.rows > FAN_OUT * left;
+        let gathered = if fans_out { BROADCAST } else { MERGED };
+        let merge = if collocated || !spread(&r.keys) { 0.0 } else { gathered * (left + self.reduced(dependent, l, r)) };
         let build_left = base + work(right, left, out.rows) + merge;
         if build_left < build_right && !dependent.on.is_empty() {
             let keys = if merge > 0.0 { None } else { l.keys.clone() };

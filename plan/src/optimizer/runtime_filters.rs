@@ -154,6 +154,7 @@ fn equals(join: &Join, side: Side, column: ColumnId) -> Vec<ColumnId> {
 }
 
 fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Estimator<'_>, next: &mut u32) -> Held {
+    narrow_keys(join);
     let build = estimator.plan(join.side(build_side));
     let probe = estimator.plan(join.side(probe_side));
     let mut held = Held::new();
@@ -179,10 +180,27 @@ fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Esti
     held
 }
 
+/// Where a probed integer column is cast to the wider type of the build side's keys, casts these to its type instead, so that they can
+/// filter it. A key that does not fit is NULL, and has no match either way.
+fn narrow_keys(join: &mut Join) {
+    use DataType::{Int8, Int16, Int32, Int64, UInt8, UInt16, UInt32};
+    if !is_reduced(join.side(join.build)) {
+        return;
+    }
+    for (left, right) in &mut join.on {
+        let (key, probed) = if join.build == Side::Left { (left, right) } else { (right, left) };
+        if let Expr::Cast { input, ty: wide, .. } = probed
+            && let Expr::Column(id, ty) = **input
+            && matches!((ty, *wide), (Int8 | Int16 | UInt8 | UInt16, Int32 | Int64) | (Int32 | UInt32, Int64))
+        {
+            (*key, *probed) = (Expr::Cast { input: Box::new(key.clone()), ty, safe: true }, Expr::Column(id, ty));
+        }
+    }
+}
+
 pub(super) fn filterable(ty: DataType) -> bool {
     use DataType as T;
-    let integer = matches!(ty, T::Int8 | T::Int16 | T::Int32 | T::Int64 | T::UInt8 | T::UInt16 | T::UInt32 | T::UInt64);
-    integer || matches!(ty, T::Date | T::Utf8)
+    ty.is_integer() || matches!(ty, T::Date | T::Timestamp | T::Instant | T::Decimal { precision: ..=18, .. } | T::Utf8)
 }
 
 /// Whether a plan may lack rows of its tables.

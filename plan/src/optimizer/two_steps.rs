@@ -2,7 +2,7 @@
 
 use hashbrown::HashMap;
 
-use super::fallible::is_total;
+use super::fallible::{digits, is_total};
 use super::predicates::substitute;
 use crate::functions::{ConditionFunction, Function};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase};
@@ -75,20 +75,25 @@ pub(crate) fn summable(value: &Expr) -> Option<Expr> {
 pub(crate) fn sum_type(value: &Expr) -> Option<DataType> {
     match value.data_type() {
         DataType::Decimal { precision, scale } => {
-            let digits = (precision + MORE_DIGITS).min(MOST_DIGITS);
-            (digits >= precision + LEAST_MORE_DIGITS).then_some(DataType::Decimal { precision: digits, scale })
+            let precision = (precision + MORE_DIGITS).min(MOST_DIGITS);
+            (precision >= digits(value)? + LEAST_MORE_DIGITS).then_some(DataType::Decimal { precision, scale })
         }
         _ => summable(value).map(|value| value.data_type()),
     }
 }
 
+/// Whether a call is a sum whose type has room for any number of its values.
+pub(crate) fn has_room(call: &AggregateCall) -> bool {
+    call.function == F::Sum && call.args.first().and_then(sum_type) == Some(call.ty)
+}
+
 /// The type of the sum that [`average`] makes the value of a call of, if there is one.
 pub(crate) fn average_sum_type(of: &AggregateCall) -> Option<DataType> {
-    let has_room = |ty: &DataType| match *ty {
+    let can_scale = |ty: &DataType| match *ty {
         DataType::Decimal { precision, scale } => u8::try_from(scale).is_ok_and(|scale| precision + scale <= MOST_DIGITS),
         _ => true,
     };
-    sum_type(of.args.first()?).filter(|ty| of.ty == DataType::Float64 && has_room(ty))
+    sum_type(of.args.first()?).filter(|ty| of.ty == DataType::Float64 && can_scale(ty))
 }
 
 /// The quotient of a sum and a count. A decimal is divided as the integer that it is stored as, so that it rounds as in `avg`.
@@ -106,6 +111,11 @@ pub(crate) fn average(mut sum: Expr, count: Expr) -> Expr {
 
 pub(super) fn product(left: Expr, right: Expr, ty: DataType) -> Expr {
     Expr::Binary { op: BinaryOp::Mul, left: Box::new(left), right: Box::new(right), ty }
+}
+
+/// A key that all rows share. Without keys there would be a group over no rows too.
+pub(super) fn one_group() -> Expr {
+    Expr::Literal(Literal { ty: DataType::Int32, value: Value::Int(0) })
 }
 
 /// A column that may be NULL, with the next free id.
@@ -173,6 +183,16 @@ impl<'a> TwoSteps<'a> {
         }
         aggregate.grouping_id.iter().for_each(|field| steps.output(field, column(field)));
         steps
+    }
+
+    /// Two aggregations with all keys and calls of one, if the values of these come from those of parts.
+    pub fn of_parts(aggregate: &Aggregate, next: &'a mut ColumnId) -> Option<TwoSteps<'a>> {
+        let mut steps = TwoSteps::new(aggregate, next);
+        for (field, call) in &aggregate.calls {
+            let value = steps.in_parts(call).filter(|_| call.is_plain())?;
+            steps.output(field, value);
+        }
+        Some(steps)
     }
 
     /// The keys of the first aggregation.
@@ -297,17 +317,17 @@ impl<'a> TwoSteps<'a> {
 
     /// The two aggregations over an input, and the columns of the former one.
     pub fn plan(self, input: Plan) -> Plan {
-        self.plan_with(input, |first| first)
+        self.plan_with(input, |first, _| first)
     }
 
     /// The same; the second aggregation reads what `between` makes of the first.
-    pub fn plan_with(self, input: Plan, between: impl FnOnce(Plan) -> Plan) -> Plan {
+    pub fn plan_with(self, input: Plan, between: impl FnOnce(Plan, &mut ColumnId) -> Plan) -> Plan {
         let aggregate = |input, keys, calls, (grouping_sets, grouping_id)| {
             let aggregate = Aggregate { input, keys, grouping_sets, grouping_id, calls, phase: Phase::Single };
             Plan::new(Node::Aggregate(Box::new(aggregate)))
         };
         let first = aggregate(input, self.first_keys, self.first, (vec![], None));
-        let second = aggregate(between(first), self.second_keys, self.second, self.sets);
+        let second = aggregate(between(first, self.next), self.second_keys, self.second, self.sets);
         Plan::new(Node::Project { input: Box::new(second), exprs: self.outputs })
     }
 }

@@ -1,4 +1,4 @@
-//! Join and sort elimination: work whose outcome nothing above reads.
+//! Elimination of joins, sorts and group keys: work whose outcome nothing above reads.
 //!
 //! `DISTINCT`, `min`, `EXISTS` and their like ignore duplicates. Below them a join with a side whose columns are not read only tests for a
 //! match: an inner join is a semi join, and an outer join is none. Nor is an outer join with the groups of its keys.
@@ -7,9 +7,9 @@ use hashbrown::HashSet;
 
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
-use super::two_steps::is_exact;
+use super::two_steps::{has_room, is_exact};
 use crate::nameless::is_repeatable;
-use crate::{AggregateCall, AggregateFunction as F, ColumnId, Expr, Join, JoinKind, Node, Phase, Plan, Query, Side};
+use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, Expr, Join, JoinKind, Node, Phase, Plan, Query, Side};
 
 /// Rows for each key above which a table is thought to repeat its keys; counts of distinct values are estimates.
 const REPEATED: f64 = 1.2;
@@ -35,6 +35,9 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
 fn rewrite(plan: &mut Plan, mut columns: HashSet<ColumnId>, reads: Reads, estimator: &Estimator<'_>) {
     while let Some(input) = simplify(plan, &columns, reads, estimator) {
         *plan = input;
+    }
+    if let Node::Aggregate(aggregate) = &mut plan.node {
+        drop_unread_keys(aggregate);
     }
     let expressions = plan.expressions();
     columns.extend(expressions.iter().flat_map(|expr| expr.columns()));
@@ -101,6 +104,36 @@ fn simplify(plan: &mut Plan, columns: &HashSet<ColumnId>, reads: Reads, estimato
         join.kind = if side == Side::Right { JoinKind::LeftSemi } else { JoinKind::RightSemi };
     }
     None
+}
+
+/// Sums of sums and their like are the same over coarser groups: the aggregation below needs only the keys that the one above reads.
+fn drop_unread_keys(above: &mut Aggregate) {
+    let Node::Aggregate(below) = &mut above.input.node else { return };
+    let is_key = |id: &ColumnId| below.keys.iter().any(|(field, _)| field.id == *id);
+    let of_keys = |expr: &Expr| expr.columns().iter().all(is_key) && !is_volatile(expr);
+    let adds_up = |call: &AggregateCall| {
+        let part = below.calls.iter().find(|(field, _)| call.args.first().and_then(Expr::as_column) == Some(field.id));
+        part.is_some_and(|(_, part)| {
+            let fits =
+                matches!((call.function, part.function), (F::Sum, F::Sum | F::Count) | (F::Min, F::Min) | (F::Max, F::Max));
+            fits && call.is_plain() && !part.distinct && (call.ty == part.ty || part.function == F::Count || has_room(part))
+        })
+    };
+    let holds = |call: &AggregateCall| {
+        adds_up(call) || call.ignores_duplicates() && ignores_order(call) && call.expressions().into_iter().all(of_keys)
+    };
+    if !below.grouping_sets.is_empty()
+        || !above.keys.iter().all(|(_, key)| of_keys(key))
+        || !above.calls.iter().all(|(_, call)| holds(call))
+    {
+        return;
+    }
+    let read = above.keys.iter().map(|(_, key)| key).chain(above.calls.iter().flat_map(|(_, call)| call.expressions()));
+    let read: Vec<ColumnId> = read.flat_map(Expr::columns).collect();
+    // Without keys there would be a group over no rows.
+    if read.iter().any(is_key) {
+        below.keys.retain(|(field, _)| read.contains(&field.id));
+    }
 }
 
 /// Whether the build side is thought to have several rows for a key.

@@ -14,8 +14,6 @@ use crate::operators::sort::order::{OrderKeys, Prefixed};
 use crate::{Bounds, CancelToken, Result};
 
 const NONE: u32 = u32::MAX;
-/// Rows that are grouped at once: the table makes room for as many new groups.
-const PIECE: usize = 4096;
 
 /// The keys of rows by the order of a call.
 pub(super) fn order_keys(call: &CallPlan, keys: &[ArrayRef], rows: usize, cancel: &CancelToken) -> Result<OrderKeys> {
@@ -86,17 +84,13 @@ fn most_frequent(
     let dense_bits = (ids.len() * 4).max(1).ilog2();
     let choice = Choice { dense_bits, pack: true, hash_zero: false, strings: vec![], cancel: cancel.clone() };
     let mut pairs = Groups::new(&types, choice)?;
+    let mut pair_of = Vec::new();
+    pairs.assign(&[Arc::new(UInt32Array::from(ids.to_vec())), values.clone()], ids.len(), &mut pair_of)?;
     // Of each pair of a group and a value a row, and how many there are.
-    let (mut first, mut counts, mut pair_of) = (Vec::new(), Vec::<u32>::new(), Vec::new());
-    for (start, ids) in (0..).step_by(PIECE).zip(ids.chunks(PIECE)) {
-        cancel.check()?;
-        pairs.assign(&[Arc::new(UInt32Array::from(ids.to_vec())), values.slice(start, ids.len())], ids.len(), &mut pair_of)?;
-        first.resize(pairs.len(), NONE);
-        counts.resize(pairs.len(), 0);
-        for (row, pair) in (start as u32..).zip(&pair_of) {
-            first[*pair as usize] = first[*pair as usize].min(row);
-            counts[*pair as usize] += 1;
-        }
+    let (mut first, mut counts) = (vec![NONE; pairs.len()], vec![0u32; pairs.len()]);
+    for (row, pair) in pair_of.iter().enumerate() {
+        first[*pair as usize] = first[*pair as usize].min(row as u32);
+        counts[*pair as usize] += 1;
     }
     let of_pairs = UInt32Array::from(first);
     let keys = keys.iter().map(|key| Ok(take(key, &of_pairs, None)?)).collect::<Result<Vec<_>>>()?;

@@ -1,15 +1,19 @@
 //! Run-time filters: the keys of a build side, for scans that start later.
 
-use arrow::array::ArrayRef;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType as Arrow;
 use parking_lot::Mutex;
-use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
+use stoa_columnstore::{Datum, KeySet, Predicate};
 use stoa_functions::masks::or_else;
 use stoa_plan::{DataType, FilterId, Join, JoinKind, Side};
 
 use super::keys::{Integers, extremes, integers};
+use crate::batch::canonical;
 use crate::expression::bounds;
 use crate::{Bounds, CancelToken, Result};
 
@@ -17,18 +21,56 @@ use crate::{Bounds, CancelToken, Result};
 const MOST_BITS: u64 = 1 << 26;
 /// Bits of a Bloom filter for each key.
 const BLOOM_BITS: usize = 16;
+/// The most rows of a build side whose strings make a filter: each segment looks all of them up.
+const MOST_STRINGS: usize = 10_000;
+/// The same of their bytes.
+const MOST_STRING_BYTES: usize = 1 << 20;
+
+/// The keys of a run-time filter.
+#[derive(Clone)]
+pub(crate) enum FilterKeys {
+    Integers(Arc<KeySet>),
+    /// Each once. Scans filter as by `IN`: with zone maps, indexes and dictionaries.
+    Strings(Arc<[String]>),
+}
+
+impl FilterKeys {
+    /// What a value has to pass.
+    pub fn predicate(&self) -> Predicate {
+        match self {
+            FilterKeys::Integers(keys) => Predicate::KeySet(keys.clone()),
+            FilterKeys::Strings(keys) => Predicate::In(keys.iter().map(|key| Datum::Bytes(key.clone().into())).collect()),
+        }
+    }
+}
 
 /// The run-time filters of a join over its build side's keys.
-pub(crate) fn runtime_filters(join: &Join, keys: &[ArrayRef], cancel: &CancelToken) -> Result<Vec<(FilterId, KeySet)>> {
+pub(crate) fn runtime_filters(join: &Join, keys: &[ArrayRef], cancel: &CancelToken) -> Result<Vec<(FilterId, FilterKeys)>> {
     let mut filters = Vec::new();
     if !drops_probe_rows(join) {
         return Ok(filters);
     }
     for (id, on) in &join.publishes {
-        filters.extend(keys.get(*on as usize).and_then(key_set).map(|keys| (*id, keys)));
+        let Some((keys, (key, _))) = keys.get(*on as usize).zip(join.on.get(*on as usize)) else { continue };
+        let keys = match key.data_type() {
+            DataType::Utf8 => strings(keys)?.map(FilterKeys::Strings),
+            _ => key_set(keys).map(Arc::new).map(FilterKeys::Integers),
+        };
+        filters.extend(keys.map(|keys| (*id, keys)));
         cancel.check()?;
     }
     Ok(filters)
+}
+
+/// The distinct strings among keys, if these are few.
+fn strings(keys: &ArrayRef) -> Result<Option<Arc<[String]>>> {
+    if keys.len() > MOST_STRINGS {
+        return Ok(None);
+    }
+    let keys = canonical(keys, DataType::Utf8)?;
+    let keys: BTreeSet<&str> = keys.as_string_view().iter().flatten().collect();
+    let fit = keys.iter().map(|key| key.len()).sum::<usize>() <= MOST_STRING_BYTES;
+    Ok(fit.then(|| keys.into_iter().map(str::to_owned).collect()))
 }
 
 /// Whether a probe row without a match never reaches the output, so that a scan may drop it.
@@ -162,8 +204,6 @@ fn key_set(array: &ArrayRef) -> Option<KeySet> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use arrow::array::Int64Array;
 
     use super::*;

@@ -13,11 +13,12 @@ mod top;
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
-use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, KeySet, Scanned, Table};
+use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Scanned, Table};
 use stoa_plan::{ColumnId, DataType, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::{Recorder, ScanCounters};
 use crate::expression::{Expression, Parameters};
+use crate::operators::join::runtime_filter::FilterKeys;
 use crate::{Bounds, Error, Layout, LayoutColumn, Result, Settings};
 
 pub(crate) use extremes::asks_for_extremes;
@@ -82,7 +83,7 @@ pub(crate) struct ScanInput<'a> {
     /// The partition to read; `None`: all.
     pub partition: Option<usize>,
     /// The run-time filters that have been published, each with its column.
-    pub filters: Vec<(ColumnId, Arc<KeySet>)>,
+    pub filters: Vec<(ColumnId, FilterKeys)>,
     /// The columns that are read above the scan.
     pub columns: Vec<&'a ScanColumn>,
     pub parameters: &'a Parameters,
@@ -111,7 +112,11 @@ impl ScanSource {
         for (column, keys) in filters {
             let ordinal = ordinal(&every, column)?;
             if ordinal != ROW_ADDRESS as usize {
-                predicates.extend(ScanPredicate::of_keys(ordinal, keys, bounds(&table, ordinal)));
+                predicates.extend(match &keys {
+                    FilterKeys::Integers(keys) => ScanPredicate::of_keys(ordinal, keys.clone(), bounds(&table, ordinal)),
+                    FilterKeys::Strings(strings) => are_selective(strings.len(), &table, ordinal, columns.len())
+                        .then(|| ScanPredicate { ordinal, predicate: keys.predicate(), optional: true }),
+                });
             }
         }
         predicates.sort_by_key(ScanPredicate::guess);
@@ -244,6 +249,16 @@ fn has_few_strings(table: &Table, segments: &[SegmentSource], column: &ScanColum
         && largest.zip(table.statistics().columns.get(ordinal)).is_some_and(|(segment, known)| {
             known.distinct * REPEATS <= segment.rows() as u64 && matches!(segment.encoding(ordinal), Ok(Encoding::Dictionary))
         })
+}
+
+/// Whether so many strings are few beside those of a column, and cost little to look up beside its rows. Where no other column is
+/// read, the join tests many of them faster.
+fn are_selective(keys: usize, table: &Table, ordinal: usize, columns: usize) -> bool {
+    const FEW: usize = 256;
+    const VALUES_A_KEY: u64 = 3;
+    const ROWS_A_KEY: u64 = 64;
+    let distinct = table.statistics().columns.get(ordinal).map_or(0, |known| known.distinct);
+    (columns > 1 || keys <= FEW) && keys as u64 <= (distinct / VALUES_A_KEY).min(table.rows() / ROWS_A_KEY)
 }
 
 /// What the segments know of a column's values.

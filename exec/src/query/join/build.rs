@@ -12,7 +12,7 @@ use crate::operators::join::band::BandColumns;
 use crate::operators::join::build::{BuildRows, BuildSink, TablePlan};
 use crate::operators::join::extremes::Comparison;
 use crate::operators::join::parted::StoredBuild;
-use crate::operators::join::runtime_filter::runtime_filters;
+use crate::operators::join::runtime_filter::{FilterKeys, runtime_filters};
 use crate::operators::join::{Fate, Shape};
 use crate::operators::project::Output;
 use crate::pipeline::{Operator, Pipeline, Stage};
@@ -37,7 +37,7 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
         BuildRows::OnDisk(rows) => {
             exec.recorder.note(plan.id, "build side on disk".into());
             let filters = rows.filters.finish().filter(|_| choice.side == join.build);
-            filters.for_each(|(id, keys)| exec.publish(scope, id, Arc::new(keys)));
+            filters.for_each(|(id, keys)| exec.publish(scope, id, FilterKeys::Integers(Arc::new(keys))));
             return Ok((Built::Stored(Arc::new(StoredBuild { side: rows.side, plan: table_plan })), layout));
         }
     };
@@ -51,7 +51,7 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
     drop(batches);
     if choice.side == join.build {
         for (id, keys) in runtime_filters(join, &table_plan.keys(&all), &exec.ctx.cancel)? {
-            exec.publish(scope, id, Arc::new(keys));
+            exec.publish(scope, id, keys);
         }
     }
     let mut reservation = exec.ctx.memory.reserve("a join");

@@ -6,10 +6,10 @@ use hashbrown::HashSet;
 use crate::functions::ConditionFunction;
 use crate::optimizer::fallible::is_total;
 use crate::optimizer::outer::{drops, is_null};
-use crate::optimizer::two_steps::{call, column, function, is_exact, new_field, sum_type, typed_columns};
+use crate::optimizer::two_steps::{call, column, function, is_exact, new_field, one_group, sum_type, typed_columns};
 use crate::{
     Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, Expr, Field, Join, Literal, Node, Phase, Plan, Side,
-    Value,
+    UnaryOp, Value,
 };
 
 /// See the module.
@@ -39,8 +39,7 @@ impl GroupedSide {
         });
         let mut keys: Vec<Expr> = keys.filter(|key| key.reads_only(&fields)).collect();
         if keys.is_empty() {
-            // Without keys there would be a group over no rows.
-            keys.push(Expr::Literal(Literal { ty: DataType::Int32, value: Value::Int(0) }));
+            keys.push(one_group());
         }
         for key in keys {
             if !is_exact(key.data_type()) || key.data_type() == DataType::Json {
@@ -54,7 +53,7 @@ impl GroupedSide {
         Some(grouped)
     }
 
-    /// Whether the side computes the parts of a call. It does so for rows that the join drops too, and not for those that it pads.
+    /// Whether the side computes the parts of a call. It does so for rows that the join drops too.
     pub fn takes(&self, of: &AggregateCall) -> bool {
         let has_parts = match of.function {
             F::Sum | F::Avg => of.args.first().and_then(sum_type).is_some(),
@@ -62,14 +61,37 @@ impl GroupedSide {
         };
         let read: Vec<ColumnId> = of.expressions().into_iter().flat_map(Expr::columns).collect();
         let is_own = !read.is_empty() && read.iter().all(|id| self.columns.contains(id));
-        let skips_padded =
-            of.args.iter().any(|arg| is_null(arg, &self.columns)) || of.filter.iter().any(|filter| drops(filter, &self.columns));
-        let is_safe = of.expressions().into_iter().all(is_total) && (skips_padded || !self.is_padded);
+        let can_pad = self.skips_padded(of) || of.function == F::Sum && of.filter.is_none();
+        let is_safe = can_pad && of.expressions().into_iter().all(is_total);
         has_parts && !of.distinct && of.order_by.is_empty() && is_own && is_safe
     }
 
-    /// The value of a call for a group.
+    /// Whether rows that the join pads add nothing to a call.
+    fn skips_padded(&self, of: &AggregateCall) -> bool {
+        !self.is_padded
+            || of.args.iter().any(|arg| is_null(arg, &self.columns))
+            || of.filter.iter().any(|filter| drops(filter, &self.columns))
+    }
+
+    /// What a row of the join adds to a call that the side takes: the value for its group, or for a row of NULLs.
     pub fn part(&mut self, of: AggregateCall, next: &mut ColumnId) -> Expr {
+        let Some(mut padded) = of.args.first().filter(|_| !self.skips_padded(&of)).cloned() else {
+            return self.of_group(of, next);
+        };
+        padded.walk_mut(&mut |part| {
+            if let Expr::Column(_, ty) = *part {
+                *part = Expr::Literal(Literal { ty, value: Value::Null });
+            }
+        });
+        let (ty, is_padded) = (of.ty, Expr::Unary { op: UnaryOp::IsNull, input: Box::new(self.size(next)) });
+        Expr::Case { branches: vec![(is_padded, padded.cast(ty))], otherwise: Some(Box::new(self.of_group(of, next))), ty }
+    }
+
+    fn size(&mut self, next: &mut ColumnId) -> Expr {
+        self.of_group(call(F::Count, vec![], DataType::Int64), next)
+    }
+
+    fn of_group(&mut self, of: AggregateCall, next: &mut ColumnId) -> Expr {
         let at = self.calls.iter().position(|(_, known)| *known == of).unwrap_or(self.calls.len());
         if at == self.calls.len() {
             self.calls.push((new_field(next, "part", of.ty), of));
@@ -79,7 +101,7 @@ impl GroupedSide {
 
     /// For how many of its rows a row of the join stands.
     pub fn weight(&mut self, next: &mut ColumnId) -> Expr {
-        let rows = self.part(call(F::Count, vec![], DataType::Int64), next);
+        let rows = self.size(next);
         if self.is_padded { function(ConditionFunction::Coalesce, rows, 1) } else { rows }
     }
 
