@@ -14,12 +14,12 @@ fn place() -> Place {
     place
 }
 
-/// The rows that all scans of `t` hand on.
-fn scanned(place: &Place, query: &str) -> u64 {
+/// The rows that all operators of a kind hand on.
+fn rows_of(place: &Place, operator: &str, query: &str) -> u64 {
     let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
-    let rows = |scan: &str| scan.split_once(" rows=")?.1.split_once(' ')?.0.parse::<u64>().ok();
-    assert!(plan.contains("Scan t:"), "{plan}");
-    plan.split("Scan t:").skip(1).map(|scan| rows(scan).unwrap()).sum()
+    let rows = |node: &str| node.split_once(" rows=")?.1.split_once(' ')?.0.parse::<u64>().ok();
+    assert!(plan.contains(operator), "{plan}");
+    plan.split(operator).skip(1).map(|node| rows(node).unwrap()).sum()
 }
 
 #[test]
@@ -32,9 +32,15 @@ fn rows_that_no_answer_needs_are_not_read() {
         // The domain of a subquery has the conditions around it, also those beside it.
         ("SELECT sum((SELECT count(*) FROM few WHERE few.k < t.k)) AS n FROM t WHERE id < 3", 3),
         ("SELECT count(*) AS n FROM t WHERE (SELECT max(length(few.name)) FROM few WHERE few.k < t.k) > 0 AND id < 3", 2),
+        // Run-time filters of strings; limits below groups and left joins; constants and merged keys of joins.
+        ("SELECT sum(t.id) AS n FROM t JOIN few USING (name)", 600_006),
+        ("SELECT sum(s) AS n FROM (SELECT k, sum(id) AS s FROM t GROUP BY k ORDER BY k LIMIT 3) g", 600_006),
+        ("SELECT sum(s) AS n FROM (SELECT (SELECT sum(id) FROM t u WHERE u.k = t.k) AS s FROM t ORDER BY id LIMIT 3) g", 600_006),
+        ("WITH p AS (SELECT CAST(3 AS BIGINT) AS most) SELECT sum(id) AS n FROM t, p WHERE id < most", 3),
+        ("SELECT count(*) AS n FROM t FULL JOIN few USING (k) WHERE k = 7", 2),
     ] {
         assert_eq!(place.csv(query), format!("n\n{answer}\n"), "{query}");
-        let rows = scanned(&place, query);
+        let rows = rows_of(&place, "Scan t:", query);
         assert!(rows < ROWS / 4, "{query}: {rows} rows");
     }
 }
@@ -118,4 +124,54 @@ fn the_sets_of_a_cube_are_made_of_groups_and_not_of_rows() {
     let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
     let megabytes: f64 = plan.split_once("peak memory ").unwrap().1.split_once(' ').unwrap().0.parse().unwrap();
     assert!(megabytes < 100.0, "{plan}");
+}
+
+#[test]
+fn aggregations_do_not_make_the_pairs_of_joins() {
+    let place = Place::new();
+    place.csv("CREATE TABLE m AS SELECT i, i % 10 AS k, CAST(i AS DECIMAL(15, 2)) AS price FROM range(1000) s (i)");
+    for calls in
+        ["count(*)", "sum(a.price * (1 - a.price)), avg(b.i), sum(coalesce(c.i, 1))", "count(DISTINCT a.i), count(DISTINCT c.i)"]
+    {
+        for join in ["JOIN", "LEFT JOIN"] {
+            let query = format!("SELECT a.k, {calls} FROM m a {join} m b ON a.k = b.k {join} m c ON b.k = c.k GROUP BY a.k");
+            let pairs = rows_of(&place, " join on ", &query);
+            assert!(pairs < 200_000, "{query}: {pairs} of 10 million pairs");
+        }
+    }
+}
+
+#[test]
+fn plans_have_no_operators_whose_work_is_not_read() {
+    let place = Place::new();
+    place.csv("CREATE TABLE m (i INT NOT NULL, k INT); INSERT INTO m VALUES (1, 1), (2, 1)");
+    for (query, operator) in [
+        ("SELECT * FROM (SELECT k, count(*) FROM m WHERE i > (SELECT avg(i) FROM m) GROUP BY k) q WHERE 1 = 0", "Scan"),
+        ("SELECT * FROM m ORDER BY k LIMIT 0", "Scan"),
+        ("SELECT count(*) FROM (SELECT * FROM m ORDER BY k) q", "Sort"),
+        ("SELECT DISTINCT a.i FROM m a LEFT JOIN m b ON a.k = b.k", "join"),
+        ("SELECT a.i FROM m a LEFT JOIN m b ON a.k = b.k AND a.i < b.i WHERE b.i IS NULL", "Left join"),
+        ("SELECT a.i FROM m a LEFT JOIN m b ON a.i < b.i WHERE b.k = 1", "Left join"),
+    ] {
+        let plan = place.csv(&format!("EXPLAIN {query}"));
+        assert!(!plan.contains(operator), "{plan}");
+    }
+}
+
+#[test]
+fn a_limit_over_a_left_join_keeps_the_order_of_a_subquery() {
+    let place = Place::new();
+    place.csv("CREATE TABLE m AS SELECT i FROM range(2000) s (i); CREATE TABLE o AS SELECT i FROM m WHERE i >= 1900");
+    assert_eq!(
+        place.csv("SELECT o.i FROM (SELECT i FROM m ORDER BY i DESC) m LEFT JOIN o ON o.i = m.i LIMIT 3"),
+        "i\n1999\n1998\n1997\n"
+    );
+}
+
+#[test]
+fn a_division_beside_a_row_of_constants_stays_behind_its_guard() {
+    let place = Place::new();
+    place.csv("CREATE TABLE m AS SELECT i % 3 AS k FROM range(300) s (i)");
+    let query = "WITH p AS (SELECT 0 AS zero) SELECT count(*) AS n FROM p, m WHERE abs(k) > zero AND 9 % k > zero";
+    assert_eq!(place.csv(query), "n\n100\n");
 }

@@ -29,7 +29,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
             let (input, order, rows) = match &mut node.node {
                 Node::Sort { input, keys, fetch: Some(fetch), skip } => (input, keys.clone(), fetch.saturating_add(*skip)),
                 // Pages without an order would overlap.
-                Node::Limit { input, fetch: Some(fetch), skip: 0 } => (input, vec![], *fetch),
+                Node::Limit { input, fetch: Some(fetch), skip: 0 } if !is_sorted(input) => (input, vec![], *fetch),
                 _ => return,
             };
             if rows <= FEW {
@@ -37,6 +37,11 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
             }
         });
     }
+}
+
+/// Whether rows come from a sorted subquery. They keep its order while they probe, which queries rely on.
+fn is_sorted(plan: &Plan) -> bool {
+    matches!(plan.node, Node::Sort { .. }) || plan.inputs().first().is_some_and(|input| is_sorted(input))
 }
 
 /// Limits the left side of the lowest join that gains by it; whether there was one.

@@ -6,6 +6,22 @@ use crate::{Node, Plan, Query, Values};
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query) {
     query.plans_mut().into_iter().for_each(replace);
+    if has_no_rows(&query.root) {
+        query.root = without_rows(&query.root);
+        query.subplans.clear();
+    }
+}
+
+fn has_no_rows(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::Values(values) => values.rows.is_empty(),
+        Node::Project { input, .. } | Node::Limit { input, .. } | Node::Sort { input, .. } => has_no_rows(input),
+        _ => false,
+    }
+}
+
+fn without_rows(plan: &Plan) -> Plan {
+    Plan::new(Node::Values(Values { fields: plan.fields(), rows: vec![] }))
 }
 
 fn replace(plan: &mut Plan) {
@@ -17,7 +33,7 @@ fn replace(plan: &mut Plan) {
         _ => false,
     };
     if is_empty {
-        *plan = Plan::new(Node::Values(Values { fields: plan.fields(), rows: vec![] }));
+        *plan = without_rows(plan);
     }
     plan.inputs_mut().into_iter().for_each(replace);
 }

@@ -112,3 +112,29 @@ fn widens(from: DataType, to: DataType) -> bool {
         _ => is_small && matches!(to, T::Int64 | T::Float64),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ColumnId;
+
+    fn decimal(precision: u8, scale: i8) -> DataType {
+        DataType::Decimal { precision, scale }
+    }
+
+    fn binary(op: BinaryOp, left: &Expr, right: &Expr, ty: DataType) -> Expr {
+        Expr::Binary { op, left: Box::new(left.clone()), right: Box::new(right.clone()), ty }
+    }
+
+    #[test]
+    fn digits_follow_from_operands_and_not_from_types() {
+        let price = Expr::Column(ColumnId(0), decimal(15, 2));
+        let number = |value| Expr::Literal(Literal { ty: decimal(20, 0), value: Value::Decimal(value) });
+        let rest = binary(BinaryOp::Sub, &number(1), &price, decimal(23, 2));
+        let once = binary(BinaryOp::Mul, &price, &rest, decimal(38, 4));
+        assert_eq!((digits(&rest), digits(&once), is_total(&once)), (Some(16), Some(31), true));
+        assert!(!is_total(&binary(BinaryOp::Mul, &once, &rest, decimal(38, 6))));
+        assert_eq!(digits(&price.clone().cast(decimal(30, 0))), Some(14), "a value may be rounded up");
+        assert_eq!([0, 2].map(|by| is_total(&binary(BinaryOp::Mod, &price, &number(by), decimal(15, 2)))), [false, true]);
+    }
+}

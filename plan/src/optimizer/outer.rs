@@ -113,7 +113,7 @@ fn left_join(item: &Item) -> Option<&Dependent> {
 
 fn becomes_inner(at: usize, items: &[Item], conjuncts: &[Expr]) -> bool {
     let Some(dependent) = left_join(&items[at]).filter(|d| !d.residual.as_ref().is_some_and(is_volatile)) else { return false };
-    if dependent.on.is_empty() {
+    if dependent.on.is_empty() && dependent.residual.is_none() {
         return false;
     }
     let own: HashSet<ColumnId> = items[at].0.fields().iter().map(|field| field.id).collect();

@@ -116,7 +116,7 @@ pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, group
 }
 
 /// Puts the values of items that are one row of constants, as in `WITH p AS (SELECT DATE '2024-01-01' AS since)`, into the conjuncts that
-/// compare a column with them, which then go to its scan.
+/// read them, which can then go to scans.
 fn compare_with_constants(items: &[(Plan, Option<Dependent>)], conjuncts: &mut [Expr]) {
     let mut constants = HashMap::new();
     for (plan, _) in items.iter().filter(|(_, dependent)| dependent.is_none()) {
@@ -127,14 +127,9 @@ fn compare_with_constants(items: &[(Plan, Option<Dependent>)], conjuncts: &mut [
             constants.extend(values.map(|(field, value)| (field.id, value.clone())));
         }
     }
-    for conjunct in conjuncts.iter_mut().filter(|_| !constants.is_empty()) {
-        if let Expr::Binary { op, left, right, .. } = conjunct
-            && op.mirrored().is_some()
-        {
-            let is_constant =
-                |side: &&mut Box<Expr>| side.columns().iter().all(|id| constants.contains_key(id)) && is_total(side);
-            [left, right].into_iter().filter(is_constant).for_each(|side| super::predicates::substitute(side, &constants));
-        }
+    // A conjunct that can fail must not overtake those that guard it.
+    for conjunct in conjuncts.iter_mut().filter(|conjunct| !constants.is_empty() && is_total(conjunct)) {
+        super::predicates::substitute(conjunct, &constants);
     }
 }
 

@@ -189,7 +189,8 @@ impl<'a> TwoSteps<'a> {
     pub fn of_parts(aggregate: &Aggregate, next: &'a mut ColumnId) -> Option<TwoSteps<'a>> {
         let mut steps = TwoSteps::new(aggregate, next);
         for (field, call) in &aggregate.calls {
-            let value = steps.in_parts(call).filter(|_| call.is_plain())?;
+            let fits = call.function != F::Sum || call.args.first().and_then(sum_type).is_some();
+            let value = steps.in_parts(call).filter(|_| fits && call.is_plain())?;
             steps.output(field, value);
         }
         Some(steps)

@@ -111,12 +111,18 @@ fn drop_unread_keys(above: &mut Aggregate) {
     let Node::Aggregate(below) = &mut above.input.node else { return };
     let is_key = |id: &ColumnId| below.keys.iter().any(|(field, _)| field.id == *id);
     let of_keys = |expr: &Expr| expr.columns().iter().all(is_key) && !is_volatile(expr);
+    // A sum below then overflows only if the one above does.
+    let same_groups = above.grouping_sets.is_empty()
+        && above.keys.iter().all(|(_, key)| key.as_column().is_some())
+        && !above.calls.iter().flat_map(|(_, call)| call.expressions()).flat_map(Expr::columns).any(|id| is_key(&id));
     let adds_up = |call: &AggregateCall| {
         let part = below.calls.iter().find(|(field, _)| call.args.first().and_then(Expr::as_column) == Some(field.id));
         part.is_some_and(|(_, part)| {
             let fits =
                 matches!((call.function, part.function), (F::Sum, F::Sum | F::Count) | (F::Min, F::Min) | (F::Max, F::Max));
-            fits && call.is_plain() && !part.distinct && (call.ty == part.ty || part.function == F::Count || has_room(part))
+            fits && call.is_plain()
+                && !part.distinct
+                && (same_groups && call.ty == part.ty || part.function != F::Sum || has_room(part))
         })
     };
     let holds = |call: &AggregateCall| {

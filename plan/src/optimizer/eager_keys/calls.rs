@@ -54,7 +54,7 @@ fn over_groups(of: &AggregateCall, sides: &mut [GroupedSide], next: &mut ColumnI
     let value = match whole.function {
         _ if !of.order_by.is_empty() => return None,
         F::Sum if of.function == F::Count => product(whole.args.pop()?, weight, DataType::Int64),
-        F::Sum => weighted(whole.args.pop()?, weight)?,
+        F::Sum if of.args.first().and_then(sum_type).is_some() => weighted(whole.args.pop()?, weight)?,
         F::Count => {
             match conjunction(whole.args.drain(..).map(|arg| Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(arg) })) {
                 Some(counts) => Expr::Case { branches: vec![(counts, weight)], otherwise: None, ty: DataType::Int64 },
