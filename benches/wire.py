@@ -3,15 +3,19 @@
 
 usage: wire.py --work FOLDER [--stoa target/release/stoa] [--runs 3]
 
-Both servers are started on loopback, and share the machine with the client, wire.c. They take turns, and the best run counts.
+The servers are started on loopback, and share the machine with the client, wire.c. They take turns, and the best run counts; of MariaDB
+the better of a thread for each connection and a pool. Point queries also run with half of the cores for the server and the others for
+the client, which takes about as much processor time as Stoa does.
 Needs MariaDB's server and the headers of its client library; pip install PyMySQL mysqlclient pyarrow adbc-driver-flightsql
 """
 
 import argparse
 import contextlib
+import dataclasses
 import gc
 import getpass
 import importlib
+import os
 import pathlib
 import socket
 import subprocess
@@ -31,9 +35,25 @@ def free_port() -> int:
         return int(listener.getsockname()[1])
 
 
+@dataclasses.dataclass
+class Server:
+    """`cursor` is in its database `stoa`."""
+
+    port: int
+    pid: int
+    cursor: Any
+
+
+def pin(pid: int, cores: list[int]) -> None:
+    """Keeps the threads of a process, and those that they start, on some cores."""
+    for thread in pathlib.Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(ProcessLookupError):
+            os.sched_setaffinity(int(thread.name), cores)
+
+
 @contextlib.contextmanager
-def served(command: list[str], port: int) -> Iterator[Any]:
-    """Runs a server: a cursor in its database `stoa`."""
+def served(command: list[str], port: int) -> Iterator[Server]:
+    """Runs a server with an empty table."""
     pymysql = importlib.import_module("pymysql")
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
         try:
@@ -45,9 +65,17 @@ def served(command: list[str], port: int) -> Iterator[Any]:
                 cursor = connection.cursor()
                 for statement in ["CREATE DATABASE IF NOT EXISTS stoa", "USE stoa", TABLE]:
                     cursor.execute(statement)
-                yield cursor
+                yield Server(port, server.pid, cursor)
         finally:
             server.terminate()
+
+
+def mariadb(folder: pathlib.Path, threads: str) -> contextlib.AbstractContextManager[Server]:
+    folder.mkdir()
+    port = free_port()
+    return served(["mariadbd", "--no-defaults", f"--datadir={folder}", f"--socket={folder}/socket", f"--user={getpass.getuser()}",
+                   "--bind-address=127.0.0.1", f"--port={port}", "--skip-grant-tables", "--innodb-buffer-pool-size=1G",
+                   "--innodb-adaptive-hash-index", f"--thread-handling={threads}"], port)
 
 
 def by_flight(port: int, rows: int) -> float:
@@ -82,24 +110,32 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=3)
     args = parser.parse_args()
     work = fresh(args.work.resolve() / "wire")
-    (work / "mariadb").mkdir(parents=True)
+    work.mkdir(parents=True)
     flags = subprocess.check_output(["mariadb_config", "--cflags", "--libs"], text=True).split()
     subprocess.run(["cc", "-O2", "-pthread", pathlib.Path(__file__).with_suffix(".c"), "-o", work / "client", *flags], check=True)
 
     def client(port: int, rows: int, clients: int) -> float:
         return float(subprocess.check_output([work / "client", str(port), str(rows), str(clients)]))
 
-    ours, theirs, flight = free_port(), free_port(), free_port()
+    ours, flight = free_port(), free_port()
     stoa = [args.stoa, "serve", f"--data={work}/stoa", f"--mysql-listen=127.0.0.1:{ours}", f"--flight=127.0.0.1:{flight}", "--http=127.0.0.1:0"]
-    mariadb = ["mariadbd", "--no-defaults", f"--datadir={work}/mariadb", f"--socket={work}/socket", f"--user={getpass.getuser()}",
-               "--bind-address=127.0.0.1", f"--port={theirs}", "--skip-grant-tables", "--innodb-buffer-pool-size=1G"]
-    with served(stoa, ours) as our_cursor, served(mariadb, theirs) as their_cursor:
-        our_cursor.execute(f"{FILL} generate_series(1, {ROWS}) s (seq)")
-        their_cursor.execute(f"{FILL} seq_1_to_{ROWS}")
-        for name, clients, best in [("seconds for a million rows", 0, min), ("point queries a second, 64 clients", 64, max)]:
-            runs = [[client(port, ROWS, clients) for port in (ours, theirs)] for _ in range(args.runs)]
-            print(f"{name}: Stoa {best(run[0] for run in runs):g}, MariaDB {best(run[1] for run in runs):g}", flush=True)
-        our_cursor.execute(f"{FILL} generate_series({ROWS + 1}, {10 * ROWS}) s (seq)")
+    cores = sorted(os.sched_getaffinity(0))
+    apart = (cores[:(len(cores) + 1) // 2], cores[len(cores) // 2:])
+    with served(stoa, ours) as own, mariadb(work / "each", "one-thread-per-connection") as each, mariadb(work / "pool", "pool-of-threads") as pool:
+        own.cursor.execute(f"{FILL} generate_series(1, {ROWS}) s (seq)")
+        for peer in (each, pool):
+            peer.cursor.execute(f"{FILL} seq_1_to_{ROWS}")
+        for name, clients, best, (of_server, of_client) in [
+            ("seconds for a million rows", 0, min, (cores, cores)),
+            ("point queries a second, 64 clients on cores of their own", 64, max, apart),
+            ("point queries a second, 64 clients on the server's cores", 64, max, (cores, cores)),
+        ]:
+            pin(os.getpid(), of_client)
+            for server in (own, each, pool):
+                pin(server.pid, of_server)
+            runs = [[client(server.port, ROWS, clients) for server in (own, each, pool)] for _ in range(args.runs)]
+            print(f"{name}: Stoa {best(run[0] for run in runs):g}, MariaDB {best(best(run[1:]) for run in runs):g}", flush=True)
+        own.cursor.execute(f"{FILL} generate_series({ROWS + 1}, {10 * ROWS}) s (seq)")
         runs = [[client(ours, 10 * ROWS, 0), by_mysqlclient(ours, 10 * ROWS), by_flight(flight, 10 * ROWS)] for _ in range(args.runs)]
         to_c, to_python, by_arrow = map(min, zip(*runs, strict=True))
         print(f"seconds for ten million rows: MySQL port {to_c:.2f} to C, {to_python:.2f} to Python; Flight SQL {by_arrow:.2f} to Python")
