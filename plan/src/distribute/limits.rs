@@ -74,7 +74,11 @@ fn first_groups(plan: &mut Plan, order: &mut Vec<SortKey>, wanted: u64, next: &m
         if let Node::Aggregate(local) = &mut groups.node {
             (local.phase, groups.rows) = (Phase::Local, plan.rows);
         }
-        Plan { rows: wanted as f64, ..Plan::new(Node::Sort { input: Box::new(groups), keys, fetch: Some(wanted), skip: 0 }) }
+        // A sort at the root of a fragment is one over all partitions of a leaf, whose first rows may have a group several times.
+        let exprs = groups.fields().iter().map(|field| (field.clone(), column(field))).collect();
+        let few = |node| Plan { rows: wanted as f64, ..Plan::new(node) };
+        let input = Box::new(few(Node::Sort { input: Box::new(groups), keys, fetch: Some(wanted), skip: 0 }));
+        few(Node::Project { input, exprs })
     });
     first.rows = wanted as f64;
     first.inputs_mut().into_iter().for_each(|groups| groups.rows = wanted as f64);

@@ -7,7 +7,7 @@ use super::fallible::is_total;
 use super::predicates::{is_volatile, substitute};
 use super::pushdown::filtered;
 use super::runtime_filters::filterable;
-use crate::{Expr, Join, JoinKind, Node, Plan, Query, Side, SortKey};
+use crate::{Expr, Join, JoinKind, Node, Plan, Query, SortKey};
 
 /// The most rows of a limit that one node joins.
 const FEW: u64 = 10_000;
@@ -73,8 +73,7 @@ fn push(plan: &mut Plan, mut wanted: Wanted, estimator: &Estimator<'_>) -> bool 
 fn is_decided_left(join: &Join, wanted: &Wanted) -> bool {
     let fields = join.left.fields();
     let mut read = wanted.order.iter().map(|key| &key.expr).chain(&wanted.conditions);
-    let filters =
-        !join.null_equals_null && join.keys(Side::Right).any(|key| key.as_column().is_some() && filterable(key.data_type()));
+    let filters = !join.null_equals_null && join.on.iter().any(|pair| pair.1.as_column().is_some() && filterable(pair));
     filters && read.all(|expr| expr.reads_only(&fields) && !is_volatile(expr))
 }
 

@@ -83,7 +83,11 @@ pub fn on_merged_keys(join: &Join, above: &[Expr], side: Side) -> Vec<Expr> {
         let is_pair = |(left, right): &&(Expr, Expr)| args.len() == 2 && args.contains(left) && args.contains(right);
         let (left, right) = join.on.iter().find(is_pair)?;
         let are_columns = left.as_column().is_some() && right.as_column().is_some() && is_exact(left.data_type());
-        are_columns.then_some(if side == Side::Left { left } else { right })
+        (are_columns && [left.data_type(), right.data_type()] == [expr.data_type(); 2]).then_some(if side == Side::Left {
+            left
+        } else {
+            right
+        })
     };
     let of_side = |condition: &Expr| {
         let (mut condition, mut other_columns) = (condition.clone(), 0);

@@ -59,7 +59,7 @@ fn publish_others(join: &mut Join, next: &mut u32) {
     }
     for at in 0..join.on.len() {
         let probed = if probe == Side::Left { &join.on[at].0 } else { &join.on[at].1 };
-        let Some(column) = probed.as_column().filter(|_| filterable(probed.data_type())) else { continue };
+        let Some(column) = probed.as_column().filter(|_| filterable(&join.on[at])) else { continue };
         if join.publishes.iter().all(|(_, key)| *key != at as u32) && push(join.side_mut(probe), FilterId(*next), column) {
             join.publishes.push((FilterId(*next), at as u32));
             *next += 1;
@@ -150,7 +150,7 @@ fn equals(join: &Join, side: Side, column: ColumnId) -> Vec<ColumnId> {
         let (mine, other) = if side == Side::Left { (l, r) } else { (r, l) };
         (mine.as_column() == Some(column)).then(|| other.as_column()).flatten()
     };
-    join.on.iter().filter_map(pair).collect()
+    join.on.iter().filter(|pair| filterable(pair)).filter_map(pair).collect()
 }
 
 fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Estimator<'_>, next: &mut u32) -> Held {
@@ -165,7 +165,7 @@ fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Esti
         let (l, r) = &join.on[at];
         let (key, probed) = if build_side == Side::Left { (l, r) } else { (r, l) };
         let Some(column) = probed.as_column() else { continue };
-        if !filterable(probed.data_type()) || !(is_reduced || worthwhile(key, probed, &build, &probe)) {
+        if !filterable(&join.on[at]) || !(is_reduced || worthwhile(key, probed, &build, &probe)) {
             continue;
         }
         let key = key.as_column();
@@ -198,9 +198,12 @@ fn narrow_keys(join: &mut Join) {
     }
 }
 
-pub(super) fn filterable(ty: DataType) -> bool {
+/// Whether the keys of one side of an equality can filter the other. Decimals may be of different scales.
+pub(super) fn filterable((left, right): &(Expr, Expr)) -> bool {
     use DataType as T;
-    ty.is_integer() || matches!(ty, T::Date | T::Timestamp | T::Instant | T::Decimal { precision: ..=18, .. } | T::Utf8)
+    let ty = left.data_type();
+    ty == right.data_type()
+        && (ty.is_integer() || matches!(ty, T::Date | T::Timestamp | T::Instant | T::Decimal { precision: ..=18, .. } | T::Utf8))
 }
 
 /// Whether a plan may lack rows of its tables.
