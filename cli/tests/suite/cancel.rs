@@ -23,11 +23,11 @@ fn cancelled_queries_end_soon() {
     let Connection::Embedded(engine) = &connection else { unreachable!("it is embedded") };
     let endless = [
         "SELECT count(*) FROM lineitem a, lineitem b WHERE a.l_comment < b.l_comment",
-        // No pair passes, so that the join has nothing to give out for a very long time.
-        "SELECT count(*) FROM lineitem a, lineitem b WHERE a.l_quantity < b.l_quantity AND a.l_tax * b.l_tax > 1",
+        // No pair passes, so that the join has nothing to give out for a very long time. Unlike counts, medians and deviations need each pair.
+        "SELECT median(a.l_tax) FROM lineitem a, lineitem b WHERE a.l_quantity < b.l_quantity AND a.l_tax * b.l_tax > 1",
         "SELECT a.l_comment, count(*) FROM lineitem a, lineitem b GROUP BY a.l_comment, b.l_orderkey",
         "SELECT a.l_comment, b.l_comment FROM lineitem a, lineitem b ORDER BY b.l_comment DESC, a.l_comment",
-        "SELECT count(*) FROM lineitem a JOIN lineitem b ON a.l_linenumber = b.l_linenumber JOIN lineitem c ON b.l_linenumber = c.l_linenumber",
+        "SELECT stddev(a.l_tax) FROM lineitem a JOIN lineitem b ON a.l_linenumber = b.l_linenumber JOIN lineitem c ON b.l_linenumber = c.l_linenumber",
         // Wide keys, and states that keep rows.
         "SELECT a.l_comment, b.l_orderkey, string_agg(a.l_comment, ',' ORDER BY b.l_comment), count(DISTINCT b.l_comment) FROM lineitem a \
          JOIN lineitem b ON a.l_linenumber = b.l_linenumber WHERE a.l_orderkey < 1000 GROUP BY a.l_comment, b.l_orderkey",
