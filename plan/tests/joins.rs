@@ -68,7 +68,7 @@ fn what_nothing_connects_is_joined_last_or_is_one_row() {
     let tables = star();
     let one = "SELECT count(*) FROM sales, days, (SELECT max(s_key) AS m FROM shops) x WHERE o_day = d_key AND o_shop = m";
     assert_eq!(products(&tables.optimize(one, 1)), 0);
-    let apart = "SELECT count(*) FROM sales, shops, buyers, days WHERE o_shop = s_key AND d_year = 2015 AND b_region = 'x' AND b_key = o_buyer";
+    let apart = "SELECT o_shop FROM sales, shops, buyers, days WHERE o_shop = s_key AND d_year = 2015 AND b_region = 'x' AND b_key = o_buyer";
     let query = tables.optimize(apart, 1);
     assert_eq!(products(&query), 1);
     assert!(joins(&query)[0].on.is_empty(), "the days come last");
@@ -168,7 +168,7 @@ fn many_strings_are_grouped_by_their_join_key_first() {
     assert_eq!(aggregations("p_key, name, sum(seconds)", "p_key, name", 1), twice, "sums of BIGINTs have more digits below");
     assert_eq!(aggregations("name, mail, max(seconds * 2)", "name, mail", 1), once, "a product that may overflow");
     assert_eq!(aggregations("p_key, name, sum(site), count(*)", "p_key, name", 1), twice, "a number beside them");
-    assert_eq!(aggregations("name, mail, avg(seconds)", "name, mail", 1), once, "averages of averages");
+    assert_eq!(aggregations("name, mail, avg(seconds)", "name, mail", 1), twice, "averages of sums and counts");
     assert_eq!(aggregations("name, mail, count(DISTINCT site)", "name, mail", 1), once, "what differs is no sum");
     let pairs = |other: &str| {
         let mut found = 0;

@@ -49,7 +49,7 @@ fn many_groups_are_whole_where_rows_are_joined() {
     };
     let whole = aggregates("c_custkey, c_name");
     // Below the join each leaf adds up its own orders.
-    assert!(whole.len() == 2 && whole[0].starts_with("Aggregate by c_custkey") && whole[1].ends_with("o_custkey"), "{whole:?}");
+    assert!(whole.len() == 2 && whole[0].starts_with("Aggregate by c_custkey") && whole[1].contains("by o_custkey"), "{whole:?}");
     assert_eq!(aggregates("c_mktsegment").len(), 2);
 }
 

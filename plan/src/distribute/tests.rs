@@ -304,7 +304,8 @@ fn sums_of_all_digits_are_sent_as_numbers_if_they_add_up_narrow_ones() {
         let phase = if id == 4 { Phase::Local } else { Phase::Single };
         Plan::new(Node::Aggregate(Box::new(Aggregate { input, keys, grouping_sets: vec![], grouping_id: None, calls, phase })))
     };
-    for (value, sent) in [(column(0), wide), (column(0).cast(wide), DataType::Binary)] {
+    let any = column(0).cast(DataType::Float64).cast(wide);
+    for (value, sent) in [(column(0), wide), (column(0).cast(wide), wide), (any, DataType::Binary)] {
         let root = sum(sum(scan(100.0), 4, value), 7, Expr::Column(ColumnId(5), wide));
         let query = Query { subplans: vec![], output: root.fields(), root };
         let mut found = None;
