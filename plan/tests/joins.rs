@@ -169,7 +169,8 @@ fn many_strings_are_grouped_by_their_join_key_first() {
     assert_eq!(aggregations("name, mail, max(seconds * 2)", "name, mail", 1), once, "a product that may overflow");
     assert_eq!(aggregations("p_key, name, sum(site), count(*)", "p_key, name", 1), twice, "a number beside them");
     assert_eq!(aggregations("name, mail, avg(seconds)", "name, mail", 1), twice, "averages of sums and counts");
-    assert_eq!(aggregations("name, mail, count(DISTINCT site)", "name, mail", 1), once, "what differs is no sum");
+    assert_eq!(aggregations("name, mail, count(DISTINCT site)", "name, mail", 1), twice, "a distinct argument is a key");
+    assert_eq!(aggregations("name, mail, median(site)", "name, mail", 1), once, "a median needs each row");
     let pairs = |other: &str| {
         let mut found = 0;
         let query = tables.optimize(&format!("SELECT count(*) FROM visits a JOIN {other}"), 1);
