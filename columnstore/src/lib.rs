@@ -61,7 +61,7 @@ pub use mapped::in_memory;
 pub use predicate::{Datum, KeySet, Predicate};
 pub use reads::Reads;
 pub use segment::{Column, ColumnInfo, FilterCounters, PreparedFilter, Segment, StoredColumn};
-pub use sharding::{partition_of, rows_by_partition, shard_hashes};
+pub use sharding::{ShardHasher, partition_of, rows_by_partition, shard_hashes};
 pub use sketch::{CoarseSketch, Sketch};
 pub use statistics::{ColumnStatistics, TableStatistics};
 pub use table::{Partition, Scanned, Stored, Table};

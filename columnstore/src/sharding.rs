@@ -3,10 +3,11 @@
 //! Integers, dates, decimals and booleans hash by their value, whatever their width, so that equal keys of tables that join meet in
 //! the same partition. Floats hash by their bits, zeros being one value.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use arrow::array::{Array, ArrayRef, AsArray, StringViewArray};
+use arrow::array::{Array, ArrayRef, AsArray, StringViewArray, UInt32Array};
 use arrow::datatypes::{DataType, UInt32Type};
+use parking_lot::Mutex;
 
 use crate::Datum;
 use crate::native::{Native, with_primitive};
@@ -26,16 +27,59 @@ pub fn partition_of(hash: u64, partitions: usize) -> usize {
 /// One hash per row of the shard-key columns (of canonical types, or strings as codes), in the order of the key.
 #[must_use]
 pub fn shard_hashes(columns: &[ArrayRef]) -> Vec<u64> {
-    let mut hashes = Vec::new();
-    for (i, column) in columns.iter().enumerate() {
-        let next = column_hashes(column);
-        if i == 0 {
-            hashes = next;
-        } else {
-            hashes.iter_mut().zip(next).for_each(|(h, n)| *h = combine(*h, n));
-        }
+    combined(columns.iter().map(column_hashes))
+}
+
+fn combined(columns: impl Iterator<Item = Vec<u64>>) -> Vec<u64> {
+    let both = |mut hashes: Vec<u64>, next: Vec<u64>| {
+        elementwise::update_by(&mut hashes, &next, combine);
+        hashes
+    };
+    columns.reduce(both).unwrap_or_default()
+}
+
+/// Computes [`shard_hashes`] of many batches. A dictionary that these share is hashed once, when it has had as many rows as it has entries.
+#[derive(Default)]
+pub struct ShardHasher {
+    /// The newest first.
+    dictionaries: Mutex<Vec<Dictionary>>,
+}
+
+struct Dictionary {
+    entries: ArrayRef,
+    /// Rows that had it so far.
+    rows: usize,
+    hashes: Arc<OnceLock<Vec<u64>>>,
+}
+
+/// Dictionaries that a hasher remembers.
+const REMEMBERED: usize = 32;
+
+impl ShardHasher {
+    /// As [`shard_hashes`].
+    #[must_use]
+    pub fn hashes(&self, columns: &[ArrayRef]) -> Vec<u64> {
+        combined(columns.iter().map(|column| self.by_entries(column).unwrap_or_else(|| column_hashes(column))))
     }
-    hashes
+
+    fn by_entries(&self, column: &ArrayRef) -> Option<Vec<u64>> {
+        let coded = column.as_dictionary_opt::<UInt32Type>()?;
+        let hashes = {
+            let mut known = self.dictionaries.lock();
+            let at = known.iter().position(|known| Arc::ptr_eq(&known.entries, coded.values())).unwrap_or_else(|| {
+                known.truncate(REMEMBERED - 1);
+                known.insert(0, Dictionary { entries: coded.values().clone(), rows: 0, hashes: Arc::default() });
+                0
+            });
+            known[at].rows += coded.len();
+            (known[at].rows >= coded.values().len()).then(|| known[at].hashes.clone())?
+        };
+        Some(with_nulls(of_codes(coded.keys(), hashes.get_or_init(|| column_hashes(coded.values()))), column))
+    }
+}
+
+fn of_codes(codes: &UInt32Array, entries: &[u64]) -> Vec<u64> {
+    codes.values().iter().map(|code| entries.get(*code as usize).copied().unwrap_or(NULL_HASH)).collect()
 }
 
 /// The rows of a batch, as columns in the table's order, that belong to each partition by the hash of their shard key; by partition.
@@ -61,7 +105,10 @@ pub(crate) fn value_hash(ty: &DataType, value: &Datum) -> u64 {
 }
 
 fn column_hashes(array: &ArrayRef) -> Vec<u64> {
-    let mut hashes = slot_hashes(array);
+    with_nulls(slot_hashes(array), array)
+}
+
+fn with_nulls(mut hashes: Vec<u64>, array: &ArrayRef) -> Vec<u64> {
     if let Some(nulls) = array.nulls().filter(|nulls| nulls.null_count() > 0) {
         (!nulls.inner()).set_indices().for_each(|row| hashes[row] = NULL_HASH);
     }
@@ -84,10 +131,7 @@ fn slot_hashes(array: &ArrayRef) -> Vec<u64> {
     match array.data_type() {
         DataType::Utf8View => string_hashes(array.as_string_view()),
         DataType::Dictionary(..) => match array.as_dictionary_opt::<UInt32Type>() {
-            Some(codes) if codes.values().len() <= rows => {
-                let entries = column_hashes(codes.values());
-                codes.keys().values().iter().map(|code| entries.get(*code as usize).copied().unwrap_or(NULL_HASH)).collect()
-            }
+            Some(codes) if codes.values().len() <= rows => of_codes(codes.keys(), &column_hashes(codes.values())),
             Some(codes) => {
                 arrow::compute::take(codes.values(), codes.keys(), None).map_or(vec![0; rows], |all| column_hashes(&all))
             }
@@ -95,6 +139,6 @@ fn slot_hashes(array: &ArrayRef) -> Vec<u64> {
         },
         DataType::Binary => array.as_binary::<i32>().iter().map(|bytes| shard_hash_bytes(bytes.unwrap_or_default())).collect(),
         DataType::Boolean => array.as_boolean().values().iter().map(|bit| shard_hash(u64::from(bit))).collect(),
-        _ => with_primitive!(array, values => values.values().iter().map(|v| v.hash()).collect(), _ => vec![0; rows]),
+        _ => with_primitive!(array, values => elementwise::map(values.values(), Native::hash), _ => vec![0; rows]),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use rayon::prelude::*;
-use stoa_rpc::ipc::write_chunks;
+use stoa_rpc::ipc::{RowForm, write_rows};
 use stoa_rpc::leaf::{Delivery, FragmentRequest, RowDestination};
 use stoa_rpc::{ChunkSink, Failure, Result};
 
@@ -25,8 +25,8 @@ pub(crate) struct Destination<'a> {
 }
 
 enum Kind<'a> {
-    /// A caller that hands rows on as they come, and the bytes that it got.
-    Stream(&'a mut dyn ChunkSink, u64),
+    /// A caller that hands rows on as they come, their form, and the bytes that it got.
+    Stream(&'a mut dyn ChunkSink, RowForm, u64),
     /// All rows go to this leaf, if it is among the receivers, and to the first receiver of the outbox, if there are others.
     Copies(Option<Incoming>, Option<Outbox<'a>>),
     /// The outbox has a receiver for each place of the routes; the one at `here` stands for this leaf.
@@ -39,9 +39,10 @@ impl<'a> Destination<'a> {
             Box::new(Way { query, number, address: address.clone(), open: None })
         };
         let outbox = |receivers| Outbox::new(query.pool(), receivers);
+        let form = if fragment.packed { RowForm::Packed } else { RowForm::Codes };
         let kind = match &fragment.destination {
-            RowDestination::Caller if fragment.codes => Kind::Copies(None, Some(outbox(vec![Receiver::Caller(caller)]))),
-            RowDestination::Caller => Kind::Stream(caller, 0),
+            RowDestination::Caller if fragment.codes => Kind::Copies(None, Some(outbox(vec![Receiver::Caller(caller, form)]))),
+            RowDestination::Caller => Kind::Stream(caller, form, 0),
             RowDestination::Leaves { number, addresses } => {
                 let others = addresses.iter().filter(|address| !query.is_here(address));
                 let others: Vec<_> = others.map(|address| way(*number, address)).collect();
@@ -68,7 +69,7 @@ impl<'a> Destination<'a> {
         let check = || if self.query.is_cancelled() { Err(Failure::cancelled()) } else { Ok(()) };
         let mut pieces = batches.chunks(SPLIT * pool.current_num_threads());
         match &mut self.kind {
-            Kind::Stream(caller, sent) => write_chunks(batches, &mut |chunk| {
+            Kind::Stream(caller, form, sent) => write_rows(batches, *form, &mut |chunk| {
                 check()?;
                 *sent += chunk.len() as u64;
                 caller.write(chunk)
@@ -99,7 +100,7 @@ impl<'a> Destination<'a> {
     /// Waits until all rows have arrived: the bytes that went out.
     pub fn finish(self) -> Result<u64> {
         let (own, outbox) = match self.kind {
-            Kind::Stream(_, sent) => return Ok(sent),
+            Kind::Stream(.., sent) => return Ok(sent),
             Kind::Copies(own, outbox) => (own, outbox),
             Kind::Shuffle { own, outbox, .. } => (Some(own), Some(outbox)),
         };
@@ -132,8 +133,8 @@ impl ChunkSink for Way<'_> {
 }
 
 impl Delivery for Way<'_> {
-    fn takes_codes(&mut self) -> Result<bool> {
-        self.open()?.takes_codes()
+    fn form(&mut self) -> Result<RowForm> {
+        self.open()?.form()
     }
 
     fn close(&mut self) {

@@ -7,8 +7,8 @@ use rayon::ThreadPool;
 use rayon::prelude::*;
 use stoa_exec::batch::codes::{in_one_batch, to_send};
 use stoa_exec::row_bytes;
-use stoa_rpc::ipc::{CHUNK_BYTES, write_chunks};
-use stoa_rpc::leaf::Delivery;
+use stoa_rpc::ipc::{CHUNK_BYTES, RowForm, write_rows};
+use stoa_rpc::leaf::{Delivery, common_form};
 use stoa_rpc::{ChunkSink, Result};
 
 /// Batches of fewer rows, in the mean, are sent as one.
@@ -33,7 +33,7 @@ pub(crate) enum Receiver<'a> {
     /// Each of these leaves gets all of them.
     Leaves(Vec<Box<dyn Delivery + 'a>>),
     /// The caller of a fragment, which has asked for codes.
-    Caller(&'a mut dyn ChunkSink),
+    Caller(&'a mut dyn ChunkSink, RowForm),
 }
 
 /// Rows for one receiver.
@@ -68,11 +68,11 @@ impl<'a> Outbox<'a> {
     /// Sends the rows that fill chunks.
     pub fn send(&mut self) -> Result<()> {
         let full = std::mem::take(&mut self.full);
-        let codes = full.iter().map(|bundle| self.receivers[bundle.to].takes_codes()).collect::<Result<Vec<bool>>>()?;
+        let forms = full.iter().map(|bundle| self.receivers[bundle.to].form()).collect::<Result<Vec<_>>>()?;
         let chunks: Result<Vec<_>> = if full.iter().map(|bundle| bundle.bytes).sum::<usize>() < FEW_BYTES {
-            full.iter().zip(codes).map(|(bundle, codes)| bundle.chunks(codes)).collect()
+            full.iter().zip(forms).map(|(bundle, form)| bundle.chunks(form)).collect()
         } else {
-            self.pool.install(|| full.par_iter().zip(codes).map(|(bundle, codes)| bundle.chunks(codes)).collect())
+            self.pool.install(|| full.par_iter().zip(forms).map(|(bundle, form)| bundle.chunks(form)).collect())
         };
         for (bundle, chunks) in full.iter().zip(chunks?) {
             for chunk in chunks {
@@ -97,19 +97,22 @@ impl<'a> Receiver<'a> {
     fn leaves(&mut self) -> &mut [Box<dyn Delivery + 'a>] {
         match self {
             Receiver::Leaves(leaves) => leaves,
-            Receiver::Caller(_) => &mut [],
+            Receiver::Caller(..) => &mut [],
         }
     }
 
-    fn takes_codes(&mut self) -> Result<bool> {
-        self.leaves().iter_mut().try_fold(true, |all, leaf| Ok(all && leaf.takes_codes()?))
+    fn form(&mut self) -> Result<RowForm> {
+        match self {
+            Receiver::Leaves(leaves) => common_form(leaves),
+            Receiver::Caller(_, form) => Ok(*form),
+        }
     }
 
     /// The bytes that went out.
     fn write(&mut self, chunk: Vec<u8>) -> Result<u64> {
         let bytes = chunk.len() as u64;
         match self {
-            Receiver::Caller(caller) => caller.write(chunk).map(|()| bytes),
+            Receiver::Caller(caller, _) => caller.write(chunk).map(|()| bytes),
             Receiver::Leaves(leaves) => {
                 let copies = std::iter::repeat_n(chunk, leaves.len());
                 leaves.iter_mut().zip(copies).map(|(leaf, chunk)| leaf.write(chunk).map(|()| bytes)).sum()
@@ -123,8 +126,7 @@ impl Bundle {
         Bundle { to, batches: vec![], bytes: 0 }
     }
 
-    /// `codes`: strings may stay codes of dictionaries.
-    fn chunks(&self, codes: bool) -> Result<Vec<Vec<u8>>> {
+    fn chunks(&self, form: RowForm) -> Result<Vec<Vec<u8>>> {
         let rows: usize = self.batches.iter().map(RecordBatch::num_rows).sum();
         let mut columns = self.batches.iter().flat_map(RecordBatch::columns);
         let are_plain = !columns.any(|column| matches!(column.data_type(), DataType::Dictionary(..)));
@@ -134,9 +136,9 @@ impl Bundle {
             Ok(())
         };
         if are_plain && rows >= SMALL_BATCH * self.batches.len() {
-            write_chunks(&self.batches, &mut keep)?;
+            write_rows(&self.batches, form, &mut keep)?;
         } else {
-            write_chunks(&[to_send(&in_one_batch(&self.batches)?, codes)?], &mut keep)?;
+            write_rows(&[to_send(&in_one_batch(&self.batches)?, form >= RowForm::Codes)?], form, &mut keep)?;
         }
         Ok(chunks)
     }
@@ -149,7 +151,7 @@ mod tests {
 
     use arrow::array::{ArrayRef, Int64Array};
     use parking_lot::Mutex;
-    use stoa_rpc::ipc::read_chunk;
+    use stoa_rpc::ipc::{read_chunk, read_rows};
 
     use super::*;
 
@@ -175,22 +177,27 @@ mod tests {
         }
     }
 
-    /// Takes codes or not, and keeps whether they came.
-    struct Codes {
-        takes: bool,
-        came: Arc<Mutex<Vec<bool>>>,
+    /// Takes a form of rows, and keeps those that came.
+    struct Forms {
+        takes: RowForm,
+        came: Arc<Mutex<Vec<RowForm>>>,
     }
 
-    impl ChunkSink for Codes {
+    impl ChunkSink for Forms {
         fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
             let coded = |batch: &RecordBatch| matches!(batch.column(0).data_type(), arrow::datatypes::DataType::Dictionary(..));
-            self.came.lock().extend(read_chunk(chunk)?.1.iter().map(coded));
+            let is_packed = read_chunk(chunk.clone()).is_err();
+            self.came.lock().extend(read_rows(chunk)?.iter().map(|batch| match (coded(batch), is_packed) {
+                (true, true) => RowForm::Packed,
+                (true, false) => RowForm::Codes,
+                (false, _) => RowForm::Canonical,
+            }));
             Ok(())
         }
     }
 
-    impl Delivery for Codes {
-        fn takes_codes(&mut self) -> Result<bool> {
+    impl Delivery for Forms {
+        fn form(&mut self) -> Result<RowForm> {
             Ok(self.takes)
         }
 
@@ -200,15 +207,15 @@ mod tests {
     }
 
     #[test]
-    fn only_leaves_that_know_codes_get_them() {
+    fn rows_have_the_form_that_all_leaves_know() {
         let strings: arrow::array::DictionaryArray<arrow::datatypes::UInt32Type> = (0..1000).map(|i| ["a", "b"][i % 2]).collect();
         let values = arrow::compute::cast(strings.values(), &arrow::datatypes::DataType::Utf8View).unwrap();
         let column: ArrayRef = Arc::new(strings.with_values(values));
         let batch = RecordBatch::try_from_iter([("a", column)]).unwrap();
         let pool = pool();
-        for takes in [[true, true], [true, false]] {
+        for takes in [RowForm::Packed, RowForm::Codes, RowForm::Canonical].map(|form| [RowForm::Packed, form]) {
             let came = Arc::new(Mutex::new(vec![]));
-            let leaves = takes.map(|takes| Box::new(Codes { takes, came: came.clone() }) as Box<dyn Delivery>);
+            let leaves = takes.map(|takes| Box::new(Forms { takes, came: came.clone() }) as Box<dyn Delivery>);
             let mut outbox = Outbox::new(&pool, vec![Receiver::Leaves(leaves.into())]);
             outbox.put(0, &[batch.clone(), batch.clone()]).unwrap();
             outbox.finish().unwrap();

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rayon::ThreadPool;
 use rayon::prelude::*;
 use stoa_exec::{Inbox, ReceivedRows, Reservation};
-use stoa_rpc::ipc::read_chunk;
+use stoa_rpc::ipc::{bytes_when_read, read_rows};
 use stoa_rpc::leaf::Delivery;
 use stoa_rpc::{ChunkSink, Failure, Result};
 
@@ -48,7 +48,7 @@ impl Incoming {
 impl ChunkSink for Incoming {
     fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
         let Some(chunk) = self.keep(chunk)? else { return Ok(()) };
-        read_chunk(chunk)?.1.iter().try_for_each(|batch| Ok(self.inbox.store(batch)?))
+        read_rows(chunk)?.iter().try_for_each(|batch| Ok(self.inbox.store(batch)?))
     }
 }
 
@@ -57,7 +57,7 @@ impl Delivery for Incoming {
         if self.query.is_cancelled() {
             return Err(Failure::cancelled());
         }
-        if !self.inbox.reserve(chunk.len())? {
+        if !self.inbox.reserve(bytes_when_read(&chunk))? {
             return Ok(Some(chunk));
         }
         self.chunks.push(chunk);
@@ -88,11 +88,10 @@ impl Arrived {
 impl Rows {
     fn decode(&mut self, pool: &ThreadPool) -> Result<()> {
         let chunks = std::mem::take(&mut self.chunks);
-        let read = |chunk: Vec<u8>| Ok(read_chunk(chunk)?.1);
         let decoded: Result<Vec<Vec<RecordBatch>>> = if chunks.len() > 1 {
-            pool.install(|| chunks.into_par_iter().map(read).collect())
+            pool.install(|| chunks.into_par_iter().map(read_rows).collect())
         } else {
-            chunks.into_iter().map(read).collect()
+            chunks.into_iter().map(read_rows).collect()
         };
         self.decoded.in_memory.extend(decoded?.into_iter().flatten());
         Ok(())

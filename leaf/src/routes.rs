@@ -1,7 +1,7 @@
 //! Which leaf each row of a shuffle goes to.
 
 use arrow::array::{ArrayRef, RecordBatch};
-use stoa_columnstore::{partition_of, shard_hashes};
+use stoa_columnstore::{ShardHasher, partition_of};
 use stoa_exec::batch::codes::{in_one_batch, rows_by_part};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -11,6 +11,7 @@ pub(crate) struct Routes {
     /// By partition.
     owners: Vec<u32>,
     leaves: u32,
+    hasher: ShardHasher,
 }
 
 impl Routes {
@@ -20,7 +21,7 @@ impl Routes {
         if keys.is_empty() || owners.is_empty() || owners.iter().any(|owner| *owner >= leaves) {
             return Err(malformed("it has no keys, or leads to a leaf that is not there"));
         }
-        Ok(Routes { keys, owners: owners.to_vec(), leaves })
+        Ok(Routes { keys, owners: owners.to_vec(), leaves, hasher: ShardHasher::default() })
     }
 
     /// The rows of some batches for each leaf.
@@ -29,7 +30,7 @@ impl Routes {
         let key = |key: &usize| all.columns().get(*key).cloned().ok_or_else(|| malformed("it is by a column that is not there"));
         let keys: Vec<ArrayRef> = self.keys.iter().map(key).collect::<Result<_>>()?;
         let owners = &self.owners[..];
-        let leaves: Vec<u32> = shard_hashes(&keys).iter().map(|hash| owners[partition_of(*hash, owners.len())]).collect();
+        let leaves: Vec<u32> = self.hasher.hashes(&keys).iter().map(|hash| owners[partition_of(*hash, owners.len())]).collect();
         Ok(rows_by_part(&all, &leaves, self.leaves)?)
     }
 }

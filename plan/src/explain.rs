@@ -225,7 +225,7 @@ impl Names {
 
     fn aggregate(&self, aggregate: &Aggregate) -> (String, Vec<String>) {
         let phase = match aggregate.phase {
-            Phase::Single => "",
+            Phase::Single | Phase::Unsure => "",
             Phase::Local => " (local)",
             Phase::Partial => " (partial)",
             Phase::Final => " (final)",

@@ -349,8 +349,12 @@ pub enum Phase {
     /// Input rows to final values, in one node.
     Single,
     /// As `Single`, below another aggregation that puts together what it gives: a group may come several times, so that each fragment
-    /// groups its own rows. [`crate::distribute`] makes `Single` of it.
+    /// groups its own rows. [`crate::distribute`] makes `Single` of those of the optimizer. In a distributed plan it is below a shuffle,
+    /// and may hand on rows as groups of their own ([`AggregateCall::of_one_row`]).
     Local,
+    /// As `Single`, with perhaps far fewer groups than estimated. Where [`crate::distribute`] would shuffle its rows, it puts a `Local`
+    /// one below the shuffle.
+    Unsure,
     /// Input rows to states; runs in a fragment.
     Partial,
     /// States to final values; the input is an [`ExchangeKind::Gather`] over a `Partial` with the same keys and calls.

@@ -31,6 +31,7 @@ mod totals;
 pub(crate) mod two_steps;
 mod unions;
 mod unread;
+mod unsure;
 
 use crate::distribute::Net;
 use crate::{Query, StatisticsSource, SubplanKind};
@@ -96,6 +97,7 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     after("column pruning", &mut query)?;
     estimator.annotate(&mut query);
     runtime_filters::run(&mut query, &estimator);
+    unsure::run(&mut query, &estimator, net);
     after("run-time filters", &mut query)?;
     query.number();
     Ok(query)

@@ -1,4 +1,5 @@
-//! Rows on the wire: chunks that each are a whole Arrow IPC stream, so that every one can be read without those before it.
+//! Rows on the wire: chunks that can be read without those before them. Each is a whole Arrow IPC stream, or between nodes packed
+//! ([`stoa_packing`]).
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -18,11 +19,35 @@ pub const CHUNK_BYTES: usize = 1 << 20;
 /// Bytes that a chunk has beside its rows, about.
 const ABOUT: usize = 1 << 10;
 
-/// Writes batches as chunks, each handed to `each`.
+/// The forms of rows that a receiver reads; each includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RowForm {
+    /// Arrow IPC with the canonical type of each column.
+    Canonical,
+    /// Strings may be codes of dictionaries.
+    Codes,
+    /// Chunks may be packed.
+    Packed,
+}
+
+/// Writes batches as chunks of Arrow IPC, each handed to `each`.
 ///
 /// # Errors
 /// Those of `each`; fatal if a type has no form in Arrow IPC.
 pub fn write_chunks(batches: &[RecordBatch], each: &mut dyn FnMut(Vec<u8>) -> Result<()>) -> Result<()> {
+    write_rows(batches, RowForm::Canonical, each)
+}
+
+/// As [`write_chunks`], for a node that reads this form by [`read_rows`].
+///
+/// # Errors
+/// As [`write_chunks`].
+pub fn write_rows(batches: &[RecordBatch], form: RowForm, each: &mut dyn FnMut(Vec<u8>) -> Result<()>) -> Result<()> {
+    let mut write = |parts: &[RecordBatch], bytes: usize| {
+        let packed = if form == RowForm::Packed { stoa_packing::pack(parts, bytes + ABOUT) } else { None };
+        let plain = || chunk(&parts[0].schema(), &parts.iter().map(compact).collect::<Result<Vec<_>>>()?);
+        each(packed.map_or_else(plain, Ok)?)
+    };
     let mut waiting: Vec<RecordBatch> = Vec::new();
     let mut bytes = 0;
     for batch in batches {
@@ -30,20 +55,17 @@ pub fn write_chunks(batches: &[RecordBatch], each: &mut dyn FnMut(Vec<u8>) -> Re
         // Parts of equal size: a small rest would have the dictionaries once more.
         let step = batch.num_rows().div_ceil((batch.num_rows() * size / CHUNK_BYTES).max(1)).max(1);
         for first in (0..batch.num_rows()).step_by(step) {
-            let part = compact(&batch.slice(first, step.min(batch.num_rows() - first)))?;
+            let part = batch.slice(first, step.min(batch.num_rows() - first));
             bytes += part.num_rows() * size;
             waiting.push(part);
             if bytes >= CHUNK_BYTES {
-                each(chunk(&waiting[0].schema(), &waiting)?)?;
+                write(&waiting, bytes)?;
                 waiting.clear();
                 bytes = 0;
             }
         }
     }
-    match waiting.first() {
-        Some(first) => each(chunk(&first.schema(), &waiting)?),
-        None => Ok(()),
-    }
+    if waiting.is_empty() { Ok(()) } else { write(&waiting, bytes) }
 }
 
 /// A whole batch as one chunk.
@@ -89,13 +111,34 @@ pub(crate) fn unsendable(error: ArrowError) -> Failure {
 /// # Errors
 /// The sender's fault, if it is no Arrow IPC stream.
 pub fn read_chunk(bytes: impl Into<Buffer>) -> Result<(SchemaRef, Vec<RecordBatch>)> {
-    let refused =
-        |why: String| Failure::new(FailureKind::User, format!("rows that came from another process cannot be read: {why}"));
     // The decoder validates lengths and text and allocates nothing that a length in the bytes asks for, but a hostile schema may
     // still make it panic: that is an error like any other.
     let chunk = bytes.into();
     let read = std::panic::catch_unwind(AssertUnwindSafe(|| ipc_strings::read(&chunk).map_or_else(|| decode([chunk]), Ok)));
-    read.map_err(|_| refused("they are damaged".into()))?.map_err(|error| refused(error.to_string()))
+    read.map_err(|_| unreadable(DAMAGED))?.map_err(|error| unreadable(&error.to_string()))
+}
+
+/// The batches of a chunk of another node, in any form. Their columns may lack names.
+///
+/// # Errors
+/// As [`read_chunk`].
+pub fn read_rows(chunk: Vec<u8>) -> Result<Vec<RecordBatch>> {
+    match stoa_packing::unpacked_bytes(&chunk) {
+        Some(_) => stoa_packing::unpack(chunk).ok_or_else(|| unreadable(DAMAGED)),
+        None => Ok(read_chunk(chunk)?.1),
+    }
+}
+
+/// The memory that a chunk and its rows hold once it is read.
+#[must_use]
+pub fn bytes_when_read(chunk: &[u8]) -> usize {
+    chunk.len() + stoa_packing::unpacked_bytes(chunk).unwrap_or(0)
+}
+
+const DAMAGED: &str = "they are damaged";
+
+fn unreadable(why: &str) -> Failure {
+    Failure::new(FailureKind::User, format!("rows that came from another process cannot be read: {why}"))
 }
 
 /// Reads a stream that comes in pieces.
@@ -184,6 +227,22 @@ mod tests {
         assert_eq!(arrow::compute::concat_batches(&all.schema(), &back).unwrap(), all);
         let (schema, none) = read_chunk(chunk(&all.schema(), &[]).unwrap()).unwrap();
         assert_eq!((schema, none.len()), (all.schema(), 0));
+    }
+
+    #[test]
+    fn nodes_get_packed_rows_unless_a_type_has_no_such_form() {
+        let intervals: ArrayRef = Arc::new(arrow::array::IntervalMonthDayNanoArray::new_null(9));
+        for (rows, is_packed) in [(batch(50_000), true), (RecordBatch::try_from_iter([("a", intervals)]).unwrap(), false)] {
+            let mut back = vec![];
+            write_rows(std::slice::from_ref(&rows), RowForm::Packed, &mut |chunk| {
+                assert_eq!(read_chunk(chunk.clone()).is_err(), is_packed, "clients send no packed rows");
+                assert_eq!(bytes_when_read(&chunk) > chunk.len(), is_packed);
+                back.extend(read_rows(chunk)?);
+                Ok(())
+            })
+            .unwrap();
+            assert_eq!(arrow::compute::concat_batches(&rows.schema(), &back).unwrap(), rows);
+        }
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub use web::{WebRequest, WebResponse, WebService, serve_web};
 /// Major version of the interfaces: nodes of different ones do not talk to each other.
 pub const MAJOR: u16 = 1;
 /// Minor version: it only adds.
-pub const MINOR: u16 = 5;
+pub const MINOR: u16 = 6;
 /// From this minor version on a coordinator finds out the outcome of statements of others ([`session::SessionService::outcome`]).
 pub(crate) const FINDS_OUT: u16 = 2;
 /// Bytes of a message; rows come in chunks that are far smaller.
@@ -76,7 +76,7 @@ pub(crate) fn check_length(what: &str, bytes: usize) -> Result<()> {
     Err(Failure::new(FailureKind::User, limit))
 }
 
-/// Takes chunks of rows: each an Arrow IPC stream.
+/// Takes chunks of rows: each an Arrow IPC stream, or packed between nodes.
 pub trait ChunkSink {
     /// Takes a chunk; waits if it has too many.
     ///

@@ -482,6 +482,7 @@ struct Fragment {
   rowsInAnswer @9 :Bool;     # the last rows may come in the answer, if they are few
   files @10 :Data;           # the leaf's share of the files that the plan scans, a message of files.capnp; empty: it scans none
   codes @11 :Bool;           # strings for the caller may be codes of dictionaries, and rows may wait until they fill a chunk
+  packed @12 :Bool;          # rows for the caller may be packed (packing/src/lib.rs) in place of Arrow IPC
 }
 
 # The keys of a run-time filter.

@@ -369,6 +369,7 @@ struct Aggregate {
   groupingId @3 :Field;      # of type uint32: bit n-1-i is set where key i of n is rolled up; absent: none
   calls @4 :List(Call);
   phase @5 :Phase;
+  local @6 :Bool;            # beside the single phase: a group may come several times, as what reads it puts these together
 
   struct GroupingSet {
     keys @0 :List(UInt32);   # indexes of the keys that the set keeps; the others are NULL

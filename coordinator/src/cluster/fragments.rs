@@ -12,8 +12,10 @@ use stoa_engine::FileTables;
 use stoa_exec::context::profile::{Profile, ScanCounters};
 use stoa_exec::{Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
-use stoa_rpc::ipc::write_chunks;
-use stoa_rpc::leaf::{Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QuerySetup, RowDestination, RunProfile};
+use stoa_rpc::ipc::write_rows;
+use stoa_rpc::leaf::{
+    Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QuerySetup, RowDestination, RunProfile, common_form,
+};
 use stoa_rpc::{Cause, Failure, FailureKind, Gather, RemoteProgress, Running};
 
 use super::reader::Reader;
@@ -161,7 +163,7 @@ impl QueryOnLeaves<'_> {
         let filters: Vec<Filter> = fragment.filters.iter().map(|(id, keys)| filter(id.0, keys)).collect();
         let request = |destination, leaf, of| -> stoa_engine::Result<FragmentRequest> {
             let files = self.files.share(&fragment.query, leaf, of)?;
-            Ok(FragmentRequest { plan: plan.clone(), destination, filters: filters.clone(), files, codes })
+            Ok(FragmentRequest { plan: plan.clone(), destination, filters: filters.clone(), files, codes, packed: true })
         };
         if fragment.only && self.within.is_none() && self.begun.lock().is_none() {
             return self.start_only(fragment, &request).map_err(|e| self.failed(e.into_failure()));
@@ -287,7 +289,7 @@ impl Fragments for QueryOnLeaves<'_> {
         let give = || {
             let open = |leaf: &OneLeaf| leaf.service.receive(self.number, number);
             let mut deliveries = leaves.iter().map(open).collect::<Result<Vec<_>, _>>()?;
-            write_chunks(batches, &mut |chunk| {
+            write_rows(batches, common_form(&mut deliveries)?, &mut |chunk| {
                 let mut all = deliveries.iter_mut().zip(leaves.iter());
                 all.try_for_each(|(delivery, leaf)| delivery.write(chunk.clone()).map_err(|e| at(&leaf.address, e)))
             })?;

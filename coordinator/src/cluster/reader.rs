@@ -5,13 +5,13 @@
 
 use arrow::array::RecordBatch;
 use stoa_exec::{CancelToken, Error, LeafRows, Result};
-use stoa_rpc::ipc::read_chunk;
+use stoa_rpc::ipc::read_rows;
 use stoa_rpc::{Failure, FailureKind, Gather};
 
 /// The rows of a chunk of a leaf. Unreadable ones are an error of the leaf, not of the user: it is named.
 pub(super) fn rows_of(chunk: Vec<u8>) -> std::result::Result<Vec<RecordBatch>, Failure> {
     let unreadable = |failure: Failure| Failure::new(FailureKind::Fatal, failure.message);
-    Ok(read_chunk(chunk).map_err(unreadable)?.1)
+    read_rows(chunk).map_err(unreadable)
 }
 
 /// The rows of a fragment on its leaves.

@@ -62,13 +62,15 @@ pub struct LayoutColumn {
     pub bounds: Bounds,
     /// Whether it has strings of a join's build side or of dictionaries that repeat, so that it is worth grouping by their numbers.
     pub numbered: bool,
+    /// Whether its values are known to have no NULL, whatever its field allows: sums and counts share one count of rows then.
+    pub without_nulls: bool,
 }
 
 impl LayoutColumn {
     /// A column of which nothing else is known.
     #[must_use]
     pub fn new(field: Field, bounds: Bounds) -> LayoutColumn {
-        LayoutColumn { field, bounds, numbered: false }
+        LayoutColumn { field, bounds, numbered: false, without_nulls: false }
     }
 }
 

@@ -20,6 +20,7 @@ use crate::expression::Expression;
 use crate::operators::external::ExternalSource;
 use crate::operators::generate::Generator;
 use crate::operators::join::probe::{Probe, Tail};
+use crate::operators::pre_aggregation::PreAggregation;
 use crate::operators::project::Output;
 use crate::operators::scan::ScanSource;
 use crate::operators::threshold::Threshold;
@@ -61,6 +62,8 @@ pub(crate) enum Operator {
     Coalesce(Vec<DataType>),
     /// Probes a join table.
     Probe(Box<Probe>),
+    /// Groups rows as long as that makes them fewer.
+    PreAggregate(Box<PreAggregation>),
 }
 
 /// Where the rows of a pipeline come from.
@@ -94,7 +97,7 @@ impl Pipeline {
         let is_bounded = |stage: &Stage| match &stage.operator {
             Operator::Filter { .. } | Operator::Project(_) | Operator::Coalesce(_) => true,
             Operator::Probe(probe) => probe.is_bounded(),
-            Operator::Repeat { .. } | Operator::Generate(_) => false,
+            Operator::Repeat { .. } | Operator::Generate(_) | Operator::PreAggregate(_) => false,
         };
         matches!(&self.source, Source::Scan(scan) if scan.morsels() > 0) && self.stages.iter().all(is_bounded)
     }
@@ -119,6 +122,7 @@ impl Pipeline {
         for stage in self.stages.iter().rev() {
             at = match &stage.operator {
                 Operator::Coalesce(_) => at,
+                Operator::PreAggregate(_) => return Ok(()),
                 Operator::Repeat { keep, .. } | Operator::Filter { keep, .. } => {
                     is_direct = false;
                     keep[at]

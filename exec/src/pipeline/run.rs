@@ -14,6 +14,7 @@ use crate::context::profile::{LocalCounts, ScanCounters};
 use crate::operators::coalesce::Coalescer;
 use crate::operators::external::ExternalSource;
 use crate::operators::join::probe::{Probe, ProbeState};
+use crate::operators::pre_aggregation::PreGroups;
 use crate::operators::project::project;
 use crate::operators::repeat::Repeats;
 use crate::operators::scan::{ScanSource, ScanState};
@@ -89,6 +90,7 @@ enum OperatorState {
     None,
     Coalesce(Coalescer),
     Probe(Box<ProbeState>),
+    PreAggregate(Box<PreGroups>),
 }
 
 impl<'a, S: Sink> PipelineRun<'a, S> {
@@ -189,6 +191,7 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
         let states = self.pipeline.stages.iter().map(|stage| match &stage.operator {
             Operator::Coalesce(_) => OperatorState::Coalesce(Coalescer::default()),
             Operator::Probe(probe) => OperatorState::Probe(Box::new(probe.state())),
+            Operator::PreAggregate(_) => OperatorState::PreAggregate(Box::new(PreGroups::new(self.context.query))),
             Operator::Filter { .. } | Operator::Repeat { .. } | Operator::Generate(_) | Operator::Project(_) => {
                 OperatorState::None
             }
@@ -289,6 +292,12 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
                 }
             }
             Operator::Probe(probe) => self.probe(worker, probe, k, batch, order),
+            Operator::PreAggregate(operator) => {
+                let OperatorState::PreAggregate(own) = &mut worker.states[k] else { return Err(mismatch()) };
+                let groups = operator.add(own, &batch, self.context.query)?;
+                worker.counts[k].nanos += started.elapsed().as_nanos() as u64;
+                self.push_all(worker, k, groups.into_iter().map(Ok), order)
+            }
         }
     }
 
@@ -357,13 +366,15 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
     }
 
     fn flush_stage(&self, worker: &mut Worker<S::Local>, k: usize) -> Result<()> {
-        let (Operator::Coalesce(types), OperatorState::Coalesce(pending)) =
-            (&self.pipeline.stages[k].operator, &mut worker.states[k])
-        else {
-            return Ok(());
-        };
-        match pending.take(types)? {
-            Some(batch) if !self.state.stop.load(Ordering::Relaxed) => self.push(worker, k + 1, batch, usize::MAX).map(drop),
+        match (&self.pipeline.stages[k].operator, &mut worker.states[k]) {
+            (Operator::Coalesce(types), OperatorState::Coalesce(pending)) => match pending.take(types)? {
+                Some(batch) if !self.state.stopped() => self.push(worker, k + 1, batch, usize::MAX).map(drop),
+                _ => Ok(()),
+            },
+            (Operator::PreAggregate(operator), OperatorState::PreAggregate(own)) if !self.state.stopped() => {
+                let groups = operator.take(own)?;
+                self.push_all(worker, k, groups.into_iter().map(Ok), usize::MAX).map(drop)
+            }
             _ => Ok(()),
         }
     }

@@ -24,6 +24,7 @@ use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::Storage;
 use crate::query::join::Built;
 use crate::query::passing::{Passing, read_by};
+use crate::query::pre_aggregation;
 use crate::query::remote::Leaves;
 use crate::query::required::Required;
 use crate::query::small::Lookups;
@@ -179,7 +180,10 @@ impl<'a> Executor<'a> {
             Node::Filter { input, predicate } => self.filter_node(plan, input, predicate, scope),
             Node::Project { input, exprs } => self.project(plan, input, exprs, scope),
             Node::Join(join) => crate::query::join::open(self, plan, join, scope),
-            Node::Aggregate(aggregate) => self.aggregate(plan, aggregate, scope),
+            Node::Aggregate(aggregate) => match pre_aggregation::of_one_row(plan) {
+                Some(of_row) => pre_aggregation::open(self, plan, aggregate, &of_row, scope),
+                None => self.aggregate(plan, aggregate, scope),
+            },
             Node::Sort { input, keys, fetch, skip } => crate::query::sort::open(self, plan, input, keys, *fetch, *skip, scope),
             Node::Limit { input, fetch, skip } => self.limit(plan, input, *fetch, *skip, scope),
             Node::Union { inputs, fields } => crate::query::union::open(self, plan, inputs, fields, scope),

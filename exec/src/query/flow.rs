@@ -429,6 +429,7 @@ fn passes(plan: &Plan) -> bool {
 fn passes_rows(plan: &Plan) -> bool {
     match &plan.node {
         Node::Scan(_) | Node::Join(_) => true,
+        Node::Aggregate(_) => super::pre_aggregation::of_one_row(plan).is_some(),
         Node::Project { input, .. } | Node::Filter { input, .. } => passes_rows(input),
         _ => false,
     }

@@ -12,6 +12,7 @@ pub(crate) mod lookup;
 pub(crate) mod merge_stream;
 mod outbound;
 mod passing;
+mod pre_aggregation;
 pub(crate) mod received;
 pub(crate) mod recursive;
 pub mod remote;

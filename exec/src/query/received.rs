@@ -119,6 +119,7 @@ pub(crate) fn received_rows(fields: &[Field], senders: &[ReceivedRows], ctx: &Qu
     if !ctx.settings.no_fast_paths && on_disk().next().is_none() {
         for (at, column) in layout.columns.iter_mut().enumerate() {
             column.numbered = repeats_entries(in_memory().map(|batch| batch.column(at)));
+            column.without_nulls = in_memory().all(|batch| batch.column(at).logical_null_count() == 0);
         }
     }
     let of_sender = |rows: &ReceivedRows| -> Vec<Held> {

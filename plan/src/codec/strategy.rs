@@ -213,16 +213,15 @@ fn aggregate(inner: BoxedStrategy<Plan>) -> impl Strategy<Value = Aggregate> {
     );
     let keys = vec((field(), expr()), 0..3);
     let sets = vec(vec(any::<u32>(), 0..3), 0..3);
-    (inner, keys, sets, option::of(field()), vec((field(), call), 0..3), select(ALL_PHASES)).prop_map(
-        |(input, keys, grouping_sets, grouping_id, calls, phase)| Aggregate {
+    (inner, keys, sets, option::of(field()), vec((field(), call), 0..3), select([ALL_PHASES, &[crate::Phase::Local]].concat()))
+        .prop_map(|(input, keys, grouping_sets, grouping_id, calls, phase)| Aggregate {
             input,
             keys,
             grouping_sets,
             grouping_id,
             calls,
             phase,
-        },
-    )
+        })
 }
 
 fn window(inner: BoxedStrategy<Plan>) -> impl Strategy<Value = Window> {

@@ -11,11 +11,11 @@ use crate::{AggregateFunction, BinaryOp, ColumnId, DataType, Field, Literal, Pha
 /// Two functions between an enum of the plan and the one of the same variants in the schema.
 macro_rules! enumeration {
     ($encode:ident, $decode:ident, $all:ident, $what:literal, $plan:ident, $wire:ident,
-        [$($variant:ident)*] $(; $also:ident as $sent:ident)?) => {
+        [$($variant:ident)*] $(; $also:ident as $sent:ident)*) => {
         #[allow(dead_code, reason = "tests have all variants of each")]
         pub(crate) const $all: &[$plan] = &[$($plan::$variant,)*];
         pub(super) fn $encode(value: $plan) -> wire::$wire {
-            match value { $($plan::$variant => wire::$wire::$variant,)* $($plan::$also => wire::$wire::$sent,)? }
+            match value { $($plan::$variant => wire::$wire::$variant,)* $($plan::$also => wire::$wire::$sent,)* }
         }
         pub(super) fn $decode(value: Result<wire::$wire, capnp::NotInSchema>) -> Result<$plan, CodecError> {
             Ok(match value.map_err(|e| newer($what, e))? { $(wire::$wire::$variant => $plan::$variant,)* })
@@ -31,7 +31,7 @@ enumeration!(encode_unary, decode_unary, ALL_UNARY, "unary operator", UnaryOp, U
     Not Negate IsNull IsNotNull IsTrue IsNotTrue IsFalse IsNotFalse IsUnknown IsNotUnknown
 ]);
 enumeration!(encode_side, decode_side, ALL_SIDES, "join side", Side, Side, [Left Right]);
-enumeration!(encode_phase, decode_phase, ALL_PHASES, "aggregation phase", Phase, Phase, [Single Partial Final]; Local as Single);
+enumeration!(encode_phase, decode_phase, ALL_PHASES, "aggregation phase", Phase, Phase, [Single Partial Final]; Local as Single; Unsure as Single);
 enumeration!(encode_aggregate, decode_aggregate, ALL_AGGREGATES, "aggregate function", AggregateFunction, AggregateFunction, [
     Count Sum Avg Min Max VarPop VarSamp StddevPop StddevSamp CovarPop CovarSamp Corr Median PercentileCont ApproxDistinct
     ApproxPercentile BoolAnd BoolOr BitAnd BitOr BitXor StringAgg FirstValue LastValue AnyValue RegrSlope RegrIntercept RegrR2

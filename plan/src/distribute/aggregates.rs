@@ -1,13 +1,13 @@
 //! Where groups are made: where their rows are, of shuffled rows, or of the partial groups of leaves, which are shuffled or gathered.
 
-use super::{Net, Place, awaits_filters, can_route, exchange, has_whole_groups, place, rename};
+use super::{Net, Place, awaits_filters, can_route, exchange, has_whole_groups, place, rename, sums};
 use crate::optimizer::two_steps::typed_columns;
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
 
 /// Partial groups of all leaves that are merged on the leaves rather than where the query was asked, if there are more.
 pub(super) const MANY_GROUPS: f64 = 400_000.0;
 /// The same of groups that leaves go on with, or that hardly any rows share.
-const MANY_READ_GROUPS: f64 = 20_000.0;
+pub(crate) const MANY_READ_GROUPS: f64 = 20_000.0;
 /// Groups by rows, if there are that many, from which on rows are sent rather than the states of groups that each leaf makes of its own.
 const MOSTLY_NEW: f64 = 0.3;
 /// The same of the groups of all leaves, where these are states: each is written and read by itself, rows are sent column by column.
@@ -50,7 +50,8 @@ pub(super) fn place_aggregate(
 ) -> (Plan, Place) {
     let (input, place) = place(aggregate.input.take(), net);
     let whole = aggregate.phase == Phase::Local || has_whole_groups(&aggregate, &place);
-    let phase = if aggregate.phase == Phase::Local { Phase::Single } else { aggregate.phase };
+    let is_unsure = aggregate.phase == Phase::Unsure;
+    let phase = if is_unsure || aggregate.phase == Phase::Local { Phase::Single } else { aggregate.phase };
     let Aggregate { keys, grouping_sets, grouping_id, calls, .. } = aggregate;
     let build = |input, phase| {
         let (keys, grouping_sets) = (keys.clone(), grouping_sets.clone());
@@ -73,7 +74,11 @@ pub(super) fn place_aggregate(
     let many_states = groups > MANY_READ_GROUPS.max(MOSTLY_STATES * input.rows / net.leaves as f64) && any(has_state);
     let as_rows = (mostly_new || many_states && !reduces_strings(&keys, &calls)) && !are_attributes(&keys, &input);
     let kept = net.leaves > 1 && input.rows > MANY_VALUES && any(keeps_rows) && (many_values || !reduces_strings(&keys, &calls));
+    let by_groups = ExchangeKind::Shuffle(by.iter().map(|(field, _)| Expr::Column(field.id, field.ty)).collect());
     if (net.leaves > 1 && as_rows || kept) && routed && !awaits_filters(&input) {
+        if is_unsure && sums::need_no_states(&calls, &input) {
+            return (build(exchange(build(input, Phase::Local), by_groups), Phase::Final), spread);
+        }
         let by = by.iter().map(|(_, key)| key.clone()).collect();
         return (build(exchange(input, ExchangeKind::Shuffle(by)), Phase::Single), spread);
     }
@@ -86,8 +91,7 @@ pub(super) fn place_aggregate(
     let many = net.leaves > 1 && (many_groups || many_values && any(|call| call.distinct || keeps_rows(call)));
     let many = net.always_shuffle || (many && !awaits_filters(&partial));
     if many && routed {
-        let by = by.iter().map(|(field, _)| Expr::Column(field.id, field.ty)).collect();
-        return (build(exchange(partial, ExchangeKind::Shuffle(by)), Phase::Final), spread);
+        return (build(exchange(partial, by_groups), Phase::Final), spread);
     }
     (build(exchange(partial, ExchangeKind::Gather), Phase::Final), Place::Merged)
 }

@@ -60,7 +60,7 @@ fn limit(plan: &mut Plan, fetch: u64, next: &mut ColumnId) {
 /// ties as it does.
 fn first_groups(plan: &mut Plan, order: &mut Vec<SortKey>, wanted: u64, next: &mut ColumnId) -> Option<Plan> {
     let Node::Aggregate(all) = &mut plan.node else { return None };
-    let is_plain = all.phase == Phase::Single && all.grouping_sets.is_empty();
+    let is_plain = matches!(all.phase, Phase::Single | Phase::Unsure) && all.grouping_sets.is_empty();
     if !is_plain || !all.keys.iter().all(|(field, _)| is_exact(field.ty)) || !super::spans_partitions(all) {
         return None;
     }
@@ -86,6 +86,6 @@ fn first_groups(plan: &mut Plan, order: &mut Vec<SortKey>, wanted: u64, next: &m
 }
 
 fn is_distinct(aggregate: &Aggregate) -> bool {
-    let is_plain = aggregate.phase == Phase::Single && aggregate.grouping_sets.is_empty();
+    let is_plain = matches!(aggregate.phase, Phase::Single | Phase::Unsure) && aggregate.grouping_sets.is_empty();
     is_plain && aggregate.calls.is_empty() && !aggregate.keys.is_empty()
 }

@@ -5,9 +5,10 @@
 //! with all keys, which the others are made of above the exchange.
 
 use crate::functions::ConditionFunction;
+use crate::optimizer::predicates::conjunction;
 use crate::optimizer::two_steps::{average, average_sum_type, call, column, function, has_room, new_field, sum_type};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, ExchangeKind, Expr, Field};
-use crate::{Node, Phase, Plan, Query};
+use crate::{Literal, Node, Phase, Plan, Query, UnaryOp, Value};
 
 /// Replaces the states of aggregations, where that is possible.
 pub(super) fn run(query: &mut Query) {
@@ -17,11 +18,17 @@ pub(super) fn run(query: &mut Query) {
     }
 }
 
+/// Whether the calls of an aggregation by keys, over this input, need no states.
+pub(super) fn need_no_states(calls: &[(Field, AggregateCall)], input: &Plan) -> bool {
+    let mut next = ColumnId(0);
+    Sums::new(&mut next, false, input).split(calls)
+}
+
 /// The exchange below a final aggregation, and the partial one below that.
 fn below(last: &mut Aggregate) -> Option<(&mut ExchangeKind, &mut Aggregate)> {
     let Node::Exchange { input, kind } = &mut last.input.node else { return None };
     let Node::Aggregate(partial) = &mut input.node else { return None };
-    (last.phase == Phase::Final && partial.phase == Phase::Partial).then_some((kind, partial))
+    (last.phase == Phase::Final && matches!(partial.phase, Phase::Partial | Phase::Local)).then_some((kind, partial))
 }
 
 fn without_states(plan: &mut Plan, next: &mut ColumnId) {
@@ -32,9 +39,8 @@ fn without_states(plan: &mut Plan, next: &mut ColumnId) {
     let partless = last.keys.is_empty() || !last.grouping_sets.is_empty();
     let (fields, keys, calls) = (last.fields(), last.keys.clone(), last.calls.clone());
     let Some((kind, partial)) = below(last) else { return };
-    let mut sums =
-        Sums { next, partless, of_parts: sums_of_parts(&partial.input), below: vec![], above: vec![], computed: vec![] };
-    if !has_finest || !calls.iter().all(|(field, of)| sums.call(field, of).is_some()) {
+    let mut sums = Sums::new(next, partless, &partial.input);
+    if !has_finest || !sums.split(&calls) {
         return;
     }
     let own: Vec<Field> = keys.iter().map(|(field, key)| new_field(sums.next, &field.name, key.data_type())).collect();
@@ -42,7 +48,9 @@ fn without_states(plan: &mut Plan, next: &mut ColumnId) {
         let renamed = |by: &Expr| keys.iter().zip(&own).find(|((field, _), _)| by.as_column() == Some(field.id));
         *by = by.iter().filter_map(renamed).map(|(_, own)| column(own)).collect();
     }
-    partial.phase = Phase::Single;
+    if partial.phase == Phase::Partial {
+        partial.phase = Phase::Single;
+    }
     partial.keys = own.iter().cloned().zip(keys.iter().map(|(_, key)| key.clone())).collect();
     partial.calls = sums.below;
     (partial.grouping_sets, partial.grouping_id) = (vec![], None);
@@ -68,6 +76,27 @@ fn sums_of_parts(plan: &Plan) -> Vec<ColumnId> {
     found
 }
 
+impl AggregateCall {
+    /// Its value for a group of one row, if it is a call that leaves compute of the parts of groups.
+    #[must_use]
+    pub fn of_one_row(&self) -> Option<Expr> {
+        let number = |number| Expr::Literal(Literal { ty: DataType::Int64, value: Value::Int(number) }).cast(self.ty);
+        let (value, otherwise, counted) = match self.function {
+            _ if self.distinct => return None,
+            F::Count => (number(1), Some(Box::new(number(0))), &self.args[..]),
+            F::Sum | F::Min | F::Max | F::BoolAnd | F::BoolOr | F::BitAnd | F::BitOr | F::BitXor => {
+                (self.args.first()?.clone().cast(self.ty), None, &[][..])
+            }
+            _ => return None,
+        };
+        let are_there = counted.iter().map(|arg| Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(arg.clone()) });
+        // Arguments are not computed for the rows that a filter drops, where they might fail.
+        let when =
+            |value, condition| Expr::Case { branches: vec![(condition, value)], otherwise: otherwise.clone(), ty: self.ty };
+        Some(conjunction(are_there).into_iter().chain(self.filter.clone()).fold(value, when))
+    }
+}
+
 /// The calls below and above the exchange, and what is computed of the latter.
 struct Sums<'a> {
     next: &'a mut ColumnId,
@@ -80,7 +109,16 @@ struct Sums<'a> {
     computed: Vec<(Field, Expr)>,
 }
 
-impl Sums<'_> {
+impl<'a> Sums<'a> {
+    fn new(next: &'a mut ColumnId, partless: bool, input: &Plan) -> Sums<'a> {
+        Sums { next, partless, of_parts: sums_of_parts(input), below: vec![], above: vec![], computed: vec![] }
+    }
+
+    /// Splits calls; false if one of them needs a state.
+    fn split(&mut self, calls: &[(Field, AggregateCall)]) -> bool {
+        calls.iter().all(|(field, of)| self.call(field, of).is_some())
+    }
+
     /// The value of a call below the exchange.
     fn part(&mut self, call: AggregateCall) -> Expr {
         if let Some((field, _)) = self.below.iter().find(|(_, known)| *known == call) {

@@ -8,7 +8,7 @@
 mod calls;
 mod side;
 
-use super::estimate::Estimator;
+use super::estimate::{Estimate, Estimator};
 use super::predicates::{is_volatile, substitute};
 use super::pushdown::filtered;
 use super::{apart, distinct, totals};
@@ -108,20 +108,17 @@ impl Rule<'_> {
                 || a_group >= MULTIPLIED && self.multiplies(join.side(side.side));
             let saves_moves =
                 side.is_padded && a_group >= PADDED && (leaves > 1.0 || join.build == side.side || groups < FEW_ROWS);
-            let saves_strings = || pairs * 2.0 >= rows && self.brings_strings(above, join, side.side.other());
-            // A leaf with as many rows as there are keys has a third fewer groups than rows even if keys come at random.
-            let pays = a_group >= WORTHWHILE.max(leaves) && (saves_pairs || rows > FEW_ROWS && (saves_moves || saves_strings()));
+            let saves_strings = || {
+                let (other, keys) = (join.side(side.side.other()), above.keys.iter().map(|(_, key)| key));
+                let fields = other.fields();
+                let strings = keys.filter(|key| matches!(key, Expr::Column(_, DataType::Utf8)) && key.reads_only(&fields));
+                saves_strings(rows, pairs, &self.estimator.plan(other), strings)
+            };
+            let pays = pays(a_group, leaves) && (saves_pairs || rows > FEW_ROWS && saves_moves || saves_strings());
             pairs /= if pays { a_group } else { 1.0 };
             pays
         });
         sides.into_iter().map(|(_, side)| side).collect()
-    }
-
-    /// Whether a side of a join has strings of many combinations that are grouped by.
-    fn brings_strings(&self, above: &Aggregate, join: &Join, side: Side) -> bool {
-        let (fields, rows) = (join.side(side).fields(), self.estimator.plan(join.side(side)));
-        let is_string = |key: &&Expr| matches!(key, Expr::Column(_, DataType::Utf8)) && key.reads_only(&fields);
-        above.keys.iter().map(|(_, key)| key).filter(is_string).map(|key| rows.distinct(key)).product::<f64>() > FEW_STRINGS
     }
 
     /// Whether the joins of a plan give many times the rows of their inputs.
@@ -143,6 +140,17 @@ impl Rule<'_> {
         let own = if let Node::Join(_) = plan.node { self.estimator.plan(plan).rows } else { 0.0 };
         own + plan.inputs().into_iter().map(|input| self.pairs(input)).sum::<f64>()
     }
+}
+
+/// Whether so many rows a group are enough for an aggregation below a join. A leaf with as many rows as there are keys has a third fewer
+/// groups than rows even if keys come at random.
+pub(super) fn pays(a_group: f64, leaves: f64) -> bool {
+    a_group >= WORTHWHILE.max(leaves)
+}
+
+/// Whether many rows make about as many pairs with another side, whose strings have many combinations and are grouped by.
+pub(super) fn saves_strings<'k>(rows: f64, pairs: f64, other: &Estimate, strings: impl Iterator<Item = &'k Expr>) -> bool {
+    rows > FEW_ROWS && pairs * 2.0 >= rows && strings.map(|key| other.distinct(key)).product::<f64>() > FEW_STRINGS
 }
 
 /// An aggregation without its input, over the columns of the join below it; the condition between them; the join.

@@ -116,10 +116,15 @@ impl Estimate {
     /// How many groups there are, about. Keys are correlated: each further one counts less, and those of one table together have no more
     /// values than that has rows.
     pub fn groups(&self, keys: &[(crate::Field, Expr)]) -> f64 {
+        self.groups_by(keys.iter().map(|(_, key)| key))
+    }
+
+    /// The same of keys without names.
+    pub fn groups_by<'k>(&self, keys: impl Iterator<Item = &'k Expr> + Clone) -> f64 {
         let mut tables: HashMap<Option<ColumnId>, (f64, Vec<f64>)> = HashMap::new();
-        let is_key = |id: &ColumnId| keys.iter().any(|(_, key)| key.as_column() == Some(*id));
+        let is_key = |id: &ColumnId| keys.clone().any(|key| key.as_column() == Some(*id));
         // What is computed from other keys makes no further groups.
-        for (_, key) in keys.iter().filter(|(_, key)| key.as_column().is_some() || !key.columns().iter().all(is_key)) {
+        for key in keys.clone().filter(|key| key.as_column().is_some() || !key.columns().iter().all(is_key)) {
             let origin = key.as_column().and_then(|id| self.columns.get(&id)?.origin);
             let (_, distincts) =
                 tables.entry(origin.map(|o| o.scan)).or_insert((origin.map_or(f64::INFINITY, |o| o.rows), vec![]));

@@ -22,7 +22,7 @@ use super::estimate::{Estimate, JoinShape, equalities, joined};
 use super::predicates::{binary, conjunction};
 use super::pushdown::filtered;
 use super::region::{Dependent, Region, Set, bit};
-use super::selectivity;
+use super::{eager_keys, selectivity};
 use crate::distribute::joins::row_bytes;
 use crate::distribute::{Place, partitioning};
 use crate::{BinaryOp, ColumnId, DataType, Expr, Join, JoinKind, Node, Plan, Side};
@@ -43,6 +43,9 @@ const MERGED: f64 = 3.0;
 const FAN_OUT: f64 = 5.0;
 /// Cost of a byte that is written, sent to another leaf, and read.
 const SENT: f64 = 0.1;
+/// Cost of a string that a row is grouped by, and of a row that is grouped by the keys of a join.
+const GROUPED_STRING: f64 = 3.0;
+const GROUPED_EARLY: f64 = 1.0;
 /// Bytes of the states of a group, about.
 const STATES: f64 = 24.0;
 
@@ -163,7 +166,7 @@ impl Search<'_> {
     fn try_split(&mut self, left: Set, right: Set, cross: bool) {
         if let Some(entry) = self.joined(left, right, cross) {
             let set = left | right;
-            let price = |entry: &Entry| entry.cost + self.regrouped(set, entry);
+            let price = |entry: &Entry| entry.cost + self.regrouped(set, entry) - self.saved_strings(set, entry);
             if self.entries.get(&set).is_none_or(|known| price(&entry) < price(known)) {
                 self.entries.insert(set, entry);
             }
@@ -180,6 +183,35 @@ impl Search<'_> {
         let distinct = self.groups.iter().map(|(id, ty)| entry.estimate.distinct(&Expr::Column(*id, *ty)));
         let groups = (distinct.fold(1.0, f64::max) * self.leaves).min(entry.estimate.rows);
         groups * (MERGED + SENT * (STATES + row_bytes(self.groups.iter().map(|(_, ty)| *ty))))
+    }
+
+    /// What eager aggregation saves if the last join brings all strings that are grouped by: they meet groups in place of rows.
+    fn saved_strings(&self, set: Set, entry: &Entry) -> f64 {
+        let Some((left, right, _)) = entry.split.filter(|_| set.count_ones() as usize == self.region.items.len()) else {
+            return 0.0;
+        };
+        let columns = self.groups.iter().map(|(id, ty)| Expr::Column(*id, *ty));
+        let (strings, others): (Vec<Expr>, Vec<Expr>) = columns.partition(|key| key.data_type() == DataType::Utf8);
+        if strings.is_empty() || self.region.lone_dependent(right).is_some() {
+            return 0.0;
+        }
+        let has = |side: Set, key: &Expr| self.region.owner(key).is_some_and(|item| side & bit(item) != 0);
+        let Some((wide, grouped)) =
+            [(left, right), (right, left)].into_iter().find(|(wide, _)| strings.iter().all(|key| has(*wide, key)))
+        else {
+            return 0.0;
+        };
+        let joined = self.region.equalities(grouped, wide).into_iter().map(|(key, _)| key);
+        let keys: Vec<Expr> = joined.chain(others.into_iter().filter(|key| has(grouped, key))).collect();
+        let (wide, grouped) = (&self.entries[&wide].estimate, &self.entries[&grouped].estimate);
+        let a_group = grouped.rows / grouped.groups_by(keys.iter()).max(1.0);
+        if !eager_keys::pays(a_group, self.leaves)
+            || !eager_keys::saves_strings(grouped.rows, entry.estimate.rows, wide, strings.iter())
+        {
+            return 0.0;
+        }
+        let saved = entry.estimate.rows * (1.0 - 1.0 / a_group) * GROUPED_STRING * strings.len() as f64;
+        (saved - GROUPED_EARLY * grouped.rows).max(0.0)
     }
 
     fn joined(&self, left: Set, right: Set, cross: bool) -> Option<Entry> {

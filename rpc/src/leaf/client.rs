@@ -22,6 +22,7 @@ use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::connection::{Connection, Connections, LONG, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
 use crate::fragments::within;
 use crate::io::gone;
+use crate::ipc::RowForm;
 use crate::liveness::Liveness;
 use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello, write_origin};
 use crate::query::client::{RemoteQuery, start};
@@ -40,6 +41,8 @@ const CODES: u16 = 3;
 const FILES: u16 = 4;
 /// The minor version from which on leaves look up rows.
 const LOOK_UP: u16 = 5;
+/// The minor version from which on leaves read packed rows.
+const PACKED: u16 = 6;
 /// How long a lookup is waited for. Unlike a fragment it cannot be cancelled, and nothing checks its leaf meanwhile.
 const LOOKUP_TIME: Duration = Duration::from_millis(250);
 /// The shortest silence after which a leaf counts as hung.
@@ -210,7 +213,12 @@ impl LeafService for RemoteLeaf {
                 Either::Right((rows, taken)) => taken.await.and(rows),
             }
         });
-        Ok(Box::new(RemoteDelivery { queue: Some(queue), sent: Some(sent), takes_codes: self.open.minor >= CODES }))
+        let form = match self.open.minor {
+            PACKED.. => RowForm::Packed,
+            CODES.. => RowForm::Codes,
+            _ => RowForm::Canonical,
+        };
+        Ok(Box::new(RemoteDelivery { queue: Some(queue), sent: Some(sent), form }))
     }
 
     fn change(&self, change: Change) -> Result<()> {
@@ -410,7 +418,7 @@ async fn taken(
 struct RemoteDelivery {
     queue: Option<row_stream::QueueSink>,
     sent: Option<tokio::sync::oneshot::Receiver<Result<()>>>,
-    takes_codes: bool,
+    form: RowForm,
 }
 
 impl RemoteDelivery {
@@ -432,8 +440,8 @@ impl ChunkSink for RemoteDelivery {
 }
 
 impl Delivery for RemoteDelivery {
-    fn takes_codes(&mut self) -> Result<bool> {
-        Ok(self.takes_codes)
+    fn form(&mut self) -> Result<RowForm> {
+        Ok(self.form)
     }
 
     fn close(&mut self) {

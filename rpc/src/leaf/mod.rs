@@ -7,6 +7,7 @@ pub(crate) mod server;
 use std::sync::Arc;
 
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
+use crate::ipc::RowForm;
 pub use crate::query::{Filter, FilterMembers, FragmentRequest, LeafQuery, NodeProfile, QuerySetup, RowDestination, RunProfile};
 use crate::replication::{FedCopy, Holdings, Orders, Position, Report};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
@@ -243,14 +244,22 @@ pub struct MergeStatus {
 /// Waits until a query has begun on a leaf.
 pub type Beginning = Box<dyn FnOnce() -> Result<Arc<dyn LeafQuery>>>;
 
+/// The form of rows that all of these deliveries take.
+///
+/// # Errors
+/// As [`Delivery::form`].
+pub fn common_form(deliveries: &mut [Box<dyn Delivery + '_>]) -> Result<RowForm> {
+    deliveries.iter_mut().try_fold(RowForm::Packed, |form, delivery| Ok(form.min(delivery.form()?)))
+}
+
 /// Rows on their way to a query.
 pub trait Delivery: ChunkSink + Send {
-    /// Whether strings may come as codes of dictionaries.
+    /// The form in which it takes rows.
     ///
     /// # Errors
     /// If the other side cannot be reached.
-    fn takes_codes(&mut self) -> Result<bool> {
-        Ok(false)
+    fn form(&mut self) -> Result<RowForm> {
+        Ok(RowForm::Canonical)
     }
 
     /// Takes a chunk if that needs no waiting; otherwise gives it back, for [`ChunkSink::write`].

@@ -47,6 +47,7 @@ pub(crate) fn write_fragment(from: &FragmentRequest, mut to: fragment::Builder<'
     to.set_plan(&from.plan);
     to.set_rows_in_answer(true);
     to.set_codes(from.codes);
+    to.set_packed(from.packed);
     if !from.files.is_empty() {
         to.set_files(&from.files);
     }
@@ -88,7 +89,8 @@ pub(crate) fn read_fragment(from: fragment::Reader<'_>) -> capnp::Result<(Fragme
     };
     let filters = from.get_filters()?.iter().map(read_filter).collect::<capnp::Result<_>>()?;
     let (plan, files) = (from.get_plan()?.to_vec(), from.get_files()?.to_vec());
-    Ok((FragmentRequest { plan, destination, filters, files, codes: from.get_codes() }, from.get_rows_in_answer()))
+    let (codes, packed) = (from.get_codes(), from.get_packed());
+    Ok((FragmentRequest { plan, destination, filters, files, codes, packed }, from.get_rows_in_answer()))
 }
 
 fn write_filter(from: &Filter, mut to: filter::Builder<'_>) -> capnp::Result<()> {
@@ -220,7 +222,14 @@ mod tests {
             RowDestination::Leaves { number: 2, addresses: addresses.clone() },
             RowDestination::Shuffle { number: 3, keys: vec![1], addresses, owners: vec![1, 0, 1] },
         ] {
-            let sent = FragmentRequest { plan: vec![1, 2], destination, filters: filters.clone(), files: vec![3], codes: true };
+            let sent = FragmentRequest {
+                plan: vec![1, 2],
+                destination,
+                filters: filters.clone(),
+                files: vec![3],
+                codes: true,
+                packed: true,
+            };
             let read =
                 round_trip::<fragment::Owned, _>(|to| write_fragment(&sent, to).unwrap(), |from| read_fragment(from).unwrap());
             assert_eq!(read, (sent, true));

@@ -54,6 +54,8 @@ pub struct FragmentRequest {
     pub files: Vec<u8>,
     /// Strings for the caller may be codes of dictionaries, and rows may wait until they fill a chunk.
     pub codes: bool,
+    /// Chunks for the caller may be packed.
+    pub packed: bool,
 }
 
 /// The keys of a run-time filter; see `leaf.capnp`.

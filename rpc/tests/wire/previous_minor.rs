@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use capnp::capability::Rc;
 use capnp_rpc::new_client;
+use stoa_rpc::ipc::RowForm;
 use stoa_rpc::leaf::{FragmentRequest, QuerySetup, RowDestination, StorageRequest};
 use stoa_rpc::session::{Cancelled, Login, SessionService, random_number};
 use stoa_rpc::{FailureKind, Gather, Io, LeafPool, Security, SessionClient};
@@ -60,6 +61,7 @@ fn a_query_runs_on_a_leaf_of_the_version_before() {
         filters: vec![],
         files: vec![],
         codes: false,
+        packed: false,
     };
     let running = leaf.query(setup, fragment).unwrap();
     let (mut poll, mut give_up) = (|| Ok(()), || {});
@@ -82,12 +84,12 @@ fn a_query_runs_on_a_leaf_of_the_version_before() {
 }
 
 #[test]
-fn strings_go_as_codes_only_to_leaves_that_know_them() {
-    for (minor, takes) in [(2, false), (3, true)] {
+fn leaves_get_only_the_forms_of_rows_that_they_know() {
+    for (minor, form) in [(2, RowForm::Canonical), (3, RowForm::Codes), (5, RowForm::Codes), (6, RowForm::Packed)] {
         let address = serve(move || new_client::<gate::Client, _>(OldLeaf(minor)).client);
         let pool = LeafPool::new(Io::start("test-io").unwrap(), Security::default());
         let mut delivery = pool.leaf(&address).unwrap().receive(42, 1).unwrap();
-        assert_eq!(delivery.takes_codes(), Ok(takes), "minor version {minor}");
+        assert_eq!(delivery.form(), Ok(form), "minor version {minor}");
     }
 }
 

@@ -4,8 +4,9 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 29] = [
+const LAYERS: [(&str, &[&str]); 30] = [
     ("kernels", &[]),
+    ("packing", &["kernels"]),
     ("schema", &[]),
     ("error", &["schema"]),
     ("admin", &[]),
@@ -21,7 +22,7 @@ const LAYERS: [(&str, &[&str]); 29] = [
     ("engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "catalog"]),
     ("mysql", &[]),
     ("mysql/fuzz", &["mysql"]),
-    ("rpc", &["schema", "error", "admin", "replication", "mysql"]),
+    ("rpc", &["schema", "error", "admin", "replication", "mysql", "packing"]),
     ("server", &["error", "columnstore", "mysql", "plan", "sql", "exec", "engine", "rpc"]),
     ("console", &["error", "columnstore", "plan", "files", "sql", "exec", "engine", "rpc", "server"]),
     ("flight", &["error", "files", "functions", "plan", "sql", "exec", "engine", "rpc", "server"]),

@@ -410,7 +410,9 @@ fn kinds(function: F, types: &[DataType], args: usize, ordered: bool) -> Result<
 fn nullable(expr: &Expr, layout: &Layout) -> bool {
     let any = |list: Vec<&Expr>| list.into_iter().any(|e| nullable(e, layout));
     match expr {
-        Expr::Column(id, _) => layout.columns.iter().find(|c| c.field.id == *id).is_none_or(|c| c.field.nullable),
+        Expr::Column(id, _) => {
+            layout.columns.iter().find(|c| c.field.id == *id).is_none_or(|c| c.field.nullable && !c.without_nulls)
+        }
         Expr::Literal(Literal { value, .. }) => *value == Value::Null,
         Expr::Binary { .. } | Expr::InList { .. } | Expr::Like { .. } | Expr::Cast { safe: false, .. } => any(expr.children()),
         Expr::Unary { op: UnaryOp::Not | UnaryOp::Negate, input } => nullable(input, layout),

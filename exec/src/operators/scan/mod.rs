@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Scanned, Table};
-use stoa_plan::{ColumnId, DataType, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
+use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::{Recorder, ScanCounters};
 use crate::expression::{Expression, Parameters};
@@ -233,11 +233,11 @@ fn ordinal(columns: &[ScanColumn], id: ColumnId) -> Result<usize> {
     found.map(|c| c.ordinal as usize).ok_or_else(|| Error::Internal(format!("a scan does not read column {}", id.0)))
 }
 
-/// A column of the scan's layout, with the table's bounds. It is nullable only if it has a NULL.
+/// A column of the scan's layout, with what the table's statistics have of its values.
 fn layout_column(table: &Table, column: &ScanColumn) -> LayoutColumn {
     let known = table.statistics().columns.get(column.ordinal as usize);
-    let nullable = column.field.nullable && known.is_none_or(|known| known.nulls > 0 || known.min.is_none());
-    LayoutColumn::new(Field { nullable, ..column.field.clone() }, bounds(table, column.ordinal as usize))
+    let without_nulls = known.is_some_and(|known| known.nulls == 0 && known.min.is_some());
+    LayoutColumn { without_nulls, ..LayoutColumn::new(column.field.clone(), bounds(table, column.ordinal as usize)) }
 }
 
 /// Whether a column has few strings, each of which repeats often within the dictionary of a segment.

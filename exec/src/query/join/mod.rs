@@ -121,7 +121,10 @@ fn probe_plan(
             (JoinKind::LeftMark(mark), _) if mark.id == field.id => {
                 (Origin::Mark, LayoutColumn::new(field, crate::Bounds::default()))
             }
-            (_, Some((origin, column))) => (origin, LayoutColumn { field, ..column.clone() }),
+            (kind, Some((origin, column))) => {
+                let pads = matches!(kind, JoinKind::Left | JoinKind::Right | JoinKind::Full);
+                (origin, LayoutColumn { field, without_nulls: column.without_nulls && !pads, ..*column })
+            }
             _ => return Err(crate::Error::Internal(format!("a join lacks column {}", field.id.0))),
         };
         origins.push(origin);
