@@ -33,6 +33,9 @@ use crate::{Batch, Bounds, Error, Layout, LayoutColumn, QueryContext, Result};
 /// Rows of a morsel of a source in memory.
 const MORSEL_ROWS: usize = 16 * 1024;
 
+/// Rows of an aggregation from which on its radix partitions are worth their fixed cost.
+const MANY_ROWS: f64 = 100_000.0;
+
 /// A query in progress.
 pub(crate) struct Executor<'a> {
     pub storage: &'a dyn Storage,
@@ -352,7 +355,10 @@ impl<'a> Executor<'a> {
 
     /// Runs the input of an aggregation into states, one per worker that took part: the input in a scope, or a fragment once a partition.
     pub fn aggregate_states(&self, plan: &Plan, aggregate: &Aggregate, scope: Option<&Scope>) -> Result<Grouped> {
-        let (states, parts) = (Mutex::new(Vec::new()), RadixPartitions::new(self.ctx));
+        // A limit counts the groups in a table, and coarser grouping sets are made of them.
+        let needs_table = self.passing.enough(plan) < usize::MAX || !aggregate.grouping_sets.is_empty();
+        let parts = RadixPartitions::new(self.ctx, aggregate.input.rows > MANY_ROWS && !needs_table);
+        let states = Mutex::new(Vec::new());
         let run = |scope: &Scope| self.aggregate_into(plan, aggregate, scope, &states, &parts);
         let ran = match scope {
             Some(scope) => Some(run(scope)?),

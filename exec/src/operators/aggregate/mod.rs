@@ -31,6 +31,7 @@ mod partial;
 mod parts;
 mod percentiles;
 mod room;
+mod route;
 mod rows;
 mod sets;
 mod sketch;

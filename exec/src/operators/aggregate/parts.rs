@@ -12,6 +12,7 @@ use stoa_plan::DataType;
 
 use super::GroupedAggregation;
 use super::groups::Groups;
+use super::route::{CACHED, Route};
 use super::waiting::EncodedRows;
 use crate::context::disk::Stored;
 use crate::operators::radix::{PARTS, Ranks, Scatter, Share, store_by_part};
@@ -24,6 +25,8 @@ const SCATTERED: usize = 64 * 1024;
 #[derive(Debug)]
 pub struct RadixPartitions {
     pub(super) ctx: QueryContext,
+    /// Whether workers may turn to them after their first rows.
+    has_many_rows: bool,
     used: AtomicBool,
     parts: Vec<Mutex<RadixPartition>>,
     /// The memory of the rows that wait in it.
@@ -84,13 +87,7 @@ pub(super) struct Overflow {
     parts: Arc<RadixPartitions>,
     /// Whether there are keys by which rows could go to parts.
     able: bool,
-    /// Whether rows go to the parts.
-    on: bool,
-    /// Rows since the last look, and groups at that time.
-    seen: usize,
-    groups: usize,
-    /// Rows that made the groups that are in memory.
-    grouped: usize,
+    route: Route,
     unsorted: Vec<EncodedRows>,
     ranks: Ranks,
     bytes: usize,
@@ -98,29 +95,13 @@ pub(super) struct Overflow {
     pub(super) memory: Reservation,
 }
 
-/// Groups below which a worker's table is in the cache.
-const CACHED: usize = 64 * 1024;
 /// Bits of a direct array that costs less than parts do, however many groups it has.
 const CHEAP_BITS: u32 = 21;
-/// Rows between two looks at how many of them made new groups. The share counts since the last look: data that starts with all groups
-/// has few new ones later.
-const LOOK: usize = 32 * 1024;
 
 impl Overflow {
     pub(super) fn new(parts: Arc<RadixPartitions>, able: bool) -> Overflow {
-        let memory = parts.ctx.memory.reserve("an aggregation");
-        Overflow {
-            parts,
-            able,
-            on: false,
-            seen: 0,
-            groups: 0,
-            grouped: 0,
-            unsorted: vec![],
-            ranks: Ranks::default(),
-            bytes: 0,
-            memory,
-        }
+        let (memory, route) = (parts.ctx.memory.reserve("an aggregation"), Route::new(parts.has_many_rows));
+        Overflow { parts, able, route, unsorted: vec![], ranks: Ranks::default(), bytes: 0, memory }
     }
 
     pub(super) fn parts(&self) -> &Arc<RadixPartitions> {
@@ -128,7 +109,7 @@ impl Overflow {
     }
 
     pub(super) fn is_on(&self) -> bool {
-        self.on
+        self.route.to_parts
     }
 
     pub(super) fn is_able(&self) -> bool {
@@ -142,24 +123,19 @@ impl Overflow {
 
     /// Takes note of rows that were grouped, and of the groups: whether further ones should overflow. With `keep` they do not.
     pub(super) fn note(&mut self, rows: usize, groups: &Groups, keep: bool) {
-        let (groups, is_cheap) = (groups.len(), keep || groups.has_array_of(CHEAP_BITS) || groups.ascending().is_some());
-        self.seen += rows;
-        self.grouped += rows;
-        if self.seen >= LOOK {
-            self.on = self.able && !is_cheap && groups > CACHED && groups.saturating_sub(self.groups) * 3 > self.seen;
-            (self.seen, self.groups) = (0, groups);
-        }
-        self.on |= self.able && self.parts.ctx.settings.spill;
+        let is_cheap = keep || groups.has_array_of(CHEAP_BITS) || groups.ascending().is_some();
+        self.route.grouped(rows, groups.len(), is_cheap || !self.able);
+        self.route.to_parts |= self.able && self.parts.ctx.settings.spill;
     }
 
-    /// Takes note that so many groups, or rows that these keep, go to disk: further rows go straight to the parts if it took few to make them.
+    /// Takes note that so many groups, or rows that these keep, go to disk.
     pub(super) fn leave(&mut self, kept: usize) {
-        self.on |= std::mem::take(&mut self.grouped) < 3 * kept;
-        (self.seen, self.groups) = (0, 0);
+        self.route.emptied(kept);
     }
 
     /// Takes rows with the hashes of their keys; scatters them once there are many.
     pub(super) fn add(&mut self, rows: EncodedRows, hashes: &[u64], types: &[DataType]) -> Result<()> {
+        self.route.sent(hashes, self.parts.has_spilled());
         self.ranks.extend(hashes);
         self.bytes += rows.bytes();
         self.unsorted.push(rows);
@@ -181,9 +157,10 @@ impl Overflow {
 }
 
 impl RadixPartitions {
-    pub(crate) fn new(ctx: &QueryContext) -> Arc<RadixPartitions> {
+    pub(crate) fn new(ctx: &QueryContext, has_many_rows: bool) -> Arc<RadixPartitions> {
         Arc::new(RadixPartitions {
             ctx: ctx.clone(),
+            has_many_rows,
             used: AtomicBool::new(false),
             parts: (0..PARTS).map(|_| Mutex::default()).collect(),
             memory: Mutex::new(ctx.memory.reserve("an aggregation")),
@@ -211,7 +188,7 @@ impl RadixPartitions {
     pub(super) fn of_list(&self, at: usize) -> Arc<RadixPartitions> {
         let mut lists = self.lists.lock();
         while lists.len() <= at {
-            lists.push(RadixPartitions::new(&self.ctx));
+            lists.push(RadixPartitions::new(&self.ctx, self.has_many_rows));
         }
         lists[at].clone()
     }
