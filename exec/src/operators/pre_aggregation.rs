@@ -1,8 +1,8 @@
 //! Adaptive pre-aggregation: rows are grouped on their way to a shuffle, as long as that makes them fewer.
 //!
-//! A worker groups rows in a table that fits the cache, and hands the groups on when it is full. If they are hardly fewer than their rows,
-//! further rows pass as groups of their own. The worker tries again after many of them, since the data may have changed. So a wrong
-//! estimate of the groups neither sends all rows to the few leaves that have their keys, nor has a leaf group its rows twice.
+//! A worker groups rows in a table. If it has many groups and nearly as many as rows, or does not fit, the groups leave, and further rows
+//! pass as groups of their own. The worker tries again after many of them, since the data may have changed. So a wrong estimate of the
+//! groups neither sends all rows to the few leaves that have their keys, nor has a leaf group its rows twice.
 
 use std::sync::Arc;
 
@@ -10,10 +10,13 @@ use crate::operators::aggregate::{AggregateState, GroupedAggregation};
 use crate::operators::project::{Output, project};
 use crate::{Batch, QueryContext, Reservation, Result};
 
+/// Groups, in batches, from which on a table is given up if more than [`MOSTLY_NEW`] of its rows made one.
+const MANY: usize = 8;
+const MOSTLY_NEW: f64 = 0.85;
 /// Groups of a full table, in batches.
-const FULL: usize = 12;
-/// Rows a group from which on grouping costs less than to send the rows.
-const WORTHWHILE: f64 = 1.5;
+const FULL: usize = 64;
+/// Rows a group from which on filling further tables costs less than to send the rows.
+const WORTHWHILE: usize = 3;
 /// Rows that pass for each one that was grouped in vain. It doubles with each further try that fails.
 const PAUSE: usize = 32;
 
@@ -55,10 +58,11 @@ impl PreAggregation {
         own.rows += batch.rows;
         let (groups, bytes) = (state.groups(), state.memory());
         let fits = ctx.is_little(bytes) || matches!(ctx.hold(&mut own.memory, bytes), Ok(true));
-        if fits && groups < FULL * ctx.settings.vector_size {
+        let most = if groups as f64 > MOSTLY_NEW * own.rows as f64 { MANY } else { FULL };
+        if fits && groups < most * ctx.settings.vector_size {
             return Ok(vec![]);
         }
-        if (own.rows as f64) < WORTHWHILE * groups as f64 {
+        if own.rows < WORTHWHILE * groups {
             (own.passing, own.pause) = (own.pause.saturating_mul(own.rows), own.pause.saturating_mul(2));
         } else {
             own.pause = PAUSE;

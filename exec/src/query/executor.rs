@@ -357,7 +357,8 @@ impl<'a> Executor<'a> {
     pub fn aggregate_states(&self, plan: &Plan, aggregate: &Aggregate, scope: Option<&Scope>) -> Result<Grouped> {
         // A limit counts the groups in a table, and coarser grouping sets are made of them.
         let needs_table = self.passing.enough(plan) < usize::MAX || !aggregate.grouping_sets.is_empty();
-        let parts = RadixPartitions::new(self.ctx, aggregate.input.rows > MANY_ROWS && !needs_table);
+        let rows = Some(aggregate.input.rows).filter(|rows| *rows > MANY_ROWS && !needs_table);
+        let parts = RadixPartitions::new(self.ctx, rows.map(|rows| rows as usize / rayon::current_num_threads()));
         let states = Mutex::new(Vec::new());
         let run = |scope: &Scope| self.aggregate_into(plan, aggregate, scope, &states, &parts);
         let ran = match scope {

@@ -8,8 +8,8 @@ use crate::distribute::Net;
 use crate::distribute::aggregates::MANY_READ_GROUPS;
 use crate::{Aggregate, Expr, Node, Phase, Query};
 
-/// Groups that about fill the table in which a leaf groups rows on their way to a shuffle.
-const FULL: f64 = 40_000.0;
+/// Keys of which a leaf sees too few twice in its first rows to go on grouping them.
+const MANY_KEYS: f64 = 100_000.0;
 /// Fewer rows are shuffled in no time.
 const FEW_ROWS: f64 = 200_000.0;
 
@@ -33,5 +33,5 @@ fn is_unsure(aggregate: &Aggregate, estimator: &Estimator<'_>) -> bool {
     }
     let input = estimator.plan(&aggregate.input);
     let counted = |key: &Expr| input.columns.get(&key.as_column()?).filter(|column| column.origin.is_some() && !column.unknown);
-    aggregate.keys.iter().filter_map(|(_, key)| counted(key)).all(|column| column.distinct < FULL)
+    aggregate.keys.iter().filter_map(|(_, key)| counted(key)).all(|column| column.distinct < MANY_KEYS)
 }

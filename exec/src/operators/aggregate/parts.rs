@@ -25,8 +25,8 @@ const SCATTERED: usize = 64 * 1024;
 #[derive(Debug)]
 pub struct RadixPartitions {
     pub(super) ctx: QueryContext,
-    /// Whether workers may turn to them after their first rows.
-    has_many_rows: bool,
+    /// The rows of each worker, about, if workers may turn to the parts after their first rows.
+    expected: Option<usize>,
     used: AtomicBool,
     parts: Vec<Mutex<RadixPartition>>,
     /// The memory of the rows that wait in it.
@@ -100,7 +100,7 @@ const CHEAP_BITS: u32 = 21;
 
 impl Overflow {
     pub(super) fn new(parts: Arc<RadixPartitions>, able: bool) -> Overflow {
-        let (memory, route) = (parts.ctx.memory.reserve("an aggregation"), Route::new(parts.has_many_rows));
+        let (memory, route) = (parts.ctx.memory.reserve("an aggregation"), Route::new(parts.expected));
         Overflow { parts, able, route, unsorted: vec![], ranks: Ranks::default(), bytes: 0, memory }
     }
 
@@ -139,7 +139,9 @@ impl Overflow {
         self.ranks.extend(hashes);
         self.bytes += rows.bytes();
         self.unsorted.push(rows);
-        if self.ranks.len() < SCATTERED && self.bytes < self.parts.ctx.piece() { Ok(()) } else { self.flush(types) }
+        // Only a worker whose rows go to the parts is known to have some that wait.
+        let waits = self.is_on() && self.ranks.len() < SCATTERED && self.bytes < self.parts.ctx.piece();
+        if waits { Ok(()) } else { self.flush(types) }
     }
 
     /// Scatters the rows that wait; `types` are those of their inputs.
@@ -157,10 +159,10 @@ impl Overflow {
 }
 
 impl RadixPartitions {
-    pub(crate) fn new(ctx: &QueryContext, has_many_rows: bool) -> Arc<RadixPartitions> {
+    pub(crate) fn new(ctx: &QueryContext, expected: Option<usize>) -> Arc<RadixPartitions> {
         Arc::new(RadixPartitions {
             ctx: ctx.clone(),
-            has_many_rows,
+            expected,
             used: AtomicBool::new(false),
             parts: (0..PARTS).map(|_| Mutex::default()).collect(),
             memory: Mutex::new(ctx.memory.reserve("an aggregation")),
@@ -188,7 +190,7 @@ impl RadixPartitions {
     pub(super) fn of_list(&self, at: usize) -> Arc<RadixPartitions> {
         let mut lists = self.lists.lock();
         while lists.len() <= at {
-            lists.push(RadixPartitions::new(&self.ctx, self.has_many_rows));
+            lists.push(RadixPartitions::new(&self.ctx, self.expected));
         }
         lists[at].clone()
     }

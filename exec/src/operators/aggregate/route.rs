@@ -1,12 +1,10 @@
 //! Whether a worker groups its rows in a table of its own, or sends them to the radix partitions.
 //!
 //! A table pays where a group has many rows. Otherwise its groups are made twice, there and in their partition. So a worker leaves its table
-//! as soon as most rows make new groups, and counts the distinct keys of the rows that follow (linear counting, of one partition). Once
+//! as soon as most rows make new groups, and counts the distinct keys of the rows that follow (linear counting, of a sample of the hashes). Once
 //! these have come many times each it returns: rows that wait in partitions then cost a small multiple of the groups, not all of the input.
 
 use stoa_functions::masks::passing;
-
-use crate::operators::radix::{PARTS, part_of};
 
 /// Groups below which a worker's table is in the cache.
 pub(super) const CACHED: usize = 64 * 1024;
@@ -15,8 +13,10 @@ pub(super) const CACHED: usize = 64 * 1024;
 const LOOK: usize = 32 * 1024;
 /// Rows after which there is a first look, where that is allowed.
 const FIRST_LOOK: usize = 8 * 1024;
-/// Rows a key from which on a worker returns to its table.
+/// Rows a key from which on a table in the cache is faster than the partitions; a worker returns to it after half as many.
 const REPEATED: usize = 8;
+/// One key in so many is counted.
+const SAMPLED: u64 = 64;
 /// Words of the bitmap by which keys are counted: enough for some millions of them.
 const WORDS: usize = 512;
 
@@ -25,8 +25,8 @@ const WORDS: usize = 512;
 pub(super) struct Route {
     /// Whether rows go to the partitions.
     pub(super) to_parts: bool,
-    /// Whether the first look is still to come.
-    looks_early: bool,
+    /// The rows that the worker is thought to get, until its first look.
+    expected: Option<usize>,
     /// Rows since the last look, and groups at that time.
     seen: usize,
     groups: usize,
@@ -34,24 +34,26 @@ pub(super) struct Route {
     grouped: usize,
     /// Keys that were found to repeat: their groups are no reason to leave the table again.
     repeating: usize,
-    /// Rows that went to the partitions since the worker left its table, and a bit for each of their hashes in the first one.
+    /// Rows that went to the partitions since the worker left its table, and a bit for each of their hashes in the sample.
     sent: usize,
     keys: Vec<u64>,
 }
 
 impl Route {
-    /// `looks_early`: there are thought to be enough rows for partitions to be worth their fixed cost.
-    pub(super) fn new(looks_early: bool) -> Route {
-        Route { looks_early, ..Route::default() }
+    /// For a worker that is thought to get so many rows; `None`: it has no first look.
+    pub(super) fn new(expected: Option<usize>) -> Route {
+        Route { expected, ..Route::default() }
     }
 
     /// Takes note of rows that were grouped, and of the groups in the table. With `stays` further rows go there in any case.
     pub(super) fn grouped(&mut self, rows: usize, groups: usize, stays: bool) {
         self.seen += rows;
         self.grouped += rows;
-        if self.looks_early && self.seen >= FIRST_LOOK {
-            self.looks_early = false;
-            self.to_parts = !stays && groups * 5 > self.seen * 4;
+        if let Some(expected) = self.expected.take_if(|_| self.seen >= FIRST_LOOK) {
+            // By the birthday problem. Where some keys are more frequent than others, there are more.
+            let repeats = self.seen.saturating_sub(groups);
+            let keys = self.seen * self.seen / (2 * repeats).max(1);
+            self.to_parts = !stays && 5 * repeats < self.seen && keys > (expected / REPEATED).min(2 * CACHED);
         }
         if self.seen >= LOOK {
             let are_many = groups > CACHED.max(2 * self.repeating);
@@ -60,10 +62,11 @@ impl Route {
         }
     }
 
-    /// Takes note of rows that went to the partitions. A table far beyond the cache is slower than these, unless they are `on_disk`.
+    /// Takes note of rows that went to the partitions. A table beyond the cache is slower than these, unless they are `on_disk`.
     pub(super) fn sent(&mut self, hashes: &[u64], on_disk: bool) {
         self.keys.resize(WORDS, 0);
-        for row in passing(hashes, |hash| part_of(hash) == 0).set_indices() {
+        // Rows may come in the order of the lowest bits, from the partitions of another aggregation.
+        for row in passing(hashes, |hash| (hash >> 26).is_multiple_of(SAMPLED)).set_indices() {
             let bit = (hashes[row] >> 32) as usize % (WORDS * 64);
             self.keys[bit / 64] |= 1 << (bit % 64);
         }
@@ -72,7 +75,7 @@ impl Route {
             return;
         }
         let keys = self.distinct_keys();
-        if self.sent / REPEATED > keys && (on_disk || keys <= 4 * CACHED) {
+        if 2 * self.sent / REPEATED > keys && (on_disk || keys <= CACHED) {
             *self = Route { grouped: self.grouped, groups: self.groups, repeating: keys, ..Route::default() };
         }
     }
@@ -80,14 +83,14 @@ impl Route {
     fn distinct_keys(&self) -> usize {
         let (bits, free) = ((WORDS * 64) as f64, self.keys.iter().map(|word| word.count_zeros()).sum::<u32>());
         // Without a free bit this is the greatest number.
-        (PARTS as f64 * bits * (bits / f64::from(free)).ln()) as usize
+        (SAMPLED as f64 * bits * (bits / f64::from(free)).ln()) as usize
     }
 
     /// Takes note that so many groups, or rows that these keep, go to disk: further rows go straight to the partitions if it took few to
     /// make them.
     pub(super) fn emptied(&mut self, kept: usize) {
         self.to_parts |= std::mem::take(&mut self.grouped) < 3 * kept;
-        (self.seen, self.groups, self.looks_early) = (0, 0, false);
+        (self.seen, self.groups, self.expected) = (0, 0, None);
     }
 }
 
@@ -115,37 +118,41 @@ mod tests {
         sent
     }
 
-    const ROWS: u64 = 1 << 22;
+    const ROWS: u64 = 1 << 21;
 
-    #[test]
-    fn new_keys_leave_the_table_at_the_first_look() {
-        assert_eq!(sent(Route::new(true), ROWS, true, |row| row), ROWS - 8192);
-        assert_eq!(sent(Route::new(false), ROWS, false, |row| row), ROWS - 3 * LOOK as u64);
+    fn early() -> Route {
+        Route::new(Some(ROWS as usize))
     }
 
     #[test]
-    fn few_keys_stay_in_the_table() {
-        assert_eq!(sent(Route::new(true), ROWS, false, |row| hash_one(row, 0) % 10_000), 0);
-        assert_eq!(sent(Route::new(true), 1 << 20, false, |row| row / 5), 0);
+    fn new_keys_leave_the_table_at_the_first_look() {
+        assert_eq!(sent(early(), ROWS, true, |row| row), ROWS - 8192);
+        assert_eq!(sent(Route::new(None), ROWS, false, |row| row), ROWS - 3 * LOOK as u64);
+    }
+
+    #[test]
+    fn keys_that_will_repeat_stay_in_the_table() {
+        let random = |row| hash_one(row, 0) % 50_000;
+        assert_eq!(sent(early(), ROWS, false, random), 0);
+        assert_eq!(sent(Route::new(Some(1 << 17)), 1 << 17, false, random), (1 << 17) - 8192);
+        assert_eq!(sent(early(), 1 << 20, false, |row| row / 5), 0);
     }
 
     #[test]
     fn keys_that_repeat_return_to_the_table() {
-        for keys in [20_000, 200_000] {
-            let sent = sent(Route::new(true), ROWS, false, |row| row % keys);
-            assert!((7 * keys..11 * keys).contains(&sent), "{sent} rows of {keys} keys");
-        }
+        let sent = sent(early(), ROWS, false, |row| row % 40_000);
+        assert!((140_000..200_000).contains(&sent), "{sent}");
     }
 
     #[test]
     fn a_large_table_is_only_better_than_the_disk() {
-        assert_eq!(sent(Route::new(true), ROWS, false, |row| row % 400_000), ROWS - 8192);
-        assert!(sent(Route::new(true), ROWS, true, |row| row % 400_000) < 3_500_000);
+        assert_eq!(sent(early(), ROWS, false, |row| row % 200_000), ROWS - 8192);
+        assert!(sent(early(), ROWS, true, |row| row % 200_000) < 900_000);
     }
 
     #[test]
     fn further_keys_leave_the_table_again() {
-        let sent = sent(Route::new(true), ROWS, false, |row| if row < ROWS / 2 { row % 20_000 } else { row });
+        let sent = sent(early(), ROWS, false, |row| if row < ROWS / 2 { row % 20_000 } else { row });
         assert!(sent > ROWS / 2, "{sent}");
     }
 }

@@ -292,7 +292,7 @@ fn every_way_to_aggregate_gives_the_same() {
                 if bounded || settings.no_fast_paths {
                     continue;
                 }
-                let parts = RadixPartitions::new(&context(Settings { spill: true, ..settings.clone() }));
+                let parts = RadixPartitions::new(&context(Settings { spill: true, ..settings.clone() }), None);
                 let state = |some: &[Batch]| {
                     let mut state = partial.new_state().with_parts(&parts);
                     some.iter().for_each(|batch| state.update(batch).and_then(|()| state.reserve_or_spill()).unwrap());
@@ -420,7 +420,7 @@ fn a_second_pass_of_partitioning_keeps_groups_whole() {
     for (keys, expected) in [(vec![1], 200_000), (vec![0, 1], 1_000_000)] {
         let whole = aggregate(&keys, vec![], calls.clone(), Phase::Single);
         let plan = GroupedAggregation::new(&whole, &layout, &Parameters::new(), &ctx).unwrap();
-        let mut state = plan.new_state().with_parts(&RadixPartitions::new(&ctx, false));
+        let mut state = plan.new_state().with_parts(&RadixPartitions::new(&ctx, None));
         for first in (0..2 * GROUPS).step_by(4000) {
             let numbers = Int64Array::from_iter_values((first..first + 4000).map(|row| row * 7919 % GROUPS));
             let texts = StringViewArray::from_iter_values(numbers.values().iter().map(|number| (number % 1000).to_string()));
