@@ -142,3 +142,24 @@ fn slot_hashes(array: &ArrayRef) -> Vec<u64> {
         _ => with_primitive!(array, values => elementwise::map(values.values(), Native::hash), _ => vec![0; rows]),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{DictionaryArray, Int64Array};
+
+    use super::*;
+
+    #[test]
+    fn a_hasher_places_codes_as_their_strings_before_and_after_it_knows_their_dictionary() {
+        let entries = |text: &str| StringViewArray::from_iter((0..300).map(|at| (at != 7).then(|| format!("{text} {at}"))));
+        let dictionaries: [ArrayRef; 2] = [Arc::new(entries("a")), Arc::new(entries("an entry that is long"))];
+        let (hasher, numbers) = (ShardHasher::default(), Arc::new(Int64Array::from_iter_values(0..100)) as ArrayRef);
+        for batch in 0..10 {
+            let codes: UInt32Array = (0..100).map(|row| (row % 9 > 0).then_some(row * batch % 300)).collect();
+            let coded: ArrayRef = Arc::new(DictionaryArray::new(codes, dictionaries[batch as usize % 2].clone()));
+            let strings = arrow::compute::cast(&coded, &DataType::Utf8View).unwrap();
+            assert_eq!(hasher.hashes(&[numbers.clone(), coded]), shard_hashes(&[numbers.clone(), strings]));
+        }
+        assert!(hasher.dictionaries.lock().iter().all(|known| known.hashes.get().is_some()));
+    }
+}

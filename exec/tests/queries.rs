@@ -525,3 +525,26 @@ fn rows_leave_while_a_fragment_runs() {
     };
     assert!(matches!(stream(&all, &progress, &mut cancel), Err(Error::Cancelled)));
 }
+
+#[test]
+fn rows_are_grouped_early_as_long_as_they_become_fewer() {
+    let (folder, rows) = (tempfile::tempdir().expect("folder"), rows(20_000));
+    let database = Database::open(folder.path(), Options { fsync: false, ..Options::default() }).expect("open");
+    store(&database, "t", &rows, 1);
+    let storage = Stored(database);
+    // The rows that leave, whose counts add up to all.
+    let groups = |key: Expr, context: &QueryContext| {
+        let field = |id, ty| Field { id: ColumnId(id), name: "x".into(), ty, nullable: true };
+        let (function, args, ty) = (AggregateFunction::Count, vec![col(0, 2)], DataType::Int64);
+        let calls = vec![(field(51, ty), AggregateCall { function, args, distinct: false, filter: None, order_by: vec![], ty })];
+        let (input, keys) = (scan("t", 0, vec![]), vec![(field(50, key.data_type()), key)]);
+        let local = Aggregate { input, keys, grouping_sets: vec![], grouping_id: None, calls, phase: Phase::Local };
+        let counts = ints(&execute(&query(Plan::new(Node::Aggregate(Box::new(local)))), &storage, context).expect("query"), 1);
+        assert_eq!(counts.iter().flatten().sum::<i64>(), rows.iter().filter(|row| row.value.is_some()).count() as i64);
+        counts.len()
+    };
+    assert_eq!(groups(col(0, 1), &context(100)), 8);
+    assert!((1000..1002).contains(&groups(col(0, 2), &context(100))));
+    assert!(groups(col(0, 3), &context(100)) > 19_000, "nearly all of the first rows are groups of their own");
+    assert!(groups(col(0, 3), &context(4096)) < 7000, "a larger table holds all groups");
+}

@@ -167,3 +167,27 @@ fn groups_are_shuffled_once_for_themselves_and_their_window() {
         titles(&query).iter().position(|title| title == "Gather") < titles(&query).iter().position(|t| t.starts_with("Window"))
     );
 }
+
+#[test]
+fn leaves_try_to_group_rows_before_a_shuffle_where_the_estimate_is_unsure() {
+    let tables = Tables::tpch();
+    let tries = |keys: &str, call: &str| {
+        let query = tables.distribute_over(&format!("SELECT {keys}, {call} FROM lineitem GROUP BY {keys}"), 3);
+        stoa_plan::validate::validate(&query).unwrap();
+        assert_eq!(starting_with(&query, "Shuffle").len(), 1, "{keys}");
+        starting_with(&query, "Aggregate (local)").len()
+    };
+    assert_eq!(tries("regexp_replace(l_comment, 'a.*', '')", "avg(l_linenumber)"), 1);
+    assert_eq!(tries("l_shipdate, l_commitdate, l_receiptdate", "count(*)"), 1);
+    assert_eq!(tries("l_shipdate, l_commitdate, l_receiptdate", "stddev(l_tax)"), 0, "a single row has no plain value of it");
+    assert_eq!(tries("l_shipdate, l_comment", "count(*)"), 0, "statistics have the values of one column");
+}
+
+#[test]
+fn strings_that_are_grouped_by_meet_groups_in_place_of_rows() {
+    let titles = titles(&Tables::tpch().distribute(&tpch(10)));
+    let first = |begin: &str| titles.iter().position(|title| title.starts_with(begin)).unwrap_or_else(|| panic!("{titles:?}"));
+    let last_join = &titles[first("Inner join")];
+    assert!(last_join.contains("c_custkey"), "{titles:?}");
+    assert!(titles[first("Inner join")..].iter().any(|title| title.starts_with("Aggregate")), "{titles:?}");
+}
