@@ -120,11 +120,12 @@ impl Estimate {
     }
 
     /// The same of keys without names.
-    pub fn groups_by<'k>(&self, keys: impl Iterator<Item = &'k Expr> + Clone) -> f64 {
+    pub fn groups_by<'k>(&self, keys: impl Iterator<Item = &'k Expr>) -> f64 {
+        let keys: Vec<&Expr> = keys.collect();
         let mut tables: HashMap<Option<ColumnId>, (f64, Vec<f64>)> = HashMap::new();
-        let is_key = |id: &ColumnId| keys.clone().any(|key| key.as_column() == Some(*id));
+        let is_key = |id: &ColumnId| keys.iter().any(|key| key.as_column() == Some(*id));
         // What is computed from other keys makes no further groups.
-        for key in keys.clone().filter(|key| key.as_column().is_some() || !key.columns().iter().all(is_key)) {
+        for key in keys.iter().filter(|key| key.as_column().is_some() || !key.columns().iter().all(is_key)) {
             let origin = key.as_column().and_then(|id| self.columns.get(&id)?.origin);
             let (_, distincts) =
                 tables.entry(origin.map(|o| o.scan)).or_insert((origin.map_or(f64::INFINITY, |o| o.rows), vec![]));
