@@ -244,6 +244,7 @@ fn float(text: &str) -> String {
 
 fn run_file(path: &Path, setup: &Setup, leaves: usize) -> Result<(), Failed> {
     let mut runner = sqllogictest::Runner::new(|| async { Ok(Connection::open(setup, leaves)) });
+    runner.add_label(if leaves == 0 { "embedded" } else { "cluster" });
     runner.run_file(path).map_err(|e| Failed::from(e.to_string()))
 }
 

@@ -4,7 +4,7 @@
 //! takes the bytes that the range of its batch needs, and a string its length and its bytes.
 //!
 //! ```text
-//! chunk   = "Stp1" unpacked:u32 batch*            unpacked: bytes that reading it allocates
+//! chunk   = "Stp1" unpacked:u32 batch*            unpacked: bytes of its values in Arrow
 //! batch   = rows:u32 columns:u32 column*
 //! column  = type has_nulls:u8 bits? values        bits: one a row, set for a value
 //! type    = tag:u8 (precision:u8 scale:i8)?       the latter of decimals
@@ -12,7 +12,8 @@
 //! numbers = width:u8 least? difference*           each of `width` bytes; at the width of the type the values themselves
 //! strings = numbers(lengths) bytes
 //! ```
-//! All numbers are little-endian. Columns have no names. Reading checks every length and all text, and allocates no more than `unpacked`.
+//! All numbers are little-endian. Columns have no names. Reading checks every length and all text, and allocates no more than `unpacked`
+//! for values.
 
 mod columns;
 mod numbers;
@@ -64,7 +65,7 @@ pub fn pack(batches: &[RecordBatch], bytes: usize) -> Option<Vec<u8>> {
     (unpacked.max(bytes.len()) <= MOST_UNPACKED).then_some(bytes)
 }
 
-/// The bytes that [`unpack`] allocates beside those of the chunk; `None` if it is not a packed one.
+/// The bytes that [`unpack`] allocates for values; `None` if it is not a packed one.
 #[must_use]
 pub fn unpacked_bytes(chunk: &[u8]) -> Option<usize> {
     Some(u32::from_le_bytes(*chunk.strip_prefix(&MAGIC)?.first_chunk()?) as usize)

@@ -34,7 +34,8 @@ fn between_leaves_what_moves_is_small() {
     let tables = Tables::tpch();
     let titles = titles(&tables.distribute_over(&tpch(10), 2));
     let moves = |title: &&String| ["Gather", "Shuffle", "Broadcast"].iter().any(|kind| title.starts_with(kind));
-    assert_eq!(titles.iter().filter(moves).collect::<Vec<_>>(), ["Gather", "Shuffle by o_custkey"], "{titles:?}");
+    let moves: Vec<_> = titles.iter().filter(moves).filter_map(|title| title.split('#').next()).collect();
+    assert_eq!(moves, ["Gather", "Shuffle by o_custkey"], "{titles:?}");
     assert!(titles[1] == "Gather" && titles[2].ends_with("first 20") && titles[3].starts_with("Aggregate by"), "{titles:?}");
 }
 

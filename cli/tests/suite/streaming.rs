@@ -202,7 +202,9 @@ fn a_leaf_sends_more_rows_than_it_holds() {
     let mut rows = cluster.session.store().rows("t").unwrap();
     const PUSHED: i64 = 1_000_000;
     for first in 0..8 {
-        let values = Int64Array::from_iter_values(first * PUSHED..(first + 1) * PUSHED);
+        // Values of all 64 bits, which take 8 bytes each when packed too.
+        let values = (first * PUSHED..(first + 1) * PUSHED).map(|row| row.wrapping_mul(0x6a09_e667_f3bc_c909));
+        let values = Int64Array::from_iter_values(values);
         rows.push(&RecordBatch::try_from_iter([("a", Arc::new(values) as _)]).unwrap()).unwrap();
     }
     assert_eq!(rows.finish().unwrap(), 8_000_000);

@@ -87,6 +87,8 @@ pub(super) struct Overflow {
     parts: Arc<RadixPartitions>,
     /// Whether there are keys by which rows could go to parts.
     able: bool,
+    /// Whether calls depend on the order of rows. Groups are merged before the rows that wait, so that no later row may go to them.
+    keeps_order: bool,
     route: Route,
     unsorted: Vec<EncodedRows>,
     ranks: Ranks,
@@ -99,9 +101,9 @@ pub(super) struct Overflow {
 const CHEAP_BITS: u32 = 21;
 
 impl Overflow {
-    pub(super) fn new(parts: Arc<RadixPartitions>, able: bool) -> Overflow {
+    pub(super) fn new(parts: Arc<RadixPartitions>, able: bool, keeps_order: bool) -> Overflow {
         let (memory, route) = (parts.ctx.memory.reserve("an aggregation"), Route::new(parts.expected));
-        Overflow { parts, able, route, unsorted: vec![], ranks: Ranks::default(), bytes: 0, memory }
+        Overflow { parts, able, keeps_order, route, unsorted: vec![], ranks: Ranks::default(), bytes: 0, memory }
     }
 
     pub(super) fn parts(&self) -> &Arc<RadixPartitions> {
@@ -135,7 +137,9 @@ impl Overflow {
 
     /// Takes rows with the hashes of their keys; scatters them once there are many.
     pub(super) fn add(&mut self, rows: EncodedRows, hashes: &[u64], types: &[DataType]) -> Result<()> {
-        self.route.sent(hashes, self.parts.has_spilled());
+        if !self.keeps_order {
+            self.route.sent(hashes, self.parts.has_spilled());
+        }
         self.ranks.extend(hashes);
         self.bytes += rows.bytes();
         self.unsorted.push(rows);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, UInt32Array, new_null_array};
 use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::UInt32Type;
-use stoa_plan::Phase;
+use stoa_plan::{AggregateFunction as F, Phase};
 
 use super::GroupedAggregation;
 use super::finish::finish;
@@ -95,7 +95,8 @@ impl AggregateState {
     /// The same state, which reserves its memory and may leave rows and groups to the parts that workers share.
     #[must_use]
     pub(crate) fn with_parts(mut self, parts: &Arc<RadixPartitions>) -> AggregateState {
-        self.overflow = Some(Overflow::new(parts.clone(), !self.groups.is_one() && !self.plan.serialize_states));
+        let keeps_order = self.plan.functions.iter().any(|call| matches!(call, F::StringAgg | F::FirstValue | F::LastValue));
+        self.overflow = Some(Overflow::new(parts.clone(), !self.groups.is_one() && !self.plan.serialize_states, keeps_order));
         if self.plan.serialize_states {
             return self;
         }
