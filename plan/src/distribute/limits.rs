@@ -13,22 +13,27 @@ const FEW_GROUPS: f64 = 10_000.0;
 /// Puts a limited [`Phase::Local`] aggregation below each limited DISTINCT, and below groups of which the first keys are wanted.
 pub(super) fn run(query: &mut Query) {
     let mut next = query.next_column();
-    for plan in query.plans_mut() {
-        plan.walk_mut(&mut |node| {
-            if let Node::Limit { input, fetch: Some(fetch), skip } = &mut node.node
-                && fetch.saturating_add(*skip) <= FEW
-            {
-                limit(input, *fetch + *skip, &mut next);
-            }
-            if let Node::Sort { input, keys, fetch: Some(fetch), skip } = &mut node.node
-                && let wanted @ ..=FEW = fetch.saturating_add(*skip)
+    query.plans_mut().into_iter().for_each(|plan| rewrite(plan, &mut next));
+}
+
+fn rewrite(plan: &mut Plan, next: &mut ColumnId) {
+    match &mut plan.node {
+        // What is below has its place already. An aggregation there would stay a local one, whose groups need not be whole.
+        Node::Exchange { .. } => return,
+        Node::Limit { input, fetch: Some(fetch), skip } if fetch.saturating_add(*skip) <= FEW => {
+            limit(input, *fetch + *skip, next);
+        }
+        Node::Sort { input, keys, fetch: Some(fetch), skip } => {
+            if let wanted @ ..=FEW = fetch.saturating_add(*skip)
                 && input.rows > FEW_GROUPS.max(16.0 * wanted as f64)
-                && let Some(first) = first_groups(input, keys, wanted, &mut next)
+                && let Some(first) = first_groups(input, keys, wanted, next)
             {
                 **input = first;
             }
-        });
+        }
+        _ => {}
     }
+    plan.inputs_mut().into_iter().for_each(|input| rewrite(input, next));
 }
 
 /// Whether a limit or a sort over this input takes the rows of each fragment by themselves.

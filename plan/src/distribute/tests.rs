@@ -327,6 +327,12 @@ fn fragments_stop_at_their_first_distinct_rows() {
     let limited = |fetch| Plan::new(Node::Limit { input: Box::new(distinct.clone()), fetch: Some(fetch), skip: 0 });
     assert_eq!(exchanges(limited(10), 2), ["gather"]);
     assert_eq!(exchanges(limited(1_000_000), 2), ["gather", "shuffle"]);
+    // As the tables of another database are, which are placed first.
+    let root = exchange(limited(10), ExchangeKind::Gather);
+    let query = Query { subplans: vec![], output: root.fields(), root };
+    distribute_over_leaves(query, Net { leaves: 2, always_shuffle: false }).root.walk(&mut |node| {
+        assert!(!matches!(&node.node, Node::Aggregate(aggregate) if aggregate.phase == Phase::Local), "its groups may repeat");
+    });
 }
 
 #[test]
