@@ -6,19 +6,15 @@ use clap::CommandFactory;
 use stoa::args::{Cli, Command};
 use stoa::{commands, config, environment};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+mod allocator;
 
-/// mimalloc's `mi_option_purge_delay`, for which its bindings have no name.
-const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
-/// Milliseconds for which freed memory is kept for what comes next: to clear its pages again takes up to a fifth of the time of queries
-/// that hold much, also from one step of a long query to the next.
-const KEPT: std::ffi::c_long = 10_000;
+#[global_allocator]
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 /// 0: done; 1: failed, the reason is on standard error; 2: wrong usage (by clap).
 fn main() -> ExitCode {
-    // SAFETY: no other thread is there yet. MIMALLOC_PURGE_DELAY in the environment still wins.
-    unsafe { libmimalloc_sys::mi_option_set_default(PURGE_DELAY, KEPT) };
+    // SAFETY: no other thread is there yet.
+    unsafe { allocator::configure() };
     let arguments: Vec<_> = std::env::args_os().collect();
     let command = || match config::named(&arguments) {
         Some(path) => config::apply(Cli::command(), &path),

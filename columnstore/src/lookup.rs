@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take;
+use arrow::datatypes::ToByteSlice;
+use arrow::util::bit_iterator::BitIndexU32Iterator;
 use stoa_kernels::hash::combine;
 use stoa_kernels::mask;
 
@@ -16,7 +18,7 @@ use crate::segment::{Column, FilterCounters, PreparedFilter, Segment};
 use crate::sharding::value_hash;
 use crate::table::{Partition, Stored, Table};
 use crate::zone::Verdict;
-use crate::{BLOCK_ROWS, Predicate, Result, encoding};
+use crate::{BLOCK_ROWS, Datum, Predicate, Result, encoding};
 
 /// The most blocks that are read.
 const MOST_BLOCKS: usize = 16;
@@ -45,23 +47,63 @@ pub struct Wanted<'a> {
 }
 
 /// What comes of a lookup.
-#[derive(Debug)]
-pub enum Outcome {
+pub enum Outcome<'t> {
     /// The rows, at least as many as are enough if there are.
-    Found(Vec<FoundRows>),
+    Found(Vec<FoundRows<'t>>),
     /// A scan is better.
     Declined,
     /// A scan is better this time: an index was made for the next lookup.
     Indexed,
 }
 
-/// Some rows of one block.
-#[derive(Debug)]
-pub struct FoundRows {
-    /// The columns that were wanted, as [`Column::read`] gives them.
-    pub columns: Vec<ArrayRef>,
-    /// How many rows.
-    pub rows: usize,
+/// Some rows of a table, at least one, which are not read yet.
+pub struct FoundRows<'t> {
+    place: Place<'t>,
+    /// Their numbers in the place, ascending.
+    selection: Vec<u32>,
+}
+
+/// The wanted columns where rows are.
+enum Place<'t> {
+    Block { columns: Vec<&'t Column>, first: usize, rows: usize },
+    Memory(Vec<&'t ArrayRef>),
+}
+
+impl FoundRows<'_> {
+    /// How many they are.
+    #[must_use]
+    pub fn rows(&self) -> usize {
+        self.selection.len()
+    }
+
+    /// The wanted columns, as [`Column::read`] gives them.
+    ///
+    /// # Errors
+    /// As [`Column::read`].
+    pub fn columns(&self) -> Result<Vec<ArrayRef>> {
+        match &self.place {
+            Place::Block { columns, first, rows } => {
+                let selected = (self.rows() < *rows).then_some(&self.selection[..]);
+                columns.iter().map(|column| column.read(*first, *rows, selected)).collect()
+            }
+            Place::Memory(columns) => {
+                let rows = UInt32Array::from(self.selection.clone());
+                columns.iter().map(|column| Ok(take(column, &rows, None)?)).collect()
+            }
+        }
+    }
+
+    /// The value of the first row in one of the wanted columns; `None` is NULL.
+    ///
+    /// # Errors
+    /// As [`Column::read`].
+    pub fn value(&self, column: usize) -> Result<Option<Datum>> {
+        let row = self.selection[0] as usize;
+        match &self.place {
+            Place::Block { columns, first, .. } => columns[column].encoded().value(first + row),
+            Place::Memory(columns) => encoding::value_at(columns[column], row),
+        }
+    }
 }
 
 /// The predicates that the zone maps of a segment do not decide, each with its column.
@@ -80,7 +122,7 @@ impl Table {
     ///
     /// # Errors
     /// As [`Segment::column`].
-    pub fn look_up(&self, wanted: Wanted<'_>) -> Result<Outcome> {
+    pub fn look_up(&self, wanted: Wanted<'_>) -> Result<Outcome<'_>> {
         if wanted.rows == 0 {
             return Ok(Outcome::Found(vec![]));
         }
@@ -110,8 +152,8 @@ impl Table {
     }
 }
 
-struct Lookup<'a> {
-    def: &'a TableDef,
+struct Lookup<'t, 'a> {
+    def: &'t TableDef,
     wanted: Wanted<'a>,
     /// The unique key that the rows have.
     key: Option<(usize, u64)>,
@@ -125,11 +167,11 @@ struct Lookup<'a> {
     rows: usize,
     /// About their size.
     bytes: u64,
-    found: Vec<FoundRows>,
+    found: Vec<FoundRows<'t>>,
 }
 
-impl Lookup<'_> {
-    fn partitions(&mut self, partitions: &[Arc<Partition>]) -> Result<Next> {
+impl<'t> Lookup<'t, '_> {
+    fn partitions(&mut self, partitions: &'t [Arc<Partition>]) -> Result<Next> {
         for partition in partitions {
             for stored in &partition.segments {
                 let next = self.stored(stored)?;
@@ -149,11 +191,11 @@ impl Lookup<'_> {
         Ok(Next::GoOn)
     }
 
-    fn stored(&mut self, stored: &Stored) -> Result<Next> {
+    fn stored(&mut self, stored: &'t Stored) -> Result<Next> {
         self.segment(&stored.segment, &|row| !stored.is_deleted(row))
     }
 
-    fn segment(&mut self, segment: &Segment, is_live: &dyn Fn(u32) -> bool) -> Result<Next> {
+    fn segment(&mut self, segment: &'t Segment, is_live: &dyn Fn(u32) -> bool) -> Result<Next> {
         let mut filters = Vec::with_capacity(self.wanted.predicates.len());
         for (ordinal, predicate) in self.wanted.predicates {
             let Some(column) = segment.column_if_read(*ordinal)? else {
@@ -185,10 +227,10 @@ impl Lookup<'_> {
         self.blocks(segment, &filters, &open, is_live)
     }
 
-    /// Reads the rows of some blocks that pass the filters.
+    /// Finds the rows of some blocks that pass the filters.
     fn blocks(
         &mut self,
-        segment: &Segment,
+        segment: &'t Segment,
         filters: &Filters<'_>,
         open: &[usize],
         is_live: &dyn Fn(u32) -> bool,
@@ -205,16 +247,16 @@ impl Lookup<'_> {
             if selection.is_empty() {
                 continue;
             }
-            if !self.fits(segment, selection.len()) {
-                return Ok(Next::Declined);
-            }
-            let selected = (selection.len() < rows).then_some(&selection[..]);
             let mut columns = Vec::with_capacity(self.wanted.columns.len());
             for ordinal in self.wanted.columns {
                 let Some(column) = segment.column_if_read(*ordinal)? else { return Ok(Next::Declined) };
-                columns.push(column.read(first, rows, selected)?);
+                self.bytes += column.row_bytes * selection.len() as u64;
+                columns.push(column);
             }
-            if self.add(columns, selection.len()) {
+            if self.bytes > MOST_BYTES {
+                return Ok(Next::Declined);
+            }
+            if self.add(Place::Block { columns, first, rows }, selection) {
                 return Ok(Next::Enough);
             }
         }
@@ -254,14 +296,6 @@ impl Lookup<'_> {
         Ok(Some(blocks))
     }
 
-    /// Whether so many rows more of a segment are about as few bytes as a lookup may read.
-    fn fits(&mut self, segment: &Segment, rows: usize) -> bool {
-        let raw = |ordinal: &usize| segment.stored_column(*ordinal).map_or(0, |column| column.raw_bytes);
-        let whole: u64 = self.wanted.columns.iter().map(raw).sum();
-        self.bytes += whole / segment.rows().max(1) as u64 * rows as u64;
-        self.bytes <= MOST_BYTES
-    }
-
     /// The rows of a block for which all predicates hold, by their places in it.
     fn passing(&self, filters: &Filters<'_>, first: usize, rows: usize, is_live: &dyn Fn(u32) -> bool) -> Result<Vec<u32>> {
         let (mut words, mut counters) = ([u64::MAX; BLOCK_ROWS / 64], FilterCounters::default());
@@ -270,15 +304,12 @@ impl Lookup<'_> {
         for (column, filter) in filters {
             column.filter_prepared(filter, first, rows, passing, &mut counters)?;
         }
-        let mut selection = Vec::new();
-        mask::to_selection(passing, &mut selection);
-        selection.retain(|row| is_live(first as u32 + row));
-        selection.truncate(self.wanted.rows - self.rows);
-        Ok(selection)
+        let passing = BitIndexU32Iterator::new(passing.to_byte_slice(), 0, rows);
+        Ok(passing.filter(|row| is_live(first as u32 + row)).take(self.wanted.rows - self.rows).collect())
     }
 
     /// Rows in memory: as a segment if a scan has made one of them.
-    fn run(&mut self, memory: &MemoryRows, run: &Run) -> Result<Next> {
+    fn run(&mut self, memory: &MemoryRows, run: &'t Run) -> Result<Next> {
         let is_live = |row: u32| memory.is_live(run.first + u64::from(row));
         if let Some(segment) = run.encoded() {
             return self.segment(segment, &is_live);
@@ -301,16 +332,14 @@ impl Lookup<'_> {
         if rows.is_empty() {
             return Ok(Next::GoOn);
         }
-        let rows = UInt32Array::from(rows);
-        let columns = self.wanted.columns.iter().map(|ordinal| Ok(take(&run.columns[*ordinal], &rows, None)?));
-        let columns = columns.collect::<Result<_>>()?;
-        Ok(if self.add(columns, rows.len()) { Next::Enough } else { Next::GoOn })
+        let columns = self.wanted.columns.iter().map(|ordinal| &run.columns[*ordinal]).collect();
+        Ok(if self.add(Place::Memory(columns), rows) { Next::Enough } else { Next::GoOn })
     }
 
     /// Adds rows; whether they are enough.
-    fn add(&mut self, columns: Vec<ArrayRef>, rows: usize) -> bool {
-        self.found.push(FoundRows { columns, rows });
-        self.rows += rows;
+    fn add(&mut self, place: Place<'t>, selection: Vec<u32>) -> bool {
+        self.rows += selection.len();
+        self.found.push(FoundRows { place, selection });
         self.rows >= self.wanted.rows
     }
 }

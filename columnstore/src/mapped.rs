@@ -78,7 +78,7 @@ impl From<Buffer> for FileBytes {
 /// How many pages could not be read so far.
 pub(crate) fn failed() -> u64 {
     // What was read before is read before the note is.
-    fence(Ordering::SeqCst);
+    fence(Ordering::Acquire);
     FAILED.load(Ordering::Relaxed)
 }
 

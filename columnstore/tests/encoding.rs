@@ -205,6 +205,11 @@ fn check_reads(column: &EncodedColumn, array: &ArrayRef, what: &str) {
             assert!(same(&flat(&read(first, n, Some(&selection))), &taken), "{what}: rows {first}+{n} by {step}");
         }
     }
+    for row in (0..rows).step_by(rows / 50 + 1).chain([1023, 1024, rows - 1]).filter(|row| *row < rows) {
+        // As text, so that NaN equals itself and the two zeros differ.
+        assert_eq!(format!("{:?}", column.value(row).unwrap()), format!("{:?}", datum(array, row)), "{what}: row {row}");
+    }
+    assert!(column.value(rows).is_err());
     assert!(column.read(0, rows + 1, None).is_err() && column.read(usize::MAX, 2, None).is_err());
     assert!(column.read(0, rows, Some(&[rows as u32])).is_err() && column.read(0, rows, Some(&[0, 0])).is_err());
     if let Some(dictionary) = column.dictionary() {
@@ -504,6 +509,11 @@ fn exercise(column: &EncodedColumn, array: &ArrayRef) {
         if let Ok(read) = column.read(0, rows, selection) {
             // Looks at every value: what was read must be sound.
             read.to_data().validate_full().unwrap();
+        }
+    }
+    for row in [0, rows / 2, rows - 1] {
+        if let (Ok(Some(Datum::Bytes(text))), DataType::Utf8View) = (column.value(row), array.data_type()) {
+            String::from_utf8(text).unwrap();
         }
     }
     for predicate in predicates(array).iter().step_by(3) {

@@ -10,8 +10,8 @@ use stoa_columnstore::{
     TableWriter,
 };
 use stoa_exec::{
-    CancelToken, ExternalTable, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink, Settings,
-    SmallQuery, Tables, TemporarySpace, stream_query,
+    Answer, CancelToken, ExternalTable, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink,
+    Settings, SmallQuery, Tables, TemporarySpace, stream_query,
 };
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
@@ -204,9 +204,12 @@ impl Store for Embedded {
         Some(PlanBasis { scope: self.names.scope(), definitions, statistics })
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>, patient: bool) -> Option<FoundResult> {
-        let tables = Committed(self.database.snapshot(), &self.names);
-        query.run(&tables, values.into_iter().collect(), &self.workers.settings, patient)
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
+        query.run(&Committed(self.database.snapshot(), &self.names), values.into_iter().collect(), &self.workers.settings)
+    }
+
+    fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
+        query.run_at_once(&Committed(self.database.snapshot(), &self.names), values.into_iter().collect(), &self.workers.settings)
     }
 
     fn net(&self) -> Net {

@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, RecordBatch};
 use stoa_admin::AdminCommand;
 use stoa_columnstore::{AlterTable, MergeStatus, StorageRequest, Table, TableDef};
 use stoa_exec::{
-    CancelToken, FoundResult, MetricsHistory, Profile, Progress, QueryResult, ResultSink, SmallQuery, TemporarySpace,
+    Answer, CancelToken, FoundResult, MetricsHistory, Profile, Progress, QueryResult, ResultSink, SmallQuery, TemporarySpace,
 };
 use stoa_plan::distribute::Net;
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
@@ -145,10 +145,15 @@ pub trait Store: Send + Sync {
     /// What plans made now hang on; `None` if that is not known.
     fn plan_basis(&self) -> Option<PlanBasis>;
 
-    /// Runs a small query over what is committed, without workers; unless it is `patient`, without waiting for anything. `None` if it
-    /// should take the ordinary way.
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>, patient: bool) -> Option<FoundResult> {
-        let _ = (query, values, patient);
+    /// Runs a small query over what is committed, without workers. `None` if it should take the ordinary way.
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
+        let _ = (query, values);
+        None
+    }
+
+    /// The same without waiting for anything.
+    fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
+        let _ = (query, values);
         None
     }
 

@@ -26,7 +26,7 @@ pub use operators::files::file_table;
 pub use operators::scan::statistics::table_statistics;
 pub use query::admission::{Admission, AdmissionLimits, AdmissionPermit};
 pub use query::flow::{Tables, stream_query};
-pub use query::lookup::FoundResult;
+pub use query::lookup::{Answer, FoundResult};
 pub use query::received::{Inbox, ReceivedRows};
 pub use query::remote::{Destination, Fragment, Fragments, LeafBatches, LeafRows, ReadLeaves, Received};
 pub use query::small::SmallQuery;

@@ -66,7 +66,7 @@ impl Runner {
     /// The rows of a small query as one chunk. It takes neither a worker nor admission: it reads a few blocks, makes one index at most, or declines.
     pub fn look_up(&self, plan: &[u8], tables: &Tables) -> Option<Vec<u8>> {
         let query = SmallQuery::new(&Arc::new(decode(plan).ok()?))?;
-        let (schema, batches) = query.run(tables, Parameters::default(), &self.setup.settings, true)?;
+        let (schema, batches) = query.run(tables, Parameters::default(), &self.setup.settings)?;
         let rows = small_chunk(&schema, &batches)?;
         metrics::counter!("stoa_lookups_total").increment(1);
         Some(rows)

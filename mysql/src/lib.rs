@@ -8,6 +8,7 @@
 //! - A password is in none of the errors.
 
 mod capabilities;
+mod cell;
 mod codes;
 mod column;
 mod command;
@@ -24,6 +25,7 @@ mod scramble;
 mod wire;
 
 pub use capabilities::{Capabilities, Status};
+pub use cell::Cell;
 pub use codes::ErrorCode;
 pub use column::{Column, ColumnType};
 pub use command::Command;
@@ -33,6 +35,8 @@ pub use key::PasswordKey;
 pub use login::{Digest, Login, Step};
 pub use packet::{FilePiece, Incoming, Outgoing, PACKET_BYTES, Payload};
 pub use parameters::{Parameters, Value};
-pub use response::{Ending, Summary, cursor_header, end, error, field_list, file_request, prepared, result_header, summary};
-pub use rows::{Form, Rows};
+pub use response::{
+    Ending, LastHeader, Summary, cursor_header, end, error, field_list, file_request, prepared, result_header, summary,
+};
+pub use rows::{Form, Rows, write_row};
 pub use scramble::{sha1_digest, sha2_digest};

@@ -208,6 +208,13 @@ impl Outgoing {
         })
     }
 
+    /// Adds packets that were written from the number on that is the next here.
+    pub(crate) fn append(&mut self, packets: &Outgoing) {
+        self.bytes.reserve(packets.len() + SMALL_RESPONSE);
+        self.bytes.extend_from_slice(&packets.bytes);
+        self.number = packets.number;
+    }
+
     fn header(&mut self, length: usize) -> [u8; HEADER] {
         let [a, b, c, ..] = (length as u32).to_le_bytes();
         let number = self.number;

@@ -1,6 +1,8 @@
 //! What a server answers: a summary, an error, or the header and the end of rows.
 
-use arrow::datatypes::{DataType, Field, Schema};
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
 use crate::wire::{NULL, put_bytes, put_length};
 use crate::{Capabilities, Column, ErrorCode, Outgoing, Status};
@@ -69,6 +71,26 @@ pub fn result_header(out: &mut Outgoing, schema: &Schema, ending: Ending, status
     columns(out, schema);
     if !ending.as_summary {
         end_of(out, status, 0);
+    }
+}
+
+/// The header of the last result of a statement: the next one mostly has the same, which is copied then.
+#[derive(Debug, Default)]
+pub struct LastHeader {
+    /// What it was written of, and the number of its first packet.
+    of: Option<(SchemaRef, (Ending, Status, u8))>,
+    packets: Outgoing,
+}
+
+impl LastHeader {
+    /// As [`result_header`].
+    pub fn write(&mut self, out: &mut Outgoing, schema: &SchemaRef, ending: Ending, status: Status) {
+        let manner = (ending, status, out.number());
+        if !self.of.as_ref().is_some_and(|(own, then)| Arc::ptr_eq(own, schema) && *then == manner) {
+            *self = LastHeader { of: Some((schema.clone(), manner)), packets: Outgoing::new(out.number()) };
+            result_header(&mut self.packets, schema, ending, status);
+        }
+        out.append(&self.packets);
     }
 }
 
@@ -161,6 +183,26 @@ mod tests {
             end(&mut out, ending, Status::AUTOCOMMIT, 0);
             assert_eq!(out.number() - 1, packets);
             assert!(out.take().windows(5).any(|bytes| bytes == b"\x03def\0"));
+        }
+    }
+
+    #[test]
+    fn the_last_header_is_copied_only_where_it_is_the_same() {
+        let [a, b] = ["a", "b"].map(|name| Arc::new(Schema::new(vec![Field::new(name, DataType::Int64, false)])));
+        let (mut last, on, off) = (LastHeader::default(), Status::AUTOCOMMIT, Status::default());
+        let cases = [
+            (&a, false, on, 1),
+            (&a, false, on, 1),
+            (&b, false, on, 1),
+            (&b, false, off, 1),
+            (&b, true, off, 1),
+            (&b, true, off, 2),
+        ];
+        for (schema, as_summary, status, first) in cases {
+            let (mut copied, mut written) = (Outgoing::new(first), Outgoing::new(first));
+            last.write(&mut copied, schema, Ending { as_summary }, status);
+            result_header(&mut written, schema, Ending { as_summary }, status);
+            assert_eq!((copied.number(), copied.take()), (written.number(), written.take()));
         }
     }
 

@@ -7,12 +7,10 @@ use arrow::array::{
 };
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, SchemaRef, TimeUnit};
+use arrow::datatypes::{DataType, Schema, SchemaRef, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 
-use crate::numbers::{civil, put_clock, put_date, put_date_time, put_decimal, put_float, put_integer};
-use crate::wire::{NULL, put_bytes};
-use crate::{Error, Outgoing, Result};
+use crate::{Cell, Error, Outgoing, Result};
 
 /// How values are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,28 +94,31 @@ impl Rows {
     /// # Errors
     /// If a value has no form in the protocol: a year beyond 9999 in a binary row.
     pub fn write(&self, row: usize, out: &mut Outgoing) -> Result<()> {
-        out.try_packet(|out| match self.form {
-            Form::Text => {
-                self.columns.iter().for_each(|column| column.text(row, out));
-                Ok(())
-            }
-            Form::Binary => self.binary(row, out),
-        })
+        write_row(out, &self.schema, self.form, |column| self.columns[column].cell(row))
     }
+}
 
-    fn binary(&self, row: usize, out: &mut Vec<u8>) -> Result<()> {
-        out.push(0);
-        let nulls = out.len();
-        out.resize(nulls + (self.columns.len() + 9) / 8, 0);
-        for (at, column) in self.columns.iter().enumerate() {
-            if column.is_null(row) {
-                out[nulls + (at + 2) / 8] |= 1 << ((at + 2) % 8);
-            } else {
-                column.binary(row, out).map_err(|what| Error::Value { column: self.schema.field(at).name().clone(), what })?;
+/// Writes a row that has this value for each column of a schema.
+///
+/// # Errors
+/// As [`Rows::write`].
+pub fn write_row<'a>(out: &mut Outgoing, schema: &Schema, form: Form, cell: impl Fn(usize) -> Cell<'a>) -> Result<()> {
+    let columns = schema.fields().len();
+    out.try_packet(|out| {
+        if form == Form::Text {
+            (0..columns).for_each(|at| cell(at).text(out));
+            return Ok(());
+        }
+        let nulls = out.len() + 1;
+        out.resize(nulls + (columns + 9) / 8, 0);
+        for at in 0..columns {
+            match cell(at) {
+                Cell::Null => out[nulls + (at + 2) / 8] |= 1 << ((at + 2) % 8),
+                value => value.binary(out).map_err(|what| Error::Value { column: schema.field(at).name().clone(), what })?,
             }
         }
         Ok(())
-    }
+    })
 }
 
 /// The values of an array. What the protocol has no type for becomes text.
@@ -175,125 +176,35 @@ fn simpler(array: &ArrayRef, ty: &DataType) -> std::result::Result<ArrayRef, Str
     cast(array, &to).map_err(|e| e.to_string())
 }
 
-/// Writes a text that is shorter than 251 bytes behind its length.
-fn short(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
-    let start = out.len();
-    out.push(0);
-    write(out);
-    out[start] = (out.len() - start - 1) as u8;
-}
-
 impl Column {
-    fn is_null(&self, row: usize) -> bool {
-        matches!(self.values, Values::Null) || self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
-    }
-
-    fn text(&self, row: usize, out: &mut Vec<u8>) {
-        if self.is_null(row) {
-            return out.push(NULL);
-        }
-        macro_rules! integer {
-            ($value:expr) => {
-                short(out, |out| put_integer(out, $value < 0, $value.unsigned_abs().into()))
-            };
+    #[inline(always)]
+    fn cell(&self, row: usize) -> Cell<'_> {
+        if self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
+            return Cell::Null;
         }
         match &self.values {
-            Values::Null => {}
-            Values::Bool(values) => out.extend_from_slice(&[1, b'0' + u8::from(values.value(row))]),
-            Values::Int8(values) => integer!(values.value(row)),
-            Values::Int16(values) => integer!(values.value(row)),
-            Values::Int32(values) => integer!(values.value(row)),
-            Values::Int64(values) => integer!(values.value(row)),
-            Values::UInt8(values) => short(out, |out| put_integer(out, false, values.value(row).into())),
-            Values::UInt16(values) => short(out, |out| put_integer(out, false, values.value(row).into())),
-            Values::UInt32(values) => short(out, |out| put_integer(out, false, values.value(row).into())),
-            Values::UInt64(values) => short(out, |out| put_integer(out, false, values.value(row).into())),
-            Values::Float32(values) => short(out, |out| put_float(out, values.value(row))),
-            Values::Float64(values) => short(out, |out| put_float(out, values.value(row))),
-            Values::Date(values) => short(out, |out| put_date(out, values.value(row).into())),
-            Values::Time(values) => short(out, |out| put_clock(out, values.value(row))),
-            Values::Timestamp(values) => short(out, |out| put_date_time(out, values.value(row))),
-            other => other.string(row, out),
-        }
-    }
-
-    /// `Err` describes a value that has no binary form.
-    fn binary(&self, row: usize, out: &mut Vec<u8>) -> std::result::Result<(), String> {
-        macro_rules! bytes {
-            ($values:expr) => {
-                out.extend_from_slice(&$values.value(row).to_le_bytes())
-            };
-        }
-        match &self.values {
-            Values::Null => {}
-            Values::Bool(values) => out.push(values.value(row).into()),
-            Values::Int8(values) => bytes!(values),
-            Values::Int16(values) => bytes!(values),
-            Values::Int32(values) => bytes!(values),
-            Values::Int64(values) => bytes!(values),
-            Values::UInt8(values) => bytes!(values),
-            Values::UInt16(values) => bytes!(values),
-            Values::UInt32(values) => bytes!(values),
-            Values::UInt64(values) => bytes!(values),
-            Values::Float32(values) => bytes!(values),
-            Values::Float64(values) => bytes!(values),
-            Values::Date(values) => {
-                let date = date(values.value(row).into())?;
-                short(out, |out| out.extend_from_slice(&date));
-            }
-            Values::Time(values) => short(out, |out| {
-                let of_day = values.value(row);
-                // A duration: its sign and its days come before the time.
-                out.extend_from_slice(if of_day == 0 { &[] } else { &[0; 5] });
-                put_parts(out, of_day);
-            }),
-            Values::Timestamp(values) => {
-                let micros = values.value(row);
-                let date = date(micros.div_euclid(86_400_000_000))?;
-                short(out, |out| put_time(out, date, micros.rem_euclid(86_400_000_000)));
-            }
-            other => other.string(row, out),
-        }
-        Ok(())
-    }
-}
-
-fn date(days: i64) -> std::result::Result<[u8; 4], String> {
-    let (year, month, day) = civil(days);
-    let number = u16::try_from(year).ok().filter(|year| *year <= 9999);
-    let [low, high] = number.ok_or_else(|| format!("a date in the year {year}"))?.to_le_bytes();
-    Ok([low, high, month, day])
-}
-
-/// A date with its time, as far as that is not zero.
-fn put_time(out: &mut Vec<u8>, date: [u8; 4], of_day: i64) {
-    out.extend_from_slice(&date);
-    put_parts(out, of_day);
-}
-
-/// Hours, minutes and seconds, and microseconds behind them, as far as they are not zero.
-fn put_parts(out: &mut Vec<u8>, of_day: i64) {
-    let (seconds, fraction) = (of_day / 1_000_000, (of_day % 1_000_000) as u32);
-    if of_day != 0 {
-        out.extend_from_slice(&[(seconds / 3600) as u8, (seconds / 60 % 60) as u8, (seconds % 60) as u8]);
-    }
-    if fraction != 0 {
-        out.extend_from_slice(&fraction.to_le_bytes());
-    }
-}
-
-impl Values {
-    /// Texts, bytes and decimals, which look the same in both forms.
-    fn string(&self, row: usize, out: &mut Vec<u8>) {
-        match self {
-            Values::Text(values) => put_bytes(out, values.value(row).as_bytes()),
-            Values::TextView(values) => put_bytes(out, values.value(row).as_bytes()),
-            Values::Binary(values) => put_bytes(out, values.value(row)),
-            Values::BinaryView(values) => put_bytes(out, values.value(row)),
-            Values::Decimal32(values, scale) => short(out, |out| put_decimal(out, values.value(row).into(), *scale)),
-            Values::Decimal64(values, scale) => short(out, |out| put_decimal(out, values.value(row).into(), *scale)),
-            Values::Decimal128(values, scale) => short(out, |out| put_decimal(out, values.value(row), *scale)),
-            _ => {}
+            Values::Null => Cell::Null,
+            Values::Bool(values) => Cell::Integer(values.value(row).into(), 1),
+            Values::Int8(values) => Cell::Integer(values.value(row).into(), 1),
+            Values::Int16(values) => Cell::Integer(values.value(row).into(), 2),
+            Values::Int32(values) => Cell::Integer(values.value(row).into(), 4),
+            Values::Int64(values) => Cell::Integer(values.value(row).into(), 8),
+            Values::UInt8(values) => Cell::Integer(values.value(row).into(), 1),
+            Values::UInt16(values) => Cell::Integer(values.value(row).into(), 2),
+            Values::UInt32(values) => Cell::Integer(values.value(row).into(), 4),
+            Values::UInt64(values) => Cell::Integer(values.value(row).into(), 8),
+            Values::Float32(values) => Cell::Float32(values.value(row)),
+            Values::Float64(values) => Cell::Float64(values.value(row)),
+            Values::Decimal32(values, scale) => Cell::Decimal(values.value(row).into(), *scale),
+            Values::Decimal64(values, scale) => Cell::Decimal(values.value(row).into(), *scale),
+            Values::Decimal128(values, scale) => Cell::Decimal(values.value(row), *scale),
+            Values::Date(values) => Cell::Date(values.value(row)),
+            Values::Time(values) => Cell::Time(values.value(row)),
+            Values::Timestamp(values) => Cell::Timestamp(values.value(row)),
+            Values::Text(values) => Cell::Bytes(values.value(row).as_bytes()),
+            Values::TextView(values) => Cell::Bytes(values.value(row).as_bytes()),
+            Values::Binary(values) => Cell::Bytes(values.value(row)),
+            Values::BinaryView(values) => Cell::Bytes(values.value(row)),
         }
     }
 }
@@ -307,7 +218,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::wire::Reader;
+    use crate::wire::{NULL, Reader};
 
     /// The payload of a row of one column.
     fn row(array: ArrayRef, row: usize, form: Form) -> Result<Vec<u8>> {

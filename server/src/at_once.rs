@@ -3,14 +3,14 @@
 //! That saves the way to another thread and back, which takes longer than to look up a row. Whatever is not certain to be short is
 //! declined before anything has happened.
 
-use stoa_engine::Outcome;
-use stoa_exec::FoundResult;
-use stoa_mysql::{Command, Form, Outgoing};
+use arrow::datatypes::DataType;
+use stoa_columnstore::Datum;
+use stoa_exec::Answer;
+use stoa_mysql::{Cell, Command, Ending, Form, LastHeader, Outgoing, Rows, Status, end, write_row};
 use stoa_rpc::MySqlReply;
 use stoa_rpc::session::Cancelled;
 
 use crate::parameters::literal;
-use crate::results::Output;
 use crate::session::ClientSession;
 use crate::statements::Kind;
 
@@ -18,57 +18,92 @@ impl ClientSession {
     /// Answers a command; `false` if it has to take the ordinary way.
     pub(crate) fn answer_at_once(&mut self, payload: &[u8], reply: &mut MySqlReply) -> bool {
         let Ok(command) = Command::read(payload) else { return false };
-        let found = match command {
+        let number = reply.out().number();
+        let rows = match command {
             Command::Ping | Command::LongData { .. } | Command::CloseStatement(_) | Command::MultiStatements(_) => {
                 return self.command(&command, reply, &Cancelled::default()).is_ok();
             }
-            Command::Execute { statement, cursor: false, values } => {
-                self.look_up(statement, values).map(|found| (found, Form::Binary))
-            }
-            Command::Query(text) => self.look_up_text(text).map(|found| (found, Form::Text)),
+            _ if self.variables.limit().is_some() => None,
+            Command::Execute { statement, cursor: false, values } => self.look_up(statement, values, reply.out()),
+            Command::Query(text) => self.look_up_text(text, reply.out()),
             _ => None,
         };
-        found.is_some_and(|(found, form)| self.answer_found(found, form, reply))
+        let Some(rows) = rows else {
+            *reply.out() = Outgoing::new(number);
+            return false;
+        };
+        self.warnings.clear();
+        self.counts = (0, rows as u64);
+        self.listed.ended();
+        true
     }
 
-    /// The rows of a prepared statement.
-    fn look_up(&mut self, number: u32, values: &[u8]) -> Option<FoundResult> {
+    /// Writes the result of a prepared statement: how many rows it has.
+    fn look_up(&mut self, number: u32, values: &[u8], out: &mut Outgoing) -> Option<usize> {
+        let manner = (Form::Binary, self.ending(), self.status(false));
         let statement = self.prepared.get_mut(&number)?;
         let Some((prepared, Kind::Read)) = &statement.prepared else { return None };
-        if statement.parameters.held() > 0 || self.variables.limit().is_some() {
+        if statement.parameters.held() > 0 {
             return None;
         }
-        let values = statement.parameters.read(values).ok()?.into_iter().enumerate();
-        let values = values.map(|(at, value)| literal(value, statement.whole.get(at).is_some_and(|whole| *whole)).ok());
-        let found = self.inner.session().look_up(prepared, &values.collect::<Option<Vec<_>>>()?)?;
+        let values = statement.parameters.read(values).ok()?;
+        let mut literals = Vec::with_capacity(values.len());
+        for (at, value) in values.into_iter().enumerate() {
+            literals.push(literal(value, statement.whole.get(at).is_some_and(|whole| *whole)).ok()?);
+        }
+        let header = &mut statement.header;
+        let rows = self.inner.session().look_up(prepared, &literals, |answer| write(&answer, header, manner, out))??;
         statement.cursor = None;
-        Some(found)
+        Some(rows)
     }
 
-    /// The rows of a SELECT.
-    fn look_up_text(&self, text: &[u8]) -> Option<FoundResult> {
+    /// The same for a SELECT.
+    fn look_up_text(&self, text: &[u8], out: &mut Outgoing) -> Option<usize> {
         let is_select = text.trim_ascii_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case(b"SELECT"));
-        if !is_select || self.variables.limit().is_some() || self.inner.session().store().cluster().is_some() {
+        if !is_select || self.inner.session().store().cluster().is_some() {
             return None;
         }
         let statements = self.read(text).ok()?;
         let [statement] = &statements[..] else { return None };
-        let sql = self.sql(statement, 0..statement.parts.len()).ok()?;
-        self.inner.session().look_up_text(&(self.variables.dialect().mark() + &sql))
+        let sql = self.variables.dialect().mark() + &self.sql(statement, 0..statement.parts.len()).ok()?;
+        let manner = (Form::Text, self.ending(), self.status(false));
+        self.inner.session().look_up_text(&sql, |answer| write(&answer, &mut LastHeader::default(), manner, out))?
     }
+}
 
-    fn answer_found(&mut self, (schema, batches): FoundResult, form: Form, reply: &mut MySqlReply) -> bool {
-        let (number, status) = (reply.out().number(), self.status(false));
-        let mut output = Output::new(reply, form, self.ending(), status, None);
-        if output.take(Outcome::Rows { schema, batches }).is_err() {
-            // A value has no form in the protocol: the error of the ordinary way names it.
-            *reply.out() = Outgoing::new(number);
-            return false;
+/// Writes a result: how many rows it has. `None` if a value has no form in the protocol, which the error of the ordinary way names.
+fn write(answer: &Answer<'_>, header: &mut LastHeader, manner: (Form, Ending, Status), out: &mut Outgoing) -> Option<usize> {
+    let (form, ending, status) = manner;
+    let mut written = 0;
+    match answer {
+        Answer::Row(schema, values) => {
+            let mut cells = Vec::with_capacity(values.len());
+            for (value, field) in values.iter().zip(schema.fields()) {
+                cells.push(cell(value.as_ref(), field.data_type())?);
+            }
+            header.write(out, schema, ending, status);
+            write_row(out, schema, form, |at| cells[at]).ok()?;
+            written = 1;
         }
-        self.warnings.clear();
-        self.counts = (0, output.rows);
-        output.finish((0, 0), status, 0);
-        self.listed.ended();
-        true
+        Answer::Batches((schema, batches)) => {
+            header.write(out, schema, ending, status);
+            for batch in batches {
+                let rows = Rows::new(batch, form).ok()?;
+                (0..rows.len()).try_for_each(|row| rows.write(row, out)).ok()?;
+                written += rows.len();
+            }
+        }
+    }
+    end(out, ending, status, 0);
+    Some(written)
+}
+
+fn cell<'a>(value: Option<&'a Datum>, ty: &DataType) -> Option<Cell<'a>> {
+    match value {
+        None => Some(Cell::Null),
+        Some(Datum::Int(value)) => Cell::of_integer(*value, ty),
+        Some(Datum::Float(value)) if matches!(ty, DataType::Float32) => Some(Cell::Float32(*value as f32)),
+        Some(Datum::Float(value)) => Some(Cell::Float64(*value)),
+        Some(Datum::Bytes(bytes)) => Some(Cell::Bytes(bytes)),
     }
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use arrow::datatypes::{Schema, SchemaRef};
 use stoa_engine::{Outcome, Prepared};
 use stoa_exec::CancelToken;
-use stoa_mysql::{Capabilities, Command, Ending, ErrorCode, Form, Parameters, Status, Summary, end, error, field_list, summary};
+use stoa_mysql::{
+    Capabilities, Command, Ending, ErrorCode, Form, LastHeader, Parameters, Status, Summary, end, error, field_list, summary,
+};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, MySqlClient, MySqlError, MySqlReply, MySqlSession};
 use stoa_sql::MySqlToken;
@@ -52,6 +54,7 @@ pub(crate) struct Statement {
     pub whole: Vec<bool>,
     /// Its rows that wait to be fetched.
     pub cursor: Option<Cursor>,
+    pub header: LastHeader,
 }
 
 impl ClientSession {
@@ -201,7 +204,8 @@ impl ClientSession {
         let many = |_| MySqlError::new(ErrorCode::TooManyStatements, "a statement has 65535 parameters at most");
         let parameters = u16::try_from(count).map_err(many)?;
         self.last_prepared = self.last_prepared.wrapping_add(1).max(1);
-        let held = Statement { text: text.to_vec(), prepared, parameters: Parameters::new(count), whole, cursor: None };
+        let header = LastHeader::default();
+        let held = Statement { text: text.to_vec(), prepared, parameters: Parameters::new(count), whole, cursor: None, header };
         self.prepared.insert(self.last_prepared, held);
         stoa_mysql::prepared(reply.out(), self.last_prepared, parameters, &columns, self.ending(), self.status(false));
         Ok(())

@@ -97,7 +97,7 @@ impl Catalog {
 
     /// A table, by its name without regard to case.
     pub(crate) fn table(&self, name: &str) -> Option<&Arc<Table>> {
-        self.tables.get(&name.to_lowercase())
+        self.tables.get(name).or_else(|| self.tables.get(&name.to_lowercase()))
     }
 
     /// A table that has to exist, by its name.

@@ -10,7 +10,7 @@ use super::layout::Reader;
 use super::packed::{self, PackedBlocks};
 use super::residual::{Frame, Integer, ResidualCondition, Residuals, value};
 use super::span;
-use super::width::WORDS;
+use super::width::{PACKED, WORDS};
 
 /// A bit-packed column.
 #[derive(Debug)]
@@ -48,6 +48,11 @@ impl BitPacked {
             self.blocks.gather(block, picks, out, |residual| value(frame, residual));
         };
         span::collect(first_row, rows, selection, |block, out| T::decode(&self.blocks, block, frame, out), Some(&get))
+    }
+
+    /// The value of a row.
+    pub(super) fn value(&self, row: usize) -> i128 {
+        value(&self.frame, self.blocks.get(row / PACKED, row % PACKED))
     }
 
     /// No value of these blocks is further from zero.

@@ -18,10 +18,11 @@ use super::layout::Reader;
 use super::plain::Plain;
 use super::residual::{Integer, ResidualCondition};
 use super::runlength::RunLength;
+use super::single;
 use super::text::Framing;
 use super::values::{damaged, fixed_array, text_array};
 use super::width::{PACKED, WORDS};
-use crate::Result;
+use crate::{Datum, Result};
 
 /// An opened payload.
 #[derive(Debug)]
@@ -236,6 +237,21 @@ impl Body {
             Body::ScaledFloat(body) => fixed_array(ty, body.read(first_row, rows, selection).into(), count, nulls),
             Body::Fsst(body) => text_array(kind, body.read(first_row, rows, selection).map_err(damaged)?, nulls),
             Body::Compressed(body) => text_array(kind, body.read(first_row, rows, selection).map_err(damaged)?, nulls),
+        }
+    }
+
+    /// The value of a row that is not NULL.
+    pub(super) fn value(&self, kind: Kind, row: usize) -> Result<Option<Datum>> {
+        match self {
+            Body::Plain(body) => body.value(kind, row).map(Some),
+            Body::Constant(body) => single::value_at(body.entries(), 0),
+            Body::RunLength(body) => single::value_at(body.entries(), body.run_of(row)),
+            Body::Dictionary(body) => single::value_at(body.entries(), body.code(row)),
+            Body::BitPacked(body) => Ok(Some(Datum::Int(body.value(row)))),
+            Body::Delta(body) => Ok(Some(Datum::Int(body.value(row)))),
+            Body::ScaledFloat(body) => Ok(Some(Datum::Float(body.value(row)))),
+            Body::Fsst(body) => single::text(kind, body.value(row)).map(Some),
+            Body::Compressed(body) => single::text(kind, body.value(row)).map(Some),
         }
     }
 

@@ -102,6 +102,11 @@ impl Compressed {
         &self.framing
     }
 
+    /// The string of a row.
+    pub(super) fn value(&self, row: usize) -> std::result::Result<Vec<u8>, String> {
+        self.framing.decode_one(&self.codec, &self.stored, row)
+    }
+
     /// Reads rows.
     pub(super) fn read(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> std::result::Result<Slices, String> {
         self.framing.decode(&self.codec, &self.stored, first_row, rows, selection)

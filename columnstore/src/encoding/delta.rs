@@ -94,6 +94,17 @@ impl Delta {
         )
     }
 
+    /// The value of a row.
+    pub(super) fn value(&self, row: usize) -> i128 {
+        let (block, at) = (row / PACKED, row % PACKED);
+        if self.steps.width(block) == 0 {
+            return value(&self.frame, self.firsts[block].wrapping_add(self.steps.base(block).wrapping_mul(at as u64)));
+        }
+        let mut steps = [0; PACKED];
+        self.steps.decode(block, &mut steps);
+        value(&self.frame, steps[1..=at].iter().fold(self.firsts[block], |sum, step| sum.wrapping_add(*step)))
+    }
+
     /// A condition in this column's domain.
     pub(super) fn condition(&self, condition: &IntCondition) -> ResidualCondition {
         self.frame.condition(condition)

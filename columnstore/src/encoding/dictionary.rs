@@ -127,6 +127,11 @@ impl Dictionary {
         &self.entries
     }
 
+    /// The code of a row.
+    pub(super) fn code(&self, row: usize) -> usize {
+        self.codes.get(row / PACKED, row % PACKED) as usize
+    }
+
     /// Reads rows.
     pub(super) fn read(
         &self,

@@ -139,6 +139,14 @@ impl ScaledFloat {
         out
     }
 
+    /// The value of a row.
+    pub(super) fn value(&self, row: usize) -> f64 {
+        match self.rows.binary_search(&(row as u32)) {
+            Ok(exception) => f64::from_bits(self.values[exception]),
+            Err(_) => self.integers.value(row) as i64 as f64 / self.power,
+        }
+    }
+
     /// The exceptions of a block.
     fn exceptions(&self, block: usize) -> (usize, usize) {
         let low = self.rows.partition_point(|&row| (row as usize) < block * PACKED);

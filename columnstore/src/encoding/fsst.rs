@@ -118,6 +118,11 @@ impl Fsst {
         format!("{} symbols", self.count)
     }
 
+    /// The string of a row.
+    pub(super) fn value(&self, row: usize) -> std::result::Result<Vec<u8>, String> {
+        self.framing.decode_one(&self.table, &self.stored, row)
+    }
+
     /// Reads rows.
     pub(super) fn read(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> std::result::Result<Slices, String> {
         self.framing.decode(&self.table, &self.stored, first_row, rows, selection)

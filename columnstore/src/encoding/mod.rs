@@ -27,6 +27,7 @@ mod plain;
 mod residual;
 mod rows;
 mod runlength;
+mod single;
 mod span;
 mod text;
 mod values;
@@ -36,11 +37,12 @@ use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
 use arrow::datatypes::DataType;
 
-use crate::{BLOCK_ROWS, Error, Predicate, Result};
+use crate::{BLOCK_ROWS, Datum, Error, Predicate, Result};
 use body::{Body, FilterPlan};
 use condition::{Condition, Kind};
 use nulls::Nulls;
 pub(crate) use rows::{read_rows, write_rows};
+pub(crate) use single::value_at;
 use stoa_kernels::mask as kernels;
 use width::WORDS;
 
@@ -333,6 +335,15 @@ impl EncodedColumn {
         }
         let nulls = self.nulls.read(first_row, rows, selection);
         self.body.read(&self.ty, self.kind, first_row, rows, selection, nulls)
+    }
+
+    /// The value of one row; `None` is NULL.
+    ///
+    /// # Errors
+    /// As [`EncodedColumn::read`].
+    pub fn value(&self, row: usize) -> Result<Option<Datum>> {
+        self.check_range(row, 1)?;
+        if self.nulls.is_null(row) { Ok(None) } else { self.body.value(self.kind, row) }
     }
 
     fn check_range(&self, first_row: usize, rows: usize) -> Result<()> {

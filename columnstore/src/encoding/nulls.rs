@@ -83,6 +83,15 @@ impl Nulls {
         }
     }
 
+    /// Whether a row is NULL.
+    pub(super) fn is_null(&self, row: usize) -> bool {
+        match self {
+            Nulls::None => false,
+            Nulls::All => true,
+            Nulls::Some(nulls) => nulls.is_null(row),
+        }
+    }
+
     /// The rows of a range, or of a selection in it.
     pub(super) fn read(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Option<NullBuffer> {
         let count = selection.map_or(rows, <[u32]>::len);

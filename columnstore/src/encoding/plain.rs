@@ -16,10 +16,11 @@ use stoa_kernels::elementwise;
 use super::condition::{Condition, IntCondition, Kind, float_key};
 use super::fsst::GROUP;
 use super::layout::{self, Reader};
+use super::single;
 use super::text::{self, Framing};
 use super::values::{damaged, fixed_array, text_array};
 use super::width::{PACKED, WORDS};
-use crate::{Error, Result};
+use crate::{Datum, Error, Result};
 
 /// A plain column.
 #[derive(Debug)]
@@ -128,6 +129,15 @@ impl Plain {
             (Plain::Text(framing, bytes), selection) => {
                 text_array(kind, framing.in_place(bytes, first_row, rows, selection).map_err(damaged)?, nulls)
             }
+        }
+    }
+
+    /// The value of a row.
+    pub(super) fn value(&self, kind: Kind, row: usize) -> Result<Datum> {
+        match self {
+            Plain::Fixed(values, _) => Ok(single::fixed(kind, values, row)),
+            Plain::Bits(bits) => Ok(Datum::Int(bits.value(row).into())),
+            Plain::Text(framing, bytes) => single::text(kind, framing.one_in_place(bytes, row)),
         }
     }
 

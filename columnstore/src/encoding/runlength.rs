@@ -104,6 +104,11 @@ impl RunLength {
         &self.entries
     }
 
+    /// The run that a row is in.
+    pub(super) fn run_of(&self, row: usize) -> usize {
+        self.ends.partition_point(|end| *end as usize <= row)
+    }
+
     /// Reads rows.
     pub(super) fn read(
         &self,

@@ -6,6 +6,8 @@
 //! `lengths` are those of the decoded strings. Group g's stored bytes are `bytes[starts[g]..starts[g+1]]`; a group decodes alone and
 //! consecutive groups decode as one stream where the store allows it (plain, FSST). Offsets stay below 2^32.
 
+use std::ops::Range;
+
 use arrow::buffer::Buffer;
 
 use super::layout::Reader;
@@ -116,6 +118,33 @@ impl Framing {
         Ok(Slices { buffer: Buffer::from_vec(out), places })
     }
 
+    /// The string of a row, of stored bytes that are not encoded.
+    pub(super) fn one_in_place(&self, stored: &[u8], row: usize) -> Result<Vec<u8>, String> {
+        let (group, length, own) = self.group_of(stored, row)?;
+        if group.len() == length { Ok(group[own].to_vec()) } else { Err("string lengths and offsets differ".into()) }
+    }
+
+    /// The decoded string of a row.
+    pub(super) fn decode_one(&self, store: &impl Store, stored: &[u8], row: usize) -> Result<Vec<u8>, String> {
+        let ((group, length, own), mut out) = (self.group_of(stored, row)?, Vec::new());
+        store.decode(group, length, &mut out)?;
+        if out.len() != length {
+            return Err("strings decode to another length".into());
+        }
+        Ok(out[own].to_vec())
+    }
+
+    /// The stored bytes of the group of a row, their length when decoded, and where the row is then.
+    fn group_of<'a>(&self, stored: &'a [u8], row: usize) -> Result<(&'a [u8], usize, Range<usize>), String> {
+        let group = row >> self.group.trailing_zeros();
+        let first = group * self.group;
+        let mut offsets = vec![0; self.group.min(self.rows - first) + 1];
+        self.offsets(first / PACKED, first % PACKED, &mut offsets)?;
+        let length = u32::try_from(offsets[offsets.len() - 1]).map_err(|_| TOO_LONG)?;
+        let own = offsets[row - first] as usize..offsets[row - first + 1] as usize;
+        Ok((&stored[self.starts[group] as usize..self.starts[group + 1] as usize], length as usize, own))
+    }
+
     fn walk(
         &self,
         first_row: usize,
@@ -138,7 +167,7 @@ impl Framing {
         places: &mut Vec<(u32, u32)>,
         mut place: impl FnMut(usize, usize, usize) -> Result<usize, String>,
     ) -> Result<(), String> {
-        // Those of a whole block are not cleared for a lookup of one row.
+        // Those of a whole block are not cleared for a lookup of a few rows.
         let (mut of_few, mut of_block) = ([0; FEW + 1], None);
         let mut wanted = Vec::new();
         let bits = self.group.trailing_zeros();

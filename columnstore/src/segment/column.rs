@@ -25,6 +25,8 @@ pub struct Column {
     blocks: Option<BlockZones>,
     index: Option<ValueIndex>,
     rows: usize,
+    /// The mean size of a value before encoding.
+    pub(crate) row_bytes: u64,
 }
 
 /// Counters of filtered blocks, by the way that they were decided. They only grow.
@@ -111,7 +113,8 @@ impl Column {
         } else {
             Some(ValueIndex::open(file.blob(footer.bitmap_index, "its bitmap index")?, &footer.ty, rows)?)
         };
-        Ok(Column { encoded, segment_span: space.span(&zone), zone, space, blocks, index, rows })
+        let row_bytes = footer.raw_bytes / rows.max(1) as u64;
+        Ok(Column { encoded, segment_span: space.span(&zone), zone, space, blocks, index, rows, row_bytes })
     }
 
     /// Opens a column that has nothing but its data.
@@ -119,7 +122,8 @@ impl Column {
         let encoded = EncodedColumn::open(footer.encoding, &footer.ty, rows, data)?;
         let zone = footer.zone.clone();
         let space = KeySpace::of_zone(domain(&footer.ty), &zone);
-        Ok(Column { encoded, segment_span: space.span(&zone), zone, space, blocks: None, index: None, rows })
+        let row_bytes = footer.raw_bytes / rows.max(1) as u64;
+        Ok(Column { encoded, segment_span: space.span(&zone), zone, space, blocks: None, index: None, rows, row_bytes })
     }
 
     /// The encoded values.

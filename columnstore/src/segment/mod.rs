@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 
 use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
-use parking_lot::Mutex;
+use parking_lot::{RwLock, RwLockUpgradableReadGuard};
 
 pub(crate) use build::{build_in_memory, build_segment};
 pub use column::{Column, FilterCounters, PreparedFilter};
@@ -26,6 +26,7 @@ use crate::definition::{TableDef, UniqueKey};
 use crate::disk::Disk;
 use crate::encoding::Encoding;
 use crate::keys::KeyIndex;
+use crate::mapped::failed;
 use crate::sketch::Sketch;
 use crate::zone::{Verdict, Zone};
 use crate::{Error, Predicate, Result};
@@ -51,7 +52,7 @@ struct StoredSegment {
     written: FileFingerprint,
     opened: OnceLock<Opened>,
     /// Unique key indexes, by the number of the key, which no ALTER TABLE changes. Built on first use.
-    keys: Mutex<Vec<Option<Arc<KeyIndex>>>>,
+    keys: RwLock<Vec<Option<Arc<KeyIndex>>>>,
     /// Lookups by a unique key that had to read many blocks.
     blind_lookups: AtomicU32,
     /// Deletes the file when this is dropped: it is not committed, or its table was dropped.
@@ -221,8 +222,8 @@ impl Segment {
     /// A column, if its bytes were checked before.
     pub(crate) fn column_if_read(&self, ordinal: usize) -> Result<Option<&Column>> {
         let opened = |at: usize| self.stored.opened.get()?.columns.get(at)?.get();
-        match self.place(ordinal) {
-            Ok(at) if opened(at).is_none() => Ok(None),
+        match self.place(ordinal).map(opened) {
+            Ok(column) if column.is_none() || failed() == 0 => Ok(column),
             _ => self.column(ordinal).map(Some),
         }
     }
@@ -362,13 +363,15 @@ impl Segment {
 
     /// The index of the table's unique key with this number.
     pub(crate) fn key_index(&self, number: usize, key: &UniqueKey) -> Result<Arc<KeyIndex>> {
-        let mut keys = self.stored.keys.lock();
+        // One thread builds at a time; lookups read meanwhile.
+        let keys = self.stored.keys.upgradable_read();
         if let Some(Some(index)) = keys.get(number) {
             return Ok(Arc::clone(index));
         }
         let index = Arc::new(KeyIndex::of(&self.whole(&key.columns)?));
         // A column with a read error is not cached.
         key.columns.iter().try_for_each(|column| self.column(*column as usize).map(drop))?;
+        let mut keys = RwLockUpgradableReadGuard::upgrade(keys);
         let length = keys.len().max(number + 1);
         keys.resize(length, None);
         keys[number] = Some(Arc::clone(&index));
@@ -377,7 +380,7 @@ impl Segment {
 
     /// The same, if it was made before.
     pub(crate) fn known_key_index(&self, number: usize) -> Option<Arc<KeyIndex>> {
-        self.stored.keys.try_lock()?.get(number)?.clone()
+        self.stored.keys.read().get(number)?.clone()
     }
 
     /// Counts a lookup that had no index to go by: how many there were.

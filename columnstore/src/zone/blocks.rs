@@ -34,6 +34,8 @@ pub(crate) struct BlockZones {
     base: i128,
     prefix: usize,
     exact: bool,
+    /// Neither the least nor the greatest keys descend, as those of a sort key: blocks are found by bisection.
+    ascending: bool,
 }
 
 /// Serializes block zones. The spans are those of consecutive blocks.
@@ -85,7 +87,10 @@ impl BlockZones {
         if ![0, 1, 2, 4, 8, 16].contains(&width) || header[5] > 1 || bytes.len() != length {
             return Err("block zones have a wrong length".into());
         }
-        Ok(BlockZones { rows, blocks, width, has_nulls, base: i128::from_le_bytes(base), prefix, exact, bytes })
+        let base = i128::from_le_bytes(base);
+        let zones = BlockZones { rows, blocks, width, has_nulls, base, prefix, exact, bytes, ascending: false };
+        let ascends = |from: usize| (from..from + blocks).map(|index| zones.offset(index)).is_sorted();
+        Ok(BlockZones { ascending: ascends(0) && ascends(blocks), ..zones })
     }
 
     /// Length of the shared prefix and whether string keys are exact.
@@ -144,6 +149,10 @@ impl BlockZones {
         let (offsets, _) = self.bytes[HEADER..].as_chunks::<WIDTH>();
         let (least, greatest) = offsets.get(..2 * self.blocks)?.split_at(self.blocks);
         let (least, greatest) = (least.get(from..)?, &greatest[from..]);
+        if self.ascending {
+            let first = greatest.partition_point(|greatest| number(*greatest) < low);
+            return (number(*least.get(first)?) <= high).then_some(from + first);
+        }
         // Without an early exit a stretch is compared in vector registers.
         let stretches = least.as_chunks::<STRETCH>().0.iter().zip(greatest.as_chunks::<STRETCH>().0);
         let is_closed = |(least, greatest): &(&[_; STRETCH], &[_; STRETCH])| {
@@ -155,10 +164,15 @@ impl BlockZones {
 
     #[inline]
     fn offset(&self, index: usize) -> u128 {
-        let mut bytes = [0; 16];
-        let at = HEADER + index * self.width;
-        bytes[..self.width].copy_from_slice(&self.bytes[at..at + self.width]);
-        u128::from_le_bytes(bytes)
+        let offsets = &self.bytes[HEADER..];
+        match self.width {
+            0 => 0,
+            1 => offsets[index].into(),
+            2 => u16::from_le_bytes(offsets.as_chunks().0[index]).into(),
+            4 => u32::from_le_bytes(offsets.as_chunks().0[index]).into(),
+            8 => u64::from_le_bytes(offsets.as_chunks().0[index]).into(),
+            _ => u128::from_le_bytes(offsets.as_chunks().0[index]),
+        }
     }
 }
 
@@ -168,15 +182,16 @@ mod tests {
 
     #[test]
     fn the_next_open_block_is_that_of_a_search_one_by_one() {
-        for step in [1i128, 300, 1 << 20, 1 << 50] {
+        for (step, stride) in [1i128, 300, 1 << 20, 1 << 50].into_iter().flat_map(|step| [(step, 7), (step, 1)]) {
             let span = |block: i128| KeySpan {
-                min: (block * 7 % 100 - 50) * step,
-                max: (block * 7 % 100 - 48) * step,
+                min: (block * stride % 100 - 50) * step,
+                max: (block * stride % 100 - 48) * step,
                 nulls: 0,
                 rows: 1024,
             };
             let spans: Vec<KeySpan> = (0..100).map(span).collect();
             let zones = BlockZones::open(Buffer::from_vec(encode_blocks(&spans, &KeySpace::Integer)), 100 * 1024).unwrap();
+            assert_eq!(zones.ascending, stride == 1);
             let bounds = (-53..54).map(|key| (key * step, key * step)).chain([(i128::MIN, i128::MAX), (49 * step, i128::MAX)]);
             for (low, high) in bounds {
                 for from in [0, 1, 33, 99, 100, 101] {

@@ -200,8 +200,8 @@ impl Store for Cluster {
         Some(PlanBasis { scope, definitions: self.shared.admin.catalog().version, statistics })
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>, patient: bool) -> Option<FoundResult> {
-        patient.then(|| query.run_elsewhere(&values, &self.shared.settings, |query| self.look_up(query)))?
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
+        query.run_elsewhere(&values, &self.shared.settings, |query| self.look_up(query))
     }
 
     fn net(&self) -> Net {

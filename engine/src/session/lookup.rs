@@ -1,54 +1,71 @@
-//! Queries that read a few rows: they run on the calling thread, and wait for nothing.
+//! Queries that read a few rows: they run on the calling thread.
 
 use std::sync::Arc;
 use std::time::Instant;
 
-use stoa_exec::FoundResult;
+use stoa_exec::{Answer, FoundResult};
 use stoa_plan::Literal;
 use stoa_sql::Shape;
 
+use super::plans::{Kept, PlanBasis};
 use super::{Prepared, Session};
 use crate::Store;
 use crate::history::Ended;
 
 impl Session {
-    /// Runs a prepared query at once if it reads a few rows of a table and its plan is known. `None`: nothing has happened, and
-    /// [`Session::run_prepared`] runs it. This may be called on a thread that must not wait.
-    #[must_use]
-    pub fn look_up(&self, prepared: &Prepared, values: &[Literal]) -> Option<FoundResult> {
-        self.found_at_once(prepared.shape(), &prepared.shape().literals_with(values)?, prepared.sql())
+    /// Runs a query that this session has prepared at once if it reads a few rows of a table and its plan is known, and hands its result to `take`. `None`:
+    /// nothing has happened, and [`Session::run_prepared`] runs it. This may be called on a thread that must not wait.
+    pub fn look_up<T>(&self, prepared: &Prepared, values: &[Literal], take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
+        let (shape, mut last) = (prepared.shape(), prepared.last_plan().try_lock()?);
+        self.found_at_once(shape, &shape.literals_with(values)?, prepared.sql(), &mut last, take)
     }
 
     /// The same for a text.
-    #[must_use]
-    pub fn look_up_text(&self, sql: &str) -> Option<FoundResult> {
+    pub fn look_up_text<T>(&self, sql: &str, take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
         let shape = Shape::of(sql);
-        self.found_at_once(&shape, shape.literals(), sql)
+        self.found_at_once(&shape, shape.literals(), sql, &mut None, take)
     }
 
-    /// What a query finds in the database that USE chose last.
-    fn found_at_once(&self, shape: &Shape, literals: &[Literal], sql: &str) -> Option<FoundResult> {
+    /// What a query finds in the database that USE chose last. `last` is the plan that it ran by before.
+    fn found_at_once<T>(
+        &self,
+        shape: &Shape,
+        literals: &[Literal],
+        sql: &str,
+        last: &mut Option<Arc<Kept>>,
+        take: impl FnOnce(Answer<'_>) -> T,
+    ) -> Option<T> {
         let (began, used) = (Instant::now(), self.used.lock());
         let store = used.as_ref().unwrap_or(&self.store);
-        let found = self.found(store, shape, literals, false)?;
+        // A cluster has to be waited for.
+        if store.cluster().is_some() {
+            return None;
+        }
+        let basis = self.basis_of_small(&**store)?;
+        let values = match last.as_ref().and_then(|kept| kept.values(literals, &basis)) {
+            Some(values) => values,
+            None => {
+                *last = None;
+                let (kept, values) = store.plans().find(shape, literals, &basis)?;
+                *last = kept.small.is_some().then_some(kept);
+                values
+            }
+        };
+        let answer = store.run_at_once(last.as_ref()?.small.as_ref()?, values)?;
         self.count_lookup(store, began, sql);
-        Some(found)
+        drop(used);
+        Some(take(answer))
     }
 
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
-    pub(super) fn found(
-        &self,
-        store: &Arc<dyn Store>,
-        shape: &Shape,
-        literals: &[Literal],
-        patient: bool,
-    ) -> Option<FoundResult> {
-        // A cluster has to be waited for. A transaction sees more than what is committed.
-        if !patient && store.cluster().is_some() || self.open.try_lock()?.is_some() {
-            return None;
-        }
-        let (query, values) = store.plans().small(shape, literals, &self.plan_basis_in(&**store)?)?;
-        store.run_small(&query, values, patient)
+    pub(super) fn found(&self, shape: &Shape) -> Option<FoundResult> {
+        let (kept, values) = self.store.plans().find(shape, shape.literals(), &self.basis_of_small(&*self.store)?)?;
+        self.store.run_small(kept.small.as_ref()?, values)
+    }
+
+    /// The basis of plans, unless a transaction is open: it sees more than what is committed.
+    fn basis_of_small(&self, store: &dyn Store) -> Option<PlanBasis> {
+        if self.open.try_lock()?.is_some() { None } else { self.plan_basis_in(store) }
     }
 
     fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {

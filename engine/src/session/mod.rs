@@ -184,7 +184,7 @@ impl Session {
     /// Runs the plan that there is for a text; `None` if there is none.
     fn run_kept(&self, shape: &Shape, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Option<Result<()>> {
         if cancel.check().is_ok()
-            && let Some((schema, batches)) = self.found(&self.store, shape, shape.literals(), true)
+            && let Some((schema, batches)) = self.found(shape)
         {
             return Some(out(Outcome::Rows { schema, batches }));
         }

@@ -37,14 +37,22 @@ pub struct PlanBasis {
 }
 
 /// See the module.
-pub struct Plans(Mutex<LruCache<String, Vec<Kept>>>);
+pub struct Plans(Mutex<LruCache<String, Vec<Arc<Kept>>>>);
 
-struct Kept {
+/// A plan for texts of one shape.
+pub(super) struct Kept {
     basis: PlanBasis,
     sharing: Sharing,
     plan: Arc<Query>,
     /// The same, if it may read no more than a few rows.
-    small: Option<Arc<SmallQuery>>,
+    pub small: Option<SmallQuery>,
+}
+
+impl Kept {
+    /// The values of its parameters, if it is right for these literals on this basis.
+    pub fn values(&self, literals: &[Literal], basis: &PlanBasis) -> Option<Values> {
+        if self.basis == *basis { self.sharing.values(literals) } else { None }
+    }
 }
 
 impl Default for Plans {
@@ -56,20 +64,13 @@ impl Default for Plans {
 impl Plans {
     /// The plan of a text, if one was made on this basis that is right for its literals.
     pub(super) fn get(&self, shape: &Shape, basis: &PlanBasis) -> Option<Arc<Query>> {
-        let (plan, values) = {
-            let mut all = self.0.lock();
-            let mut kept = all.get(shape.key())?.iter().filter(|kept| kept.basis == *basis);
-            kept.find_map(|kept| Some((kept.plan.clone(), kept.sharing.values(shape.literals())?)))?
-        };
-        Some(if values.is_empty() { plan } else { Arc::new(plan.with_values(&values)) })
+        let (kept, values) = self.find(shape, shape.literals(), basis)?;
+        Some(if values.is_empty() { kept.plan.clone() } else { Arc::new(kept.plan.with_values(&values)) })
     }
 
-    /// The small query that a text of this shape is with these literals, and the values of its parameters.
-    pub(super) fn small(&self, shape: &Shape, literals: &[Literal], basis: &PlanBasis) -> Option<(Arc<SmallQuery>, Values)> {
-        let mut all = self.0.lock();
-        let mut kept = all.get(shape.key())?.iter().filter(|kept| kept.basis == *basis);
-        let (small, values) = kept.find_map(|kept| Some((kept.small.clone(), kept.sharing.values(literals)?)))?;
-        Some((small?, values))
+    /// The plan for a text of this shape with these literals, and the values of its parameters.
+    pub(super) fn find(&self, shape: &Shape, literals: &[Literal], basis: &PlanBasis) -> Option<(Arc<Kept>, Values)> {
+        self.0.lock().get(shape.key())?.iter().find_map(|kept| kept.values(literals, basis).map(|values| (kept.clone(), values)))
     }
 
     /// Keeps a plan for the texts of a shape that it is right for.
@@ -79,12 +80,12 @@ impl Plans {
         }
         let mut all = self.0.lock();
         let kept = all.get_or_insert_mut(shape.key().to_owned(), Vec::new);
-        let is_right = |kept: &Kept| kept.basis.scope != basis.scope || (kept.basis == basis && kept.sharing != sharing);
+        let is_right = |kept: &Arc<Kept>| kept.basis.scope != basis.scope || (kept.basis == basis && kept.sharing != sharing);
         kept.retain(is_right);
         if kept.len() == PLANS {
             kept.remove(0);
         }
-        kept.push(Kept { basis, sharing, small: SmallQuery::new(&plan).map(Arc::new), plan });
+        kept.push(Arc::new(Kept { basis, sharing, small: SmallQuery::new(&plan), plan }));
     }
 }
 

@@ -3,18 +3,22 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{Field as ArrowField, Schema, SchemaRef};
+use parking_lot::Mutex;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{DataType, Field, Literal, Value};
 use stoa_sql::{OfSession, PreparedStatement, Shape, Statement};
 
+use super::plans::Kept;
 use super::{Out, Outcome, Session, databases, plain_query, propagate_consumer_error};
 use crate::{Error, Result};
 
-/// A statement that was parsed and waits for the values of its parameters. It holds on to nothing: names are looked up when it runs.
+/// A statement that was parsed and waits for the values of its parameters. It holds on to no table: names are looked up when it runs.
 pub struct Prepared {
     sql: String,
     statement: PreparedStatement,
     shape: Shape,
+    /// The plan by which it last ran at once, which saves the search among those of all sessions.
+    last_plan: Mutex<Option<Arc<Kept>>>,
 }
 
 impl Prepared {
@@ -22,6 +26,10 @@ impl Prepared {
     #[must_use]
     pub fn sql(&self) -> &str {
         &self.sql
+    }
+
+    pub(super) fn last_plan(&self) -> &Mutex<Option<Arc<Kept>>> {
+        &self.last_plan
     }
 
     /// The shape of its text.
@@ -43,7 +51,12 @@ impl Session {
     /// If the text cannot be parsed, is not one statement, or has parameters but is no query, EXPLAIN, INSERT, UPDATE or DELETE.
     pub fn prepare(&self, sql: &str) -> Result<Prepared> {
         let sql = &*self.without_schemas(sql);
-        Ok(Prepared { sql: sql.to_owned(), statement: stoa_sql::prepare(sql)?, shape: Shape::of(sql) })
+        Ok(Prepared {
+            sql: sql.to_owned(),
+            statement: stoa_sql::prepare(sql)?,
+            shape: Shape::of(sql),
+            last_plan: Mutex::default(),
+        })
     }
 
     /// Names and types of the columns that a query will give, whatever the values of its parameters are; `None` if the text is no query.

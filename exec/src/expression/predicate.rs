@@ -155,13 +155,16 @@ impl Maker<'_> {
         matches!(expr, Expr::Column(id, _) if *id == self.id)
     }
 
-    /// The same for what is nothing but an integer in the unit of the column.
-    fn integer(&self, expr: &Expr) -> Option<DomainValue> {
+    /// The same for what is nothing but a text, or an integer in the unit of the column.
+    fn plain(&self, expr: &Expr) -> Option<DomainValue> {
         let literal = match expr {
             Expr::Literal(literal) => literal,
             Expr::Parameter(id, ty) => self.parameters.get(id).filter(|literal| literal.ty == *ty)?,
             _ => return None,
         };
+        if let (DataType::Utf8, DataType::Utf8, stoa_plan::Value::Str(text)) = (self.ty, literal.ty, &literal.value) {
+            return Some(DomainValue::At(Datum::Bytes(text.as_bytes().into())));
+        }
         let is_number = |ty| !matches!(ty, DataType::Bool | DataType::Date | DataType::Time | DataType::Timestamp);
         let alike = is_number(literal.ty) && is_number(self.ty) && bounds::scale(literal.ty) == bounds::scale(self.ty);
         let (low, high) = bounds::of_type(literal.ty).filter(|_| literal.ty == self.ty || alike)?;
@@ -171,7 +174,7 @@ impl Maker<'_> {
 
     /// The place of a constant expression among the column's values; `None` if it is none or has another kind.
     fn constant(&self, expr: &Expr) -> Result<Option<DomainValue>> {
-        if let Some(place) = self.integer(expr) {
+        if let Some(place) = self.plain(expr) {
             return Ok(Some(place));
         }
         let layout = Layout::default();

@@ -1,10 +1,8 @@
 //! Lookups: queries that filter, compute and limit a few rows of one table, without pipelines.
 
-use std::sync::Arc;
-
 use arrow::array::{Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
-use stoa_columnstore::{LookupOutcome, Predicate, Table, Wanted, in_memory};
+use stoa_columnstore::{Datum, FoundRows, LookupOutcome, Predicate, Table, Wanted, in_memory};
 use stoa_plan::{ExchangeKind, Expr, Field, Node, Query, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::batch::canonical;
@@ -19,6 +17,15 @@ pub(crate) const MOST_ROWS: usize = 1024;
 /// Columns and rows of a result.
 pub type FoundResult = (SchemaRef, Vec<RecordBatch>);
 
+/// The result of a small query in the form that is the quickest to make.
+#[derive(Debug)]
+pub enum Answer<'q> {
+    /// One row, as the values of the columns of a schema; `None` is NULL.
+    Row(&'q SchemaRef, Vec<Option<Datum>>),
+    /// Any rows.
+    Batches(FoundResult),
+}
+
 /// What comes of a search.
 #[derive(Debug)]
 pub(crate) enum Found<T> {
@@ -27,6 +34,17 @@ pub(crate) enum Found<T> {
     Declined,
     /// The next search may find them.
     Later,
+}
+
+impl<T> Found<T> {
+    /// What is made of the rows.
+    pub fn then<U>(self, make: impl FnOnce(T) -> Result<U>) -> Result<Found<U>> {
+        Ok(match self {
+            Found::Rows(rows) => Found::Rows(make(rows)?),
+            Found::Declined => Found::Declined,
+            Found::Later => Found::Later,
+        })
+    }
 }
 
 /// See the module.
@@ -38,6 +56,8 @@ pub(crate) struct Lookup {
     /// Where the columns of the output are behind the last step.
     output: Vec<(usize, Field)>,
     schema: SchemaRef,
+    /// Where they are among those of the scan, if the steps leave a first row as it is stored.
+    stored: Option<Vec<usize>>,
 }
 
 #[derive(Debug)]
@@ -49,6 +69,17 @@ enum Step {
         fetch: Option<u64>,
         skip: u64,
     },
+}
+
+impl Step {
+    /// The column of the input whose first value is that of a column of the output, whatever the row is.
+    fn passes_on(&self, column: usize) -> Option<usize> {
+        match self {
+            Step::Project(projected, _) if let Projected::Column(at) = projected[column] => Some(at),
+            Step::Limit { fetch: None | Some(1..), skip: 0 } => Some(column),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -65,6 +96,15 @@ pub(crate) struct ScanLookup {
     filters: Vec<(Expr, Option<ScanColumn>)>,
     /// The columns that the scan produces, and behind them those that only filters read.
     layout: Layout,
+    /// Their ordinals.
+    ordinals: Vec<usize>,
+}
+
+/// The rows that storage has found for a scan.
+struct Located<'a> {
+    rows: Vec<FoundRows<'a>>,
+    /// The filters that they have not passed yet.
+    rest: Vec<&'a Expr>,
 }
 
 impl ScanLookup {
@@ -80,7 +120,8 @@ impl ScanLookup {
         };
         let filters = scan.filters.iter().map(|filter| (filter.clone(), column(filter))).collect();
         let fields: Vec<Field> = every.iter().map(|column| column.field.clone()).collect();
-        Some(ScanLookup { filters, layout: Layout::of(&fields, &[]), scan: scan.clone() })
+        let ordinals = every.iter().map(|column| column.ordinal as usize).collect();
+        Some(ScanLookup { filters, layout: Layout::of(&fields, &[]), ordinals, scan: scan.clone() })
     }
 
     /// The columns that the scan produces, and those that only filters read.
@@ -96,12 +137,23 @@ impl ScanLookup {
     /// The rows of the table that pass the filters of the scan and these predicates, not many more than are `enough`.
     pub fn rows(
         &self,
-        table: &Arc<Table>,
+        table: &Table,
+        predicates: Vec<(usize, Predicate)>,
+        enough: usize,
+        with: (&Parameters, &Settings),
+        patient: bool,
+    ) -> Result<Found<Batch>> {
+        self.locate(table, predicates, enough, with, patient)?.then(|located| self.read(&located, with))
+    }
+
+    fn locate<'a>(
+        &'a self,
+        table: &'a Table,
         mut predicates: Vec<(usize, Predicate)>,
         enough: usize,
         (parameters, settings): (&Parameters, &Settings),
         patient: bool,
-    ) -> Result<Found<Batch>> {
+    ) -> Result<Found<Located<'a>>> {
         table.def.check_revision(self.scan.revision)?;
         let mut rest = vec![];
         for (filter, column) in &self.filters {
@@ -111,32 +163,36 @@ impl ScanLookup {
                 _ => rest.push(filter),
             }
         }
-        let produced = self.scan.columns.len();
-        let read = if rest.is_empty() { produced } else { self.layout.columns.len() };
-        let columns: Vec<usize> = self.columns().take(read).map(|column| column.ordinal as usize).collect();
+        let columns = &self.ordinals[..self.columns_read(&rest)];
         let rows = if rest.is_empty() { enough.min(MOST_ROWS + 1) } else { MOST_ROWS + 1 };
-        let found = match table.look_up(Wanted { predicates: &predicates, columns: &columns, rows, patient })? {
-            LookupOutcome::Found(found) => found,
-            LookupOutcome::Declined => return Ok(Found::Declined),
-            LookupOutcome::Indexed => return Ok(Found::Later),
-        };
-        let batches: Vec<Batch> = found.into_iter().map(|found| Batch { columns: found.columns, rows: found.rows }).collect();
-        if batches.iter().map(|batch| batch.rows).sum::<usize>() > MOST_ROWS {
-            return Ok(Found::Declined);
-        }
-        let mut batch = match &batches[..] {
-            [only] => only.clone(),
-            _ => {
-                let types = self.layout.columns.iter().take(read).map(|column| column.field.ty);
-                concat_typed(&batches, &types.collect::<Vec<_>>())?
+        Ok(match table.look_up(Wanted { predicates: &predicates, columns, rows, patient })? {
+            LookupOutcome::Found(rows) if rows.iter().map(FoundRows::rows).sum::<usize>() > MOST_ROWS => Found::Declined,
+            LookupOutcome::Found(rows) => Found::Rows(Located { rows, rest }),
+            LookupOutcome::Declined => Found::Declined,
+            LookupOutcome::Indexed => Found::Later,
+        })
+    }
+
+    /// How many columns are read where storage leaves these filters.
+    fn columns_read(&self, rest: &[&Expr]) -> usize {
+        if rest.is_empty() { self.scan.columns.len() } else { self.ordinals.len() }
+    }
+
+    fn read(&self, located: &Located<'_>, (parameters, settings): (&Parameters, &Settings)) -> Result<Batch> {
+        let batch = |found: &FoundRows<'_>| Ok(Batch { columns: found.columns()?, rows: found.rows() });
+        let mut batch = match &located.rows[..] {
+            [only] => batch(only)?,
+            all => {
+                let types = self.layout.columns.iter().take(self.columns_read(&located.rest)).map(|column| column.field.ty);
+                concat_typed(&all.iter().map(batch).collect::<Result<Vec<_>>>()?, &types.collect::<Vec<_>>())?
             }
         };
-        for filter in rest {
+        for filter in &located.rest {
             let passed = Expression::compile(filter, &self.layout, parameters, settings)?.filter(&batch)?;
             batch = filter_batch(&batch, &passed)?;
         }
-        batch.columns.truncate(produced);
-        Ok(Found::Rows(batch))
+        batch.columns.truncate(self.scan.columns.len());
+        Ok(batch)
     }
 }
 
@@ -177,8 +233,9 @@ impl Lookup {
             });
         }
         let place = |field: &Field| Some((fields.iter().position(|own| own.id == field.id)?, field.clone()));
-        let output = query.output.iter().map(place).collect::<Option<_>>()?;
-        Some(Lookup { scan: ScanLookup::new(scan)?, steps, output, schema: output_schema(&query.output, |_| false) })
+        let output: Vec<_> = query.output.iter().map(place).collect::<Option<_>>()?;
+        let stored = output.iter().map(|(at, _)| steps.iter().rev().try_fold(*at, |at, step| step.passes_on(at))).collect();
+        Some(Lookup { scan: ScanLookup::new(scan)?, steps, output, schema: output_schema(&query.output, |_| false), stored })
     }
 
     /// The table that it reads.
@@ -186,20 +243,40 @@ impl Lookup {
         &self.scan.scan.table
     }
 
-    /// Runs it on a snapshot of its table.
-    pub fn run(
-        &self,
-        table: &Arc<Table>,
-        parameters: &Parameters,
-        settings: &Settings,
-        patient: bool,
-    ) -> Result<Found<FoundResult>> {
-        let enough = self.enough().unwrap_or(usize::MAX);
-        Ok(match self.scan.rows(table, vec![], enough, (parameters, settings), patient)? {
-            Found::Rows(batch) => Found::Rows(self.result(&self.steps(batch, parameters, settings)?)?),
-            Found::Declined => Found::Declined,
-            Found::Later => Found::Later,
+    /// Runs it on a snapshot of its table. It may take as long as to make an index.
+    pub fn run(&self, table: &Table, with: (&Parameters, &Settings)) -> Result<Found<FoundResult>> {
+        let located = self.scan.locate(table, vec![], self.enough().unwrap_or(usize::MAX), with, true)?;
+        located.then(|located| self.batches(&located, with))
+    }
+
+    /// The same without an index being made.
+    pub fn run_at_once(&self, table: &Table, with: (&Parameters, &Settings)) -> Result<Found<Answer<'_>>> {
+        let located = self.scan.locate(table, vec![], self.enough().unwrap_or(usize::MAX), with, false)?;
+        located.then(|located| match self.row(table, &located)? {
+            Some(row) => Ok(Answer::Row(&self.schema, row)),
+            None => self.batches(&located, with).map(Answer::Batches),
         })
+    }
+
+    /// The values of the result, if it is one row as it is stored.
+    fn row(&self, table: &Table, located: &Located<'_>) -> Result<Option<Vec<Option<Datum>>>> {
+        let (Some(stored), [found], []) = (&self.stored, &located.rows[..], &located.rest[..]) else { return Ok(None) };
+        if found.rows() > 1 {
+            return Ok(None);
+        }
+        let mut row = Vec::with_capacity(stored.len());
+        for (at, field) in stored.iter().zip(self.schema.fields()) {
+            let value = found.value(*at)?;
+            if table.def.columns[self.scan.ordinals[*at]].ty != *field.data_type() || value.is_none() && !field.is_nullable() {
+                return Ok(None);
+            }
+            row.push(value);
+        }
+        Ok(Some(row))
+    }
+
+    fn batches(&self, located: &Located<'_>, (parameters, settings): (&Parameters, &Settings)) -> Result<FoundResult> {
+        self.result(&self.steps(self.scan.read(located, (parameters, settings))?, parameters, settings)?)
     }
 
     /// How many rows of the table are enough, if there is a limit.

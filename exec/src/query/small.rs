@@ -7,10 +7,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use stoa_columnstore::Reads;
+use stoa_columnstore::{Reads, Table};
 use stoa_plan::{Expr, Literal, Node, NodeId, ParameterId, Plan, Query, Scan};
 
-use super::lookup::{Found, FoundResult, Lookup, MOST_ROWS, ScanLookup};
+use super::lookup::{Answer, Found, FoundResult, Lookup, MOST_ROWS, ScanLookup};
 use crate::context::held::Rows;
 use crate::context::profile::Progress;
 use crate::expression::Parameters;
@@ -78,29 +78,53 @@ impl SmallQuery {
         Some(SmallQuery { plan: plan.clone(), kind, refused: AtomicU32::new(0) })
     }
 
-    /// Runs it. `None` if the query should take the ordinary way, also with its errors. If it is `patient`, it may take as long as to
-    /// make an index, for the next times.
+    /// Runs it. `None` if the query should take the ordinary way, also with its errors. It may take as long as to make an index, for the
+    /// next times.
     #[must_use]
-    pub fn run(&self, tables: &dyn Storage, parameters: Parameters, settings: &Settings, patient: bool) -> Option<FoundResult> {
-        let run = |reads: &Reads| match &self.kind {
-            Kind::Lookup(lookup) => {
-                let table = tables.table(lookup.table())?;
-                reads.add(&table);
-                lookup.run(&table, &parameters, settings, patient)
-            }
+    pub fn run(&self, tables: &dyn Storage, parameters: Parameters, settings: &Settings) -> Option<FoundResult> {
+        self.search(settings, |reads| match &self.kind {
+            Kind::Lookup(lookup) => lookup.run(&*table(tables, lookup.table(), reads)?, (&parameters, settings)),
             Kind::Plan { scans, rows } => {
-                let (plan, memory) = (&*self.plan, MemoryBudget::new(MEMORY));
-                let ctx = QueryContext { settings: settings.clone(), cancel: CancelToken::default(), memory };
-                let mut exec = Executor::new(tables, &ctx, Progress::default()).reading(reads);
-                exec.lookups = Some(Lookups { scans, rows: *rows, patient });
-                exec.parameters = parameters;
-                run_subplans(plan, &mut exec)?;
-                let pipeline = exec.open(&plan.root, &exec.once)?;
-                let rows = exec.collect_pipeline(pipeline, &plan.root, "the result")?;
-                Ok(Found::Rows(record_batches(&plan.output, &rows, &ctx.cancel)?))
+                let lookups = Lookups { scans, rows: *rows, patient: true };
+                self.execute(lookups, tables, reads, parameters, settings).map(Found::Rows)
             }
-        };
+        })
+    }
+
+    /// The same on a thread that must not wait.
+    #[must_use]
+    pub fn run_at_once(&self, tables: &dyn Storage, parameters: Parameters, settings: &Settings) -> Option<Answer<'_>> {
+        self.search(settings, |reads| match &self.kind {
+            Kind::Lookup(lookup) => lookup.run_at_once(&*table(tables, lookup.table(), reads)?, (&parameters, settings)),
+            Kind::Plan { scans, rows } => {
+                let lookups = Lookups { scans, rows: *rows, patient: false };
+                Ok(Found::Rows(Answer::Batches(self.execute(lookups, tables, reads, parameters, settings)?)))
+            }
+        })
+    }
+
+    fn search<T>(&self, settings: &Settings, run: impl FnOnce(&Reads) -> Result<Found<T>>) -> Option<T> {
         self.attempt(settings, || guarded(run).unwrap_or(Found::Declined))
+    }
+
+    /// Runs the operators of the plan.
+    fn execute(
+        &self,
+        lookups: Lookups<'_>,
+        tables: &dyn Storage,
+        reads: &Reads,
+        parameters: Parameters,
+        settings: &Settings,
+    ) -> Result<FoundResult> {
+        let (plan, memory) = (&*self.plan, MemoryBudget::new(MEMORY));
+        let ctx = QueryContext { settings: settings.clone(), cancel: CancelToken::default(), memory };
+        let mut exec = Executor::new(tables, &ctx, Progress::default()).reading(reads);
+        exec.lookups = Some(lookups);
+        exec.parameters = parameters;
+        run_subplans(plan, &mut exec)?;
+        let pipeline = exec.open(&plan.root, &exec.once)?;
+        let rows = exec.collect_pipeline(pipeline, &plan.root, "the result")?;
+        record_batches(&plan.output, &rows, &ctx.cancel)
     }
 
     /// The same where the tables are in another process: `ask` sends the plan there, with its values.
@@ -118,7 +142,7 @@ impl SmallQuery {
     }
 
     /// Searches unless the plan was declined lately.
-    fn attempt(&self, settings: &Settings, search: impl FnOnce() -> Found<FoundResult>) -> Option<FoundResult> {
+    fn attempt<T>(&self, settings: &Settings, search: impl FnOnce() -> Found<T>) -> Option<T> {
         let refused = self.refused.load(Ordering::Relaxed);
         let waits = refused >= REFUSALS && !refused.is_multiple_of(AGAIN) || settings.no_fast_paths;
         let found = if waits { Found::Declined } else { search() };
@@ -129,6 +153,11 @@ impl SmallQuery {
         }
         if let Found::Rows(found) = found { Some(found) } else { None }
     }
+}
+
+/// A table, whose read errors count from here on.
+fn table(tables: &dyn Storage, name: &str, reads: &Reads) -> Result<Arc<Table>> {
+    tables.table(name).inspect(|table| reads.add(table))
 }
 
 /// Whether a query computes nothing, as the `SELECT 1` by which pools check their connections.
@@ -145,8 +174,7 @@ impl Executor<'_> {
     /// The rows of a scan that are looked up.
     pub(crate) fn look_up(&self, plan: &Plan, scan: &Scan, scope: &Scope, lookups: &Lookups<'_>) -> Result<Pipeline> {
         let declined = || Error::Unsupported("a small query that reads more than a few rows".into());
-        let table = self.storage.table(&scan.table)?;
-        self.reads.add(&table);
+        let table = table(self.storage, &scan.table, &self.reads)?;
         let lookup = lookups.scans.get(&plan.id).ok_or_else(declined)?;
         // The keys of a join's build side, which are few.
         let keys = scan.runtime_filters.iter().filter_map(|(id, column)| {

@@ -12,11 +12,11 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::login::{Entered, authenticate, log_in};
+use super::rounds::Socket;
 use super::threads::Slot;
 use super::{MySqlError, MySqlReply, MySqlSession, Piece, Port};
 use crate::io::blocking;
 use crate::listen::ENTRY;
-use crate::security::Bytes;
 use crate::session::Cancelled;
 
 /// Bytes of a command: statements with their values.
@@ -28,15 +28,14 @@ const WAITING: usize = 4;
 /// A client that sends a file and pauses for longer loses its connection if the command was cancelled meanwhile.
 const PAUSE: Duration = Duration::from_secs(1);
 
-type Stream = std::pin::Pin<Box<dyn Bytes>>;
-
 pub(super) async fn serve(port: Arc<Port>, stream: TcpStream, slot: Slot, count: u32) {
     let _ = stream.set_nodelay(true);
     let Ok(from) = stream.peer_addr().map(|from| from.ip().to_canonical()) else { return };
     let number = port.service.number(count);
     let Ok(Some(entered)) = tokio::time::timeout(ENTRY, log_in(&port, stream, from, number)).await else { return };
     let Entered { stream, login, session, next } = entered;
-    let connection = Connection { port, stream, incoming: Incoming::new(COMMAND_BYTES), session: Arc::new(Mutex::new(session)) };
+    let (stream, session) = (Socket::new(stream), Arc::new(Mutex::new(session)));
+    let connection = Connection { port, stream, incoming: Incoming::new(COMMAND_BYTES), session };
     let admitted = slot.admit().await.map_err(|failure| MySqlError::new(ErrorCode::TooManyConnections, failure.message));
     // The client sees how its connection ends.
     let _ = connection.run(login, admitted, next, (from, number)).await;
@@ -44,7 +43,7 @@ pub(super) async fn serve(port: Arc<Port>, stream: TcpStream, slot: Slot, count:
 
 struct Connection {
     port: Arc<Port>,
-    stream: Stream,
+    stream: Socket,
     incoming: Incoming,
     session: Arc<Mutex<Box<dyn MySqlSession>>>,
 }
@@ -98,13 +97,16 @@ impl Connection {
                         break;
                     }
                 }
-                _ => self.command(payload.bytes, payload.next).await?,
+                _ => match self.at_once(&payload.bytes, payload.next) {
+                    Some(response) => self.stream.send_with_round(response, &self.port.calls).await?,
+                    None => self.command(payload.bytes, payload.next).await?,
+                },
             }
             if self.session.lock().is_over() {
                 break;
             }
         }
-        Ok(())
+        Ok(self.stream.flush().await?)
     }
 
     /// Sends that something is done, or an error.
@@ -119,10 +121,12 @@ impl Connection {
     }
 
     async fn read(&mut self) -> Result<(), Ended> {
-        match self.stream.read_buf(self.incoming.room()).await? {
-            0 => Err(Ended),
-            _ => Ok(()),
+        if self.stream.read_buf(self.incoming.room()).await? > 0 {
+            return Ok(());
         }
+        // A client that has closed its own direction still gets the last response.
+        self.stream.flush().await?;
+        Err(Ended)
     }
 
     /// The response to a command that need not wait for anything.
@@ -136,15 +140,6 @@ impl Connection {
 
     /// Runs a command beside the I/O thread, and sends its response as it comes.
     async fn command(&mut self, payload: Vec<u8>, number: u8) -> Result<(), Ended> {
-        let begun = self.port.calls.begin();
-        if let Some(response) = self.at_once(&payload, number) {
-            // The commands of other connections that have come run first, while the caches have their code. A response wakes a client,
-            // which takes the core if it is on the same host.
-            tokio::task::yield_now().await;
-            self.stream.write_all(&response).await?;
-            return Ok(self.stream.flush().await?);
-        }
-        drop(begun);
         let (chunks, responses) = channel(WAITING);
         let (session, cancelled, call) = (self.session.clone(), Cancelled::default(), self.port.calls.begin());
         let on_gone = CancelOnDrop(cancelled.clone());

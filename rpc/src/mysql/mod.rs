@@ -7,6 +7,7 @@
 mod connection;
 mod file;
 mod login;
+mod rounds;
 mod threads;
 
 use std::net::IpAddr;

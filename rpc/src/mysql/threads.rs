@@ -49,10 +49,10 @@ pub(super) fn serve(
     if let Ok(stream) = stream.into_std() {
         thread.spawn(move || async move {
             let Ok(stream) = TcpStream::from_std(stream) else { return };
-            tokio::select! {
-                () = connection::serve(port, stream, Slot(ask), count) => {}
-                _ = ended => {}
-            }
+            // A task of its own is polled for its commands alone.
+            let connection = tokio::task::spawn_local(connection::serve(port, stream, Slot(ask), count));
+            let _ = ended.await;
+            connection.abort();
         });
     }
     async move {

@@ -1,5 +1,6 @@
 //! Clients of the MySQL protocol with the server of a data directory.
 
+mod at_once;
 mod client;
 mod conversation;
 mod hostile;

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use arrow::datatypes::{DataType as Arrow, FieldRef};
 use arrow::util::pretty::pretty_format_batches;
-use stoa_columnstore::Options;
+use stoa_columnstore::{Datum, Options};
 use stoa_engine::{Embedded, Error, Outcome, Prepared, Session};
-use stoa_exec::{CancelToken, Progress, Settings};
+use stoa_exec::{Answer, CancelToken, Progress, Settings};
 use stoa_plan::{DataType, Literal, Value};
 
 fn run(session: &Session, sql: &str) -> Vec<RecordBatch> {
@@ -46,9 +47,26 @@ fn written(sql: &str, values: &[Literal]) -> String {
 /// Rows as text, in one order.
 fn text(batches: &[RecordBatch]) -> Vec<String> {
     let text = pretty_format_batches(batches).unwrap().to_string();
-    let mut lines: Vec<String> = text.lines().filter(|line| line.starts_with('|')).skip(1).map(str::to_owned).collect();
+    let cells = |line: &str| line[1..line.len() - 1].split('|').map(str::trim).collect::<Vec<_>>().join("|");
+    let mut lines: Vec<String> = text.lines().filter(|line| line.starts_with('|')).skip(1).map(cells).collect();
     lines.sort();
     lines
+}
+
+/// The same of what is found at once.
+fn found(answer: Answer<'_>) -> Vec<String> {
+    let (schema, values) = match answer {
+        Answer::Batches((_, batches)) => return text(&batches),
+        Answer::Row(schema, values) => (schema, values),
+    };
+    let cell = |(value, field): (Option<Datum>, &FieldRef)| match (value, field.data_type()) {
+        (Some(Datum::Int(value)), Arrow::Decimal64(_, 2)) => format!("{}.{:02}", value / 100, value % 100),
+        (Some(Datum::Int(value)), _) => value.to_string(),
+        (Some(Datum::Float(value)), _) => value.to_string(),
+        (Some(Datum::Bytes(text)), _) => String::from_utf8(text).unwrap(),
+        (None, _) => String::new(),
+    };
+    vec![values.into_iter().zip(schema.fields()).map(cell).collect::<Vec<_>>().join("|")]
 }
 
 fn int(value: i64) -> Literal {
@@ -83,7 +101,12 @@ fn small_queries_give_what_they_give_on_the_ordinary_way() {
     let pairs: Vec<Vec<Literal>> = ids.into_iter().map(|id| vec![int(id), int(id + 20)]).collect();
     let texts: Vec<Vec<Literal>> = ids.into_iter().map(|id| vec![int(id), string(&format!("n{}", id % 97))]).collect();
     // Statement, its values several times, and whether these are always few rows.
-    let cases: [(&str, &[Vec<Literal>], bool); 14] = [
+    let cases: [(&str, &[Vec<Literal>], bool); 19] = [
+        ("SELECT n, s AS other, id, s FROM t WHERE id = ? LIMIT 1", &one, true),
+        ("SELECT s FROM t WHERE id = ? LIMIT 1 OFFSET 1", &one, true),
+        ("SELECT s FROM t WHERE id = ? AND n % 2 = 0", &one, true),
+        ("SELECT s FROM t WHERE id = ? AND n + 1 > code", &one, true),
+        ("SELECT code FROM t WHERE id IN (?, ?)", &pairs, true),
         ("SELECT * FROM t WHERE id = ?", &one, true),
         ("SELECT d * 2, upper(s) AS up, n FROM t WHERE id = ?", &one, true),
         ("SELECT s FROM t WHERE id BETWEEN ? AND ?", &pairs, true),
@@ -105,12 +128,24 @@ fn small_queries_give_what_they_give_on_the_ordinary_way() {
         for values in all {
             let expected = session.query(&written(sql, values), &CancelToken::default()).unwrap().batches;
             assert_eq!(text(&run_prepared(&session, &prepared, values)), text(&expected), "{sql} {values:?}");
-            if let Some((_, found)) = session.look_up(&prepared, values) {
+            if let Some(rows) = session.look_up(&prepared, values, found) {
                 small += 1;
-                assert_eq!(text(&found), text(&expected), "{sql} {values:?}");
+                assert_eq!(rows, text(&expected), "{sql} {values:?}");
             }
         }
         assert!(!is_small || small == all.len(), "{sql}: {small} of {}", all.len());
+    }
+}
+
+#[test]
+fn one_row_as_it_is_stored_needs_no_arrays() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = session(folder.path());
+    let cases = [("s, d", "=", true), ("s, d * 2", "=", false), ("s, d", "<=", false)];
+    for (columns, comparison, is_row) in cases {
+        let prepared = session.prepare(&format!("SELECT {columns} FROM t WHERE id {comparison} ?")).unwrap();
+        run_prepared(&session, &prepared, &[int(7)]);
+        assert_eq!(session.look_up(&prepared, &[int(7)], |answer| matches!(answer, Answer::Row(..))), Some(is_row), "{columns}");
     }
 }
 
@@ -120,16 +155,16 @@ fn keys_in_no_order_are_found_by_an_index() {
     let session = session(folder.path());
     let prepared = session.prepare("SELECT id FROM u WHERE code = ?").unwrap();
     let expected = |code: i64| session.query(&format!("SELECT id FROM u WHERE code = {code}"), &CancelToken::default());
-    let mut found = 0;
+    let mut small = 0;
     for code in 0..40 {
         let expected = expected(code).unwrap().batches;
         assert_eq!(text(&run_prepared(&session, &prepared, &[int(code)])), text(&expected));
-        if let Some((_, rows)) = session.look_up(&prepared, &[int(code)]) {
-            found += 1;
-            assert_eq!(text(&rows), text(&expected));
+        if let Some(rows) = session.look_up(&prepared, &[int(code)], found) {
+            small += 1;
+            assert_eq!(rows, text(&expected));
         }
     }
-    assert!(found > 30, "{found}");
+    assert!(small > 30, "{small}");
 }
 
 /// The literal of the key of a row.
@@ -159,7 +194,7 @@ fn rows_are_found_in_the_partition_of_their_shard_key_of_any_type() {
             for x in 0..20 {
                 let sql = format!("SELECT x FROM t WHERE k = {} {also}", key(x));
                 run(&session, &sql);
-                assert_eq!(text(&session.look_up_text(&sql).expect(&sql).1), [format!("| {x} |")], "{ty}: {sql}");
+                assert_eq!(session.look_up_text(&sql, found).expect(&sql), [x.to_string()], "{ty}: {sql}");
             }
         }
     }
@@ -170,15 +205,15 @@ fn a_transaction_and_what_is_not_known_take_the_ordinary_way() {
     let folder = tempfile::tempdir().unwrap();
     let session = session(folder.path());
     let prepared = session.prepare("SELECT d FROM t WHERE id = ?").unwrap();
-    let is_small = || session.look_up(&prepared, &[int(7)]).is_some();
+    let is_small = || session.look_up(&prepared, &[int(7)], found).is_some();
     // Its plan is not there yet.
     assert!(!is_small());
     run_prepared(&session, &prepared, &[int(7)]);
     run_prepared(&session, &prepared, &[int(7)]);
-    assert!(is_small() && session.look_up(&prepared, &[]).is_none());
+    assert!(is_small() && session.look_up(&prepared, &[], found).is_none());
     run(&session, "BEGIN; UPDATE t SET d = 9 WHERE id = 7");
     assert!(!is_small());
-    assert_eq!(text(&run_prepared(&session, &prepared, &[int(7)])), ["| 9.00 |"]);
+    assert_eq!(text(&run_prepared(&session, &prepared, &[int(7)])), ["9.00"]);
     run(&session, "ROLLBACK");
     assert!(is_small());
     run(&session, "ALTER TABLE t DROP COLUMN d");
