@@ -12,6 +12,7 @@ use regex::{CaptureLocations, Regex, RegexBuilder};
 use stoa_plan::functions::PatternFunction;
 
 use crate::arguments::{Arguments, Last, Texts};
+use crate::results::Made;
 use crate::{Result, json, refused};
 use runs::{Place, Runs};
 
@@ -128,18 +129,24 @@ impl<'a> Expressions<'a> {
         Expressions { patterns: arguments.texts(1), flags, recent: RECENT.take(), last: None }
     }
 
+    #[inline]
     fn at(&mut self, row: usize) -> Result<&mut Expression> {
         let views = Some((self.patterns.view(row), self.flags.map_or(0, |flags| flags.view(row))));
         if views != self.last {
-            let (pattern, flags) = (self.patterns.at(row), self.flags.map_or("", |flags| flags.at(row)));
-            match self.recent.iter().position(|known| known.0 == pattern && known.1 == flags) {
-                Some(at) => self.recent[..=at].rotate_right(1),
-                None => self.recent.insert(0, (pattern.to_owned(), flags.to_owned(), compile(pattern, flags)?)),
-            }
-            self.recent.truncate(KEPT);
+            self.bring_to_front(row)?;
             self.last = views;
         }
         Ok(&mut self.recent[0].2)
+    }
+
+    fn bring_to_front(&mut self, row: usize) -> Result<()> {
+        let (pattern, flags) = (self.patterns.at(row), self.flags.map_or("", |flags| flags.at(row)));
+        match self.recent.iter().position(|known| known.0 == pattern && known.1 == flags) {
+            Some(at) => self.recent[..=at].rotate_right(1),
+            None => self.recent.insert(0, (pattern.to_owned(), flags.to_owned(), compile(pattern, flags)?)),
+        }
+        self.recent.truncate(KEPT);
+        Ok(())
     }
 }
 
@@ -169,12 +176,11 @@ fn like(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 fn replace(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (texts, replacements, mut expressions) = (arguments.texts(0), arguments.texts(2), Expressions::new(arguments, 3));
+    let (replacements, mut expressions) = (arguments.texts(2), Expressions::new(arguments, 3));
     let mut last = Last::default();
-    arguments.write_texts(|row, out| {
+    arguments.cut_or_write_texts(|row, text, out| {
         let parts: &mut Vec<Part<'_>> = last.get(replacements.view(row), |_| Ok(parts(replacements.at(row))))?;
-        expressions.at(row)?.replace(texts.at(row), parts, out);
-        Ok(())
+        Ok(expressions.at(row)?.replace(text, parts, out))
     })
 }
 
@@ -200,21 +206,27 @@ fn parts(replacement: &str) -> Vec<Part<'_>> {
         rest = &rest[at + skipped..];
     }
     parts.push(Part::Text(rest));
+    parts.retain(|part| !matches!(part, Part::Text("")));
     parts
 }
 
 impl Expression {
     /// Whether a text has a match from a byte on. Its place is kept, with those of its `groups` if they are asked for.
+    #[inline]
     fn find(&mut self, text: &str, from: usize, groups: bool) -> bool {
         let groups = groups && self.places.len() > 1;
         let runs = self.runs.as_ref().filter(|runs| groups || runs.has_start());
         if from == 0 && self.missed && !self.regex.is_match(text) {
             return false;
         }
-        if let Some(found) = runs.and_then(|runs| runs.find(text, from, &mut self.places)) {
-            self.missed = if from == 0 { !found } else { self.missed };
-            return found;
-        }
+        let Some(found) = runs.and_then(|runs| runs.find(text, from, &mut self.places)) else {
+            return self.find_by_automaton(text, from, groups);
+        };
+        self.missed = if from == 0 { !found } else { self.missed };
+        found
+    }
+
+    fn find_by_automaton(&mut self, text: &str, from: usize, groups: bool) -> bool {
         if !groups {
             // A match alone is found several times as fast as its groups are.
             let found = self.regex.find_at(text, from);
@@ -230,6 +242,7 @@ impl Expression {
 
     /// Goes on to the next match of a text, behind the one that ended at `end`, and gives where it is. An empty match does not count right
     /// behind another one.
+    #[inline]
     fn next(&mut self, text: &str, end: Option<usize>, groups: bool) -> Option<Range<usize>> {
         let from = end.unwrap_or(0);
         let found = self.find(text, from, groups).then(|| self.place(0))??;
@@ -246,6 +259,7 @@ impl Expression {
         self.place(group)
     }
 
+    #[inline]
     fn place(&self, group: usize) -> Option<Range<usize>> {
         let [start, end] = *self.places.get(group)?;
         Some(start?..end?)
@@ -256,23 +270,30 @@ impl Expression {
         Some(&text[self.place(group)?])
     }
 
-    /// Appends a text with its first match replaced, or all.
-    fn replace(&mut self, text: &str, parts: &[Part<'_>], out: &mut String) {
+    /// A text with its first match replaced, or all. It is not copied if there is none, or if a group replaces all of it.
+    #[inline]
+    fn replace(&mut self, text: &str, parts: &[Part<'_>], out: &mut String) -> Made {
         let has_groups = parts.iter().any(|part| matches!(part, Part::Group(1..)));
-        let mut end = None;
-        while let Some(found) = self.next(text, end, has_groups) {
-            out.push_str(&text[end.replace(found.end).unwrap_or(0)..found.start]);
+        let Some(mut found) = self.next(text, None, has_groups) else { return Made::Part(0, text.len()) };
+        if let ([Part::Group(number)], true) = (parts, found.len() == text.len()) {
+            let group = self.place(*number).unwrap_or_default();
+            return Made::Part(group.start, group.end);
+        }
+        let mut end = 0;
+        loop {
+            out.push_str(&text[end..found.start]);
+            end = found.end;
             for part in parts {
                 out.push_str(match part {
                     Part::Text(text) => text,
                     Part::Group(number) => self.group(text, *number).unwrap_or_default(),
                 });
             }
-            if !self.all {
-                break;
-            }
+            let Some(next) = self.all.then(|| self.next(text, Some(end), has_groups)).flatten() else { break };
+            found = next;
         }
-        out.push_str(&text[end.unwrap_or(0)..]);
+        out.push_str(&text[end..]);
+        Made::Written
     }
 }
 

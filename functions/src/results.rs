@@ -1,5 +1,6 @@
 //! Columns of results, made row by row. Rows in which an argument is NULL are NULL and are not computed.
 
+use std::hint::select_unpredictable;
 use std::sync::Arc;
 
 use arrow::array::{
@@ -7,6 +8,7 @@ use arrow::array::{
 };
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer};
 use stoa_error::Cause;
+use stoa_kernels::views;
 
 use crate::arguments::Arguments;
 use crate::{Result, refused, refused_for};
@@ -155,16 +157,23 @@ pub(crate) enum Made {
 }
 
 /// The view of a part of a text that has a view.
+#[inline]
 fn part(view: u128, text: &str, from: usize, to: usize) -> u128 {
     let (buffer, offset) = ((view >> 64) as u32, (view >> 96) as u32);
     // The part is a text too: the slice ends between characters.
-    make_view(&text.as_bytes()[from..to], buffer, offset.wrapping_add(from as u32))
+    let bytes = text.as_bytes();
+    if bytes.len() - from < 16 {
+        return make_view(&bytes[from..to], buffer, offset.wrapping_add(from as u32));
+    }
+    // One load, and no branch on the length.
+    let own = views::view(&bytes[from..], buffer, 0, (to - from) as u32);
+    own | u128::from(select_unpredictable(to - from > views::INLINE as usize, offset + from as u32, 0)) << 96
 }
 
 /// The array of views that were each made of a text in one of the buffers. They are not validated again, which would cost more than most
 /// functions do.
 fn text_array(views: Vec<u128>, buffers: Vec<Buffer>, nulls: Option<NullBuffer>) -> ArrayRef {
-    // SAFETY: every view is 0, the empty text, or was made by `make_view` of a `&str` that lies in its buffer at its offset. Kernels only
+    // SAFETY: every view is 0, the empty text, or was made of a `&str` that lies in its buffer at its offset. Kernels only
     // append to what they are given.
     Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), buffers, nulls) })
 }

@@ -28,5 +28,6 @@ pub mod mask;
 pub mod prefetch;
 pub mod probe;
 pub mod views;
+pub mod window;
 
 pub use isa::{Isa, isa};

@@ -94,7 +94,9 @@ pub(super) trait EntryOfRows {
 
 impl EntryOfRows for [u32] {
     fn values<T: Copy>(&self, entries: &[T]) -> Vec<T> {
-        self.iter().map(|&code| entries[code as usize]).collect()
+        let Some(last) = entries.len().checked_sub(1) else { return vec![] };
+        // No code is above it, but without a branch for each the loop is unrolled.
+        self.iter().map(|&code| entries[last.min(code as usize)]).collect()
     }
 }
 

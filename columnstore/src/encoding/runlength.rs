@@ -160,12 +160,30 @@ struct WantedRows<'a> {
     selection: Option<&'a [u32]>,
 }
 
-/// Rows that a run gets at once: most runs are not longer, and a copy of a fixed size needs no loop.
+/// Rows of 8 bytes that a run gets at once.
 const SHORT: usize = 16;
 /// Runs between two rows from which on the second one's is searched for.
 const FAR: usize = 16;
 
 impl WantedRows<'_> {
+    /// The values of all rows, the first of which is in this run. A run gets `STEP` rows at once, and the next one overwrites what was too
+    /// much: most runs are not longer, and a copy of a fixed size needs no loop.
+    fn all<T: Copy, const STEP: usize>(&self, entries: &[T], first_run: usize) -> Vec<T> {
+        let mut values = Vec::with_capacity(self.rows + STEP);
+        for (end, entry) in self.ends[first_run..].iter().zip(&entries[first_run..]) {
+            let end = (*end as usize - self.first).min(self.rows);
+            values.extend_from_slice(&[*entry; STEP]);
+            if end > values.len() {
+                values.resize(end, *entry);
+            }
+            values.truncate(end);
+            if end == self.rows {
+                break;
+            }
+        }
+        values
+    }
+
     /// How many of these runs end at or before each selected row: its rank in a bitmap of the ends.
     fn ranks(&self, ends: &[u32], selection: &[u32]) -> Vec<u32> {
         let mut words = vec![(0u64, 0u32); self.rows.div_ceil(64)];
@@ -202,18 +220,10 @@ impl EntryOfRows for WantedRows<'_> {
             };
             return selection.iter().map(value).collect();
         }
-        let mut values = Vec::with_capacity(self.rows + SHORT);
-        while values.len() < self.rows {
-            let end = (self.ends[run] as usize - self.first).min(self.rows);
-            let start = values.len();
-            values.extend_from_slice(&[entries[run]; SHORT]);
-            if end - start > SHORT {
-                values.resize(end, entries[run]);
-            } else {
-                values.truncate(end);
-            }
-            run += 1;
+        match size_of::<T>() {
+            ..=2 => self.all::<T, { 4 * SHORT }>(entries, run),
+            4 => self.all::<T, { 2 * SHORT }>(entries, run),
+            _ => self.all::<T, SHORT>(entries, run),
         }
-        values
     }
 }

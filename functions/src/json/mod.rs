@@ -2,6 +2,7 @@
 
 mod edit;
 mod folds;
+mod keys;
 mod lists;
 mod order;
 mod path;

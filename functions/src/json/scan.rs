@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use memchr::memchr3;
 
+use super::keys::{Colon, colon_behind};
 use super::valid::special;
 
 /// A value of a document: its text, without blanks around it.
@@ -88,24 +89,21 @@ impl<'a> Value<'a> {
     /// The value of a key. Of several with one key the last counts.
     pub(crate) fn member(self, key: &str) -> Option<Value<'a>> {
         let bytes = self.document.as_bytes();
-        let (mut found, mut at) = (None, blanks(bytes, self.start + 1));
         if self.kind() != Kind::Object {
             return None;
         }
-        while bytes.get(at) == Some(&b'"') {
-            let name = Value { start: at, end: end_of_string(bytes, at), ..self };
-            // Behind the colon.
-            let start = blanks(bytes, blanks(bytes, name.end) + 1);
-            let end = end(bytes, start);
-            if name.is(key) {
-                found = Some(Value { start, end, ..self });
+        match colon_behind(&bytes[self.range()], key.as_bytes()) {
+            Colon::At(colon) => {
+                let start = blanks(bytes, self.start + colon + 1);
+                Some(Value { start, end: end(bytes, start), ..self })
             }
-            at = blanks(bytes, end);
-            if bytes.get(at) == Some(&b',') {
-                at = blanks(bytes, at + 1);
-            }
+            Colon::Absent => None,
+            Colon::Unknown => self.member_by_reading(key),
         }
-        found
+    }
+
+    fn member_by_reading(self, key: &str) -> Option<Value<'a>> {
+        self.members().filter(|(name, _)| name.is(key)).last().map(|(_, value)| value)
     }
 
     /// Whether it is the string of a text.
@@ -152,6 +150,7 @@ impl<'a> Iterator for Members<'a> {
     }
 }
 
+#[inline]
 fn blanks(bytes: &[u8], from: usize) -> usize {
     let mut at = from;
     // Outside of strings nothing else is below a letter.
@@ -193,6 +192,7 @@ fn end(bytes: &[u8], start: usize) -> usize {
     }
 }
 
+#[inline]
 fn end_of_string(bytes: &[u8], start: usize) -> usize {
     let mut at = special(bytes, start + 1);
     while let Some(byte) = bytes.get(at) {
@@ -270,7 +270,36 @@ pub(crate) fn quote(text: &str, out: &mut String) {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    const KEYS: [&str; 9] = ["a", "ab", "b", "", "{", "}a", ":", "é", "a key that is long enough to cross the end of a window"];
+
+    fn object(value: impl Strategy<Value = String>) -> impl Strategy<Value = String> {
+        let member = (prop::sample::select(&KEYS[..]), " {0,2}", value);
+        let member = member.prop_map(|(key, blanks, value)| format!("\"{key}\"{blanks}:{blanks}{value}"));
+        prop::collection::vec(member, 0..5).prop_map(|members| format!("{{{}}}", members.join(",")))
+    }
+
+    fn value() -> impl Strategy<Value = String> {
+        let text = prop::sample::select(&KEYS[..]).prop_map(|text| format!("\"{text}\""));
+        prop_oneof![20 => text, 10 => "[1-9]{1,9}|null", 1 => Just(r#""\"a\":""#.to_owned())].prop_recursive(3, 20, 4, |value| {
+            prop_oneof![object(value.clone()), prop::collection::vec(value, 0..3).prop_map(|all| format!("[{}]", all.join(", ")))]
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn masks_find_the_members_that_reading_finds(text in object(value())) {
+            let document = Value::of(&text);
+            for within in document.members().map(|(_, value)| value).chain([document]) {
+                for key in KEYS.into_iter().chain(["c", "\0", "a\":\"b", "a\":{\"a"]) {
+                    prop_assert_eq!(within.member(key).map(Value::range), within.member_by_reading(key).map(Value::range), "{}", key);
+                }
+            }
+        }
+    }
 
     #[test]
     fn values_are_found_in_place() {

@@ -1,150 +1,111 @@
 //! Whether a text is JSON: a quick test that recognizes what documents mostly are. Where it does not, the parser decides, which also has the reason.
 
 /// Deeper documents are left to the parser.
-const MAX_DEPTH: usize = 64;
+const MAX_DEPTH: usize = 63;
 
 const ONES: u64 = 0x0101_0101_0101_0101;
 const HIGH: u64 = 0x8080_8080_8080_8080;
 
-/// A bit in each byte that is zero; above the first of these there may be others.
-fn zeros(word: u64) -> u64 {
-    word.wrapping_sub(ONES) & !word & HIGH
-}
-
-/// The next place from `at` on with a quote, a backslash or a control character, eight bytes at a time; the end if there is none.
-pub(super) fn special(bytes: &[u8], mut at: usize) -> usize {
-    while let Some(eight) = bytes.get(at..at + 8) {
-        let word = u64::from_le_bytes(eight.try_into().unwrap_or_default());
-        let control = word.wrapping_sub(ONES * 0x20) & !word & HIGH;
-        let found = zeros(word ^ (ONES * u64::from(b'"'))) | zeros(word ^ (ONES * u64::from(b'\\'))) | control;
-        if found != 0 {
-            return at + found.trailing_zeros() as usize / 8;
-        }
-        at += 8;
-    }
-    let is_special = |byte: &u8| matches!(byte, b'"' | b'\\' | 0..0x20);
-    bytes.get(at..).and_then(|rest| rest.iter().position(is_special)).map_or(bytes.len(), |found| at + found)
+/// The next place from `at` on with a quote, a backslash or a control character; the end if there is none.
+#[inline(always)]
+pub(super) fn special(bytes: &[u8], at: usize) -> usize {
+    stoa_kernels::window::next_mark(bytes, at, *b"\"\\")
 }
 
 /// Whether a text is surely JSON.
 pub(super) fn is_valid(text: &str) -> bool {
-    let mut reader = Reader { bytes: text.as_bytes(), at: 0 };
-    reader.blanks();
-    reader.value(0).is_some() && {
-        reader.blanks();
-        reader.at == text.len()
-    }
+    document(text.as_bytes()) == Some(text.len())
 }
 
-struct Reader<'a> {
-    bytes: &'a [u8],
-    at: usize,
-}
-
-impl Reader<'_> {
-    fn peek(&self) -> Option<u8> {
-        self.bytes.get(self.at).copied()
-    }
-
-    fn blanks(&mut self) {
-        while let Some(b' ' | b'\n' | b'\t' | b'\r') = self.peek() {
-            self.at += 1;
+/// Where a value ends, with the blanks around it. One loop without calls keeps the place in a register.
+fn document(bytes: &[u8]) -> Option<usize> {
+    // Below a leading bit, one for each container that is open: whether it is an object.
+    let (mut open, mut at) = (1u64, 0);
+    loop {
+        if open & 1 == 1 && open > 1 {
+            let (b'"', key) = next(bytes, at)? else { return None };
+            let (b':', value) = next(bytes, string(bytes, key)?)? else { return None };
+            at = value;
         }
-    }
-
-    /// Takes this byte, and the blanks behind it.
-    fn take(&mut self, byte: u8) -> Option<()> {
-        (self.peek()? == byte).then(|| self.at += 1)?;
-        self.blanks();
-        Some(())
-    }
-
-    fn value(&mut self, depth: usize) -> Option<()> {
-        match self.peek()? {
-            b'"' => self.string(),
-            b'{' => self.list(depth, b'}', |reader| {
-                reader.string()?;
-                reader.blanks();
-                reader.take(b':')
-            }),
-            b'[' => self.list(depth, b']', |_| Some(())),
-            b'-' | b'0'..=b'9' => self.number(),
-            _ => {
-                let word =
-                    ["true", "false", "null"].into_iter().find(|word| self.bytes[self.at..].starts_with(word.as_bytes()))?;
-                self.at += word.len();
-                Some(())
-            }
-        }
-    }
-
-    /// What stands between brackets, each value behind its key.
-    fn list(&mut self, depth: usize, close: u8, key: impl Fn(&mut Self) -> Option<()>) -> Option<()> {
-        if depth == MAX_DEPTH {
-            return None;
-        }
-        self.at += 1;
-        self.blanks();
-        if self.peek()? == close {
-            self.at += 1;
-            return Some(());
-        }
-        loop {
-            key(self)?;
-            self.value(depth + 1)?;
-            self.blanks();
-            if self.peek()? == close {
-                self.at += 1;
-                return Some(());
-            }
-            self.take(b',')?;
-        }
-    }
-
-    fn string(&mut self) -> Option<()> {
-        (self.peek()? == b'"').then_some(())?;
-        self.at += 1;
-        loop {
-            self.at = special(self.bytes, self.at);
-            match self.peek()? {
-                b'"' => {
-                    self.at += 1;
-                    return Some(());
+        at = match next(bytes, at)? {
+            (b'"', at) => string(bytes, at)?,
+            (b'-' | b'0'..=b'9', at) => number(bytes, at - 1)?,
+            (bracket @ (b'{' | b'['), within) => match next(bytes, within)? {
+                (close, behind) if close == bracket + 2 => behind,
+                _ if open >> MAX_DEPTH != 0 => return None,
+                _ => {
+                    (open, at) = (open << 1 | u64::from(bracket == b'{'), within);
+                    continue;
                 }
-                b'\\' if matches!(self.bytes.get(self.at + 1), Some(b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't')) => {
-                    self.at += 2;
-                }
+            },
+            (_, at) => at - 1 + ["true", "false", "null"].iter().find(|word| bytes[at - 1..].starts_with(word.as_bytes()))?.len(),
+        };
+        loop {
+            if open == 1 {
+                return Some(next(bytes, at).map_or(bytes.len(), |(_, behind)| behind - 1));
+            }
+            let byte;
+            (byte, at) = next(bytes, at)?;
+            match (byte, open & 1) {
+                (b',', _) => break,
+                (b'}', 1) | (b']', 0) => open >>= 1,
                 _ => return None,
             }
         }
     }
+}
 
-    fn digits(&mut self) -> Option<()> {
-        let from = self.at;
-        while let Some(b'0'..=b'9') = self.peek() {
-            self.at += 1;
+/// The next byte that is no blank, and the place behind it.
+#[inline(always)]
+fn next(bytes: &[u8], mut at: usize) -> Option<(u8, usize)> {
+    loop {
+        let byte = *bytes.get(at)?;
+        at += 1;
+        if byte > b' ' || !matches!(byte, b' ' | b'\n' | b'\t' | b'\r') {
+            return Some((byte, at));
         }
-        (self.at > from).then_some(())
     }
+}
 
-    fn number(&mut self) -> Option<()> {
-        self.at += usize::from(self.peek() == Some(b'-'));
-        if self.peek()? == b'0' {
-            self.at += 1;
-        } else {
-            self.digits()?;
+/// Where the string ends whose content begins at a place.
+#[inline(always)]
+fn string(bytes: &[u8], mut at: usize) -> Option<usize> {
+    loop {
+        at = special(bytes, at);
+        match bytes[at..] {
+            [b'"', ..] => return Some(at + 1),
+            [b'\\', b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', ..] => at += 2,
+            _ => return None,
         }
-        if self.peek() == Some(b'.') {
-            self.at += 1;
-            self.digits()?;
-        }
-        if let Some(b'e' | b'E') = self.peek() {
-            self.at += 1;
-            self.at += usize::from(matches!(self.peek(), Some(b'+' | b'-')));
-            self.digits()?;
-        }
-        Some(())
     }
+}
+
+/// Where one or more digits end. Eight are looked at together: a branch for each would be mispredicted at the last.
+#[inline(always)]
+fn digits(bytes: &[u8], from: usize) -> Option<usize> {
+    let mut at = from;
+    while let Some(eight) = bytes[at..].first_chunk() {
+        let values = u64::from_le_bytes(*eight) ^ (ONES * u64::from(b'0'));
+        let others = (values | values.wrapping_add(ONES * (0x80 - 10))) & HIGH;
+        if others != 0 {
+            return Some(at + others.trailing_zeros() as usize / 8).filter(|end| *end > from);
+        }
+        at += 8;
+    }
+    Some(at + bytes[at..].iter().take_while(|byte| byte.is_ascii_digit()).count()).filter(|end| *end > from)
+}
+
+#[inline(always)]
+fn number(bytes: &[u8], start: usize) -> Option<usize> {
+    let mut at = start + usize::from(bytes[start] == b'-');
+    at = if *bytes.get(at)? == b'0' { at + 1 } else { digits(bytes, at)? };
+    if bytes.get(at) == Some(&b'.') {
+        at = digits(bytes, at + 1)?;
+    }
+    if let Some(b'e' | b'E') = bytes.get(at) {
+        at = digits(bytes, at + 1 + usize::from(matches!(bytes.get(at + 1), Some(b'+' | b'-'))))?;
+    }
+    Some(at)
 }
 
 #[cfg(test)]
@@ -173,6 +134,15 @@ mod tests {
     }
 
     proptest! {
+        /// One changed byte of a document: it decides as the parser does.
+        #[test]
+        fn changed_documents_are_judged_as_by_the_parser(at in 0..100usize, byte in "[ -t\t]") {
+            let mut text = r#"{"a": [1234567890123, -0.5e+10, {}, [ ], {"b":[true,null]}], "a longer key":"x\ny" ,"c":{"d":20}} "#.to_owned();
+            let at = at % text.len();
+            text.replace_range(at..=at, &byte);
+            prop_assert_eq!(is_valid(&text), serde_json::from_str::<IgnoredAny>(&text).is_ok(), "{}", text);
+        }
+
         /// It never accepts what the parser does not.
         #[test]
         fn what_passes_is_json(text in prop::collection::vec(prop::sample::select(

@@ -25,14 +25,15 @@ pub(super) struct Runs {
 enum Start {
     Beginning,
     At(Box<Finder<'static>>),
-    With(Box<Characters>),
+    With(Characters),
     Anywhere,
 }
 
+#[repr(u8)]
 enum Step {
-    Literal(Box<[u8]>),
+    Literal(Literal),
     Run {
-        of: Box<Characters>,
+        of: Characters,
         least: usize,
         most: usize,
         tries: Tries,
@@ -44,6 +45,29 @@ enum Step {
     Mark(usize, usize),
     Beginning,
     End,
+}
+
+/// Bytes, and the first eight as a word with a mask of them.
+struct Literal {
+    bytes: Box<[u8]>,
+    word: u64,
+    mask: u64,
+}
+
+impl Literal {
+    fn new(bytes: &[u8]) -> Literal {
+        let word = |byte: fn(u8) -> u8| bytes.iter().take(8).rev().fold(0, |word, own| word << 8 | u64::from(byte(*own)));
+        Literal { bytes: bytes.into(), word: word(|byte| byte), mask: word(|_| u8::MAX) }
+    }
+
+    /// Whether a text begins with it.
+    #[inline]
+    fn begins(&self, text: &[u8]) -> bool {
+        match text.first_chunk() {
+            Some(first) if self.bytes.len() <= 8 => u64::from_le_bytes(*first) & self.mask == self.word,
+            _ => text.starts_with(&self.bytes),
+        }
+    }
 }
 
 /// Which lengths of a run are tried.
@@ -59,7 +83,7 @@ enum Tries {
 enum Characters {
     All,
     But(u8),
-    Some([bool; 128]),
+    Some(Box<[bool; 128]>),
 }
 
 impl Characters {
@@ -76,11 +100,12 @@ impl Characters {
         Some(match (0..128u8).filter(|byte| !has[usize::from(*byte)]).collect::<Vec<_>>()[..] {
             [] => Characters::All,
             [byte] => Characters::But(byte),
-            _ => Characters::Some(has),
+            _ => Characters::Some(has.into()),
         })
     }
 
     /// How many bytes at the start of an ASCII text are (`wanted`) or are not among them.
+    #[inline]
     fn run(&self, text: &[u8], wanted: bool) -> usize {
         let end = match self {
             Characters::All => (!wanted).then_some(0),
@@ -96,8 +121,8 @@ impl Characters {
 fn compile(hir: &Hir, steps: &mut Vec<Step>) -> Option<()> {
     match hir.kind() {
         HirKind::Empty => {}
-        HirKind::Literal(literal) => steps.push(Step::Literal(literal.0.clone())),
-        HirKind::Class(_) => steps.push(Step::Run { of: Characters::of(hir)?.into(), least: 1, most: 1, tries: Tries::Longest }),
+        HirKind::Literal(literal) => steps.push(Step::Literal(Literal::new(&literal.0))),
+        HirKind::Class(_) => steps.push(Step::Run { of: Characters::of(hir)?, least: 1, most: 1, tries: Tries::Longest }),
         HirKind::Look(Look::Start) => steps.push(Step::Beginning),
         HirKind::Look(Look::End) => steps.push(Step::End),
         HirKind::Look(_) => return None,
@@ -131,7 +156,7 @@ fn repeat(repetition: &Repetition, steps: &mut Vec<Step>) -> Option<()> {
     if let Some(of) = Characters::of(sub) {
         let most = max.map_or(usize::MAX, |max| max as usize);
         let tries = if *greedy { Tries::LongestFirst } else { Tries::ShortestFirst };
-        steps.push(Step::Run { of: of.into(), least: *min as usize, most, tries });
+        steps.push(Step::Run { of, least: *min as usize, most, tries });
         return Some(());
     }
     let either = ((*min, *max) == (0, Some(1))).then_some(steps.len())?;
@@ -150,7 +175,7 @@ fn first(steps: &[Step]) -> Option<&Step> {
 fn ends_run(of: &Characters, behind: &[Step]) -> bool {
     match first(behind) {
         None | Some(Step::End) => true,
-        Some(Step::Literal(literal)) => of.run(&literal[..1], true) == 0,
+        Some(Step::Literal(literal)) => of.run(&literal.bytes[..1], true) == 0,
         Some(Step::Run { of: next, least: 1.., .. }) => (0..128).all(|byte| of.run(&[byte], true) + next.run(&[byte], true) < 2),
         Some(_) => false,
     }
@@ -170,7 +195,7 @@ impl Runs {
         }
         let start = match first(&steps) {
             Some(Step::Beginning) => Start::Beginning,
-            Some(Step::Literal(literal)) => Start::At(Finder::new(literal).into_owned().into()),
+            Some(Step::Literal(literal)) => Start::At(Finder::new(&literal.bytes).into_owned().into()),
             Some(Step::Run { of, least: 1.., .. }) => Start::With(of.clone()),
             _ => Start::Anywhere,
         };
@@ -188,6 +213,7 @@ impl Runs {
     }
 
     /// Whether a text has a match from a byte on, whose groups are in `places` then. `None`: the automaton has to decide.
+    #[inline]
     pub(super) fn find(&self, text: &str, from: usize, places: &mut [Place]) -> Option<bool> {
         // The rest of a long text is not looked through again for each of its matches.
         if from > 0 && text.len() > LONG || !text.is_ascii() {
@@ -236,9 +262,7 @@ impl Search<'_> {
             let rest = &self.text[at..];
             next += 1;
             match step {
-                Step::Literal(literal) if literal.len() <= rest.len() && literal.iter().zip(rest).all(|(a, b)| a == b) => {
-                    at += literal.len();
-                }
+                Step::Literal(literal) if literal.begins(rest) => at += literal.bytes.len(),
                 Step::Beginning if at == 0 => {}
                 Step::End if rest.is_empty() => {}
                 Step::Literal(_) | Step::Beginning | Step::End => return None,
@@ -253,7 +277,7 @@ impl Search<'_> {
                 Step::Mark(group, end) => self.places[*group][*end] = Some(at),
                 Step::Run { of, least, most, tries } => {
                     let length = of.run(&rest[..rest.len().min(*most)], true);
-                    self.work = self.work.saturating_sub(if matches!(**of, Characters::All) { 0 } else { length });
+                    self.work = self.work.saturating_sub(if matches!(of, Characters::All) { 0 } else { length });
                     if *tries != Tries::Longest || length < *least {
                         return self.after_run(next, at + least..at + length + 1, *tries == Tries::LongestFirst);
                     }

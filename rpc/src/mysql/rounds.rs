@@ -79,7 +79,7 @@ impl Socket {
     fn behind_unsent<T>(
         &self,
         context: &mut Context<'_>,
-        then: impl FnOnce(Pin<&mut dyn Bytes>, &mut Context<'_>) -> Poll<io::Result<T>>,
+        then: impl FnOnce(Pin<&mut (dyn Bytes + 'static)>, &mut Context<'_>) -> Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         let mut shared = self.0.borrow_mut();
         ready!(shared.poll_unsent(context))?;
@@ -131,10 +131,10 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.behind_unsent(context, |stream, context| stream.poll_flush(context))
+        self.behind_unsent(context, AsyncWrite::poll_flush)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.behind_unsent(context, |stream, context| stream.poll_shutdown(context))
+        self.behind_unsent(context, AsyncWrite::poll_shutdown)
     }
 }
