@@ -14,6 +14,7 @@ pub(crate) mod fallible;
 mod first_rows;
 mod late_keys;
 mod members;
+mod modes;
 mod null_safe;
 mod order;
 mod outer;
@@ -74,6 +75,8 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     after("late keys", &mut query)?;
     pivot::run(&mut query, &estimator);
     after("conditional sums", &mut query)?;
+    modes::run(&mut query, &estimator);
+    after("modes", &mut query)?;
     distinct::run(&mut query, &estimator, net);
     after("distinct arguments", &mut query)?;
     early_limits::run(&mut query, &estimator);

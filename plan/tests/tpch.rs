@@ -141,6 +141,16 @@ fn keys_that_others_determine_are_not_grouped_by() {
 }
 
 #[test]
+fn a_mode_of_many_rows_counts_its_values_first() {
+    let tables = Tables::tpch();
+    let modes = |sql: &str| stoa_plan::explain::explain(&tables.optimize(sql, 1), None).matches("mode(").count();
+    assert_eq!(modes("SELECT l_returnflag, mode(l_shipmode), sum(l_tax) FROM lineitem GROUP BY 1"), 0);
+    assert_eq!(modes("SELECT mode(l_suppkey) FILTER (WHERE l_tax > 0) FROM lineitem"), 0);
+    assert_eq!(modes("SELECT l_orderkey, mode(l_shipmode) FROM lineitem GROUP BY 1"), 1, "its groups are small");
+    assert_eq!(modes("SELECT mode(l_shipmode), median(l_tax) FROM lineitem"), 1, "a median has no parts");
+}
+
+#[test]
 fn inputs_of_a_union_that_a_constant_rules_out_are_not_read() {
     let both = "SELECT 'c' AS kind, c_name AS name FROM customer UNION ALL SELECT 's', s_name FROM supplier";
     let query = Tables::tpch().distribute(&format!("SELECT name FROM ({both}) v WHERE kind = 's'"));

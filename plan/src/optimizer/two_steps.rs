@@ -189,11 +189,16 @@ impl<'a> TwoSteps<'a> {
     pub fn of_parts(aggregate: &Aggregate, next: &'a mut ColumnId) -> Option<TwoSteps<'a>> {
         let mut steps = TwoSteps::new(aggregate, next);
         for (field, call) in &aggregate.calls {
-            let fits = call.function != F::Sum || call.args.first().and_then(sum_type).is_some();
-            let value = steps.in_parts(call).filter(|_| fits && call.is_plain())?;
+            let value = steps.of_call(call)?;
             steps.output(field, value);
         }
         Some(steps)
+    }
+
+    /// As [`TwoSteps::in_parts`], of any call: `None` if it has more than arguments, or if the sums of parts might not fit.
+    pub fn of_call(&mut self, call: &AggregateCall) -> Option<Expr> {
+        let fits = call.function != F::Sum || call.args.first().and_then(sum_type).is_some();
+        self.in_parts(call).filter(|_| fits && call.is_plain())
     }
 
     /// The keys of the first aggregation.
@@ -231,7 +236,7 @@ impl<'a> TwoSteps<'a> {
     }
 
     /// The value of a call of the first aggregation.
-    fn first(&mut self, call: AggregateCall) -> Expr {
+    pub fn first(&mut self, call: AggregateCall) -> Expr {
         let known = self.first.iter().find(|(_, known)| *known == call).map(|(field, _)| column(field));
         known.unwrap_or_else(|| {
             let field = new_field(self.next, "part", call.ty);

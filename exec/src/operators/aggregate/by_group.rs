@@ -1,10 +1,9 @@
-//! Final values of the calls that keep all their rows: STRING_AGG, those that pick a row by an order, percentiles and some statistics.
+//! Final values of the calls that keep all their rows: STRING_AGG, and those that pick a row by an order.
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Float64Array, StringViewBuilder, UInt32Array};
+use arrow::array::{Array, ArrayRef, AsArray, StringViewBuilder, UInt32Array};
 use arrow::compute::take;
-use arrow::datatypes::Float64Type;
 use stoa_plan::{AggregateFunction as F, Value};
 
 use super::calls::CallPlan;
@@ -105,17 +104,6 @@ impl ByGroup {
         let places: UInt32Array = (0..self.groups()).map(place).collect();
         as_type(take(&self.columns[0], &places, None)?, call.ty)
     }
-
-    /// Statistics that are computed from all values of a group.
-    pub(crate) fn statistic(&self, call: &CallPlan) -> Result<ArrayRef> {
-        let values = self.columns.first().and_then(|c| c.as_primitive_opt::<Float64Type>()).ok_or_else(mismatch)?;
-        let one = |group: usize| {
-            let rows = self.of(group).iter().map(|row| *row as usize);
-            let values: Vec<f64> = rows.filter(|row| values.is_valid(*row)).map(|row| values.value(row)).collect();
-            of_values(call.function, &values)
-        };
-        as_type(Arc::new((0..self.groups()).map(one).collect::<Float64Array>()), call.ty)
-    }
 }
 
 /// The place of a discrete percentile among rows in order: up to the last row before it, less than the share is there.
@@ -123,40 +111,11 @@ pub(crate) fn place_of(share: f64, rows: usize) -> usize {
     ((share * rows as f64).ceil() as usize).min(rows).saturating_sub(1)
 }
 
-/// A product, a skewness or a kurtosis.
-pub(crate) fn of_values(function: F, values: &[f64]) -> Option<f64> {
-    match function {
-        F::Product => (!values.is_empty()).then(|| values.iter().product()),
-        F::Skewness => skewness(values),
-        _ => kurtosis(values),
-    }
-}
-
 /// The first row of the longest run of equal ones.
 pub(crate) fn longest_run(rows: &[u32], equal: impl Fn(u32, u32) -> bool) -> Option<u32> {
     let runs = rows.chunk_by(|a, b| equal(*a, *b));
     // The first of several as long ones.
     runs.rev().max_by_key(|run| run.len()).map(|run| run[0])
-}
-
-/// The sums of the powers 2, 3 and 4 of the distances from the mean.
-fn powers(values: &[f64]) -> [f64; 3] {
-    let mean = values.iter().sum::<f64>() / values.len() as f64;
-    [2, 3, 4].map(|power| values.iter().map(|value| (value - mean).powi(power)).sum())
-}
-
-/// Of a sample, adjusted for its size; `None` of fewer than three values, and of equal ones.
-fn skewness(values: &[f64]) -> Option<f64> {
-    let (n, [squares, cubes, _]) = (values.len() as f64, powers(values));
-    (values.len() > 2 && squares > 0.0).then(|| n * (n - 1.0).sqrt() / (n - 2.0) * cubes / squares.powf(1.5))
-}
-
-/// The excess over that of the normal distribution, adjusted for the size of the sample; `None` of fewer than four values, and of equal
-/// ones.
-fn kurtosis(values: &[f64]) -> Option<f64> {
-    let (n, [squares, _, fourths]) = (values.len() as f64, powers(values));
-    let scale = (n - 1.0) / ((n - 2.0) * (n - 3.0));
-    (values.len() > 3 && squares > 0.0).then(|| scale * (n * (n + 1.0) * fourths / (squares * squares) - 3.0 * (n - 1.0)))
 }
 
 /// Rows in the order of their groups, and where each group starts.

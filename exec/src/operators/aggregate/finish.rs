@@ -12,6 +12,7 @@ use super::by_group::ByGroup;
 use super::calls::CallPlan;
 use super::moments::Moments;
 use super::percentiles::{discrete, percentiles};
+use super::powers;
 use super::slot::Slot;
 use crate::batch::canonical;
 use crate::expression::{bounds, from_i64, from_i128};
@@ -52,9 +53,7 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
         (F::FirstValue | F::LastValue | F::PercentileDisc | F::Mode, [Slot::Collect(rows)]) => {
             ByGroup::new(call, rows, groups, cancel)?.picked(call)
         }
-        (F::Product | F::Skewness | F::Kurtosis, [Slot::Collect(rows)]) => {
-            ByGroup::new(call, rows, groups, cancel)?.statistic(call)
-        }
+        (F::Product | F::Skewness | F::Kurtosis, [Slot::Collect(rows)]) => powers::of_groups(call, rows, groups, cancel),
         (_, [Slot::Collect(rows)]) => percentiles(call, rows, groups, cancel),
         _ => Err(mismatch()),
     }

@@ -1,10 +1,12 @@
 //! The row of each group that a call picks by an order: the first, the last, or one with the most frequent value. The others are not sorted.
 
 use std::cmp::Ordering;
+use std::ops::Not;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, UInt32Array};
+use arrow::array::{Array, ArrayRef, UInt32Array};
 use arrow::compute::{SortOptions, take};
+use arrow::datatypes::DataType as Arrow;
 use arrow::row::{RowConverter, SortField};
 use stoa_plan::{AggregateFunction as F, DataType};
 
@@ -39,6 +41,7 @@ pub(super) fn picked(
     let keys = &columns[columns.len() - call.order.len().max(usize::from(call.function == F::Mode))..];
     let rows = match call.function {
         _ if keys.is_empty() => return Ok(None),
+        F::FirstValue | F::LastValue if let Some(rows) = by_number(call, keys, ids, groups) => rows,
         F::FirstValue | F::LastValue => {
             let keys = order_keys(call, keys, ids.len(), cancel)?;
             let better = if call.function == F::FirstValue { Ordering::Less } else { Ordering::Greater };
@@ -48,6 +51,32 @@ pub(super) fn picked(
         _ => return Ok(None),
     };
     Ok(Some(rows))
+}
+
+/// The first or last row of each group by one key, if that is a number without NULLs: it needs no form in which keys of any types compare.
+fn by_number(call: &CallPlan, keys: &[ArrayRef], ids: &[u32], groups: usize) -> Option<Vec<Option<u32>>> {
+    fn least<T: Copy + Ord + Default + Not<Output = T>>(
+        keys: impl Iterator<Item = T>,
+        (ids, groups, greatest): (&[u32], usize, bool),
+    ) -> Vec<Option<u32>> {
+        let mut best = vec![(T::default(), NONE); groups];
+        for (row, (id, key)) in ids.iter().zip(keys).enumerate() {
+            let (known, key) = (&mut best[*id as usize], if greatest { !key } else { key });
+            if key < known.0 || known.1 == NONE {
+                *known = (key, row as u32);
+            }
+        }
+        best.into_iter().map(|(_, row)| (row != NONE).then_some(row)).collect()
+    }
+    let ([key], [order]) = (keys, &call.order[..]) else { return None };
+    let (data, how) = (key.to_data(), (ids, groups, order.descending != (call.function == F::LastValue)));
+    Some(match key.data_type() {
+        _ if key.null_count() > 0 => return None,
+        Arrow::Int32 | Arrow::Date32 => least(data.buffer::<i32>(0).iter().copied(), how),
+        Arrow::Int64 | Arrow::Decimal64(..) | Arrow::Timestamp(..) => least(data.buffer::<i64>(0).iter().copied(), how),
+        Arrow::Decimal128(..) => least(data.buffer::<i128>(0).iter().copied(), how),
+        _ => return None,
+    })
 }
 
 /// The best of the rows of each group.

@@ -2,7 +2,7 @@
 //!
 //! A table pays where a group has many rows. Otherwise its groups are made twice, there and in their partition. So a worker leaves its table
 //! as soon as most rows make new groups, and counts the distinct keys of the rows that follow (linear counting, of a sample of the hashes). Once
-//! these have come many times each it returns: rows that wait in partitions then cost a small multiple of the groups, not all of the input.
+//! these have come many times each it returns, if its table fits the cache or the partitions are on disk, and no call depends on the order of rows.
 
 use stoa_functions::masks::passing;
 
