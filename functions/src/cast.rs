@@ -22,6 +22,13 @@ use crate::{CLOCK, overflow, timestamp};
 
 const MICROS: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
 
+/// The beginnings of days, if all have one: the extremes are checked, not each.
+fn midnights(days: &Date32Array) -> Option<TimestampMicrosecondArray> {
+    let (low, high) = stoa_kernels::elementwise::extremes(days.values())?;
+    i64::from(low).checked_mul(DAY).and(i64::from(high).checked_mul(DAY))?;
+    Some(days.unary(|day| i64::from(day) * DAY))
+}
+
 /// `array` as one of the type `to`. What cannot be a value of it is an error or, with `safe`, NULL.
 ///
 /// # Errors
@@ -53,6 +60,11 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
             if is_text(text) || text.is_floating() =>
         {
             by_arrow(&cast(array, &DataType::Decimal128(*precision, *scale), safe)?, to, safe)
+        }
+        (DataType::Date32, DataType::Timestamp(TimeUnit::Microsecond, None))
+            if let Some(times) = midnights(array.as_primitive()) =>
+        {
+            Ok(Arc::new(times))
         }
         (DataType::Date32, text) if is_text(text) => {
             written(array.as_primitive::<Date32Type>().iter().map(|day| day.map(i64::from)), timestamp::write_date, text, safe)

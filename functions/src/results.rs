@@ -98,9 +98,9 @@ impl Arguments<'_> {
     }
 
     /// A number for each row.
-    pub(crate) fn compute<P: ArrowPrimitiveType>(&self, mut compute: impl FnMut(usize) -> P::Native) -> Result<ArrayRef> {
+    pub(crate) fn compute<P: ArrowPrimitiveType>(&self, compute: impl FnMut(usize) -> P::Native) -> Result<ArrayRef> {
         // What stands where an argument is NULL is some value too, so that a function that cannot fail needs no branch.
-        let values: Vec<P::Native> = (0..self.rows).map(&mut compute).collect();
+        let values: Vec<P::Native> = (0..self.rows).map(compute).collect();
         Ok(Arc::new(PrimitiveArray::<P>::new(values.into(), self.nulls.clone())))
     }
 

@@ -18,7 +18,7 @@ use arrow::datatypes::{
 use stoa_error::Cause;
 use stoa_plan::functions::TimeFunction;
 
-use crate::arguments::{Arguments, Last};
+use crate::arguments::{Arguments, Last, Values};
 use crate::calendar::{DAY, civil, days_of, iso_week, month_days, weekday};
 use crate::masks::nulls_of;
 use crate::pattern::{Dialect, Pattern};
@@ -231,12 +231,23 @@ fn to_unixtime(args: &[ArrayRef]) -> Result<ArrayRef> {
     Ok(Arc::new(seconds))
 }
 
+const OUT_OF_RANGE: &str = "overflow: the time is out of range";
+
 /// Calls `run` for each row where nothing is NULL, with the unit that the first argument names.
 fn by_unit<P: ArrowPrimitiveType>(arguments: &Arguments<'_>, run: impl Fn(Unit, usize) -> Option<P::Native>) -> Result<ArrayRef> {
     let (names, mut last) = (arguments.texts(0), Last::default());
+    if !arguments.is_column(0) && arguments.nulls.is_none() && arguments.rows > 0 {
+        let (unit, mut fits) = (Unit::parse(names.at(0))?, true);
+        let values = arguments.compute::<P>(|row| {
+            let value = run(unit, row);
+            fits &= value.is_some();
+            value.unwrap_or_default()
+        });
+        return if fits { values } else { overflow(OUT_OF_RANGE) };
+    }
     arguments.try_compute::<P>(|row| {
         let unit = *last.get(names.view(row), |_| Unit::parse(names.at(row)))?;
-        run(unit, row).map_or_else(|| overflow("overflow: the time is out of range"), Ok)
+        run(unit, row).map_or_else(|| overflow(OUT_OF_RANGE), Ok)
     })
 }
 
@@ -247,6 +258,15 @@ fn date_trunc(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 /// How many borders of the unit lie between two times.
 fn date_diff(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    if !arguments.is_column(0)
+        && arguments.nulls.as_ref().is_none_or(|nulls| nulls.null_count() < nulls.len())
+        && let unit @ Unit::Months(..) = Unit::parse(arguments.texts(0).at(0))?
+    {
+        let times = |at: usize| arguments.array(at).as_primitive::<TimestampMicrosecondType>().values();
+        let numbers = [1, 2].map(|at| Int64Array::from(unit.numbers(times(at))));
+        let [from, to] = [1, 2].map(|at| Values::of(&numbers[at - 1], arguments.is_column(at)));
+        return arguments.compute::<Int64Type>(|row| to.at(row) - from.at(row));
+    }
     let [from, to] = [1, 2].map(|at| arguments.values::<TimestampMicrosecondType>(at));
     by_unit::<Int64Type>(arguments, |unit, row| unit.number(to.at(row)).checked_sub(unit.number(from.at(row))))
 }
@@ -263,7 +283,7 @@ fn date_bin(args: &[ArrayRef]) -> Result<ArrayRef> {
         }
         let (span, timestamp, origin) =
             (spans.value(row), timestamps.value(row), origins.map_or(0, |origins| origins.value(row)));
-        let Some(bin) = bin(span, timestamp, origin)? else { return overflow("overflow: the time is out of range") };
+        let Some(bin) = bin(span, timestamp, origin)? else { return overflow(OUT_OF_RANGE) };
         out.push(Some(bin));
     }
     Ok(Arc::new(TimestampMicrosecondArray::from(out)))
@@ -390,6 +410,12 @@ pub(crate) fn interval_times(args: &[ArrayRef]) -> Result<ArrayRef> {
 }
 
 fn times(span: IntervalMonthDayNano, factor: f64) -> Option<IntervalMonthDayNano> {
+    // A whole number multiplies exactly: a DOUBLE has too few digits for the nanoseconds of years.
+    let whole = factor as i64;
+    if whole as f64 == factor && whole != i64::MAX {
+        let small = |part: i32| i32::try_from(i64::from(part).checked_mul(whole)?).ok();
+        return Some(IntervalMonthDayNano::new(small(span.months)?, small(span.days)?, span.nanoseconds.checked_mul(whole)?));
+    }
     // Without the noise of binary fractions.
     let tidy = |value: f64| (value * 1e6).round() / 1e6;
     let small = |value: f64| (value.abs() < f64::from(i32::MAX)).then_some(value as i32);

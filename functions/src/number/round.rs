@@ -36,7 +36,7 @@ pub(super) fn abs(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 pub(super) fn round(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    digits(arguments, f64::round, |x, unit| x + if x < 0 { -unit / 2 } else { unit / 2 }, false)
+    digits(arguments, f64::round, |x, unit| x.saturating_add(if x < 0 { -unit / 2 } else { unit / 2 }), false)
 }
 
 pub(super) fn truncate(arguments: &Arguments<'_>) -> Result<ArrayRef> {
@@ -48,7 +48,7 @@ pub(super) fn truncate(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 fn digits(
     arguments: &Arguments<'_>,
     float: impl Fn(f64) -> f64 + Copy,
-    prepare: fn(i128, i128) -> i128,
+    prepare: impl Fn(i128, i128) -> i128 + Copy,
     keeps_scale: bool,
 ) -> Result<ArrayRef> {
     let array = arguments.array(0);
@@ -68,12 +68,15 @@ fn digits(
             let constant = arguments.len() == 1 || !arguments.is_column(1);
             let kept = if constant && !keeps_scale { digits(0).clamp(0, (*scale).into()) as i8 } else { *scale };
             let numbers = Values::of(array.as_primitive::<Decimal128Type>(), arguments.is_column(0));
-            let (shift, scale) = (POWERS[(*scale - kept) as usize], i64::from(*scale));
-            let rounded = arguments.try_compute::<Decimal128Type>(|row| {
-                let cut = usize::try_from(scale.saturating_sub(digits(row))).unwrap_or(0);
-                // Of a unit beyond all DECIMALs nothing is left.
-                let Some(unit) = POWERS.get(cut).copied() else { return Ok(0) };
-                Ok(multiple(if cut > 0 { prepare(numbers.at(row), unit) } else { numbers.at(row) }, unit) / shift)
+            let (dropped, scale) = ((*scale - kept) as usize, i64::from(*scale));
+            let rounded = arguments.compute::<Decimal128Type>(|row| {
+                let (number, cut) = (numbers.at(row), usize::try_from(scale.saturating_sub(digits(row))).unwrap_or(0));
+                match POWERS.get(cut) {
+                    // Of a unit beyond all DECIMALs nothing is left.
+                    None => 0,
+                    Some(1) => number,
+                    Some(unit) => quotient(prepare(number, *unit), *unit).wrapping_mul(POWERS[cut - dropped]),
+                }
             })?;
             Ok(Arc::new(rounded.as_primitive::<Decimal128Type>().clone().with_precision_and_scale(38, kept)?))
         }
@@ -88,11 +91,12 @@ fn digits(
     }
 }
 
-/// `x` without what is below a multiple of the unit. Most numbers fit 64 bits, in which a division is several times as fast.
-fn multiple(x: i128, unit: i128) -> i128 {
+/// A quotient, rounded toward zero. Most numbers fit 64 bits, in which a division is several times as fast.
+#[inline]
+fn quotient(x: i128, unit: i128) -> i128 {
     match (i64::try_from(x), i64::try_from(unit)) {
-        (Ok(x), Ok(unit)) => i128::from(x - x % unit),
-        _ => x - x % unit,
+        (Ok(x), Ok(unit)) => i128::from(x / unit),
+        _ => x / unit,
     }
 }
 
@@ -133,7 +137,12 @@ pub(super) fn whole(arguments: &Arguments<'_>, float: impl Fn(f64) -> f64 + Copy
     match array.data_type() {
         DataType::Decimal128(_, scale) => {
             let unit = POWERS[*scale as usize];
-            let whole = |x: i128| (x.saturating_add(added(unit))).div_euclid(unit) * unit;
+            let added = added(unit);
+            let whole = |x: i128| {
+                let x = x.saturating_add(added);
+                let toward_zero = quotient(x, unit) * unit;
+                if toward_zero > x { toward_zero.wrapping_sub(unit) } else { toward_zero }
+            };
             let result: Decimal128Array = array.as_primitive::<Decimal128Type>().unary(whole);
             Ok(Arc::new(result.with_precision_and_scale(38, *scale)?))
         }
