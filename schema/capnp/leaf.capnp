@@ -456,7 +456,7 @@ struct Begun {
 }
 
 interface Query {
-  # Runs a fragment. The rows go to `sink`, or to other leaves; it returns when they are there. `rows`: an Arrow IPC stream of the last
+  # Runs a fragment. The rows go to `sink`, or to other leaves; it returns when they are there. `rows`: a chunk of the last
   # ones, which the sink did not get; empty: none.
   run @0 (fragment :Fragment, sink :RowSink) -> (result :Ran, rows :Data);
   # Stops what runs.
