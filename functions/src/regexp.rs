@@ -397,15 +397,19 @@ mod tests {
             ("", "xy", ""),
         ];
         for (replacement, first, all) in cases {
-            let replaced = |text, flags| {
-                let mut out = String::new();
-                compile("([a-d])([a-d])", flags).unwrap().replace(text, &parts(replacement), &mut out);
-                out
-            };
+            let replaced = |text, flags| replaced(text, "([a-d])([a-d])", replacement, flags);
             assert_eq!((replaced("xaby", "").as_str(), replaced("abcd", "g").as_str()), (first, all), "{replacement}");
         }
-        let mut unchanged = String::new();
-        compile("z", "").unwrap().replace("text", &parts("y"), &mut unchanged);
-        assert_eq!(unchanged, "text");
+        assert_eq!(replaced("text", "z", "y", ""), "text");
+        assert_eq!([r"\1", r"\2"].map(|group| replaced("text", "t(.*)t|(z)", group, "")), ["ex", ""]);
+    }
+
+    fn replaced(text: &str, pattern: &str, replacement: &str, flags: &str) -> String {
+        let mut out = String::new();
+        match compile(pattern, flags).unwrap().replace(text, &parts(replacement), &mut out) {
+            Made::Part(start, end) => text[start..end].to_owned(),
+            Made::Written => out,
+            Made::Nothing => panic!("a replacement is never NULL"),
+        }
     }
 }

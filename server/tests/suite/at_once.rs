@@ -88,7 +88,7 @@ fn responses_keep_their_order_for_a_client_that_reads_late() {
     }
     client.stream.write_all(&commands).unwrap();
     let mut other = Client::new(server.listener.address());
-    (0..200).for_each(|_| assert_eq!(other.value(&sql(7)), "7"));
+    (0..200).for_each(|_| assert_eq!(other.value("SELECT id FROM t WHERE id = 7"), "7"));
     for at in 0..COMMANDS {
         let rows = client.response(0).unwrap().remove(0);
         let least = rows.iter().map(|row| row[0].as_ref().unwrap().parse::<usize>().unwrap()).min();
