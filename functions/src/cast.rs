@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, StringViewArray, StringViewBuilder,
+    Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, NullBufferBuilder, StringViewArray, StringViewBuilder,
     Time64MicrosecondArray, TimestampMicrosecondArray, new_null_array,
 };
 use arrow::compute::{CastOptions, cast_with_options};
@@ -141,7 +141,8 @@ fn to_decimals(array: &ArrayRef, size: (u8, i8), safe: bool) -> Result<ArrayRef,
     let (mut number, mut digits, scale) = (Number::default(), Digits::default(), size.1);
     match array.data_type() {
         DataType::Float64 => {
-            decimals(array.as_primitive::<Float64Type>().iter(), |value| digits.scaled(value, scale), size, safe)
+            let unit = 10f64.powi(scale.into());
+            decimals(array.as_primitive::<Float64Type>().iter(), |value| digits.scaled(value, scale, unit), size, safe)
         }
         DataType::Float32 => {
             decimals(array.as_primitive::<Float32Type>().iter(), |value| digits.written(value, scale), size, safe)
@@ -245,19 +246,16 @@ fn decimals<T: std::fmt::Display + Copy>(
     safe: bool,
 ) -> Result<ArrayRef, ArrowError> {
     let limit = 10u128.pow(precision.into());
-    let mut out = Vec::with_capacity(values.size_hint().0);
+    let (mut out, mut nulls) = (Vec::with_capacity(values.size_hint().0), NullBufferBuilder::new(values.size_hint().0));
     for value in values {
-        let Some(value) = value else {
-            out.push(None);
-            continue;
-        };
-        let read = read(value).filter(|read| read.unsigned_abs() < limit);
-        if read.is_none() && !safe {
+        let read = if let Some(value) = value { read(value).filter(|read| read.unsigned_abs() < limit) } else { None };
+        if let (Some(value), None, false) = (value, read, safe) {
             return Err(ArrowError::CastError(format!("'{value}' is not a DECIMAL({precision},{scale})")));
         }
-        out.push(read);
+        out.push(read.unwrap_or_default());
+        nulls.append(read.is_some());
     }
-    Ok(Arc::new(Decimal128Array::from(out).with_precision_and_scale(precision, scale)?))
+    Ok(Arc::new(Decimal128Array::new(out.into(), nulls.finish()).with_precision_and_scale(precision, scale)?))
 }
 
 /// Floats by the digits that they are written with: 1.005 is 1.01 with two digits after the point, though its bits are a bit below.
@@ -268,12 +266,15 @@ struct Digits {
 }
 
 impl Digits {
-    fn scaled(&mut self, value: f64, scale: i8) -> Option<i128> {
-        let scaled = value * 10f64.powi(scale.into());
+    /// `unit` is ten to the power of the scale.
+    #[inline]
+    fn scaled(&mut self, value: f64, scale: i8, unit: f64) -> Option<i128> {
+        let scaled = value * unit;
+        let whole = scaled as i64;
+        let fraction = scaled - whole as f64;
         // Below this the product is off by less than a thousandth.
-        let from_half = (scaled.abs().fract() - 0.5).abs();
-        if scaled.abs() < 1e12 && from_half > 1e-3 {
-            return Some(scaled.round() as i128);
+        if scaled.abs() < 1e12 && (fraction.abs() - 0.5).abs() > 1e-3 {
+            return Some((whole + i64::from(fraction > 0.5) - i64::from(fraction < -0.5)).into());
         }
         self.written(value, scale)
     }

@@ -378,7 +378,7 @@ impl Pattern {
                 Item::Number { field, width, ordinal } => {
                     let value = field.of(&time, *width);
                     padded(value, *width, out);
-                    let suffix = match (value % 100, value % 10) {
+                    let suffix = || match (value % 100, value % 10) {
                         (11..=13, _) => "th",
                         (_, 1) => "st",
                         (_, 2) => "nd",
@@ -387,8 +387,8 @@ impl Pattern {
                     };
                     match ordinal {
                         Ordinal::None => {}
-                        Ordinal::Lower => out.push_str(suffix),
-                        Ordinal::Upper => in_case(suffix, Case::Upper, out),
+                        Ordinal::Lower => out.push_str(suffix()),
+                        Ordinal::Upper => in_case(suffix(), Case::Upper, out),
                     }
                 }
                 Item::Name { month, short, case, width } => {

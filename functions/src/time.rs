@@ -178,6 +178,16 @@ fn read(args: &[ArrayRef], dialect: Dialect, safe: bool) -> Result<ArrayRef> {
 /// Nanoseconds.
 const SECOND: i64 = 1_000_000_000;
 
+/// The times of BIGINTs or INTs, if a unit has whole microseconds and the extremes are in range.
+fn of_whole_units(numbers: &ArrayRef, unit: i64) -> Option<TimestampMicrosecondArray> {
+    let (micros, is_whole) = (unit / 1000, matches!(numbers.data_type(), DataType::Int32 | DataType::Int64));
+    let numbers = (is_whole && micros > 0).then(|| cast(numbers, &DataType::Int64, false))?.ok()?;
+    let numbers = numbers.as_primitive::<Int64Type>();
+    let (low, high) = stoa_kernels::elementwise::extremes(numbers.values())?;
+    low.checked_mul(micros).and(high.checked_mul(micros))?;
+    Some(numbers.unary(|number| number * micros))
+}
+
 /// A number of units since 1970, a text, or what is a time already; `unit` is in nanoseconds.
 fn to_timestamp(args: &[ArrayRef], unit: i64) -> Result<ArrayRef> {
     let first = &args[0];
@@ -198,6 +208,7 @@ fn to_timestamp(args: &[ArrayRef], unit: i64) -> Result<ArrayRef> {
             }
             Ok(Arc::new(TimestampMicrosecondArray::from(out)))
         }
+        _ if let Some(times) = of_whole_units(first, unit) => Ok(Arc::new(times)),
         ty if ty.is_numeric() => {
             let numbers = cast(first, &DataType::Decimal128(38, 6), false)?;
             let mut out = Vec::with_capacity(numbers.len());

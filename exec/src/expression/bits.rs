@@ -1,11 +1,14 @@
 //! Bit operations on integers.
 
+use arrow::buffer::NullBuffer;
+use stoa_functions::masks::extremes;
+use stoa_kernels::elementwise;
 use stoa_plan::{BinaryOp, DataType};
 
 use super::arithmetic::{both_nulls, name, nothing};
 use super::bounds;
 use super::node::Compiled;
-use super::value::{Data, Evaluated, Ints, from_i64};
+use super::value::{Evaluated, Ints, from_i64};
 use crate::{Batch, Error, Result};
 
 /// `& | # << >>`.
@@ -25,47 +28,38 @@ impl Bits {
         let (l, r) = (Ints::<i64>::of(&left)?, Ints::<i64>::of(&right)?);
         let array = match both_nulls(&l.nulls, &left, &r.nulls, &right, rows) {
             None => nothing(self.ty, rows)?,
-            Some(nulls) => {
-                let mut out = vec![0; rows];
-                for (row, slot) in out.iter_mut().enumerate() {
-                    if nulls.as_ref().is_none_or(|n| n.is_valid(row)) {
-                        *slot = self.one(at(&l, row), at(&r, row))?;
-                    }
-                }
-                from_i64(out, nulls, self.ty)?
-            }
+            Some(nulls) => from_i64(self.values(l.all(), r.all(), nulls.as_ref())?, nulls, self.ty)?,
         };
         Ok(if scalar { Evaluated::Scalar(array) } else { Evaluated::Array(array) })
     }
 
-    fn one(&self, a: i64, b: i64) -> Result<i64> {
-        Ok(match self.op {
-            BinaryOp::BitAnd => a & b,
-            BinaryOp::BitOr => a | b,
-            BinaryOp::BitXor => a ^ b,
-            _ => {
-                let width = bounds::of_type(self.ty).map_or(64, |(low, high)| 128 - (high - low).leading_zeros());
-                let by = u32::try_from(b).ok().filter(|n| *n < width);
-                let by = by.ok_or_else(|| Error::User(format!("a shift of {} by {b} bits", name(self.ty))))?;
-                let unsigned = matches!(self.ty, DataType::UInt64);
-                match (self.op, unsigned) {
-                    (BinaryOp::ShiftLeft, _) => {
-                        let wide = i128::from(a) << by;
-                        let keep = 128 - width;
-                        if unsigned { a << by } else { ((wide << keep) >> keep) as i64 }
-                    }
-                    (_, true) => ((a as u64) >> by) as i64,
-                    (_, false) => a >> by,
-                }
+    fn values(&self, left: &[i64], right: &[i64], nulls: Option<&NullBuffer>) -> Result<Vec<i64>> {
+        let width = bounds::of_type(self.ty).map_or(64, |(low, high)| 128 - (high - low).leading_zeros());
+        if matches!(self.op, BinaryOp::ShiftLeft | BinaryOp::ShiftRight) {
+            let nulls = nulls.filter(|nulls| nulls.null_count() > 0);
+            let has_rows = !left.is_empty() && nulls.is_none_or(|nulls| nulls.null_count() < nulls.len());
+            let ends = extremes(right, nulls.filter(|_| right.len() > 1)).filter(|_| has_rows);
+            if let Some(by) = ends.into_iter().flat_map(<[i64; 2]>::from).find(|by| !(0..width.into()).contains(by)) {
+                return Err(Error::User(format!("a shift of {} by {by} bits", name(self.ty))));
             }
+        }
+        let unused = 64 - width;
+        Ok(match self.op {
+            BinaryOp::BitAnd => pairs(left, right, |a, b| a & b),
+            BinaryOp::BitOr => pairs(left, right, |a, b| a | b),
+            BinaryOp::BitXor => pairs(left, right, |a, b| a ^ b),
+            BinaryOp::ShiftLeft => pairs(left, right, |a, by| a.wrapping_shl(by as u32) << unused >> unused),
+            _ if self.ty == DataType::UInt64 => pairs(left, right, |a, by| (a as u64).wrapping_shr(by as u32) as i64),
+            _ => pairs(left, right, |a, by| a.wrapping_shr(by as u32)),
         })
     }
 }
 
-fn at(ints: &Ints<i64>, row: usize) -> i64 {
-    match &ints.values {
-        Data::One(v) => *v,
-        Data::Shared(values) => values[row],
-        Data::Own(values) => values[row],
+/// A function of the values of each row; either side may have one value for all.
+fn pairs(left: &[i64], right: &[i64], function: impl Fn(i64, i64) -> i64) -> Vec<i64> {
+    match (left, right) {
+        (_, &[b]) => elementwise::map(left, |a| function(a, b)),
+        (&[a], _) => elementwise::map(right, |b| function(a, b)),
+        _ => elementwise::zip(left, right, function),
     }
 }

@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, UInt32Array, UInt32Builder};
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, NullBufferBuilder, UInt32Array, UInt32Builder};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::Int64Type;
+use stoa_kernels::elementwise::extremes;
 use stoa_plan::WindowFunction;
 
 use super::frames::Frames;
@@ -100,34 +101,66 @@ pub(super) fn beside(call: &Call, sorted: &Sorted<'_>) -> Result<ArrayRef> {
     let candidates = candidates(call, value);
     let offsets = integers(call, 1, sorted)?;
     let default = call.args.get(2).map(|at| &sorted.rows.columns[*at]);
-    let rows = value.len();
-    let mut picked = UInt32Builder::with_capacity(rows);
-    for partition in sorted.places.partitions() {
-        let within = candidates.places(&partition);
-        for row in partition {
-            let offset = match &offsets {
-                Some(offsets) if offsets.is_null(row) => {
-                    picked.append_null();
-                    continue;
-                }
-                Some(offsets) => offsets.value(row),
-                None => 1,
-            };
-            let offset = if call.function == WindowFunction::Lag { offset.saturating_neg() } else { offset };
-            match beside_row(&candidates, row, offset).filter(|place| within.contains(place)) {
-                _ if offset == 0 => picked.append_value(number(row)),
-                Some(place) => picked.append_value(candidates.row(place)),
-                // Behind all values are those that stand in for them.
-                None if default.is_some() => picked.append_value(number(rows + row)),
-                None => picked.append_null(),
-            }
+    let signed = |offset: i64| if call.function == WindowFunction::Lag { offset.saturating_neg() } else { offset };
+    let constant = match &offsets {
+        None => Some(1),
+        Some(offsets) if offsets.null_count() > 0 => None,
+        Some(offsets) => extremes(offsets.values()).filter(|(least, most)| least == most).map(|(offset, _)| offset),
+    };
+    let picked = match constant.filter(|_| candidates.before.is_empty()) {
+        Some(offset) => shifted(sorted, signed(offset), value.len(), default.is_some()),
+        None => {
+            let offset = |row| offsets.as_ref().map_or(Some(1), |offsets| offsets.is_valid(row).then(|| offsets.value(row)));
+            each_beside(sorted, &candidates, |row| offset(row).map(signed), value.len(), default.is_some())
         }
-    }
-    let picked: UInt32Array = picked.finish();
+    };
     match default {
         None => gather(value, &picked),
         Some(default) => gather(&concat_arrays(&[value.clone(), default.clone()], call.arg_type()?)?, &picked),
     }
+}
+
+/// The row at one offset from each of so many. Only those at an end of a partition have none: they are NULL, or pick their default, which
+/// is behind all values.
+fn shifted(sorted: &Sorted<'_>, offset: i64, rows: usize, has_default: bool) -> UInt32Array {
+    let mut picked: Vec<u32> = (0..number(rows)).map(|row| row.wrapping_add(offset as u32)).collect();
+    let mut valid = NullBufferBuilder::new(rows);
+    valid.append_n_non_nulls(rows);
+    for partition in sorted.places.partitions() {
+        let without = partition.len().min(offset.unsigned_abs() as usize);
+        let first = if offset < 0 { partition.start } else { partition.end - without };
+        for (row, pick) in (first..).zip(&mut picked[first..first + without]) {
+            *pick = if has_default { number(rows + row) } else { 0 };
+            if !has_default {
+                valid.set_bit(row, false);
+            }
+        }
+    }
+    UInt32Array::new(picked.into(), valid.finish())
+}
+
+/// The same where each row has an offset of its own, or not all are candidates.
+fn each_beside(
+    sorted: &Sorted<'_>,
+    candidates: &Candidates,
+    offset_of: impl Fn(usize) -> Option<i64>,
+    rows: usize,
+    has_default: bool,
+) -> UInt32Array {
+    let mut picked = UInt32Builder::with_capacity(rows);
+    for partition in sorted.places.partitions() {
+        let within = candidates.places(&partition);
+        for row in partition {
+            picked.append_option(offset_of(row).and_then(|offset| {
+                match beside_row(candidates, row, offset).filter(|place| within.contains(place)) {
+                    _ if offset == 0 => Some(number(row)),
+                    Some(place) => Some(candidates.row(place)),
+                    None => has_default.then(|| number(rows + row)),
+                }
+            }));
+        }
+    }
+    picked.finish()
 }
 
 /// The place of the candidate that is so many ones behind a row, or before it.
