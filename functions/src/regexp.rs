@@ -1,6 +1,7 @@
 //! Functions of regular expressions with PostgreSQL's rules: `.` is any character, line breaks too, and of what replaces a match only
 //! `\1` to `\9`, `\&` and `\\` mean something.
 
+mod characters;
 mod runs;
 
 use std::cell::RefCell;

@@ -102,7 +102,9 @@ impl Framing {
         selection: Option<&[u32]>,
     ) -> Result<Slices, String> {
         let mut places = Vec::with_capacity(selection.map_or(rows, <[u32]>::len));
-        let mut out = Vec::new();
+        // Growing would copy what is decoded so far. Strings take about three times their stored bytes, and come with their groups.
+        let expected = selection.map_or(0, |wanted| rows.min(wanted.len() * self.group) * (3 * stored.len() / self.rows.max(1)));
+        let mut out = Vec::with_capacity(expected.min(MOST_RESERVED));
         self.walk_by(store.streams(), first_row, rows, selection, &mut places, |from, to, length| {
             let at = out.len();
             if at + length > u32::MAX as usize {
@@ -110,7 +112,7 @@ impl Framing {
             }
             if at == 0 && selection.is_none() && rows > PACKED {
                 // Other blocks are about as long as the first, and a decoder wants room behind the last.
-                out.reserve((length * (rows / PACKED + 4)).min(1 << 22));
+                out.reserve((length * (rows / PACKED + 4)).min(MOST_RESERVED));
             }
             store.decode(&stored[from..to], length, &mut out)?;
             if out.len() != at + length { Err("strings decode to another length".into()) } else { Ok(at) }
@@ -228,6 +230,8 @@ impl Framing {
     }
 }
 
+/// Bytes that are reserved for decoded strings on a guess.
+const MOST_RESERVED: usize = 4 << 20;
 /// Lengths up to which they are unpacked one by one.
 const FEW: usize = 64;
 /// A block is decoded whole if one string in so many is wanted.

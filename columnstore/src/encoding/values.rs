@@ -96,7 +96,7 @@ fn check_utf8(bytes: &[u8], places: &[(u32, u32)]) -> Result<()> {
     let (first, end, total) = elementwise::fold(places, (u32::MAX, 0, 0), |(first, end, total), (at, length)| {
         (first.min(at), (at as usize + length as usize).max(end), total + length as usize)
     });
-    if let Some(all) = bytes.get(first as usize..end).filter(|all| all.len() <= 2 * total + 64 * places.len() + 4096) {
+    if let Some(all) = bytes.get(first as usize..end).filter(|all| all.len() <= 8 * total + 64 * places.len() + 4096) {
         let are_whole = |text: &str| {
             let is_boundary = |at: u32, length: u32| text.is_char_boundary((at - first) as usize + length as usize);
             places.iter().all(|&(at, length)| is_boundary(at, 0) && is_boundary(at, length))
@@ -106,7 +106,10 @@ fn check_utf8(bytes: &[u8], places: &[(u32, u32)]) -> Result<()> {
         }
     }
     for &(at, length) in places {
-        simdutf8::basic::from_utf8(slice(bytes, at, length)?).map_err(|_| damaged("a string is not UTF-8"))?;
+        let string = slice(bytes, at, length)?;
+        if !string.is_ascii() && simdutf8::basic::from_utf8(string).is_err() {
+            return Err(damaged("a string is not UTF-8"));
+        }
     }
     Ok(())
 }

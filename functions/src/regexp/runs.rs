@@ -1,11 +1,13 @@
 //! The groups of simple patterns, by backtracking over runs of characters: `([^/]+)` is one search for a slash and `.*$` no work at all,
 //! where an automaton that tracks groups takes a step for each byte.
 //!
-//! It is for ASCII texts and for patterns that repeat single characters alone. It gives up after work that is linear in the text, so that
+//! It is for patterns that repeat single characters alone. It gives up after work that is linear in the text, so that
 //! the automaton still bounds the time.
 
 use memchr::memmem::Finder;
-use regex_syntax::hir::{Class, Hir, HirKind, Look, Repetition};
+use regex_syntax::hir::{ClassUnicode, Hir, HirKind, Look, Repetition};
+
+use super::characters::{Characters, bytes_of, class_of, only};
 
 /// Longer programs are not made; this also bounds the depth of the recursion.
 const MOST_STEPS: usize = 96;
@@ -34,6 +36,8 @@ enum Step {
     Literal(Literal),
     Run {
         of: Characters,
+        /// The same, for a comparison with the next step.
+        class: ClassUnicode,
         least: usize,
         most: usize,
         tries: Tries,
@@ -79,50 +83,12 @@ enum Tries {
     Longest,
 }
 
-#[derive(Clone)]
-enum Characters {
-    All,
-    But(u8),
-    Some(Box<[bool; 128]>),
-}
-
-impl Characters {
-    fn of(hir: &Hir) -> Option<Characters> {
-        let ranges: Vec<(u32, u32)> = match hir.kind() {
-            HirKind::Class(Class::Unicode(class)) => {
-                class.iter().map(|range| (range.start().into(), range.end().into())).collect()
-            }
-            HirKind::Literal(literal) if literal.0.len() == 1 => vec![(literal.0[0].into(), literal.0[0].into())],
-            _ => return None,
-        };
-        let has: [bool; 128] =
-            std::array::from_fn(|byte| ranges.iter().any(|(low, high)| (*low..=*high).contains(&(byte as u32))));
-        Some(match (0..128u8).filter(|byte| !has[usize::from(*byte)]).collect::<Vec<_>>()[..] {
-            [] => Characters::All,
-            [byte] => Characters::But(byte),
-            _ => Characters::Some(has.into()),
-        })
-    }
-
-    /// How many bytes at the start of an ASCII text are (`wanted`) or are not among them.
-    #[inline]
-    fn run(&self, text: &[u8], wanted: bool) -> usize {
-        let end = match self {
-            Characters::All => (!wanted).then_some(0),
-            Characters::But(byte) if wanted => memchr::memchr(*byte, text),
-            Characters::But(byte) => text.iter().position(|other| other != byte),
-            Characters::Some(has) => text.iter().position(|byte| has[usize::from(byte & 127)] != wanted),
-        };
-        end.unwrap_or(text.len())
-    }
-}
-
 /// Appends the steps of a pattern; `None` if it is not simple.
 fn compile(hir: &Hir, steps: &mut Vec<Step>) -> Option<()> {
     match hir.kind() {
         HirKind::Empty => {}
         HirKind::Literal(literal) => steps.push(Step::Literal(Literal::new(&literal.0))),
-        HirKind::Class(_) => steps.push(Step::Run { of: Characters::of(hir)?, least: 1, most: 1, tries: Tries::Longest }),
+        HirKind::Class(_) => steps.push(run(class_of(hir)?, 1, 1, Tries::Longest)),
         HirKind::Look(Look::Start) => steps.push(Step::Beginning),
         HirKind::Look(Look::End) => steps.push(Step::End),
         HirKind::Look(_) => return None,
@@ -151,12 +117,16 @@ fn compile(hir: &Hir, steps: &mut Vec<Step>) -> Option<()> {
     (steps.len() <= MOST_STEPS).then_some(())
 }
 
+fn run(class: ClassUnicode, least: usize, most: usize, tries: Tries) -> Step {
+    Step::Run { of: Characters::new(&class), class, least, most, tries }
+}
+
 fn repeat(repetition: &Repetition, steps: &mut Vec<Step>) -> Option<()> {
     let Repetition { min, max, greedy, sub } = repetition;
-    if let Some(of) = Characters::of(sub) {
+    if let Some(class) = class_of(sub) {
         let most = max.map_or(usize::MAX, |max| max as usize);
         let tries = if *greedy { Tries::LongestFirst } else { Tries::ShortestFirst };
-        steps.push(Step::Run { of, least: *min as usize, most, tries });
+        steps.push(run(class, *min as usize, most, tries));
         return Some(());
     }
     let either = ((*min, *max) == (0, Some(1))).then_some(steps.len())?;
@@ -172,13 +142,17 @@ fn first(steps: &[Step]) -> Option<&Step> {
 }
 
 /// Whether the steps behind a run can only match where it ends.
-fn ends_run(of: &Characters, behind: &[Step]) -> bool {
-    match first(behind) {
-        None | Some(Step::End) => true,
-        Some(Step::Literal(literal)) => of.run(&literal.bytes[..1], true) == 0,
-        Some(Step::Run { of: next, least: 1.., .. }) => (0..128).all(|byte| of.run(&[byte], true) + next.run(&[byte], true) < 2),
-        Some(_) => false,
-    }
+fn ends_run(of: &ClassUnicode, behind: &[Step]) -> bool {
+    let next = match first(behind) {
+        None | Some(Step::End) => return true,
+        Some(Step::Literal(literal)) => str::from_utf8(&literal.bytes).ok().and_then(|text| text.chars().next()).map(only),
+        Some(Step::Run { class, least: 1.., .. }) => Some(class.clone()),
+        Some(_) => None,
+    };
+    next.is_some_and(|mut both| {
+        both.intersect(of);
+        both.ranges().is_empty()
+    })
 }
 
 impl Runs {
@@ -187,8 +161,8 @@ impl Runs {
         let mut steps = vec![];
         compile(hir, &mut steps)?;
         for at in 0..steps.len() {
-            if let [Step::Run { of, tries: tries @ Tries::LongestFirst, .. }, behind @ ..] = &mut steps[at..]
-                && ends_run(of, behind)
+            if let [Step::Run { class, tries: tries @ Tries::LongestFirst, .. }, behind @ ..] = &mut steps[at..]
+                && ends_run(class, behind)
             {
                 *tries = Tries::Longest;
             }
@@ -216,15 +190,15 @@ impl Runs {
     #[inline]
     pub(super) fn find(&self, text: &str, from: usize, places: &mut [Place]) -> Option<bool> {
         // The rest of a long text is not looked through again for each of its matches.
-        if from > 0 && text.len() > LONG || !text.is_ascii() {
+        if from > 0 && text.len() > LONG {
             return None;
         }
-        let (text, mut start) = (text.as_bytes(), from);
+        let mut start = from;
         let mut search = Search { steps: &self.steps, text, places, work: WORK_A_BYTE * (text.len() - from) + MOST_STEPS };
         while let Some(rest) = text.get(start..) {
             let skipped = match &self.start {
                 Start::Beginning => (start == 0).then_some(0),
-                Start::At(literal) => literal.find(rest),
+                Start::At(literal) => literal.find(rest.as_bytes()),
                 Start::With(characters) => Some(characters.run(rest, false)),
                 Start::Anywhere => Some(0),
             };
@@ -236,7 +210,8 @@ impl Runs {
             }
             (search.work > 0).then_some(())?;
             // A match that begins later in the first run would have one of the same ends of it.
-            start += self.first_run().map_or(1, |run| run.run(&text[start..], true).max(1));
+            let Some(one) = bytes_of(1, &text[start..]) else { break };
+            start += self.first_run().map_or(0, |run| run.run(&text[start..], true)).max(one);
         }
         Some(false)
     }
@@ -247,7 +222,7 @@ const LONG: usize = 512;
 
 struct Search<'a> {
     steps: &'a [Step],
-    text: &'a [u8],
+    text: &'a str,
     places: &'a mut [Place],
     /// What may still be done. Once it is 0, every step fails.
     work: usize,
@@ -262,7 +237,7 @@ impl Search<'_> {
             let rest = &self.text[at..];
             next += 1;
             match step {
-                Step::Literal(literal) if literal.begins(rest) => at += literal.bytes.len(),
+                Step::Literal(literal) if literal.begins(rest.as_bytes()) => at += literal.bytes.len(),
                 Step::Beginning if at == 0 => {}
                 Step::End if rest.is_empty() => {}
                 Step::Literal(_) | Step::Beginning | Step::End => return None,
@@ -275,16 +250,25 @@ impl Search<'_> {
                     next = self.skip(next, *second);
                 }
                 Step::Mark(group, end) => self.places[*group][*end] = Some(at),
-                Step::Run { of, least, most, tries } => {
-                    let length = of.run(&rest[..rest.len().min(*most)], true);
-                    self.work = self.work.saturating_sub(if matches!(of, Characters::All) { 0 } else { length });
-                    if *tries != Tries::Longest || length < *least {
-                        return self.after_run(next, at + least..at + length + 1, *tries == Tries::LongestFirst);
+                Step::Run { of, least, most, tries, .. } => {
+                    let (shortest, longest) = self.lengths(of, [*least, *most], rest)?;
+                    if *tries != Tries::Longest {
+                        return self.after_run(next, at + shortest..at + longest + 1, *tries == Tries::LongestFirst);
                     }
-                    at += length;
+                    at += longest;
                 }
             }
         }
+    }
+
+    /// The bytes of the shortest and the longest run at the start of a text, of at least and at most so many characters.
+    #[inline]
+    fn lengths(&mut self, of: &Characters, [least, most]: [usize; 2], text: &str) -> Option<(usize, usize)> {
+        let run = &text[..of.run(&text[..text.floor_char_boundary(most.saturating_mul(char::MAX_LEN_UTF8))], true)];
+        let longest = bytes_of(most, run).unwrap_or(run.len());
+        let is_free = matches!(of, Characters::All) && most == usize::MAX;
+        self.work = self.work.saturating_sub(if is_free { least.min(longest) } else { longest });
+        Some((bytes_of(least, run)?, longest))
     }
 
     /// Passes over some steps, whose groups have no part in the match: the step behind them.
@@ -301,7 +285,9 @@ impl Search<'_> {
     fn after_run(&mut self, next: usize, mut ends: std::ops::Range<usize>, greedy: bool) -> Option<usize> {
         while self.work > 0 {
             let end = if greedy { ends.next_back() } else { ends.next() }?;
-            if let Some(found) = self.from(next, end) {
+            if self.text.is_char_boundary(end)
+                && let Some(found) = self.from(next, end)
+            {
                 return Some(found);
             }
         }
@@ -331,6 +317,8 @@ mod tests {
             (r"^https?://(?:www\.)?([^/]+)/.*$", "https://www.example.org/a/b?c=d"),
             (r"status=(\d{3}) .*?took (\d+)ms", "GET /a status=404 and it took 12ms"),
             (r"(\w+)@(\w+)\.(com|org)", "write to ann@example.org"),
+            (r"^https?://(?:www\.)?([^/]+)/.*$", "http://пример.рф/каталог/страница?q=1"),
+            (r"(\w+) (.{2})(\d*)", "größer 東京٣4"),
         ] {
             let [own, automaton] = both(pattern, text, 0).unwrap();
             assert!(own.is_some() && own == automaton, "{pattern}");
@@ -340,12 +328,13 @@ mod tests {
     #[test]
     fn much_backtracking_is_left_to_the_automaton() {
         assert_eq!(both("(a*)(a*)(a*)b", &"a".repeat(10_000), 0), None);
-        assert_eq!(both("(.)", "é", 0), None);
     }
 
     fn pattern() -> impl Strategy<Value = String> {
-        let one = prop::sample::select(vec!["a", "b", "/", "ab", ".", "(?s:.)", "[^/]", "[ab]", r"\d", "(?i:B)", "é"]);
-        let times = prop::sample::select(vec!["", "", "*", "+", "?", "*?", "+?", "??", "{2}", "{1,2}"]);
+        let one = prop::sample::select(vec![
+            "a", "b", "/", "ab", ".", "(?s:.)", "[^/]", "[ab]", r"\d", "(?i:B)", "é", "éa", "[^é]", r"\w", "[é😀]", "[^a1]",
+        ]);
+        let times = prop::sample::select(vec!["", "", "*", "+", "?", "*?", "+?", "??", "{2}", "{1,2}", "{2,}", "{0,3}?"]);
         let leaf = prop_oneof![8 => (one, times).prop_map(|(one, times)| [one, times].concat()), 1 => "[$^]"];
         leaf.prop_recursive(3, 12, 4, |part| {
             let parts = prop::collection::vec(part, 1..4);
@@ -356,8 +345,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn groups_are_those_of_the_automaton(pattern in pattern(), texts in prop::collection::vec("[ab/1\n]{1,9}", 4), from in 0..2usize) {
-            for [own, automaton] in texts.iter().filter_map(|text| both(&pattern, text, from)) {
+        fn groups_are_those_of_the_automaton(pattern in pattern(), texts in prop::collection::vec("[ab/1\n]{1,9}|[ab/1éè٣😀]{1,9}", 12), from in 0..2usize) {
+            for [own, automaton] in texts.iter().filter_map(|text| both(&pattern, text, text.ceil_char_boundary(from))) {
                 prop_assert_eq!(own, automaton);
             }
         }
