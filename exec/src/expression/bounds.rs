@@ -1,6 +1,6 @@
 //! Exact limits of integer expressions. A range that leaves `i128` becomes unknown.
 
-use stoa_plan::DataType;
+use stoa_plan::{BinaryOp, DataType};
 
 use crate::Bounds;
 
@@ -105,6 +105,18 @@ pub(crate) fn rem(a: Range, b: Range) -> Option<Range> {
     Some((if a.0 < 0 { (-most).max(a.0) } else { 0 }, if a.1 > 0 { most.min(a.1) } else { 0 }))
 }
 
+/// The results of `& | # >>`, where operands that are not negative limit them.
+pub(crate) fn of_bits(op: BinaryOp, a: Range, b: Range) -> Option<Range> {
+    let [left, right] = [a, b].map(|(low, high)| (low >= 0).then_some(high));
+    let most = match op {
+        BinaryOp::BitAnd => left.into_iter().chain(right).min()?,
+        BinaryOp::BitOr | BinaryOp::BitXor => i128::MAX >> (left?.max(right?).leading_zeros() - 1),
+        BinaryOp::ShiftRight => left? >> b.0.clamp(0, 127),
+        _ => return None,
+    };
+    Some((0, most))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -129,6 +141,13 @@ mod tests {
                 inside(add(a, b), x + y);
                 inside(sub(a, b), x - y);
                 inside(mul(a, b), x * y);
+                let shifted = (y >= 0).then(|| (BinaryOp::ShiftRight, x >> y));
+                let bits = [(BinaryOp::BitAnd, x & y), (BinaryOp::BitOr, x | y), (BinaryOp::BitXor, x ^ y)];
+                for (op, value) in
+                    bits.into_iter().chain(shifted).filter(|(op, _)| of_bits(*op, a, b).is_some() || a.0.min(b.0) >= 0)
+                {
+                    inside(of_bits(op, a, b), value);
+                }
                 if y != 0 {
                     inside(div(a, b), x / y);
                     inside(rem(a, b), x % y);

@@ -129,10 +129,12 @@ impl Compiler<'_> {
             }
             B::Add | B::Sub | B::Mul | B::Div | B::Mod => arithmetic(op, left, right, ty),
             B::BitAnd | B::BitOr | B::BitXor | B::ShiftLeft | B::ShiftRight => {
+                let ranges = bounds::effective(left.bounds, left.ty).zip(bounds::effective(right.bounds, right.ty));
                 let mut node = try_inner(vec![left, right], ty, 2, |parts| {
                     let [left, right] = two(parts)?;
                     Ok(Node::Bits(Box::new(Bits { op, left, right, ty })))
                 })?;
+                node.bounds.range = ranges.and_then(|(left, right)| bounds::of_bits(op, left, right));
                 node.fallible |= matches!(op, B::ShiftLeft | B::ShiftRight);
                 Ok(node)
             }

@@ -96,8 +96,8 @@ impl ScanSource {
     fn apply(&self, state: &mut ScanState, segment: &Segment, prepared: &Prepared, morsel: Morsel) -> Result<u64> {
         let mut order: Vec<(f64, usize)> = Vec::with_capacity(prepared.open.len());
         for (slot, (i, _)) in prepared.open.iter().enumerate() {
-            let (measured, predicate) = (&state.measured[*i], &self.predicates[*i]);
-            if !(predicate.optional && measured.is_useless()) {
+            let (measured, predicate) = (&mut state.measured[*i], &self.predicates[*i]);
+            if !(predicate.optional && measured.skips()) {
                 order.push((measured.rank(predicate.guess()), slot));
             }
         }
@@ -113,11 +113,9 @@ impl ScanSource {
             let column = segment.column(self.predicates[*i].ordinal)?;
             let evaluated = blocks.blocks_evaluated + blocks.bitmap_index_used;
             column.filter_prepared(filter, morsel.first_row, morsel.rows, &mut state.mask, &mut blocks)?;
-            if blocks.blocks_evaluated + blocks.bitmap_index_used > evaluated {
-                let measured = &mut state.measured[*i];
-                measured.rows_in += rows_in;
-                measured.rows_out += count(&state.mask);
-                measured.nanos += started.elapsed().as_nanos() as u64;
+            let rows_out = count(&state.mask);
+            if blocks.blocks_evaluated + blocks.bitmap_index_used > evaluated || rows_out < rows_in {
+                state.measured[*i].add(rows_in, rows_out, started.elapsed().as_nanos() as u64);
             }
         }
         state.counters.blocks_by_index += blocks.bitmap_index_used;

@@ -49,7 +49,8 @@ impl ScanPredicate {
             KeyMembers::Bits(_) if most => return None,
             KeyMembers::Bits(_) | KeyMembers::Bloom(_) => Predicate::KeySet(keys),
         };
-        Some(ScanPredicate { ordinal, predicate, optional: true })
+        // A range costs next to nothing, and zone maps skip blocks by it.
+        Some(ScanPredicate { ordinal, optional: !matches!(predicate, Predicate::Range { .. }), predicate })
     }
 
     /// A guess of the cost of a row, for the order before anything is measured.
@@ -98,10 +99,16 @@ impl Prepared {
 /// What one worker has measured of a predicate.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Measured {
-    pub rows_in: u64,
-    pub rows_out: u64,
-    pub nanos: u64,
+    rows_in: u64,
+    rows_out: u64,
+    nanos: u64,
+    /// Morsels for which the predicate was left out.
+    skipped: u32,
 }
+
+/// A run-time filter that has dropped next to nothing is tried on one morsel in so many: in a table that is in the order of its column, the
+/// first rows may all pass.
+const RETRY: u32 = 4;
 
 impl Measured {
     /// Cost of a row over the share of rows that it drops: the lower, the earlier.
@@ -114,8 +121,31 @@ impl Measured {
         self.nanos as f64 / rows / dropped.max(0.001)
     }
 
-    /// Whether the predicate drops so little that an optional one is not worth its cost.
-    pub fn is_useless(&self) -> bool {
-        self.rows_in > 64 * 1024 && self.rows_out as f64 > 0.95 * self.rows_in as f64
+    /// Whether an optional predicate is left out for the next morsel.
+    pub fn skips(&mut self) -> bool {
+        if !self.is_useless() {
+            return false;
+        }
+        self.skipped += 1;
+        !self.skipped.is_multiple_of(RETRY)
     }
+
+    /// Adds a morsel. If the predicate seemed useless and is not here, what was measured before does not count.
+    pub fn add(&mut self, rows_in: u64, rows_out: u64, nanos: u64) {
+        if self.is_useless() && drops(rows_in, rows_out) {
+            *self = Measured::default();
+        }
+        self.rows_in += rows_in;
+        self.rows_out += rows_out;
+        self.nanos += nanos;
+    }
+
+    fn is_useless(&self) -> bool {
+        self.rows_in > 64 * 1024 && !drops(self.rows_in, self.rows_out)
+    }
+}
+
+/// Whether a predicate drops enough rows to be worth its cost.
+fn drops(rows_in: u64, rows_out: u64) -> bool {
+    rows_out as f64 <= 0.95 * rows_in as f64
 }

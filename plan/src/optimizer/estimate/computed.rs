@@ -22,6 +22,9 @@ pub fn most_values(expr: &Expr, input: &Estimate) -> Option<f64> {
             Some(branches.iter().map(|(_, value)| value).chain(otherwise.as_deref()).map(|value| input.distinct(value)).sum())
         }
         Expr::Binary { op: BinaryOp::Mod, right, ty, .. } if ty.is_integer() => number(right).map(f64::abs),
+        Expr::Binary { op: BinaryOp::BitAnd, right, .. } if let Some(mask @ 0.0..) = number(right) => {
+            Some(f64::from((mask as u64).count_ones()).exp2())
+        }
         Expr::Binary { op: BinaryOp::Div, ty, .. } if ty.is_integer() => width(expr, input),
         Expr::Binary { left, right, .. } => Some(input.distinct(left) * input.distinct(right)),
         Expr::Function { function: Function::Time(function), args, .. } => of_time(*function, args, input),
