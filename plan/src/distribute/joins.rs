@@ -140,7 +140,6 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
     let bytes_of = |side| if side == Side::Left { shape.bytes.0 } else { shape.bytes.1 };
     if let Decision::Broadcast(side, place) = &otherwise
         && let (probe, columns) = if *side == Side::Left { (right, &keys.right) } else { (left, &keys.left) }
-        && matches!(probe, Place::Partitioned(_))
         && is_key(probe, columns)
         && !shape.net.always_shuffle
     {
