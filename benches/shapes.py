@@ -2,7 +2,7 @@
 """Suites of other shapes than TPC-H on Stoa and its peers, on one machine, in one run.
 
 usage: shapes.py SUITE --work FOLDER [--stoa target/release/stoa] [--scale 1] [--runs 3] [--threads 2] [--engines stoa,duckdb] [--only TEXT]
-                 [--queries FILE]
+                 [--queries FILE] [--layout star|tpch|tpcds|events]
 
 SUITE is star, groups, events, windows, rides, logs, films, payments, or a folder with Parquet files and `queries/*.sql`, such as one that
 suites/tpcds.py makes. FILE has other queries for the same tables, each below a line `-- name`: suites/reports.sql has some for those of TPC-H.
@@ -28,6 +28,7 @@ from typing import Any, Protocol
 import duckdb
 import pyarrow
 
+from suites.layouts import SHARD_KEYS, declaration
 from suites.suite import Suite
 
 
@@ -47,12 +48,21 @@ class Stoa:
 
     def __init__(self, args: argparse.Namespace) -> None:
         self.stoa = args.stoa
+        self.layout = args.layout
         self.options = ["--data", str(fresh(args.work / "stoa")), "--threads", str(args.threads)]
         self.process: subprocess.Popen[bytes] | None = None
         self.format = ""
 
     def load(self, table: str, file: pathlib.Path) -> None:
-        subprocess.run([self.stoa, "load", *self.options, table, file, "--create"], check=True, stdout=subprocess.DEVNULL)
+        def stoa(command: str, *arguments: str | pathlib.Path) -> None:
+            subprocess.run([self.stoa, command, *self.options, *arguments], check=True, stdout=subprocess.DEVNULL)
+
+        if not self.layout:
+            return stoa("load", table, file, "--create")
+        # A cluster does not read the files of its clients, so that the columns come from a table with the same rows.
+        stoa("load", "loaded", file, "--create")
+        stoa("sql", "-c", f"CREATE {declaration(self.layout, table)} AS SELECT * FROM loaded LIMIT 0; DROP TABLE loaded")
+        return stoa("load", table, file)
 
     def send(self, text: str, output: str) -> subprocess.Popen[bytes]:
         """Gives a statement to a process that writes this format."""
@@ -243,6 +253,7 @@ def suite_arguments(usage: str | None) -> argparse.ArgumentParser:
     parser.add_argument("--scale", type=float, default=1)
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--threads", type=int, default=2)
+    parser.add_argument("--layout", choices=SHARD_KEYS, help="declare Stoa's tables with shard keys and as REFERENCE tables")
     return parser
 
 
