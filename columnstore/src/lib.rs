@@ -19,6 +19,7 @@ mod definition;
 pub mod disk;
 pub mod encoding;
 mod error;
+mod frequent;
 mod keys;
 mod listing;
 mod log;
@@ -55,6 +56,7 @@ pub use definition::{
 };
 pub use encoding::{Encoded, EncodedColumn, Encoding, PreparedPredicate, encode, encode_as};
 pub use error::{Error, Result};
+pub use frequent::Frequent;
 pub use listing::{StorageDetail, StorageListing, StorageRequest, bound_text};
 pub use lookup::{FoundRows, Outcome as LookupOutcome, Wanted};
 pub use mapped::in_memory;

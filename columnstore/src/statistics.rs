@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use crate::frequent::Frequent;
 use crate::native::float_order;
 use crate::sketch::Sketch;
 use crate::table::Table;
@@ -32,6 +33,8 @@ pub struct ColumnStatistics {
     pub distinct: u64,
     /// These values, to be counted together with those of other partitions; `None` if a footer cannot be read.
     pub sketch: Option<Sketch>,
+    /// Its frequent values, which count as the same ones in all segments.
+    pub frequent: Frequent,
     /// Mean length of the strings that are not NULL, in bytes; 0 for other types.
     pub average_length: f64,
     /// Size of the values before encoding.
@@ -74,6 +77,9 @@ fn column_statistics(table: &Table, ordinal: usize) -> Result<ColumnStatistics> 
         merged.max = extreme(merged.max.take(), zone.max.clone(), Ordering::Greater);
         merged.nulls += zone.nulls;
         sketch.merge(segment.sketch(ordinal)?);
+        let frequent = segment.frequent(ordinal)?;
+        merged.frequent.first += frequent.first;
+        merged.frequent.tenth += frequent.tenth;
         let (raw, encoded) = segment.sizes(ordinal)?;
         merged.raw_bytes += raw;
         merged.encoded_bytes += encoded;

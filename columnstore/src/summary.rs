@@ -1,8 +1,9 @@
-//! One pass over a column that is about to be encoded: its zone maps, distinct-count sketch, size, and codes if values are few.
+//! One pass over a column that is about to be encoded: its zone maps, distinct-count sketch, frequent values, size, and codes if values are few.
 
 use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray};
 use arrow::datatypes::{ArrowPrimitiveType, DataType};
 
+use crate::frequent::{Buckets, Frequent};
 use crate::native::{Native, float_of_order, with_primitive};
 use crate::sketch::Sketch;
 use crate::types::{Domain, domain};
@@ -22,6 +23,7 @@ pub(crate) struct Summary {
     pub(crate) space: KeySpace,
     pub(crate) blocks: Vec<KeySpan>,
     pub(crate) sketch: Sketch,
+    pub(crate) frequent: Frequent,
     pub(crate) raw_bytes: u64,
     /// If the values are few.
     pub(crate) codes: Option<Codes>,
@@ -79,19 +81,23 @@ impl Numbering {
 /// Counts distinct values, in a sketch and as long as there are few by codes.
 struct DistinctCounter {
     sketch: Sketch,
+    buckets: Buckets,
     numbering: Option<Numbering>,
+    /// The last value, and how many rows in a row have had it.
     last: u64,
-    any: bool,
+    run: u32,
 }
 
 impl DistinctCounter {
     #[inline]
     fn push(&mut self, hash: u64) {
         // Runs are common and need the sketch once.
-        if hash != self.last || !self.any {
+        if hash != self.last || self.run == 0 {
             self.sketch.insert(hash);
-            (self.last, self.any) = (hash, true);
+            self.buckets.add(self.last, self.run);
+            (self.last, self.run) = (hash, 0);
         }
+        self.run += 1;
         if let Some(numbering) = &mut self.numbering
             && !numbering.push(hash)
         {
@@ -110,7 +116,8 @@ impl DistinctCounter {
 /// Looks at a column of a canonical type once. Codes are made if it has no more than `most_codes` distinct values.
 pub(crate) fn summarize(array: &ArrayRef, most_codes: usize) -> Summary {
     let numbering = Numbering::new(most_codes, array.len());
-    let mut distinct = DistinctCounter { sketch: Sketch::default(), numbering, last: 0, any: false };
+    let mut distinct =
+        DistinctCounter { sketch: Sketch::default(), buckets: Buckets::new(array.len()), numbering, last: 0, run: 0 };
     let (zone, space, blocks, raw_bytes) = match array.data_type() {
         DataType::Utf8View => {
             let strings = array.as_string_view();
@@ -130,7 +137,9 @@ pub(crate) fn summarize(array: &ArrayRef, most_codes: usize) -> Summary {
             (Zone { min: None, max: None, exact: false, nulls: 0, rows: array.len() as u64 }, KeySpace::Integer, Vec::new(), 0)
         }),
     };
-    Summary { zone, space, blocks, sketch: distinct.sketch, raw_bytes, codes: distinct.numbering.map(|n| n.found) }
+    let DistinctCounter { sketch, mut buckets, numbering, last, run } = distinct;
+    buckets.add(last, run);
+    Summary { zone, space, blocks, sketch, frequent: buckets.frequent(), raw_bytes, codes: numbering.map(|n| n.found) }
 }
 
 type SummaryParts = (Zone, KeySpace, Vec<KeySpan>, u64);

@@ -2,6 +2,7 @@
 
 mod digest;
 mod encoding;
+mod keys;
 
 use std::fmt::Write;
 use std::net::Ipv4Addr;
@@ -15,6 +16,7 @@ use stoa_plan::functions::HashFunction;
 use crate::Result;
 use crate::arguments::Arguments;
 use digest::Algorithm;
+pub(crate) use keys::of_keys;
 
 pub(crate) fn evaluate(function: HashFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
     use HashFunction as H;

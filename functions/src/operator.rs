@@ -6,7 +6,7 @@ use stoa_error::Cause;
 use stoa_plan::functions::OperatorFunction;
 
 use crate::arguments::Arguments;
-use crate::{Result, Zone, digits, json, refused_for, text, time, zone};
+use crate::{Result, Zone, digits, hash, json, refused_for, text, time, zone};
 
 /// The error of a scalar subquery with more than one row.
 pub const SEVERAL_ROWS: &str = "a subquery that is used as a value returned more than one row";
@@ -32,6 +32,7 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::ExtremeElement => json::extreme_element(arguments),
         OperatorFunction::ZippedRows => json::zipped(arguments, true),
         OperatorFunction::SeriesArray => json::series(arguments),
+        OperatorFunction::KeyHash => hash::of_keys(arguments),
         OperatorFunction::SingleRow => single_row(arguments, &expanded()?),
     }
 }

@@ -12,6 +12,7 @@ mod empty;
 mod estimate;
 pub(crate) mod fallible;
 mod first_rows;
+mod largest_groups;
 mod late_keys;
 mod members;
 mod modes;
@@ -99,6 +100,8 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     prune::run(&mut query);
     after("column pruning", &mut query)?;
     estimator.annotate(&mut query);
+    largest_groups::run(&mut query, &estimator, net);
+    after("largest groups", &mut query)?;
     runtime_filters::run(&mut query, &estimator);
     unsure::run(&mut query, &estimator, net);
     after("run-time filters", &mut query)?;

@@ -32,4 +32,8 @@ pub struct ColumnStatistics {
     pub nulls: u64,
     /// Average length in bytes of strings.
     pub average_length: Option<f64>,
+    /// Rows of the most frequent value, about; 0 if none stands out, or it is not known.
+    pub most_frequent: u64,
+    /// The same of the tenth most frequent one.
+    pub tenth_frequent: u64,
 }

@@ -71,6 +71,8 @@ struct Column {
   distinct @7 :UInt64;       # estimate
   sketch @8 :Data;           # distinct-count sketch, mergeable over segments
   rawBytes @9 :UInt64;       # size of the values before encoding
+  mostFrequent @10 :UInt32;  # rows of the most frequent value, about; 0: none stands out, or it is not known
+  tenthFrequent @11 :UInt32; # the same of the tenth most frequent one
 }
 
 struct SegmentFooter {

@@ -22,4 +22,6 @@ struct Column {
   nulls @3 :UInt64;
   averageLength @4 :Float64; # of strings, in bytes; negative: not known
   sketch @5 :Data;           # of the distinct values: the 256 registers of a HyperLogLog; empty: not known. Since version 1.5.
+  mostFrequent @6 :UInt64;   # rows of the most frequent value, about; 0: none stands out, or it is not known
+  tenthFrequent @7 :UInt64;  # the same of the tenth most frequent one
 }

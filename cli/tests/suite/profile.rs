@@ -105,6 +105,46 @@ fn fragments_run_ahead_and_the_same_rows_are_sent_once() {
     assert_eq!(plan.matches("rows=900 selected=900").count(), 3, "each subquery reads the table once: {plan}");
 }
 
+/// The rows that the first node with this title has handed on.
+fn rows_of(plan: &str, title: &str) -> u64 {
+    let rows = plan.split_once(title).and_then(|(_, rest)| rest.split_once("rows=")).and_then(|(_, rest)| rest.split_once(' '));
+    rows.and_then(|(rows, _)| rows.parse().ok()).unwrap_or_else(|| panic!("no {title} in {plan}"))
+}
+
+#[test]
+fn rows_of_small_groups_are_dropped_where_statistics_know_of_large_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = Leaves::start(folder.path(), 2, 2, &Settings::default(), &Options { fsync: false, ..Options::default() });
+    let columns = "CASE WHEN i % 20 = 0 THEN i % 1000 ELSE i END * 1000003 AS skewed, i / 3 * 1000003 AS even";
+    run(&cluster.session, &format!("CREATE TABLE t AS SELECT {columns} FROM generate_series(1, 400000) AS s(i)")).unwrap();
+    run(&cluster.session, "OPTIMIZE TABLE t").unwrap();
+    let plan = |key: &str, order: &str| {
+        let sql = format!("EXPLAIN ANALYZE SELECT {key}, count(*) FROM t GROUP BY {key} ORDER BY count(*) {order} LIMIT 10");
+        run(&cluster.session, &sql).unwrap()
+    };
+    let largest = plan("skewed", "DESC");
+    assert!(rows_of(&largest, "Left semi join on bucket") < 40_000, "{largest}");
+    for other in [plan("skewed", "ASC"), plan("CAST(even AS BIGINT)", "DESC")] {
+        assert!(!other.contains("bucket"), "{other}");
+    }
+}
+
+#[test]
+fn a_run_time_filter_that_passes_the_first_rows_drops_later_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = Leaves::start(folder.path(), 1, 1, &Settings::default(), &Options { fsync: false, ..Options::default() });
+    let days = "CASE WHEN i % 500 > 0 THEN CAST(i / 100 AS INTEGER) END AS day FROM generate_series(0, 999999) AS s(i)";
+    run(&cluster.session, &format!("CREATE TABLE facts AS SELECT {days}")).unwrap();
+    run(&cluster.session, "CREATE TABLE days AS SELECT CAST(i AS INTEGER) AS d, i AS n FROM generate_series(0, 9999) AS s(i)")
+        .unwrap();
+    for (wanted, most) in [("n < 3000", 300_000), ("n < 3000 OR n % 50 = 0", 750_000)] {
+        let plan =
+            run(&cluster.session, &format!("EXPLAIN ANALYZE SELECT sum(n) FROM facts JOIN days ON day = d WHERE {wanted}"));
+        let plan = plan.unwrap();
+        assert!(rows_of(&plan, "Scan facts") <= most, "{plan}");
+    }
+}
+
 /// It runs in the transaction that is open, as the query itself would.
 #[test]
 fn a_profile_sees_the_transaction_that_is_open() {

@@ -125,6 +125,7 @@ fn built(column: &ArrayRef, summary: Summary, encoded: Encoded, bitmap_index: Ve
         bitmap_index: Blob::default(),
         distinct: summary.sketch.estimate(),
         sketch: summary.sketch,
+        frequent: summary.frequent,
         zone: summary.zone,
         raw_bytes: summary.raw_bytes,
     };

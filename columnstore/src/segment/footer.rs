@@ -6,6 +6,7 @@ use stoa_schema::segment_capnp::{blob, bounds, column, segment_footer};
 
 use crate::Datum;
 use crate::encoding::Encoding;
+use crate::frequent::Frequent;
 use crate::segment::file::Blob;
 use crate::sketch::Sketch;
 use crate::types::{read_type, write_type};
@@ -22,6 +23,7 @@ pub(crate) struct ColumnFooter {
     pub(crate) zone: Zone,
     pub(crate) distinct: u64,
     pub(crate) sketch: Sketch,
+    pub(crate) frequent: Frequent,
     pub(crate) raw_bytes: u64,
 }
 
@@ -42,6 +44,8 @@ pub(crate) fn encode_footer(rows: usize, columns: &[ColumnFooter]) -> Vec<u8> {
         write_bounds(&from.zone, to.reborrow().init_bounds());
         to.set_distinct(from.distinct);
         to.set_sketch(&from.sketch.to_bytes());
+        to.set_most_frequent(from.frequent.first as u32);
+        to.set_tenth_frequent(from.frequent.tenth as u32);
         to.set_raw_bytes(from.raw_bytes);
     }
     capnp::serialize::write_message_to_words(&message)
@@ -119,6 +123,7 @@ fn read_column(from: column::Reader<'_>, rows: u64) -> capnp::Result<Result<Colu
         zone: read_bounds(from.get_bounds()?, nulls, rows)?,
         distinct: from.get_distinct(),
         sketch,
+        frequent: Frequent { first: from.get_most_frequent().into(), tenth: from.get_tenth_frequent().into() },
         raw_bytes: from.get_raw_bytes(),
     }))
 }

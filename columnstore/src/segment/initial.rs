@@ -18,7 +18,7 @@ impl InitialColumn {
     /// The column at an ordinal of a table, for a segment of `rows` rows. Its cost does not depend on them.
     pub(super) fn new(def: &TableDef, ordinal: usize, rows: usize) -> Result<InitialColumn> {
         let (value, blob) = (def.initial_value(ordinal)?, def.initial_blob(ordinal)?);
-        let Summary { mut zone, sketch, raw_bytes, .. } = summarize(&value, 0);
+        let Summary { mut zone, sketch, frequent, raw_bytes, .. } = summarize(&value, 0);
         (zone.nulls, zone.rows) = (zone.nulls * rows as u64, rows as u64);
         let footer = ColumnFooter {
             ty: def.columns[ordinal].ty.clone(),
@@ -29,6 +29,7 @@ impl InitialColumn {
             zone,
             distinct: sketch.estimate(),
             sketch,
+            frequent,
             raw_bytes: raw_bytes * rows as u64,
         };
         let column = Column::without_blocks(&footer, rows, blob).map_err(Error::Invalid)?;

@@ -25,6 +25,7 @@ use initial::InitialColumn;
 use crate::definition::{TableDef, UniqueKey};
 use crate::disk::Disk;
 use crate::encoding::Encoding;
+use crate::frequent::Frequent;
 use crate::keys::KeyIndex;
 use crate::mapped::failed;
 use crate::sketch::Sketch;
@@ -326,6 +327,10 @@ impl Segment {
 
     pub(crate) fn sketch(&self, ordinal: usize) -> Result<&Sketch> {
         Ok(&self.footer(ordinal)?.sketch)
+    }
+
+    pub(crate) fn frequent(&self, ordinal: usize) -> Result<Frequent> {
+        Ok(self.footer(ordinal)?.frequent)
     }
 
     /// Size of a column's values before encoding, and encoded.

@@ -144,6 +144,8 @@ fn merge_column(a: &ColumnStatistics, b: &ColumnStatistics, rows: (u64, u64), sh
         distinct: a.distinct.zip(b.distinct).map(all),
         nulls: a.nulls + b.nulls,
         average_length: a.average_length.zip(b.average_length).map(|(x, y)| x * weight + y * (1.0 - weight)),
+        most_frequent: a.most_frequent.saturating_add(b.most_frequent),
+        tenth_frequent: a.tenth_frequent.saturating_add(b.tenth_frequent),
     }
 }
 

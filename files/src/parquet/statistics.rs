@@ -24,7 +24,7 @@ pub(super) fn of_column(groups: &[RowGroupMetaData], leaf: usize, ty: &ArrowType
     let largest = chunks().max_by_key(|chunk| chunk.num_values());
     let distinct = largest.filter(|_| min.is_none()).and_then(few_values).map(|distinct| distinct as f64);
     let nulls = chunks().filter_map(|chunk| chunk.statistics()?.null_count_opt()).fold(0, u64::saturating_add);
-    ColumnStatistics { min, max, distinct, nulls, average_length: None }
+    ColumnStatistics { min, max, distinct, nulls, ..ColumnStatistics::default() }
 }
 
 fn range(chunk: &ColumnChunkMetaData) -> Option<(i64, i64)> {

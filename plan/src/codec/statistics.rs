@@ -60,6 +60,8 @@ fn encode_column(column: &ColumnStatistics, mut to: wire::column::Builder<'_>) {
     to.set_distinct(column.distinct.unwrap_or(-1.0));
     to.set_nulls(column.nulls);
     to.set_average_length(column.average_length.unwrap_or(-1.0));
+    to.set_most_frequent(column.most_frequent);
+    to.set_tenth_frequent(column.tenth_frequent);
 }
 
 /// A value as a literal of the widest type of its kind; the reader knows the column's own.
@@ -111,6 +113,8 @@ fn decode_column(from: wire::column::Reader<'_>) -> Result<ColumnStatistics, Cod
         distinct: known(from.get_distinct()),
         nulls: from.get_nulls(),
         average_length: known(from.get_average_length()),
+        most_frequent: from.get_most_frequent(),
+        tenth_frequent: from.get_tenth_frequent(),
     })
 }
 
@@ -126,6 +130,8 @@ mod tests {
             distinct: Some(7.0),
             nulls: 2,
             average_length: None,
+            most_frequent: 4,
+            tenth_frequent: 1,
         };
         let statistics = TableStatistics { rows: 10, columns: vec![column, ColumnStatistics::default()], partitions: 3 };
         let tables = [TableSummary { name: "t".into(), bytes: 99, statistics, sketches: vec![vec![3; 256], vec![]] }];

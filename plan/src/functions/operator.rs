@@ -41,6 +41,8 @@ family! {
             "An object for each place of several arrays, whose keys are the numbers of the arrays that have an element there.";
         SeriesArray "series array" (first: Integer, last: Integer, step: Integer, closed: Integer) -> Gives::JSON, [fallible],
             "The numbers of a series as an array; with `closed` the last one is among them.";
+        KeyHash "key hash" (key: Any, place: Integer) -> Gives::INT, [own_nulls],
+            "A hash of a group key, another one for each place among the keys. All nodes give the same.";
         SingleRow "single_row" (value: Any, rows: Integer) -> Gives::First, [fallible, own_nulls],
             "The value of a scalar subquery that was made a join: an error where the join found several rows for one.";
     }

@@ -17,8 +17,8 @@ pub use self::joins::{JoinShape, equalities, joined};
 use self::texts::TextScale;
 use super::selectivity;
 use crate::{
-    Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Node, Plan, Query, Scan, StatisticsSource,
-    SubplanKind, TableStatistics, Value,
+    Aggregate, AggregateCall, AggregateFunction, ColumnId, ColumnStatistics, DataType, Expr, Node, Plan, Query, Scan,
+    StatisticsSource, SubplanKind, TableStatistics, Value,
 };
 
 /// Rows of a table that nothing is known of.
@@ -46,6 +46,8 @@ pub struct ColumnEstimate {
     pub nulls: f64,
     /// Fraction of empty strings, where there are some.
     pub empty: Option<f64>,
+    /// Fractions of the most frequent value and of the tenth most frequent one, where these stand out; otherwise 0.
+    pub frequent: (f64, f64),
     /// Mean of an aggregate's result, where it can be guessed.
     pub mean: Option<f64>,
     /// The scan that it comes from.
@@ -76,6 +78,7 @@ impl ColumnEstimate {
             texts: None,
             nulls: 0.0,
             empty: None,
+            frequent: (0.0, 0.0),
             mean: None,
             origin: None,
             unknown: false,
@@ -327,12 +330,13 @@ impl<'a> Estimator<'a> {
                 _ => rows / 10.0,
             };
             let distinct = known.and_then(|c| c.distinct).unwrap_or(span).min(span.max(1.0)).clamp(1.0, rows.max(1.0));
-            let nulls = known.map_or(0.0, |c| c.nulls as f64 / rows.max(1.0));
+            let share = |count: fn(&ColumnStatistics) -> u64| known.map_or(0.0, |c| count(c) as f64 / rows.max(1.0));
+            let (nulls, frequent) = (share(|c| c.nulls), (share(|c| c.most_frequent), share(|c| c.tenth_frequent)));
             // The strings of two columns have no scale in common.
             let density = min.zip(max).filter(|_| texts.is_none()).map(|(min, max)| distinct / (max - min + 1.0));
             let empty = known.and_then(|known| texts::empty_share(known, distinct / rows.max(1.0)));
             let all = ColumnEstimate::of(distinct);
-            columns.insert(column.field.id, ColumnEstimate { density, min, max, texts, nulls, empty, unknown, ..all });
+            columns.insert(column.field.id, ColumnEstimate { density, min, max, texts, nulls, empty, frequent, unknown, ..all });
         }
         let mut out = Estimate { rows, unfiltered: rows, columns };
         selectivity::apply(&scan.filters, &mut out);

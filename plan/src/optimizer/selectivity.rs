@@ -47,6 +47,7 @@ pub fn apply(conjuncts: &[Expr], estimate: &mut Estimate) {
         if let Some((id, values)) = values_kept(conjunct, estimate, share) {
             pinned.push((id, values));
         }
+        without_empty(conjunct, estimate);
     }
     kept *= listed.values().product::<f64>();
     for (id, interval) in &intervals {
@@ -66,6 +67,16 @@ pub fn apply(conjuncts: &[Expr], estimate: &mut Estimate) {
         }
     }
     estimate.cap();
+}
+
+/// Where a conjunct drops the empty strings that most rows of a column have, its other values become that much more frequent.
+fn without_empty(conjunct: &Expr, estimate: &mut Estimate) {
+    if let Some((BinaryOp::NotEq, id, _)) = comparison(conjunct).filter(|_| empty_share(conjunct, estimate).is_some())
+        && let Some(ColumnEstimate { frequent: frequent @ (0.5..1.0, _), .. }) = estimate.columns.get_mut(&id)
+    {
+        let tenth = frequent.1 / (1.0 - frequent.0);
+        *frequent = (tenth, tenth);
+    }
 }
 
 /// The column of which a predicate lists the values that it keeps.

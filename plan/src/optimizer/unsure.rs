@@ -3,7 +3,7 @@
 //! Statistics count the values of one stored column. How many values an expression has is a guess, and so is whether several keys depend on
 //! each other, as a town and its postal code do. Where one key has many values by itself, no try is needed: it would only cost time.
 
-use super::estimate::Estimator;
+use super::estimate::{Estimate, Estimator};
 use crate::distribute::Net;
 use crate::distribute::aggregates::MANY_READ_GROUPS;
 use crate::{Aggregate, Expr, Node, Phase, Query};
@@ -32,6 +32,11 @@ fn is_unsure(aggregate: &Aggregate, estimator: &Estimator<'_>) -> bool {
         return false;
     }
     let input = estimator.plan(&aggregate.input);
-    let counted = |key: &Expr| input.columns.get(&key.as_column()?).filter(|column| column.origin.is_some() && !column.unknown);
-    aggregate.keys.iter().filter_map(|(_, key)| counted(key)).all(|column| column.distinct < MANY_KEYS)
+    !aggregate.keys.iter().any(|(_, key)| has_many_values(key, &input))
+}
+
+/// Whether a key is a stored column of which statistics have counted many values.
+pub(super) fn has_many_values(key: &Expr, input: &Estimate) -> bool {
+    let column = key.as_column().and_then(|id| input.columns.get(&id));
+    column.is_some_and(|column| column.origin.is_some() && !column.unknown && column.distinct >= MANY_KEYS)
 }

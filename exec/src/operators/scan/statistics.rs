@@ -22,6 +22,8 @@ fn column_statistics(found: &stoa_columnstore::ColumnStatistics, ty: &ArrowType)
         distinct: Some(found.distinct as f64),
         nulls: found.nulls,
         average_length: Some(found.average_length),
+        most_frequent: found.frequent.first,
+        tenth_frequent: found.frequent.tenth,
     }
 }
 
