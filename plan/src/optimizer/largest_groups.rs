@@ -77,7 +77,7 @@ impl Rule<'_> {
         }
     }
 
-    /// How many buckets tell the `wanted` largest of about so many groups from the others, if it pays to count in them.
+    /// How many buckets separate the `wanted` largest of about so many groups from the others, if it pays to count in them.
     fn buckets(&self, aggregate: &Aggregate, groups: f64, count: &AggregateCall, wanted: u64) -> Option<u64> {
         if groups * MANY_ROWS_A_GROUP < aggregate.input.rows || count.filter.is_some() {
             return None;
