@@ -5,9 +5,10 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use rayon::prelude::*;
 use stoa_rpc::ipc::{RowForm, write_rows};
-use stoa_rpc::leaf::{Delivery, FragmentRequest, RowDestination};
+use stoa_rpc::leaf::{Delivery, FragmentRequest, RowDestination, SmallOutput};
 use stoa_rpc::{ChunkSink, Failure, Result};
 
+use crate::chain::Chain;
 use crate::outbox::{Outbox, Receiver};
 use crate::query::Query;
 use crate::received::Incoming;
@@ -17,6 +18,8 @@ use crate::routes::Routes;
 const SHUFFLED: usize = 1024;
 /// Batches that each worker splits before their rows are sent.
 const SPLIT: usize = 64;
+/// Bytes up to which the only chunk for a leaf goes there together with those of other fragments.
+const SMALL_OUTPUT: usize = 256 << 10;
 
 /// Takes the rows of a fragment.
 pub(crate) struct Destination<'a> {
@@ -34,9 +37,22 @@ enum Kind<'a> {
 }
 
 impl<'a> Destination<'a> {
-    pub fn new(query: &'a Arc<Query>, fragment: &FragmentRequest, caller: &'a mut dyn ChunkSink) -> Result<Destination<'a>> {
+    /// That of a fragment, which may be one of a chain.
+    pub fn new(
+        query: &'a Arc<Query>,
+        fragment: &FragmentRequest,
+        caller: &'a mut dyn ChunkSink,
+        chain: Option<&'a Chain<'a>>,
+    ) -> Result<Destination<'a>> {
         let way = |number, address: &String| -> Box<dyn Delivery + 'a> {
-            Box::new(Way { query, number, address: address.clone(), open: None })
+            Box::new(Way {
+                query,
+                number,
+                address: address.clone(),
+                chain: chain.filter(|_| !query.is_here(address)),
+                first: vec![],
+                open: None,
+            })
         };
         let outbox = |receivers| Outbox::new(query.pool(), receivers);
         let form = if fragment.packed { RowForm::Packed } else { RowForm::Codes };
@@ -109,11 +125,14 @@ impl<'a> Destination<'a> {
     }
 }
 
-/// The way to a query on another leaf. It is opened with the first rows: many a fragment has none for it.
+/// The way to a query on another leaf. It is opened with the first rows that no chain takes: many a fragment has few or none for it.
 struct Way<'a> {
     query: &'a Query,
     number: u32,
     address: String,
+    chain: Option<&'a Chain<'a>>,
+    /// A small chunk, which the chain gets unless another one follows.
+    first: Vec<u8>,
     open: Option<Box<dyn Delivery>>,
 }
 
@@ -121,20 +140,26 @@ impl Way<'_> {
     fn open(&mut self) -> Result<&mut Box<dyn Delivery>> {
         match &mut self.open {
             Some(open) => Ok(open),
-            none => Ok(none.insert(self.query.deliver(&self.address, self.number)?)),
+            none => Ok(none.insert(self.query.peer(&self.address)?.receive(self.query.number(), self.number)?)),
         }
     }
 }
 
 impl ChunkSink for Way<'_> {
     fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
-        self.open()?.write(chunk)
+        if self.chain.is_some() && self.open.is_none() && self.first.is_empty() && chunk.len() <= SMALL_OUTPUT {
+            self.first = chunk;
+            return Ok(());
+        }
+        let chunks = [std::mem::take(&mut self.first), chunk];
+        chunks.into_iter().filter(|chunk| !chunk.is_empty()).try_for_each(|chunk| self.open()?.write(chunk))
     }
 }
 
 impl Delivery for Way<'_> {
     fn form(&mut self) -> Result<RowForm> {
-        self.open()?.form()
+        // All leaves that run chains read packed rows.
+        if self.chain.is_some() { Ok(RowForm::Packed) } else { self.open()?.form() }
     }
 
     fn close(&mut self) {
@@ -142,6 +167,13 @@ impl Delivery for Way<'_> {
     }
 
     fn finish(&mut self) -> Result<()> {
-        self.open.as_mut().map_or(Ok(()), |open| open.finish())
+        match (&mut self.open, self.chain) {
+            (Some(open), _) => open.finish()?,
+            (None, Some(chain)) => {
+                chain.hold(&self.address, SmallOutput { number: self.number, chunk: std::mem::take(&mut self.first) });
+            }
+            (None, None) => {}
+        }
+        Ok(())
     }
 }

@@ -14,6 +14,7 @@
 
 mod backup;
 mod catalog_backup;
+mod chain;
 mod databases;
 mod destination;
 mod files;

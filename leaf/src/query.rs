@@ -3,19 +3,22 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use arrow::array::RecordBatch;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_exec::context::profile::Profile;
 use stoa_exec::{AdmissionPermit, FragmentSink, Progress, QueryContext, stream_fragment};
 use stoa_plan::codec::decode;
 use stoa_plan::{FilterId, SubplanKind};
-use stoa_rpc::leaf::{Delivery, Filter, FilterMembers, FragmentRequest, LeafQuery, NodeProfile, QuerySetup, RunProfile};
+use stoa_rpc::leaf::{
+    Awaited, Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, NodeProfile, QuerySetup, RunProfile,
+};
 use stoa_rpc::{ChunkSink, Failure, FailureKind, LeafPool, Result};
 
+use crate::chain::Chain;
 use crate::destination::Destination;
 use crate::files::WithFiles;
 use crate::received::Arrived;
@@ -29,6 +32,7 @@ pub(crate) struct Query {
     permit: AdmissionPermit,
     /// By the number under which rows were sent.
     received: Mutex<HashMap<u32, Vec<Arc<Arrived>>>>,
+    arrival: Condvar,
     /// Of all of its fragments.
     progress: Progress,
     pool: Arc<rayon::ThreadPool>,
@@ -48,7 +52,7 @@ impl Query {
         folders: Arc<[PathBuf]>,
     ) -> Query {
         let (received, progress) = (Mutex::default(), Progress::default());
-        Query { setup, tables, context, permit, received, progress, pool, peers, folders }
+        Query { setup, tables, context, permit, received, arrival: Condvar::new(), progress, pool, peers, folders }
     }
 
     pub fn cancel(&self) {
@@ -71,6 +75,15 @@ impl Query {
     /// Adds rows of another fragment.
     pub fn received(&self, number: u32, rows: Arrived) {
         self.received.lock().entry(number).or_default().push(Arc::new(rows));
+        self.arrival.notify_all();
+    }
+
+    /// Whether these rows are here, or come within a time.
+    pub fn has_received(&self, awaited: &[Awaited], within: Duration) -> bool {
+        let lacks = |received: &mut HashMap<u32, Vec<_>>| {
+            awaited.iter().any(|rows| received.get(&rows.number).map_or(0, Vec::len) < rows.senders as usize)
+        };
+        !self.arrival.wait_while_for(&mut self.received.lock(), lacks, within).timed_out()
     }
 
     /// What other fragments sent for one.
@@ -85,19 +98,53 @@ impl Query {
         Ok(stoa_exec::Received { rows, filters: filters.collect::<Result<_>>()? })
     }
 
-    fn run(self: &Arc<Self>, fragment: &FragmentRequest, sink: &mut dyn ChunkSink) -> Result<RunProfile> {
+    /// Runs the chain of a fragment, then the fragment.
+    fn run_all(self: &Arc<Self>, fragment: &FragmentRequest, sink: &mut dyn ChunkSink) -> Result<RunProfile> {
+        let chain = Chain::new(self);
+        let earlier = |earlier| self.counted(|| self.run(earlier, Destination::new(self, earlier, sink, Some(&chain))?, &chain));
+        let profiles: Vec<RunProfile> = fragment.chain.iter().map(earlier).collect::<Result<_>>()?;
+        chain.send()?;
+        let last = if fragment.plan.is_empty() && !profiles.is_empty() {
+            RunProfile::default()
+        } else {
+            self.counted(|| self.run(fragment, Destination::new(self, fragment, sink, None)?, &chain))?
+        };
+        self.permit.release_while(|| chain.confirm())?;
+        Ok(RunProfile { chain: profiles, ..last })
+    }
+
+    fn run(&self, fragment: &FragmentRequest, mut to: Destination<'_>, chain: &Chain<'_>) -> Result<RunProfile> {
         let plan = decode(&fragment.plan).map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
+        // A fragment that waits for the network gives its thread to the next query.
+        if !fragment.awaited.is_empty() {
+            self.permit.release_while(|| chain.wait_for(&fragment.awaited))?;
+        }
         let received = self.received_for(&plan, fragment)?;
         let tables = WithFiles::new(&self.tables, &fragment.files, &self.folders)?;
-        let mut to = Destination::new(self, fragment, sink)?;
         let codes = to.takes_codes();
-        // A fragment that waits for the network gives its thread to the next query.
-        let mut take = |batches: &[RecordBatch]| Ok(self.permit.release_while(|| to.take(batches))?);
+        // A caller that reads another leaf first would not see a failure behind these rows.
+        let confirm = || if fragment.chain.is_empty() { Ok(()) } else { chain.confirm() };
+        let mut take = |batches: &[RecordBatch]| Ok(self.permit.release_while(|| confirm().and_then(|()| to.take(batches)))?);
         let sink = FragmentSink { codes, take: &mut take };
         let ran = stream_fragment(&plan, &tables, &received, &self.context, &self.progress, &self.pool, sink)?;
         let sent = self.permit.release_while(|| to.finish())?;
         metrics::counter!("stoa_sent_bytes_total").increment(sent);
         Ok(profile(&ran, sent))
+    }
+
+    /// Runs a fragment with its metrics and its line in the log.
+    fn counted(&self, run: impl FnOnce() -> Result<RunProfile>) -> Result<RunProfile> {
+        let began = Instant::now();
+        let ran = run();
+        let (query, took) = (self.setup.query, began.elapsed());
+        let outcome = if ran.is_ok() { "done" } else { "failed" };
+        metrics::counter!("stoa_fragments_total", "outcome" => outcome).increment(1);
+        metrics::histogram!("stoa_fragment_seconds").record(took.as_secs_f64());
+        match &ran {
+            Ok(profile) => tracing::debug!(query, ?took, peak_memory = profile.peak_memory, "fragment done"),
+            Err(failure) => tracing::info!(query, ?took, error = %failure, "fragment failed"),
+        }
+        ran
     }
 
     pub fn pool(&self) -> &rayon::ThreadPool {
@@ -108,9 +155,14 @@ impl Query {
         address == self.setup.address
     }
 
-    /// Opens the way for rows to the same query on another leaf.
-    pub fn deliver(&self, address: &str, number: u32) -> Result<Box<dyn Delivery>> {
-        self.peers.leaf(address)?.receive(self.setup.query, number)
+    /// Its number on all leaves.
+    pub fn number(&self) -> u64 {
+        self.setup.query
+    }
+
+    /// Another leaf.
+    pub fn peer(&self, address: &str) -> Result<Arc<dyn LeafService>> {
+        self.peers.leaf(address)
     }
 }
 
@@ -138,17 +190,7 @@ pub(crate) struct Handle(pub Arc<Query>);
 
 impl LeafQuery for Handle {
     fn run(&self, fragment: FragmentRequest, sink: &mut dyn ChunkSink) -> Result<RunProfile> {
-        let began = Instant::now();
-        let ran = self.0.run(&fragment, sink);
-        let (query, took) = (self.0.setup.query, began.elapsed());
-        let outcome = if ran.is_ok() { "done" } else { "failed" };
-        metrics::counter!("stoa_fragments_total", "outcome" => outcome).increment(1);
-        metrics::histogram!("stoa_fragment_seconds").record(took.as_secs_f64());
-        match &ran {
-            Ok(profile) => tracing::debug!(query, ?took, peak_memory = profile.peak_memory, "fragment done"),
-            Err(failure) => tracing::info!(query, ?took, error = %failure, "fragment failed"),
-        }
-        ran
+        self.0.run_all(&fragment, sink)
     }
 
     fn cancel(&self) {
@@ -171,5 +213,6 @@ fn profile(profile: &Profile, sent_bytes: u64) -> RunProfile {
         wall: profile.wall,
         peak_memory: profile.peak_memory,
         sent_bytes,
+        chain: vec![],
     }
 }

@@ -17,6 +17,8 @@ use crate::{ChunkSink, Failure, Result};
 #[derive(Debug)]
 pub struct Running {
     parts: mpsc::Receiver<Part>,
+    /// The next part, if it was taken from the queue to look for a failure.
+    peeked: Option<Part>,
     progress: Arc<RemoteProgress>,
 }
 
@@ -51,7 +53,7 @@ impl Running {
     /// A fragment, and the sender of its parts.
     pub(crate) fn new() -> (mpsc::Sender<Part>, Running) {
         let (parts, receiver) = mpsc::channel(QUEUED);
-        (parts, Running { parts: receiver, progress: Arc::default() })
+        (parts, Running { parts: receiver, peeked: None, progress: Arc::default() })
     }
 
     /// The progress of the fragment's query on its leaf, with all fragments there.
@@ -181,14 +183,17 @@ impl<'a> Gather<'a> {
     }
 }
 
-/// What comes next, of one or of any of them.
+/// What comes next, of one or of any of them. A failure that is next of another one comes too: the one that is read may wait for its rows.
 fn next(open: &mut [Option<Running>], of: Option<usize>, cx: &mut std::task::Context<'_>) -> Poll<(usize, Part)> {
     for (at, running) in open.iter_mut().enumerate() {
-        if of.is_none_or(|of| of == at)
-            && let Some(running) = running
+        let Some(running) = running else { continue };
+        if running.peeked.is_none()
             && let Poll::Ready(part) = running.parts.poll_recv(cx)
         {
-            return Poll::Ready((at, part.unwrap_or_else(|| Part::Ended(Err(gone())))));
+            running.peeked = Some(part.unwrap_or_else(|| Part::Ended(Err(gone()))));
+        }
+        if let Some(part) = running.peeked.take_if(|part| of.is_none_or(|of| of == at) || matches!(part, Part::Ended(Err(_)))) {
+            return Poll::Ready((at, part));
         }
     }
     Poll::Pending
@@ -269,6 +274,16 @@ mod tests {
         let whys: Vec<String> = ended.into_iter().map(|ran| ran.unwrap_err().message).collect();
         assert_eq!((&whys[1][..], given_up), ("one", 1));
         assert!(silent.0.is_closed() && began.elapsed() < Duration::from_secs(5), "{whys:?}");
+    }
+
+    #[test]
+    fn a_failure_ends_the_wait_for_another_fragment() {
+        let (silent, began) = (Running::new(), Instant::now());
+        let mut poll = || if began.elapsed() < Duration::from_secs(10) { Ok(()) } else { fails("unnoticed").map(drop) };
+        let mut give_up = || {};
+        let mut all = Gather::new(vec![silent.1, Running::on_thread(|_| fails("one"))], &mut poll, &mut give_up);
+        assert_eq!(all.next(Some(0)), None);
+        assert_eq!(all.ended(), [Err(Failure::cancelled()), fails("one")]);
     }
 
     #[test]

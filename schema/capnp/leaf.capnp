@@ -99,6 +99,15 @@ interface Leaf {
   # Runs a whole query (plan.capnp) if it reads a few rows, all of them here. `rows` is one chunk; empty: the query has to run in
   # fragments, also for its errors. Since version 1.5.
   lookUp @24 (setup :QuerySetup, plan :Data) -> (rows :Data);
+
+  # As `receive`, for several fragments with few rows each. Since version 1.7.
+  deliver @25 (query :UInt64, outputs :List(SmallOutput)) -> (result :Done);
+}
+
+# All rows that a fragment on one leaf has for another leaf.
+struct SmallOutput {
+  number @0 :UInt32;         # under which they are received
+  chunk @1 :Data;            # empty: there are none
 }
 
 struct StorageRequest {
@@ -483,6 +492,16 @@ struct Fragment {
   files @10 :Data;           # the leaf's share of the files that the plan scans, a message of files.capnp; empty: it scans none
   codes @11 :Bool;           # strings for the caller may be codes of dictionaries, and rows may wait until they fill a chunk
   packed @12 :Bool;          # rows for the caller may be packed (packing/src/lib.rs) in place of Arrow IPC
+  # Since version 1.7: fragments whose rows go to leaves, which run first, in their order. Each of their receivers gets a delivery, also one
+  # without rows. They have no chains of their own. With an empty `plan` nothing else runs.
+  chain @13 :List(Fragment);
+  awaited @14 :List(Awaited);  # it begins when these rows have arrived
+}
+
+# Rows of a fragment of a chain.
+struct Awaited {
+  number @0 :UInt32;
+  senders @1 :UInt32;        # how many leaves deliver them, this one included
 }
 
 # The keys of a run-time filter.
@@ -505,6 +524,7 @@ struct Ran {
       wallNanos @1 :UInt64;
       peakMemory @2 :UInt64;
       sentBytes @4 :UInt64;  # of rows, to wherever they went
+      chain @5 :List(Ran);   # what the fragments of its chain did
     }
     failure @3 :Failure;
   }

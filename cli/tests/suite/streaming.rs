@@ -237,8 +237,7 @@ fn a_leaf_sends_more_rows_than_it_holds() {
         };
         let receives = to.1.begin(setup(&to.0, vec![])).unwrap();
         let sends = from.1.begin(setup(&from.0, vec![0])).unwrap();
-        let request =
-            FragmentRequest { plan: plan.clone(), destination, filters: vec![], files: vec![], codes: false, packed: false };
+        let request = FragmentRequest { plan: plan.clone(), destination, ..FragmentRequest::default() };
         let ran = sends.run(request, &mut Vec::new()).unwrap();
         assert!(ran.sent_bytes > 64_000_000, "{} bytes were sent", ran.sent_bytes);
         assert!(ran.peak_memory < 24 << 20, "{} bytes were held", ran.peak_memory);

@@ -196,6 +196,15 @@ impl Fragments for QueryOnDatabases<'_> {
         Ok(ran)
     }
 
+    fn defer(&self, fragment: &Fragment, ctx: &QueryContext) -> stoa_exec::Result<Profile> {
+        let (leaves, fragment) = self.located(fragment)?;
+        leaves.defer(&fragment, ctx)
+    }
+
+    fn run_deferred(&self, ctx: &QueryContext) -> stoa_exec::Result<Vec<Profile>> {
+        Ok(self.all.values().map(|leaves| leaves.run_deferred(ctx)).collect::<stoa_exec::Result<Vec<_>>>()?.concat())
+    }
+
     fn give(&self, number: u32, batches: &[RecordBatch], ctx: &QueryContext) -> stoa_exec::Result<()> {
         self.all.values().try_for_each(|leaves| leaves.give(number, batches, ctx))
     }

@@ -2,25 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_engine::FileTables;
-use stoa_exec::context::profile::{Profile, ScanCounters};
+use stoa_exec::context::profile::Profile;
 use stoa_exec::{Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
 use stoa_rpc::ipc::write_rows;
-use stoa_rpc::leaf::{
-    Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QuerySetup, RowDestination, RunProfile, common_form,
-};
+use stoa_rpc::leaf::{Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QuerySetup, RowDestination, common_form};
 use stoa_rpc::{Cause, Failure, FailureKind, Gather, RemoteProgress, Running};
 
+use super::chain::Chain;
 use super::reader::Reader;
 use super::transaction::Participants;
-use super::{Database, Shared};
+use super::{Database, Shared, profiles};
 
 /// A query on the leaves that have its database. It begins on them with its first fragment, and ends when this is dropped.
 pub(super) struct QueryOnLeaves<'a> {
@@ -32,6 +30,7 @@ pub(super) struct QueryOnLeaves<'a> {
     /// The transaction that it is a part of.
     within: Option<&'a Participants>,
     begun: Mutex<Option<Arc<Vec<OneLeaf>>>>,
+    chain: Mutex<Chain>,
     progress: Arc<ProgressOfLeaves>,
     /// Those that it scans.
     files: &'a FileTables,
@@ -60,8 +59,6 @@ struct OneLeaf {
     address: String,
     service: Arc<dyn LeafService>,
     query: Arc<dyn LeafQuery>,
-    /// Whether it has partitions that are read, or is the only leaf of a query that reads none.
-    partitions: bool,
 }
 
 impl<'a> QueryOnLeaves<'a> {
@@ -73,7 +70,7 @@ impl<'a> QueryOnLeaves<'a> {
         files: &'a FileTables,
     ) -> QueryOnLeaves<'a> {
         let (timestamp, begun, progress) = (shared.clock.tick(), Mutex::default(), Arc::default());
-        QueryOnLeaves { number, database, shared, timestamp, within, begun, progress, files }
+        QueryOnLeaves { number, database, shared, timestamp, within, begun, chain: Mutex::default(), progress, files }
     }
 
     /// The same over what there was at a time.
@@ -127,58 +124,67 @@ impl<'a> QueryOnLeaves<'a> {
     /// Begins on every leaf.
     fn begin(&self) -> stoa_engine::Result<Vec<OneLeaf>> {
         let placement = self.database.readers()?;
-        let connect = |(address, ordinals): (&String, &Vec<u32>)| {
-            let partitions = !ordinals.is_empty() || placement.len() == 1;
-            Ok((self.setup(address, ordinals), self.shared.leaves.leaf(address)?, partitions))
-        };
+        let connect =
+            |(address, ordinals): (&String, &Vec<u32>)| Ok((self.setup(address, ordinals), self.shared.leaves.leaf(address)?));
         let leaves = placement.iter().map(connect).collect::<Result<Vec<_>, Failure>>()?;
         let queries = match self.within {
             Some(transaction) => in_parallel(&leaves, |(QuerySetup { address, .. }, ..)| {
                 transaction.leaf(address)?.query(self.number).map_err(|e| at(address, e))
             })?,
             None => {
-                let asked: Vec<_> =
-                    leaves.iter().map(|(setup, leaf, _)| (&setup.address, leaf.begin_soon(setup.clone()))).collect();
+                let asked: Vec<_> = leaves.iter().map(|(setup, leaf)| (&setup.address, leaf.begin_soon(setup.clone()))).collect();
                 all_or_worst(asked.into_iter().map(|(address, begun)| begun().map_err(|e| at(address, e))))?
             }
         };
         let begun = leaves.into_iter().zip(queries);
-        Ok(begun
-            .map(|((setup, service, partitions), query)| OneLeaf { address: setup.address, service, query, partitions })
-            .collect())
+        Ok(begun.map(|((setup, service), query)| OneLeaf { address: setup.address, service, query }).collect())
     }
 }
 
-/// A fragment that runs on leaves, each by its address.
+/// Calls that run a fragment and its chain on leaves, each by its address.
+#[derive(Default)]
 struct Started {
     addresses: Vec<String>,
     running: Vec<Running>,
     queries: Vec<Arc<dyn LeafQuery>>,
+    /// How many of the leaves run the fragment, and each one of its chain.
+    leaves: usize,
+    chain: Vec<usize>,
 }
 
 impl QueryOnLeaves<'_> {
-    /// Starts a fragment on the leaves that run it; `codes`: its rows are kept, so that strings may come as codes.
-    fn start(&self, fragment: &Fragment, codes: bool) -> stoa_exec::Result<Started> {
-        let plan = encode(&fragment.query).map_err(|e| stoa_exec::Error::Internal(e.to_string()))?;
-        let filters: Vec<Filter> = fragment.filters.iter().map(|(id, keys)| filter(id.0, keys)).collect();
-        let request = |destination, leaf, of| -> stoa_engine::Result<FragmentRequest> {
-            let files = self.files.share(&fragment.query, leaf, of)?;
-            Ok(FragmentRequest { plan: plan.clone(), destination, filters: filters.clone(), files, codes, packed: true })
+    /// The requests for those of these leaves that run a fragment, which are the first ones; `codes`: its rows are kept, so that strings may
+    /// come as codes.
+    fn requests(&self, fragment: &Fragment, addresses: &[&String], codes: bool) -> stoa_exec::Result<Vec<FragmentRequest>> {
+        let common = FragmentRequest {
+            plan: encode(&fragment.query).map_err(|e| stoa_exec::Error::Internal(e.to_string()))?,
+            filters: fragment.filters.iter().map(|(id, keys)| filter(id.0, keys)).collect(),
+            awaited: self.chain.lock().awaited(fragment),
+            codes,
+            packed: true,
+            ..FragmentRequest::default()
         };
+        let leaves = if fragment.once { 1 } else { addresses.len() };
+        let request = |(place, common)| {
+            let files = self.files.share(&fragment.query, place, leaves).map_err(|e| self.failed(e.into_failure()))?;
+            Ok(FragmentRequest { destination: self.destination(&fragment.destination, addresses, place), files, ..common })
+        };
+        std::iter::repeat_n(common, leaves).enumerate().map(request).collect()
+    }
+
+    /// Starts a fragment, behind those that are deferred.
+    fn start(&self, fragment: &Fragment, codes: bool) -> stoa_exec::Result<Started> {
         if fragment.only && self.within.is_none() && self.begun.lock().is_none() {
-            return self.start_only(fragment, &request).map_err(|e| self.failed(e.into_failure()));
+            return self.start_only(fragment, codes);
         }
-        let all = self.leaves()?;
-        let destination = self.destination(&fragment.destination, &all);
-        let leaves = all.iter().filter(|leaf| fragment.once || leaf.partitions).take(if fragment.once { 1 } else { all.len() });
-        let leaves: Vec<&OneLeaf> = leaves.collect();
-        let mut started = Started { addresses: vec![], running: vec![], queries: vec![] };
-        for (place, leaf) in leaves.iter().enumerate() {
-            let destination = match fragment.destination {
-                Destination::Stay(number) => RowDestination::Leaves { number, addresses: vec![leaf.address.clone()] },
-                _ => destination.clone(),
-            };
-            let request = request(destination, place, leaves.len()).map_err(|e| self.failed(e.into_failure()))?;
+        self.call(self.requests(fragment, &addresses(&self.leaves()?), codes)?)
+    }
+
+    /// Sends the first leaves a request each, and all leaves the deferred fragments.
+    fn call(&self, mut requests: Vec<FragmentRequest>) -> stoa_exec::Result<Started> {
+        let leaves = requests.len();
+        let mut started = Started { leaves, chain: self.chain.lock().move_into(&mut requests), ..Started::default() };
+        for (leaf, request) in self.leaves()?.iter().zip(requests) {
             let running = leaf.query.clone().start(request);
             self.progress.add(&leaf.address, &running);
             started.addresses.push(leaf.address.clone());
@@ -189,56 +195,51 @@ impl QueryOnLeaves<'_> {
     }
 
     /// Starts a fragment that is all that its query does on leaves: it begins and ends with it.
-    fn start_only(
-        &self,
-        fragment: &Fragment,
-        request: &dyn Fn(RowDestination, usize, usize) -> stoa_engine::Result<FragmentRequest>,
-    ) -> stoa_engine::Result<Started> {
-        let placement = self.database.readers()?;
-        let leaves = placement.iter().filter(|(_, ordinals)| fragment.once || !ordinals.is_empty() || placement.len() == 1);
-        let leaves: Vec<_> = leaves.take(if fragment.once { 1 } else { placement.len() }).collect();
-        let mut started = Started { addresses: vec![], running: vec![], queries: vec![] };
-        for (place, (address, ordinals)) in leaves.iter().enumerate() {
-            let leaf = self.shared.leaves.leaf(address)?;
-            let running = leaf.query(self.setup(address, ordinals), request(RowDestination::Caller, place, leaves.len())?);
-            let running = running.map_err(|e| at(address, e))?;
+    fn start_only(&self, fragment: &Fragment, codes: bool) -> stoa_exec::Result<Started> {
+        let placement = self.database.readers().map_err(|e| self.failed(e.into_failure()))?;
+        let requests = self.requests(fragment, &placement.keys().collect::<Vec<_>>(), codes)?;
+        let mut started = Started { leaves: requests.len(), ..Started::default() };
+        for ((address, ordinals), request) in placement.iter().zip(requests) {
+            let leaf = self.shared.leaves.leaf(address).map_err(|e| self.failed(e))?;
+            let running = leaf.query(self.setup(address, ordinals), request).map_err(|e| self.failed(at(address, e)))?;
             self.progress.add(address, &running);
             started.running.push(running);
-            started.addresses.push((*address).clone());
+            started.addresses.push(address.clone());
         }
         Ok(started)
     }
-}
 
-impl QueryOnLeaves<'_> {
-    /// Where rows go, by the addresses of leaves.
-    fn destination(&self, to: &Destination, leaves: &[OneLeaf]) -> RowDestination {
-        let addresses = |leaves: &[&OneLeaf]| leaves.iter().map(|leaf| leaf.address.clone()).collect();
+    /// Where the rows of the leaf at a place go.
+    fn destination(&self, to: &Destination, leaves: &[&String], place: usize) -> RowDestination {
+        let addresses = |leaves: &[&String]| leaves.iter().copied().cloned().collect();
         match to {
-            // Where rows stay, each leaf gets its own address alone.
-            Destination::Caller | Destination::Stay(_) => RowDestination::Caller,
-            Destination::Leaves(number) => {
-                RowDestination::Leaves { number: *number, addresses: addresses(&leaves.iter().collect::<Vec<_>>()) }
-            }
+            Destination::Caller => RowDestination::Caller,
+            Destination::Stay(number) => RowDestination::Leaves { number: *number, addresses: addresses(&leaves[place..=place]) },
+            Destination::Leaves(number) => RowDestination::Leaves { number: *number, addresses: addresses(leaves) },
             Destination::Shuffle { number, keys } => {
-                let leaves: Vec<&OneLeaf> = leaves.iter().filter(|leaf| leaf.partitions).collect();
-                let place = |master: &Option<String>| leaves.iter().position(|leaf| Some(&leaf.address) == master.as_ref());
+                let place = |master: &Option<String>| leaves.iter().position(|leaf| Some(*leaf) == master.as_ref());
                 // A partition that the query does not read: what would meet its rows may be anywhere, but all of it in one place.
                 let owner = |(ordinal, master)| place(master).unwrap_or(ordinal % leaves.len().max(1)) as u32;
                 let owners = self.database.masters.iter().enumerate().map(owner).collect();
-                RowDestination::Shuffle { number: *number, keys: keys.clone(), addresses: addresses(&leaves), owners }
+                RowDestination::Shuffle { number: *number, keys: keys.clone(), addresses: addresses(leaves), owners }
             }
         }
     }
-}
 
-impl QueryOnLeaves<'_> {
+    /// Runs the deferred fragments, and then these requests, whose rows go to leaves too.
+    fn run_to_leaves(&self, requests: Vec<FragmentRequest>, ctx: &QueryContext) -> stoa_exec::Result<Profile> {
+        let mut profiles = self.wait(vec![self.call(requests)?], ctx, &mut |rows| {
+            while rows.any()?.is_some() {}
+            Ok(())
+        })?;
+        Ok(profiles.pop().unwrap_or_default())
+    }
+
     /// Waits for fragments while `read` reads their rows: what each did.
-    fn wait(&self, started: Vec<Started>, ctx: &QueryContext, read: &mut ReadLeaves<'_>) -> stoa_exec::Result<Vec<Profile>> {
-        let counts: Vec<usize> = started.iter().map(|fragment| fragment.addresses.len()).collect();
+    fn wait(&self, mut started: Vec<Started>, ctx: &QueryContext, read: &mut ReadLeaves<'_>) -> stoa_exec::Result<Vec<Profile>> {
         let (mut addresses, mut running, mut queries) = (vec![], vec![], vec![]);
-        for mut fragment in started {
-            addresses.append(&mut fragment.addresses);
+        for fragment in &mut started {
+            addresses.extend_from_slice(&fragment.addresses);
             running.append(&mut fragment.running);
             queries.append(&mut fragment.queries);
         }
@@ -254,13 +255,16 @@ impl QueryOnLeaves<'_> {
             return Err(self.failed(failure));
         }
         done?;
-        let mut ran = ended.zip(&addresses);
-        let of_fragment = |leaves: usize| {
-            let ran = ran.by_ref().take(leaves).filter_map(|(ran, address)| Some((address, ran.ok()?)));
-            profile(ran.collect(), leaves)
+        let mut ran = ended.map(Result::ok);
+        let of_fragment = |started: &Started| {
+            profiles::of_leaves(started.addresses.iter().zip(&mut ran).collect(), started.leaves, &started.chain)
         };
-        Ok(counts.into_iter().map(of_fragment).collect())
+        Ok(started.iter().map(of_fragment).collect())
     }
+}
+
+fn addresses(leaves: &[OneLeaf]) -> Vec<&String> {
+    leaves.iter().map(|leaf| &leaf.address).collect()
 }
 
 impl Fragments for QueryOnLeaves<'_> {
@@ -281,6 +285,22 @@ impl Fragments for QueryOnLeaves<'_> {
         })?;
         let mut rows = rows.into_iter();
         Ok(counts.into_iter().map(|leaves| rows.by_ref().take(leaves).collect()).zip(profiles).collect())
+    }
+
+    fn defer(&self, fragment: &Fragment, ctx: &QueryContext) -> stoa_exec::Result<Profile> {
+        let leaves = self.leaves()?;
+        let requests = self.requests(fragment, &addresses(&leaves), true)?;
+        let mut chain = self.chain.lock();
+        if chain.is_full() || !leaves.iter().all(|leaf| leaf.service.runs_chains()) {
+            drop(chain);
+            return self.run_to_leaves(requests, ctx);
+        }
+        chain.push(fragment, requests);
+        Ok(Profile::default())
+    }
+
+    fn run_deferred(&self, ctx: &QueryContext) -> stoa_exec::Result<Vec<Profile>> {
+        if self.chain.lock().is_empty() { Ok(vec![]) } else { Ok(vec![self.run_to_leaves(vec![], ctx)?]) }
     }
 
     fn give(&self, number: u32, batches: &[RecordBatch], ctx: &QueryContext) -> stoa_exec::Result<()> {
@@ -352,57 +372,4 @@ pub(crate) fn all_or_worst<R>(results: impl Iterator<Item = Result<R, Failure>>)
     let mut failures = Vec::new();
     let all = results.filter_map(|result| result.map_err(|failure| failures.push(failure)).ok()).collect();
     failures.into_iter().min_by_key(consequence).map_or(Ok(all), Err)
-}
-
-/// The number of the node at the top of what a leaf ran.
-fn root(ran: &RunProfile) -> Option<u32> {
-    ran.nodes.iter().map(|node| node.node).min()
-}
-
-fn rows_of_root(ran: &RunProfile) -> u64 {
-    ran.nodes.iter().min_by_key(|node| node.node).map_or(0, |node| node.rows)
-}
-
-/// What leaves did, each by its address, of so many.
-fn profile(ran: Vec<(&String, RunProfile)>, leaves: usize) -> Profile {
-    let mut profile = Profile::default();
-    let rows: Vec<u64> = ran.iter().map(|(_, ran)| rows_of_root(ran)).collect();
-    let root = ran.iter().filter_map(|(_, ran)| root(ran)).min();
-    ran.into_iter().for_each(|(address, ran)| add(&mut profile, address, leaves, ran));
-    if let Some(entry) = root.and_then(|root| profile.nodes.get_mut(&root))
-        && let (Some(most), all @ 1..) = (rows.iter().max(), rows.iter().sum::<u64>())
-        && rows.len() > 1
-    {
-        entry.notes.push(format!("skew {:.2}", *most as f64 * rows.len() as f64 / all as f64));
-    }
-    profile
-}
-
-/// Adds the profile of a leaf; where there are several, with a note for each.
-fn add(profile: &mut Profile, address: &str, leaves: usize, ran: RunProfile) {
-    profile.wall = profile.wall.max(ran.wall);
-    profile.peak_memory = profile.peak_memory.max(ran.peak_memory);
-    let (root, sent) = (root(&ran), ran.sent_bytes);
-    for node in ran.nodes {
-        let entry = profile.nodes.entry(node.node).or_default();
-        entry.rows += node.rows;
-        entry.batches += node.batches;
-        entry.cpu += node.cpu;
-        entry.memory += node.memory;
-        if let Some(scan) = node.scan {
-            entry.scan.get_or_insert_default().add(&ScanCounters::from_array(scan));
-        }
-        for note in node.notes {
-            if !entry.notes.contains(&note) {
-                entry.notes.push(note);
-            }
-        }
-        if Some(node.node) == root && leaves > 1 {
-            entry.notes.push(format!("leaf {address}: rows={} sent={sent}B wall={:.3?}", node.rows, round(ran.wall)));
-        }
-    }
-}
-
-fn round(time: Duration) -> Duration {
-    Duration::from_micros(time.as_micros() as u64)
 }

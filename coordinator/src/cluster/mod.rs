@@ -4,6 +4,7 @@
 //! are for REFERENCE tables. A query begins on the leaves that it needs and ends there when it is dropped here.
 
 mod backup;
+mod chain;
 mod client_transactions;
 mod database;
 mod elsewhere;
@@ -16,6 +17,7 @@ mod management;
 mod numbers;
 mod outcome;
 mod partial;
+mod profiles;
 mod queries;
 mod reader;
 mod reference;

@@ -1,13 +1,13 @@
-//! Fragments that run ahead: at once all that wait for nothing, then those that only waited for these, and so on.
+//! Fragments that run ahead: first all that wait for nothing, then those that only wait for these, and so on.
 //!
-//! Each fragment is a way to the leaves and back. Queries over many small tables would take most of their time for these ways, one after
-//! the other, if fragments ran when their rows are read.
+//! Queries over many small tables would take most of their time for round trips, one after the other, if fragments ran when their rows are
+//! read. In this order leaves wait for each other once a level, and all small gathers share one round trip.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::Instant;
 
 use stoa_plan::distribute::shared::kept;
-use stoa_plan::{ExchangeKind, Expr, FilterId, Node, Plan, is_repeatable};
+use stoa_plan::{ExchangeKind, Expr, FilterId, Node, NodeId, Plan};
 
 use crate::Result;
 use crate::query::executor::Executor;
@@ -22,6 +22,8 @@ struct Ready<'a, 'p> {
     leaves: &'a Leaves<'a>,
     /// Run-time filters that the merging fragment publishes, later on.
     published: HashSet<FilterId>,
+    /// How many exchanges run up to the end of each one that was found.
+    levels: HashMap<NodeId, usize>,
     found: Vec<(usize, &'p Plan)>,
 }
 
@@ -33,13 +35,13 @@ impl Leaves<'_> {
         }
         let mut found = vec![];
         for plan in plans {
-            let mut ready = Ready { exec, leaves: self, published: HashSet::new(), found: vec![] };
+            let mut ready = Ready { exec, leaves: self, published: HashSet::new(), levels: HashMap::new(), found: vec![] };
             ready.publishes(plan);
             ready.merging(plan, true);
             found.append(&mut ready.found);
         }
         found.sort_by_key(|(before, _)| *before);
-        found.chunk_by(|a, b| a.0 == b.0).try_for_each(|wave| self.run_at_once(exec, wave.iter().map(|(_, exchange)| *exchange)))
+        self.run_at_once(exec, found.into_iter().map(|(_, exchange)| exchange))
     }
 
     fn run_at_once<'p>(&self, exec: &Executor<'_>, exchanges: impl Iterator<Item = &'p Plan>) -> Result<()> {
@@ -47,19 +49,12 @@ impl Leaves<'_> {
         let (mut waiting, mut fragments) = (vec![], vec![]);
         for exchange in exchanges {
             let Node::Exchange { input, kind } = &exchange.node else { continue };
-            let destination = if self.ahead.lock().contains_key(&exchange.id) {
-                continue;
-            } else if *kind == ExchangeKind::Gather {
-                Destination::Caller
-            } else if !is_repeatable(exchange) || self.sent(exec, exchange).is_some() {
-                continue;
-            } else {
-                let (number, fields, destination) = self.destination(exec, exchange)?;
-                self.remember(exec, exchange, number, &fields);
-                destination
-            };
-            fragments.push(self.fragment(exec, exchange, input, destination)?);
-            waiting.push(exchange);
+            if *kind != ExchangeKind::Gather {
+                self.send_once(exec, exchange, input)?;
+            } else if !self.ahead.lock().contains_key(&exchange.id) {
+                fragments.push(self.fragment(exec, exchange, input, Destination::Caller)?);
+                waiting.push(exchange);
+            }
         }
         if fragments.is_empty() {
             return Ok(());
@@ -67,10 +62,8 @@ impl Leaves<'_> {
         let ran = self.fragments.run_all(&fragments, exec.ctx)?;
         for ((exchange, fragment), (leaves, profile)) in waiting.into_iter().zip(fragments).zip(ran) {
             exec.recorder.add_all(&profile);
-            if fragment.destination == Destination::Caller {
-                exec.recorder.note(exchange.id, format!("wall {:.3?}, ahead", started.elapsed()));
-                self.ahead.lock().insert(exchange.id, Gathered { fields: fragment.query.output, leaves });
-            }
+            exec.recorder.note(exchange.id, format!("wall {:.3?}, ahead", started.elapsed()));
+            self.ahead.lock().insert(exchange.id, Gathered { fields: fragment.query.output, leaves });
         }
         Ok(())
     }
@@ -117,6 +110,7 @@ impl<'p> Ready<'_, 'p> {
             Node::Exchange { input, .. } if of_leaves(input) => {
                 let before = self.inside(input)?;
                 self.found.push((before, plan));
+                self.levels.insert(plan.id, before + 1);
                 return Some(before + 1);
             }
             Node::Exchange { input, .. } => {
@@ -130,12 +124,21 @@ impl<'p> Ready<'_, 'p> {
                 .any(|(id, _)| self.published.contains(id) && self.exec.filter(&self.exec.once, *id).is_none()),
             _ => false,
         };
-        let mut before = Some(0);
-        for input in if waits { vec![] } else { plan.inputs() } {
+        let (mut before, inputs) = match &plan.node {
+            _ if waits => return None,
+            // The keys of a build side may thin out what is sent for the probe side.
+            Node::Join(join) => (Some(0), vec![join.side(join.build), join.side(join.build.other())]),
+            Node::Scan(scan) => {
+                let sources = scan.runtime_filters.iter().filter_map(|(id, _)| self.leaves.source(*id, plan.rows));
+                (sources.filter_map(|source| self.levels.get(&source.exchange).copied()).chain([0]).max(), vec![])
+            }
+            _ => (Some(0), plan.inputs()),
+        };
+        for input in inputs {
             let own = self.inside(input);
             before = before.zip(own).map(|(before, own)| before.max(own));
         }
-        before.filter(|_| !waits && !plan.expressions().into_iter().any(|expr| self.lacks_parameter(expr)))
+        before.filter(|_| !plan.expressions().into_iter().any(|expr| self.lacks_parameter(expr)))
     }
 
     fn lacks_parameter(&self, expr: &Expr) -> bool {

@@ -287,7 +287,7 @@ impl<'a> Flow<'a> {
         let (exec, started) = (self.exec, Instant::now());
         let fragment = leaves.fragment(exec, exchange, input, Destination::Caller)?;
         let mut wanted = true;
-        let profile = leaves.fragments.run(&fragment, exec.ctx, &mut |leaves| {
+        leaves.stream(exec, &fragment, &mut |leaves| {
             while wanted && let Some((_, batches)) = leaves.any()? {
                 let rows = passing_rows(&fragment.query.output, &batches, exec.ctx)?;
                 drop(batches);
@@ -296,7 +296,6 @@ impl<'a> Flow<'a> {
             }
             Ok(())
         })?;
-        exec.recorder.add_all(&profile);
         exec.recorder.note(exchange.id, format!("wall {:.3?}", started.elapsed()));
         Ok(wanted)
     }
@@ -406,6 +405,11 @@ fn source(plan: &Plan) -> &Plan {
         Node::Project { input, .. } | Node::Filter { input, .. } | Node::Limit { input, .. } => source(input),
         _ => plan,
     }
+}
+
+/// Whether the rows of a merging fragment may come in parts from several fragments.
+pub(super) fn streams_several(plan: &Plan) -> bool {
+    matches!(source(plan).node, Node::Union { .. })
 }
 
 /// As [`source`], of a fragment: it has its limits once a partition.

@@ -40,14 +40,13 @@ pub(crate) fn merge_leaves(
     let started = Instant::now();
     let fragment = leaves.fragment(exec, exchange, below, Destination::Caller)?;
     let mut merged = Merged { exec, sort, left: fetch, skip, wanted: true, take };
-    let profile = leaves.fragments.run(&fragment, exec.ctx, &mut |rows| {
+    leaves.stream(exec, &fragment, &mut |rows| {
         if rows.leaves() > 1 {
             exec.recorder.note(sort.id, format!("merge of {} runs", rows.leaves()));
         }
         let parts = LeafMerge { exec, exchange, sort, keys, fields: &fragment.query.output };
         merge(&parts, rows, &mut merged)
     })?;
-    exec.recorder.add_all(&profile);
     exec.recorder.note(exchange.id, format!("wall {:.3?}", started.elapsed()));
     Ok(merged.wanted)
 }

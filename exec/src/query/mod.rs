@@ -11,6 +11,7 @@ pub(crate) mod join;
 pub(crate) mod lookup;
 pub(crate) mod merge_stream;
 mod outbound;
+mod outer_filters;
 mod passing;
 mod pre_aggregation;
 pub(crate) mod received;

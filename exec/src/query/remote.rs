@@ -11,25 +11,21 @@ use std::time::Instant;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
-use stoa_columnstore::predicate::KeyMembers;
 use stoa_columnstore::{KeySet, Reads};
 use stoa_plan::distribute::{runs_per_partition, spans_partitions};
-use stoa_plan::{Expr, Field, FilterId, Literal, Node, NodeId, Phase, Plan, Query, Subplan, SubplanKind, Value, Values};
+use stoa_plan::{Expr, Field, FilterId, Node, NodeId, Phase, Plan, Query, SubplanKind};
 
 use crate::context::held::Rows;
 use crate::context::profile::{LocalCounts, Profile, Progress};
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::pipeline::Pipeline;
 use crate::query::executor::Executor;
+use crate::query::flow::streams_several;
+use crate::query::outer_filters::{FilterSource, filter_sources, publish_received};
 use crate::query::received::{Inbox, ReceivedRows, received_rows};
 use crate::query::sent::Sent;
 use crate::query::{self, Storage};
 use crate::{Error, QueryContext, Result};
-
-/// Bytes of a run-time filter that are sent at most.
-const MOST_FILTER_BYTES: usize = 1 << 20;
-/// Strings of all run-time filters that go with a fragment, at most.
-const MOST_FILTER_STRINGS: usize = 30_000;
 
 /// A part of a query that leaves run.
 #[derive(Clone, Debug)]
@@ -101,6 +97,22 @@ pub trait Fragments: Send + Sync {
         fragments.iter().map(one).collect()
     }
 
+    /// Runs a fragment whose rows go to leaves: at once, or before the next one that is waited for, whose profile then includes it.
+    ///
+    /// # Errors
+    /// As [`Fragments::run`].
+    fn defer(&self, fragment: &Fragment, ctx: &QueryContext) -> Result<Profile> {
+        Ok(self.run_all(std::slice::from_ref(fragment), ctx)?.pop().unwrap_or_default().1)
+    }
+
+    /// Runs the fragments that are deferred.
+    ///
+    /// # Errors
+    /// As [`Fragments::run`].
+    fn run_deferred(&self, _: &QueryContext) -> Result<Vec<Profile>> {
+        Ok(vec![])
+    }
+
     /// Gives every leaf these rows, to be received under this number.
     ///
     /// # Errors
@@ -149,6 +161,7 @@ pub(crate) fn fragment_executor<'a>(
         }
     }
     received.filters.iter().for_each(|(id, keys)| exec.once.publish(*id, FilterKeys::Integers(keys.clone())));
+    publish_received(query, &exec)?;
     query::run_subplans(query, &mut exec)?;
     Ok(exec)
 }
@@ -180,7 +193,11 @@ pub(crate) struct Leaves<'a> {
     /// Shared subplans whose rows they made and keep.
     pub(super) kept: Arc<Mutex<HashMap<u32, Kept>>>,
     /// What they have sent each other.
-    pub(super) sent: Mutex<Vec<Sent>>,
+    pub(super) sent: Mutex<Sent>,
+    /// Run-time filters that they can make of rows that were broadcast.
+    pub(super) sources: HashMap<FilterId, FilterSource>,
+    /// Fragments may follow one whose rows are handed on as they come.
+    streams_several: bool,
     /// Rows that came ahead of time, by their exchange.
     pub(super) ahead: Mutex<HashMap<NodeId, Gathered>>,
     /// Exchanges of the query; those of rounds run several times.
@@ -204,7 +221,17 @@ impl<'a> Leaves<'a> {
         query.plans().into_iter().for_each(|plan| plan.walk(&mut count));
         let next = Arc::new(AtomicU32::new(query.next_shared()));
         let (given, kept, sent, ahead) = (Arc::default(), Arc::default(), Mutex::default(), Mutex::default());
-        Leaves { fragments, next, given, kept, sent, ahead, exchanges }
+        Leaves {
+            fragments,
+            next,
+            given,
+            kept,
+            sent,
+            sources: filter_sources(query),
+            streams_several: streams_several(&query.root),
+            ahead,
+            exchanges,
+        }
     }
 
     /// The same leaves for another round of a recursive query, and the number that its rows have there.
@@ -213,7 +240,17 @@ impl<'a> Leaves<'a> {
         let number = next.fetch_add(1, Ordering::Relaxed);
         // What was sent in one round is not what the next one reads.
         let (sent, ahead) = (Mutex::default(), Mutex::default());
-        (Leaves { fragments: self.fragments, next, given, kept, sent, ahead, exchanges: self.exchanges }, number)
+        (Leaves { next, given, kept, sent, sources: HashMap::new(), ahead, ..*self }, number)
+    }
+
+    /// Runs a fragment for `read`, which need not take all of its rows.
+    pub fn stream(&self, exec: &Executor<'_>, fragment: &Fragment, read: &mut ReadLeaves<'_>) -> Result<()> {
+        // Deferred fragments would be given up together with this one, and later ones may read their rows.
+        if self.streams_several {
+            self.fragments.run_deferred(exec.ctx)?.iter().for_each(|profile| exec.recorder.add_all(profile));
+        }
+        exec.recorder.add_all(&self.fragments.run(fragment, exec.ctx, read)?);
+        Ok(())
     }
 
     /// The rows of the fragment below `exchange`.
@@ -249,8 +286,10 @@ impl<'a> Leaves<'a> {
     pub fn fragment(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan, destination: Destination) -> Result<Fragment> {
         let output: Vec<Field> = input.fields().into_iter().filter(|f| exec.required.wants(exchange, f.id)).collect();
         let mut subplans = Vec::new();
-        let mut root = self.cut(exec, input, &mut subplans)?;
-        let filters = bind(&mut root, exec, &mut subplans);
+        let mut root = input.clone();
+        self.cut(exec, &mut root, &mut subplans)?;
+        let filters = self.bind_filters(&mut root, exec, &mut subplans);
+        bind_parameters(&mut root, exec);
         let mut query = Query { subplans, root, output };
         number_subplans(&mut query);
         let only = self.exchanges == 1 && self.given.lock().is_empty();
@@ -272,38 +311,9 @@ fn reads_tables(plan: &Plan) -> bool {
     }
 }
 
-/// Makes a fragment complete in itself: parameters become literals, run-time filters from outside come with it if they are ready.
-fn bind(root: &mut Plan, exec: &Executor<'_>, subplans: &mut Vec<Subplan>) -> Vec<(FilterId, Arc<KeySet>)> {
-    let mut published: HashSet<FilterId> = HashSet::new();
-    root.walk(&mut |node| {
-        if let Node::Join(join) = &node.node {
-            published.extend(join.publishes.iter().map(|(id, _)| *id));
-        }
-    });
-    let mut filters: Vec<(FilterId, Arc<KeySet>)> = Vec::new();
-    let mut strings = 0;
+/// Makes the parameters of a fragment literals.
+fn bind_parameters(root: &mut Plan, exec: &Executor<'_>) {
     root.walk_mut(&mut |node| {
-        if let Node::Scan(scan) = &mut node.node {
-            let columns: Vec<Field> = scan.columns.iter().chain(&scan.filter_columns).map(|c| c.field.clone()).collect();
-            scan.runtime_filters.retain(|(id, column)| {
-                if published.contains(id) || filters.iter().any(|(other, _)| other == id) {
-                    return true;
-                }
-                let field = columns.iter().find(|f| f.id == *column);
-                let Some((keys, field)) = exec.filter(&exec.once, *id).zip(field) else { return false };
-                match keys {
-                    FilterKeys::Integers(keys) => filters.push((*id, sendable(&keys))),
-                    FilterKeys::Strings(keys) => {
-                        strings += keys.len();
-                        scan.filters.extend((strings <= MOST_FILTER_STRINGS).then(|| one_of(field, &keys)));
-                        return false;
-                    }
-                }
-                let plan = Plan::new(Node::Values(Values { fields: vec![field.clone()], rows: vec![] }));
-                subplans.push(Subplan { kind: SubplanKind::Filter(*id), plan });
-                true
-            });
-        }
         for expr in node.expressions_mut() {
             expr.walk_mut(&mut |e| {
                 if let Expr::Parameter(id, _) = e
@@ -314,25 +324,6 @@ fn bind(root: &mut Plan, exec: &Executor<'_>, subplans: &mut Vec<Subplan>) -> Ve
             });
         }
     });
-    filters
-}
-
-/// A filter of strings as a condition of the plan, which leaves of any version understand.
-fn one_of(column: &Field, keys: &[String]) -> Expr {
-    let literal = |key: &String| Expr::Literal(Literal { ty: column.ty, value: Value::Str(key.clone()) });
-    // A list has at least one value, and a filter may let rows pass that have no match.
-    let list = if keys.is_empty() { vec![literal(&String::new())] } else { keys.iter().map(literal).collect() };
-    Expr::InList { input: Box::new(Expr::Column(column.id, column.ty)), list, negated: false }
-}
-
-/// The filter as it is sent: the range of its keys alone if their members are too much to send.
-fn sendable(keys: &Arc<KeySet>) -> Arc<KeySet> {
-    match &keys.members {
-        KeyMembers::Bits(words) | KeyMembers::Bloom(words) if words.len() * 8 > MOST_FILTER_BYTES => {
-            Arc::new(KeySet { min: keys.min, max: keys.max, keys: keys.keys, members: KeyMembers::All })
-        }
-        _ => keys.clone(),
-    }
 }
 
 /// Gives the subplans of a fragment numbers that none of its nodes has.

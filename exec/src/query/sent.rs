@@ -2,11 +2,13 @@
 //!
 //! Rows that several joins read are sent once: exchanges are equal if their plans are but for the names of columns.
 
+use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 
 use stoa_plan::distribute::shared::{keeps, kept};
 use stoa_plan::{
-    ColumnId, ExchangeKind, Expr, Field, Node, NodeId, Plan, Subplan, SubplanKind, SubplanScan, Values, is_repeatable, nameless,
+    ColumnId, ExchangeKind, Expr, Field, Node, NodeId, Plan, Side, Subplan, SubplanKind, SubplanScan, Values, is_repeatable,
+    nameless,
 };
 
 use crate::context::held::{Held, Rows};
@@ -15,62 +17,110 @@ use crate::query::record_batches;
 use crate::query::remote::{Destination, Leaves, of_leaves};
 use crate::{Error, Result};
 
-/// Rows that leaves have sent each other.
+/// Rows that leaves have been sent, or will be by a deferred fragment.
+#[derive(Default)]
 pub(super) struct Sent {
+    by_exchange: HashMap<NodeId, KnownRows>,
+    /// Exchanges that others may repeat.
+    plans: Vec<SentPlan>,
+}
+
+struct SentPlan {
     exchange: NodeId,
     /// The plan of the exchange, without names.
     plan: Plan,
-    /// Which of its columns they have.
+    /// Which of its columns leaves have.
     columns: Vec<usize>,
-    number: u32,
-    fields: Vec<Field>,
 }
 
 /// Rows that leaves have under a number: their columns, and those that an exchange reads under its names.
+#[derive(Clone)]
 pub(super) struct KnownRows {
     number: u32,
     fields: Vec<Field>,
     columns: Vec<(ColumnId, Field)>,
 }
 
-impl Leaves<'_> {
-    /// A plan without exchanges: the rows below each are sent first, and read where it was.
-    pub(super) fn cut(&self, exec: &Executor<'_>, plan: &Plan, subplans: &mut Vec<Subplan>) -> Result<Plan> {
-        exec.ctx.cancel.check()?;
-        if let Some(rows) = kept(plan).and_then(|number| self.kept.lock().get(&number).cloned()) {
-            return scan_kept(plan, rows, subplans);
+impl KnownRows {
+    /// A scan of them, in a fragment with these subplans.
+    fn scan(self, subplans: &mut Vec<Subplan>) -> Node {
+        if !subplans.iter().any(|subplan| subplan.kind == SubplanKind::Received(self.number)) {
+            let plan = Plan::new(Node::Values(Values { fields: self.fields, rows: vec![] }));
+            subplans.push(Subplan { kind: SubplanKind::Received(self.number), plan });
         }
-        match &plan.node {
-            Node::Exchange { input, .. } => {
-                let known = self.sent(exec, plan);
-                let KnownRows { number, fields, columns } = match known {
-                    Some(known) => known,
-                    None => {
-                        let (number, fields) = self.send(exec, plan, input)?;
-                        self.remember(exec, plan, number, &fields);
-                        KnownRows { number, columns: fields.iter().map(|f| (f.id, f.clone())).collect(), fields }
-                    }
+        Node::SubplanScan(SubplanScan { subplan: self.number, columns: self.columns })
+    }
+}
+
+impl Sent {
+    /// The rows of an exchange with this plan that have the columns that are wanted.
+    fn same(&self, plan: &Plan, wanted: &[(usize, Field)]) -> Option<KnownRows> {
+        self.plans.iter().filter(|sent| sent.plan == *plan).find_map(|sent| {
+            let rows = self.by_exchange.get(&sent.exchange)?;
+            let column = |(at, field): &(usize, Field)| {
+                let known = sent.columns.iter().position(|column| column == at)?;
+                Some((rows.fields[known].id, field.clone()))
+            };
+            let columns = wanted.iter().map(column).collect::<Option<_>>()?;
+            Some(KnownRows { number: rows.number, fields: rows.fields.clone(), columns })
+        })
+    }
+}
+
+impl Leaves<'_> {
+    /// Takes the exchanges out of a plan: the rows below each are sent first, and read where it was.
+    pub(super) fn cut(&self, exec: &Executor<'_>, plan: &mut Plan, subplans: &mut Vec<Subplan>) -> Result<()> {
+        exec.ctx.cancel.check()?;
+        let kept = kept(plan).and_then(|number| self.kept.lock().get(&number).cloned());
+        let rows = match (&plan.node, kept) {
+            (Node::Exchange { input, .. }, Some((number, fields))) => {
+                let Node::SubplanScan(scan) = &input.node else {
+                    return Err(Error::Internal("kept rows are not scanned".into()));
                 };
-                if !subplans.iter().any(|s| s.kind == SubplanKind::Received(number)) {
-                    subplans.push(received(number, fields));
-                }
-                let node = Node::SubplanScan(SubplanScan { subplan: number, columns });
-                Ok(Plan { id: plan.id, rows: plan.rows, node })
+                (plan.id, plan.rows) = (input.id, input.rows);
+                KnownRows { number, fields, columns: scan.columns.clone() }
             }
-            Node::SubplanScan(scan) => {
-                if !subplans.iter().any(|s| s.kind == SubplanKind::Received(scan.subplan)) {
-                    subplans.push(received(scan.subplan, self.give_shared(exec, scan.subplan)?));
-                }
-                Ok(plan.clone())
+            (Node::Exchange { input, .. }, None) => self.send_once(exec, plan, input)?,
+            (Node::SubplanScan(scan), _) => {
+                KnownRows { number: scan.subplan, fields: self.give_shared(exec, scan.subplan)?, columns: scan.columns.clone() }
             }
             _ => {
-                let mut copy = plan.clone();
-                for (slot, input) in copy.inputs_mut().into_iter().zip(plan.inputs()) {
-                    *slot = self.cut(exec, input, subplans)?;
-                }
-                Ok(copy)
+                // The keys of a build side may thin out what is sent for the probe side.
+                let builds_right = matches!(&plan.node, Node::Join(join) if join.build == Side::Right);
+                let mut inputs = plan.inputs_mut();
+                inputs.rotate_left(usize::from(builds_right));
+                return inputs.into_iter().try_for_each(|input| self.cut(exec, input, subplans));
             }
+        };
+        plan.node = rows.scan(subplans);
+        Ok(())
+    }
+
+    /// Sends the rows below an exchange, unless leaves have the same ones.
+    pub(super) fn send_once(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan) -> Result<KnownRows> {
+        if let Some(known) = self.sent.lock().by_exchange.get(&exchange.id) {
+            return Ok(known.clone());
         }
+        let (plan, wanted) = (is_repeatable(exchange).then(|| nameless(exchange)), wanted(exec, exchange));
+        let same = plan.as_ref().and_then(|plan| self.sent.lock().same(plan, &wanted));
+        let rows = if let Some(same) = same {
+            exec.recorder.note(exchange.id, "the same rows as before".into());
+            same
+        } else {
+            let (columns, fields): (_, Vec<Field>) = wanted.into_iter().unzip();
+            let number = self.send(exec, exchange, input, &fields)?;
+            self.sent.lock().plans.extend(plan.map(|plan| SentPlan { exchange: exchange.id, plan, columns }));
+            KnownRows { number, columns: fields.iter().map(|field| (field.id, field.clone())).collect(), fields }
+        };
+        self.sent.lock().by_exchange.insert(exchange.id, rows.clone());
+        Ok(rows)
+    }
+
+    /// A scan of one column of an exchange, if that has been sent.
+    pub(super) fn sent_column(&self, exchange: NodeId, column: ColumnId, subplans: &mut Vec<Subplan>) -> Option<Node> {
+        let mut rows = self.sent.lock().by_exchange.get(&exchange)?.clone();
+        rows.columns.retain(|(_, field)| field.id == column);
+        (rows.columns.len() == 1).then(|| rows.scan(subplans))
     }
 
     /// Has the leaves make the rows of a shared subplan and keep them.
@@ -85,41 +135,28 @@ impl Leaves<'_> {
     /// Runs a fragment whose rows go to leaves: their columns.
     fn run_elsewhere(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan, to: Destination) -> Result<Vec<Field>> {
         let fragment = self.fragment(exec, exchange, input, to)?;
-        let profile = self.fragments.run(&fragment, exec.ctx, &mut |rows| {
-            while rows.any()?.is_some() {}
-            Ok(())
-        })?;
-        exec.recorder.add_all(&profile);
+        exec.recorder.add_all(&self.fragments.defer(&fragment, exec.ctx)?);
         Ok(fragment.query.output)
     }
 
-    /// The number under which the rows below an exchange will be, their columns, and where they go.
-    pub(super) fn destination(&self, exec: &Executor<'_>, exchange: &Plan) -> Result<(u32, Vec<Field>, Destination)> {
-        let Node::Exchange { kind, .. } = &exchange.node else {
-            return Err(Error::Internal("only rows below an exchange are sent".into()));
-        };
+    /// Sends these columns of the rows below an exchange to the leaves: their number.
+    fn send(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan, fields: &[Field]) -> Result<u32> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let fields: Vec<Field> = wanted(exec, exchange).into_iter().map(|(_, field)| field).collect();
-        let destination = match kind {
-            ExchangeKind::Broadcast => Destination::Leaves(number),
-            ExchangeKind::Shuffle(by) => Destination::Shuffle { number, keys: positions(by, &fields)? },
-            ExchangeKind::Gather => return Err(Error::Internal("a gather is not below another exchange".into())),
+        let destination = match &exchange.node {
+            Node::Exchange { kind: ExchangeKind::Broadcast, .. } => Destination::Leaves(number),
+            Node::Exchange { kind: ExchangeKind::Shuffle(by), .. } => {
+                Destination::Shuffle { number, keys: positions(by, fields)? }
+            }
+            _ => return Err(Error::Internal("a gather is not below another exchange".into())),
         };
-        Ok((number, fields, destination))
-    }
-
-    /// Sends the rows below an exchange to every leaf: their number and columns.
-    fn send(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan) -> Result<(u32, Vec<Field>)> {
-        let (number, fields, destination) = self.destination(exec, exchange)?;
         if of_leaves(input) {
-            return Ok((number, self.run_elsewhere(exec, exchange, input, destination)?));
-        }
-        if destination != Destination::Leaves(number) {
+            self.run_elsewhere(exec, exchange, input, destination)?;
+        } else if destination == Destination::Leaves(number) {
+            self.give(exec, number, fields, &exec.collect(input, &exec.once, "a broadcast")?)?;
+        } else {
             return Err(Error::Internal("rows that are not on the leaves are not shuffled".into()));
         }
-        let rows = exec.collect(input, &exec.once, "a broadcast")?;
-        self.give(exec, number, &fields, &rows)?;
-        Ok((number, fields))
+        Ok(number)
     }
 
     /// Gives the leaves the rows of a shared subplan, once: their columns.
@@ -130,32 +167,6 @@ impl Leaves<'_> {
             self.give(exec, number, &fields, rows)?;
         }
         Ok(fields)
-    }
-
-    /// The rows of an exchange, if leaves have sent each other the same ones.
-    pub(super) fn sent(&self, exec: &Executor<'_>, exchange: &Plan) -> Option<KnownRows> {
-        let (plan, wanted) = (nameless(exchange), wanted(exec, exchange));
-        let sent = self.sent.lock();
-        let (sent, columns) = sent.iter().filter(|sent| sent.plan == plan).find_map(|sent| {
-            let column = |(at, field): &(usize, Field)| {
-                let known = sent.columns.iter().position(|column| column == at)?;
-                Some((sent.fields[known].id, field.clone()))
-            };
-            Some((sent, wanted.iter().map(column).collect::<Option<Vec<_>>>()?))
-        })?;
-        if sent.exchange != exchange.id {
-            exec.recorder.note(exchange.id, "the same rows as before".into());
-        }
-        Some(KnownRows { number: sent.number, fields: sent.fields.clone(), columns })
-    }
-
-    /// Remembers the number under which leaves have the rows of an exchange.
-    pub(super) fn remember(&self, exec: &Executor<'_>, exchange: &Plan, number: u32, fields: &[Field]) {
-        if is_repeatable(exchange) {
-            let columns = wanted(exec, exchange).into_iter().map(|(at, _)| at).collect();
-            let sent = Sent { exchange: exchange.id, plan: nameless(exchange), columns, number, fields: fields.to_vec() };
-            self.sent.lock().push(sent);
-        }
     }
 
     fn give(&self, exec: &Executor<'_>, number: u32, fields: &[Field], rows: &Rows) -> Result<()> {
@@ -173,26 +184,6 @@ impl Leaves<'_> {
         }
         Ok(())
     }
-}
-
-/// A scan of the rows of a shared subplan that leaves keep, under their number and with their columns.
-fn scan_kept(plan: &Plan, (number, fields): (u32, Vec<Field>), subplans: &mut Vec<Subplan>) -> Result<Plan> {
-    let Node::Exchange { input, .. } = &plan.node else {
-        return Err(Error::Internal("rows are kept without an exchange".into()));
-    };
-    let Node::SubplanScan(scan) = &input.node else { return Err(Error::Internal("kept rows are not scanned".into())) };
-    if !subplans.iter().any(|subplan| subplan.kind == SubplanKind::Received(number)) {
-        subplans.push(received(number, fields));
-    }
-    let node = Node::SubplanScan(SubplanScan { subplan: number, columns: scan.columns.clone() });
-    Ok(Plan { id: input.id, rows: input.rows, node })
-}
-
-/// The declaration of rows that are received.
-fn received(number: u32, fields: Vec<Field>) -> Subplan {
-    // Numbers of nodes count up from 0.
-    let plan = Plan { id: NodeId(u32::MAX - number), ..Plan::new(Node::Values(Values { fields, rows: vec![] })) };
-    Subplan { kind: SubplanKind::Received(number), plan }
 }
 
 /// Where the columns of a shuffle are among those that are sent.

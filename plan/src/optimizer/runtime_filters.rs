@@ -8,7 +8,7 @@
 use hashbrown::HashSet;
 
 use super::estimate::{Estimate, Estimator};
-use crate::{ColumnId, DataType, Expr, FilterId, Join, JoinKind, Node, Plan, Query, Side};
+use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, Plan, Query, Side};
 
 /// A build side that keeps more than this of the probe side's keys is not worth a filter.
 const WORTHWHILE: f64 = 0.8;
@@ -32,7 +32,8 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     }
 }
 
-/// Gives a distributed query the filters that were not thought worthwhile, where their scans run in the fragment of their joins.
+/// Gives a distributed query the filters that were not thought worthwhile, where their scans run in the fragment of their joins, or below
+/// its shuffles.
 pub fn within_fragments(query: &mut Query) {
     let mut next = 0;
     for plan in query.plans() {
@@ -224,7 +225,7 @@ fn worthwhile(key: &Expr, probed: &Expr, build: &Estimate, probe: &Estimate) -> 
     build.distinct(key) <= WORTHWHILE * probe.domain(probed).max(probe.reach(probed, build, key))
 }
 
-/// Gives the filter to every scan below that may use it, but for those of other fragments; whether there was one.
+/// Gives the filter to every scan below that may use it, but for those below gathers and broadcasts; whether there was one.
 fn push(plan: &mut Plan, filter: FilterId, column: ColumnId) -> bool {
     match &mut plan.node {
         Node::Scan(scan) => {
@@ -247,6 +248,7 @@ fn push(plan: &mut Plan, filter: FilterId, column: ColumnId) -> bool {
         Node::Window(window) if window.partition_by.iter().any(|key| key.as_column() == Some(column)) => {
             push(&mut window.input, filter, column)
         }
+        Node::Exchange { input, kind: ExchangeKind::Shuffle(_) } => push(input, filter, column),
         Node::Generate(generate) => push(&mut generate.input, filter, column),
         Node::Union { inputs, fields } => {
             let Some(at) = fields.iter().position(|f| f.id == column) else { return false };

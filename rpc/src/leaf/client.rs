@@ -4,18 +4,16 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use capnp::capability::FromClientHook;
-use futures_util::future::Either;
-use stoa_schema::common_capnp::row_sink;
 use stoa_schema::leaf_capnp::{gate, leaf, load};
 
+use super::delivery::RemoteDelivery;
 use super::messages::{
-    read_decision, read_entered, read_loading, read_merge_status, read_received, read_statistics, read_status, write_change,
-    write_resolution, write_storage_request,
+    read_decision, read_entered, read_loading, read_merge_status, read_statistics, read_status, write_change, write_resolution,
+    write_storage_request,
 };
 use super::{
-    Beginning, Change, DatabaseStatus, Delivery, FragmentRequest, InDoubt, LeafQuery, LeafService, LeafTransaction, Load,
-    MergeStatus, OptimizeHow, QuerySetup, StorageRequest, TransactionSetup,
+    Acknowledgement, Beginning, Change, DatabaseStatus, Delivery, FragmentRequest, InDoubt, LeafQuery, LeafService,
+    LeafTransaction, Load, MergeStatus, OptimizeHow, QuerySetup, SmallOutput, StorageRequest, TransactionSetup,
 };
 use crate::backup::client as backup_client;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
@@ -26,12 +24,12 @@ use crate::ipc::RowForm;
 use crate::liveness::Liveness;
 use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello, write_origin};
 use crate::query::client::{RemoteQuery, start};
-use crate::query::messages::{read_begun, read_ran, write_fragment, write_setup};
+use crate::query::messages::{read_begun, read_ran, write_fragment, write_outputs, write_setup};
 use crate::replication::client as replication_client;
 use crate::replication::{FedCopy, Holdings, Orders, Position, Report};
 use crate::transaction::client::RemoteTransaction;
 use crate::transaction::messages as transaction_messages;
-use crate::{ChunkSink, Failure, FailureKind, Io, Result, RowOrigin, Running, Security, row_stream};
+use crate::{Failure, Io, Result, RowOrigin, Running, Security};
 
 /// The minor version from which on leaves have the call that is a whole query.
 const QUERY: u16 = 1;
@@ -43,6 +41,8 @@ const FILES: u16 = 4;
 const LOOK_UP: u16 = 5;
 /// The minor version from which on leaves read packed rows.
 const PACKED: u16 = 6;
+/// The minor version from which on leaves run chains of fragments.
+const CHAINS: u16 = 7;
 /// How long a lookup is waited for. Unlike a fragment it cannot be cancelled, and nothing checks its leaf meanwhile.
 const LOOKUP_TIME: Duration = Duration::from_millis(250);
 /// The shortest silence after which a leaf counts as hung.
@@ -193,32 +193,29 @@ impl LeafService for RemoteLeaf {
     }
 
     fn receive(&self, query: u64, number: u32) -> Result<Box<dyn Delivery>> {
-        let (queue, chunks) = row_stream::queue();
-        let (silence, together) = (self.silence, self.open.minor >= QUERY);
-        let sent = self.open.remote.start(move |leaf| async move {
-            let mut request = leaf.receive_request();
-            request.get().set_query(query);
-            request.get().set_number(number);
-            // The rows follow at once, to the sink that the reply will have: the first pointer of `Received`, the first of the results.
-            let call = request.hook.send();
-            let sink = row_sink::Client::new(call.pipeline.get_pointer_field(0).get_pointer_field(0).as_cap());
-            let rows = std::pin::pin!(row_stream::deliver(chunks, &sink, together));
-            let taken = std::pin::pin!(taken(call.promise, silence));
-            match futures_util::future::select(taken, rows).await {
-                Either::Left((taken, rows)) => {
-                    taken?;
-                    rows.await
-                }
-                // The outcome of the call is more precise than that of its rows.
-                Either::Right((rows, taken)) => taken.await.and(rows),
-            }
-        });
         let form = match self.open.minor {
             PACKED.. => RowForm::Packed,
             CODES.. => RowForm::Codes,
             _ => RowForm::Canonical,
         };
-        Ok(Box::new(RemoteDelivery { queue: Some(queue), sent: Some(sent), form }))
+        Ok(Box::new(RemoteDelivery::open(&self.open.remote, (query, number), form, self.silence, self.open.minor >= QUERY)))
+    }
+
+    fn runs_chains(&self) -> bool {
+        self.open.minor >= CHAINS
+    }
+
+    fn deliver(&self, query: u64, outputs: Vec<SmallOutput>) -> Acknowledgement {
+        let liveness = self.liveness();
+        let delivered = self.open.remote.start(move |leaf| async move {
+            let mut request = leaf.deliver_request();
+            request.get().set_query(query);
+            write_outputs(&outputs, request.get().init_outputs(outputs.len() as u32));
+            drop(outputs);
+            let call = async { read_done(request.send().promise.await?.get()?.get_result()?) };
+            liveness(leaf).while_answering("another leaf takes rows", call).await
+        });
+        Box::new(|| delivered.blocking_recv().unwrap_or_else(|_| Err(gone())))
     }
 
     fn change(&self, change: Change) -> Result<()> {
@@ -400,56 +397,6 @@ impl LeafService for RemoteLeaf {
 
     fn holdings(&self) -> Result<Holdings> {
         self.open.remote.call(SHORT, replication_client::holdings)
-    }
-}
-
-/// Whether a leaf takes rows.
-async fn taken(
-    answer: impl Future<Output = capnp::Result<capnp::capability::Response<capnp::any_pointer::Owned>>>,
-    silence: Duration,
-) -> Result<()> {
-    let late = |_| Failure::new(FailureKind::Retryable, format!("no answer within {silence:?}"));
-    let response = tokio::time::timeout(silence, answer).await.map_err(late)??;
-    let results: leaf::receive_results::Reader<'_> = response.get()?.get_as()?;
-    read_received(results.get_result()?)
-}
-
-/// Chunks to another leaf: a task sends them while the thread makes the next.
-struct RemoteDelivery {
-    queue: Option<row_stream::QueueSink>,
-    sent: Option<tokio::sync::oneshot::Receiver<Result<()>>>,
-    form: RowForm,
-}
-
-impl RemoteDelivery {
-    fn outcome(&mut self) -> Result<()> {
-        self.close();
-        let broke = || Failure::new(FailureKind::Retryable, "the connection to another leaf broke");
-        let mut sent = self.sent.take().ok_or_else(broke)?;
-        let late = || Err(Failure::new(FailureKind::Retryable, "another leaf does not take its rows"));
-        within(LONG, |cx| Pin::new(&mut sent).poll(cx)).map_or_else(late, |sent| sent.unwrap_or_else(|_| Err(broke())))
-    }
-}
-
-impl ChunkSink for RemoteDelivery {
-    fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
-        let queued = self.queue.as_mut().is_some_and(|queue| queue.write(chunk).is_ok());
-        // A task that takes no more has ended: its outcome is the reason.
-        if queued { Ok(()) } else { self.outcome().and(Err(Failure::cancelled())) }
-    }
-}
-
-impl Delivery for RemoteDelivery {
-    fn form(&mut self) -> Result<RowForm> {
-        Ok(self.form)
-    }
-
-    fn close(&mut self) {
-        self.queue = None;
-    }
-
-    fn finish(&mut self) -> Result<()> {
-        self.outcome()
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a leaf offers, as blocking calls. A leaf implements it; [`crate::LeafPool`] returns it for leaves elsewhere.
 
 pub(crate) mod client;
+mod delivery;
 pub(crate) mod messages;
 pub(crate) mod server;
 
@@ -8,7 +9,10 @@ use std::sync::Arc;
 
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::ipc::RowForm;
-pub use crate::query::{Filter, FilterMembers, FragmentRequest, LeafQuery, NodeProfile, QuerySetup, RowDestination, RunProfile};
+pub use crate::query::{
+    Awaited, Filter, FilterMembers, FragmentRequest, LeafQuery, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination, RunProfile,
+    SmallOutput,
+};
 use crate::replication::{FedCopy, Holdings, Orders, Position, Report};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
@@ -61,6 +65,23 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If no such query has begun.
     fn receive(&self, query: u64, number: u32) -> Result<Box<dyn Delivery>>;
+
+    /// Whether it runs the chains of fragments, and takes [`LeafService::deliver`].
+    fn runs_chains(&self) -> bool {
+        true
+    }
+
+    /// As [`LeafService::receive`], for several fragments with few rows each. It is the result that waits.
+    fn deliver(&self, query: u64, outputs: Vec<SmallOutput>) -> Acknowledgement {
+        let delivered = outputs.into_iter().try_for_each(|SmallOutput { number, chunk }| {
+            let mut delivery = self.receive(query, number)?;
+            if !chunk.is_empty() {
+                delivery.write(chunk)?;
+            }
+            delivery.finish()
+        });
+        Box::new(|| delivered)
+    }
 
     /// Creates or drops something.
     ///
@@ -240,6 +261,9 @@ pub struct MergeStatus {
     /// Why what was tried last failed; empty if it did not.
     pub error: String,
 }
+
+/// Waits until rows have arrived at a leaf.
+pub type Acknowledgement = Box<dyn FnOnce() -> Result<()> + Send>;
 
 /// Waits until a query has begun on a leaf.
 pub type Beginning = Box<dyn FnOnce() -> Result<Arc<dyn LeafQuery>>>;

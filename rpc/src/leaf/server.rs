@@ -19,7 +19,7 @@ use crate::backup::server::BackupServer;
 use crate::io::{blocking, urgent};
 use crate::listen::{Limits, Listener, listen};
 use crate::messages::{read_hello, read_origin, read_texts, write_done, write_listing};
-use crate::query::messages::{read_setup, write_begun, write_ran};
+use crate::query::messages::{read_outputs, read_setup, write_begun, write_ran};
 use crate::query::server::{self as query_server, QueryOfCall, QueryServer};
 use crate::replication::messages as replication_messages;
 use crate::replication::server::FedCopyServer;
@@ -111,6 +111,18 @@ impl leaf::Server for LeafServer {
         let (query, number) = (params.get()?.get_query(), params.get()?.get_number());
         let sink = self.service.receive(query, number).map(|delivery| new_client(DeliveryServer(Arc::new(delivery.into()))));
         write_received(sink, results.get().init_result());
+        Ok(())
+    }
+
+    async fn deliver(self: Rc<Self>, params: leaf::DeliverParams, mut results: leaf::DeliverResults) -> capnp::Result<()> {
+        let (query, outputs) = (params.get()?.get_query(), read_outputs(params.get()?.get_outputs()?)?);
+        let deliver = async {
+            for output in outputs {
+                DeliveryServer(Arc::new(self.service.receive(query, output.number)?.into())).finish(output.chunk).await?;
+            }
+            Ok(())
+        };
+        write_done(deliver.await, results.get().init_result());
         Ok(())
     }
 
@@ -288,6 +300,14 @@ impl leaf::Server for LeafServer {
 struct DeliveryServer(Arc<tokio::sync::Mutex<Box<dyn Delivery>>>);
 
 impl DeliveryServer {
+    /// Takes the last chunk, which may be empty.
+    async fn finish(&self, last: Vec<u8>) -> Result<()> {
+        if !last.is_empty() {
+            self.take(last).await?;
+        }
+        self.0.lock().await.finish()
+    }
+
     async fn take(&self, chunk: Vec<u8>) -> Result<()> {
         let mut delivery = self.0.clone().lock_owned().await;
         match delivery.keep(chunk)? {
@@ -303,11 +323,7 @@ impl row_sink::Server for DeliveryServer {
     }
 
     async fn done(self: Rc<Self>, params: row_sink::DoneParams, _: row_sink::DoneResults) -> capnp::Result<()> {
-        let last = params.get()?.get_chunk()?.to_vec();
-        if !last.is_empty() {
-            self.take(last).await?;
-        }
-        Ok(self.0.lock().await.finish()?)
+        Ok(self.finish(params.get()?.get_chunk()?.to_vec()).await?)
     }
 }
 

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use capnp::struct_list;
 use stoa_schema::common_capnp::node_profile;
-use stoa_schema::leaf_capnp::{begun, filter, fragment, query, query_setup, ran};
+use stoa_schema::leaf_capnp::{begun, filter, fragment, query, query_setup, ran, small_output};
 
-use super::{Filter, FilterMembers, FragmentRequest, NodeProfile, QuerySetup, RowDestination, RunProfile};
+use super::{
+    Awaited, Filter, FilterMembers, FragmentRequest, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination, RunProfile, SmallOutput,
+};
 use crate::messages::read_texts;
 use crate::{Failure, Result};
 
@@ -55,6 +58,14 @@ pub(crate) fn write_fragment(from: &FragmentRequest, mut to: fragment::Builder<'
     for (i, filter) in (0u32..).zip(&from.filters) {
         write_filter(filter, filters.reborrow().get(i))?;
     }
+    let mut chain = to.reborrow().init_chain(from.chain.len() as u32);
+    (0u32..).zip(&from.chain).try_for_each(|(i, fragment)| write_fragment(fragment, chain.reborrow().get(i)))?;
+    let mut awaited = to.reborrow().init_awaited(from.awaited.len() as u32);
+    for (i, rows) in (0u32..).zip(&from.awaited) {
+        let mut to = awaited.reborrow().get(i);
+        to.set_number(rows.number);
+        to.set_senders(rows.senders);
+    }
     match &from.destination {
         RowDestination::Caller => to.init_destination().set_caller(()),
         RowDestination::Leaves { number, addresses } => {
@@ -75,6 +86,19 @@ pub(crate) fn write_fragment(from: &FragmentRequest, mut to: fragment::Builder<'
 
 /// Reads a fragment, and whether its last rows may come with the result of the call.
 pub(crate) fn read_fragment(from: fragment::Reader<'_>) -> capnp::Result<(FragmentRequest, bool)> {
+    let chain = within_chain(from.get_chain()?.iter())?.map(read_one_fragment).collect::<capnp::Result<_>>()?;
+    Ok((FragmentRequest { chain, ..read_one_fragment(from)? }, from.get_rows_in_answer()))
+}
+
+/// A list with an element for each fragment of a chain. Its length is checked, since empty elements take no bytes of a message.
+fn within_chain<I: ExactSizeIterator>(list: I) -> capnp::Result<I> {
+    if list.len() > MAX_CHAIN {
+        return Err(capnp::Error::failed(format!("a chain has {} fragments, more than {MAX_CHAIN}", list.len())));
+    }
+    Ok(list)
+}
+
+fn read_one_fragment(from: fragment::Reader<'_>) -> capnp::Result<FragmentRequest> {
     let destination = match from.get_destination().which()? {
         fragment::destination::Caller(()) => RowDestination::Caller,
         fragment::destination::Leaves(to) => {
@@ -90,7 +114,22 @@ pub(crate) fn read_fragment(from: fragment::Reader<'_>) -> capnp::Result<(Fragme
     let filters = from.get_filters()?.iter().map(read_filter).collect::<capnp::Result<_>>()?;
     let (plan, files) = (from.get_plan()?.to_vec(), from.get_files()?.to_vec());
     let (codes, packed) = (from.get_codes(), from.get_packed());
-    Ok((FragmentRequest { plan, destination, filters, files, codes, packed }, from.get_rows_in_answer()))
+    let awaited = from.get_awaited()?.iter().map(|rows| Awaited { number: rows.get_number(), senders: rows.get_senders() });
+    Ok(FragmentRequest { plan, destination, filters, files, codes, packed, chain: vec![], awaited: awaited.collect() })
+}
+
+pub(crate) fn write_outputs(from: &[SmallOutput], mut to: struct_list::Builder<'_, small_output::Owned>) {
+    for (i, output) in (0u32..).zip(from) {
+        let mut to = to.reborrow().get(i);
+        to.set_number(output.number);
+        to.set_chunk(&output.chunk);
+    }
+}
+
+pub(crate) fn read_outputs(from: struct_list::Reader<'_, small_output::Owned>) -> capnp::Result<Vec<SmallOutput>> {
+    within_chain(from.iter())?
+        .map(|from| Ok(SmallOutput { number: from.get_number(), chunk: from.get_chunk()?.to_vec() }))
+        .collect()
 }
 
 fn write_filter(from: &Filter, mut to: filter::Builder<'_>) -> capnp::Result<()> {
@@ -131,6 +170,8 @@ pub(crate) fn write_ran(ran: Result<RunProfile>, to: ran::Builder<'_>) -> capnp:
     to.set_wall_nanos(profile.wall.as_nanos() as u64);
     to.set_peak_memory(profile.peak_memory);
     to.set_sent_bytes(profile.sent_bytes);
+    let mut chain = to.reborrow().init_chain(profile.chain.len() as u32);
+    (0u32..).zip(profile.chain).try_for_each(|(i, ran)| write_ran(Ok(ran), chain.reborrow().get(i)))?;
     let mut nodes = to.init_nodes(profile.nodes.len() as u32);
     (0u32..).zip(&profile.nodes).try_for_each(|(i, node)| write_node(node, nodes.reborrow().get(i)))
 }
@@ -142,7 +183,8 @@ pub(crate) fn read_ran(from: ran::Reader<'_>) -> Result<RunProfile> {
     };
     let nodes = profile.get_nodes()?.iter().map(read_node).collect::<capnp::Result<_>>()?;
     let wall = Duration::from_nanos(profile.get_wall_nanos());
-    Ok(RunProfile { nodes, wall, peak_memory: profile.get_peak_memory(), sent_bytes: profile.get_sent_bytes() })
+    let chain = within_chain(profile.get_chain()?.iter())?.map(read_ran).collect::<Result<_>>()?;
+    Ok(RunProfile { nodes, wall, chain, peak_memory: profile.get_peak_memory(), sent_bytes: profile.get_sent_bytes() })
 }
 
 fn write_node(node: &NodeProfile, mut to: node_profile::Builder<'_>) -> capnp::Result<()> {
@@ -229,7 +271,10 @@ mod tests {
                 files: vec![3],
                 codes: true,
                 packed: true,
+                chain: vec![],
+                awaited: vec![Awaited { number: 4, senders: 5 }],
             };
+            let sent = FragmentRequest { chain: vec![sent.clone(), FragmentRequest::default()], ..sent };
             let read =
                 round_trip::<fragment::Owned, _>(|to| write_fragment(&sent, to).unwrap(), |from| read_fragment(from).unwrap());
             assert_eq!(read, (sent, true));
@@ -249,7 +294,8 @@ mod tests {
             notes: vec!["one group".into()],
         };
         let nodes = vec![scanned, NodeProfile::default()];
-        let profile = RunProfile { nodes, wall: time(6), peak_memory: 7, sent_bytes: 8 };
+        let profile = RunProfile { nodes, wall: time(6), peak_memory: 7, sent_bytes: 8, chain: vec![] };
+        let profile = RunProfile { chain: vec![profile.clone()], ..profile };
         for ran in [Ok(profile), Err(Failure::new(FailureKind::Memory, "too much"))] {
             assert_eq!(round_trip::<ran::Owned, _>(|to| write_ran(ran.clone(), to).unwrap(), read_ran), ran);
         }

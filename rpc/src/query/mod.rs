@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use crate::{ChunkSink, Result, Running};
 
+/// Fragments of a chain at most.
+pub const MAX_CHAIN: usize = 64;
+
 /// A query on a leaf. Calls may come from several threads at once.
 pub trait LeafQuery: Send + Sync + 'static {
     /// Runs a fragment; its rows go to `sink` or to other leaves. Returns when they are there.
@@ -42,9 +45,9 @@ pub struct QuerySetup {
 }
 
 /// A fragment to run.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FragmentRequest {
-    /// A message of `plan.capnp`.
+    /// A message of `plan.capnp`; empty: only the chain runs.
     pub plan: Vec<u8>,
     /// Where the rows go.
     pub destination: RowDestination,
@@ -56,6 +59,28 @@ pub struct FragmentRequest {
     pub codes: bool,
     /// Chunks for the caller may be packed.
     pub packed: bool,
+    /// Fragments whose rows go to leaves, which run first, in their order. They have no chains of their own.
+    pub chain: Vec<FragmentRequest>,
+    /// It begins when these rows have arrived.
+    pub awaited: Vec<Awaited>,
+}
+
+/// Rows of a fragment of a chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Awaited {
+    /// The number under which they are received.
+    pub number: u32,
+    /// How many leaves deliver them, the receiver included.
+    pub senders: u32,
+}
+
+/// All rows that a fragment on one leaf has for another leaf.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SmallOutput {
+    /// The number under which they are received.
+    pub number: u32,
+    /// Empty: there are none.
+    pub chunk: Vec<u8>,
 }
 
 /// The keys of a run-time filter; see `leaf.capnp`.
@@ -85,9 +110,10 @@ pub enum FilterMembers {
 }
 
 /// Where the rows of a fragment go.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum RowDestination {
     /// Back to the caller.
+    #[default]
     Caller,
     /// To all of these leaves, which receive them under this number.
     Leaves {
@@ -120,6 +146,8 @@ pub struct RunProfile {
     pub peak_memory: u64,
     /// Bytes of rows that it sent, to wherever they went.
     pub sent_bytes: u64,
+    /// What the fragments of its chain did.
+    pub chain: Vec<RunProfile>,
 }
 
 /// What a plan node did.

@@ -55,14 +55,8 @@ fn a_query_runs_on_a_leaf_of_the_version_before() {
     let pool = LeafPool::new(Io::start("test-io").unwrap(), Security::default()).with_silence(Duration::from_millis(300));
     let leaf = pool.leaf(&address).unwrap();
     let setup = QuerySetup { query: 42, database: "d".into(), address: address.clone(), ordinals: vec![0], timestamp: 0 };
-    let fragment = FragmentRequest {
-        plan: b"plan".to_vec(),
-        destination: RowDestination::Caller,
-        filters: vec![],
-        files: vec![],
-        codes: false,
-        packed: false,
-    };
+    let fragment = FragmentRequest { plan: b"plan".to_vec(), destination: RowDestination::Caller, ..FragmentRequest::default() };
+    assert!(!leaf.runs_chains());
     let running = leaf.query(setup, fragment).unwrap();
     let (mut poll, mut give_up) = (|| Ok(()), || {});
     let mut gathered = Gather::new(vec![running], &mut poll, &mut give_up);

@@ -35,6 +35,14 @@ pub(crate) enum FilterKeys {
 }
 
 impl FilterKeys {
+    /// The filter of keys of a type, if they make one.
+    pub fn of(keys: &ArrayRef, ty: DataType) -> Result<Option<FilterKeys>> {
+        Ok(match ty {
+            DataType::Utf8 => strings(keys)?.map(FilterKeys::Strings),
+            _ => key_set(keys).map(Arc::new).map(FilterKeys::Integers),
+        })
+    }
+
     /// What a value has to pass.
     pub fn predicate(&self) -> Predicate {
         match self {
@@ -52,11 +60,7 @@ pub(crate) fn runtime_filters(join: &Join, keys: &[ArrayRef], cancel: &CancelTok
     }
     for (id, on) in &join.publishes {
         let Some((keys, (key, _))) = keys.get(*on as usize).zip(join.on.get(*on as usize)) else { continue };
-        let keys = match key.data_type() {
-            DataType::Utf8 => strings(keys)?.map(FilterKeys::Strings),
-            _ => key_set(keys).map(Arc::new).map(FilterKeys::Integers),
-        };
-        filters.extend(keys.map(|keys| (*id, keys)));
+        filters.extend(FilterKeys::of(keys, key.data_type())?.map(|keys| (*id, keys)));
         cancel.check()?;
     }
     Ok(filters)
@@ -74,7 +78,7 @@ fn strings(keys: &ArrayRef) -> Result<Option<Arc<[String]>>> {
 }
 
 /// Whether a probe row without a match never reaches the output, so that a scan may drop it.
-fn drops_probe_rows(join: &Join) -> bool {
+pub(crate) fn drops_probe_rows(join: &Join) -> bool {
     if join.null_equals_null {
         return false;
     }

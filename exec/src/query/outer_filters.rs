@@ -1,0 +1,144 @@
+//! Run-time filters whose join is in another fragment than their scan.
+//!
+//! Those that the merging fragment has published go out with the fragment. Those of a join on the leaves whose build side is broadcast are
+//! made by each leaf, of the rows that it has received: so they thin out rows before these are shuffled or broadcast themselves.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use stoa_columnstore::KeySet;
+use stoa_columnstore::predicate::KeyMembers;
+use stoa_plan::{ColumnId, ExchangeKind, Expr, Field, FilterId, Literal, Node, NodeId, Plan, Query, Subplan, SubplanKind};
+use stoa_plan::{Value, Values};
+
+use crate::Result;
+use crate::batch::columns::concat_arrays;
+use crate::context::held::{Held, rows};
+use crate::operators::join::runtime_filter::{FilterKeys, drops_probe_rows};
+use crate::query::executor::Executor;
+use crate::query::join::side_key;
+use crate::query::remote::Leaves;
+
+/// Bytes of a run-time filter that are sent at most.
+const MOST_FILTER_BYTES: usize = 1 << 20;
+/// Strings of all run-time filters that go with a fragment, at most.
+const MOST_FILTER_STRINGS: usize = 30_000;
+/// Received rows of which a leaf makes a filter at most: one thread does that.
+const MOST_KEYS: usize = 1 << 20;
+/// Rows of a scan for each such key, at least.
+const ROWS_A_KEY: f64 = 4.0;
+
+/// The broadcast that has all keys of a run-time filter.
+pub(super) struct FilterSource {
+    pub exchange: NodeId,
+    key: ColumnId,
+    rows: f64,
+}
+
+/// The filters of a query that have such a source.
+pub(super) fn filter_sources(query: &Query) -> HashMap<FilterId, FilterSource> {
+    let mut sources = HashMap::new();
+    let mut add = |plan: &Plan| {
+        let Node::Join(join) = &plan.node else { return };
+        let build = join.side(join.build);
+        if matches!(build.node, Node::Exchange { kind: ExchangeKind::Broadcast, .. }) && drops_probe_rows(join) {
+            sources.extend(join.publishes.iter().filter_map(|(id, on)| {
+                let key = side_key(join.on.get(*on as usize)?, join.build).as_column()?;
+                Some((*id, FilterSource { exchange: build.id, key, rows: build.rows }))
+            }));
+        }
+    };
+    // A broadcast reaches the leaves of one database.
+    if !query.reads_elsewhere() {
+        query.plans().into_iter().for_each(|plan| plan.walk(&mut add));
+    }
+    sources
+}
+
+impl Leaves<'_> {
+    /// The source of a filter, if that is worth making for a scan of about so many rows.
+    pub(super) fn source(&self, filter: FilterId, rows: f64) -> Option<&FilterSource> {
+        self.sources.get(&filter).filter(|source| source.rows * ROWS_A_KEY <= rows)
+    }
+
+    /// Declares the filters from outside that a fragment can have by now, and drops the others: those that go out with it.
+    pub(super) fn bind_filters(
+        &self,
+        root: &mut Plan,
+        exec: &Executor<'_>,
+        subplans: &mut Vec<Subplan>,
+    ) -> Vec<(FilterId, Arc<KeySet>)> {
+        let mut known: HashSet<FilterId> = HashSet::new();
+        root.walk(&mut |node| {
+            if let Node::Join(join) = &node.node {
+                known.extend(join.publishes.iter().map(|(id, _)| *id));
+            }
+        });
+        let (mut filters, mut strings) = (vec![], 0);
+        root.walk_mut(&mut |node| {
+            let Node::Scan(scan) = &mut node.node else { return };
+            for (id, column) in &scan.runtime_filters {
+                let mut fields = scan.columns.iter().chain(&scan.filter_columns).map(|column| &column.field);
+                let Some(field) = fields.find(|field| field.id == *column).filter(|_| !known.contains(id)) else { continue };
+                let keys = match exec.filter(&exec.once, *id) {
+                    Some(FilterKeys::Integers(keys)) => {
+                        filters.push((*id, sendable(&keys)));
+                        Some(Node::Values(Values { fields: vec![field.clone()], rows: vec![] }))
+                    }
+                    Some(FilterKeys::Strings(keys)) => {
+                        strings += keys.len();
+                        scan.filters.extend((strings <= MOST_FILTER_STRINGS).then(|| one_of(field, &keys)));
+                        None
+                    }
+                    None => {
+                        self.source(*id, node.rows).and_then(|source| self.sent_column(source.exchange, source.key, subplans))
+                    }
+                };
+                if let Some(keys) = keys {
+                    known.insert(*id);
+                    subplans.push(Subplan { kind: SubplanKind::Filter(*id), plan: Plan::new(keys) });
+                }
+            }
+            scan.runtime_filters.retain(|(id, _)| known.contains(id));
+        });
+        filters
+    }
+}
+
+/// Publishes the filters of a fragment whose keys are a column of received rows.
+pub(super) fn publish_received(fragment: &Query, exec: &Executor<'_>) -> Result<()> {
+    for subplan in &fragment.subplans {
+        if let (SubplanKind::Filter(id), Node::SubplanScan(scan)) = (&subplan.kind, &subplan.plan.node)
+            && let [(column, field)] = &scan.columns[..]
+            && let Some(received) = exec.shared.get(&scan.subplan)
+            && rows(&received.batches) <= MOST_KEYS
+            && !received.batches.iter().any(Held::is_on_disk)
+        {
+            let at = received.layout.position(*column)?;
+            let keys =
+                received.batches.iter().map(|batch| Ok(batch.load()?.columns.swap_remove(at))).collect::<Result<Vec<_>>>()?;
+            if let Some(keys) = FilterKeys::of(&concat_arrays(&keys, field.ty)?, field.ty)? {
+                exec.once.publish(*id, keys);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A filter of strings as a condition of the plan, which leaves of any version understand.
+fn one_of(column: &Field, keys: &[String]) -> Expr {
+    let literal = |key: &String| Expr::Literal(Literal { ty: column.ty, value: Value::Str(key.clone()) });
+    // A list has at least one value, and a filter may let rows pass that have no match.
+    let list = if keys.is_empty() { vec![literal(&String::new())] } else { keys.iter().map(literal).collect() };
+    Expr::InList { input: Box::new(Expr::Column(column.id, column.ty)), list, negated: false }
+}
+
+/// The filter as it is sent: the range of its keys alone if their members are too much to send.
+fn sendable(keys: &Arc<KeySet>) -> Arc<KeySet> {
+    match &keys.members {
+        KeyMembers::Bits(words) | KeyMembers::Bloom(words) if words.len() * 8 > MOST_FILTER_BYTES => {
+            Arc::new(KeySet { min: keys.min, max: keys.max, keys: keys.keys, members: KeyMembers::All })
+        }
+        _ => keys.clone(),
+    }
+}
