@@ -32,6 +32,7 @@ mod respelled;
 mod samples;
 mod schemas;
 mod shape;
+mod soft_keywords;
 mod statement;
 mod summaries;
 mod token;

@@ -10,7 +10,9 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
 use crate::dialect::{Dialect, StoaGrammar};
 use crate::parse::change::part_assignments;
-use crate::{SqlError, aliases, asof, exclusions, from_first, json_keys, lambdas, pivots, respelled, samples, summaries};
+use crate::{
+    SqlError, aliases, asof, exclusions, from_first, json_keys, lambdas, pivots, respelled, samples, soft_keywords, summaries,
+};
 
 static GRAMMAR: StoaGrammar = StoaGrammar;
 
@@ -167,7 +169,9 @@ pub(crate) fn precedence(of: Precedence) -> u8 {
 
 /// A parser over tokens.
 pub(crate) fn parser(tokens: &[TokenWithSpan]) -> Parser<'static> {
-    Parser::new(&GRAMMAR).with_recursion_limit(MAX_NESTING).with_tokens_with_locations(exclusions::as_keys(tokens))
+    Parser::new(&GRAMMAR)
+        .with_recursion_limit(MAX_NESTING)
+        .with_tokens_with_locations(soft_keywords::as_names(exclusions::as_keys(tokens)))
 }
 
 /// Parses tokens that must be one query.

@@ -1,0 +1,55 @@
+//! Soft keywords: everyday words that the parser reserves for clauses of some dialect. They are names where their clause cannot follow.
+
+use sqlparser::keywords::Keyword as K;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+use crate::token::keyword;
+
+const SOFT: [K; 14] = [
+    K::CLUSTER,
+    K::CONNECT,
+    K::DISTRIBUTE,
+    K::EXPLAIN,
+    K::FORMAT,
+    K::OPEN,
+    K::OUTPUT,
+    K::SAMPLE,
+    K::SETTINGS,
+    K::SORT,
+    K::START,
+    K::TOP,
+    K::TRIM,
+    K::VIEW,
+];
+
+/// Makes these words plain ones where they are names.
+pub(crate) fn as_names(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    for at in 1..tokens.len() {
+        let own = keyword(tokens.get(at));
+        if SOFT.contains(&own)
+            && !begins_clause(own, tokens.get(at + 1))
+            && let Token::Word(word) = &mut tokens[at].token
+        {
+            word.keyword = K::NoKeyword;
+        }
+    }
+    tokens
+}
+
+/// Whether the clause of a word may go on with the next token.
+fn begins_clause(word: K, next: Option<&TokenWithSpan>) -> bool {
+    match (word, next.map(|next| &next.token)) {
+        (K::CLUSTER | K::CONNECT | K::DISTRIBUTE | K::SORT, _) => keyword(next) == K::BY,
+        (_, Some(Token::LParen | Token::Number(..) | Token::SingleQuotedString(_) | Token::Placeholder(_))) => true,
+        (K::TOP | K::TRIM, _) => false,
+        (_, Some(Token::Word(_))) => !follows_name(keyword(next)),
+        _ => false,
+    }
+}
+
+/// Whether a word follows names of columns or tables, and none of the soft keywords.
+fn follows_name(word: K) -> bool {
+    matches!(word, K::FROM | K::WHERE | K::GROUP | K::HAVING | K::ORDER | K::LIMIT | K::UNION | K::EXCEPT | K::INTERSECT)
+        || matches!(word, K::JOIN | K::INNER | K::LEFT | K::RIGHT | K::FULL | K::CROSS | K::ON | K::USING)
+        || matches!(word, K::AS | K::ASC | K::DESC | K::IS | K::IN | K::LIKE | K::BETWEEN | K::AND | K::OR)
+}
