@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use arrow::buffer::NullBuffer;
 use rayon::prelude::*;
 use stoa_functions::masks::rows_of;
+use stoa_kernels::{elementwise, mask};
 
 use super::keys::NO_CODE;
 use crate::operators::aggregate::{KeyRows, Views};
@@ -71,39 +72,33 @@ impl KeyTable {
 
     /// Finds the codes of rows. If they are the build rows from `first` on, those whose key is not there take a slot.
     fn search(&self, keys: &KeyRows, valid: Option<&NullBuffer>, first: Option<u32>, codes: &mut [u64]) -> Result<()> {
-        let hashes = if self.hash_zero { vec![0; codes.len()] } else { keys.hashes(codes.len())? };
+        let mut hashes = if self.hash_zero { vec![0; codes.len()] } else { keys.hashes(codes.len())? };
+        let mut open: Vec<u32> = (0..codes.len() as u32).collect();
+        if let Some(valid) = valid {
+            open = rows_of(valid.inner());
+            hashes = at_places(&hashes, &open);
+        }
         let (slots, shift, row_mask) = (self.slots.as_slice(), self.shift, self.row_mask);
-        let mut open: Vec<u32> = match valid {
-            None => (0..codes.len() as u32).collect(),
-            Some(valid) => rows_of(valid.inner()),
-        };
-        let (mut found, mut candidates, mut step) = (Vec::new(), Vec::new(), 0);
+        let mut step = 0;
         while !open.is_empty() {
-            let slot = |row: u32| &slots[((hashes[row as usize] >> shift) as usize + step) & (slots.len() - 1)];
-            let tag = |row: u32| hashes[row as usize] as u32 & !row_mask;
-            found.clear();
-            found.extend(open.iter().map(|row| slot(*row).load(Relaxed)));
+            let slot = move |hash: u64| &slots[((hash >> shift) as usize + step) & (slots.len() - 1)];
+            let tag = move |hash: u64| hash as u32 & !row_mask;
+            let mut found: Vec<u32> = hashes.iter().map(|hash| slot(*hash).load(Relaxed)).collect();
             if let Some(first) = first {
-                for (found, row) in found.iter_mut().zip(&open).filter(|(found, _)| **found == 0) {
-                    codes[*row as usize] = u64::from(first + row);
-                    *found = slot(*row)
-                        .compare_exchange(0, tag(*row) | (first + row + 1), Relaxed, Relaxed)
-                        .unwrap_or_else(|other| other);
+                for at in places(&found, &hashes, |found, _| found == 0) {
+                    let (row, hash) = (open[at as usize], hashes[at as usize]);
+                    codes[row as usize] = u64::from(first + row);
+                    let taken = slot(hash).compare_exchange(0, tag(hash) | (first + row + 1), Relaxed, Relaxed);
+                    found[at as usize] = taken.unwrap_or_else(|other| other);
                 }
             }
-            candidates.resize(open.len(), (0, 0));
-            let (mut hits, mut others) = (0, 0);
-            for (at, found) in found.iter().enumerate() {
-                let row = open[at];
-                let (used, same) = (*found != 0, found & !row_mask == tag(row));
-                (candidates[hits], open[others]) = ((row, (found & row_mask).wrapping_sub(1)), row);
-                hits += usize::from(used & same);
-                others += usize::from(used & !same);
+            let hits = places(&found, &hashes, move |found, hash| (found != 0) & (found & !row_mask == tag(hash)));
+            let mut others = places(&found, &hashes, move |found, hash| (found != 0) & (found & !row_mask != tag(hash)));
+            let pairs: Vec<_> = hits.iter().map(|at| (open[*at as usize], (found[*at as usize] & row_mask) - 1)).collect();
+            for ((at, (row, known)), equal) in hits.iter().zip(&pairs).zip(self.equal(keys, &pairs)?) {
+                if equal { codes[*row as usize] = u64::from(*known) } else { others.push(*at) }
             }
-            open.truncate(others);
-            for ((row, known), equal) in candidates.iter().zip(self.equal(keys, &candidates[..hits])?) {
-                if equal { codes[*row as usize] = u64::from(*known) } else { open.push(*row) }
-            }
+            (open, hashes) = (at_places(&open, &others), at_places(&hashes, &others));
             step += 1;
         }
         Ok(())
@@ -133,4 +128,17 @@ impl KeyTable {
     pub fn memory(&self) -> usize {
         self.slots.len() * 4 + self.keys.words.iter().map(|word| word.len() * 8).sum::<usize>()
     }
+}
+
+/// The places of the slots that pass with the hashes of their rows. In a loop that moved rows together, each load would wait for the store
+/// before it.
+fn places(found: &[u32], hashes: &[u64], passes: impl Fn(u32, u64) -> bool) -> Vec<u32> {
+    let (mut passing, mut places) = (vec![0; found.len().div_ceil(64)], vec![]);
+    elementwise::test_pairs(found, hashes, &mut passing, passes);
+    mask::to_selection(&passing, &mut places);
+    places
+}
+
+fn at_places<T: Copy>(values: &[T], places: &[u32]) -> Vec<T> {
+    places.iter().map(|at| values[*at as usize]).collect()
 }
