@@ -7,6 +7,9 @@ use super::slot::Ids;
 use super::values::{Cursor, put_float};
 use crate::Result;
 
+/// Groups whose moments fit the cache.
+const CACHED: usize = 16 * 1024;
+
 /// The moments of pairs `(x, y)`; for one variable both are the same.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Moments {
@@ -66,6 +69,11 @@ impl MomentFold {
     /// Adds the rows where all arguments are valid floats.
     pub(crate) fn update(&mut self, ids: &Ids<'_>, args: &[ArrayRef]) {
         let Some(x) = args.first().and_then(|a| a.as_primitive_opt::<Float64Type>()) else { return };
+        if let (Ids::Many(ids), CACHED..) = (ids, self.0.len()) {
+            // Nothing waits for one of these loads, where a division would.
+            let moments = ids.iter().map(|id| &self.0[*id as usize]);
+            std::hint::black_box(moments.fold(0, |all, moments| all ^ moments.n.to_bits() ^ moments.xy.to_bits()));
+        }
         let Some(y) = args.get(1).and_then(|a| a.as_primitive_opt::<Float64Type>()) else {
             let add = |row: usize| self.0[ids.at(row)].add_one(x.values()[row]);
             return match x.nulls().filter(|nulls| nulls.null_count() > 0) {

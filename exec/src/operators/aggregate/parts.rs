@@ -13,6 +13,7 @@ use stoa_plan::DataType;
 use super::GroupedAggregation;
 use super::groups::Groups;
 use super::route::{CACHED, Route};
+use super::slot::Slot;
 use super::waiting::EncodedRows;
 use crate::context::disk::Stored;
 use crate::operators::radix::{PARTS, Ranks, Scatter, Share, store_by_part};
@@ -124,8 +125,11 @@ impl Overflow {
     }
 
     /// Takes note of rows that were grouped, and of the groups: whether further ones should overflow. With `keep` they do not.
-    pub(super) fn note(&mut self, rows: usize, groups: &Groups, keep: bool) {
-        let is_cheap = keep || groups.has_array_of(CHEAP_BITS) || groups.ascending().is_some();
+    pub(super) fn note(&mut self, rows: usize, (groups, slots): (&Groups, &[Slot]), keep: bool) {
+        // Rows that calls keep would be merged group by group, each from another place.
+        let collects = slots.iter().any(|slot| slot.kept_rows() > 0);
+        let is_cheap =
+            keep || groups.has_array_of(if collects { CACHED.ilog2() } else { CHEAP_BITS }) || groups.ascending().is_some();
         self.route.grouped(rows, groups.len(), is_cheap || !self.able);
         self.route.to_parts |= self.able && self.parts.ctx.settings.spill;
     }

@@ -165,10 +165,15 @@ impl Collected {
     /// Makes each column one array, from which many merges take rows, and finds the rows of each group, for which all of them would wait.
     pub(crate) fn prepare_parts(&mut self) -> Result<()> {
         self.by_group();
-        self.chunks.iter_mut().zip(&self.types).try_for_each(|(chunks, ty)| {
+        self.join().map(drop)
+    }
+
+    /// Makes each column one array: these.
+    pub(crate) fn join(&mut self) -> Result<Vec<ArrayRef>> {
+        for (chunks, ty) in self.chunks.iter_mut().zip(&self.types) {
             *chunks = vec![joined(chunks, *ty)?];
-            Ok(())
-        })
+        }
+        self.columns()
     }
 
     /// Adds the rows of groups of another slot, at a cost that follows their number.

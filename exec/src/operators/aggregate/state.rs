@@ -21,8 +21,8 @@ use crate::batch::columns::gather;
 use crate::batch::selected::Kept;
 use crate::{Batch, Error, Result};
 
-/// Rows that a call keeps at least before those that it will not pick are left out.
-const MANY: usize = 64 * 1024;
+/// Rows that a call keeps at least before those that it will not pick are left out. So many stay in the cache.
+const MANY: usize = 8 * 1024;
 /// Rows of a batch for each group from which on sums are taken together.
 const ROWS_A_GROUP: usize = 8;
 
@@ -162,7 +162,7 @@ impl AggregateState {
         }
         self.feed(rows, inputs)?;
         let keeps_rows = self.keeps_rows();
-        self.overflow.iter_mut().for_each(|overflow| overflow.note(rows, &self.groups, keeps_rows));
+        self.overflow.iter_mut().for_each(|overflow| overflow.note(rows, (&self.groups, &self.slots), keeps_rows));
         Ok(())
     }
 
@@ -241,7 +241,7 @@ impl AggregateState {
                 && let Slot::Collect(rows) = &mut self.slots[slot]
                 && rows.ids().len() > most
                 && !others().any(|(_, other)| other.all_slots().any(|used| *used == slot))
-                && let Some(picked) = one_row::picked(call, &rows.columns()?, rows.ids(), groups, &self.plan.choice.cancel)?
+                && let Some(picked) = one_row::picked(call, &rows.join()?, rows.ids(), groups, &self.plan.choice.cancel)?
             {
                 rows.keep(&picked.into_iter().flatten().collect::<Vec<u32>>().into())?;
             }
