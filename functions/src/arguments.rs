@@ -5,6 +5,7 @@ use arrow::buffer::{Buffer, NullBuffer};
 use arrow::compute::take;
 use arrow::datatypes::ArrowNativeType;
 use arrow::error::ArrowError;
+use stoa_kernels::elementwise;
 
 use crate::Result;
 
@@ -71,6 +72,12 @@ impl<'a> Texts<'a> {
         self.array.value(row * self.step)
     }
 
+    /// The text of a row, unless it is NULL.
+    #[inline]
+    pub(crate) fn get(self, row: usize) -> Option<&'a str> {
+        self.array.is_valid(row * self.step).then(|| self.at(row))
+    }
+
     /// The place of the text's bytes.
     #[inline]
     pub(crate) fn view(self, row: usize) -> u128 {
@@ -79,11 +86,17 @@ impl<'a> Texts<'a> {
 
     /// Whether all are known to be ASCII by one look at their buffers, which is taken if these hold little else.
     pub(crate) fn are_ascii(self) -> bool {
-        let (length, inline) = self.array.views().iter().fold((0, 0), |(length, inline), view| {
-            (length + *view as u32 as usize, inline | std::hint::select_unpredictable(*view as u32 <= 12, view >> 32, 0))
+        let (length, inline) = elementwise::fold(self.views(), (0, 0), |(length, inline), view| {
+            let bytes = view as u64 >> 32 | (view >> 64) as u64;
+            (length + view as u32 as usize, inline | std::hint::select_unpredictable(view as u32 <= 12, bytes, 0))
         });
         let held: usize = self.buffers().iter().map(Buffer::len).sum();
-        held <= 4 * length && u128::to_le_bytes(inline).is_ascii() && self.buffers().iter().all(|buffer| buffer.is_ascii())
+        held <= 4 * length && u64::to_le_bytes(inline).is_ascii() && self.buffers().iter().all(|buffer| buffer.is_ascii())
+    }
+
+    /// One for each row, or one for all of a constant.
+    pub(crate) fn views(self) -> &'a [u128] {
+        self.array.views()
     }
 
     pub(crate) fn buffers(self) -> &'a [Buffer] {

@@ -17,6 +17,7 @@ use arrow::util::display::FormatOptions;
 
 use crate::calendar::DAY;
 use crate::digits::Number;
+use crate::integer_texts::short_texts;
 use crate::interval::in_words;
 use crate::{CLOCK, overflow, timestamp};
 
@@ -65,6 +66,12 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
             if let Some(times) = midnights(array.as_primitive()) =>
         {
             Ok(Arc::new(times))
+        }
+        (from, DataType::Utf8View)
+            if from.is_signed_integer()
+                && let Some(texts) = short_texts(by_arrow(array, &DataType::Int64, safe)?.as_primitive()) =>
+        {
+            Ok(Arc::new(texts))
         }
         (DataType::Date32, text) if is_text(text) => {
             written(array.as_primitive::<Date32Type>().iter().map(|day| day.map(i64::from)), timestamp::write_date, text, safe)

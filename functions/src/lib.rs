@@ -10,6 +10,7 @@ mod condition;
 mod constant;
 mod digits;
 mod hash;
+mod integer_texts;
 mod interpreter;
 mod interval;
 pub mod json;

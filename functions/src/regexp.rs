@@ -178,6 +178,10 @@ fn like(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 fn replace(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (replacements, mut expressions) = (arguments.texts(2), Expressions::new(arguments, 3));
+    if (1..arguments.len()).all(|at| !arguments.is_column(at)) && (0..arguments.rows).any(|row| arguments.is_valid(row)) {
+        let (expression, parts) = (expressions.at(0)?, parts(replacements.at(0)));
+        return arguments.cut_or_write_texts(|_, text, out| Ok(expression.replace(text, &parts, out)));
+    }
     let mut last = Last::default();
     arguments.cut_or_write_texts(|row, text, out| {
         let parts: &mut Vec<Part<'_>> = last.get(replacements.view(row), |_| Ok(parts(replacements.at(row))))?;

@@ -10,8 +10,11 @@ mod parts;
 mod picture;
 mod replace;
 
-use arrow::array::ArrayRef;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int32Array};
 use arrow::datatypes::{Int32Type, Int64Type};
+use stoa_kernels::elementwise;
 use stoa_plan::functions::TextFunction;
 
 use crate::arguments::Arguments;
@@ -26,11 +29,7 @@ pub(crate) fn evaluate(function: TextFunction, arguments: &Arguments<'_>) -> Res
         TextFunction::Upper => case::upper(arguments),
         TextFunction::Lower => case::lower(arguments),
         TextFunction::Initcap => case::initcap(arguments),
-        TextFunction::Length if arguments.texts(0).are_ascii() => {
-            let texts = arguments.texts(0);
-            arguments.compute::<Int32Type>(|row| texts.view(row) as i32)
-        }
-        TextFunction::Length => measure(arguments, characters),
+        TextFunction::Length => length(arguments),
         TextFunction::OctetLength => bytes(arguments, 1),
         TextFunction::BitLength => bytes(arguments, 8),
         TextFunction::Trim => parts::trim(arguments, true, true),
@@ -88,6 +87,15 @@ fn characters(text: &str) -> usize {
     };
     let more: usize = eights.iter().map(|eight| continued(u64::from_le_bytes(*eight))).sum();
     text.len() - more - rest.iter().filter(|byte| **byte & 0xc0 == 0x80).count()
+}
+
+fn length(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let texts = arguments.texts(0);
+    if !arguments.is_column(0) || !texts.are_ascii() {
+        return measure(arguments, characters);
+    }
+    let lengths = elementwise::map(texts.views(), |view| view as i32);
+    Ok(Arc::new(Int32Array::new(lengths.into(), arguments.nulls.clone())))
 }
 
 fn measure(arguments: &Arguments<'_>, measure: impl Fn(&str) -> usize) -> Result<ArrayRef> {

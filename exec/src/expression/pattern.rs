@@ -122,9 +122,10 @@ impl Matcher {
             Matcher::Regex(regex) | Matcher::Caseless { regex, .. } => regex.is_match(text),
             Matcher::Pieces { prefix, middle, suffix } => {
                 let bytes = text.as_bytes();
+                // Most texts differ in their first or last byte, which takes no call to compare.
                 if bytes.len() < prefix.len() + suffix.len()
-                    || !(prefix.is_empty() || text.starts_with(prefix.as_str()))
-                    || !(suffix.is_empty() || text.ends_with(suffix.as_str()))
+                    || !(prefix.is_empty() || bytes.first() == prefix.as_bytes().first() && text.starts_with(prefix.as_str()))
+                    || !(suffix.is_empty() || bytes.last() == suffix.as_bytes().last() && text.ends_with(suffix.as_str()))
                 {
                     return false;
                 }

@@ -2,13 +2,17 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, StringViewArray, StringViewBuilder, make_view};
-use arrow::buffer::NullBuffer;
+use arrow::array::{Array, ArrayRef, AsArray, StringViewArray, make_view};
+use arrow::buffer::{Buffer, NullBuffer};
+use stoa_kernels::views::{INLINE, view};
 use stoa_plan::DataType;
 
 use super::node::Compiled;
 use super::value::Evaluated;
 use crate::{Batch, Error, Result};
+
+/// Bytes of a buffer of joined strings, after which the next one is begun.
+const BUFFER: usize = if cfg!(test) { 1 << 8 } else { 1 << 24 };
 
 /// `substring(input, start, length)` with constants, in characters from 1.
 #[derive(Debug)]
@@ -26,7 +30,7 @@ impl Substring {
         let skip = usize::try_from(self.start.saturating_sub(1).max(0)).unwrap_or(usize::MAX);
         let end =
             self.length.map(|n| usize::try_from(self.start.saturating_sub(1).saturating_add(n).max(0)).unwrap_or(usize::MAX));
-        let data: Vec<&[u8]> = strings.data_buffers().iter().map(arrow::buffer::Buffer::as_slice).collect();
+        let data: Vec<&[u8]> = strings.data_buffers().iter().map(Buffer::as_slice).collect();
         let mut views = Vec::with_capacity(strings.len());
         for view in strings.views() {
             let len = *view as u32 as usize;
@@ -76,20 +80,66 @@ impl Concat {
         let (l, r) = (text(&left)?, text(&right)?);
         let (l, r) = (l.as_string_view_opt(), r.as_string_view_opt());
         let Some((l, r)) = l.zip(r) else { return Err(Error::Internal("|| of no strings".into())) };
-        let nulls = NullBuffer::union(l.nulls(), r.nulls());
-        let mut builder = StringViewBuilder::with_capacity(rows);
-        let mut joined = String::new();
-        for row in 0..rows {
-            if nulls.as_ref().is_some_and(|n| n.is_null(row)) {
-                builder.append_null();
-                continue;
-            }
-            joined.clear();
-            joined.push_str(l.value(row));
-            joined.push_str(r.value(row));
-            builder.append_value(&joined);
-        }
-        let array: ArrayRef = Arc::new(builder.finish());
+        let array: ArrayRef = Arc::new(concatenated(l, r)?);
         Ok(if scalar { Evaluated::Scalar(array) } else { Evaluated::Array(array) })
+    }
+}
+
+/// The strings of each row, one behind the other. Short ones are joined within their views, and copied as a whole view.
+fn concatenated(left: &StringViewArray, right: &StringViewArray) -> Result<StringViewArray> {
+    let nulls = NullBuffer::union(left.nulls(), right.nulls());
+    let (mut views, mut buffers, mut open) = (Vec::with_capacity(left.len()), vec![], Vec::<u8>::new());
+    for (row, (first, second)) in left.views().iter().zip(right.views()).enumerate() {
+        let length = (*first as u32).saturating_add(*second as u32);
+        if length <= INLINE {
+            views.push((first + u128::from(*second as u32)) | second >> 32 << 32 << (8 * *first as u32));
+        } else if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
+            views.push(0);
+        } else {
+            if i32::try_from(length).is_err() {
+                return Err(Error::User("the result of || is longer than 2 GiB".into()));
+            }
+            if open.len() >= BUFFER {
+                buffers.push(Buffer::from_vec(std::mem::take(&mut open)));
+            }
+            views.push((open.len() as u128) << 96 | (buffers.len() as u128) << 64 | u128::from(length));
+            append(left, row, &mut open);
+            append(right, row, &mut open);
+        }
+    }
+    buffers.extend((!open.is_empty()).then(|| Buffer::from_vec(open)));
+    // Prefixes are read afterwards: a load of bytes that two stores have just written would wait for both.
+    for long in views.iter_mut().filter(|view| **view as u32 > INLINE) {
+        let buffer = (*long >> 64) as u32;
+        *long = view(&buffers[buffer as usize], buffer, (*long >> 96) as u32, *long as u32);
+    }
+    // SAFETY: each view holds two strings of UTF-8 with zeros behind them, or was made of two that follow each other in its buffer.
+    Ok(unsafe { StringViewArray::new_unchecked(views.into(), buffers, nulls) })
+}
+
+#[inline]
+fn append(strings: &StringViewArray, row: usize, out: &mut Vec<u8>) {
+    let view = strings.views()[row];
+    if view as u32 > INLINE {
+        return out.extend_from_slice(strings.value(row).as_bytes());
+    }
+    let end = out.len() + view as u32 as usize;
+    out.extend_from_slice(&(view >> 32).to_le_bytes());
+    out.truncate(end);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strings_of_all_lengths_are_joined() {
+        let text = |of: &str, length: usize| (length < 19).then(|| of.chars().cycle().take(length).collect::<String>());
+        let left: StringViewArray = (0..400).map(|row| text("abcé", row / 20)).collect();
+        let right: StringViewArray = (0..400).map(|row| text("0123456", row % 20)).collect();
+        let both: StringViewArray = left.iter().zip(&right).map(|(left, right)| Some([left?, right?].concat())).collect();
+        let joined = concatenated(&left, &right).unwrap();
+        joined.to_data().validate_full().unwrap();
+        assert!(joined == both && joined.data_buffers().len() > 1);
     }
 }

@@ -11,7 +11,7 @@ use super::characters::{Characters, bytes_of, class_of, only};
 
 /// Longer programs are not made; this also bounds the depth of the recursion.
 const MOST_STEPS: usize = 96;
-/// Steps that may be taken for each byte of a text.
+/// Tries, and bytes of runs, for each byte of a text.
 const WORK_A_BYTE: usize = 4;
 
 /// Where a group begins and ends.
@@ -21,6 +21,8 @@ pub(super) type Place = [Option<usize>; 2];
 pub(super) struct Runs {
     steps: Vec<Step>,
     start: Start,
+    /// The characters that a match begins with, if it may be any number of them.
+    first_run: Option<Characters>,
 }
 
 /// Where a match may begin.
@@ -42,6 +44,12 @@ enum Step {
         most: usize,
         tries: Tries,
     },
+    /// The longest run up to a character of ASCII, or to the end, of at least so many bytes: `[^/]+`.
+    Until(u8, usize),
+    /// All the rest, of at least so many bytes: `.*$`.
+    Rest(usize),
+    /// A character of ASCII, if it is there: `s?`.
+    Optional(u8),
     /// Goes on with the first, and with the second if that fails.
     Either(usize, usize),
     Jump(usize),
@@ -155,6 +163,17 @@ fn ends_run(of: &ClassUnicode, behind: &[Step]) -> bool {
     })
 }
 
+/// The same step without a count of characters, where that is possible.
+fn by_bytes(step: Step) -> Step {
+    let Step::Run { of, class, least, most, tries: Tries::Longest } = &step else { return step };
+    match (of, *least, *most, class.literal().as_deref()) {
+        (Characters::But(byte), ..=1, usize::MAX, _) => Step::Until(*byte, *least),
+        (Characters::All, ..=1, usize::MAX, _) => Step::Rest(*least),
+        (_, 0, 1, Some([byte])) => Step::Optional(*byte),
+        _ => step,
+    }
+}
+
 impl Runs {
     /// `None` if the pattern is not simple.
     pub(super) fn new(hir: &Hir) -> Option<Runs> {
@@ -173,12 +192,8 @@ impl Runs {
             Some(Step::Run { of, least: 1.., .. }) => Start::With(of.clone()),
             _ => Start::Anywhere,
         };
-        Some(Runs { steps, start })
-    }
-
-    /// The characters that a match begins with, if it may be any number of them.
-    fn first_run(&self) -> Option<&Characters> {
-        if let Some(Step::Run { of, most: usize::MAX, .. }) = first(&self.steps) { Some(of) } else { None }
+        let first_run = if let Some(Step::Run { of, most: usize::MAX, .. }) = first(&steps) { Some(of.clone()) } else { None };
+        Some(Runs { steps: steps.into_iter().map(by_bytes).collect(), start, first_run })
     }
 
     /// Whether it knows where a match may begin, and so is faster than the automaton even where no groups are asked for.
@@ -211,7 +226,7 @@ impl Runs {
             (search.work > 0).then_some(())?;
             // A match that begins later in the first run would have one of the same ends of it.
             let Some(one) = bytes_of(1, &text[start..]) else { break };
-            start += self.first_run().map_or(0, |run| run.run(&text[start..], true)).max(one);
+            start += self.first_run.as_ref().map_or(0, |run| run.run(&text[start..], true)).max(one);
         }
         Some(false)
     }
@@ -224,34 +239,43 @@ struct Search<'a> {
     steps: &'a [Step],
     text: &'a str,
     places: &'a mut [Place],
-    /// What may still be done. Once it is 0, every step fails.
+    /// What may still be done. Once it is 0, every further try fails.
     work: usize,
 }
 
 impl Search<'_> {
-    /// Where the match ends that goes on with a step at a byte.
+    /// Where the match ends that goes on with a step at a byte. Steps only lead forward, so that it is enough to count calls.
     fn from(&mut self, mut next: usize, mut at: usize) -> Option<usize> {
-        loop {
-            self.work = self.work.checked_sub(1)?;
-            let Some(step) = self.steps.get(next) else { return Some(at) };
-            let rest = &self.text[at..];
+        let (steps, bytes) = (self.steps, self.text.as_bytes());
+        self.work = self.work.checked_sub(1)?;
+        while let Some(step) = steps.get(next) {
+            let rest = &bytes[at..];
             next += 1;
             match step {
-                Step::Literal(literal) if literal.begins(rest.as_bytes()) => at += literal.bytes.len(),
+                Step::Literal(literal) if literal.begins(rest) => at += literal.bytes.len(),
                 Step::Beginning if at == 0 => {}
                 Step::End if rest.is_empty() => {}
-                Step::Literal(_) | Step::Beginning | Step::End => return None,
+                Step::Rest(least) if rest.len() >= *least => at = bytes.len(),
+                Step::Literal(_) | Step::Beginning | Step::End | Step::Rest(_) => return None,
+                Step::Optional(byte) => at += usize::from(rest.first() == Some(byte)),
+                Step::Until(byte, least) => {
+                    let run = memchr::memchr(*byte, rest).unwrap_or(rest.len());
+                    self.work = self.work.saturating_sub(run);
+                    at += (run >= *least).then_some(run)?;
+                }
                 Step::Jump(to) => next = self.skip(next, *to),
                 Step::Either(first, second) => {
                     let first = self.skip(next, *first);
                     if let Some(found) = self.from(first, at) {
                         return Some(found);
                     }
+                    // The first may have been given up, and not have failed.
+                    (self.work > 0).then_some(())?;
                     next = self.skip(next, *second);
                 }
                 Step::Mark(group, end) => self.places[*group][*end] = Some(at),
                 Step::Run { of, least, most, tries, .. } => {
-                    let (shortest, longest) = self.lengths(of, [*least, *most], rest)?;
+                    let (shortest, longest) = self.lengths(of, [*least, *most], &self.text[at..])?;
                     if *tries != Tries::Longest {
                         return self.after_run(next, at + shortest..at + longest + 1, *tries == Tries::LongestFirst);
                     }
@@ -259,10 +283,11 @@ impl Search<'_> {
                 }
             }
         }
+        Some(at)
     }
 
     /// The bytes of the shortest and the longest run at the start of a text, of at least and at most so many characters.
-    #[inline]
+    #[inline(never)]
     fn lengths(&mut self, of: &Characters, [least, most]: [usize; 2], text: &str) -> Option<(usize, usize)> {
         let run = &text[..of.run(&text[..text.floor_char_boundary(most.saturating_mul(char::MAX_LEN_UTF8))], true)];
         let longest = bytes_of(most, run).unwrap_or(run.len());

@@ -5,7 +5,7 @@ use arrow::datatypes::Int64Type;
 use stoa_error::Cause;
 
 use super::place;
-use crate::arguments::Arguments;
+use crate::arguments::{Arguments, Texts};
 use crate::results::LONGEST_TEXT;
 use crate::{Result, refused_for};
 
@@ -62,27 +62,26 @@ fn check(length: usize) -> Result<()> {
     Ok(())
 }
 
-/// The arguments from a place on that are not NULL in a row.
-fn present<'a>(arguments: &'a Arguments<'_>, from: usize, row: usize) -> impl Iterator<Item = &'a str> {
-    (from..arguments.len()).filter(move |at| arguments.is_present(*at, row)).map(move |at| arguments.texts(at).at(row))
+/// The arguments from a place on.
+fn texts_from<'a>(arguments: &Arguments<'a>, from: usize) -> Vec<Texts<'a>> {
+    (from..arguments.len()).map(|at| arguments.texts(at)).collect()
 }
 
 pub(super) fn concat(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let parts = texts_from(arguments, 0);
     arguments.write_texts(|row, out| {
-        present(arguments, 0, row).for_each(|value| out.push_str(value));
+        parts.iter().filter_map(|part| part.get(row)).for_each(|value| out.push_str(value));
         Ok(())
     })
 }
 
 /// NULL for a separator that is NULL.
 pub(super) fn concat_with_separator(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let separators = arguments.texts(0);
+    let (separators, parts) = (arguments.texts(0), texts_from(arguments, 1));
     arguments.write_some_texts(|row, out| {
-        if !arguments.is_present(0, row) {
-            return Ok(false);
-        }
-        for (number, value) in present(arguments, 1, row).enumerate() {
-            out.push_str(if number > 0 { separators.at(row) } else { "" });
+        let Some(separator) = separators.get(row) else { return Ok(false) };
+        for (number, value) in parts.iter().filter_map(|part| part.get(row)).enumerate() {
+            out.push_str(if number > 0 { separator } else { "" });
             out.push_str(value);
         }
         Ok(true)
