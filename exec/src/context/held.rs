@@ -2,8 +2,12 @@
 
 use std::sync::Arc;
 
+use crate::batch::columns::distinct_bytes;
 use crate::context::disk::{Stored, TemporaryFile};
 use crate::{Batch, Layout, Reservation, Result};
+
+/// Bytes of a column in the mean from which on each is written by itself, so that readers of a few of them load no others.
+const APART: usize = 16 << 10;
 
 /// Some rows.
 #[derive(Clone, Debug)]
@@ -16,8 +20,9 @@ pub(crate) enum Held {
 #[derive(Clone, Debug)]
 pub(crate) struct OnDisk {
     file: Arc<TemporaryFile>,
-    stored: Stored,
-    /// The columns that are wanted, in their order; `None`: all.
+    /// One for all columns, or one for each that is wanted.
+    pieces: Vec<Stored>,
+    /// The columns of the one piece that are wanted, in their order; `None`: each has its own.
     columns: Option<Vec<usize>>,
     start: usize,
     rows: usize,
@@ -32,8 +37,13 @@ impl From<Batch> for Held {
 impl Held {
     /// Writes a batch to disk.
     pub fn store(file: &Arc<TemporaryFile>, batch: &Batch) -> Result<Held> {
-        let stored = file.store(&batch.columns, batch.rows)?;
-        Ok(Held::Disk(OnDisk { file: file.clone(), stored, columns: None, start: 0, rows: batch.rows }))
+        let all = 0..batch.columns.len();
+        let (pieces, columns) = if distinct_bytes(batch) > APART * all.len() {
+            (file.store_each(all.map(|at| Ok(batch.columns_at(&[at]))))?, None)
+        } else {
+            (vec![file.store(&batch.columns, batch.rows)?], Some(all.collect()))
+        };
+        Ok(Held::Disk(OnDisk { file: file.clone(), pieces, columns, start: 0, rows: batch.rows }))
     }
 
     pub fn rows(&self) -> usize {
@@ -45,7 +55,7 @@ impl Held {
 
     /// Bytes that it takes to load what is on disk.
     pub fn bytes_on_disk(&self) -> usize {
-        if let Held::Disk(disk) = self { disk.stored.bytes } else { 0 }
+        if let Held::Disk(disk) = self { disk.pieces.iter().map(|piece| piece.bytes).sum() } else { 0 }
     }
 
     pub fn is_on_disk(&self) -> bool {
@@ -58,7 +68,10 @@ impl Held {
             Held::Memory(batch) => return Ok(batch.clone()),
             Held::Disk(disk) => disk,
         };
-        let batch = disk.file.read(&disk.stored)?;
+        let mut batch = Batch { columns: vec![], rows: disk.pieces.first().map_or(disk.rows, |piece| piece.rows) };
+        for piece in &disk.pieces {
+            batch.columns.append(&mut disk.file.read(piece)?.columns);
+        }
         let batch = disk.columns.as_ref().map_or(batch.clone(), |columns| batch.columns_at(columns));
         Ok(if disk.rows < batch.rows { batch.slice(disk.start, disk.rows) } else { batch })
     }
@@ -67,10 +80,10 @@ impl Held {
     pub fn columns_at(&self, positions: &[usize]) -> Held {
         match self {
             Held::Memory(batch) => Held::Memory(batch.columns_at(positions)),
-            Held::Disk(disk) => {
-                let of_stored = |at: &usize| disk.columns.as_ref().map_or(*at, |columns| columns[*at]);
-                Held::Disk(OnDisk { columns: Some(positions.iter().map(of_stored).collect()), ..disk.clone() })
-            }
+            Held::Disk(disk) => Held::Disk(match &disk.columns {
+                Some(columns) => OnDisk { columns: Some(positions.iter().map(|at| columns[*at]).collect()), ..disk.clone() },
+                None => OnDisk { pieces: positions.iter().map(|at| disk.pieces[*at]).collect(), ..disk.clone() },
+            }),
         }
     }
 
@@ -114,4 +127,27 @@ pub(crate) fn rows(batches: &[Held]) -> usize {
 /// All in memory.
 pub(crate) fn load(batches: &[Held]) -> Result<Vec<Batch>> {
     batches.iter().map(Held::load).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{ArrayRef, Int64Array};
+
+    use super::*;
+    use crate::TemporarySpace;
+
+    #[test]
+    fn of_many_rows_only_the_wanted_columns_are_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = Arc::new(TemporaryFile::new(&TemporarySpace::new(folder.path())));
+        for (rows, thirds) in [(10, 3), (10_000, 1)] {
+            let column = |first: i64| Arc::new(Int64Array::from_iter_values((first..).take(rows))) as ArrayRef;
+            let batch = Batch { columns: [0, 100, 200].map(column).into(), rows };
+            let held = Held::store(&file, &batch).unwrap();
+            let last = held.columns_at(&[1, 2, 0]).slice(2, 5).columns_at(&[1]);
+            assert_eq!(last.load().unwrap().columns, [batch.columns[2].slice(2, 5)]);
+            assert_eq!(last.bytes_on_disk() * 3, held.bytes_on_disk() * thirds);
+            assert_eq!(last.columns_at(&[]).load().unwrap().rows, 5);
+        }
+    }
 }

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayData, ArrayRef, AsArray, make_array};
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, StringViewArray, make_array};
 use arrow::buffer::Buffer;
 use arrow::compute::concat;
 use arrow::datatypes::DataType as Arrow;
@@ -37,6 +37,7 @@ impl PieceFormat {
         for column in columns {
             let own = match column.as_any_dictionary_opt().filter(|codes| codes.values().len() * ROWS_AN_ENTRY <= codes.len()) {
                 Some(codes) => codes.with_values(compact(codes.values())?),
+                None if column.as_string_view_opt().is_some_and(fills_buffer) => column.clone(),
                 None => compact(column)?,
             };
             self.write_column(&own.to_data(), out);
@@ -74,6 +75,11 @@ impl PieceFormat {
         let columns = reader.pair().and_then(|[columns, _]| (0..columns).map(|_| reader.column().map(make_array)).collect());
         columns.ok_or_else(|| Error::Internal("rows on disk are damaged".into()))
     }
+}
+
+/// Whether strings have one buffer that holds hardly anything else, as those do that a scan has decoded.
+fn fills_buffer(strings: &StringViewArray) -> bool {
+    matches!(strings.data_buffers(), [only] if only.len() <= strings.total_buffer_bytes_used() / 8 * 9)
 }
 
 fn put(pair: [usize; 2], out: &mut Vec<u8>) {
