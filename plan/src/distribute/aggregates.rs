@@ -58,6 +58,10 @@ pub(super) fn place_aggregate(
         let (grouping_id, calls) = (grouping_id.clone(), calls.clone());
         again(Node::Aggregate(Box::new(Aggregate { input, keys, grouping_sets, grouping_id, calls, phase })))
     };
+    if phase == Phase::Final && place.is_apart() && matches!(input.node, Node::Project { .. }) {
+        // The states of the first groups of each partition: see `limits`.
+        return (build(exchange(input, ExchangeKind::Gather), phase), Place::Merged);
+    }
     if phase != Phase::Single || whole || !place.is_apart() {
         let after = rename(&place, &|id| keys.iter().find(|(_, e)| e.as_column() == Some(id)).map(|(field, _)| field.id));
         return (build(input, phase), after);

@@ -2,11 +2,13 @@
 //!
 //! `GROUP BY k ORDER BY k LIMIT n` likewise: the first n groups of all are among the first n of each fragment that has rows of them.
 
-use crate::optimizer::two_steps::{TwoSteps, column, is_exact};
+use crate::optimizer::two_steps::{TwoSteps, as_it_is, column, is_exact};
 use crate::{Aggregate, ColumnId, Field, Node, Phase, Plan, Query, SortKey};
 
 /// The most rows of a limit for which all fragments send theirs to one node.
 const FEW: u64 = 100_000;
+/// The same of groups that are sent as states, which may keep all their rows.
+const FEW_STATES: u64 = 1_000;
 /// Fewer groups that are left out move in no time.
 const FEW_GROUPS: f64 = 10_000.0;
 
@@ -38,7 +40,7 @@ fn rewrite(plan: &mut Plan, next: &mut ColumnId) {
 
 /// Whether a limit or a sort over this input takes the rows of each fragment by themselves.
 pub(super) fn is_local(input: &Plan) -> bool {
-    matches!(&input.node, Node::Aggregate(aggregate) if aggregate.phase == Phase::Local)
+    matches!(&input.node, Node::Aggregate(aggregate) if matches!(aggregate.phase, Phase::Local | Phase::Partial))
 }
 
 fn limit(plan: &mut Plan, fetch: u64, next: &mut ColumnId) {
@@ -71,7 +73,15 @@ fn first_groups(plan: &mut Plan, order: &mut Vec<SortKey>, wanted: u64, next: &m
     }
     let others = all.keys.iter().map(|(field, _)| column(field)).filter(|key| order.iter().all(|own| own.expr != *key));
     let others: Vec<SortKey> = others.map(|expr| SortKey { expr, descending: false, nulls_first: false }).collect();
-    let steps = TwoSteps::of_parts(all, next)?;
+    let Some(steps) = TwoSteps::of_parts(all, next) else {
+        let is_key = |key: &SortKey| all.keys.iter().any(|(field, _)| key.expr.as_column() == Some(field.id));
+        (wanted <= FEW_STATES && order.iter().all(is_key)).then_some(())?;
+        order.extend(others);
+        let partial = Aggregate { input: all.input.take(), phase: Phase::Partial, ..(**all).clone() };
+        let partial = Plan { rows: plan.rows, ..Plan::new(Node::Aggregate(Box::new(partial))) };
+        (all.input, all.phase) = (first_of_partition(partial, order.clone(), wanted), Phase::Final);
+        return Some(Plan { rows: wanted as f64, ..plan.take() });
+    };
     let local = |key: &SortKey| Some(SortKey { expr: steps.second_key(key.expr.as_column()?)?.clone(), ..*key });
     let keys = order.iter().chain(&others).map(local).collect::<Option<_>>()?;
     order.extend(others);
@@ -79,15 +89,20 @@ fn first_groups(plan: &mut Plan, order: &mut Vec<SortKey>, wanted: u64, next: &m
         if let Node::Aggregate(local) = &mut groups.node {
             (local.phase, groups.rows) = (Phase::Local, plan.rows);
         }
-        // A sort at the root of a fragment is one over all partitions of a leaf, whose first rows may have a group several times.
-        let exprs = groups.fields().iter().map(|field| (field.clone(), column(field))).collect();
-        let few = |node| Plan { rows: wanted as f64, ..Plan::new(node) };
-        let input = Box::new(few(Node::Sort { input: Box::new(groups), keys, fetch: Some(wanted), skip: 0 }));
-        few(Node::Project { input, exprs })
+        first_of_partition(groups, keys, wanted)
     });
     first.rows = wanted as f64;
     first.inputs_mut().into_iter().for_each(|groups| groups.rows = wanted as f64);
     Some(first)
+}
+
+/// The first groups of each partition.
+fn first_of_partition(groups: Plan, keys: Vec<SortKey>, wanted: u64) -> Plan {
+    // A sort at the root of a fragment is one over all partitions of a leaf, whose first rows may have a group several times.
+    let exprs = groups.fields().into_iter().map(as_it_is).collect();
+    let few = |node| Plan { rows: wanted as f64, ..Plan::new(node) };
+    let input = Box::new(few(Node::Sort { input: Box::new(groups), keys, fetch: Some(wanted), skip: 0 }));
+    few(Node::Project { input, exprs })
 }
 
 fn is_distinct(aggregate: &Aggregate) -> bool {

@@ -7,7 +7,7 @@
 
 use super::estimate::{Estimate, Estimator};
 use super::is_volatile;
-use super::two_steps::{call, column, is_exact, new_field};
+use super::two_steps::{as_it_is, call, column, is_exact, new_field};
 use super::unsure::has_many_values;
 use crate::distribute::{Net, partitioning};
 use crate::functions::{Function, OperatorFunction};
@@ -222,11 +222,6 @@ fn integer(value: i64, ty: DataType) -> Expr {
 
 fn binary(op: BinaryOp, left: Expr, right: Expr, ty: DataType) -> Expr {
     Expr::Binary { op, left: Box::new(left), right: Box::new(right), ty }
-}
-
-fn as_it_is(field: Field) -> (Field, Expr) {
-    let value = column(&field);
-    (field, value)
 }
 
 fn last_column(plan: &Plan) -> Expr {

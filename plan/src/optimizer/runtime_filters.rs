@@ -8,7 +8,7 @@
 use hashbrown::HashSet;
 
 use super::estimate::{Estimate, Estimator};
-use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, Plan, Query, Side};
+use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, Phase, Plan, Query, Side};
 
 /// A build side that keeps more than this of the probe side's keys is not worth a filter.
 const WORTHWHILE: f64 = 0.8;
@@ -33,7 +33,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
 }
 
 /// Gives a distributed query the filters that were not thought worthwhile, where their scans run in the fragment of their joins, or below
-/// its shuffles.
+/// its shuffles if the build side is broadcast: all leaves have its keys then.
 pub fn within_fragments(query: &mut Query) {
     let mut next = 0;
     for plan in query.plans() {
@@ -58,11 +58,13 @@ fn publish_others(join: &mut Join, next: &mut u32) {
     if join.null_equals_null || !droppable(&join.kind, probe) || !is_reduced(join.side(join.build)) {
         return;
     }
+    let below_shuffles = matches!(join.side(join.build).node, Node::Exchange { kind: ExchangeKind::Broadcast, .. });
     for at in 0..join.on.len() {
+        let filter = Pushed { id: FilterId(*next), below_shuffles };
         let probed = if probe == Side::Left { &join.on[at].0 } else { &join.on[at].1 };
         let Some(column) = probed.as_column().filter(|_| filterable(&join.on[at])) else { continue };
-        if join.publishes.iter().all(|(_, key)| *key != at as u32) && push(join.side_mut(probe), FilterId(*next), column) {
-            join.publishes.push((FilterId(*next), at as u32));
+        if join.publishes.iter().all(|(_, key)| *key != at as u32) && push(join.side_mut(probe), filter, column) {
+            join.publishes.push((filter.id, at as u32));
             *next += 1;
         }
     }
@@ -127,7 +129,7 @@ fn at_join(join: &mut Join, left: Held, right: Held, estimator: &Estimator<'_>, 
         if droppable(&join.kind, build_side) {
             for (filter, column) in probe_held.clone() {
                 for other in equals(join, probe_side, column) {
-                    push(join.side_mut(build_side), filter, other);
+                    push(join.side_mut(build_side), filter.into(), other);
                 }
             }
         }
@@ -171,7 +173,7 @@ fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Esti
         }
         let key = key.as_column();
         let filter = FilterId(*next);
-        if push(join.side_mut(probe_side), filter, column) || passes(&join.kind, probe_side) {
+        if push(join.side_mut(probe_side), filter.into(), column) || passes(&join.kind, probe_side) {
             *next += 1;
             join.publishes.push((filter, at as u32));
             held.push((filter, column));
@@ -225,13 +227,26 @@ fn worthwhile(key: &Expr, probed: &Expr, build: &Estimate, probe: &Estimate) -> 
     build.distinct(key) <= WORTHWHILE * probe.domain(probed).max(probe.reach(probed, build, key))
 }
 
+/// A filter on its way to scans.
+#[derive(Clone, Copy)]
+struct Pushed {
+    id: FilterId,
+    below_shuffles: bool,
+}
+
+impl From<FilterId> for Pushed {
+    fn from(id: FilterId) -> Pushed {
+        Pushed { id, below_shuffles: false }
+    }
+}
+
 /// Gives the filter to every scan below that may use it, but for those below gathers and broadcasts; whether there was one.
-fn push(plan: &mut Plan, filter: FilterId, column: ColumnId) -> bool {
+fn push(plan: &mut Plan, filter: Pushed, column: ColumnId) -> bool {
     match &mut plan.node {
         Node::Scan(scan) => {
             let has = scan.columns.iter().chain(&scan.filter_columns).any(|c| c.field.id == column);
-            if has && !scan.runtime_filters.contains(&(filter, column)) {
-                scan.runtime_filters.push((filter, column));
+            if has && !scan.runtime_filters.contains(&(filter.id, column)) {
+                scan.runtime_filters.push((filter.id, column));
             }
             has
         }
@@ -241,14 +256,16 @@ fn push(plan: &mut Plan, filter: FilterId, column: ColumnId) -> bool {
             below.is_some_and(|id| push(input, filter, id))
         }
         Node::Aggregate(aggregate) if aggregate.grouping_sets.is_empty() => {
-            let below = aggregate.keys.iter().find(|(field, _)| field.id == column).and_then(|(_, e)| e.as_column());
+            // Partial groups have the keys under the same numbers.
+            let of_input = |key: &Expr| if aggregate.phase == Phase::Final { Some(column) } else { key.as_column() };
+            let below = aggregate.keys.iter().find(|(field, _)| field.id == column).and_then(|(_, key)| of_input(key));
             below.is_some_and(|id| push(&mut aggregate.input, filter, id))
         }
         // Whole partitions are dropped, so that the others have the same rows.
         Node::Window(window) if window.partition_by.iter().any(|key| key.as_column() == Some(column)) => {
             push(&mut window.input, filter, column)
         }
-        Node::Exchange { input, kind: ExchangeKind::Shuffle(_) } => push(input, filter, column),
+        Node::Exchange { input, kind: ExchangeKind::Shuffle(_) } if filter.below_shuffles => push(input, filter, column),
         Node::Generate(generate) => push(&mut generate.input, filter, column),
         Node::Union { inputs, fields } => {
             let Some(at) = fields.iter().position(|f| f.id == column) else { return false };
@@ -263,7 +280,7 @@ fn push(plan: &mut Plan, filter: FilterId, column: ColumnId) -> bool {
     }
 }
 
-fn push_join(join: &mut Join, filter: FilterId, column: ColumnId) -> bool {
+fn push_join(join: &mut Join, filter: Pushed, column: ColumnId) -> bool {
     let mut any = false;
     for (side, other) in [(Side::Left, Side::Right), (Side::Right, Side::Left)] {
         let mine = join.side(side).fields().iter().any(|f| f.id == column);

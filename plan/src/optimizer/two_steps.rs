@@ -51,6 +51,12 @@ pub(crate) fn is_exact(ty: DataType) -> bool {
     !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval)
 }
 
+/// A column that a projection hands on.
+pub(crate) fn as_it_is(field: Field) -> (Field, Expr) {
+    let value = column(&field);
+    (field, value)
+}
+
 pub(crate) fn call(function: F, args: Vec<Expr>, ty: DataType) -> AggregateCall {
     AggregateCall { function, args, distinct: false, filter: None, order_by: vec![], ty }
 }

@@ -2,6 +2,7 @@
 
 use super::expression::{Scope, boolean, check as check_expression};
 use super::{Check, Columns, Context, ValidateError, add, columns, find, same_type};
+use crate::optimizer::two_steps::as_it_is;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Join, JoinKind, Node, Phase,
     Recursive,
@@ -258,6 +259,13 @@ fn aggregate(aggregate: &Aggregate, scope: Scope<'_>) -> Check<Columns> {
 fn over_partial(aggregate: &Aggregate) -> Check {
     let mut below = &aggregate.input;
     if let Node::Exchange { input, kind: ExchangeKind::Gather | ExchangeKind::Shuffle(_) } = &below.node {
+        below = input;
+    }
+    // The first groups of each partition.
+    if let Node::Project { input: first, exprs } = &below.node
+        && let Node::Sort { input, .. } = &first.node
+        && input.fields().into_iter().map(as_it_is).eq(exprs.iter().cloned())
+    {
         below = input;
     }
     if let Node::SubplanScan(scan) = &below.node {
