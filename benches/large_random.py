@@ -96,6 +96,7 @@ def main() -> int:
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--slowest", type=int, default=10)
     parser.add_argument("--changed", action="store_true")
+    parser.set_defaults(layout=None)
     args = parser.parse_args()
     (args.work / "limited").mkdir(parents=True, exist_ok=True)
     peer, engines = shapes.DuckDB(args), {name: ENGINES[name](args) for name in args.engines.split(",")}

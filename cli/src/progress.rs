@@ -1,5 +1,6 @@
 //! Progress bars on standard error, shown only to people.
 
+use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,9 @@ pub(crate) fn spinner(what: &str) -> ProgressBar {
 /// Runs `work`, which advances the progress that it is given, and shows a bar once it has taken a while.
 pub(crate) fn watch<T>(work: impl FnOnce(&Progress) -> T) -> T {
     let (finished, progress) = (AtomicBool::new(false), Progress::default());
+    if !std::io::stderr().is_terminal() {
+        return work(&progress);
+    }
     std::thread::scope(|scope| {
         let bar = scope.spawn(|| show(&finished, &progress));
         let outcome = work(&progress);
