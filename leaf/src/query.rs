@@ -109,21 +109,22 @@ impl Query {
         } else {
             self.counted(|| self.run(fragment, Destination::new(self, fragment, sink, None)?, &chain))?
         };
-        self.permit.release_while(|| chain.confirm())?;
+        chain.confirm()?;
         Ok(RunProfile { chain: profiles, ..last })
     }
 
     fn run(&self, fragment: &FragmentRequest, mut to: Destination<'_>, chain: &Chain<'_>) -> Result<RunProfile> {
         let plan = decode(&fragment.plan).map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
-        // A fragment that waits for the network gives its thread to the next query.
+        // The query counts as running meanwhile: another call of it may be making these rows.
         if !fragment.awaited.is_empty() {
-            self.permit.release_while(|| chain.wait_for(&fragment.awaited))?;
+            chain.wait_for(&fragment.awaited)?;
         }
         let received = self.received_for(&plan, fragment)?;
         let tables = WithFiles::new(&self.tables, &fragment.files, &self.folders)?;
         let codes = to.takes_codes();
         // A caller that reads another leaf first would not see a failure behind these rows.
         let confirm = || if fragment.chain.is_empty() { Ok(()) } else { chain.confirm() };
+        // A fragment that waits for the network gives its thread to the next query.
         let mut take = |batches: &[RecordBatch]| Ok(self.permit.release_while(|| confirm().and_then(|()| to.take(batches)))?);
         let sink = FragmentSink { codes, take: &mut take };
         let ran = stream_fragment(&plan, &tables, &received, &self.context, &self.progress, &self.pool, sink)?;

@@ -137,6 +137,25 @@ fn files() -> Vec<(&'static str, Vec<u8>)> {
     vec![("leaf-fragment-files", fragment), ("leaf-has-files", has_files), ("files-share", share)]
 }
 
+fn chains() -> Vec<(&'static str, Vec<u8>)> {
+    let fragment = message(|m| {
+        let mut to: fragment::Builder<'_> = m.init_root();
+        to.reborrow().init_chain(1).get(0).set_plan(b"plan");
+        let mut awaited = to.init_awaited(1).get(0);
+        awaited.set_number(2);
+        awaited.set_senders(3);
+    });
+    let deliver = message(|m| {
+        let mut to: leaf::deliver_params::Builder<'_> = m.init_root();
+        to.set_query(7);
+        let mut output = to.init_outputs(1).get(0);
+        output.set_number(2);
+        output.set_chunk(b"rows");
+    });
+    let ran = message(|m| m.init_root::<ran::Builder<'_>>().init_profile().init_chain(1).get(0).init_profile().set_sent_bytes(4));
+    vec![("leaf-fragment-chain", fragment), ("leaf-deliver", deliver), ("leaf-ran-chain", ran)]
+}
+
 fn leaves() -> Vec<(&'static str, Vec<u8>)> {
     let setup = message(|m| {
         let mut to: query_setup::Builder<'_> = m.init_root();
@@ -585,7 +604,7 @@ fn messages_are_what_they_were() {
         [common(), coordinators(), leaves(), transactions(), loads(), outcomes(), timestamps(), peers(), listings(), progress()];
     before
         .iter()
-        .chain(&[statements(), administration(), backups(), whole_answers(), counts(), files()])
+        .chain(&[statements(), administration(), backups(), whole_answers(), counts(), files(), chains()])
         .flatten()
         .for_each(|(name, bytes)| check(name, bytes));
 }

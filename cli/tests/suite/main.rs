@@ -9,6 +9,7 @@ mod binary;
 mod bulk_changes;
 mod cancel;
 mod certificates;
+mod chains;
 mod changes;
 mod chaos;
 mod check;

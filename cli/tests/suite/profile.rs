@@ -11,7 +11,7 @@ use stoa_plan::{ColumnId, DataType, ExchangeKind, Expr, Field, Join, JoinKind, N
 use crate::leaves::Leaves;
 use crate::nodes::Cluster;
 
-fn run(session: &Session, sql: &str) -> Result<String, Error> {
+pub fn run(session: &Session, sql: &str) -> Result<String, Error> {
     let mut plan = String::new();
     session.run(sql, &CancelToken::default(), &Progress::default(), &mut |outcome| {
         if let Outcome::Plan(text) = outcome {
@@ -106,7 +106,7 @@ fn fragments_run_ahead_and_the_same_rows_are_sent_once() {
 }
 
 /// The rows that the first node with this title has handed on.
-fn rows_of(plan: &str, title: &str) -> u64 {
+pub fn rows_of(plan: &str, title: &str) -> u64 {
     let rows = plan.split_once(title).and_then(|(_, rest)| rest.split_once("rows=")).and_then(|(_, rest)| rest.split_once(' '));
     rows.and_then(|(rows, _)| rows.parse().ok()).unwrap_or_else(|| panic!("no {title} in {plan}"))
 }

@@ -16,7 +16,7 @@ pub(super) struct ScanPredicate {
     pub ordinal: usize,
     /// What must hold.
     pub predicate: Predicate,
-    /// A run-time filter: rows that it lets pass in error are dropped later, so it may be skipped where it does not help.
+    /// A run-time filter other than a range: rows that it lets pass in error are dropped later, so it may be skipped where it does not help.
     pub optional: bool,
 }
 
@@ -102,7 +102,7 @@ pub(super) struct Measured {
     rows_in: u64,
     rows_out: u64,
     nanos: u64,
-    /// Morsels for which the predicate was left out.
+    /// Morsels since the predicate was given up, those that tried it again included.
     skipped: u32,
 }
 
