@@ -1,0 +1,131 @@
+//! The allocator of the program: mimalloc behind a thread cache, by its plain functions wherever their alignment is enough.
+//!
+//! The crate `mimalloc` asks for every block by the aligned functions, which take more than twice the instructions.
+
+mod cache;
+
+use std::alloc::{GlobalAlloc, Layout};
+use std::ptr::NonNull;
+
+use cache::Class;
+use libmimalloc_sys as mi;
+
+/// mimalloc's `mi_option_purge_delay`, for which its bindings have no name.
+const PURGE_DELAY: mi::mi_option_t = 15;
+/// Milliseconds for which freed memory is kept for what comes next: to clear its pages again takes up to a fifth of the time of queries
+/// that hold much, also from one step of a long query to the next.
+const KEPT: std::ffi::c_long = 10_000;
+
+pub struct Allocator;
+
+/// Sets the options. `MIMALLOC_PURGE_DELAY` in the environment still wins.
+///
+/// # Safety
+/// No other thread is there yet.
+pub unsafe fn configure() {
+    // SAFETY: by the contract.
+    unsafe { mi::mi_option_set_default(PURGE_DELAY, KEPT) };
+}
+
+/// The alignment of `mi_malloc` for blocks of at least this size, as that of C's `malloc`.
+const PLAIN: usize = 2 * size_of::<usize>();
+
+fn class(size: usize, align: usize) -> Option<Class> {
+    Class::of(size).filter(|_| align <= PLAIN)
+}
+
+// SAFETY: mimalloc gives blocks of at least the size, aligned as asked for or to `PLAIN`, and frees any of them by `mi_free`. A block
+// whose layout has a class always has the whole size of that class, so that it serves any other layout of it.
+unsafe impl GlobalAlloc for Allocator {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        let (size, align) = (layout.size(), layout.align());
+        // SAFETY: any size may be asked for; the alignment of a layout is a power of two.
+        unsafe {
+            match class(size, align) {
+                Some(class) => cache::take(class).map_or_else(|| mi::mi_malloc(class.size).cast(), NonNull::as_ptr),
+                None if align <= PLAIN => mi::mi_malloc(size).cast(),
+                None => mi::mi_malloc_aligned(size, align).cast(),
+            }
+        }
+    }
+
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        let (size, align) = (layout.size(), layout.align());
+        // SAFETY: as in `alloc`; a block of the class has at least `size` bytes.
+        unsafe {
+            match class(size, align) {
+                Some(class) => cache::take(class)
+                    .inspect(|block| block.write_bytes(0, size))
+                    .map_or_else(|| mi::mi_zalloc(class.size).cast(), NonNull::as_ptr),
+                None => mi::mi_zalloc_aligned(size, align).cast(),
+            }
+        }
+    }
+
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        let align = layout.align();
+        // SAFETY: the caller has the block from this allocator, and a size that makes a layout. Both blocks have the bytes that are copied.
+        unsafe {
+            match (class(layout.size(), align), class(size, align)) {
+                (None, None) => mi::mi_realloc_aligned(block.cast(), size, align).cast(),
+                (Some(old), Some(new)) if old.size == new.size => block,
+                _ => {
+                    let new = self.alloc(Layout::from_size_align_unchecked(size, align));
+                    if !new.is_null() {
+                        new.copy_from_nonoverlapping(block, size.min(layout.size()));
+                        self.dealloc(block, layout);
+                    }
+                    new
+                }
+            }
+        }
+    }
+
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // SAFETY: the caller has the block from this allocator, with this layout, and gives it up.
+        unsafe {
+            if !class(layout.size(), layout.align()).is_some_and(|class| cache::keep(class, block)) {
+                mi::mi_free(block.cast());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blocks_that_are_used_again_are_zeroed_and_keep_their_bytes_when_resized() {
+        for size in (1..20_000).step_by(37) {
+            drop(std::hint::black_box(vec![0xffu8; size]));
+            let mut bytes = std::hint::black_box(vec![0u8; size]);
+            assert!(bytes.iter().all(|byte| *byte == 0), "{size}");
+            bytes.fill(7);
+            bytes.reserve_exact(size % 1000);
+            assert_eq!(bytes, vec![7; size]);
+            bytes.truncate(size / 3);
+            bytes.shrink_to_fit();
+            assert_eq!(bytes, vec![7; size / 3]);
+        }
+    }
+
+    #[test]
+    fn blocks_are_aligned_as_they_are_asked_for() {
+        for align in [1, 2, 4, 8, 16, 32, 64, 4096] {
+            for size in (1..300).chain([1000, 70_001, 1 << 20]) {
+                let (layout, larger) = (Layout::from_size_align(size, align).unwrap(), size + 24);
+                // SAFETY: no size is zero, and each block is freed once.
+                unsafe {
+                    // Several at a time, so that neighbours in a page are among them.
+                    let blocks = [Allocator.alloc(layout), Allocator.alloc_zeroed(layout), Allocator.alloc(layout)];
+                    assert!(blocks.iter().all(|block| block.addr().is_multiple_of(align)), "{layout:?}");
+                    for block in blocks.map(|block| Allocator.realloc(block, layout, larger)) {
+                        assert!(block.addr().is_multiple_of(align), "{layout:?}");
+                        Allocator.dealloc(block, Layout::from_size_align(larger, align).unwrap());
+                    }
+                }
+            }
+        }
+    }
+}
