@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::ArrayRef;
+use arrow::array::{ArrayRef, DictionaryArray, UInt32Array};
 use stoa_plan::DataType;
 
 use super::by_row::{RowGroups, share_rows};
@@ -13,9 +13,13 @@ use super::numbers::StringNumbers;
 use super::ordered::Ascending;
 use super::packed::PackedGroups;
 use super::wide::WideGroups;
+use crate::batch::codes::is_coded;
 use crate::batch::columns::gather;
 use crate::context::PIECE;
 use crate::{Bounds, CancelToken, Error, Result};
+
+/// Rows with codes, for each group, after which keys are packed again.
+const CODED_ROWS_A_GROUP: usize = 8;
 
 /// Distinct keys, numbered from 0 in order of appearance.
 #[derive(Debug)]
@@ -24,6 +28,8 @@ pub(crate) struct Groups {
     kind: Kind,
     /// Combinations of build rows whose groups are known.
     by_row: Option<Box<RowGroups>>,
+    /// Of keys that were packed once: the rows since the last batch that had strings without a dictionary.
+    coded_rows: Option<usize>,
     choice: Choice,
 }
 
@@ -69,19 +75,19 @@ impl Groups {
                 None => Kind::Wide(Box::new(WideGroups::new(keys, &choice))),
             },
         };
-        Ok(Groups { types: keys.to_vec(), kind, by_row: None, choice })
+        Ok(Groups { types: keys.to_vec(), kind, by_row: None, coded_rows: None, choice })
     }
 
     /// Groups that take encoded rows.
     pub(crate) fn wide(keys: &[(DataType, Bounds)], choice: &Choice) -> Groups {
         let kind = Kind::Wide(Box::new(WideGroups::new(keys, choice)));
-        Groups { types: keys.to_vec(), kind, by_row: None, choice: choice.clone() }
+        Groups { types: keys.to_vec(), kind, by_row: None, coded_rows: None, choice: choice.clone() }
     }
 
     /// One group without keys.
     pub(crate) fn one() -> Groups {
         let choice = Choice { dense_bits: 0, pack: false, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
-        Groups { types: vec![], kind: Kind::One, by_row: None, choice }
+        Groups { types: vec![], kind: Kind::One, by_row: None, coded_rows: None, choice }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -215,7 +221,31 @@ impl Groups {
         self.assign_rows(keys, rows, ids)
     }
 
+    /// Returns to packed keys once strings come as codes again. Rows in memory, small segments and the first rows of an expression have none,
+    /// and would otherwise have all later rows hashed and compared as strings.
+    fn pack_again(&mut self, keys: &[ArrayRef], rows: usize) -> Result<()> {
+        let Some(before) = self.coded_rows else { return Ok(()) };
+        let is_flat = |key: &ArrayRef, at: usize| self.types[at].0 == DataType::Utf8 && !is_coded(key);
+        let (groups, coded) =
+            (self.len(), if keys.iter().zip(0..).any(|(key, at)| is_flat(key, at)) { 0 } else { before + rows });
+        self.coded_rows = (coded <= CODED_ROWS_A_GROUP * groups || groups > PIECE).then_some(coded);
+        if self.coded_rows.is_none()
+            && let Some(mut packed) = PackedGroups::new(&self.types, &self.choice)
+        {
+            let (all, mut ids) = (UInt32Array::from_iter_values(0..groups as u32), vec![]);
+            let as_codes = |(key, at)| {
+                Ok(if is_flat(&key, at) { Arc::new(DictionaryArray::try_new(all.clone(), key)?) as ArrayRef } else { key })
+            };
+            let known = self.keys()?.into_iter().zip(0..).map(as_codes).collect::<Result<Vec<_>>>()?;
+            if packed.assign(&known, groups, &mut ids)? && ids == all.values()[..] {
+                self.kind = Kind::Packed(Box::new(packed));
+            }
+        }
+        Ok(())
+    }
+
     fn assign_rows(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<()> {
+        self.pack_again(keys, rows)?;
         let found = match &mut self.kind {
             Kind::One => {
                 ids.clear();
@@ -240,6 +270,7 @@ impl Groups {
             groups.add(&keys, piece.len())?;
         }
         groups.assign(keys, rows, ids)?;
+        self.coded_rows = matches!(self.kind, Kind::Packed(_)).then_some(0);
         self.kind = Kind::Wide(Box::new(groups));
         Ok(())
     }
@@ -262,9 +293,30 @@ impl Groups {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Float32Array, Float64Array};
+    use arrow::array::{Float32Array, Float64Array, StringViewArray};
 
     use super::*;
+
+    #[test]
+    fn keys_are_packed_again_when_strings_have_codes_again() {
+        let entries = (0..20).map(|n| (n != 3).then(|| format!("a string longer than a view {n}")));
+        let entries: ArrayRef = Arc::new(entries.collect::<StringViewArray>());
+        let types = [(DataType::Utf8, Bounds::default()), (DataType::UInt32, Bounds { range: Some((0, 2)) })];
+        for dense_bits in [0, 20] {
+            let choice = Choice { dense_bits, pack: true, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+            let (mut reference, mut groups) = (Groups::wide(&types, &choice), Groups::new(&types, choice).unwrap());
+            for (batch, has_codes) in (0..).zip([false, true, true, false, false, true]) {
+                let codes: UInt32Array = (0..1000).map(|row| (row % 11 > 0).then_some(row * 7 % (10 + 2 * batch))).collect();
+                let coded: ArrayRef = Arc::new(DictionaryArray::new(codes, entries.clone()));
+                let strings = if has_codes { coded } else { crate::batch::canonical(&coded, DataType::Utf8).unwrap() };
+                let keys = [strings, Arc::new(UInt32Array::from_iter_values((0..1000).map(|row| row % 3)))];
+                let (mut ids, mut expected) = (vec![], vec![]);
+                groups.assign(&keys, 1000, &mut ids).unwrap();
+                reference.assign(&keys, 1000, &mut expected).unwrap();
+                assert_eq!((ids, matches!(groups.kind, Kind::Packed(_))), (expected, has_codes), "batch {batch}");
+            }
+        }
+    }
 
     #[test]
     fn zeros_are_one_group_and_so_are_nans() {

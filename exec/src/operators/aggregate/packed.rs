@@ -15,7 +15,7 @@ use super::fields::{BitField, pack, unpack};
 use super::groups::Choice;
 use super::intern::Interner;
 use super::ordered::Ascending;
-use super::table::{FREE, GroupTable};
+use super::table::{FREE, GroupTable, without_group};
 use crate::expression::bounds;
 use crate::{CancelToken, Result};
 
@@ -284,16 +284,17 @@ fn dense(map: &mut Vec<u32>, bits: u32, known: &mut Vec<u64>, codes: &[u64], ids
         make_room(map, bits, most);
     }
     let map = map.as_mut_slice();
-    // First what is known, without branches, so that cache misses overlap; then, if there are new groups, all rows once more.
+    // First what is known, without branches, so that cache misses overlap; then the rows that had no group.
     ids.iter_mut().zip(codes).for_each(|(id, code)| *id = map[*code as usize].wrapping_sub(1));
     if elementwise::fold(ids, 0, u32::max) != FREE {
         return;
     }
     // New groups come at random among the rows: the code of each row is written as that of the next group, which stays if it is new.
-    let before = known.len();
-    known.resize(before + codes.len(), 0);
+    let (before, missing) = (known.len(), without_group(ids));
+    known.resize(before + missing.len(), 0);
     let mut next = before;
-    for (id, code) in ids.iter_mut().zip(codes) {
+    for row in missing {
+        let (id, code) = (&mut ids[row as usize], &codes[row as usize]);
         let slot = &mut map[*code as usize];
         known[next] = *code;
         let new = *slot == 0;
