@@ -261,16 +261,12 @@ fn place(plan: Plan, net: Net) -> (Plan, Place) {
             (again(Node::Project { input: Box::new(input), exprs }), place)
         }
         Node::Join(join) => joins::place_join(id, rows, *join, net),
-        Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, rows, Reader::Other, net),
+        node @ (Node::Aggregate(_) | Node::Window(_)) => place_for(again(node), Reader::Other, net),
         Node::Sort { input, keys, fetch, skip } => place_sort(again, *input, keys, (fetch, skip), net),
         Node::Limit { input, fetch, skip } => (place_limit(again, *input, fetch, skip, net), Place::Merged),
         Node::Union { inputs, fields } => {
             let (inputs, place) = place_union(inputs, &fields, net);
             (again(Node::Union { inputs, fields }), place)
-        }
-        Node::Window(window) => {
-            let (window, place) = windows::place_window(*window, rows, net);
-            (again(Node::Window(Box::new(window))), place)
         }
         Node::Exchange { input, kind: ExchangeKind::Shuffle(by) } => {
             let place = shared::place_of(&by);
@@ -353,12 +349,16 @@ pub fn sorted_below<'a>(input: &'a Plan, keys: &[SortKey]) -> Option<&'a Plan> {
     (own == keys).then_some(below)
 }
 
-/// As [`place`], of the input of a reader on which it depends where groups are best merged.
+/// As [`place`], of the input of a reader on which it depends by which keys groups and windows are best shuffled.
 fn place_for(plan: Plan, reader: Reader<'_>, net: Net) -> (Plan, Place) {
     let Plan { id, rows, node } = plan;
     let again = |node| Plan { id, rows, node };
     match node {
         Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, rows, reader, net),
+        Node::Window(window) => {
+            let (window, place) = windows::place_window(*window, rows, reader, net);
+            (again(Node::Window(Box::new(window))), place)
+        }
         node => place(again(node), net),
     }
 }

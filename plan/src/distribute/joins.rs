@@ -11,6 +11,11 @@ const NARROW: f64 = 2.0;
 const MERGED_ROWS: f64 = 200_000.0;
 /// Keys beyond which a run-time filter is too large to be sent, even as a bitmap without gaps.
 const FILTER_KEYS: f64 = 8e6;
+/// Rows of a join's table that are in the cache, and cost less than a further exchange.
+const CACHED_ROWS: f64 = 100_000.0;
+/// Bytes that are sent in the time in which a row is put into an array by its key, and into a hash table.
+const DENSE_ROW: f64 = 8.0;
+const HASHED_ROW: f64 = 56.0;
 
 pub(super) fn place_join(id: NodeId, rows: f64, join: Join, net: Net) -> (Plan, Place) {
     let Join { kind, left, right, on, null_equals_null, residual, build, publishes } = join;
@@ -147,7 +152,7 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
         return Decision::Route(*side, exprs, place.clone());
     }
     let cost = match &otherwise {
-        Decision::Broadcast(side, _) | Decision::Swap(side, _) => bytes_of(*side) * (leaves - 1.0),
+        Decision::Broadcast(side, _) | Decision::Swap(side, _) => (bytes_of(*side) + build_cost(shape, *side)) * (leaves - 1.0),
         _ => shape.bytes.0 + shape.bytes.1,
     };
     // Rows that are in the right place already are only read once more. What is shuffled is written, sent and read, by all leaves at
@@ -162,6 +167,14 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
         return Decision::Shuffle(keys.exprs, place);
     }
     otherwise
+}
+
+/// What it costs to make a table of a side, in bytes that could be sent meanwhile. Every leaf pays that for a broadcast, all together pay it
+/// once for a shuffle.
+fn build_cost(shape: &Shape<'_>, side: Side) -> f64 {
+    let rows = if side == Side::Left { shape.rows.0 } else { shape.rows.1 };
+    let may_be_dense = matches!(shape.on, [(key, _)] if key.data_type().is_integer());
+    (rows - CACHED_ROWS).max(0.0) * if may_be_dense { DENSE_ROW } else { HASHED_ROW }
 }
 
 /// Whether all leaves should share a join that one node would do otherwise. There the probe side is read with run-time filters, which

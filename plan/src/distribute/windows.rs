@@ -2,10 +2,10 @@
 //! fragment, which gets sorted runs.
 
 use super::{Net, Place, Reader, awaits_filters, can_route, covers, exchange, merged, place, place_for};
-use crate::{ColumnId, ExchangeKind, Node, Plan, Window, WindowFunction};
+use crate::{ColumnId, ExchangeKind, Expr, Node, Plan, Window, WindowFunction};
 
 /// Places a window.
-pub(super) fn place_window(mut window: Window, rows: f64, net: Net) -> (Window, Place) {
+pub(super) fn place_window(mut window: Window, rows: f64, reader: Reader<'_>, net: Net) -> (Window, Place) {
     // Of rows that are numbered in order, the first ones are known as soon as they are sorted.
     let fetch = window.first.filter(|first| first.by == WindowFunction::RowNumber).map(|first| first.rank);
     // Leaves that have about as many rows of a partition as are wanted would drop none.
@@ -16,22 +16,31 @@ pub(super) fn place_window(mut window: Window, rows: f64, net: Net) -> (Window, 
         window.input = place(sort, net).0;
         return (window, Place::Merged);
     }
-    let by: Option<Vec<ColumnId>> = window.partition_by.iter().map(crate::Expr::as_column).collect();
+    let keys = keys_of_reader(&window, reader).unwrap_or_else(|| window.partition_by.clone());
+    let by: Option<Vec<ColumnId>> = keys.iter().map(Expr::as_column).collect();
     let (input, place) = place_for(window.input.take(), by.as_deref().map_or(Reader::Other, Reader::Window), net);
     if place.is_apart() && covers(&place, &|id| window.partition_by.iter().any(|key| key.as_column() == Some(id))) {
         window.input = input;
         return (window, place);
     }
-    let routed = window.partition_by.iter().all(|key| can_route(key.data_type()));
+    let routed = keys.iter().all(|key| can_route(key.data_type()));
     let moves = place.is_apart() && net.leaves > 1 && routed && !awaits_filters(&input);
     let input = if place.is_apart() && net.leaves > 1 && drops { first(input, &window) } else { input };
     if let Some(by) = by.filter(|by| moves && !by.is_empty()) {
-        window.input = exchange(input, ExchangeKind::Shuffle(window.partition_by.clone()));
+        window.input = exchange(input, ExchangeKind::Shuffle(keys));
         return (window, Place::Spread(vec![by]));
     }
     window.input = merged(input, &place);
     // Equal rows may be numbered in another order elsewhere.
     (window, Place::Merged)
+}
+
+/// The keys of a window above, if they are among those of this one: one shuffle by them serves both.
+fn keys_of_reader(window: &Window, reader: Reader<'_>) -> Option<Vec<Expr>> {
+    let Reader::Window(by @ [_, ..]) = reader else { return None };
+    // Few rows are left of a window that keeps the first ones, and its own keys spread the others more evenly.
+    let own = |id: &ColumnId| window.partition_by.iter().find(|key| key.as_column() == Some(*id)).cloned();
+    window.first.is_none().then(|| by.iter().map(own).collect())?
 }
 
 /// The first rows of each partition among those of each fragment.
