@@ -207,7 +207,7 @@ fn profile(profile: &Profile, sent_bytes: u64) -> RunProfile {
         cpu: node.cpu,
         memory: node.memory,
         scan: node.scan.map(|scan| scan.to_array()),
-        notes: node.notes.clone(),
+        notes: node.remarks().collect(),
     };
     RunProfile {
         nodes: profile.nodes.iter().map(node).collect(),

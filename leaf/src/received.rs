@@ -88,12 +88,13 @@ impl Arrived {
 impl Rows {
     fn decode(&mut self, pool: &ThreadPool) -> Result<()> {
         let chunks = std::mem::take(&mut self.chunks);
-        let decoded: Result<Vec<Vec<RecordBatch>>> = if chunks.len() > 1 {
-            pool.install(|| chunks.into_par_iter().map(read_rows).collect())
+        let read = |chunk| read_rows(chunk).map(ReceivedRows::from);
+        let decoded: Result<Vec<ReceivedRows>> = if chunks.len() > 1 {
+            pool.install(|| chunks.into_par_iter().map(read).collect())
         } else {
-            chunks.into_iter().map(read_rows).collect()
+            chunks.into_iter().map(read).collect()
         };
-        self.decoded.in_memory.extend(decoded?.into_iter().flatten());
+        decoded?.into_iter().for_each(|rows| self.decoded.append(rows));
         Ok(())
     }
 }
@@ -117,7 +118,7 @@ mod tests {
         };
         let (good, bad) = (arrived(vec![whole.clone(); 2]), arrived(vec![whole.clone(), whole[..whole.len() / 2].to_vec()]));
         for _ in 0..2 {
-            assert_eq!(good.rows(&pool).unwrap().in_memory, [batch.clone(), batch.clone()]);
+            assert_eq!(good.rows(&pool).unwrap().in_memory(), [batch.clone(), batch.clone()]);
             assert!(bad.rows(&pool).unwrap_err().message.contains("cannot be read"));
         }
     }

@@ -58,7 +58,8 @@ fn add(profile: &mut Profile, address: &str, leaves: usize, ran: RunProfile) {
             }
         }
         if Some(node.node) == root && leaves > 1 {
-            entry.notes.push(format!("leaf {address}: rows={} sent={sent}B wall={:.3?}", node.rows, round(ran.wall)));
+            let (rows, wall, peak) = (node.rows, round(ran.wall), ran.peak_memory);
+            entry.notes.push(format!("leaf {address}: rows={rows} sent={sent}B wall={wall:.3?} peak={peak}B"));
         }
     }
 }

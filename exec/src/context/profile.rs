@@ -140,6 +140,13 @@ pub struct NodeProfile {
     pub notes: Vec<String>,
 }
 
+impl NodeProfile {
+    /// Its groups by strategy and its notes, a line each.
+    pub fn remarks(&self) -> impl Iterator<Item = String> {
+        self.groups.iter().map(|(strategy, groups)| format!("{strategy}: groups={groups}")).chain(self.notes.iter().cloned())
+    }
+}
+
 /// What a query did.
 #[derive(Clone, Debug, Default)]
 pub struct Profile {
@@ -176,8 +183,7 @@ impl Profile {
                 scan.values_decoded
             ));
         }
-        lines.extend(profile.groups.iter().map(|(strategy, groups)| format!("{strategy}: groups={groups}")));
-        lines.extend(profile.notes.iter().cloned());
+        lines.extend(profile.remarks());
         lines
     }
 

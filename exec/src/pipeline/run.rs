@@ -22,7 +22,7 @@ use crate::operators::sink::Sink;
 use crate::{Batch, Error, Result};
 
 /// Below this many rows a pipeline runs on the calling thread alone.
-const SMALL_SOURCE: usize = 24 * 1024;
+pub(crate) const SMALL_SOURCE: usize = 24 * 1024;
 
 impl Pipeline {
     /// Runs the pipeline into a sink: the local states of the workers that took part.

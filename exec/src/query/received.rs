@@ -12,8 +12,10 @@ use crate::{Batch, Bounds, Error, Layout, QueryContext, Reservation, Result};
 #[derive(Clone, Debug, Default)]
 pub struct ReceivedRows {
     /// The first ones.
-    pub in_memory: Vec<RecordBatch>,
+    in_memory: Vec<RecordBatch>,
     on_disk: Vec<OnDisk>,
+    /// By column. They are found when rows arrive, which are in the cache then, and serve all fragments that read these.
+    bounds: Vec<Bounds>,
 }
 
 /// A batch on disk, and what its readers need to know before they load it.
@@ -21,16 +23,35 @@ pub struct ReceivedRows {
 struct OnDisk {
     rows: Held,
     schema: SchemaRef,
-    bounds: Vec<Bounds>,
 }
 
 impl From<Vec<RecordBatch>> for ReceivedRows {
     fn from(in_memory: Vec<RecordBatch>) -> ReceivedRows {
-        ReceivedRows { in_memory, on_disk: vec![] }
+        let mut rows = ReceivedRows::default();
+        in_memory.into_iter().for_each(|batch| rows.push(batch));
+        rows
     }
 }
 
 impl ReceivedRows {
+    /// Those that are in memory.
+    #[must_use]
+    pub fn in_memory(&self) -> &[RecordBatch] {
+        &self.in_memory
+    }
+
+    /// Adds further rows of the sender.
+    pub fn append(&mut self, mut rows: ReceivedRows) {
+        widen(&mut self.bounds, rows.bounds);
+        self.in_memory.append(&mut rows.in_memory);
+        self.on_disk.append(&mut rows.on_disk);
+    }
+
+    fn push(&mut self, batch: RecordBatch) {
+        widen(&mut self.bounds, bounds_of(&batch));
+        self.in_memory.push(batch);
+    }
+
     /// How many there are.
     pub(crate) fn count(&self) -> usize {
         self.in_memory.iter().map(RecordBatch::num_rows).chain(self.on_disk.iter().map(|batch| batch.rows.rows())).sum()
@@ -79,8 +100,8 @@ impl Inbox {
     pub fn store(&mut self, batch: &RecordBatch) -> Result<()> {
         if batch.num_rows() > 0 {
             let rows = Held::store(&self.ctx.file()?, &as_batch(batch))?;
-            let bounds = batch.columns().iter().map(|column| Bounds::of([column])).collect();
-            self.rows.on_disk.push(OnDisk { rows, schema: batch.schema(), bounds });
+            widen(&mut self.rows.bounds, bounds_of(batch));
+            self.rows.on_disk.push(OnDisk { rows, schema: batch.schema() });
         }
         Ok(())
     }
@@ -92,7 +113,7 @@ impl Inbox {
     pub fn add(&mut self, batches: &[RecordBatch]) -> Result<()> {
         for batch in batches {
             let bytes = self.bytes.of(batch);
-            if self.reserve(bytes)? { self.rows.in_memory.push(batch.clone()) } else { self.store(batch)? }
+            if self.reserve(bytes)? { self.rows.push(batch.clone()) } else { self.store(batch)? }
         }
         Ok(())
     }
@@ -110,11 +131,9 @@ pub(crate) fn received_rows(fields: &[Field], senders: &[ReceivedRows], ctx: &Qu
     let on_disk = || senders.iter().flat_map(|rows| &rows.on_disk);
     in_memory().try_for_each(|batch| check(fields, batch.schema_ref()))?;
     on_disk().try_for_each(|batch| check(fields, &batch.schema))?;
-    let bounds = |at: usize| {
-        let all = on_disk().map(|batch| batch.bounds[at]).chain([Bounds::of(in_memory().map(|batch| batch.column(at)))]);
-        Bounds { range: all.filter_map(|bounds| bounds.range).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))) }
-    };
-    let mut layout = Layout::of(fields, &(0..fields.len()).map(bounds).collect::<Vec<_>>());
+    let mut bounds = vec![];
+    senders.iter().for_each(|rows| widen(&mut bounds, rows.bounds.iter().copied()));
+    let mut layout = Layout::of(fields, &bounds);
     // Strings may come back from disk without their codes.
     if !ctx.settings.no_fast_paths && on_disk().next().is_none() {
         for (at, column) in layout.columns.iter_mut().enumerate() {
@@ -139,6 +158,20 @@ pub(crate) fn passing_rows(fields: &[Field], batches: &[RecordBatch], ctx: &Quer
         out.push(as_batch(batch).into());
     }
     Ok(Rows { layout: Layout::of(fields, &[]), batches: out, reservations: vec![reservation] })
+}
+
+fn bounds_of(batch: &RecordBatch) -> impl Iterator<Item = Bounds> {
+    batch.columns().iter().map(|column| Bounds::of([column]))
+}
+
+/// Widens the bounds of columns by those of further rows. A column has no range there if it has no integers.
+fn widen(all: &mut Vec<Bounds>, more: impl IntoIterator<Item = Bounds>) {
+    for (at, more) in more.into_iter().enumerate() {
+        match all.get_mut(at) {
+            Some(all) => all.range = all.range.into_iter().chain(more.range).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))),
+            None => all.push(more),
+        }
+    }
 }
 
 fn as_batch(batch: &RecordBatch) -> Batch {

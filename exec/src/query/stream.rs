@@ -4,18 +4,16 @@ use std::time::Instant;
 
 use arrow::array::RecordBatch;
 use rayon::ThreadPool;
-use stoa_plan::Query;
+use stoa_plan::{Node, Plan, Query};
 
-use crate::context::held::rows as count;
 use crate::context::profile::{Profile, Progress};
+use crate::pipeline::run::SMALL_SOURCE;
+use crate::query::executor::Executor;
 use crate::query::flow::Flow;
 use crate::query::outbound::Outbound;
 use crate::query::remote::fragment_executor;
 use crate::query::{Storage, guarded};
 use crate::{QueryContext, Received, Result};
-
-/// Fewer rows are made ready on the calling thread.
-const FEW: usize = 4096;
 
 /// Takes the rows of a fragment.
 pub struct FragmentSink<'a> {
@@ -44,13 +42,24 @@ pub fn stream_fragment(
         let started = Instant::now();
         let exec = fragment_executor(query, storage, received, ctx, progress, reads)?.sending_codes(codes);
         let mut outbound = Outbound::new(&query.output, codes);
-        Flow::new(&exec, Some(pool)).fragment(&query.root, &mut |rows| {
-            let mut ready = || outbound.batches(&rows, &ctx.cancel);
-            let batches = if count(&rows.batches) < FEW { ready()? } else { pool.install(ready)? };
+        let workers = (!is_small(&exec, &query.root)).then_some(pool);
+        Flow::new(&exec, workers).fragment(&query.root, &mut |rows| {
+            let batches = outbound.batches(&rows, &ctx.cancel)?;
             reads.check()?;
             take(&batches)?;
             Ok(true)
         })?;
         Ok(exec.recorder.finish(started.elapsed(), ctx.memory.peak()))
     })
+}
+
+/// Whether a fragment only reads a table that one thread would scan anyway: to wake a worker would take longer than that.
+fn is_small(exec: &Executor<'_>, plan: &Plan) -> bool {
+    match &plan.node {
+        Node::Scan(scan) => {
+            !scan.is_on_leaves() && exec.storage.table(&scan.table).is_ok_and(|table| table.rows() < SMALL_SOURCE as u64)
+        }
+        Node::Project { input, .. } | Node::Filter { input, .. } => is_small(exec, input),
+        _ => false,
+    }
 }
