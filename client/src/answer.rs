@@ -1,7 +1,8 @@
 //! The results of statements, for the callers of a client.
 
+use arrow::datatypes::SchemaRef;
 use stoa_rpc::Result;
-use stoa_rpc::ipc::read_chunk;
+use stoa_rpc::ipc::{read_chunk, read_result};
 use stoa_rpc::session::{Answer, AnswerPart, HowFar};
 
 use crate::{Output, Part, Rows};
@@ -19,12 +20,13 @@ pub(crate) trait Taker: Answer {
 pub(crate) struct Outputs<'a> {
     rows: Option<Rows>,
     handed: bool,
+    reader: PartReader,
     each: &'a mut dyn FnMut(Output) -> Result<()>,
 }
 
 impl<'a> Outputs<'a> {
     pub fn new(each: &'a mut dyn FnMut(Output) -> Result<()>) -> Outputs<'a> {
-        Outputs { rows: None, handed: false, each }
+        Outputs { rows: None, handed: false, reader: PartReader::default(), each }
     }
 
     /// Hands on the rows that have come.
@@ -36,8 +38,12 @@ impl<'a> Outputs<'a> {
 }
 
 impl Answer for Outputs<'_> {
+    fn takes_packed(&self) -> bool {
+        true
+    }
+
     fn part(&mut self, part: AnswerPart) -> Result<()> {
-        match read(part)? {
+        match self.reader.read(part)? {
             Part::Rows(batches) => {
                 if let Some(rows) = &mut self.rows {
                     rows.batches.extend(batches);
@@ -77,18 +83,23 @@ pub(crate) struct Parts<'a> {
     each: &'a mut dyn FnMut(Part) -> Result<()>,
     follow: Option<&'a mut dyn FnMut(HowFar)>,
     handed: bool,
+    reader: PartReader,
 }
 
 impl<'a> Parts<'a> {
     pub fn new(each: &'a mut dyn FnMut(Part) -> Result<()>, follow: Option<&'a mut dyn FnMut(HowFar)>) -> Parts<'a> {
-        Parts { each, follow, handed: false }
+        Parts { each, follow, handed: false, reader: PartReader::default() }
     }
 }
 
 impl Answer for Parts<'_> {
+    fn takes_packed(&self) -> bool {
+        true
+    }
+
     fn part(&mut self, part: AnswerPart) -> Result<()> {
         self.handed |= !matches!(part, AnswerPart::Text(..));
-        (self.each)(read(part)?)
+        (self.each)(self.reader.read(part)?)
     }
 
     fn follows(&self) -> bool {
@@ -110,11 +121,18 @@ impl Taker for Parts<'_> {
     fn restart(&mut self) {}
 }
 
-fn read(part: AnswerPart) -> Result<Part> {
-    Ok(match part {
-        AnswerPart::Columns(chunk) => Part::Columns(read_chunk(chunk)?.0),
-        AnswerPart::Rows(chunk) => Part::Rows(read_chunk(chunk)?.1),
-        AnswerPart::Text(text, _) => Part::Text(text),
-        AnswerPart::Plan(text) => Part::Plan(text),
-    })
+/// Decodes parts. Packed rows have no names, so that it keeps the columns of their result.
+#[derive(Default)]
+struct PartReader(Option<SchemaRef>);
+
+impl PartReader {
+    fn read(&mut self, part: AnswerPart) -> Result<Part> {
+        Ok(match (part, &self.0) {
+            (AnswerPart::Columns(chunk), _) => Part::Columns(self.0.insert(read_chunk(chunk)?.0).clone()),
+            (AnswerPart::Rows(chunk), Some(schema)) => Part::Rows(read_result(chunk, schema)?),
+            (AnswerPart::Rows(chunk), None) => Part::Rows(read_chunk(chunk)?.1),
+            (AnswerPart::Text(text, _), _) => Part::Text(text),
+            (AnswerPart::Plan(text), _) => Part::Plan(text),
+        })
+    }
 }

@@ -322,6 +322,10 @@ struct Noting<'a> {
 }
 
 impl Answer for Noting<'_> {
+    fn takes_packed(&self) -> bool {
+        self.taker.takes_packed()
+    }
+
     fn part(&mut self, part: AnswerPart) -> Result<()> {
         if let AnswerPart::Text(text, changed) = &part {
             if self.sent.again(text) {

@@ -28,6 +28,7 @@ pub use query::admission::{Admission, AdmissionLimits, AdmissionPermit};
 pub use query::flow::{Tables, stream_query};
 pub use query::lookup::{Answer, FoundResult};
 pub use query::received::{Inbox, ReceivedRows};
+pub use query::relay::Relay;
 pub use query::remote::{Destination, Fragment, Fragments, LeafBatches, LeafRows, ReadLeaves, Received};
 pub use query::small::SmallQuery;
 pub use query::stream::{FragmentSink, stream_fragment};

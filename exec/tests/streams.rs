@@ -191,6 +191,11 @@ impl LeafRows for Reader<'_> {
         let Some(leaf) = self.1.iter().position(|parts| !parts.is_empty()) else { return Ok(None) };
         Ok(self.next(leaf)?.map(|batches| (leaf, batches)))
     }
+
+    /// A byte for each row.
+    fn any_chunk(&mut self) -> Result<Option<Vec<u8>>> {
+        Ok(self.any()?.map(|(_, batches)| vec![0; rows(&batches).len()]))
+    }
 }
 
 impl Fragments for Leaves {
@@ -227,7 +232,7 @@ fn both(leaves: &Leaves, plan: &Plan) -> (Pairs, Pairs, usize) {
         got.extend(rows(&batches));
         Ok(())
     };
-    run(&mut ResultSink { take: &mut take, whole: false, complete: false }).expect("streamed");
+    run(&mut ResultSink { take: &mut take, whole: false, complete: false, relay: None }).expect("streamed");
     (rows(&kept.batches), got, parts)
 }
 
@@ -284,7 +289,7 @@ fn a_sink_that_refuses_rows_ends_the_query() {
     let query_of = |plan: Plan| distribute_over_leaves(query(plan), Net { leaves: 3, always_shuffle: false });
     for plan in [scan(0), sort(scan(0), 0, false, None, 0)] {
         let mut refuse = |_: &_, _| Err(Error::User("enough".into()));
-        let mut sink = ResultSink { take: &mut refuse, whole: false, complete: false };
+        let mut sink = ResultSink { take: &mut refuse, whole: false, complete: false, relay: None };
         let ran =
             stream_query(&query_of(plan), Tables::OnLeaves(&leaves, &NoTables), &context(), &Progress::default(), &mut sink);
         assert!(matches!(ran, Err(Error::User(why)) if why == "enough"));
@@ -310,7 +315,7 @@ fn rows_of_one_process_leave_in_rounds() {
         let run = |sink: &mut ResultSink<'_>| {
             stream_query(&query, Tables::Local(&storage, Some(&pool)), &context, &Progress::default(), sink)
         };
-        run(&mut ResultSink { take: &mut take, whole: false, complete: false }).expect("streamed");
+        run(&mut ResultSink { take: &mut take, whole: false, complete: false, relay: None }).expect("streamed");
         assert!(got.len() == count && (count == 3 || parts > 2), "{} rows in {parts} parts", got.len());
         got.sort_unstable();
         got.dedup();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringViewArray};
 use arrow::buffer::Buffer;
+use arrow::compute::take;
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::reader::StreamDecoder;
@@ -127,6 +128,23 @@ pub fn read_rows(chunk: Vec<u8>) -> Result<Vec<RecordBatch>> {
         Some(_) => stoa_packing::unpack(chunk).ok_or_else(|| unreadable(DAMAGED)),
         None => Ok(read_chunk(chunk)?.1),
     }
+}
+
+/// The batches of a chunk in any form, with the names and the types of their result.
+///
+/// # Errors
+/// As [`read_chunk`], also if it has other columns.
+pub fn read_result(chunk: Vec<u8>, schema: &SchemaRef) -> Result<Vec<RecordBatch>> {
+    let decoded = |column: &ArrayRef| match column.as_any_dictionary_opt() {
+        Some(codes) => take(codes.values(), codes.keys(), None),
+        None => Ok(column.clone()),
+    };
+    let named = |batch: &RecordBatch| {
+        let columns = batch.columns().iter().map(decoded).collect::<std::result::Result<_, _>>()?;
+        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+        RecordBatch::try_new_with_options(schema.clone(), columns, &options)
+    };
+    read_rows(chunk)?.iter().map(|batch| named(batch).map_err(|error| unreadable(&error.to_string()))).collect()
 }
 
 /// The memory that a chunk and its rows hold once it is read.

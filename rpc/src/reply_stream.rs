@@ -55,6 +55,8 @@ pub(crate) struct ReplyOptions {
     pub statement: u64,
     /// A small reply comes with the result of the call.
     pub inline: bool,
+    /// Chunks of rows may be packed.
+    pub packed: bool,
 }
 
 /// Runs a call when it is its turn. Returns the parts of the reply for its result, and its outcome. The call is cancelled when this is
@@ -71,7 +73,7 @@ pub(crate) async fn run_with_reply(
 
 async fn run_in_turn(
     queue: &StatementQueue,
-    ReplyOptions { to, progress, statement, .. }: ReplyOptions,
+    ReplyOptions { to, progress, statement, packed, .. }: ReplyOptions,
     inline: &Arc<InlineReply>,
     run: impl FnOnce(&mut dyn Answer, &Cancelled) -> Result<()> + Send + 'static,
 ) -> Result<()> {
@@ -89,6 +91,7 @@ async fn run_in_turn(
         cancelled: cancelled.clone(),
         progress: source.clone(),
         statement,
+        packed,
     };
     let work = async {
         let run = std::pin::pin!(blocking(move || Ok((run(&mut reply, &cancelled), turn))));
@@ -176,6 +179,7 @@ struct QueuedReply {
     cancelled: Cancelled,
     progress: Option<SharedProgress>,
     statement: u64,
+    packed: bool,
 }
 
 /// A message of a statement to its client.
@@ -212,6 +216,10 @@ impl Answer for QueuedReply {
         let (messages, cancelled) = (self.messages.downgrade(), self.cancelled.clone());
         let decisions = QueuedDecisions { messages, cancelled, statement: self.statement };
         (self.statement != 0).then(|| Arc::new(decisions) as Arc<dyn Decisions>)
+    }
+
+    fn takes_packed(&self) -> bool {
+        self.packed
     }
 
     fn follows(&self) -> bool {

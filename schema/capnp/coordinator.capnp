@@ -42,7 +42,8 @@ interface Session {
   # one, and the answer is told of any other before (`deciding`). Who names a number sends the next statement only once it has the result of
   # the last. `whole`: an answer that is small and made at once may come with the result, in `parts`, instead of through `answer`.
   # `open`: whether a transaction is open now. `refused`: nothing was done, as the coordinator is shutting down: ask another one.
-  execute @0 (sql :Text, answer :Answer, progress :Bool, statement :UInt64, whole :Bool)
+  # `packed`, from minor version 8 on: chunks of rows may have any form in which nodes of version 1.8 send rows to each other.
+  execute @0 (sql :Text, answer :Answer, progress :Bool, statement :UInt64, whole :Bool, packed :Bool)
       -> (result :Done, open :Bool, refused :Bool, parts :List(Part));
   # Runs a plan, a message of plan.capnp without exchanges: the coordinator optimizes and distributes it.
   executePlan @1 (plan :Data, answer :Answer, progress :Bool, whole :Bool) -> (result :Done, refused :Bool, parts :List(Part));

@@ -1,5 +1,6 @@
 //! The calls of a client session, on a session of the engine: what coordinators and data directories have in common.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use stoa_columnstore::RowNames;
@@ -21,8 +22,11 @@ use crate::parameters::decimal;
 /// That of the statement, or of `answer`.
 pub fn execute(session: &Session, sql: &str, answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
     let (cancel, progress) = (CancelToken::from(cancelled.clone()), followed(answer));
+    let (packed, answer) = (answer.takes_packed(), RefCell::new(answer));
+    let relay = |chunk| Ok(answer.borrow_mut().part(AnswerPart::Rows(chunk))?);
     let mut columns = None;
     let mut each = |outcome| {
+        let answer = &mut **answer.borrow_mut();
         if let Outcome::Rows { schema, .. } = &outcome {
             columns = Some(schema.clone());
         }
@@ -35,7 +39,7 @@ pub fn execute(session: &Session, sql: &str, answer: &mut dyn Answer, cancelled:
         }
         send(session, answer, outcome)
     };
-    session.run(sql, &cancel, &progress, &mut each).map_err(ReplyError::into_failure)
+    session.run_relaying(sql, &cancel, &progress, packed.then_some(&relay), &mut each).map_err(ReplyError::into_failure)
 }
 
 /// Runs a plan: a message of `plan.capnp` without exchanges.

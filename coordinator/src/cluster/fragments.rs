@@ -153,8 +153,8 @@ struct Started {
 }
 
 impl QueryOnLeaves<'_> {
-    /// The requests for those of these leaves that run a fragment, which are the first ones; `codes`: its rows are kept, so that strings may
-    /// come as codes.
+    /// The requests for those of these leaves that run a fragment, which are the first ones; `codes`: its rows are kept or relayed, so that
+    /// strings may come as codes.
     fn requests(&self, fragment: &Fragment, addresses: &[&String], codes: bool) -> stoa_exec::Result<Vec<FragmentRequest>> {
         let common = FragmentRequest {
             plan: encode(&fragment.query).map_err(|e| stoa_exec::Error::Internal(e.to_string()))?,
@@ -213,7 +213,7 @@ impl QueryOnLeaves<'_> {
     fn destination(&self, to: &Destination, leaves: &[&String], place: usize) -> RowDestination {
         let addresses = |leaves: &[&String]| leaves.iter().copied().cloned().collect();
         match to {
-            Destination::Caller => RowDestination::Caller,
+            Destination::Caller | Destination::Client => RowDestination::Caller,
             Destination::Stay(number) => RowDestination::Leaves { number: *number, addresses: addresses(&leaves[place..=place]) },
             Destination::Leaves(number) => RowDestination::Leaves { number: *number, addresses: addresses(leaves) },
             Destination::Shuffle { number, keys } => {
@@ -269,7 +269,7 @@ fn addresses(leaves: &[OneLeaf]) -> Vec<&String> {
 
 impl Fragments for QueryOnLeaves<'_> {
     fn run(&self, fragment: &Fragment, ctx: &QueryContext, read: &mut ReadLeaves<'_>) -> stoa_exec::Result<Profile> {
-        let started = self.start(fragment, false)?;
+        let started = self.start(fragment, fragment.destination == Destination::Client)?;
         Ok(self.wait(vec![started], ctx, read)?.pop().unwrap_or_default())
     }
 

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use stoa_engine::{Error, FileTables, Result};
-use stoa_exec::{CancelToken, ExternalTable, Fragments, Profile, Progress, QueryContext, ResultSink, Tables, stream_query};
+use stoa_exec::{
+    CancelToken, ExternalTable, Fragments, Profile, Progress, QueryContext, Relay, ResultSink, Tables, stream_query,
+};
 use stoa_plan::Query;
 
 use super::elsewhere::QueryOnDatabases;
@@ -50,7 +52,9 @@ impl Shared {
             delivered = true;
             permit.release_while(|| (sink.take)(schema, batches))
         };
-        let mut sink = ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete };
+        let relay = sink.relay.map(|relay| |chunk| permit.release_while(|| relay(chunk)));
+        let relay = relay.as_ref().map(|relay| relay as Relay<'_>);
+        let mut sink = ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay };
         let run =
             |leaves: &dyn Fragments| stream_query(query, Tables::OnLeaves(leaves, &Here(files)), &context, progress, &mut sink);
         let ran = self.on_leaves(over, (query, files), progress, run);

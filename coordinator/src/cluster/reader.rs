@@ -25,18 +25,22 @@ impl<'a, 'b> Reader<'a, 'b> {
         Reader { gather, cancel }
     }
 
-    fn take(&mut self, of: Option<usize>) -> Result<Option<(usize, Vec<RecordBatch>)>> {
+    fn chunk(&mut self, of: Option<usize>) -> Result<Option<(usize, Vec<u8>)>> {
         self.cancel.check()?;
         match self.gather.next(of) {
-            Some((leaf, chunk)) => match rows_of(chunk) {
-                Ok(batches) => Ok(Some((leaf, batches))),
-                Err(failure) => {
-                    self.gather.fail(Some(leaf), failure);
-                    Err(Error::Cancelled)
-                }
-            },
             None if self.gather.has_failed() => Err(Error::Cancelled),
-            None => Ok(None),
+            next => Ok(next),
+        }
+    }
+
+    fn take(&mut self, of: Option<usize>) -> Result<Option<(usize, Vec<RecordBatch>)>> {
+        let Some((leaf, chunk)) = self.chunk(of)? else { return Ok(None) };
+        match rows_of(chunk) {
+            Ok(batches) => Ok(Some((leaf, batches))),
+            Err(failure) => {
+                self.gather.fail(Some(leaf), failure);
+                Err(Error::Cancelled)
+            }
         }
     }
 }
@@ -52,5 +56,9 @@ impl LeafRows for Reader<'_, '_> {
 
     fn any(&mut self) -> Result<Option<(usize, Vec<RecordBatch>)>> {
         self.take(None)
+    }
+
+    fn any_chunk(&mut self) -> Result<Option<Vec<u8>>> {
+        Ok(self.chunk(None)?.map(|(_, chunk)| chunk))
     }
 }

@@ -2,7 +2,7 @@
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use stoa_exec::ResultSink;
+use stoa_exec::{Relay, ResultSink};
 
 use super::Outcome;
 use crate::{Error, Result};
@@ -29,7 +29,11 @@ pub(super) fn propagate_consumer_error<E: From<Error>>(
 }
 
 /// Runs a query whose rows are handed on as they come.
-pub(super) fn stream<T>(out: &mut Out<'_>, run: impl FnOnce(&mut ResultSink<'_>) -> Result<T>) -> Result<()> {
+pub(super) fn stream<T>(
+    out: &mut Out<'_>,
+    relay: Option<Relay<'_>>,
+    run: impl FnOnce(&mut ResultSink<'_>) -> Result<T>,
+) -> Result<()> {
     let mut begun = false;
     let mut take = |schema: &SchemaRef, batches: Vec<RecordBatch>| {
         let first = !std::mem::replace(&mut begun, true);
@@ -40,5 +44,5 @@ pub(super) fn stream<T>(out: &mut Out<'_>, run: impl FnOnce(&mut ResultSink<'_>)
         // The consumer keeps its error.
         out(outcome).map_err(|_| stoa_exec::Error::Cancelled)
     };
-    run(&mut ResultSink { take: &mut take, whole: false, complete: false }).map(drop)
+    run(&mut ResultSink { take: &mut take, whole: false, complete: false, relay }).map(drop)
 }

@@ -24,7 +24,7 @@ pub(super) fn run(
     let planned = start.elapsed();
     let profile = if analyze {
         // The rows are not part of the answer.
-        let sink = &mut ResultSink { take: &mut |_, _| Ok(()), whole: false, complete: false };
+        let sink = &mut ResultSink { take: &mut |_, _| Ok(()), whole: false, complete: false, relay: None };
         Some(session.read(&query, cancel, &session.progress(), sink)?)
     } else {
         None

@@ -164,8 +164,12 @@ fn write(session: &Session, query: &QueryText, path: &Path, options: &FileOption
             stoa_exec::Error::Cancelled
         })
     };
-    let ran =
-        session.read(&plan, cancel, &session.progress(), &mut ResultSink { take: &mut take, whole: false, complete: false });
+    let ran = session.read(
+        &plan,
+        cancel,
+        &session.progress(),
+        &mut ResultSink { take: &mut take, whole: false, complete: false, relay: None },
+    );
     if let Some(error) = failed {
         return Err(error.into());
     }

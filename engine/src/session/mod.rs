@@ -43,7 +43,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use stoa_admin::AdminCommand;
 use stoa_error::Cause;
-use stoa_exec::{CancelToken, Profile, Progress, QueryResult, ResultSink};
+use stoa_exec::{CancelToken, Profile, Progress, QueryResult, Relay, ResultSink};
 use stoa_plan::{Query, optimizer};
 use stoa_sql::{Catalog, QueryText, Shape, Statement, Zone};
 
@@ -143,23 +143,45 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
+        self.run_relaying(sql, cancel, progress, None, each)
+    }
+
+    /// As [`Session::run`]. Of a text that is one query, `relay` may get the rows that follow the first ones.
+    ///
+    /// # Errors
+    /// As [`Session::run`], and those of `relay`.
+    pub fn run_relaying<E: From<Error>>(
+        &self,
+        sql: &str,
+        cancel: &CancelToken,
+        progress: &Progress,
+        relay: Option<Relay<'_>>,
+        each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
+    ) -> std::result::Result<(), E> {
         propagate_consumer_error(each, |out| {
-            let run = || self.here().run_all(sql, cancel, progress, out).map_err(databases::visible_error);
+            let run = || self.here().run_all(sql, cancel, progress, relay, out).map_err(databases::visible_error);
             self.recorded(sql, cancel, progress, run)
         })
     }
 
-    fn run_all(&self, sql: &str, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
+    fn run_all(
+        &self,
+        sql: &str,
+        cancel: &CancelToken,
+        progress: &Progress,
+        relay: Option<Relay<'_>>,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
         let sql = &*self.without_schemas(sql);
         let shape = Shape::of(sql);
-        if let Some(done) = self.run_kept(&shape, cancel, progress, out) {
+        if let Some(done) = self.run_kept(&shape, cancel, progress, relay, out) {
             return done;
         }
         let statements = stoa_sql::split(sql)?;
         if let [(statement, _)] = &statements[..]
             && let Some(query) = plain_query(statement, &self.view())?
         {
-            return self.run_to_keep(query, &shape, sql, cancel, progress, out);
+            return self.run_to_keep(query, (&shape, sql), cancel, progress, relay, out);
         }
         let last = statements.len().saturating_sub(1);
         for (at, (statement, text)) in statements.into_iter().enumerate() {
@@ -182,14 +204,21 @@ impl Session {
     }
 
     /// Runs the plan that there is for a text; `None` if there is none.
-    fn run_kept(&self, shape: &Shape, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Option<Result<()>> {
+    fn run_kept(
+        &self,
+        shape: &Shape,
+        cancel: &CancelToken,
+        progress: &Progress,
+        relay: Option<Relay<'_>>,
+        out: &mut Out<'_>,
+    ) -> Option<Result<()>> {
         if cancel.check().is_ok()
             && let Some((schema, batches)) = self.found(shape)
         {
             return Some(out(Outcome::Rows { schema, batches }));
         }
         let plan = self.store.plans().get(shape, &self.plan_basis()?)?;
-        match self.catch_panic(|| self.rows(&plan, cancel, progress, out)) {
+        match self.catch_panic(|| self.rows(&plan, cancel, progress, relay, out)) {
             Err(error) if error.is_altered() => None,
             done => Some(done),
         }
@@ -199,13 +228,13 @@ impl Session {
     fn run_to_keep(
         &self,
         query: &QueryText,
-        shape: &Shape,
-        sql: &str,
+        (shape, sql): (&Shape, &str),
         cancel: &CancelToken,
         progress: &Progress,
+        relay: Option<Relay<'_>>,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        let mut run = || self.rows(&*self.plan_to_keep(query, shape, sql)?, cancel, progress, out);
+        let mut run = || self.rows(&*self.plan_to_keep(query, shape, sql)?, cancel, progress, relay, out);
         self.with_replan(cancel, || self.with_fresh_catalog(&mut run))
     }
 
@@ -384,7 +413,7 @@ impl Session {
         let numbered = statement.with_numbers(&mut |call| self.number(call, cancel))?;
         let statement = numbered.as_ref().unwrap_or(statement);
         let outcome = match statement {
-            Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, out),
+            Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, None, out),
             Statement::Explain { query, analyze, json } => explain::run(self, query, (*analyze, *json), cancel),
             Statement::CreateTable(create) => {
                 let message = ddl::replacing(self, create, |create| ddl::create_table(self, create))?;
@@ -436,8 +465,15 @@ impl Session {
         })
     }
 
-    fn rows(&self, plan: &Query, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
-        stream(out, |sink| self.read(plan, cancel, progress, sink))
+    fn rows(
+        &self,
+        plan: &Query,
+        cancel: &CancelToken,
+        progress: &Progress,
+        relay: Option<Relay<'_>>,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
+        stream(out, relay, |sink| self.read(plan, cancel, progress, sink))
     }
 
     /// Runs a query in the transaction that is open, or else over what is committed.

@@ -109,12 +109,12 @@ impl Session {
     ) -> Result<()> {
         let session = self.here();
         let shape = prepared.shape.with_values(values);
-        if let Some(done) = shape.as_ref().and_then(|shape| session.run_kept(shape, cancel, progress, out)) {
+        if let Some(done) = shape.as_ref().and_then(|shape| session.run_kept(shape, cancel, progress, None, out)) {
             return done;
         }
         let statement = session.own_names(prepared.statement.bind(values)?);
         if let (Some(shape), Some(query)) = (&shape, plain_query(&statement, &session.view())?) {
-            return session.run_to_keep(query, shape, &prepared.sql, cancel, progress, out);
+            return session.run_to_keep(query, (shape, &prepared.sql), cancel, progress, None, out);
         }
         let ran = session.with_replan(cancel, || session.dispatch(&statement, &prepared.sql, cancel, progress, &mut *out));
         ran.map_err(databases::visible_error)
@@ -143,7 +143,7 @@ impl Session {
             }
             OfSession::Execute { name, values } => {
                 let text = self.named.lock().get(name).cloned().ok_or_else(|| missing(name))?;
-                return self.run_all(&stoa_sql::with_arguments(&text, values)?, cancel, progress, out);
+                return self.run_all(&stoa_sql::with_arguments(&text, values)?, cancel, progress, None, out);
             }
             OfSession::Deallocate { name: Some(name) } => {
                 self.named.lock().remove(name).ok_or_else(|| missing(name))?;

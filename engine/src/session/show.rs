@@ -128,7 +128,7 @@ pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress
     let [Statement::Query(query)] = &stoa_sql::parse(&text)?[..] else {
         return Err(Error::Invalid("the condition of SHOW is no condition".into()));
     };
-    session.rows(&session.plan(query)?, cancel, progress, out)
+    session.rows(&session.plan(query)?, cancel, progress, None, out)
 }
 
 /// The query that lists it.

@@ -24,7 +24,7 @@ pub(super) fn each(run: &Run<'_>, plan: &Query, take: &mut Take<'_>) -> Result<R
             stoa_exec::Error::Cancelled
         })
     };
-    let ran = run(plan, &mut ResultSink { take: &mut hand_on, whole: false, complete: true });
+    let ran = run(plan, &mut ResultSink { take: &mut hand_on, whole: false, complete: true, relay: None });
     if taken.is_err() { Ok(taken) } else { ran.map(|_| Ok(())) }
 }
 

@@ -24,7 +24,7 @@ impl Session {
             let mut run = || {
                 let mut query = query.clone();
                 session.check_submitted(&mut query)?;
-                session.rows(&session.physical(query)?, cancel, progress, &mut *out)
+                session.rows(&session.physical(query)?, cancel, progress, None, &mut *out)
             };
             let run = || session.with_replan(cancel, || session.with_fresh_catalog(&mut run)).map_err(databases::visible_error);
             self.recorded("(a plan)", cancel, progress, run)

@@ -20,6 +20,7 @@ use crate::pipeline::Pipeline;
 use crate::query::executor::Executor;
 use crate::query::merge_stream::merge_leaves;
 use crate::query::received::passing_rows;
+use crate::query::relay::relay_rows;
 use crate::query::remote::{Destination, Fragments, Leaves, of_leaves};
 use crate::query::rounds::Rounds;
 use crate::query::{
@@ -71,7 +72,9 @@ fn deliver(query: &Query, exec: &Executor<'_>, flow: &Flow<'_>, sink: &mut Resul
     let (root, whole) = (&query.root, sink.whole);
     if !whole && flow.comes_in_parts(root)? {
         let mut result = Delivery::new(&query.output, exec, sink.take);
-        flow.plan(root, &mut |rows| result.part(&rows))?;
+        if !sink.relay.map_or(Ok(false), |relay| relay_rows(query, exec, &mut result, relay))? {
+            flow.plan(root, &mut |rows| result.part(&rows))?;
+        }
         return result.finish();
     }
     let ran = flow.on(|| {
@@ -111,7 +114,7 @@ enum Ran {
 }
 
 /// A result on its way.
-struct Delivery<'a, 'b> {
+pub(super) struct Delivery<'a, 'b> {
     output: &'a [Field],
     ctx: &'a QueryContext,
     reads: &'a Reads,
@@ -128,7 +131,12 @@ impl<'a, 'b> Delivery<'a, 'b> {
         Delivery { output, ctx, reads, held: vec![], memory: ctx.memory.reserve("the result"), schema: None, take }
     }
 
-    fn part(&mut self, rows: &Rows) -> Result<bool> {
+    /// Whether rows have been handed on.
+    pub fn has_begun(&self) -> bool {
+        self.schema.is_some()
+    }
+
+    pub fn part(&mut self, rows: &Rows) -> Result<bool> {
         let batches = output_batches(self.output, rows, &self.ctx.cancel)?;
         self.reads.check()?;
         if let Some(schema) = &self.schema {
@@ -150,7 +158,7 @@ impl<'a, 'b> Delivery<'a, 'b> {
     }
 
     fn finish(mut self) -> Result<()> {
-        if self.schema.is_some() {
+        if self.has_begun() {
             return Ok(());
         }
         let held = std::mem::take(&mut self.held);

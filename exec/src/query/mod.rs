@@ -16,6 +16,7 @@ mod passing;
 mod pre_aggregation;
 pub(crate) mod received;
 pub(crate) mod recursive;
+pub(crate) mod relay;
 pub mod remote;
 pub(crate) mod required;
 pub(crate) mod rounds;
@@ -69,6 +70,8 @@ pub struct ResultSink<'a> {
     pub whole: bool,
     /// None may be missing, whatever a session leaves out of its queries: they are written to a table.
     pub complete: bool,
+    /// Takes chunks of leaves, once `take` has had the first rows.
+    pub relay: Option<relay::Relay<'a>>,
 }
 
 /// All that a query gave.
@@ -95,7 +98,7 @@ impl QueryResult {
             (schema, rows) = (columns.clone(), batches);
             Ok(())
         };
-        let profile = run(&mut ResultSink { take: &mut take, whole: true, complete: true })?;
+        let profile = run(&mut ResultSink { take: &mut take, whole: true, complete: true, relay: None })?;
         Ok(QueryResult { schema, batches: rows, profile })
     }
 }

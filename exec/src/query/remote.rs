@@ -56,6 +56,8 @@ pub struct Received {
 pub enum Destination {
     /// Back to the caller.
     Caller,
+    /// Through the caller to its client, which decodes them.
+    Client,
     /// To every leaf that takes part in the query, to be received under this number.
     Leaves(u32),
     /// Nowhere: each leaf receives its own rows under this number.
@@ -142,6 +144,12 @@ pub trait LeafRows {
     /// # Errors
     /// As [`LeafRows::next`].
     fn any(&mut self) -> Result<Option<(usize, Vec<RecordBatch>)>>;
+
+    /// As [`LeafRows::any`], in the encoding in which they came.
+    ///
+    /// # Errors
+    /// As [`LeafRows::next`].
+    fn any_chunk(&mut self) -> Result<Option<Vec<u8>>>;
 }
 
 /// An executor for a fragment, which has run all but its root.

@@ -158,11 +158,12 @@ impl SessionClient {
 impl SessionService for SessionClient {
     fn execute(&self, sql: &str, answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
         check_length("a statement", sql.len())?;
-        let (sql, link) = (sql.to_owned(), self.link.clone());
+        let (sql, link, packed) = (sql.to_owned(), self.link.clone(), answer.takes_packed());
         let (server, parts) = AnswerServer::of(answer);
         let outcome = self.remote.start(move |session| async move {
             let mut request = session.execute_request();
             request.get().set_sql(&sql);
+            request.get().set_packed(packed);
             request.get().set_progress(server.progress.is_some());
             request.get().set_statement(server.number());
             request.get().set_whole(true);

@@ -186,6 +186,11 @@ pub trait Answer {
     /// If no more is wanted: the statement ends.
     fn part(&mut self, part: AnswerPart) -> Result<()>;
 
+    /// Whether chunks of rows may have any form that nodes send each other: see [`crate::ipc::read_result`].
+    fn takes_packed(&self) -> bool {
+        false
+    }
+
     /// Whether the client follows the progress of the statements.
     fn follows(&self) -> bool {
         false

@@ -148,7 +148,7 @@ impl session::Server for SessionServer {
         let params = params.get()?;
         let sql = params.get_sql()?.to_string()?;
         let (to, progress, statement) = (params.get_answer()?, params.get_progress(), params.get_statement());
-        let options = ReplyOptions { to, progress, statement, inline: params.get_whole() };
+        let options = ReplyOptions { to, progress, statement, inline: params.get_whole(), packed: params.get_packed() };
         let ran = self.run(options, move |session, answer, cancelled| session.execute(&sql, answer, cancelled)).await;
         write_ran(ran, results.get());
         Ok(())
@@ -162,7 +162,7 @@ impl session::Server for SessionServer {
         let params = params.get()?;
         let plan = params.get_plan()?.to_vec();
         let (to, progress, inline) = (params.get_answer()?, params.get_progress(), params.get_whole());
-        let options = ReplyOptions { to, progress, statement: 0, inline };
+        let options = ReplyOptions { to, progress, statement: 0, inline, packed: false };
         let ran = self.run(options, move |session, answer, cancelled| session.execute_plan(&plan, answer, cancelled)).await;
         write_plan_ran(ran, results.get());
         Ok(())
@@ -243,7 +243,7 @@ impl prepared_statement::Server for PreparedServer {
         let params = params.get()?;
         let values = read_parameters(params.get_parameters()?)?;
         let (to, progress, statement) = (params.get_answer()?, params.get_progress(), params.get_statement());
-        let options = ReplyOptions { to, progress, statement, inline: params.get_whole() };
+        let options = ReplyOptions { to, progress, statement, inline: params.get_whole(), packed: false };
         let statement = self.statement.clone();
         let ran = self.session.run(options, move |_, answer, cancelled| statement.execute(&values, answer, cancelled)).await;
         write_prepared_ran(ran, results.get());
