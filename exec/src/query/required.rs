@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use stoa_plan::{Aggregate, ColumnId, Expr, Join, Node, NodeId, Plan};
+use stoa_plan::{Aggregate, ColumnId, Expr, Join, JoinKind, Node, NodeId, Plan, Side};
 
 use crate::query::exchange::{build_side, probe_side};
 
@@ -83,7 +83,10 @@ impl Required {
             Node::Join(join) => {
                 let on = join.on.iter().flat_map(|(left, right)| [left, right]);
                 let only = without(only, &with(&HashSet::new(), on.chain(&join.residual)));
-                if join.kind == stoa_plan::JoinKind::Inner {
+                if matches!(
+                    (&join.kind, join.build),
+                    (JoinKind::Inner, _) | (JoinKind::Left, Side::Left) | (JoinKind::Right, Side::Right)
+                ) {
                     let columns = build_side(join).fields().into_iter().map(|field| field.id).filter(|id| only.contains(id));
                     self.grouped.extend(columns.map(|id| (plan.id, id)));
                 }

@@ -66,7 +66,7 @@ pub(crate) struct Computed {
     /// `None` in the final phase, where nothing is evaluated.
     pub(crate) expression: Option<Expression>,
     pub(crate) filter: Option<usize>,
-    expr: Expr,
+    pub(crate) expr: Expr,
     nullable: bool,
 }
 

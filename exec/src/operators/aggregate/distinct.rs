@@ -9,14 +9,14 @@ use arrow::compute::filter;
 use stoa_functions::masks::nulls_of;
 use stoa_plan::DataType;
 
-use super::GroupedAggregation;
 use super::calls::{Calls, ListPlan, SlotPlan};
 use super::groups::{Choice, Groups};
 use super::inputs::Inputs;
 use super::slot::SlotKind;
 use super::state::AggregateState;
+use super::{GroupedAggregation, string_numbers};
 use crate::batch::columns::filter_batch;
-use crate::{Batch, Bounds, Result};
+use crate::{Batch, Bounds, Layout, Result};
 
 /// The distinct rows of some arguments.
 #[derive(Debug)]
@@ -37,21 +37,34 @@ impl DistinctList {
     pub(super) fn new(
         at: usize,
         calls: &Calls,
-        keys: &[(DataType, Bounds)],
+        (keys, input): (&[(DataType, Bounds)], &Layout),
         choice: &Choice,
         vector_size: usize,
     ) -> DistinctList {
         let ListPlan { args, arg_types, required, filter } = &calls.lists[at];
         let all = keys.iter().chain(arg_types).copied().collect();
+        let mut choice = choice.clone();
+        // Alone, a string would be looked up for its number in place of its group.
+        for (place, arg) in (keys.len()..).zip(args).filter(|_| keys.len() + args.len() > 1) {
+            if let Some(numbers) = string_numbers(&calls.computed[*arg].expr, input, &choice.cancel) {
+                choice.strings.resize(place, None);
+                choice.strings.push(Some(numbers));
+            }
+        }
         let fed = |slot: &&SlotPlan| slot.list == Some(at) && !slot.wire;
         DistinctList {
             args: args.clone(),
             required: *required,
             filter: *filter,
-            aggregation: GroupedAggregation::of_keys(all, choice, vector_size),
+            aggregation: GroupedAggregation::of_keys(all, &choice, vector_size),
             keys: keys.len(),
             counts: calls.slots.iter().filter(fed).all(|slot| slot.kind == SlotKind::Count),
         }
+    }
+
+    /// An empty state of this list, for a state whose groups are found by `choice`.
+    pub(super) fn new_state(&self, choice: &Choice) -> Result<AggregateState> {
+        AggregateState::new(&self.aggregation, &Choice { strings: self.aggregation.choice.strings.clone(), ..choice.clone() })
     }
 
     /// Adds the arguments of rows to the groups of this list.

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, BinaryViewBuilder, StringViewArray};
+use stoa_functions::masks::passing;
 
 use super::slot::Ids;
 use super::values::{Cursor, put_bytes};
@@ -146,7 +147,17 @@ impl BytesFold {
         if let Ids::Many(ids) = ids {
             self.touch(ids.iter().copied());
         }
-        if let Some(strings) = values.as_string_view_opt() {
+        if let (Some(strings), Ids::One(_), [known]) = (values.as_string_view_opt(), ids, &self.words[..])
+            && *known != Word::NONE
+        {
+            // The first bytes rule out nearly all rows, many at a time.
+            let (views, flip) = (strings.views(), if self.better == Ordering::Less { u32::MAX } else { 0 });
+            let least = known.prefix() ^ flip;
+            let candidates = passing(views, |view| ((view >> 32) as u32).swap_bytes() ^ flip >= least);
+            for row in candidates.set_indices().filter(|row| strings.is_valid(*row)) {
+                self.add(0, Word::of_view(views[row]), || strings.value(row).as_bytes());
+            }
+        } else if let Some(strings) = values.as_string_view_opt() {
             for (row, view) in strings.views().iter().enumerate().filter(|(row, _)| strings.is_valid(*row)) {
                 self.add(ids.at(row), Word::of_view(*view), || strings.value(row).as_bytes());
             }
@@ -222,6 +233,17 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn one_group_has_the_best_string_of_all_batches(rows in vec(option::of("[\\x00aé]{0,5}a{0,12}b?"), 0..24), max: bool) {
+            let mut fold = BytesFold::new(max);
+            fold.resize(1);
+            for rows in rows.chunks(5) {
+                fold.update(&Ids::One(rows.len()), &(Arc::new(StringViewArray::from(rows.to_vec())) as ArrayRef));
+            }
+            let (found, all) = (fold.values(true).unwrap(), rows.iter().flatten().map(String::as_str));
+            prop_assert_eq!(found.as_string_view().iter().next(), Some(if max { all.max() } else { all.min() }));
+        }
+
         #[test]
         fn words_compare_as_their_strings(rows in vec((0..4u32, option::of("a{0,13}[\\x00aé]{0,4}")), 0..24), max: bool) {
             let (first, second) = rows.split_at(rows.len() / 2);

@@ -51,7 +51,7 @@ mod wide;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt32Array, new_null_array};
-use stoa_plan::{Aggregate, AggregateFunction, DataType, Expr, Field, Phase};
+use stoa_plan::{Aggregate, AggregateFunction, DataType, Expr, Phase};
 
 pub(crate) use by_group::{grouped, longest_run, place_of};
 use calls::{Builder, Calls};
@@ -147,7 +147,7 @@ impl GroupedAggregation {
         let read = |i: usize| calls.slots.iter().any(|slot| slot.args.contains(&i));
         let input_types = calls.types().enumerate().map(|(i, ty)| if read(i) { ty } else { DataType::Null }).collect();
         let vector_size = ctx.settings.vector_size.max(1);
-        let list = |at| DistinctList::new(at, &calls, &keys, &choice, vector_size);
+        let list = |at| DistinctList::new(at, &calls, (&keys, input), &choice, vector_size);
         let plan = Arc::new(GroupedAggregation {
             lists: (0..calls.lists.len()).map(list).collect(),
             format: KeyFormat::with_numbers(&keys, &choice.strings, choice.hash_zero),
@@ -233,12 +233,14 @@ impl GroupingSet {
 
 /// The numbers of strings that are worth it, by key; nothing if there are none.
 fn numbered_strings(aggregate: &Aggregate, input: &Layout, cancel: &CancelToken) -> Vec<Option<Arc<StringNumbers>>> {
-    let column = |id| input.columns.iter().find(|column| column.field.id == id);
-    let is_numbered = |(_, key): &(Field, Expr)| key.as_column().and_then(column).is_some_and(|column| column.numbered);
-    if aggregate.phase == Phase::Final || !aggregate.keys.iter().any(is_numbered) {
-        return vec![];
-    }
-    aggregate.keys.iter().map(|key| is_numbered(key).then(|| Arc::new(StringNumbers::new(cancel)))).collect()
+    let numbers: Vec<_> = aggregate.keys.iter().map(|(_, key)| string_numbers(key, input, cancel)).collect();
+    if aggregate.phase == Phase::Final || numbers.iter().all(Option::is_none) { vec![] } else { numbers }
+}
+
+/// New numbers for the values of an expression, if it is a column whose strings are worth them.
+fn string_numbers(expr: &Expr, input: &Layout, cancel: &CancelToken) -> Option<Arc<StringNumbers>> {
+    let column = input.columns.iter().find(|column| expr.as_column() == Some(column.field.id))?;
+    column.numbered.then(|| Arc::new(StringNumbers::new(cancel)))
 }
 
 fn grouping_sets(aggregate: &Aggregate) -> Result<Vec<GroupingSet>> {

@@ -1,6 +1,7 @@
 //! Approximate counts of distinct values: hashes while they are few, then HyperLogLog (Flajolet et al. 2007) with the estimator of
 //! Ertl ("New cardinality estimation algorithms for HyperLogLog sketches", 2017), which needs no correction for small or large counts.
 
+use std::borrow::Cow;
 use std::hint::{black_box, select_unpredictable};
 
 use arrow::array::{Array, ArrayRef};
@@ -14,12 +15,14 @@ const BITS: u32 = 12;
 const REGISTERS: usize = 1 << BITS;
 const WORDS: usize = REGISTERS / 8;
 const FEW: usize = 128;
+/// Hashes among which a new one is searched. Further ones are appended, and sorted when their list is full: a search would load all of it.
+const SEARCHED: usize = 16;
 /// Rows whose sketches are loaded into the cache together.
 const TOUCHED: usize = 64;
 /// The rank of a hash without any bit behind those of the register.
 const MAX_RANK: usize = 64 - BITS as usize + 1;
 
-/// Up to [`FEW`] distinct hashes, or [`WORDS`] of eight registers each. One form, so that either is loaded without a branch.
+/// Up to twice [`FEW`] hashes, or [`WORDS`] of eight registers each. One form, so that either is loaded without a branch.
 #[derive(Clone, Debug, Default)]
 struct Sketch(Vec<u64>);
 
@@ -30,7 +33,7 @@ impl Sketch {
 
     /// A word that [`Sketch::add`] will read.
     fn touch(&self, hash: u64) -> u64 {
-        let at = select_unpredictable(self.has_registers(), register(hash) / 8, 0);
+        let at = select_unpredictable(self.has_registers(), register(hash) / 8, self.0.len().wrapping_sub(1));
         self.0.get(at).copied().unwrap_or_default()
     }
 
@@ -39,13 +42,31 @@ impl Sketch {
         if self.has_registers() {
             return self.raise(hash);
         }
-        if !self.0.iter().fold(false, |known, other| known | (*other == hash)) {
-            if self.0.len() < FEW {
-                return self.0.push(hash);
-            }
-            self.make_registers();
-            self.raise(hash);
+        if self.0.len() < SEARCHED && self.0.iter().fold(false, |known, other| known | (*other == hash)) {
+            return;
         }
+        self.0.push(hash);
+        if self.0.len() >= self.0.capacity().clamp(4 * SEARCHED, 2 * FEW) {
+            self.settle();
+            self.0.reserve_exact(if self.has_registers() { 0 } else { self.0.len() });
+        }
+    }
+
+    /// Leaves each hash once, or registers if there are more than [`FEW`].
+    fn settle(&mut self) {
+        self.0.sort_unstable();
+        self.0.dedup();
+        if self.0.len() > FEW {
+            self.make_registers();
+        }
+    }
+
+    fn settled(&self) -> Cow<'_, Sketch> {
+        let mut sketch = Cow::Borrowed(self);
+        if !self.has_registers() && self.0.len() > SEARCHED {
+            sketch.to_mut().settle();
+        }
+        sketch
     }
 
     fn raise(&mut self, hash: u64) {
@@ -184,11 +205,11 @@ impl Sketches {
     }
 
     pub(crate) fn estimate(&self, group: usize) -> u64 {
-        self.groups[group].estimate()
+        self.groups[group].settled().estimate()
     }
 
     pub(crate) fn write(&self, group: usize, out: &mut Vec<u8>) {
-        let sketch = &self.groups[group];
+        let sketch = self.groups[group].settled();
         out.push(if sketch.has_registers() { u8::MAX } else { sketch.0.len() as u8 });
         out.extend(sketch.0.iter().flat_map(|word| word.to_le_bytes()));
     }
@@ -231,12 +252,23 @@ mod tests {
     }
 
     #[test]
+    fn few_values_are_counted_exactly_however_often_they_come() {
+        for count in 1..=FEW as u64 {
+            let mut sketch = Sketch::default();
+            for row in 0..700 {
+                sketch.add(mixed(row % count));
+                assert_eq!(sketch.settled().0.len() as u64, count.min(row + 1));
+            }
+        }
+    }
+
+    #[test]
     fn estimates_are_near_for_any_count() {
         for count in [129u64, 1000, 2000, 5000, 10_000, 20_000, 100_000, 1_000_000] {
             let mut sketch = Sketch::default();
             (0..count).for_each(|value| sketch.add(mixed(value.wrapping_mul(0x9e37_79b9_7f4a_7c15))));
-            let error = (sketch.estimate() as f64 / count as f64 - 1.0).abs();
-            assert!(error < 0.05, "{count}: {}", sketch.estimate());
+            let error = (sketch.settled().estimate() as f64 / count as f64 - 1.0).abs();
+            assert!(error < 0.05, "{count}: {}", sketch.settled().estimate());
         }
     }
 }

@@ -57,7 +57,7 @@ impl AggregateState {
     pub(super) fn of(plan: &Arc<GroupedAggregation>, choice: &Choice, groups: Groups) -> Result<AggregateState> {
         let mut slots = plan.calls.slots.iter().map(|s| Slot::new(&s.kind, &s.arg_types)).collect::<Result<Vec<_>>>()?;
         slots.iter_mut().for_each(|s| s.resize(groups.len()));
-        let lists = plan.lists.iter().map(|list| AggregateState::new(&list.aggregation, choice)).collect::<Result<_>>()?;
+        let lists = plan.lists.iter().map(|list| list.new_state(choice)).collect::<Result<_>>()?;
         Ok(AggregateState {
             plan: plan.clone(),
             groups,
