@@ -5,6 +5,7 @@
 
 use std::fs::File;
 use std::io;
+use std::mem::MaybeUninit;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,6 +14,7 @@ use std::sync::{Arc, OnceLock};
 use arrow::array::ArrayRef;
 use arrow::buffer::MutableBuffer;
 use arrow::datatypes::DataType as Arrow;
+use rustix::io::{pread, retry_on_intr};
 use stoa_columnstore::checksum;
 
 use super::piece::PieceFormat;
@@ -159,9 +161,9 @@ impl TemporaryFile {
 
     /// Reads rows back.
     pub fn read(&self, stored: &Stored) -> Result<Batch> {
-        let mut bytes = MutableBuffer::from_len_zeroed(stored.bytes);
-        let read = self.file(stored.stripe)?.read_exact_at(bytes.as_slice_mut(), stored.start);
-        read.map_err(|error| Error::Disk(format!("cannot read what was written to {}: {error}", self.space.folder.display())))?;
+        let read = read_at(self.file(stored.stripe)?, stored.start, stored.bytes);
+        let bytes = read
+            .map_err(|error| Error::Disk(format!("cannot read what was written to {}: {error}", self.space.folder.display())))?;
         if stored.checksum.is_some_and(|written| checksum(&bytes) != written) {
             return Err(Error::Disk(format!("what was written to {} came back changed", self.space.folder.display())));
         }
@@ -172,6 +174,23 @@ impl TemporaryFile {
         }
         Ok(Batch { columns, rows: stored.rows })
     }
+}
+
+/// So many bytes of a file, in aligned memory that is not cleared first: that would take most of the time of the copy again.
+fn read_at(file: &File, start: u64, length: usize) -> io::Result<MutableBuffer> {
+    let mut bytes = MutableBuffer::with_capacity(length);
+    while bytes.len() < length {
+        let done = bytes.len();
+        // SAFETY: the buffer has room for `length` bytes, which need not be initialized as `MaybeUninit`.
+        let rest =
+            unsafe { std::slice::from_raw_parts_mut(bytes.as_mut_ptr().add(done).cast::<MaybeUninit<u8>>(), length - done) };
+        match retry_on_intr(|| pread(file, &mut *rest, start + done as u64).map(|(read, _)| read.len()))? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            // SAFETY: the system has written these bytes.
+            read => unsafe { bytes.set_len(done + read) },
+        }
+    }
+    Ok(bytes)
 }
 
 impl Drop for TemporaryFile {
@@ -226,6 +245,8 @@ mod tests {
         assert_eq!(file.read(&file.store(&coded, 20).unwrap()).unwrap().columns, coded);
         file.file(stored.stripe).unwrap().write_all_at(b"?", stored.start + stored.bytes as u64 / 2).unwrap();
         assert!(file.read(&stored).unwrap_err().to_string().contains("came back changed"));
+        file.file(stored.stripe).unwrap().set_len(stored.start + 8).unwrap();
+        assert!(file.read(&stored).unwrap_err().to_string().contains("cannot read what was written"));
         let error = (0..100).find_map(|_| file.store(&columns, 3).err()).unwrap();
         assert!(error.to_string().contains("limit of 20000 bytes is reached"), "{error}");
         assert!(space.used() > 0);

@@ -59,6 +59,11 @@ impl Sink for Collect<'_> {
         if batch.rows == 0 {
             return Ok(true);
         }
+        // Once rows do not fit, further ones are written while they are in the cache.
+        if local.batches.first().is_some_and(|(_, first)| first.is_on_disk()) {
+            local.batches.push((order, Held::store(&self.ctx.file()?, &batch)?));
+            return Ok(true);
+        }
         local.bytes += distinct_bytes(&batch);
         local.batches.push((order, Held::Memory(batch)));
         if !self.ctx.hold(&mut local.reservation, local.bytes)? && !self.ctx.is_little(local.bytes) {
