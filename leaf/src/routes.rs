@@ -1,6 +1,9 @@
 //! Which leaf each row of a shuffle goes to.
 
-use arrow::array::{ArrayRef, RecordBatch};
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, RecordBatch};
+use arrow::datatypes::{Float32Type, Float64Type};
 use stoa_columnstore::{ShardHasher, partition_of};
 use stoa_exec::batch::codes::{in_one_batch, rows_by_part};
 use stoa_rpc::{Failure, FailureKind, Result};
@@ -27,11 +30,23 @@ impl Routes {
     /// The rows of some batches for each leaf.
     pub fn split(&self, batches: &[RecordBatch]) -> Result<Vec<RecordBatch>> {
         let all = in_one_batch(batches)?;
-        let key = |key: &usize| all.columns().get(*key).cloned().ok_or_else(|| malformed("it is by a column that is not there"));
+        let key = |key: &usize| {
+            all.columns().get(*key).map(with_one_nan).ok_or_else(|| malformed("it is by a column that is not there"))
+        };
         let keys: Vec<ArrayRef> = self.keys.iter().map(key).collect::<Result<_>>()?;
         let owners = &self.owners[..];
         let leaves: Vec<u32> = self.hasher.hashes(&keys).iter().map(|hash| owners[partition_of(*hash, owners.len())]).collect();
         Ok(rows_by_part(&all, &leaves, self.leaves)?)
+    }
+}
+
+/// All NaNs are one group, and floats hash by their bits.
+fn with_one_nan(key: &ArrayRef) -> ArrayRef {
+    let one = |value: f64| if value.is_nan() { f64::NAN } else { value };
+    match (key.as_primitive_opt::<Float64Type>(), key.as_primitive_opt::<Float32Type>()) {
+        (Some(doubles), _) => Arc::new(doubles.unary::<_, Float64Type>(one)),
+        (_, Some(floats)) => Arc::new(floats.unary::<_, Float64Type>(|value| one(value.into()))),
+        _ => key.clone(),
     }
 }
 
@@ -41,9 +56,7 @@ fn malformed(why: &(impl std::fmt::Display + ?Sized)) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use arrow::array::{AsArray, Int64Array, StringViewArray};
+    use arrow::array::{Float32Array, Float64Array, Int64Array, StringViewArray};
     use arrow::datatypes::Int64Type;
 
     use super::*;
@@ -68,6 +81,17 @@ mod tests {
                 }
             }
             assert_eq!(rows, 100);
+        }
+    }
+
+    #[test]
+    fn floats_of_one_group_go_to_one_leaf() {
+        let routes = Routes::new(&[0], &[0, 1, 2, 3, 4, 5, 6], 7).unwrap();
+        let doubles = Float64Array::from_iter_values((0..20).map(|n| f64::from_bits(f64::NAN.to_bits() | n << 63 | n)));
+        let floats = Float32Array::from_iter_values((0..20).map(|n| f32::from_bits(f32::NAN.to_bits() | n << 31 | n)));
+        for key in [Arc::new(doubles) as ArrayRef, Arc::new(floats), Arc::new(Float64Array::from(vec![0.0, -0.0]))] {
+            let parts = routes.split(&[RecordBatch::try_from_iter([("k", key)]).unwrap()]).unwrap();
+            assert_eq!(parts.iter().filter(|part| part.num_rows() > 0).count(), 1);
         }
     }
 

@@ -16,6 +16,7 @@
 pub(crate) mod aggregates;
 mod databases;
 mod files;
+mod join_keys;
 pub(crate) mod joins;
 mod limits;
 pub mod shared;
@@ -23,6 +24,8 @@ mod sums;
 #[cfg(test)]
 mod tests;
 mod windows;
+
+use std::mem::discriminant;
 
 use crate::{Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey};
 use aggregates::{Reader, place_aggregate};
@@ -138,6 +141,7 @@ fn compute_keys(query: &mut Query) {
 /// As [`distribute`], for an engine whose merging fragment is not where the tables are: what it would read of them is gathered.
 #[must_use]
 pub fn distribute_over_leaves(mut query: Query, net: Net) -> Query {
+    join_keys::run(&mut query, net);
     let elsewhere = query.reads_elsewhere();
     if elsewhere {
         query.plans_mut().into_iter().for_each(|plan| databases::gather(plan, net));
@@ -365,6 +369,7 @@ fn place_for(plan: Plan, reader: Reader<'_>, net: Net) -> (Plan, Place) {
 
 type UnionInput = (Plan, Vec<ColumnId>);
 
+/// A union stays where its inputs are if that is the same kind of place for all of them.
 fn place_union(inputs: Vec<UnionInput>, fields: &[crate::Field], net: Net) -> (Vec<UnionInput>, Place) {
     let placed: Vec<(Plan, Place, Vec<ColumnId>)> = inputs
         .into_iter()
@@ -375,21 +380,12 @@ fn place_union(inputs: Vec<UnionInput>, fields: &[crate::Field], net: Net) -> (V
             (plan, place, ids)
         })
         .collect();
-    let mut keys: Option<Vec<Vec<ColumnId>>> = None;
-    let mut everywhere = true;
-    let mut partitioned = true;
-    for (_, place, _) in &placed {
-        everywhere &= *place == Place::Everywhere;
-        match place {
-            Place::Partitioned(these) => match &mut keys {
-                Some(keys) => keys.retain(|key| these.contains(key)),
-                None => keys = Some(these.clone()),
-            },
-            Place::Spread(_) | Place::Merged | Place::Everywhere => partitioned = false,
-        }
-    }
-    if everywhere || partitioned {
-        let place = if everywhere { Place::Everywhere } else { Place::Partitioned(keys.unwrap_or_default()) };
+    let common = |all: Place, next: &Place| {
+        let keys = all.keys().iter().filter(|key| next.keys().contains(key)).cloned().collect();
+        (discriminant(&all) == discriminant(next)).then(|| all.with_keys(keys))
+    };
+    let first = placed.first().map_or(Place::Everywhere, |(_, place, _)| place.clone());
+    if let Some(place) = placed.iter().map(|(_, place, _)| place).try_fold(first, common) {
         return (placed.into_iter().map(|(plan, _, ids)| (plan, ids)).collect(), place);
     }
     (placed.into_iter().map(|(plan, place, ids)| (merged(plan, &place), ids)).collect(), Place::Merged)
@@ -404,6 +400,11 @@ fn awaits_filters(plan: &Plan) -> bool {
         _ => {}
     });
     wanted.iter().any(|id| !published.contains(id))
+}
+
+/// Whether shuffled rows with equal values of a type meet. A shuffle makes one value of all NaNs, which a shard key does not.
+fn can_shuffle(ty: DataType) -> bool {
+    can_route(ty) || matches!(ty, DataType::Float32 | DataType::Float64)
 }
 
 /// Whether values of a type that are equal have equal hashes.

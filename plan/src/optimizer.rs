@@ -21,7 +21,7 @@ mod order;
 mod outer;
 mod pivot;
 pub(crate) mod predicates;
-mod prune;
+pub(crate) mod prune;
 mod pushdown;
 pub(crate) mod region;
 mod renames;

@@ -1,6 +1,6 @@
 //! Where groups are made: where their rows are, of shuffled rows, or of the partial groups of leaves, which are shuffled or gathered.
 
-use super::{Net, Place, awaits_filters, can_route, exchange, has_whole_groups, place, rename, sums};
+use super::{Net, Place, awaits_filters, can_shuffle, exchange, has_whole_groups, place, rename, sums};
 use crate::optimizer::two_steps::typed_columns;
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
 
@@ -70,7 +70,7 @@ pub(super) fn place_aggregate(
     let is_read = of_window.is_some() || matches!(reader, Reader::Join);
     let many_groups = input.rows.min(groups * net.leaves as f64) > MANY_GROUPS || is_read && groups > MANY_READ_GROUPS;
     let by = of_window.unwrap_or_else(|| keys.iter().collect());
-    let routed = grouping_sets.is_empty() && !by.is_empty() && by.iter().all(|(field, _)| can_route(field.ty));
+    let routed = grouping_sets.is_empty() && !by.is_empty() && by.iter().all(|(field, _)| can_shuffle(field.ty));
     let spread = Place::Spread(vec![by.iter().map(|(field, _)| field.id).collect()]);
     let any = |of: fn(&AggregateCall) -> bool| calls.iter().any(|(_, call)| of(call));
     let many_values = input.rows > MANY_VALUES && groups > ENOUGH_GROUPS;

@@ -12,7 +12,7 @@ const MERGED_ROWS: f64 = 200_000.0;
 /// Keys beyond which a run-time filter is too large to be sent, even as a bitmap without gaps.
 const FILTER_KEYS: f64 = 8e6;
 /// Rows of a join's table that are in the cache, and cost less than a further exchange.
-const CACHED_ROWS: f64 = 100_000.0;
+pub(super) const CACHED_ROWS: f64 = 100_000.0;
 /// Bytes that are sent in the time in which a row is put into an array by its key, and into a hash table.
 const DENSE_ROW: f64 = 8.0;
 const HASHED_ROW: f64 = 56.0;

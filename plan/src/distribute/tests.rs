@@ -350,3 +350,47 @@ fn a_computed_key_is_shuffled_without_its_columns() {
     });
     assert_eq!(sent, ["c1", "c2"]);
 }
+
+/// An inner join of two tables by the second column of each, as a type.
+fn joined(rows: (f64, f64), ty: DataType) -> Plan {
+    let right =
+        Plan { rows: rows.1, ..Plan::new(Node::Project { input: Box::new(scan(rows.1)), exprs: vec![(field(5), column(1))] }) };
+    let (kind, on, build) = (crate::JoinKind::Inner, vec![(column(1).cast(ty), column(5).cast(ty))], crate::Side::Right);
+    let join =
+        crate::Join { kind, left: scan(rows.0), right, on, null_equals_null: false, residual: None, build, publishes: vec![] };
+    Plan::new(Node::Join(Box::new(join)))
+}
+
+#[test]
+fn large_tables_by_computed_keys_are_not_built_on_every_leaf() {
+    assert_eq!(exchanges(joined((1e7, 1e7), DataType::Utf8), 2), ["gather", "shuffle", "shuffle"]);
+    for rows in [(1e8, 1e6), (1e4, 1e4)] {
+        assert_eq!(exchanges(joined(rows, DataType::Utf8), 2), ["gather", "broadcast"]);
+    }
+}
+
+#[test]
+fn many_groups_by_floats_are_made_on_the_leaves() {
+    let mut plan = grouped(scan(1e7), 1e7, 1, (AggregateFunction::Count, false));
+    let Node::Aggregate(aggregate) = &mut plan.node else { panic!("an aggregation") };
+    aggregate.keys = vec![(Field { ty: DataType::Float64, ..field(2) }, column(1).cast(DataType::Float64))];
+    assert_eq!(exchanges(plan, 3), ["gather", "shuffle"]);
+}
+
+#[test]
+fn a_union_of_shuffled_groups_stays_on_the_leaves() {
+    let groups = |by, ids: [u32; 2]| (grouped(scan(1e7), 1e7, by, (AggregateFunction::Count, false)), ids.map(ColumnId).to_vec());
+    let with =
+        |other| place_union(vec![groups(1, [2, 3]), other], &[field(8), field(9)], Net { leaves: 3, always_shuffle: false }).1;
+    assert_eq!(with(groups(1, [2, 3])), Place::Spread(vec![vec![ColumnId(8)]]));
+    assert_eq!(with(groups(1, [3, 2])), Place::Spread(vec![]));
+    assert_eq!(with(groups(0, [2, 3])), Place::Merged, "each partition would read all shuffled rows");
+}
+
+#[test]
+fn a_window_is_shuffled_by_the_fewer_keys_of_the_next_one() {
+    let mut finer = ranked(of_files(scan(1e6)), Some(1), None);
+    let Node::Window(window) = &mut finer.node else { panic!("a window") };
+    window.partition_by.push(column(0));
+    assert_eq!(exchanges(ranked(finer, Some(1), None), 3), ["gather", "shuffle"]);
+}

@@ -1,7 +1,7 @@
 //! Where window functions are computed: where their partitions are whole, or where they are made whole by a shuffle, else in the merging
 //! fragment, which gets sorted runs.
 
-use super::{Net, Place, Reader, awaits_filters, can_route, covers, exchange, merged, place, place_for};
+use super::{Net, Place, Reader, awaits_filters, can_shuffle, covers, exchange, merged, place, place_for};
 use crate::{ColumnId, ExchangeKind, Expr, Node, Plan, Window, WindowFunction};
 
 /// Places a window.
@@ -23,7 +23,7 @@ pub(super) fn place_window(mut window: Window, rows: f64, reader: Reader<'_>, ne
         window.input = input;
         return (window, place);
     }
-    let routed = keys.iter().all(|key| can_route(key.data_type()));
+    let routed = keys.iter().all(|key| can_shuffle(key.data_type()));
     let moves = place.is_apart() && net.leaves > 1 && routed && !awaits_filters(&input);
     let input = if place.is_apart() && net.leaves > 1 && drops { first(input, &window) } else { input };
     if let Some(by) = by.filter(|by| moves && !by.is_empty()) {

@@ -14,7 +14,7 @@ use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, call, column};
 use crate::distribute::Net;
 use crate::distribute::aggregates::few_meet;
-use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, Expr, Node, Phase, Query};
+use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, Expr, Node, Phase, Query};
 
 /// Distinct arguments of all groups from which on leaves share them.
 const MANY: f64 = 50_000.0;
@@ -63,7 +63,7 @@ pub(super) fn arguments(aggregate: &Aggregate) -> Option<Vec<Expr>> {
     let mut arguments = vec![];
     for (_, call) in aggregate.calls.iter().filter(|(_, call)| call.distinct) {
         let [argument] = call.args.as_slice() else { return None };
-        if matches!(argument.data_type(), DataType::Float32 | DataType::Float64) || is_volatile(argument) {
+        if is_volatile(argument) {
             return None;
         }
         if !arguments.contains(argument) {

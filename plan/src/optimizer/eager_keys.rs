@@ -55,7 +55,9 @@ impl Rule<'_> {
     fn each_argument_apart(&mut self, aggregate: &Aggregate) -> Option<Plan> {
         let arguments = distinct::arguments(aggregate).filter(|arguments| apart::has_parts(aggregate, arguments))?;
         let read = totals::rows_read(&aggregate.input, self.estimator)?;
-        if !self.multiplies(&aggregate.input) {
+        if !self.multiplies(&aggregate.input)
+            || !arguments.iter().all(|argument| super::two_steps::is_exact(argument.data_type()))
+        {
             return None;
         }
         let mut apart = apart::plan(&mut aggregate.clone(), &arguments, &mut self.next);
