@@ -284,6 +284,29 @@ fn a_limit_takes_no_more_parts_than_it_needs() {
 }
 
 #[test]
+fn only_large_results_that_leaves_have_finished_are_relayed() {
+    let leaves = leaves();
+    let sorted = sort(scan(0), 0, false, None, 0);
+    for (plan, all, is_relayed) in [(scan(0), ROWS, true), (filter(scan(0), 0, 10), 10, false), (sorted, ROWS, false)] {
+        let query = distribute_over_leaves(query(plan), Net { leaves: 3, always_shuffle: false });
+        let (mut read, relayed) = (0, AtomicUsize::new(0));
+        let mut take = |_: &_, batches: Vec<RecordBatch>| {
+            read += rows(&batches).len();
+            Ok(())
+        };
+        let relay = |chunk: Vec<u8>| {
+            relayed.fetch_add(chunk.len(), Ordering::Relaxed);
+            Ok(())
+        };
+        let mut sink = ResultSink { take: &mut take, whole: false, complete: false, relay: Some(&relay) };
+        stream_query(&query, Tables::OnLeaves(&leaves, &NoTables), &context(), &Progress::default(), &mut sink)
+            .expect("streamed");
+        let relayed = relayed.into_inner();
+        assert_eq!((read > 0, read + relayed, relayed > 0), (true, all as usize, is_relayed));
+    }
+}
+
+#[test]
 fn a_sink_that_refuses_rows_ends_the_query() {
     let leaves = leaves();
     let query_of = |plan: Plan| distribute_over_leaves(query(plan), Net { leaves: 3, always_shuffle: false });

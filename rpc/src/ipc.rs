@@ -264,6 +264,15 @@ mod tests {
     }
 
     #[test]
+    fn packed_rows_get_the_names_of_their_result_if_they_have_its_types() {
+        let rows = batch(9);
+        let packed = stoa_packing::pack(std::slice::from_ref(&rows), 0).unwrap();
+        let other = rows.project(&[1, 0, 2, 3, 4]).unwrap();
+        assert!(read_result(packed.clone(), &other.schema()).unwrap_err().message.contains("cannot be read"));
+        assert_eq!(read_result(packed, &rows.schema()).unwrap(), [rows]);
+    }
+
+    #[test]
     fn what_no_message_holds_is_the_users_to_mend() {
         check_length("a row", 255 << 20).unwrap();
         let refused = check_length("a row", 256 << 20).unwrap_err();

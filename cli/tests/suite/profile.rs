@@ -51,6 +51,7 @@ fn what_each_leaf_did_is_shown() {
         assert!(sent > 0 && figures[2].starts_with("wall=") && figures[2].ends_with('s'), "{grouped}");
     }
     assert_eq!(lines(&grouped, "skew 1.00").len(), 1, "{grouped}");
+    assert!(lines(&grouped, "most memory on a leaf: ").len() == 1 && grouped.matches("groups=7").count() == 2, "{grouped}");
     assert!(grouped.contains("rows=1000") && grouped.contains("executed in"), "{grouped}");
 
     // A row of one key is on one leaf: the skew shows it where two of them took part.

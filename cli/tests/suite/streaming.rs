@@ -244,3 +244,22 @@ fn a_leaf_sends_more_rows_than_it_holds() {
         drop(receives);
     }
 }
+
+/// A text of several statements is not relayed. Intervals have no packed form.
+#[test]
+fn relayed_rows_are_those_that_the_coordinator_would_encode() {
+    let cluster = cluster(&[]);
+    let kind = "CASE WHEN a % 7 > 0 THEN 'one of a few long strings: ' || a % 5 END";
+    cluster.ok(&format!("CREATE TABLE w AS SELECT a, {kind} AS kind, 'é' || a AS name FROM t; OPTIMIZE TABLE w"));
+    let lines = |sql: &str| {
+        let mut lines: Vec<String> = cluster.ok(sql).lines().map(str::to_owned).collect();
+        lines.sort_unstable();
+        lines
+    };
+    for columns in ["name, kind, a, kind AS again, a * 0.5 AS half, NULL AS none", "kind, a * INTERVAL '1' SECOND AS span"] {
+        let query = format!("SELECT {columns} FROM w");
+        let (relayed, mut encoded) = (lines(&query), lines(&format!("{query}; SELECT 'end' AS \"end\"")));
+        encoded.retain(|line| !line.is_empty() && line != "end");
+        assert!(relayed.len() == 200_001 && relayed == encoded, "{columns}: {} and {} lines", relayed.len(), encoded.len());
+    }
+}

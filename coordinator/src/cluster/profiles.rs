@@ -13,6 +13,9 @@ pub(super) fn of_leaves(mut ran: Vec<(&String, Option<RunProfile>)>, leaves: usi
         add_fragment(&mut profile, last.collect(), *leaves);
     }
     add_fragment(&mut profile, ran.into_iter().take(leaves).filter_map(|(address, ran)| Some((address, ran?))).collect(), leaves);
+    if let Some(top) = profile.nodes.values_mut().next() {
+        top.notes.push(format!("most memory on a leaf: {:.1} MB", profile.peak_memory as f64 / 1e6));
+    }
     profile
 }
 
@@ -58,8 +61,7 @@ fn add(profile: &mut Profile, address: &str, leaves: usize, ran: RunProfile) {
             }
         }
         if Some(node.node) == root && leaves > 1 {
-            let (rows, wall, peak) = (node.rows, round(ran.wall), ran.peak_memory);
-            entry.notes.push(format!("leaf {address}: rows={rows} sent={sent}B wall={wall:.3?} peak={peak}B"));
+            entry.notes.push(format!("leaf {address}: rows={} sent={sent}B wall={:.3?}", node.rows, round(ran.wall)));
         }
     }
 }
