@@ -110,7 +110,7 @@ mod tests {
         drop((16..=LARGEST).step_by(16).map(|size| vec![vec![1u8; size]; 100]).collect::<Vec<_>>());
         let kept: usize = CACHE.with(|cache| cache.0.iter().map(|list| list.bytes.get()).sum());
         assert!((MOST_BYTES..1 << 20).contains(&kept), "{kept}");
-        let address = || std::hint::black_box(vec![1u8; 100]).as_ptr().addr();
-        assert_eq!(address(), address());
+        let address = |block: Vec<u8>| std::hint::black_box(&block).as_ptr().addr();
+        assert_eq!(address(vec![1; 100]), address(vec![2; 100]));
     }
 }
