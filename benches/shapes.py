@@ -21,12 +21,14 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable
 from typing import Any, Protocol
 
 import duckdb
 import pyarrow
+import pyarrow.parquet
 
 from suites.layouts import SHARD_KEYS, declaration
 from suites.suite import Suite
@@ -59,8 +61,10 @@ class Stoa:
 
         if not self.layout:
             return stoa("load", table, file, "--create")
-        # A cluster does not read the files of its clients, so that the columns come from a table with the same rows.
-        stoa("load", "loaded", file, "--create")
+        # A cluster does not read the files of its clients, so that the columns come from a table with the first row.
+        with tempfile.NamedTemporaryFile(suffix=".parquet") as first:
+            pyarrow.parquet.write_table(pyarrow.table(next(pyarrow.parquet.ParquetFile(file).iter_batches(1))), first.name)
+            stoa("load", "loaded", first.name, "--create")
         stoa("sql", "-c", f"CREATE {declaration(self.layout, table)} AS SELECT * FROM loaded LIMIT 0; DROP TABLE loaded")
         return stoa("load", table, file)
 
