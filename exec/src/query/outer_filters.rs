@@ -19,8 +19,10 @@ use crate::query::executor::Executor;
 use crate::query::join::side_key;
 use crate::query::remote::Leaves;
 
-/// Bytes of a run-time filter that are sent at most.
-const MOST_FILTER_BYTES: usize = 1 << 20;
+/// Bytes up to which a run-time filter is always sent.
+const SMALL_FILTER_BYTES: usize = 1 << 20;
+/// Bytes of all larger ones that go with a fragment, at most.
+const MOST_FILTER_BYTES: usize = 32 << 20;
 /// Strings of all run-time filters that go with a fragment, at most.
 const MOST_FILTER_STRINGS: usize = 30_000;
 /// Received rows of which a leaf makes a filter at most: one thread does that.
@@ -74,7 +76,7 @@ impl Leaves<'_> {
                 known.extend(join.publishes.iter().map(|(id, _)| *id));
             }
         });
-        let (mut filters, mut strings) = (vec![], 0);
+        let (mut filters, mut strings, mut room) = (vec![], 0, MOST_FILTER_BYTES);
         root.walk_mut(&mut |node| {
             let Node::Scan(scan) = &mut node.node else { return };
             for (id, column) in &scan.runtime_filters {
@@ -82,7 +84,7 @@ impl Leaves<'_> {
                 let Some(field) = fields.find(|field| field.id == *column).filter(|_| !known.contains(id)) else { continue };
                 let keys = match exec.filter(&exec.once, *id) {
                     Some(FilterKeys::Integers(keys)) => {
-                        filters.push((*id, sendable(&keys)));
+                        filters.push((*id, sendable(&keys, node.rows, &mut room)));
                         Some(Node::Values(Values { fields: vec![field.clone()], rows: vec![] }))
                     }
                     Some(FilterKeys::Strings(keys)) => {
@@ -133,12 +135,32 @@ fn one_of(column: &Field, keys: &[String]) -> Expr {
     Expr::InList { input: Box::new(Expr::Column(column.id, column.ty)), list, negated: false }
 }
 
-/// The filter as it is sent: the range of its keys alone if their members are too much to send.
-fn sendable(keys: &Arc<KeySet>) -> Arc<KeySet> {
-    match &keys.members {
-        KeyMembers::Bits(words) | KeyMembers::Bloom(words) if words.len() * 8 > MOST_FILTER_BYTES => {
-            Arc::new(KeySet { min: keys.min, max: keys.max, keys: keys.keys, members: KeyMembers::All })
+/// The filter as it is sent to a scan of about so many rows: the range of its keys alone if their members are large, and have more bytes
+/// than the scan has rows or than there is `room`.
+fn sendable(keys: &Arc<KeySet>, rows: f64, room: &mut usize) -> Arc<KeySet> {
+    let (KeyMembers::Bits(words) | KeyMembers::Bloom(words)) = &keys.members else { return keys.clone() };
+    match size_of_val(&words[..]) {
+        ..=SMALL_FILTER_BYTES => keys.clone(),
+        bytes if bytes <= (rows as usize).min(*room) => {
+            *room -= bytes;
+            keys.clone()
         }
-        _ => keys.clone(),
+        _ => Arc::new(KeySet { min: keys.min, max: keys.max, keys: keys.keys, members: KeyMembers::All }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_filters_are_sent_to_large_scans_while_there_is_room() {
+        let mut room = 10 << 20;
+        let mut is_sent = |(words, rows): (usize, f64)| {
+            let keys = Arc::new(KeySet { min: 0, max: 9, keys: 1, members: KeyMembers::Bits(vec![1; words]) });
+            Arc::ptr_eq(&sendable(&keys, rows, &mut room), &keys)
+        };
+        let filters = [(1 << 20, 1e6), (1 << 20, 3e7), (1 << 20, 3e7), (1 << 17, 1.0)];
+        assert_eq!(filters.map(&mut is_sent), [false, true, false, true]);
     }
 }

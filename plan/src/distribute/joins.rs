@@ -9,7 +9,7 @@ const MAX_KEYS: usize = 16;
 const NARROW: f64 = 2.0;
 /// Rows up to which one node joins them about as fast as the leaves would after a shuffle.
 const MERGED_ROWS: f64 = 200_000.0;
-/// Keys beyond which a run-time filter is too large to be sent, even as a bitmap without gaps.
+/// Keys beyond which a run-time filter may be too large to be sent.
 const FILTER_KEYS: f64 = 8e6;
 /// Rows of a join's table that are in the cache, and cost less than a further exchange.
 pub(super) const CACHED_ROWS: f64 = 100_000.0;
