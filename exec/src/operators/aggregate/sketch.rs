@@ -47,13 +47,13 @@ impl Sketch {
         }
         self.0.push(hash);
         if self.0.len() >= self.0.capacity().clamp(4 * SEARCHED, 2 * FEW) {
-            self.settle();
+            self.compact();
             self.0.reserve_exact(if self.has_registers() { 0 } else { self.0.len() });
         }
     }
 
     /// Leaves each hash once, or registers if there are more than [`FEW`].
-    fn settle(&mut self) {
+    fn compact(&mut self) {
         self.0.sort_unstable();
         self.0.dedup();
         if self.0.len() > FEW {
@@ -61,10 +61,10 @@ impl Sketch {
         }
     }
 
-    fn settled(&self) -> Cow<'_, Sketch> {
+    fn compacted(&self) -> Cow<'_, Sketch> {
         let mut sketch = Cow::Borrowed(self);
         if !self.has_registers() && self.0.len() > SEARCHED {
-            sketch.to_mut().settle();
+            sketch.to_mut().compact();
         }
         sketch
     }
@@ -205,11 +205,11 @@ impl Sketches {
     }
 
     pub(crate) fn estimate(&self, group: usize) -> u64 {
-        self.groups[group].settled().estimate()
+        self.groups[group].compacted().estimate()
     }
 
     pub(crate) fn write(&self, group: usize, out: &mut Vec<u8>) {
-        let sketch = self.groups[group].settled();
+        let sketch = self.groups[group].compacted();
         out.push(if sketch.has_registers() { u8::MAX } else { sketch.0.len() as u8 });
         out.extend(sketch.0.iter().flat_map(|word| word.to_le_bytes()));
     }
@@ -257,7 +257,7 @@ mod tests {
             let mut sketch = Sketch::default();
             for row in 0..700 {
                 sketch.add(mixed(row % count));
-                assert_eq!(sketch.settled().0.len() as u64, count.min(row + 1));
+                assert_eq!(sketch.compacted().0.len() as u64, count.min(row + 1));
             }
         }
     }
@@ -267,8 +267,8 @@ mod tests {
         for count in [129u64, 1000, 2000, 5000, 10_000, 20_000, 100_000, 1_000_000] {
             let mut sketch = Sketch::default();
             (0..count).for_each(|value| sketch.add(mixed(value.wrapping_mul(0x9e37_79b9_7f4a_7c15))));
-            let error = (sketch.settled().estimate() as f64 / count as f64 - 1.0).abs();
-            assert!(error < 0.05, "{count}: {}", sketch.settled().estimate());
+            let error = (sketch.compacted().estimate() as f64 / count as f64 - 1.0).abs();
+            assert!(error < 0.05, "{count}: {}", sketch.compacted().estimate());
         }
     }
 }
