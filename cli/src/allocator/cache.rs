@@ -74,7 +74,7 @@ pub fn take(class: Class) -> Option<NonNull<u8>> {
 /// Keeps a block; false if the list is full or the thread is ending.
 ///
 /// # Safety
-/// The block is one of mimalloc with the size of the class, and is not used any more.
+/// The block is one of mimalloc with the size of the class, and the caller gives it up.
 #[inline(always)]
 pub unsafe fn keep(class: Class, block: *mut u8) -> bool {
     let keep = |cache: &Cache| {

@@ -1,4 +1,4 @@
-//! The allocator of the program: mimalloc behind a thread cache, by its plain functions wherever their alignment is enough.
+//! The allocator of the program: mimalloc behind a thread cache, which it fills by mimalloc's plain functions.
 //!
 //! The crate `mimalloc` asks for every block by the aligned functions, which take more than twice the instructions.
 

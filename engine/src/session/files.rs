@@ -67,10 +67,11 @@ impl Session {
             let files = self.open_files(&tables)?;
             let files = if on_leaves { files.shared_by(&*self.store) } else { files.read_here() };
             let session = Session { files, ..self.clone() };
-            let ran = session.execute(&statement, cancel, progress, &mut |outcome| {
+            let mut each = |outcome| {
                 has_delivered = true;
-                out(outcome)
-            });
+                out.send(outcome)
+            };
+            let ran = session.execute(&statement, cancel, progress, &mut Out::new(&mut each));
             match ran {
                 Ok(()) => return Ok(true),
                 Err(error) if !has_delivered && session.files.may_have_failed_on_leaves(&error) => {

@@ -51,7 +51,7 @@ use crate::file_access::FileAccess;
 use crate::history::{self, Ran};
 use crate::{Activity, Clients, Error, FileTables, Result, Store};
 use changed::Changed;
-use consumer::{Out, propagate_consumer_error, stream};
+use consumer::{Out, propagate_consumer_error};
 use open::Open;
 use temporary::Temporary;
 use view::table_info;
@@ -158,30 +158,23 @@ impl Session {
         relay: Option<Relay<'_>>,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        propagate_consumer_error(each, |out| {
-            let run = || self.here().run_all(sql, cancel, progress, relay, out).map_err(databases::visible_error);
+        propagate_consumer_error(each, relay, |out| {
+            let run = || self.here().run_all(sql, cancel, progress, out).map_err(databases::visible_error);
             self.recorded(sql, cancel, progress, run)
         })
     }
 
-    fn run_all(
-        &self,
-        sql: &str,
-        cancel: &CancelToken,
-        progress: &Progress,
-        relay: Option<Relay<'_>>,
-        out: &mut Out<'_>,
-    ) -> Result<()> {
+    fn run_all(&self, sql: &str, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
         let sql = &*self.without_schemas(sql);
         let shape = Shape::of(sql);
-        if let Some(done) = self.run_kept(&shape, cancel, progress, relay, out) {
+        if let Some(done) = self.run_kept(&shape, cancel, progress, out) {
             return done;
         }
         let statements = stoa_sql::split(sql)?;
         if let [(statement, _)] = &statements[..]
             && let Some(query) = plain_query(statement, &self.view())?
         {
-            return self.run_to_keep(query, (&shape, sql), cancel, progress, relay, out);
+            return self.run_to_keep(query, (&shape, sql), cancel, progress, out);
         }
         let last = statements.len().saturating_sub(1);
         for (at, (statement, text)) in statements.into_iter().enumerate() {
@@ -190,35 +183,29 @@ impl Session {
             let session = self.here();
             let statement = session.own_names(statement);
             session.with_replan(cancel, || {
-                session.dispatch(&statement, &text, cancel, progress, &mut |outcome| {
+                let mut each = |outcome| {
                     has_rows = matches!(outcome, Outcome::Rows { .. } | Outcome::More(_));
-                    out(outcome)
-                })
+                    out.send(outcome)
+                };
+                session.dispatch(&statement, &text, cancel, progress, &mut Out::new(&mut each))
             })?;
             // The next statement may fail: this result is complete in any case.
             if has_rows && at < last {
-                out(Outcome::More(vec![]))?;
+                out.send(Outcome::More(vec![]))?;
             }
         }
         Ok(())
     }
 
     /// Runs the plan that there is for a text; `None` if there is none.
-    fn run_kept(
-        &self,
-        shape: &Shape,
-        cancel: &CancelToken,
-        progress: &Progress,
-        relay: Option<Relay<'_>>,
-        out: &mut Out<'_>,
-    ) -> Option<Result<()>> {
+    fn run_kept(&self, shape: &Shape, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Option<Result<()>> {
         if cancel.check().is_ok()
             && let Some((schema, batches)) = self.found(shape)
         {
-            return Some(out(Outcome::Rows { schema, batches }));
+            return Some(out.send(Outcome::Rows { schema, batches }));
         }
         let plan = self.store.plans().get(shape, &self.plan_basis()?)?;
-        match self.catch_panic(|| self.rows(&plan, cancel, progress, relay, out)) {
+        match self.catch_panic(|| self.rows(&plan, cancel, progress, out)) {
             Err(error) if error.is_altered() => None,
             done => Some(done),
         }
@@ -231,10 +218,9 @@ impl Session {
         (shape, sql): (&Shape, &str),
         cancel: &CancelToken,
         progress: &Progress,
-        relay: Option<Relay<'_>>,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        let mut run = || self.rows(&*self.plan_to_keep(query, shape, sql)?, cancel, progress, relay, out);
+        let mut run = || self.rows(&*self.plan_to_keep(query, shape, sql)?, cancel, progress, out);
         self.with_replan(cancel, || self.with_fresh_catalog(&mut run))
     }
 
@@ -247,13 +233,14 @@ impl Session {
         let mut given = Outcome::Done(String::new());
         let session = self.here();
         session.with_replan(cancel, || {
-            session.dispatch(&statement, &text, cancel, &Progress::default(), &mut |outcome| {
+            let mut each = |outcome| {
                 match (outcome, &mut given) {
                     (Outcome::More(more), Outcome::Rows { batches, .. }) => batches.extend(more),
                     (outcome, given) => *given = outcome,
                 }
                 Ok(())
-            })
+            };
+            session.dispatch(&statement, &text, cancel, &Progress::default(), &mut Out::new(&mut each))
         })?;
         Ok(given)
     }
@@ -350,7 +337,7 @@ impl Session {
     ) -> Result<()> {
         self.changes_nothing_yet();
         if let Some(message) = self.drop_temporary_views(statement)? {
-            return out(Outcome::Done(message));
+            return out.send(Outcome::Done(message));
         }
         let Some((statement, text, renamed)) = self.with_temporary(statement, text)? else {
             return self.dispatch_named(statement, text, cancel, progress, out);
@@ -380,21 +367,21 @@ impl Session {
             && self.open.lock().is_some()
         {
             // As a part of a transaction it can be rolled back.
-            return self.with_fresh_catalog(|| out(change::delete_all(self, table, cancel)?));
+            return self.with_fresh_catalog(|| out.send(change::delete_all(self, table, cancel)?));
         }
         if !statement.changes_catalog() {
             return self.with_fresh_catalog(|| self.execute(statement, cancel, progress, &mut *out));
         }
         if self.open.lock().is_some() {
             let with_note = open::noted(self);
-            let mut noted = |outcome| out(with_note(outcome));
-            let define = || self.dispatch_named(statement, text, cancel, progress, &mut noted);
+            let mut noted = |outcome| out.send(with_note(outcome));
+            let define = || self.dispatch_named(statement, text, cancel, progress, &mut Out::new(&mut noted));
             return open::between(self, statement, cancel, define);
         }
         match cluster.map_or(Ok(None), |cluster| cluster.forward(&self.for_leader(statement, text), cancel))? {
             Some((outcome, changed)) => {
                 self.set_affected_rows(changed);
-                out(outcome)
+                out.send(outcome)
             }
             None => self.execute(statement, cancel, progress, out),
         }
@@ -413,7 +400,7 @@ impl Session {
         let numbered = statement.with_numbers(&mut |call| self.number(call, cancel))?;
         let statement = numbered.as_ref().unwrap_or(statement);
         let outcome = match statement {
-            Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, None, out),
+            Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, out),
             Statement::Explain { query, analyze, json } => explain::run(self, query, (*analyze, *json), cancel),
             Statement::CreateTable(create) => {
                 let message = ddl::replacing(self, create, |create| ddl::create_table(self, create))?;
@@ -458,22 +445,15 @@ impl Session {
                 None => Err(Error::Invalid(ALL_THERE.to_owned())),
             },
         };
-        out(match outcome? {
+        out.send(match outcome? {
             Outcome::Done(message) => Outcome::Done(databases::visible(&message)),
             Outcome::Plan(text) => Outcome::Plan(databases::visible(&text)),
             outcome => outcome,
         })
     }
 
-    fn rows(
-        &self,
-        plan: &Query,
-        cancel: &CancelToken,
-        progress: &Progress,
-        relay: Option<Relay<'_>>,
-        out: &mut Out<'_>,
-    ) -> Result<()> {
-        stream(out, relay, |sink| self.read(plan, cancel, progress, sink))
+    fn rows(&self, plan: &Query, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
+        out.stream(|sink| self.read(plan, cancel, progress, sink))
     }
 
     /// Runs a query in the transaction that is open, or else over what is committed.

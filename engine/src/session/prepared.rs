@@ -93,7 +93,7 @@ impl Session {
             // The same text without values: its plan may be kept.
             return self.run(&prepared.sql, cancel, progress, each);
         }
-        propagate_consumer_error(each, |out| {
+        propagate_consumer_error(each, None, |out| {
             let run = || self.run_with_values(prepared, values, cancel, progress, out);
             self.recorded(&prepared.sql, cancel, progress, run)
         })
@@ -109,12 +109,12 @@ impl Session {
     ) -> Result<()> {
         let session = self.here();
         let shape = prepared.shape.with_values(values);
-        if let Some(done) = shape.as_ref().and_then(|shape| session.run_kept(shape, cancel, progress, None, out)) {
+        if let Some(done) = shape.as_ref().and_then(|shape| session.run_kept(shape, cancel, progress, out)) {
             return done;
         }
         let statement = session.own_names(prepared.statement.bind(values)?);
         if let (Some(shape), Some(query)) = (&shape, plain_query(&statement, &session.view())?) {
-            return session.run_to_keep(query, (shape, &prepared.sql), cancel, progress, None, out);
+            return session.run_to_keep(query, (shape, &prepared.sql), cancel, progress, out);
         }
         let ran = session.with_replan(cancel, || session.dispatch(&statement, &prepared.sql, cancel, progress, &mut *out));
         ran.map_err(databases::visible_error)
@@ -143,7 +143,7 @@ impl Session {
             }
             OfSession::Execute { name, values } => {
                 let text = self.named.lock().get(name).cloned().ok_or_else(|| missing(name))?;
-                return self.run_all(&stoa_sql::with_arguments(&text, values)?, cancel, progress, None, out);
+                return self.run_all(&stoa_sql::with_arguments(&text, values)?, cancel, progress, out);
             }
             OfSession::Deallocate { name: Some(name) } => {
                 self.named.lock().remove(name).ok_or_else(|| missing(name))?;
@@ -155,7 +155,7 @@ impl Session {
             }
             OfSession::Nothing(message) => message.clone(),
         };
-        out(Outcome::Done(message))
+        out.send(Outcome::Done(message))
     }
 }
 

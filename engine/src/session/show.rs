@@ -112,15 +112,15 @@ pub(super) fn of_mysql(statement: &Statement) -> Option<Statement> {
 pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
     let is_whole = show.filter.is_none() && show.database.is_none() && !session.mysql;
     match (show.what, &show.table) {
-        (Shown::Tables, _) if is_whole => return out(ddl::show_tables(session)?),
-        (Shown::Columns, Some(table)) if is_whole => return out(ddl::describe(session, table)?),
-        (Shown::CreateTable | Shown::CreateView, Some(name)) => return out(create(session, show.what, name)?),
-        (Shown::CreateDatabase, _) => return out(create_database(session, show)?),
-        (Shown::Grants, Some(user)) => return out(grants(session, user)?),
+        (Shown::Tables, _) if is_whole => return out.send(ddl::show_tables(session)?),
+        (Shown::Columns, Some(table)) if is_whole => return out.send(ddl::describe(session, table)?),
+        (Shown::CreateTable | Shown::CreateView, Some(name)) => return out.send(create(session, show.what, name)?),
+        (Shown::CreateDatabase, _) => return out.send(create_database(session, show)?),
+        (Shown::Grants, Some(user)) => return out.send(grants(session, user)?),
         (Shown::TemporaryTables, _) => {
             let names = session.temporary.names(session.store.database_name()).into_iter();
             let rows: Vec<[String; 2]> = names.map(|(name, _)| [name, "TEMPORARY".to_owned()]).collect();
-            return out(text_table(&["Tables", "Table_type"], &rows)?);
+            return out.send(text_table(&["Tables", "Table_type"], &rows)?);
         }
         _ => {}
     }
@@ -128,7 +128,7 @@ pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress
     let [Statement::Query(query)] = &stoa_sql::parse(&text)?[..] else {
         return Err(Error::Invalid("the condition of SHOW is no condition".into()));
     };
-    session.rows(&session.plan(query)?, cancel, progress, None, out)
+    session.rows(&session.plan(query)?, cancel, progress, out)
 }
 
 /// The query that lists it.

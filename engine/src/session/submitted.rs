@@ -19,12 +19,12 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        propagate_consumer_error(each, |out| {
+        propagate_consumer_error(each, None, |out| {
             let session = self.here();
             let mut run = || {
                 let mut query = query.clone();
                 session.check_submitted(&mut query)?;
-                session.rows(&session.physical(query)?, cancel, progress, None, &mut *out)
+                session.rows(&session.physical(query)?, cancel, progress, &mut *out)
             };
             let run = || session.with_replan(cancel, || session.with_fresh_catalog(&mut run)).map_err(databases::visible_error);
             self.recorded("(a plan)", cancel, progress, run)

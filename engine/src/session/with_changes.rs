@@ -40,7 +40,7 @@ impl Session {
                 // Some of the parts may have had their effect.
                 open.undo_to(savepoint);
             }
-            return outcomes?.into_iter().try_for_each(out);
+            return outcomes?.into_iter().try_for_each(|outcome| out.send(outcome));
         }
         let mut tries = self.store.retry_limit().tries();
         loop {
@@ -52,7 +52,7 @@ impl Session {
                 Err(error) => tries.after(error, cancel)?,
                 Ok(outcomes) => {
                     self.changed_as(&own);
-                    return outcomes.into_iter().try_for_each(out);
+                    return outcomes.into_iter().try_for_each(|outcome| out.send(outcome));
                 }
             }
         }
@@ -64,10 +64,11 @@ impl Session {
         let run = |statement: &Statement, given: &[GivenTable]| {
             let mut outcomes = vec![];
             let session = Session { files: self.files.with_given(given.to_vec()), ..self.clone() };
-            session.dispatch(statement, "", cancel, progress, &mut |outcome| {
+            let mut each = |outcome| {
                 outcomes.push(outcome);
                 Ok(())
-            })?;
+            };
+            session.dispatch(statement, "", cancel, progress, &mut Out::new(&mut each))?;
             Ok::<_, Error>(outcomes)
         };
         for part in parts {
