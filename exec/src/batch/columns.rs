@@ -139,6 +139,15 @@ pub(crate) fn concat_arrays(arrays: &[ArrayRef], ty: DataType) -> Result<ArrayRe
 
 /// Entries of dictionaries that are joined or written to disk stay entries if a row in so many has one of its own.
 pub(crate) const ROWS_AN_ENTRY: usize = 4;
+/// Dictionaries that a further one is compared with, and their entries at most.
+const COMPARED: usize = 4;
+const COMPARED_ENTRIES: usize = 4096;
+
+/// Whether two small dictionaries of strings are the same, as those of a column's segments and of chunks from other nodes often are.
+fn have_equal_entries(a: &ArrayRef, b: &ArrayRef) -> bool {
+    let (Some(a), Some(b)) = (a.as_string_view_opt(), b.as_string_view_opt()) else { return false };
+    a.len() == b.len() && a.len() <= COMPARED_ENTRIES && a.iter().eq(b)
+}
 
 /// Dictionary columns, of one dictionary or of several that are small beside their rows: concatenates the codes. `None` for anything else.
 fn concat_codes(arrays: &[ArrayRef]) -> Result<Option<ArrayRef>> {
@@ -146,15 +155,18 @@ fn concat_codes(arrays: &[ArrayRef]) -> Result<Option<ArrayRef>> {
     if dictionaries.len() != arrays.len() {
         return Ok(None);
     }
-    let mut values: Vec<(ArrayRef, u32)> = vec![];
+    let (mut values, mut starts): (Vec<(ArrayRef, u32)>, _) = (vec![], HashMap::new());
     let (mut keys, mut entries) = (Vec::with_capacity(arrays.len()), 0);
     for dictionary in &dictionaries {
-        let known = values.iter().rev().find(|(known, _)| Arc::ptr_eq(known, dictionary.values())).map(|(_, start)| *start);
-        let start = known.unwrap_or_else(|| {
-            let start = entries as u32;
-            entries += dictionary.values().len();
-            values.push((dictionary.values().clone(), start));
-            start
+        let own = dictionary.values();
+        let start = *starts.entry(Arc::as_ptr(own).addr()).or_insert_with(|| {
+            let equal = values.iter().rev().take(COMPARED).find(|(known, _)| have_equal_entries(known, own));
+            equal.map(|(_, start)| *start).unwrap_or_else(|| {
+                let start = entries as u32;
+                entries += own.len();
+                values.push((own.clone(), start));
+                start
+            })
         });
         let codes = dictionary.keys();
         let moved = if start == 0 { codes.clone() } else { codes.unary::<_, UInt32Type>(|code| code.wrapping_add(start)) };
@@ -272,11 +284,21 @@ fn long_bytes(view: u128) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use arrow::array::BinaryArray;
 
-    use arrow::array::{ArrayRef, BinaryArray, StringViewArray};
+    use super::*;
 
-    use super::own_bytes;
+    #[test]
+    fn equal_dictionaries_are_joined_once() {
+        let coded = |entries: [Option<&str>; 2]| {
+            let codes = UInt32Array::from_iter_values((0..20).map(|row| row % 2));
+            Arc::new(DictionaryArray::new(codes, Arc::new(StringViewArray::from_iter(entries)))) as ArrayRef
+        };
+        let arrays = [Some(""), None, Some(""), None].map(|last| coded([Some("a"), last]));
+        let (joined, flat) = (concat_arrays(&arrays, DataType::Utf8).unwrap(), |array| canonical(array, DataType::Utf8).unwrap());
+        assert_eq!(joined.as_any_dictionary().values().len(), 4);
+        assert_eq!(&flat(&joined), &concat_views(&arrays.each_ref().map(flat)));
+    }
 
     /// Batches of a message share its buffers: each counts its own rows, or memory runs out where there is plenty.
     #[test]

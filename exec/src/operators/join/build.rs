@@ -29,6 +29,9 @@ use crate::{Batch, Bounds, CancelToken, Error, Layout, LayoutColumn, QueryContex
 
 /// Bits of the numbers of dictionary entries that are grouped by directly.
 const FEW_BITS: u32 = 12;
+/// Rows of a join for each build row, below which strings keep the codes of dictionaries that have so many build rows an entry.
+const CODED_REPEATS: f64 = 8.0;
+const ROWS_AN_ENTRY: usize = 16;
 /// A string that so many rows of a join have is worth a number of its own.
 const REPEATED: f64 = 4.0;
 /// Bytes of a string with its view, about.
@@ -142,6 +145,10 @@ impl TablePlan {
         let entries = |i: &usize| table.columns.get(*i)?.as_dictionary_opt::<UInt32Type>().map(|column| column.values().len());
         let bits = |entries: usize| entries.next_power_of_two().trailing_zeros();
         let few = self.grouped.iter().map(|i| entries(i).map(bits)).sum::<Option<u32>>().is_some_and(|bits| bits <= FEW_BITS);
+        let is_short = |i: &usize| entries(i).is_some_and(|entries| entries * ROWS_AN_ENTRY <= table.rows);
+        if !few && (table.rows as f64 * CODED_REPEATS > rows) && self.grouped.iter().all(is_short) {
+            return Ok(self.grouped.clone());
+        }
         if few || table.columns.is_empty() || table.rows as f64 > rows {
             return Ok(vec![]);
         }
