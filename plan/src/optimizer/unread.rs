@@ -5,7 +5,7 @@
 
 use hashbrown::HashSet;
 
-use super::estimate::Estimator;
+use super::estimate::{Estimate, Estimator};
 use super::predicates::is_volatile;
 use super::two_steps::{has_room, is_exact};
 use crate::nameless::is_repeatable;
@@ -38,6 +38,7 @@ fn rewrite(plan: &mut Plan, mut columns: HashSet<ColumnId>, reads: Reads, estima
     }
     if let Node::Aggregate(aggregate) = &mut plan.node {
         drop_unread_keys(aggregate);
+        drop_inner_distincts(aggregate, estimator);
     }
     let expressions = plan.expressions();
     columns.extend(expressions.iter().flat_map(|expr| expr.columns()));
@@ -139,6 +140,32 @@ fn drop_unread_keys(above: &mut Aggregate) {
     // Without keys there would be a group over no rows.
     if read.iter().any(is_key) {
         below.keys.retain(|(field, _)| read.contains(&field.id));
+    }
+}
+
+/// `a UNION b UNION c` is one DISTINCT over three inputs. One within an input stays if it is thought to halve the rows.
+fn drop_inner_distincts(above: &mut Aggregate, estimator: &Estimator<'_>) {
+    if is_distinct(above) {
+        drop_distincts(&mut above.input, estimator);
+    }
+}
+
+fn is_distinct(aggregate: &Aggregate) -> bool {
+    let is_plain = aggregate.phase == Phase::Single && aggregate.grouping_sets.is_empty() && aggregate.calls.is_empty();
+    is_plain && !aggregate.keys.is_empty() && aggregate.keys.iter().all(|(_, key)| key.as_column().is_some())
+}
+
+/// Drops the DISTINCTs among the inputs of a union, and of the unions below them.
+fn drop_distincts(union: &mut Plan, estimator: &Estimator<'_>) {
+    let Node::Union { inputs, .. } = &mut union.node else { return };
+    for (input, _) in inputs {
+        let Node::Aggregate(distinct) = &mut input.node else { continue };
+        let keeps_most = |rows: Estimate| 2.0 * rows.groups(&distinct.keys) > rows.rows;
+        if is_distinct(distinct) && keeps_most(estimator.plan(&distinct.input)) {
+            drop_distincts(&mut distinct.input, estimator);
+            *input =
+                Plan::new(Node::Project { input: Box::new(distinct.input.take()), exprs: std::mem::take(&mut distinct.keys) });
+        }
     }
 }
 
