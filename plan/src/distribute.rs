@@ -27,8 +27,11 @@ mod windows;
 
 use std::mem::discriminant;
 
-use crate::{Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey};
+use crate::{Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey};
 use aggregates::{Reader, place_aggregate};
+
+/// The most keys of which leaves make a run-time filter for another fragment: one thread of each does that.
+pub const FILTER_KEYS: usize = 8 << 20;
 
 /// Where the rows of a node are.
 #[derive(Clone, Debug, PartialEq)]
@@ -81,6 +84,34 @@ impl Net {
     pub const ONE: Net = Net { leaves: 1, always_shuffle: false };
 }
 
+/// A [`Net`], and what is known of the joins above a plan.
+#[derive(Clone, Copy)]
+struct Placing<'a> {
+    leaves: usize,
+    always_shuffle: bool,
+    /// Run-time filters whose keys will be sent to all leaves, so that they hold below shuffles too.
+    sent_filters: &'a [FilterId],
+}
+
+impl From<Net> for Placing<'_> {
+    fn from(Net { leaves, always_shuffle }: Net) -> Self {
+        Placing { leaves, always_shuffle, sent_filters: &[] }
+    }
+}
+
+impl Placing<'_> {
+    /// Whether scans in a plan have run-time filters from above it that may leave few rows, or that a shuffle would lose.
+    fn awaits_filters(&self, plan: &Plan) -> bool {
+        let (mut wanted, mut published) = (Vec::new(), self.sent_filters.to_vec());
+        plan.walk(&mut |node| match &node.node {
+            Node::Scan(scan) => wanted.extend(scan.runtime_filters.iter().map(|(id, _)| *id)),
+            Node::Join(join) => published.extend(join.publishes.iter().map(|(id, _)| *id)),
+            _ => {}
+        });
+        wanted.iter().any(|id| !published.contains(id))
+    }
+}
+
 /// Adds exchanges, splits aggregates into phases, numbers the nodes.
 #[must_use]
 pub fn distribute(query: Query) -> Query {
@@ -93,14 +124,14 @@ fn distribute_on(mut query: Query, net: Net, keeps: bool) -> Query {
         limits::run(&mut query);
     }
     for at in 0..query.subplans.len() {
-        let (placed, place) = place(query.subplans[at].plan.take(), net);
+        let (placed, place) = place(query.subplans[at].plan.take(), net.into());
         if keeps && shared::is_kept(&query.subplans[at].kind, &placed, &place, net) {
             shared::keep(&mut query, at, placed, &place);
         } else {
             query.subplans[at].plan = merged(placed, &place);
         }
     }
-    let (placed, place) = place(query.root.take(), net);
+    let (placed, place) = place(query.root.take(), net.into());
     query.root = merged(placed, &place);
     if net.leaves > 1 {
         sums::run(&mut query);
@@ -192,7 +223,7 @@ fn broadcasts(plan: &mut Plan) {
 
 /// Where the rows of a plan without exchanges will be.
 pub(crate) fn partitioning(plan: &Plan) -> Place {
-    place(plan.clone(), Net::ONE).1
+    place(plan.clone(), Net::ONE.into()).1
 }
 
 /// Whether the fragment whose root is `plan` runs once a partition; otherwise it runs once. Does not look below exchanges.
@@ -230,7 +261,7 @@ fn exchange(input: Plan, kind: ExchangeKind) -> Plan {
     Plan { id: input.id, rows: input.rows, node: Node::Exchange { input: Box::new(input), kind } }
 }
 
-fn place(plan: Plan, net: Net) -> (Plan, Place) {
+fn place(plan: Plan, net: Placing<'_>) -> (Plan, Place) {
     let Plan { id, rows, node } = plan;
     let again = |node| Plan { id, rows, node };
     match node {
@@ -289,7 +320,8 @@ fn scan_place(scan: &Scan) -> Place {
         let addressed = scan.columns.iter().any(|column| column.ordinal == ROW_ADDRESS);
         return if addressed { Place::Merged } else { Place::Everywhere };
     }
-    let column = |ordinal: &u32| scan.columns.iter().find(|c| c.ordinal == *ordinal).map(|c| c.field.id);
+    // Equal floats may be in several partitions: a shard key places NaNs by their bits.
+    let column = |ordinal: &u32| scan.columns.iter().find(|c| c.ordinal == *ordinal && can_route(c.field.ty)).map(|c| c.field.id);
     let key: Option<Vec<ColumnId>> = scan.shard_key.iter().map(column).collect();
     Place::Partitioned(key.filter(|k| !k.is_empty()).into_iter().collect())
 }
@@ -313,7 +345,7 @@ fn place_sort(
     input: Plan,
     keys: Vec<SortKey>,
     (fetch, skip): (Option<u64>, u64),
-    net: Net,
+    net: Placing<'_>,
 ) -> (Plan, Place) {
     let is_local = limits::is_local(&input);
     let (mut input, mut place) = place(input, net);
@@ -328,7 +360,7 @@ fn place_sort(
 }
 
 /// Each fragment sends no more rows than a limit reads.
-fn place_limit(again: impl Fn(Node) -> Plan, input: Plan, fetch: Option<u64>, skip: u64, net: Net) -> Plan {
+fn place_limit(again: impl Fn(Node) -> Plan, input: Plan, fetch: Option<u64>, skip: u64, net: Placing<'_>) -> Plan {
     let is_local = limits::is_local(&input);
     let (input, place) = place(input, net);
     let input = match fetch.and_then(|fetch| fetch.checked_add(skip)) {
@@ -354,7 +386,7 @@ pub fn sorted_below<'a>(input: &'a Plan, keys: &[SortKey]) -> Option<&'a Plan> {
 }
 
 /// As [`place`], of the input of a reader on which it depends by which keys groups and windows are best shuffled.
-fn place_for(plan: Plan, reader: Reader<'_>, net: Net) -> (Plan, Place) {
+fn place_for(plan: Plan, reader: Reader<'_>, net: Placing<'_>) -> (Plan, Place) {
     let Plan { id, rows, node } = plan;
     let again = |node| Plan { id, rows, node };
     match node {
@@ -370,7 +402,7 @@ fn place_for(plan: Plan, reader: Reader<'_>, net: Net) -> (Plan, Place) {
 type UnionInput = (Plan, Vec<ColumnId>);
 
 /// A union stays where its inputs are if that is the same kind of place for all of them.
-fn place_union(inputs: Vec<UnionInput>, fields: &[crate::Field], net: Net) -> (Vec<UnionInput>, Place) {
+fn place_union(inputs: Vec<UnionInput>, fields: &[crate::Field], net: Placing<'_>) -> (Vec<UnionInput>, Place) {
     let placed: Vec<(Plan, Place, Vec<ColumnId>)> = inputs
         .into_iter()
         .map(|(plan, ids)| {
@@ -389,17 +421,6 @@ fn place_union(inputs: Vec<UnionInput>, fields: &[crate::Field], net: Net) -> (V
         return (placed.into_iter().map(|(plan, _, ids)| (plan, ids)).collect(), place);
     }
     (placed.into_iter().map(|(plan, place, ids)| (merged(plan, &place), ids)).collect(), Place::Merged)
-}
-
-/// Whether scans in a plan may be given run-time filters from above it. What is shuffled is read before those are there.
-fn awaits_filters(plan: &Plan) -> bool {
-    let (mut wanted, mut published) = (Vec::new(), Vec::new());
-    plan.walk(&mut |node| match &node.node {
-        Node::Scan(scan) => wanted.extend(scan.runtime_filters.iter().map(|(id, _)| *id)),
-        Node::Join(join) => published.extend(join.publishes.iter().map(|(id, _)| *id)),
-        _ => {}
-    });
-    wanted.iter().any(|id| !published.contains(id))
 }
 
 /// Whether shuffled rows with equal values of a type meet. A shuffle makes one value of all NaNs, which a shard key does not.

@@ -39,6 +39,7 @@ use crate::distribute::Net;
 use crate::{Query, StatisticsSource, SubplanKind};
 use estimate::Estimator;
 pub use predicates::is_volatile;
+pub use runtime_filters::drop_unused_filters;
 
 /// What the optimizer refuses.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -58,11 +58,13 @@ impl PreAggregation {
         own.rows += batch.rows;
         let (groups, bytes) = (state.groups(), state.memory());
         let fits = ctx.is_little(bytes) || matches!(ctx.hold(&mut own.memory, bytes), Ok(true));
-        let most = if groups as f64 > MOSTLY_NEW * own.rows as f64 { MANY } else { FULL };
+        // Rows in the order of their keys need no table, and none of the earlier groups.
+        let (is_ordered, are_new) = (state.is_ordered(), groups as f64 > MOSTLY_NEW * own.rows as f64);
+        let most = if is_ordered || are_new { MANY } else { FULL };
         if fits && groups < most * ctx.settings.vector_size {
             return Ok(vec![]);
         }
-        if own.rows < WORTHWHILE * groups {
+        if are_new || !is_ordered && own.rows < WORTHWHILE * groups {
             (own.passing, own.pause) = (own.pause.saturating_mul(own.rows), own.pause.saturating_mul(2));
         } else {
             own.pause = PAUSE;

@@ -1,18 +1,20 @@
 //! Run-time filters whose join is in another fragment than their scan.
 //!
 //! Those that the merging fragment has published go out with the fragment. Those of a join on the leaves whose build side is broadcast are
-//! made by each leaf, of the rows that it has received: so they thin out rows before these are shuffled or broadcast themselves.
+//! made by each leaf, of the rows that it has received: so they thin out rows before these are shuffled or broadcast themselves. Of a
+//! build side that is shuffled, leaves broadcast the keys for that (semi-join reduction).
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
+use stoa_plan::distribute::FILTER_KEYS;
+use stoa_plan::optimizer::drop_unused_filters;
 use stoa_plan::{ColumnId, ExchangeKind, Expr, Field, FilterId, Literal, Node, NodeId, Plan, Query, Subplan, SubplanKind};
 use stoa_plan::{Value, Values};
 
 use crate::Result;
-use crate::batch::columns::concat_arrays;
 use crate::context::held::{Held, rows};
 use crate::operators::join::runtime_filter::{FilterKeys, drops_probe_rows};
 use crate::query::executor::Executor;
@@ -25,15 +27,15 @@ const SMALL_FILTER_BYTES: usize = 1 << 20;
 const MOST_FILTER_BYTES: usize = 32 << 20;
 /// Strings of all run-time filters that go with a fragment, at most.
 const MOST_FILTER_STRINGS: usize = 30_000;
-/// Received rows of which a leaf makes a filter at most: one thread does that.
-const MOST_KEYS: usize = 1 << 20;
-/// Rows of a scan for each such key, at least.
+/// Rows of a scan for each key of which leaves make a filter for it, at least.
 const ROWS_A_KEY: f64 = 4.0;
 
-/// The broadcast that has all keys of a run-time filter.
+/// The exchange that has all keys of a run-time filter.
 pub(super) struct FilterSource {
     pub exchange: NodeId,
-    key: ColumnId,
+    pub key: ColumnId,
+    /// Each leaf receives a share of them.
+    pub is_shuffle: bool,
     rows: f64,
 }
 
@@ -43,10 +45,12 @@ pub(super) fn filter_sources(query: &Query) -> HashMap<FilterId, FilterSource> {
     let mut add = |plan: &Plan| {
         let Node::Join(join) = &plan.node else { return };
         let build = join.side(join.build);
-        if matches!(build.node, Node::Exchange { kind: ExchangeKind::Broadcast, .. }) && drops_probe_rows(join) {
+        let Node::Exchange { kind, .. } = &build.node else { return };
+        let is_shuffle = matches!(kind, ExchangeKind::Shuffle(_));
+        if *kind != ExchangeKind::Gather && drops_probe_rows(join) {
             sources.extend(join.publishes.iter().filter_map(|(id, on)| {
                 let key = side_key(join.on.get(*on as usize)?, join.build).as_column()?;
-                Some((*id, FilterSource { exchange: build.id, key, rows: build.rows }))
+                Some((*id, FilterSource { exchange: build.id, key, is_shuffle, rows: build.rows }))
             }));
         }
     };
@@ -60,7 +64,18 @@ pub(super) fn filter_sources(query: &Query) -> HashMap<FilterId, FilterSource> {
 impl Leaves<'_> {
     /// The source of a filter, if that is worth making for a scan of about so many rows.
     pub(super) fn source(&self, filter: FilterId, rows: f64) -> Option<&FilterSource> {
-        self.sources.get(&filter).filter(|source| source.rows * ROWS_A_KEY <= rows)
+        self.sources.get(&filter).filter(|source| source.rows <= (rows / ROWS_A_KEY).min(FILTER_KEYS as f64))
+    }
+
+    /// Has the leaves broadcast those keys of shuffled build sides that the scans of a fragment are filtered by.
+    pub(super) fn share_keys(&self, exec: &Executor<'_>, root: &Plan) -> Result<()> {
+        let (own, mut sources) = (published(root), vec![]);
+        root.walk(&mut |node| {
+            let Node::Scan(scan) = &node.node else { return };
+            let outer = scan.runtime_filters.iter().filter(|(id, _)| !own.contains(id));
+            sources.extend(outer.filter_map(|(id, _)| self.source(*id, node.rows)));
+        });
+        sources.into_iter().filter(|source| source.is_shuffle).try_for_each(|source| self.broadcast_keys(exec, source))
     }
 
     /// Declares the filters from outside that a fragment can have by now, and drops the others: those that go out with it.
@@ -70,12 +85,7 @@ impl Leaves<'_> {
         exec: &Executor<'_>,
         subplans: &mut Vec<Subplan>,
     ) -> Vec<(FilterId, Arc<KeySet>)> {
-        let mut known: HashSet<FilterId> = HashSet::new();
-        root.walk(&mut |node| {
-            if let Node::Join(join) = &node.node {
-                known.extend(join.publishes.iter().map(|(id, _)| *id));
-            }
-        });
+        let mut known = published(root);
         let (mut filters, mut strings, mut room) = (vec![], 0, MOST_FILTER_BYTES);
         root.walk_mut(&mut |node| {
             let Node::Scan(scan) = &mut node.node else { return };
@@ -84,7 +94,11 @@ impl Leaves<'_> {
                 let Some(field) = fields.find(|field| field.id == *column).filter(|_| !known.contains(id)) else { continue };
                 let keys = match exec.filter(&exec.once, *id) {
                     Some(FilterKeys::Integers(keys)) => {
-                        filters.push((*id, sendable(&keys, node.rows, &mut room)));
+                        let sent = sendable(&keys, node.rows, &mut room);
+                        if !Arc::ptr_eq(&sent, &keys) {
+                            exec.recorder.note(node.id, format!("run-time filter {} is too large: its range was sent", id.0));
+                        }
+                        filters.push((*id, sent));
                         Some(Node::Values(Values { fields: vec![field.clone()], rows: vec![] }))
                     }
                     Some(FilterKeys::Strings(keys)) => {
@@ -92,9 +106,7 @@ impl Leaves<'_> {
                         scan.filters.extend((strings <= MOST_FILTER_STRINGS).then(|| one_of(field, &keys)));
                         None
                     }
-                    None => {
-                        self.source(*id, node.rows).and_then(|source| self.sent_column(source.exchange, source.key, subplans))
-                    }
+                    None => self.source(*id, node.rows).and_then(|source| self.sent_keys(source, subplans)),
                 };
                 if let Some(keys) = keys {
                     known.insert(*id);
@@ -103,8 +115,20 @@ impl Leaves<'_> {
             }
             scan.runtime_filters.retain(|(id, _)| known.contains(id));
         });
+        drop_unused_filters(root);
         filters
     }
+}
+
+/// The filters that the joins of a fragment publish.
+fn published(root: &Plan) -> HashSet<FilterId> {
+    let mut published = HashSet::new();
+    root.walk(&mut |node| {
+        if let Node::Join(join) = &node.node {
+            published.extend(join.publishes.iter().map(|(id, _)| *id));
+        }
+    });
+    published
 }
 
 /// Publishes the filters of a fragment whose keys are a column of received rows.
@@ -113,13 +137,13 @@ pub(super) fn publish_received(fragment: &Query, exec: &Executor<'_>) -> Result<
         if let (SubplanKind::Filter(id), Node::SubplanScan(scan)) = (&subplan.kind, &subplan.plan.node)
             && let [(column, field)] = &scan.columns[..]
             && let Some(received) = exec.shared.get(&scan.subplan)
-            && rows(&received.batches) <= MOST_KEYS
+            && rows(&received.batches) <= FILTER_KEYS
             && !received.batches.iter().any(Held::is_on_disk)
         {
             let at = received.layout.position(*column)?;
             let keys =
                 received.batches.iter().map(|batch| Ok(batch.load()?.columns.swap_remove(at))).collect::<Result<Vec<_>>>()?;
-            if let Some(keys) = FilterKeys::of(&concat_arrays(&keys, field.ty)?, field.ty)? {
+            if let Some(keys) = FilterKeys::of(&keys, field.ty)? {
                 exec.once.publish(*id, keys);
             }
         }

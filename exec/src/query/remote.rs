@@ -202,7 +202,7 @@ pub(crate) struct Leaves<'a> {
     pub(super) kept: Arc<Mutex<HashMap<u32, Kept>>>,
     /// What they have sent each other.
     pub(super) sent: Mutex<Sent>,
-    /// Run-time filters that they can make of rows that were broadcast.
+    /// Run-time filters that they can make of rows that they sent each other.
     pub(super) sources: HashMap<FilterId, FilterSource>,
     /// Fragments may follow one whose rows are handed on as they come.
     streams_several: bool,
@@ -296,6 +296,7 @@ impl<'a> Leaves<'a> {
         let mut subplans = Vec::new();
         let mut root = input.clone();
         self.cut(exec, &mut root, &mut subplans)?;
+        self.share_keys(exec, &root)?;
         let filters = self.bind_filters(&mut root, exec, &mut subplans);
         bind_parameters(&mut root, exec);
         let mut query = Query { subplans, root, output };

@@ -7,15 +7,19 @@ use std::sync::atomic::Ordering;
 
 use stoa_plan::distribute::shared::{keeps, kept};
 use stoa_plan::{
-    ColumnId, ExchangeKind, Expr, Field, Node, NodeId, Plan, Side, Subplan, SubplanKind, SubplanScan, Values, is_repeatable,
-    nameless,
+    ColumnId, ExchangeKind, Expr, Field, Node, NodeId, Plan, Query, Side, Subplan, SubplanKind, SubplanScan, Values,
+    is_repeatable, nameless,
 };
 
 use crate::context::held::{Held, Rows};
 use crate::query::executor::Executor;
+use crate::query::outer_filters::FilterSource;
 use crate::query::record_batches;
-use crate::query::remote::{Destination, Leaves, of_leaves};
+use crate::query::remote::{Destination, Fragment, Leaves, of_leaves};
 use crate::{Error, Result};
+
+/// The number of nodes that run beside those of the plan, and that EXPLAIN does not show.
+const UNSHOWN: NodeId = NodeId(u32::MAX);
 
 /// Rows that leaves have been sent, or will be by a deferred fragment.
 #[derive(Default)]
@@ -23,6 +27,8 @@ pub(super) struct Sent {
     by_exchange: HashMap<NodeId, KnownRows>,
     /// Exchanges that others may repeat.
     plans: Vec<SentPlan>,
+    /// Columns of shuffles that all leaves have as a whole.
+    keys: HashMap<(NodeId, ColumnId), KnownRows>,
 }
 
 struct SentPlan {
@@ -42,6 +48,11 @@ pub(super) struct KnownRows {
 }
 
 impl KnownRows {
+    /// All columns, under their own names.
+    fn whole(number: u32, fields: Vec<Field>) -> KnownRows {
+        KnownRows { number, columns: fields.iter().map(|field| (field.id, field.clone())).collect(), fields }
+    }
+
     /// A scan of them, in a fragment with these subplans.
     fn scan(self, subplans: &mut Vec<Subplan>) -> Node {
         if !subplans.iter().any(|subplan| subplan.kind == SubplanKind::Received(self.number)) {
@@ -53,6 +64,13 @@ impl KnownRows {
 }
 
 impl Sent {
+    /// The keys of a filter among the rows of its exchange, if that has been sent.
+    fn column(&self, source: &FilterSource) -> Option<KnownRows> {
+        let mut rows = self.by_exchange.get(&source.exchange)?.clone();
+        rows.columns.retain(|(_, field)| field.id == source.key);
+        (rows.columns.len() == 1).then_some(rows)
+    }
+
     /// The rows of an exchange with this plan that have the columns that are wanted.
     fn same(&self, plan: &Plan, wanted: &[(usize, Field)]) -> Option<KnownRows> {
         self.plans.iter().filter(|sent| sent.plan == *plan).find_map(|sent| {
@@ -110,17 +128,32 @@ impl Leaves<'_> {
             let (columns, fields): (_, Vec<Field>) = wanted.into_iter().unzip();
             let number = self.send(exec, exchange, input, &fields)?;
             self.sent.lock().plans.extend(plan.map(|plan| SentPlan { exchange: exchange.id, plan, columns }));
-            KnownRows { number, columns: fields.iter().map(|field| (field.id, field.clone())).collect(), fields }
+            KnownRows::whole(number, fields)
         };
         self.sent.lock().by_exchange.insert(exchange.id, rows.clone());
         Ok(rows)
     }
 
-    /// A scan of one column of an exchange, if that has been sent.
-    pub(super) fn sent_column(&self, exchange: NodeId, column: ColumnId, subplans: &mut Vec<Subplan>) -> Option<Node> {
-        let mut rows = self.sent.lock().by_exchange.get(&exchange)?.clone();
-        rows.columns.retain(|(_, field)| field.id == column);
-        (rows.columns.len() == 1).then(|| rows.scan(subplans))
+    /// A scan of the keys of a filter, if every leaf has been sent all of them.
+    pub(super) fn sent_keys(&self, source: &FilterSource, subplans: &mut Vec<Subplan>) -> Option<Node> {
+        let sent = self.sent.lock();
+        let keys = if source.is_shuffle { sent.keys.get(&(source.exchange, source.key)).cloned() } else { sent.column(source) };
+        keys.map(|keys| keys.scan(subplans))
+    }
+
+    /// Has each leaf send the others its share of the keys of a filter, once, if these have been shuffled.
+    pub(super) fn broadcast_keys(&self, exec: &Executor<'_>, source: &FilterSource) -> Result<()> {
+        let (mut sent, name) = (self.sent.lock(), (source.exchange, source.key));
+        let Some(share) = sent.column(source).filter(|_| !sent.keys.contains_key(&name)) else { return Ok(()) };
+        let (output, mut subplans) = (vec![share.columns[0].1.clone()], vec![]);
+        let root = Plan { id: UNSHOWN, ..Plan::new(share.scan(&mut subplans)) };
+        let query = Query { subplans, root, output };
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let fragment = Fragment { query, once: false, only: false, destination: Destination::Leaves(number), filters: vec![] };
+        exec.recorder.add_all(&self.fragments.defer(&fragment, exec.ctx)?);
+        exec.recorder.note(source.exchange, "keys broadcast for a run-time filter".into());
+        sent.keys.insert(name, KnownRows::whole(number, fragment.query.output));
+        Ok(())
     }
 
     /// Has the leaves make the rows of a shared subplan and keep them.

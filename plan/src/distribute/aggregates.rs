@@ -1,6 +1,6 @@
 //! Where groups are made: where their rows are, of shuffled rows, or of the partial groups of leaves, which are shuffled or gathered.
 
-use super::{Net, Place, awaits_filters, can_shuffle, exchange, has_whole_groups, place, rename, sums};
+use super::{Place, Placing, can_shuffle, exchange, has_whole_groups, place, rename, sums};
 use crate::optimizer::two_steps::typed_columns;
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
 
@@ -16,6 +16,8 @@ const MOSTLY_STATES: f64 = 0.1;
 pub(super) const MANY_VALUES: f64 = 50_000.0;
 /// Groups that are enough to have all leaves merge some states.
 pub(super) const ENOUGH_GROUPS: f64 = 100.0;
+/// Groups from which on a leaf would make its own by radix partitioning, which costs more than to send their rows.
+const UNCACHED_GROUPS: f64 = 1e6;
 
 /// What reads the groups.
 #[derive(Clone, Copy)]
@@ -46,7 +48,7 @@ pub(super) fn place_aggregate(
     mut aggregate: Aggregate,
     groups: f64,
     reader: Reader<'_>,
-    net: Net,
+    net: Placing<'_>,
 ) -> (Plan, Place) {
     let (input, place) = place(aggregate.input.take(), net);
     let whole = aggregate.phase == Phase::Local || has_whole_groups(&aggregate, &place);
@@ -76,11 +78,15 @@ pub(super) fn place_aggregate(
     let many_values = input.rows > MANY_VALUES && groups > ENOUGH_GROUPS;
     let mostly_new = few_meet(groups, input.rows) || net.always_shuffle && groups > MOSTLY_NEW * input.rows;
     let many_states = groups > MANY_READ_GROUPS.max(MOSTLY_STATES * input.rows / net.leaves as f64) && any(has_state);
-    let as_rows = (mostly_new || many_states && !reduces_strings(&keys, &calls)) && !are_attributes(&keys, &input);
+    // Rows of a group that lie apart are on different leaves, those that lie together meet in a small table.
+    let few_on_a_leaf = groups > UNCACHED_GROUPS && few_meet(groups * net.leaves as f64, input.rows);
+    let tries_groups = (is_unsure || few_on_a_leaf && !mostly_new) && sums::need_no_states(&calls, &input);
+    let as_rows = (mostly_new || few_on_a_leaf && tries_groups || many_states && !reduces_strings(&keys, &calls))
+        && !are_attributes(&keys, &input);
     let kept = net.leaves > 1 && input.rows > MANY_VALUES && any(keeps_rows) && (many_values || !reduces_strings(&keys, &calls));
     let by_groups = ExchangeKind::Shuffle(by.iter().map(|(field, _)| Expr::Column(field.id, field.ty)).collect());
-    if (net.leaves > 1 && as_rows || kept) && routed && !awaits_filters(&input) {
-        if is_unsure && sums::need_no_states(&calls, &input) {
+    if (net.leaves > 1 && as_rows || kept) && routed && !net.awaits_filters(&input) {
+        if tries_groups {
             return (build(exchange(build(input, Phase::Local), by_groups), Phase::Final), spread);
         }
         let by = by.iter().map(|(_, key)| key.clone()).collect();
@@ -93,7 +99,7 @@ pub(super) fn place_aggregate(
     }
     let partial = build(input, Phase::Partial);
     let many = net.leaves > 1 && (many_groups || many_values && any(|call| call.distinct || keeps_rows(call)));
-    let many = net.always_shuffle || (many && !awaits_filters(&partial));
+    let many = net.always_shuffle || (many && !net.awaits_filters(&partial));
     if many && routed {
         return (build(exchange(partial, by_groups), Phase::Final), spread);
     }

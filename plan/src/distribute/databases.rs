@@ -10,7 +10,7 @@ pub(super) fn gather(plan: &mut Plan, net: Net) {
     match Reads::of(plan) {
         Reads::Nothing | Reads::One(None) => {}
         Reads::One(Some(_)) => {
-            let (part, at) = place(plan.take(), net);
+            let (part, at) = place(plan.take(), net.into());
             *plan = merged(part, &at);
             let mut gathered = false;
             plan.walk(&mut |node| gathered |= matches!(node.node, Node::Exchange { .. }));

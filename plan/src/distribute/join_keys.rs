@@ -10,9 +10,12 @@ use crate::{ColumnId, Expr, Join, Node, Plan, Query};
 
 /// Runs the rule on all plans of the query.
 pub(super) fn run(query: &mut Query, net: Net) {
+    if net.leaves <= 1 {
+        return;
+    }
     let first = query.next_column();
     let mut next = first;
-    query.plans_mut().into_iter().filter(|_| net.leaves > 1).for_each(|plan| rewrite(plan, net, &mut next));
+    query.plans_mut().into_iter().for_each(|plan| rewrite(plan, net, &mut next));
     // Exchanges send only the columns that are read, so that projections must name no others.
     if next != first {
         prune::run(query);

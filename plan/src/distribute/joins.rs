@@ -1,7 +1,7 @@
 //! Where a join runs, and which of its inputs move.
 
-use super::{Net, Place, Reader, awaits_filters, can_route, equates, exchange, merged, place_for};
-use crate::{ColumnId, DataType, ExchangeKind, Expr, Join, JoinKind, Node, NodeId, Plan, Side};
+use super::{FILTER_KEYS, Place, Placing, Reader, can_route, equates, exchange, merged, place_for};
+use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, NodeId, Plan, Side};
 
 /// Keys that a place remembers at most; more would only cost time.
 const MAX_KEYS: usize = 16;
@@ -9,55 +9,80 @@ const MAX_KEYS: usize = 16;
 const NARROW: f64 = 2.0;
 /// Rows up to which one node joins them about as fast as the leaves would after a shuffle.
 const MERGED_ROWS: f64 = 200_000.0;
-/// Keys beyond which a run-time filter may be too large to be sent.
-const FILTER_KEYS: f64 = 8e6;
+/// Keys of a run-time filter from which on it is thought to leave too many rows for one node.
+const MANY_KEYS: f64 = 50_000.0;
 /// Rows of a join's table that are in the cache, and cost less than a further exchange.
 pub(super) const CACHED_ROWS: f64 = 100_000.0;
 /// Bytes that are sent in the time in which a row is put into an array by its key, and into a hash table.
 const DENSE_ROW: f64 = 8.0;
 const HASHED_ROW: f64 = 56.0;
 
-pub(super) fn place_join(id: NodeId, rows: f64, join: Join, net: Net) -> (Plan, Place) {
-    let Join { kind, left, right, on, null_equals_null, residual, build, publishes } = join;
-    let (left, left_place) = place_for(left, Reader::Join, net);
-    let (right, right_place) = place_for(right, Reader::Join, net);
-    let (bytes, rows_of) = ((bytes(&left), bytes(&right)), (left.rows, right.rows));
-    let filtered = awaits_filters(&left) || awaits_filters(&right);
-    let shape = Shape { kind: &kind, on: &on, build, rows: rows_of, bytes, publishes: !publishes.is_empty(), filtered, net };
-    let decision = decide(&shape, &left_place, &right_place);
-    let (left, right, place) = match decision {
-        Decision::Stay(place) => (left, right, place),
-        Decision::Broadcast(Side::Left, place) => (exchange(left, ExchangeKind::Broadcast), right, place),
-        Decision::Broadcast(Side::Right, place) => (left, exchange(right, ExchangeKind::Broadcast), place),
-        Decision::Swap(side, place) => {
-            return swapped(id, rows, (left, right), side, place, (kind, on, null_equals_null, residual));
-        }
-        Decision::Route(Side::Left, keys, place) => (exchange(left, ExchangeKind::Shuffle(keys)), right, place),
-        Decision::Route(Side::Right, keys, place) => (left, exchange(right, ExchangeKind::Shuffle(keys)), place),
-        Decision::Shuffle(keys, place) => {
-            let left = exchange(left, ExchangeKind::Shuffle(keys.0));
-            let right = exchange(right, ExchangeKind::Shuffle(keys.1));
-            // The other side's rows are on their way before the keys of this one are known.
-            let join = Join { kind, left, right, on, null_equals_null, residual, build, publishes: vec![] };
-            return (Plan { id, rows, node: Node::Join(Box::new(join)) }, place);
-        }
-        Decision::Merge => (merged(left, &left_place), merged(right, &right_place), Place::Merged),
+pub(super) fn place_join(id: NodeId, rows: f64, mut join: Join, net: Placing<'_>) -> (Plan, Place) {
+    let (build, probe) = (join.build, join.build.other());
+    let has_many_keys = net.leaves > 1 && (net.always_shuffle || join.side(build).rows > MANY_KEYS);
+    let own = join.publishes.iter().filter(|_| has_many_keys).map(|(id, _)| *id);
+    let sent_filters: Vec<FilterId> = net.sent_filters.iter().copied().chain(own).collect();
+    let with_own = Placing { sent_filters: &sent_filters, ..net };
+    let build_place = place_side(join.side_mut(build), net);
+    // Such a build side meets shuffled rows only through an exchange, which has the keys of its filters.
+    let is_sent = matches!(build_place, Place::Partitioned(_) | Place::Merged);
+    let probe_place = place_side(join.side_mut(probe), if is_sent { with_own } else { net });
+    let filtered = with_own.awaits_filters(&join.left) || with_own.awaits_filters(&join.right);
+    let (left, right) = if build == Side::Left { (build_place, probe_place) } else { (probe_place, build_place) };
+    let shape = Shape {
+        kind: &join.kind,
+        on: &join.on,
+        build,
+        rows: (join.left.rows, join.right.rows),
+        bytes: (bytes(&join.left), bytes(&join.right)),
+        publishes: !join.publishes.is_empty(),
+        filtered,
+        net,
     };
-    let join = Join { kind, left, right, on, null_equals_null, residual, build, publishes };
+    let place = add_exchanges(decide(&shape, &left, &right), &mut join, &left, &right);
     (Plan { id, rows, node: Node::Join(Box::new(join)) }, place)
 }
 
-type Rest = (JoinKind, Vec<(Expr, Expr)>, bool, Option<Expr>);
+fn place_side(side: &mut Plan, net: Placing<'_>) -> Place {
+    let (placed, place) = place_for(side.take(), Reader::Join, net);
+    *side = placed;
+    place
+}
 
-/// The join with the build side on `side`, which is broadcast. Its run-time filters go: they were about the other side's keys.
-fn swapped(id: NodeId, rows: f64, inputs: (Plan, Plan), side: Side, place: Place, rest: Rest) -> (Plan, Place) {
-    let (left, right) = match side {
-        Side::Left => (exchange(inputs.0, ExchangeKind::Broadcast), inputs.1),
-        Side::Right => (inputs.0, exchange(inputs.1, ExchangeKind::Broadcast)),
-    };
-    let (kind, on, null_equals_null, residual) = rest;
-    let join = Join { kind, left, right, on, null_equals_null, residual, build: side, publishes: vec![] };
-    (Plan { id, rows, node: Node::Join(Box::new(join)) }, place)
+/// Carries out a decision for sides in these places: where the join's rows are.
+fn add_exchanges(decision: Decision, join: &mut Join, left: &Place, right: &Place) -> Place {
+    let send = |side: &mut Plan, kind| *side = exchange(side.take(), kind);
+    match decision {
+        Decision::Stay(place) => place,
+        Decision::Broadcast(side, place) => {
+            send(join.side_mut(side), ExchangeKind::Broadcast);
+            place
+        }
+        Decision::Swap(side, place) => {
+            // Its run-time filters were about the other side's keys.
+            (join.build, join.publishes) = (side, vec![]);
+            send(join.side_mut(side), ExchangeKind::Broadcast);
+            place
+        }
+        Decision::Route(side, keys, place) => {
+            send(join.side_mut(side), ExchangeKind::Shuffle(keys));
+            place
+        }
+        Decision::Shuffle(keys, place) => {
+            for (side, at, keys) in [(Side::Left, left, keys.0), (Side::Right, right, keys.1)] {
+                let columns: Vec<ColumnId> = keys.iter().filter_map(Expr::as_column).collect();
+                let is_there = matches!(at, Place::Spread(_)) && is_key(at, &columns);
+                if !is_there || side == join.build && !join.publishes.is_empty() {
+                    send(join.side_mut(side), ExchangeKind::Shuffle(keys));
+                }
+            }
+            place
+        }
+        Decision::Merge => {
+            (join.left, join.right) = (merged(join.left.take(), left), merged(join.right.take(), right));
+            Place::Merged
+        }
+    }
 }
 
 struct Shape<'a> {
@@ -68,9 +93,19 @@ struct Shape<'a> {
     /// Of both sides, about.
     bytes: (f64, f64),
     publishes: bool,
-    /// Run-time filters from above, or from this join, would thin out what it reads.
+    /// What it reads awaits run-time filters: see [`Placing::awaits_filters`].
     filtered: bool,
-    net: Net,
+    net: Placing<'a>,
+}
+
+impl Shape<'_> {
+    fn rows(&self, side: Side) -> f64 {
+        if side == Side::Left { self.rows.0 } else { self.rows.1 }
+    }
+
+    fn bytes(&self, side: Side) -> f64 {
+        if side == Side::Left { self.bytes.0 } else { self.bytes.1 }
+    }
 }
 
 /// About how many bytes the rows of a plan are.
@@ -142,7 +177,6 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
         return otherwise;
     }
     let Some(keys) = shuffle_keys(shape, left, right) else { return otherwise };
-    let bytes_of = |side| if side == Side::Left { shape.bytes.0 } else { shape.bytes.1 };
     if let Decision::Broadcast(side, place) = &otherwise
         && let (probe, columns) = if *side == Side::Left { (right, &keys.right) } else { (left, &keys.left) }
         && is_key(probe, columns)
@@ -152,11 +186,13 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
         return Decision::Route(*side, exprs, place.clone());
     }
     let cost = match &otherwise {
-        Decision::Broadcast(side, _) | Decision::Swap(side, _) => (bytes_of(*side) + build_cost(shape, *side)) * (leaves - 1.0),
+        Decision::Broadcast(side, _) | Decision::Swap(side, _) => {
+            (shape.bytes(*side) + build_cost(shape, *side)) * (leaves - 1.0)
+        }
         _ => shape.bytes.0 + shape.bytes.1,
     };
     // Rows that are in the right place already are only read once more. What is shuffled is written, sent and read, by all leaves at
-    // once, and loses the run-time filters of the join.
+    // once.
     let moves = |place: &Place, columns: &[ColumnId], bytes: f64| {
         bytes * if is_key(place, columns) { 0.2 } else { (leaves - 1.0) / leaves }
     };
@@ -172,17 +208,16 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
 /// What it costs to make a table of a side, in bytes that could be sent meanwhile. Every leaf pays that for a broadcast, all together pay it
 /// once for a shuffle.
 fn build_cost(shape: &Shape<'_>, side: Side) -> f64 {
-    let rows = if side == Side::Left { shape.rows.0 } else { shape.rows.1 };
     let may_be_dense = matches!(shape.on, [(key, _)] if key.data_type().is_integer());
-    (rows - CACHED_ROWS).max(0.0) * if may_be_dense { DENSE_ROW } else { HASHED_ROW }
+    (shape.rows(side) - CACHED_ROWS).max(0.0) * if may_be_dense { DENSE_ROW } else { HASHED_ROW }
 }
 
 /// Whether all leaves should share a join that one node would do otherwise. There the probe side is read with run-time filters, which
 /// outweighs that while it is far larger than the build side, and that is small enough for its filters to be sent.
 fn is_too_large_to_merge(shape: &Shape<'_>) -> bool {
-    let (built, probed) = if shape.build == Side::Left { shape.rows } else { (shape.rows.1, shape.rows.0) };
+    let (built, probed) = (shape.rows(shape.build), shape.rows(shape.build.other()));
     if shape.filtered {
-        built > MERGED_ROWS && (probed < 4.0 * built || built > FILTER_KEYS)
+        built > MERGED_ROWS && (probed < 4.0 * built || built > FILTER_KEYS as f64)
     } else {
         built + probed > MERGED_ROWS
     }
@@ -230,11 +265,10 @@ fn is_key(place: &Place, columns: &[ColumnId]) -> bool {
 /// Broadcasts the build side if that is legal; otherwise swaps sides or merges, whichever moves less.
 fn move_one(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
     let place_of = |side| if side == Side::Left { left } else { right };
-    let rows_of = |side| if side == Side::Left { shape.rows.0 } else { shape.rows.1 };
     let (build, probe) = (shape.build, shape.build.other());
     let legal = |side: Side| !emits(shape.kind, side) && place_of(side.other()).is_apart();
-    let bytes_of = |side| if side == Side::Left { shape.bytes.0 } else { shape.bytes.1 };
-    let is_narrow = !shape.publishes && NARROW * bytes_of(probe) < bytes_of(build) && rows_of(probe) < NARROW * rows_of(build);
+    let is_narrow =
+        !shape.publishes && NARROW * shape.bytes(probe) < shape.bytes(build) && shape.rows(probe) < NARROW * shape.rows(build);
     if legal(build) && is_narrow && legal(probe) {
         return Decision::Swap(probe, surviving(shape, place_of(build), build));
     }
@@ -243,7 +277,7 @@ fn move_one(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
     }
     // The estimate of the probe side does not know of the run-time filters that the build side may publish to it.
     let margin = if shape.publishes { 1.0 } else { 4.0 };
-    if legal(probe) && rows_of(probe) <= margin * rows_of(build) {
+    if legal(probe) && shape.rows(probe) <= margin * shape.rows(build) {
         return Decision::Swap(probe, surviving(shape, place_of(build), build));
     }
     Decision::Merge

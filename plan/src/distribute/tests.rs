@@ -114,7 +114,7 @@ fn rows_are_sent_in_place_of_states_that_would_keep_them() {
         let mut plan = grouped(scan(rows), 7.0, 1, (AggregateFunction::Median, false));
         let Node::Aggregate(aggregate) = &mut plan.node else { panic!("an aggregation") };
         change(aggregate);
-        let Node::Aggregate(placed) = place(plan, net).0.node else { panic!("an aggregation") };
+        let Node::Aggregate(placed) = place(plan, net.into()).0.node else { panic!("an aggregation") };
         let Node::Exchange { kind, .. } = placed.input.node else { panic!("an exchange") };
         (placed.phase, kind)
     };
@@ -123,7 +123,7 @@ fn rows_are_sent_in_place_of_states_that_would_keep_them() {
     };
     assert_eq!(below(1e6, |_| {}), (Phase::Single, ExchangeKind::Shuffle(vec![column(1)])));
     assert_eq!(below(1e6, |aggregate| aggregate.keys.clear()), (Phase::Single, ExchangeKind::Gather));
-    let deviations = |groups| place(grouped(scan(1e6), groups, 1, (AggregateFunction::StddevPop, false)), net).0.node;
+    let deviations = |groups| place(grouped(scan(1e6), groups, 1, (AggregateFunction::StddevPop, false)), net.into()).0.node;
     assert!(matches!(deviations(5e4), Node::Aggregate(last) if last.phase == Phase::Single));
     assert!(matches!(deviations(5e3), Node::Aggregate(last) if last.phase == Phase::Final));
     assert_eq!(below(1e3, |_| {}), (Phase::Final, ExchangeKind::Gather));
@@ -133,7 +133,7 @@ fn rows_are_sent_in_place_of_states_that_would_keep_them() {
 #[test]
 fn groups_by_the_shard_key_are_whole_where_they_are() {
     let plan = grouped(scan(1e9), 1e9, 0, (AggregateFunction::Count, true));
-    let (placed, place) = place(plan, Net { leaves: 3, always_shuffle: false });
+    let (placed, place) = place(plan, Net { leaves: 3, always_shuffle: false }.into());
     assert!(matches!(placed.node, Node::Aggregate(aggregate) if aggregate.phase == Phase::Single));
     assert_eq!(place, Place::Partitioned(vec![vec![ColumnId(2)]]));
 }
@@ -215,7 +215,7 @@ fn groups_that_another_aggregation_puts_together_are_made_where_rows_are() {
     if let Node::Aggregate(aggregate) = &mut plan.node {
         aggregate.phase = Phase::Local;
     }
-    let (placed, place) = place(plan, Net { leaves: 3, always_shuffle: false });
+    let (placed, place) = place(plan, Net { leaves: 3, always_shuffle: false }.into());
     assert!(matches!(placed.node, Node::Aggregate(aggregate) if aggregate.phase == Phase::Single));
     assert_eq!(place, Place::Partitioned(vec![]));
 }
@@ -232,7 +232,7 @@ fn wide_rows_stay_where_they_are_if_narrow_ones_can_go() {
         let (kind, residual, publishes) = (crate::JoinKind::Inner, None, vec![]);
         let (left, right, build) = (scan(rows), wide(1e5), crate::Side::Right);
         let join = crate::Join { kind, left, right, on, null_equals_null: false, residual, build, publishes };
-        let (placed, _) = place(Plan::new(Node::Join(Box::new(join))), Net { leaves: 2, always_shuffle: false });
+        let (placed, _) = place(Plan::new(Node::Join(Box::new(join))), Net { leaves: 2, always_shuffle: false }.into());
         let Node::Join(join) = placed.node else { panic!("a join") };
         join.build
     };
@@ -254,8 +254,9 @@ fn large_outer_joins_are_shared_by_the_leaves() {
     let (merged, shuffled) = (["gather", "gather"], ["gather", "shuffle", "shuffle"]);
     assert_eq!(joined(1e3, 1e5, false), merged);
     assert_eq!(joined(1e6, 1e7, false), shuffled);
-    // Run-time filters leave few rows of a much larger probe side, as long as they can be sent.
-    assert_eq!(joined(1e6, 1e7, true), merged);
+    // A run-time filter of few keys leaves few rows of the probe side.
+    assert_eq!(joined(1e4, 1e7, true), merged);
+    assert_eq!(joined(1e6, 1e7, true), shuffled);
     assert_eq!(joined(1e6, 2e6, true), shuffled);
     assert_eq!(joined(1e8, 1e9, true), shuffled);
 }
@@ -380,8 +381,9 @@ fn many_groups_by_floats_are_made_on_the_leaves() {
 #[test]
 fn a_union_of_shuffled_groups_stays_on_the_leaves() {
     let groups = |by, ids: [u32; 2]| (grouped(scan(1e7), 1e7, by, (AggregateFunction::Count, false)), ids.map(ColumnId).to_vec());
-    let with =
-        |other| place_union(vec![groups(1, [2, 3]), other], &[field(8), field(9)], Net { leaves: 3, always_shuffle: false }).1;
+    let with = |other| {
+        place_union(vec![groups(1, [2, 3]), other], &[field(8), field(9)], Net { leaves: 3, always_shuffle: false }.into()).1
+    };
     assert_eq!(with(groups(1, [2, 3])), Place::Spread(vec![vec![ColumnId(8)]]));
     assert_eq!(with(groups(1, [3, 2])), Place::Spread(vec![]));
     assert_eq!(with(groups(0, [2, 3])), Place::Merged, "each partition would read all shuffled rows");

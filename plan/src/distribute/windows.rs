@@ -1,11 +1,11 @@
 //! Where window functions are computed: where their partitions are whole, or where they are made whole by a shuffle, else in the merging
 //! fragment, which gets sorted runs.
 
-use super::{Net, Place, Reader, awaits_filters, can_shuffle, covers, exchange, merged, place, place_for};
+use super::{Place, Placing, Reader, can_shuffle, covers, exchange, merged, place, place_for};
 use crate::{ColumnId, ExchangeKind, Expr, Node, Plan, Window, WindowFunction};
 
 /// Places a window.
-pub(super) fn place_window(mut window: Window, rows: f64, reader: Reader<'_>, net: Net) -> (Window, Place) {
+pub(super) fn place_window(mut window: Window, rows: f64, reader: Reader<'_>, net: Placing<'_>) -> (Window, Place) {
     // Of rows that are numbered in order, the first ones are known as soon as they are sorted.
     let fetch = window.first.filter(|first| first.by == WindowFunction::RowNumber).map(|first| first.rank);
     // Leaves that have about as many rows of a partition as are wanted would drop none.
@@ -24,7 +24,7 @@ pub(super) fn place_window(mut window: Window, rows: f64, reader: Reader<'_>, ne
         return (window, place);
     }
     let routed = keys.iter().all(|key| can_shuffle(key.data_type()));
-    let moves = place.is_apart() && net.leaves > 1 && routed && !awaits_filters(&input);
+    let moves = place.is_apart() && net.leaves > 1 && routed && !net.awaits_filters(&input);
     let input = if place.is_apart() && net.leaves > 1 && drops { first(input, &window) } else { input };
     if let Some(by) = by.filter(|by| moves && !by.is_empty()) {
         window.input = exchange(input, ExchangeKind::Shuffle(keys));

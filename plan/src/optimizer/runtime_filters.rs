@@ -18,18 +18,23 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     let mut next = 0;
     for plan in query.plans_mut() {
         assign(plan, estimator, &mut next);
-        let mut used = HashSet::new();
-        plan.walk(&mut |node| {
-            if let Node::Scan(scan) = &node.node {
-                used.extend(scan.runtime_filters.iter().map(|(id, _)| *id));
-            }
-        });
-        plan.walk_mut(&mut |node| {
-            if let Node::Join(join) = &mut node.node {
-                join.publishes.retain(|(id, _)| used.contains(id));
-            }
-        });
+        drop_unused_filters(plan);
     }
+}
+
+/// Leaves the joins of a plan only those filters that its scans use.
+pub fn drop_unused_filters(plan: &mut Plan) {
+    let mut used = HashSet::new();
+    plan.walk(&mut |node| {
+        if let Node::Scan(scan) = &node.node {
+            used.extend(scan.runtime_filters.iter().map(|(id, _)| *id));
+        }
+    });
+    plan.walk_mut(&mut |node| {
+        if let Node::Join(join) = &mut node.node {
+            join.publishes.retain(|(id, _)| used.contains(id));
+        }
+    });
 }
 
 /// Gives a distributed query the filters that were not thought worthwhile, where their scans run in the fragment of their joins, or below

@@ -134,7 +134,8 @@ impl GroupedAggregation {
         if let Some(most) = sets.iter().map(|s| s.id).max() {
             keys.push((DataType::UInt32, Bounds { range: Some((0, most.into())) }));
         }
-        let rows = aggregate.input.rows.max(0.0);
+        // A local aggregation hands on its groups before they are many.
+        let rows = if aggregate.phase == Phase::Local { 0.0 } else { aggregate.input.rows.max(0.0) };
         let worth = (rows * 4.0).max(1.0).log2() as u32;
         let dense_bits = if ctx.settings.no_fast_paths { 0 } else { worth.clamp(DENSE_BITS, MOST_DENSE_BITS) };
         let choice = Choice {

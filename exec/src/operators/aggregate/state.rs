@@ -368,6 +368,11 @@ impl AggregateState {
         self.groups.len()
     }
 
+    /// Whether the rows came in the order of their keys.
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.groups.ascending().is_some()
+    }
+
     /// Bytes held.
     #[must_use]
     pub fn memory(&self) -> usize {

@@ -36,7 +36,7 @@ pub(crate) enum FilterKeys {
 
 impl FilterKeys {
     /// The filter of keys of a type, if they make one.
-    pub fn of(keys: &ArrayRef, ty: DataType) -> Result<Option<FilterKeys>> {
+    pub fn of(keys: &[ArrayRef], ty: DataType) -> Result<Option<FilterKeys>> {
         Ok(match ty {
             DataType::Utf8 => strings(keys)?.map(FilterKeys::Strings),
             _ => key_set(keys).map(Arc::new).map(FilterKeys::Integers),
@@ -60,19 +60,19 @@ pub(crate) fn runtime_filters(join: &Join, keys: &[ArrayRef], cancel: &CancelTok
     }
     for (id, on) in &join.publishes {
         let Some((keys, (key, _))) = keys.get(*on as usize).zip(join.on.get(*on as usize)) else { continue };
-        filters.extend(FilterKeys::of(keys, key.data_type())?.map(|keys| (*id, keys)));
+        filters.extend(FilterKeys::of(std::slice::from_ref(keys), key.data_type())?.map(|keys| (*id, keys)));
         cancel.check()?;
     }
     Ok(filters)
 }
 
 /// The distinct strings among keys, if these are few.
-fn strings(keys: &ArrayRef) -> Result<Option<Arc<[String]>>> {
-    if keys.len() > MOST_STRINGS {
+fn strings(keys: &[ArrayRef]) -> Result<Option<Arc<[String]>>> {
+    if keys.iter().map(|keys| keys.len()).sum::<usize>() > MOST_STRINGS {
         return Ok(None);
     }
-    let keys = canonical(keys, DataType::Utf8)?;
-    let keys: BTreeSet<&str> = keys.as_string_view().iter().flatten().collect();
+    let keys = keys.iter().map(|keys| canonical(keys, DataType::Utf8)).collect::<Result<Vec<_>>>()?;
+    let keys: BTreeSet<&str> = keys.iter().flat_map(|keys| keys.as_string_view().iter().flatten()).collect();
     let fit = keys.iter().map(|key| key.len()).sum::<usize>() <= MOST_STRING_BYTES;
     Ok(fit.then(|| keys.into_iter().map(str::to_owned).collect()))
 }
@@ -195,14 +195,17 @@ fn column_integers(array: &ArrayRef) -> Option<Integers<'_>> {
 }
 
 /// The keys as a set, if they are such integers.
-fn key_set(array: &ArrayRef) -> Option<KeySet> {
-    let integers = column_integers(array)?;
-    let Some((min, max)) = extremes(&integers) else { return Some(no_keys()) };
+fn key_set(arrays: &[ArrayRef]) -> Option<KeySet> {
+    let all: Vec<Integers<'_>> = arrays.iter().map(column_integers).collect::<Option<_>>()?;
+    let Some((min, max)) = all.iter().filter_map(extremes).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))) else {
+        return Some(no_keys());
+    };
+    let rows: usize = all.iter().map(|integers| integers.values.len()).sum();
     let mut keys = match max.abs_diff(min) {
         range @ ..MOST_BITS => GrowingKeys::new(Some(min), range as usize / 64 + 1),
-        _ => GrowingKeys::new(None, (integers.values.len() * BLOOM_BITS / 64).next_power_of_two()),
+        _ => GrowingKeys::new(None, (rows * BLOOM_BITS / 64).next_power_of_two()),
     };
-    keys.add_within(&integers, (min, max))?;
+    all.iter().try_for_each(|integers| keys.add_within(integers, (min, max)))?;
     Some(keys.finish())
 }
 
