@@ -13,6 +13,7 @@ mod ddl;
 mod explain;
 mod files;
 mod insert;
+mod kept;
 mod keys;
 mod load;
 mod lookup;
@@ -52,6 +53,7 @@ use crate::history::{self, Ran};
 use crate::{Activity, Clients, Error, FileTables, Result, Store};
 use changed::Changed;
 use consumer::{Out, propagate_consumer_error};
+use kept::plain_query;
 use open::Open;
 use temporary::Temporary;
 use view::table_info;
@@ -195,33 +197,6 @@ impl Session {
             }
         }
         Ok(())
-    }
-
-    /// Runs the plan that there is for a text; `None` if there is none.
-    fn run_kept(&self, shape: &Shape, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Option<Result<()>> {
-        if cancel.check().is_ok()
-            && let Some((schema, batches)) = self.found(shape)
-        {
-            return Some(out.send(Outcome::Rows { schema, batches }));
-        }
-        let plan = self.store.plans().get(shape, &self.plan_basis()?)?;
-        match self.catch_panic(|| self.rows(&plan, cancel, progress, out)) {
-            Err(error) if error.is_altered() => None,
-            done => Some(done),
-        }
-    }
-
-    /// Runs a query that is all of a text, and keeps its plan.
-    fn run_to_keep(
-        &self,
-        query: &QueryText,
-        (shape, sql): (&Shape, &str),
-        cancel: &CancelToken,
-        progress: &Progress,
-        out: &mut Out<'_>,
-    ) -> Result<()> {
-        let mut run = || self.rows(&*self.plan_to_keep(query, shape, sql)?, cancel, progress, out);
-        self.with_replan(cancel, || self.with_fresh_catalog(&mut run))
     }
 
     /// Runs an administrative command, as its statement.
@@ -475,19 +450,6 @@ impl Session {
         Ok(profile)
     }
 
-    /// The plan of a query that is all of a text: kept for the next time if it will be right then.
-    fn plan_to_keep(&self, query: &QueryText, shape: &Shape, sql: &str) -> Result<Arc<Query>> {
-        let basis = self.plan_basis();
-        let (bound, timeless, sharing) = stoa_sql::bind_shared(query, &self.view(), shape, sql)?;
-        let plan = Arc::new(sharing.undefine(self.physical(sharing.define(bound, shape))?));
-        let values = sharing.values(shape.literals()).unwrap_or_default();
-        let own = if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
-        if let (true, Some(basis)) = (timeless, basis) {
-            self.store.plans().put(shape, sharing, basis, plan);
-        }
-        Ok(own)
-    }
-
     /// The optimized and distributed plan of a query.
     fn plan(&self, query: &QueryText) -> Result<Query> {
         self.physical(stoa_sql::bind_query(query, &self.view())?)
@@ -497,17 +459,5 @@ impl Session {
     fn physical(&self, query: Query) -> Result<Query> {
         let query = optimizer::optimize(query, &self.view(), self.store.net())?;
         Ok(self.store.distribute(query))
-    }
-}
-
-/// The query that a statement is, if its plan can be kept.
-fn plain_query<'s>(statement: &'s Statement, catalog: &dyn Catalog) -> Result<Option<&'s QueryText>> {
-    match statement {
-        Statement::Query(query)
-            if !query.calls_numbers() && !query.changes_rows() && stoa_sql::file_tables(statement, catalog)?.is_none() =>
-        {
-            Ok(Some(query))
-        }
-        _ => Ok(None),
     }
 }

@@ -1,0 +1,70 @@
+//! Queries that run by the plan cache: the plan of a text is kept for later texts of its shape.
+
+use std::sync::Arc;
+
+use stoa_exec::{CancelToken, Progress};
+use stoa_plan::Query;
+use stoa_sql::{Catalog, QueryText, Shape, Statement};
+
+use super::{Out, Outcome, Session};
+use crate::Result;
+
+impl Session {
+    /// Runs the plan that there is for a text; `None` if there is none.
+    pub(super) fn run_kept(
+        &self,
+        shape: &Shape,
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Option<Result<()>> {
+        if cancel.check().is_ok()
+            && let Some((schema, batches)) = self.found(shape)
+        {
+            return Some(out.send(Outcome::Rows { schema, batches }));
+        }
+        let plan = self.store.plans().get(shape, &self.plan_basis()?)?;
+        match self.catch_panic(|| self.rows(&plan, cancel, progress, out)) {
+            Err(error) if error.is_altered() => None,
+            done => Some(done),
+        }
+    }
+
+    /// Runs a query that is all of a text, and keeps its plan.
+    pub(super) fn run_to_keep(
+        &self,
+        query: &QueryText,
+        (shape, sql): (&Shape, &str),
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
+        let mut run = || self.rows(&*self.plan_to_keep(query, shape, sql)?, cancel, progress, out);
+        self.with_replan(cancel, || self.with_fresh_catalog(&mut run))
+    }
+
+    /// The plan of a query that is all of a text: kept for the next time if it will be right then.
+    fn plan_to_keep(&self, query: &QueryText, shape: &Shape, sql: &str) -> Result<Arc<Query>> {
+        let basis = self.plan_basis();
+        let (bound, timeless, sharing) = stoa_sql::bind_shared(query, &self.view(), shape, sql)?;
+        let plan = Arc::new(sharing.undefine(self.physical(sharing.define(bound, shape))?));
+        let values = sharing.values(shape.literals()).unwrap_or_default();
+        let own = if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
+        if let (true, Some(basis)) = (timeless, basis) {
+            self.store.plans().put(shape, sharing, basis, plan);
+        }
+        Ok(own)
+    }
+}
+
+/// The query that a statement is, if its plan can be kept.
+pub(super) fn plain_query<'s>(statement: &'s Statement, catalog: &dyn Catalog) -> Result<Option<&'s QueryText>> {
+    match statement {
+        Statement::Query(query)
+            if !query.calls_numbers() && !query.changes_rows() && stoa_sql::file_tables(statement, catalog)?.is_none() =>
+        {
+            Ok(Some(query))
+        }
+        _ => Ok(None),
+    }
+}
