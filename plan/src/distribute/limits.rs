@@ -46,7 +46,7 @@ pub(super) fn is_local(input: &Plan) -> bool {
 fn limit(plan: &mut Plan, fetch: u64, next: &mut ColumnId) {
     match &mut plan.node {
         Node::Project { input, .. } => limit(input, fetch, next),
-        Node::Aggregate(all) if is_distinct(all) => {
+        Node::Aggregate(all) if all.is_distinct() => {
             let mut keys = vec![];
             for (field, key) in &mut all.keys {
                 let own = Field { id: *next, ..field.clone() };
@@ -103,9 +103,4 @@ fn first_of_partition(groups: Plan, keys: Vec<SortKey>, wanted: u64) -> Plan {
     let few = |node| Plan { rows: wanted as f64, ..Plan::new(node) };
     let input = Box::new(few(Node::Sort { input: Box::new(groups), keys, fetch: Some(wanted), skip: 0 }));
     few(Node::Project { input, exprs })
-}
-
-fn is_distinct(aggregate: &Aggregate) -> bool {
-    let is_plain = matches!(aggregate.phase, Phase::Single | Phase::Unsure) && aggregate.grouping_sets.is_empty();
-    is_plain && aggregate.calls.is_empty() && !aggregate.keys.is_empty()
 }

@@ -51,6 +51,14 @@ pub(crate) fn is_exact(ty: DataType) -> bool {
     !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval)
 }
 
+impl Aggregate {
+    /// Whether it only makes its keys distinct, in one step.
+    pub(crate) fn is_distinct(&self) -> bool {
+        let is_plain = matches!(self.phase, Phase::Single | Phase::Unsure) && self.grouping_sets.is_empty();
+        is_plain && self.calls.is_empty() && !self.keys.is_empty()
+    }
+}
+
 /// A column that a projection hands on.
 pub(crate) fn as_it_is(field: Field) -> (Field, Expr) {
     let value = column(&field);

@@ -38,7 +38,9 @@ fn rewrite(plan: &mut Plan, mut columns: HashSet<ColumnId>, reads: Reads, estima
     }
     if let Node::Aggregate(aggregate) = &mut plan.node {
         drop_unread_keys(aggregate);
-        drop_inner_distincts(aggregate, estimator);
+        if is_distinct_of_columns(aggregate) {
+            drop_distincts(&mut aggregate.input, estimator);
+        }
     }
     let expressions = plan.expressions();
     columns.extend(expressions.iter().flat_map(|expr| expr.columns()));
@@ -143,25 +145,17 @@ fn drop_unread_keys(above: &mut Aggregate) {
     }
 }
 
-/// `a UNION b UNION c` is one DISTINCT over three inputs. One within an input stays if it is thought to halve the rows.
-fn drop_inner_distincts(above: &mut Aggregate, estimator: &Estimator<'_>) {
-    if is_distinct(above) {
-        drop_distincts(&mut above.input, estimator);
-    }
+fn is_distinct_of_columns(aggregate: &Aggregate) -> bool {
+    aggregate.is_distinct() && aggregate.keys.iter().all(|(_, key)| key.as_column().is_some())
 }
 
-fn is_distinct(aggregate: &Aggregate) -> bool {
-    let is_plain = aggregate.phase == Phase::Single && aggregate.grouping_sets.is_empty() && aggregate.calls.is_empty();
-    is_plain && !aggregate.keys.is_empty() && aggregate.keys.iter().all(|(_, key)| key.as_column().is_some())
-}
-
-/// Drops the DISTINCTs among the inputs of a union, and of the unions below them.
+/// Drops the DISTINCTs within a union that is made distinct, unless they are thought to halve their rows: `a UNION b UNION c` needs one.
 fn drop_distincts(union: &mut Plan, estimator: &Estimator<'_>) {
     let Node::Union { inputs, .. } = &mut union.node else { return };
     for (input, _) in inputs {
         let Node::Aggregate(distinct) = &mut input.node else { continue };
         let keeps_most = |rows: Estimate| 2.0 * rows.groups(&distinct.keys) > rows.rows;
-        if is_distinct(distinct) && keeps_most(estimator.plan(&distinct.input)) {
+        if is_distinct_of_columns(distinct) && keeps_most(estimator.plan(&distinct.input)) {
             drop_distincts(&mut distinct.input, estimator);
             *input =
                 Plan::new(Node::Project { input: Box::new(distinct.input.take()), exprs: std::mem::take(&mut distinct.keys) });
