@@ -11,12 +11,14 @@ use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_plan::distribute::FILTER_KEYS;
 use stoa_plan::optimizer::drop_unused_filters;
-use stoa_plan::{ColumnId, ExchangeKind, Expr, Field, FilterId, Literal, Node, NodeId, Plan, Query, Subplan, SubplanKind};
+use stoa_plan::{
+    ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Literal, Node, NodeId, Plan, Query, Subplan, SubplanKind,
+};
 use stoa_plan::{Value, Values};
 
 use crate::Result;
 use crate::context::held::{Held, rows};
-use crate::operators::join::runtime_filter::{FilterKeys, drops_probe_rows};
+use crate::operators::join::runtime_filter::{FilterKeys, MOST_STRINGS, drops_probe_rows};
 use crate::query::executor::Executor;
 use crate::query::join::side_key;
 use crate::query::remote::Leaves;
@@ -49,8 +51,12 @@ pub(super) fn filter_sources(query: &Query) -> HashMap<FilterId, FilterSource> {
         let is_shuffle = matches!(kind, ExchangeKind::Shuffle(_));
         if *kind != ExchangeKind::Gather && drops_probe_rows(join) {
             sources.extend(join.publishes.iter().filter_map(|(id, on)| {
-                let key = side_key(join.on.get(*on as usize)?, join.build).as_column()?;
-                Some((*id, FilterSource { exchange: build.id, key, is_shuffle, rows: build.rows }))
+                let key = side_key(join.on.get(*on as usize)?, join.build);
+                // So many strings make no filter, and would be broadcast in vain.
+                if is_shuffle && key.data_type() == DataType::Utf8 && build.rows > MOST_STRINGS as f64 {
+                    return None;
+                }
+                Some((*id, FilterSource { exchange: build.id, key: key.as_column()?, is_shuffle, rows: build.rows }))
             }));
         }
     };

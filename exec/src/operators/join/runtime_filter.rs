@@ -22,7 +22,7 @@ const MOST_BITS: u64 = 1 << 26;
 /// Bits of a Bloom filter for each key.
 const BLOOM_BITS: usize = 16;
 /// The most rows of a build side whose strings make a filter: each segment looks all of them up.
-const MOST_STRINGS: usize = 10_000;
+pub(crate) const MOST_STRINGS: usize = 10_000;
 /// The same of their bytes.
 const MOST_STRING_BYTES: usize = 1 << 20;
 
