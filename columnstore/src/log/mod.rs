@@ -14,9 +14,10 @@
 
 mod record;
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
@@ -50,10 +51,10 @@ pub(crate) struct LogWriter {
     end: Mutex<WriteState>,
     /// Bytes of the records in the file.
     length: AtomicU64,
-    /// A failed write lost queued records, whose commits have to fail.
+    /// The error of a write that blocks further ones: it lost queued records, or left bytes that could not be truncated.
+    failure: OnceLock<(io::ErrorKind, String)>,
+    /// That write lost queued records, whose commits have to fail.
     lost_records: AtomicBool,
-    /// A failed write left bytes that could not be truncated.
-    untruncated: AtomicBool,
 }
 
 /// The end of the file.
@@ -78,9 +79,13 @@ impl LogWriter {
             disk.sync_folder(&folder).map_err(io_error(&folder))?;
             disk.sync_folder(root).map_err(io_error(root))?;
         }
-        let end = Mutex::new(WriteState { buffer: Vec::new(), preallocated: 0, preallocates: fsync });
-        let (length, lost_records, untruncated) = (AtomicU64::new(0), AtomicBool::default(), AtomicBool::default());
-        Ok(LogWriter { path, file, queued: Mutex::default(), end, length, lost_records, untruncated })
+        Ok(LogWriter::of_empty_file(path, file, fsync))
+    }
+
+    fn of_empty_file(path: PathBuf, file: Arc<dyn DiskFile>, preallocates: bool) -> LogWriter {
+        let end = Mutex::new(WriteState { buffer: Vec::new(), preallocated: 0, preallocates });
+        let (length, failure, lost_records) = (AtomicU64::new(0), OnceLock::new(), AtomicBool::default());
+        LogWriter { path, file, queued: Mutex::default(), end, length, failure, lost_records }
     }
 
     /// Writes a record, and truncates it after an error. Returns the checksum of its body.
@@ -89,7 +94,7 @@ impl LogWriter {
         self.write_queued(&mut end)?;
         let mut record = Vec::with_capacity(HEADER + body.len());
         let checksum = self.frame(&mut record, [lsn, term, synced], body)?;
-        self.write_bytes(&mut end, &record)?;
+        self.write_bytes(&mut end, &record).map_err(io_error(&self.path))?;
         Ok(checksum)
     }
 
@@ -100,9 +105,7 @@ impl LogWriter {
 
     /// Encodes a record. Returns the checksum of its body.
     fn frame(&self, to: &mut Vec<u8>, numbers: [u64; 3], body: &[u8]) -> Result<u64> {
-        if self.is_broken() {
-            return Err(self.broken());
-        }
+        self.check().map_err(io_error(&self.path))?;
         if body.len() > MAX_RECORD_BYTES {
             return Err(Error::Invalid(format!("a commit of {} bytes is larger than the most, {MAX_RECORD_BYTES}", body.len())));
         }
@@ -126,13 +129,17 @@ impl LogWriter {
 
     fn write_queued(&self, end: &mut WriteState) -> Result<()> {
         if self.lost_records.load(Ordering::Relaxed) {
-            return Err(self.broken());
+            return self.check().map_err(io_error(&self.path));
         }
         let mut bytes = std::mem::take(&mut end.buffer);
         std::mem::swap(&mut bytes, &mut *self.queued.lock());
-        if !bytes.is_empty() {
+        if !bytes.is_empty()
+            && let Err(error) = self.write_bytes(end, &bytes)
+        {
             // Other commits may wait for these records, and have to learn that this write failed.
-            self.write_bytes(end, &bytes).inspect_err(|_| self.lost_records.store(true, Ordering::Relaxed))?;
+            self.block(&error);
+            self.lost_records.store(true, Ordering::Relaxed);
+            return Err(io_error(&self.path)(error));
         }
         if bytes.capacity() <= MAX_KEPT_BUFFER {
             bytes.clear();
@@ -141,16 +148,16 @@ impl LogWriter {
         Ok(())
     }
 
-    fn write_bytes(&self, end: &mut WriteState, bytes: &[u8]) -> Result<()> {
-        if self.untruncated.load(Ordering::Relaxed) {
-            return Err(self.broken());
-        }
+    fn write_bytes(&self, end: &mut WriteState, bytes: &[u8]) -> io::Result<()> {
+        self.check()?;
         let length = self.length();
         self.preallocate(end, length + bytes.len() as u64);
         if let Err(error) = self.file.append(bytes) {
             end.preallocated = 0;
-            self.untruncated.store(self.file.truncate(length).is_err(), Ordering::Relaxed);
-            return Err(io_error(&self.path)(error));
+            if self.file.truncate(length).is_err() {
+                self.block(&error);
+            }
+            return Err(error);
         }
         self.length.store(length + bytes.len() as u64, Ordering::Relaxed);
         Ok(())
@@ -174,13 +181,19 @@ impl LogWriter {
         self.length.load(Ordering::Relaxed)
     }
 
-    fn broken(&self) -> Error {
-        corrupt(&self.path, "an earlier write failed half-way")
+    /// Blocks further writes.
+    fn block(&self, error: &io::Error) {
+        self.failure.get_or_init(|| (error.kind(), error.to_string()));
+    }
+
+    /// Fails with the disk's error if writes are blocked. Nothing that was acknowledged is damaged then.
+    fn check(&self) -> io::Result<()> {
+        self.failure.get().map_or(Ok(()), |(kind, why)| Err(io::Error::new(*kind, format!("an earlier write failed: {why}"))))
     }
 
     /// Whether an earlier failure blocks further writes.
     pub(crate) fn is_broken(&self) -> bool {
-        self.lost_records.load(Ordering::Relaxed) || self.untruncated.load(Ordering::Relaxed)
+        self.failure.get().is_some()
     }
 }
 
@@ -336,6 +349,43 @@ mod tests {
                 Ok((lsns, _)) => assert!(!first_two && lsns == [5, 6], "byte {at} is of what was synced"),
                 Err(other) => panic!("{other}"),
             }
+        }
+    }
+
+    /// A file on a full disk.
+    struct Full {
+        truncates: bool,
+    }
+
+    impl DiskFile for Full {
+        fn append(&self, _: &[u8]) -> io::Result<()> {
+            Err(io::Error::new(io::ErrorKind::StorageFull, "no space"))
+        }
+
+        fn truncate(&self, _: u64) -> io::Result<()> {
+            if self.truncates { Ok(()) } else { Err(io::ErrorKind::Other.into()) }
+        }
+
+        fn sync(&self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn records_behind_a_failed_write_fail_with_its_cause() {
+        let is_full = |error: Error| {
+            matches!(&error, Error::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull)
+                && error.to_string().contains("no space")
+        };
+        for (queues, truncates) in [(true, true), (true, false), (false, false), (false, true)] {
+            let log = LogWriter::of_empty_file("x.log".into(), Arc::new(Full { truncates }), false);
+            let first =
+                if queues { log.queue(5, 1, 4, b"one").and_then(|_| log.write()) } else { log.append(5, 1, 4, b"one").map(drop) };
+            assert!(first.is_err_and(is_full));
+            assert_eq!(log.is_broken(), queues || !truncates);
+            assert_eq!(log.write().is_err_and(is_full), queues);
+            assert_eq!(log.queue(6, 1, 4, b"two").is_err_and(is_full), log.is_broken());
+            assert!(log.append(6, 1, 4, b"two").is_err_and(is_full));
         }
     }
 
