@@ -12,6 +12,7 @@
 pub mod admin;
 mod admission;
 pub mod backup;
+mod call_queue;
 mod call_threads;
 mod certificate_expiry;
 mod connection;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use stoa_schema::common_capnp::row_sink;
 use tokio::sync::mpsc;
 
+use crate::call_queue::CallQueue;
 use crate::fragments::{Part, within};
 use crate::{ChunkSink, Failure, FailureKind, Result};
 
@@ -114,7 +115,7 @@ async fn answered<T>(promise: capnp::capability::Promise<T, capnp::Error>) -> Re
 }
 
 /// The sink that another node writes to: chunks go into a bounded queue.
-pub(crate) struct SinkServer(pub mpsc::Sender<Part>);
+pub(crate) struct SinkServer(pub CallQueue<Part>);
 
 impl row_sink::Server for SinkServer {
     async fn write(
@@ -123,7 +124,7 @@ impl row_sink::Server for SinkServer {
         _: row_sink::WriteResults,
     ) -> capnp::Result<()> {
         let chunk = params.get()?.get_chunk()?.to_vec();
-        self.0.send(Part::Rows(chunk)).await.map_err(|_| capnp::Error::failed("no more rows are wanted".into()))
+        self.0.put(Part::Rows(chunk)).await
     }
 
     async fn done(self: capnp::capability::Rc<Self>, _: row_sink::DoneParams, _: row_sink::DoneResults) -> capnp::Result<()> {

@@ -8,6 +8,7 @@ use stoa_schema::leaf_capnp::query;
 
 use super::messages::{read_ran, write_fragment};
 use super::{FragmentRequest, LeafQuery, RunProfile};
+use crate::call_queue::CallQueue;
 use crate::connection::Remote;
 use crate::fragments::{Part, RemoteProgress, Running, gather};
 use crate::liveness::Liveness;
@@ -75,7 +76,7 @@ where
     let (parts, running) = Running::new();
     let progress = running.progress().clone();
     remote.notify(move |object| async move {
-        let sink: row_sink::Client = new_client(SinkServer(parts.clone()));
+        let sink: row_sink::Client = new_client(SinkServer(CallQueue::new(parts.clone())));
         let ran = tokio::select! {
             ran = call(object, sink, progress) => ran,
             () = parts.closed() => return,

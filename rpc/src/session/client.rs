@@ -18,6 +18,7 @@ use super::{
     Answer, AnswerPart, Cancelled, Decisions, Login, Parameter, PreparedService, SessionService, StatementOutcome, TableLoad,
 };
 use crate::admin::{self, AdminCommand, AdminReply};
+use crate::call_queue::CallQueue;
 use crate::connection::{LONG, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
 use crate::fragments::RemoteProgress;
 use crate::io::gone;
@@ -352,7 +353,7 @@ impl SuspensionWatch<'_> {
 
 /// The object that the coordinator writes its reply to: parts go into a bounded queue.
 struct AnswerServer {
-    parts: mpsc::Sender<AnswerPart>,
+    parts: CallQueue<AnswerPart>,
     /// The progress of the statements, if the caller follows it.
     progress: Option<Arc<RemoteProgress>>,
     /// The transactions of the call.
@@ -366,35 +367,31 @@ impl AnswerServer {
         if let Some(progress) = progress.clone() {
             answer.follow(Arc::new(move || progress.now()));
         }
-        (AnswerServer { parts, progress, decisions: answer.decisions() }, receiver)
+        (AnswerServer { parts: CallQueue::new(parts), progress, decisions: answer.decisions() }, receiver)
     }
 
     /// The number of the first transaction; 0: the client will not ask for it.
     fn number(&self) -> u64 {
         self.decisions.as_ref().map_or(0, |decisions| decisions.number())
     }
-
-    async fn put(&self, part: AnswerPart) -> capnp::Result<()> {
-        self.parts.send(part).await.map_err(|_| capnp::Error::failed("no more is wanted".into()))
-    }
 }
 
 impl answer::Server for AnswerServer {
     async fn columns(self: Rc<Self>, params: answer::ColumnsParams, _: answer::ColumnsResults) -> capnp::Result<()> {
         let schema = params.get()?.get_stream()?.to_vec();
-        self.put(AnswerPart::Columns(schema)).await
+        self.parts.put(AnswerPart::Columns(schema)).await
     }
 
     async fn rows(self: Rc<Self>, params: answer::RowsParams, _: answer::RowsResults) -> capnp::Result<()> {
         let chunk = params.get()?.get_chunk()?.to_vec();
-        self.put(AnswerPart::Rows(chunk)).await
+        self.parts.put(AnswerPart::Rows(chunk)).await
     }
 
     async fn text(self: Rc<Self>, params: answer::TextParams, _: answer::TextResults) -> capnp::Result<()> {
         let params = params.get()?;
         let (text, changed) = (params.get_text()?.to_string()?, read_count(params.get_changed()));
         let part = if params.get_plan() { AnswerPart::Plan(text) } else { AnswerPart::Text(text, changed) };
-        self.put(part).await
+        self.parts.put(part).await
     }
 
     async fn progress(self: Rc<Self>, params: answer::ProgressParams, _: answer::ProgressResults) -> capnp::Result<()> {
