@@ -10,7 +10,7 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::codec::decode;
 use stoa_plan::{DataType, Literal, Value};
 use stoa_rpc::admin::{AdminCommand, AdminReply};
-use stoa_rpc::ipc::{chunk, read_chunk, write_chunks};
+use stoa_rpc::ipc::{RowForm, chunk, read_chunk, write_rows};
 use stoa_rpc::session::{Answer, AnswerPart, Cancelled, Parameter, TableLoad};
 use stoa_rpc::{Result, RowOrigin};
 
@@ -115,13 +115,14 @@ fn followed(answer: &mut dyn Answer) -> Progress {
 
 /// Hands on what a statement gave.
 fn send(session: &Session, answer: &mut dyn Answer, outcome: Outcome) -> std::result::Result<(), ReplyError> {
+    let form = if answer.takes_packed() { RowForm::Packed } else { RowForm::Canonical };
     let sent = match outcome {
         Outcome::Done(text) => answer.part(AnswerPart::Text(text, session.affected_rows())),
         Outcome::Plan(text) => answer.part(AnswerPart::Plan(text)),
         Outcome::Rows { schema, batches } => chunk(&schema, &[])
             .and_then(|columns| answer.part(AnswerPart::Columns(columns)))
-            .and_then(|()| write_chunks(&batches, &mut |chunk| answer.part(AnswerPart::Rows(chunk)))),
-        Outcome::More(batches) => write_chunks(&batches, &mut |chunk| answer.part(AnswerPart::Rows(chunk))),
+            .and_then(|()| write_rows(&batches, form, &mut |chunk| answer.part(AnswerPart::Rows(chunk)))),
+        Outcome::More(batches) => write_rows(&batches, form, &mut |chunk| answer.part(AnswerPart::Rows(chunk))),
     };
     sent.map_err(ReplyError::Reply)
 }

@@ -1,6 +1,7 @@
 //! Clients of the MySQL protocol with the server of a data directory.
 
 mod at_once;
+mod calls;
 mod client;
 mod conversation;
 mod hostile;
