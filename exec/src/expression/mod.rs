@@ -27,6 +27,8 @@ mod tests;
 mod text;
 mod value;
 
+use std::sync::Arc;
+
 use arrow::array::{ArrayRef, BooleanArray, new_empty_array};
 use stoa_plan::{DataType, Expr, Literal, ParameterId};
 
@@ -43,9 +45,9 @@ use crate::{Batch, Bounds, Layout, Result, Settings};
 pub type Parameters = hashbrown::HashMap<ParameterId, Literal>;
 
 /// A compiled expression; shared by the workers of a stage.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Expression {
-    root: node::Compiled,
+    root: Arc<node::Compiled>,
     text: String,
 }
 
@@ -56,7 +58,7 @@ impl Expression {
     /// If the plan is malformed or uses what cannot run.
     pub fn compile(expr: &Expr, layout: &Layout, parameters: &Parameters, settings: &Settings) -> Result<Expression> {
         let root = compile::Compiler { layout, parameters, settings }.root(expr)?;
-        Ok(Expression { root, text: describe::describe(expr, layout) })
+        Ok(Expression { root: Arc::new(root), text: describe::describe(expr, layout) })
     }
 
     /// The value for every row of the batch, `batch.rows` long, canonical or in an encoded form of [`crate::batch`].
@@ -115,6 +117,11 @@ impl Expression {
     #[must_use]
     pub fn column(&self) -> Option<usize> {
         if let node::Node::Column(position) = self.root.node { Some(position) } else { None }
+    }
+
+    /// The positions of the columns that it reads, ascending.
+    pub(crate) fn columns(&self) -> &[usize] {
+        &self.root.columns
     }
 
     /// Whether two evaluations may differ (`random()`).

@@ -9,6 +9,7 @@ pub(crate) mod generate;
 pub(crate) mod join;
 pub(crate) mod pre_aggregation;
 pub(crate) mod project;
+pub(crate) mod pushed_key;
 pub(crate) mod radix;
 pub(crate) mod repeat;
 pub(crate) mod scan;

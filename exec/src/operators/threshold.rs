@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder, Scalar, UInt32Array};
+use arrow::array::{Array, ArrayRef, BooleanArray, Scalar, UInt32Array};
+use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
-use arrow::compute::kernels::cmp::{gt_eq, lt_eq};
+use arrow::compute::kernels::cmp::{gt, gt_eq, lt, lt_eq};
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
 use stoa_columnstore::{BLOCK_ROWS, Column, Encoding, FilterCounters, Predicate, PreparedFilter, Verdict};
@@ -16,7 +17,9 @@ use stoa_plan::DataType;
 use crate::batch::canonical;
 use crate::batch::columns::gather;
 use crate::expression::datum;
+use crate::operators::sort::least;
 use crate::operators::sort::order::OrderKeys;
+use crate::operators::sort::ties::Ties;
 use crate::{CancelToken, Result};
 
 /// What the first key of a row must be for the row to be among the first ones.
@@ -26,6 +29,8 @@ pub(crate) struct Threshold {
     converter: RowConverter,
     wanted: usize,
     bound: Mutex<Option<Arc<Bound>>>,
+    /// What decides between rows with the same first key, if there are further ones.
+    pub ties: Option<Ties>,
 }
 
 /// One state of a threshold.
@@ -51,7 +56,12 @@ impl Threshold {
     /// A threshold for the first `wanted` rows by a key of this type, which lets everything pass.
     pub fn new(ty: DataType, options: SortOptions, wanted: usize) -> Result<Threshold> {
         let converter = RowConverter::new(vec![SortField::new_with_options(ty.to_arrow(), options)])?;
-        Ok(Threshold { ty, options, converter, wanted, bound: Mutex::new(None) })
+        Ok(Threshold { ty, options, converter, wanted, bound: Mutex::new(None), ties: None })
+    }
+
+    /// How many rows are the first ones.
+    pub fn wanted(&self) -> usize {
+        self.wanted
     }
 
     /// Whether some of so many rows may be known not to be among the first ones.
@@ -72,8 +82,7 @@ impl Threshold {
     /// Takes the first key of the last of `wanted` rows, an array of one element.
     pub fn lower(&self, last: &ArrayRef) -> Result<()> {
         let last = canonical(last, self.ty)?;
-        let keys = OrderKeys::new(&self.converter, std::slice::from_ref(&last), 1, &CancelToken::default())?;
-        let key = keys.row(0).as_ref().into();
+        let key = self.order_keys(&last)?.row(0).as_ref().into();
         let mut bound = self.bound.lock();
         if bound.as_ref().is_none_or(|known| key < known.key)
             && let Some(new) = self.bound_of(&last, key)?
@@ -96,38 +105,62 @@ impl Threshold {
         Ok(Some(Bound { key, last, values: Some(Predicate::Range { low, high }), nulls }))
     }
 
-    /// The rows with these first keys that may be among the first ones, if not all. Values are compared, which takes far less than to
-    /// make keys of them.
+    /// The rows with these first keys that may be among the first ones, if not all.
     pub fn passing(&self, keys: &ArrayRef) -> Result<Option<UInt32Array>> {
+        let passes = self.compared(keys, true)?.filter(|passes| passes.count_set_bits() < keys.len());
+        Ok(passes.map(|passes| UInt32Array::from_iter_values(passes.set_indices().map(|row| row as u32))))
+    }
+
+    /// The keys that sort before the bound, if that is a value. Only these can lower it.
+    pub fn before(&self, keys: &ArrayRef) -> Result<Option<ArrayRef>> {
+        self.compared(keys, false)?.map(|before| gather(keys, &before.set_indices().map(|row| row as u32).collect())).transpose()
+    }
+
+    /// Which keys sort before the bound, if that is a value; with `peers` also its own. To compare values takes far less than the row format.
+    fn compared(&self, keys: &ArrayRef, peers: bool) -> Result<Option<BooleanBuffer>> {
         let Some(bound) = self.bound().filter(|bound| bound.values.is_some()) else { return Ok(None) };
-        let (keys, last) = (canonical(keys, self.ty)?, Scalar::new(bound.last.clone()));
-        let passes = if self.options.descending { gt_eq(&keys, &last)? } else { lt_eq(&keys, &last)? };
-        let (mut passes, nulls) = passes.into_parts();
-        if let Some(nulls) = nulls {
-            passes = if bound.nulls { &passes | &!nulls.inner() } else { &passes & nulls.inner() };
-        }
-        let rows = passes.count_set_bits();
-        Ok((rows < keys.len()).then(|| UInt32Array::from_iter_values(passes.set_indices().map(|row| row as u32))))
+        let compare = match (self.options.descending, peers) {
+            (true, true) => gt_eq,
+            (true, false) => gt,
+            (false, true) => lt_eq,
+            (false, false) => lt,
+        };
+        let (passes, nulls) = compare(&canonical(keys, self.ty)?, &Scalar::new(bound.last.clone()))?.into_parts();
+        Ok(Some(match nulls {
+            Some(nulls) if bound.nulls => &passes | &!nulls.inner(),
+            Some(nulls) => &passes & nulls.inner(),
+            None => passes,
+        }))
     }
 
     /// Which of the rows with these first keys may be among the first ones, if not all. Only for rows that all reach the sort: they
-    /// lower the bound.
+    /// lower the bound, if enough of them sort before it.
     pub fn candidates(&self, keys: &ArrayRef) -> Result<Option<BooleanArray>> {
-        let Some(passing) = self.passing(keys)? else { return self.first_of(keys) };
-        let first = self.first_of(&gather(keys, &passing)?)?;
-        let mut candidates = BooleanBufferBuilder::new(keys.len());
-        candidates.append_n(keys.len(), false);
-        for (at, row) in passing.values().iter().enumerate() {
-            candidates.set_bit(*row as usize, first.as_ref().is_none_or(|first| first.value(at)));
+        let keys = canonical(keys, self.ty)?;
+        if let Some(before) = self.before(&keys)?.filter(|before| before.len() > self.wanted) {
+            self.least(&before)?;
         }
-        Ok(Some(candidates.finish().into()))
+        self.compared(&keys, true)?.map_or_else(|| self.first_of(&keys), |passes| Ok(Some(passes.into())))
     }
 
-    /// [`Threshold::candidates`], by the row format of the keys.
-    fn first_of(&self, keys: &ArrayRef) -> Result<Option<BooleanArray>> {
+    /// The least `wanted` of more keys than that, which lower the bound.
+    pub fn least(&self, keys: &ArrayRef) -> Result<ArrayRef> {
         let keys = canonical(keys, self.ty)?;
+        let least = least(&self.order_keys(&keys)?, self.wanted);
+        let least = gather(&keys, &least.into_iter().map(|(_, row)| row).collect())?;
+        self.lower(&least.slice(self.wanted - 1, 1))?;
+        Ok(least)
+    }
+
+    /// Canonical keys in the row format.
+    fn order_keys(&self, keys: &ArrayRef) -> Result<OrderKeys> {
+        OrderKeys::new(&self.converter, std::slice::from_ref(keys), keys.len(), &CancelToken::default())
+    }
+
+    /// [`Threshold::candidates`], by the row format of canonical keys.
+    fn first_of(&self, keys: &ArrayRef) -> Result<Option<BooleanArray>> {
         let count = keys.len();
-        let rows = OrderKeys::new(&self.converter, std::slice::from_ref(&keys), count, &CancelToken::default())?;
+        let rows = self.order_keys(keys)?;
         let mut last = None;
         if count > self.wanted {
             let mut order = rows.all();

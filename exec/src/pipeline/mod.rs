@@ -22,6 +22,7 @@ use crate::operators::generate::Generator;
 use crate::operators::join::probe::{Probe, Tail};
 use crate::operators::pre_aggregation::PreAggregation;
 use crate::operators::project::Output;
+use crate::operators::pushed_key::PushedKey;
 use crate::operators::scan::ScanSource;
 use crate::operators::threshold::Threshold;
 use crate::{Layout, Result};
@@ -116,49 +117,46 @@ impl Pipeline {
         self.stages.push(Stage { node: plan.id, operator: Operator::Coalesce(types), counted: false });
     }
 
-    /// Gives the threshold to the scan that the pipeline starts with, if column `at` behind the last stage is one of the scan's.
+    /// Gives the threshold to the scan that the pipeline starts with, if the first of the keys behind the last stage comes from the scan's
+    /// columns.
     /// `is_direct`: all rows behind the last stage reach the sort.
-    pub fn attach(&mut self, mut at: usize, threshold: &Arc<Threshold>, mut is_direct: bool) -> Result<()> {
+    pub fn attach(&mut self, mut keys: Vec<PushedKey>, threshold: &Arc<Threshold>, mut is_direct: bool) -> Result<()> {
         for stage in self.stages.iter().rev() {
-            at = match &stage.operator {
-                Operator::Coalesce(_) => at,
-                Operator::PreAggregate(_) => return Ok(()),
-                Operator::Repeat { keep, .. } | Operator::Filter { keep, .. } => {
-                    is_direct = false;
-                    keep[at]
-                }
-                Operator::Generate(generator) => match generator.keep.get(at) {
-                    Some(input) => {
-                        is_direct = false;
-                        *input
-                    }
-                    None => return Ok(()),
-                },
-                Operator::Project(outputs) => match &outputs[at] {
-                    Output::Column(input) => *input,
-                    Output::Computed(expression) => match expression.column() {
-                        Some(input) => input,
-                        None => return Ok(()),
-                    },
-                },
-                Operator::Probe(probe) => {
-                    is_direct = false;
-                    match probe.passed_on(at) {
-                        Some(input) => input,
-                        None => return Ok(()),
-                    }
-                }
-            };
+            is_direct &= matches!(stage.operator, Operator::Coalesce(_) | Operator::Project(_));
+            keys = keys.iter().map_while(|key| stage.operator.key_before(key)).collect();
         }
         match &mut self.source {
-            Source::Scan(scan) => scan.set_top(at, threshold.clone(), is_direct),
+            Source::Scan(scan) => scan.set_top(&keys, threshold.clone(), is_direct),
             Source::Later(later) => match &mut **later {
-                Later::Union(union) => {
-                    union.inputs.iter_mut().try_for_each(|input| input.pipeline.attach(input.positions[at], threshold, is_direct))
-                }
+                Later::Union(union) => union.inputs.iter_mut().try_for_each(|input| {
+                    let own = keys.iter().map_while(|key| key.moved(|at| Some(input.positions[at]))).collect();
+                    input.pipeline.attach(own, threshold, is_direct)
+                }),
                 _ => Ok(()),
             },
             Source::Batches(_) | Source::External(_) => Ok(()),
         }
+    }
+}
+
+impl Operator {
+    /// A key of its output in the terms of its input.
+    fn key_before(&self, key: &PushedKey) -> Option<PushedKey> {
+        if let (PushedKey::Column(at), Operator::Project(outputs)) = (key, self)
+            && let Output::Computed(expression) = &outputs[*at]
+        {
+            return PushedKey::of(expression);
+        }
+        key.moved(|at| match self {
+            Operator::Coalesce(_) => Some(at),
+            Operator::PreAggregate(_) => None,
+            Operator::Repeat { keep, .. } | Operator::Filter { keep, .. } => Some(keep[at]),
+            Operator::Generate(generator) => generator.keep.get(at).copied(),
+            Operator::Project(outputs) => match &outputs[at] {
+                Output::Column(input) => Some(*input),
+                Output::Computed(expression) => expression.column(),
+            },
+            Operator::Probe(probe) => probe.passed_on(at),
+        })
     }
 }

@@ -16,6 +16,7 @@ use crate::operators::aggregate::{AggregateState, GroupedAggregation, Merged, Ra
 use crate::operators::first_groups::GroupFilter;
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::operators::project::Output;
+use crate::operators::pushed_key::PushedKey;
 use crate::operators::scan::{ScanInput, ScanSource, asks_for_extremes};
 use crate::operators::sink::{AggregateSink, Collect, LimitSink, Sink, in_order};
 use crate::pipeline::later::{Later, LaterGroups};
@@ -430,7 +431,7 @@ impl<'a> Executor<'a> {
         let keys =
             first.keys.iter().map(|at| self.compile(&aggregate.keys[*at].1, &pipeline.layout)).collect::<Result<Vec<_>>>()?;
         if let Some(column) = keys[0].column() {
-            pipeline.attach(column, &first.threshold, false)?;
+            pipeline.attach(vec![PushedKey::Column(column)], &first.threshold, false)?;
         }
         self.recorder.note(plan.id, format!("first {} groups by their keys", first.wanted));
         Ok(Some(GroupFilter { first, keys }))

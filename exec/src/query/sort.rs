@@ -1,5 +1,7 @@
 //! Sorts as pipelines: fragments sort their rows, and the sort above the gather merges their runs.
 
+use std::sync::Arc;
+
 use arrow::array::UInt32Array;
 use arrow::compute::SortOptions;
 use rayon::iter::{IntoParallelIterator, ParallelIterator};
@@ -9,16 +11,20 @@ use stoa_plan::{ColumnId, Field, Node, Plan, SortKey};
 use crate::batch::columns::{concat_batches, distinct_bytes, gather_batch};
 use crate::context::held::{Held, Rows, cut, load, rows as count};
 use crate::operators::project::Output;
+use crate::operators::pushed_key::PushedKey;
 use crate::operators::sink::{Collect, in_order};
+use crate::operators::sort::cutoff::Cutoff;
 use crate::operators::sort::runs::{LaterRuns, StoredRun};
+use crate::operators::sort::ties::Ties;
 use crate::operators::sort::{Order, ROOM, Sorted, Sorting, TopK, Unsorted};
+use crate::operators::threshold::Threshold;
 use crate::pipeline::later::Later;
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::executor::{Executor, Scope};
 use crate::query::remote::of_leaves;
-use crate::{Batch, Error, Layout, LayoutColumn, Reservation, Result};
+use crate::{Error, Layout, LayoutColumn, Reservation, Result};
 
-/// The most rows that top-k keeps; a larger limit sorts everything.
+/// The most rows that top-k keeps; a larger limit sorts all rows that pass a [`Cutoff`].
 const TOP_K_LIMIT: usize = 64 * 1024;
 
 /// The pipeline over sorted rows.
@@ -33,14 +39,16 @@ pub(crate) fn open(
 ) -> Result<Pipeline> {
     let rows = match sorted_below(input, keys) {
         Some(below) => fragments(exec, plan, input, below, keys)?,
-        None => first_of(exec, (plan, plan), input, keys, wanted(fetch, skip), scope)?,
+        None => FirstRows::new(exec, input, keys, wanted(fetch, skip))?.of((plan, plan), input, scope)?,
     };
     merged(exec, plan, rows, fetch, skip)
 }
 
 /// The rows of a fragment whose last step is the sort `plan`: those of all partitions in one order.
 pub(crate) fn fragment(exec: &Executor<'_>, plan: &Plan, input: &Plan, keys: &[SortKey], fetch: Option<u64>) -> Result<Pipeline> {
-    let parts = exec.fragments(plan, |scope| first_of(exec, (plan, plan), input, keys, wanted(fetch, 0), scope))?;
+    let first = FirstRows::new(exec, input, keys, wanted(fetch, 0))?;
+    let parts = exec.fragments(plan, |scope| first.of((plan, plan), input, scope))?;
+    drop(first);
     merged(exec, plan, Unsorted::joined(parts)?, fetch, 0)
 }
 
@@ -58,14 +66,15 @@ fn fragments(exec: &Executor<'_>, plan: &Plan, exchange: &Plan, below: &Plan, ke
             && (exec.ctx.is_little(held) || exec.ctx.hold(&mut exec.ctx.memory.reserve("a sort"), held * ROOM)?);
         let mut pipeline = exec.rows(rows, false);
         if !fits {
-            return first_rows(exec, plan, plan, pipeline, keys, wanted(*fetch, 0));
+            return FirstRows::new(exec, exchange, keys, wanted(*fetch, 0))?.of_pipeline((plan, plan), pipeline);
         }
         let order = compute_keys(exec, plan, keys, &mut pipeline)?;
         let (batches, reservations) = in_order(pipeline.run(exec.context(), plan.id, &Collect::new(exec.ctx, "a sort"))?);
         return Ok(Unsorted { order, batches: load(&batches)?, parts, stored: vec![], reservations });
     }
+    let first = FirstRows::new(exec, input, keys, wanted(*fetch, 0))?;
     let parts = exec.fragments(below, |scope| {
-        let part = first_of(exec, (below, plan), input, keys, wanted(*fetch, 0), scope)?;
+        let part = first.of((below, plan), input, scope)?;
         exec.recorder.add(below.id, &part.counts());
         Ok(part)
     })?;
@@ -74,42 +83,68 @@ fn fragments(exec: &Executor<'_>, plan: &Plan, exchange: &Plan, below: &Plan, ke
     Ok(rows)
 }
 
-/// [`first_rows`] of a plan.
-fn first_of(
-    exec: &Executor<'_>,
-    (plan, reader): (&Plan, &Plan),
-    input: &Plan,
-    keys: &[SortKey],
+/// How a sort finds its first rows. The partitions of a fragment share one, so that the rows of each lower the threshold of all.
+struct FirstRows<'a> {
+    exec: &'a Executor<'a>,
+    keys: &'a [SortKey],
     wanted: Option<usize>,
-    scope: &Scope,
-) -> Result<Unsorted> {
-    if let Some(wanted) = wanted.filter(|_| !exec.ctx.settings.no_fast_paths) {
-        exec.passing.read_first(input, keys, wanted)?;
-    }
-    first_rows(exec, plan, reader, exec.open(input, scope)?, keys, wanted)
+    threshold: Option<Arc<Threshold>>,
+    /// For a limit that is too large for top-k.
+    cutoff: Option<Cutoff<'a>>,
 }
 
-/// Rows of a pipeline among which the first `wanted` are, with the columns that are read above `reader`.
-fn first_rows(
-    exec: &Executor<'_>,
-    plan: &Plan,
-    reader: &Plan,
-    mut pipeline: Pipeline,
-    keys: &[SortKey],
-    wanted: Option<usize>,
-) -> Result<Unsorted> {
-    let order = compute_keys(exec, reader, keys, &mut pipeline)?;
-    let sink = Sorting::new(&order, exec.ctx);
-    let (batches, reservations) = match wanted {
-        Some(0) => (vec![], vec![]),
-        Some(wanted) if wanted <= TOP_K_LIMIT => top_k(exec, plan, &mut pipeline, &order, wanted)?,
-        _ => {
-            exec.recorder.note(plan.id, "full sort".into());
-            in_order(pipeline.run(exec.context(), plan.id, &sink)?)
+impl<'a> FirstRows<'a> {
+    fn new(exec: &'a Executor<'a>, input: &Plan, keys: &'a [SortKey], wanted: Option<usize>) -> Result<FirstRows<'a>> {
+        let mut first = FirstRows { exec, keys, wanted, threshold: None, cutoff: None };
+        let (Some(wanted @ 1..), Some(key)) = (wanted, keys.first()) else { return Ok(first) };
+        let mut threshold = Threshold::new(key.expr.data_type(), options(key), wanted)?;
+        if keys.len() > 1 && wanted <= TOP_K_LIMIT {
+            let (types, options): (_, Vec<_>) =
+                keys.iter().enumerate().map(|(at, key)| ((at, key.expr.data_type()), options(key))).unzip();
+            threshold.ties = Some(Ties::new(Order::new(0, types, &options, Layout::default())?, wanted));
         }
-    };
-    let stored = sink.finish();
-    Ok(Unsorted { order, parts: vec![batches.iter().map(|batch| batch.rows).sum()], batches, stored, reservations })
+        let threshold = first.threshold.insert(Arc::new(threshold));
+        first.cutoff = Cutoff::new(threshold.clone(), input.rows, exec.ctx).filter(|_| wanted > TOP_K_LIMIT);
+        Ok(first)
+    }
+
+    /// [`FirstRows::of_pipeline`] of the input of a sort.
+    fn of(&self, nodes: (&Plan, &Plan), input: &Plan, scope: &Scope) -> Result<Unsorted> {
+        if let Some(wanted) = self.wanted.filter(|_| !self.exec.ctx.settings.no_fast_paths) {
+            self.exec.passing.read_first(input, self.keys, wanted)?;
+        }
+        self.of_pipeline(nodes, self.exec.open(input, scope)?)
+    }
+
+    /// Rows of a pipeline among which the first ones of the sort `plan` are, with the columns that are read above `reader`.
+    fn of_pipeline(&self, (plan, reader): (&Plan, &Plan), mut pipeline: Pipeline) -> Result<Unsorted> {
+        let (exec, top) = (self.exec, self.wanted.filter(|wanted| *wanted <= TOP_K_LIMIT));
+        let order = compute_keys(exec, reader, self.keys, &mut pipeline)?;
+        if let Some(threshold) = self.threshold.as_ref().filter(|_| top.is_some() || self.cutoff.is_some()) {
+            let keys = (order.payload..order.layout.columns.len()).map(PushedKey::Column).collect();
+            pipeline.attach(keys, threshold, top.is_some())?;
+        }
+        let sink = Sorting::new(&order, self.cutoff.as_ref(), exec.ctx);
+        let (batches, reservations) = match top {
+            Some(0) => (vec![], vec![]),
+            Some(wanted) => {
+                let sink = TopK::new(&order, wanted, self.threshold.as_deref(), exec.ctx);
+                let locals = pipeline.run(exec.context(), plan.id, &sink)?;
+                exec.recorder.note(plan.id, format!("top {wanted}"));
+                sink.finish(locals)?
+            }
+            None => {
+                exec.recorder.note(plan.id, if self.cutoff.is_some() { "sort below a cutoff" } else { "full sort" }.into());
+                in_order(pipeline.run(exec.context(), plan.id, &sink)?)
+            }
+        };
+        let stored = sink.finish();
+        Ok(Unsorted { order, parts: vec![batches.iter().map(|batch| batch.rows).sum()], batches, stored, reservations })
+    }
+}
+
+fn options(key: &SortKey) -> SortOptions {
+    SortOptions { descending: key.descending, nulls_first: key.nulls_first }
 }
 
 /// The pipeline over the first `fetch` rows behind `skip` of all parts in one order.
@@ -168,23 +203,6 @@ fn wanted(fetch: Option<u64>, skip: u64) -> Option<usize> {
     fetch.map(|fetch| fetch.saturating_add(skip)).and_then(|rows| usize::try_from(rows).ok())
 }
 
-/// Keeps the first `wanted` rows.
-fn top_k(
-    exec: &Executor<'_>,
-    plan: &Plan,
-    pipeline: &mut Pipeline,
-    order: &Order,
-    wanted: usize,
-) -> Result<(Vec<Batch>, Vec<Reservation>)> {
-    let sink = TopK::new(order, wanted, exec.ctx)?;
-    if let Some(threshold) = sink.scanned() {
-        pipeline.attach(order.payload, threshold, true)?;
-    }
-    let locals = pipeline.run(exec.context(), plan.id, &sink)?;
-    exec.recorder.note(plan.id, format!("top {wanted}"));
-    sink.finish(locals)
-}
-
 /// Adds a stage to the pipeline that keeps the columns that leave the sort and computes the keys.
 pub(crate) fn compute_keys(exec: &Executor<'_>, plan: &Plan, keys: &[SortKey], pipeline: &mut Pipeline) -> Result<Order> {
     let input = &pipeline.layout;
@@ -193,7 +211,6 @@ pub(crate) fn compute_keys(exec: &Executor<'_>, plan: &Plan, keys: &[SortKey], p
     let mut layout = Layout { columns: kept.iter().map(|i| input.columns[*i].clone()).collect() };
     let payload = layout.columns.len();
     let mut positions = Vec::with_capacity(keys.len());
-    let mut options = Vec::with_capacity(keys.len());
     for (n, key) in keys.iter().enumerate() {
         let expression = exec.compile(&key.expr, input)?;
         let ty = expression.data_type();
@@ -203,9 +220,8 @@ pub(crate) fn compute_keys(exec: &Executor<'_>, plan: &Plan, keys: &[SortKey], p
             expression.bounds(),
         ));
         outputs.push(Output::Computed(expression));
-        options.push(SortOptions { descending: key.descending, nulls_first: key.nulls_first });
     }
     pipeline.layout = layout.clone();
     pipeline.stages.push(Stage { node: plan.id, operator: Operator::Project(outputs), counted: false });
-    Order::new(payload, positions, &options, layout)
+    Order::new(payload, positions, &keys.iter().map(options).collect::<Vec<_>>(), layout)
 }

@@ -19,6 +19,7 @@ use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn}
 use crate::context::profile::{Recorder, ScanCounters};
 use crate::expression::{Expression, Parameters};
 use crate::operators::join::runtime_filter::FilterKeys;
+use crate::operators::pushed_key::PushedKey;
 use crate::{Bounds, Error, Layout, LayoutColumn, Result, Settings};
 
 pub(crate) use extremes::asks_for_extremes;
@@ -173,7 +174,11 @@ impl ScanSource {
             }
         }
         if let Some(top) = &self.top {
-            recorder.note(self.node, format!("first rows by {}", self.table.def.columns[top.ordinal].name));
+            let key = match &top.key {
+                PushedKey::Column(ordinal) => &self.table.def.columns[*ordinal].name,
+                PushedKey::Computed(expression, _) => expression.description(),
+            };
+            recorder.note(self.node, format!("first rows by {key}"));
         }
         let read = |ordinal: &usize| {
             let name = &self.table.def.columns.get(*ordinal)?.name;

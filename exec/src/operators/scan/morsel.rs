@@ -10,6 +10,7 @@ use stoa_kernels::mask;
 use stoa_plan::ROW_ADDRESS;
 
 use super::predicates::{Measured, Prepared};
+use super::top::Read;
 use super::{Morsel, Residual, ScanSource};
 use crate::batch::selected::Kept;
 use crate::context::profile::ScanCounters;
@@ -199,26 +200,17 @@ impl ScanSource {
         batch
     }
 
-    /// The output columns of the selected rows, of which some are read. The key of a sort above comes first, as it may exclude rows.
-    fn outputs(
-        &self,
-        piece: &Piece<'_>,
-        selection: &mut Vec<u32>,
-        mut read: Vec<(usize, ArrayRef)>,
-        counters: &mut ScanCounters,
-    ) -> Result<Batch> {
-        let mut column = |ordinal: usize, selection: &[u32], read: &[(usize, ArrayRef)]| {
+    /// The output columns of the selected rows, of which some are read. The keys of a sort above come first, as they may exclude rows.
+    fn outputs(&self, piece: &Piece<'_>, selection: &mut Vec<u32>, mut read: Read, counters: &mut ScanCounters) -> Result<Batch> {
+        let mut column = |ordinal: usize, selection: &[u32], read: &Read| {
             if let Some((_, known)) = read.iter().find(|(known, _)| *known == ordinal) {
                 return Ok(known.clone());
             }
             counters.values_decoded += selection.len() as u64;
             piece.read(ordinal, selection)
         };
-        if let Some(top) = self.top.as_ref().filter(|top| top.selects(selection.len())) {
-            let keys = column(top.ordinal, selection, &read)?;
-            read.retain(|(known, _)| *known != top.ordinal);
-            read.push((top.ordinal, keys.clone()));
-            top.select(&keys, selection, &mut read)?;
+        if let Some(top) = &self.top {
+            top.select(selection, &mut read, &mut column)?;
         }
         let columns = self.outputs.iter().map(|ordinal| column(*ordinal, selection, &read)).collect::<Result<_>>()?;
         Ok(Batch { columns, rows: selection.len() })
@@ -231,7 +223,7 @@ impl ScanSource {
         residual: &Residual,
         selection: &mut Vec<u32>,
         counters: &mut ScanCounters,
-    ) -> Result<Vec<(usize, ArrayRef)>> {
+    ) -> Result<Read> {
         let mut columns = residual.columns.iter().map(|o| piece.read(*o, selection)).collect::<Result<Vec<ArrayRef>>>()?;
         counters.values_decoded += (columns.len() * selection.len()) as u64;
         for conjunct in &residual.conjuncts {

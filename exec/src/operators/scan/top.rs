@@ -11,23 +11,44 @@ use super::morsel::ScanState;
 use super::{Morsel, ScanSource, SegmentSource};
 use crate::Result;
 use crate::batch::selected::Kept;
+use crate::operators::pushed_key::PushedKey;
 use crate::operators::threshold::{PreparedBound, Threshold};
+
+/// Fewer rows of a batch are read whole in less time than their further keys are compared.
+const FEW_TIES: usize = 32;
 
 /// What a scan knows of the sort above it.
 pub(super) struct Top {
-    pub ordinal: usize,
+    /// Its positions are ordinals of the table.
+    pub key: PushedKey,
+    /// All keys, if they decide ties before other columns are read.
+    all_keys: Vec<PushedKey>,
     threshold: Arc<Threshold>,
     /// Every row reaches the sort.
     is_direct: bool,
 }
 
 impl ScanSource {
-    /// Lets a sort with a limit exclude rows by the output column that is its first key. Segments with the first rows are read first.
-    pub fn set_top(&mut self, output: usize, threshold: Arc<Threshold>, is_direct: bool) -> Result<()> {
-        let ordinal = self.outputs[output];
-        if ordinal == ROW_ADDRESS as usize {
-            return Ok(());
+    /// Lets a sort with a limit exclude rows by its first keys, which read output columns.
+    pub fn set_top(&mut self, keys: &[PushedKey], threshold: Arc<Threshold>, is_direct: bool) -> Result<()> {
+        let stored = |output: usize| Some(self.outputs[output]).filter(|ordinal| *ordinal != ROW_ADDRESS as usize);
+        let mut all_keys: Vec<PushedKey> = keys.iter().map_while(|key| key.moved(stored)).collect();
+        let Some(key) = all_keys.first().cloned() else { return Ok(()) };
+        if threshold.ties.as_ref().is_none_or(|ties| ties.keys() > all_keys.len()) {
+            all_keys.clear();
         }
+        match &key {
+            PushedKey::Column(ordinal) => self.order_morsels(*ordinal, &threshold)?,
+            // It only saves reading other columns, and may fail for rows that do not reach the sort.
+            PushedKey::Computed(_, inputs) if !is_direct || self.outputs.len() <= inputs.len() => return Ok(()),
+            PushedKey::Computed(..) => {}
+        }
+        self.top = Some(Top { key, all_keys, threshold, is_direct });
+        Ok(())
+    }
+
+    /// Has the segments with the first rows by a column read first.
+    fn order_morsels(&mut self, ordinal: usize, threshold: &Threshold) -> Result<()> {
         let mut segments = Vec::with_capacity(self.segments.len());
         for source in &self.segments {
             segments.push(Extremes::of(source, ordinal, threshold.descending())?);
@@ -37,34 +58,52 @@ impl ScanSource {
             let rows = if x.is_reversed { b.first_row.cmp(&a.first_row) } else { a.first_row.cmp(&b.first_row) };
             x.compare(y, threshold.descending()).then(a.segment.cmp(&b.segment)).then(rows)
         });
-        self.top = Some(Top { ordinal, threshold, is_direct });
         Ok(())
     }
 
     /// Clears the mask of a morsel's rows that cannot be among the first ones: the number of blocks that zone maps excluded.
     pub(super) fn within_top(&self, state: &mut ScanState, segment: &Segment, morsel: Morsel) -> Result<u64> {
-        let Some(top) = &self.top else { return Ok(0) };
-        let Some(bound) = top.threshold.bound() else { return Ok(0) };
-        let column = segment.column(top.ordinal)?;
+        let Some(Top { key: PushedKey::Column(ordinal), threshold, .. }) = &self.top else { return Ok(0) };
+        let Some(bound) = threshold.bound() else { return Ok(0) };
+        let column = segment.column(*ordinal)?;
         let known = state.bound.take().filter(|(of, known)| *of == morsel.segment && Arc::ptr_eq(&known.bound, &bound));
         let (_, prepared) = state.bound.insert(known.unwrap_or_else(|| (morsel.segment, PreparedBound::new(bound, column))));
         prepared.filter(column, morsel.first_row, morsel.rows, &mut state.mask)
     }
 }
 
-impl Top {
-    /// Keeps of the selected rows those that may be among the first ones, by their keys.
-    pub fn select(&self, keys: &ArrayRef, selection: &mut Vec<u32>, columns: &mut [(usize, ArrayRef)]) -> Result<()> {
-        let Some(candidates) = self.threshold.candidates(keys)? else { return Ok(()) };
-        let kept = Kept::new(&candidates);
-        *selection = kept.values(selection);
-        columns.iter_mut().try_for_each(|(_, column)| kept.column(column).map(|kept| *column = kept))
-    }
+/// Columns of the selected rows that have been read, by ordinal.
+pub(super) type Read = Vec<(usize, ArrayRef)>;
+/// Reads a column of the selected rows, unless it has been read.
+type ReadColumn<'a> = &'a mut dyn FnMut(usize, &[u32], &Read) -> Result<ArrayRef>;
 
-    /// Whether rows can be excluded by their keys before the other columns are read.
-    pub fn selects(&self, rows: usize) -> bool {
-        self.is_direct && self.threshold.excludes(rows)
+impl Top {
+    /// Keeps of the selected rows those that may be among the first ones, if their keys can decide that before other columns are read.
+    pub fn select(&self, selection: &mut Vec<u32>, read: &mut Read, column: ReadColumn<'_>) -> Result<()> {
+        if !self.is_direct || !self.threshold.excludes(selection.len()) {
+            return Ok(());
+        }
+        if let Some(candidates) = self.threshold.candidates(&values(&self.key, selection, read, column)?)? {
+            let kept = Kept::new(&candidates);
+            *selection = kept.values(selection);
+            read.iter_mut().try_for_each(|(_, column)| kept.column(column).map(|kept| *column = kept))?;
+        }
+        if let Some(ties) = self.threshold.ties.as_ref().filter(|_| !self.all_keys.is_empty() && selection.len() > FEW_TIES) {
+            let keys = self.all_keys.iter().map(|key| values(key, selection, read, column)).collect::<Result<_>>()?;
+            let before = selection.len();
+            ties.select(keys, selection)?;
+            read.retain(|_| selection.len() == before);
+        }
+        Ok(())
     }
+}
+
+/// The values of a key in the selected rows. Its columns are added to those that have been read.
+fn values(key: &PushedKey, selection: &[u32], read: &mut Read, column: ReadColumn<'_>) -> Result<ArrayRef> {
+    let inputs = key.inputs().iter().map(|ordinal| column(*ordinal, selection, read)).collect::<Result<Vec<_>>>()?;
+    read.retain(|(known, _)| !key.inputs().contains(known));
+    read.extend(key.inputs().iter().copied().zip(inputs.iter().cloned()));
+    key.values(&inputs)
 }
 
 /// Where the first rows of a segment are.

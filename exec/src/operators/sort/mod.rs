@@ -2,15 +2,15 @@
 //!
 //! Rows become sorted runs, in memory or on disk, which are merged.
 
+pub(crate) mod cutoff;
 pub(crate) mod heap;
 pub(crate) mod merge;
 pub(crate) mod order;
 pub(crate) mod radix;
 mod refine;
 pub(crate) mod runs;
+pub(crate) mod ties;
 mod word;
-
-use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use arrow::buffer::{BooleanBuffer, NullBuffer};
@@ -27,6 +27,7 @@ use crate::expression::{Evaluated, bounds, compare};
 use crate::operators::sink::{Collected, Sink};
 use crate::operators::threshold::Threshold;
 use crate::{Batch, CancelToken, Error, Layout, QueryContext, Reservation, Result};
+use cutoff::Cutoff;
 use merge::SortedRuns;
 use order::{OrderKeys, Prefixed};
 use runs::StoredRun;
@@ -95,14 +96,16 @@ pub(crate) struct Sorting<'a> {
     order: &'a Order,
     ctx: &'a QueryContext,
     stored: Mutex<Vec<StoredRun>>,
+    /// That of a limit.
+    cutoff: Option<&'a Cutoff<'a>>,
 }
 
 /// Memory of a sort by that of its rows: their keys and the sorted rows take about as much each.
 pub(crate) const ROOM: usize = 3;
 
 impl<'a> Sorting<'a> {
-    pub fn new(order: &'a Order, ctx: &'a QueryContext) -> Sorting<'a> {
-        Sorting { order, ctx, stored: Mutex::default() }
+    pub fn new(order: &'a Order, cutoff: Option<&'a Cutoff<'a>>, ctx: &'a QueryContext) -> Sorting<'a> {
+        Sorting { order, ctx, stored: Mutex::default(), cutoff }
     }
 
     /// The runs on disk.
@@ -119,6 +122,10 @@ impl Sink for Sorting<'_> {
     }
 
     fn consume(&self, local: &mut Collected<Batch>, batch: Batch, order: usize) -> Result<bool> {
+        let batch = match &self.cutoff {
+            Some(cutoff) if batch.rows > 0 => cutoff.passing(batch, self.order.keys[0])?,
+            _ => batch,
+        };
         if batch.rows == 0 {
             return Ok(true);
         }
@@ -193,7 +200,7 @@ impl Order {
 }
 
 /// The first `limit` rows in no order, but that the last of them is last.
-fn least(keys: &OrderKeys, limit: usize) -> Vec<Prefixed> {
+pub(super) fn least(keys: &OrderKeys, limit: usize) -> Vec<Prefixed> {
     let mut rows = keys.all();
     if let Some(last) = limit.min(rows.len()).checked_sub(1) {
         rows.select_nth_unstable_by(last, |a, b| keys.compare(a, b));
@@ -222,8 +229,8 @@ pub(crate) struct TopK<'a> {
     wanted: usize,
     ctx: &'a QueryContext,
     threshold: Mutex<Option<Box<[u8]>>>,
-    /// That of the scan below.
-    scanned: Option<Arc<Threshold>>,
+    /// That of the scans below, of all partitions.
+    scanned: Option<&'a Threshold>,
 }
 
 /// The candidates of one worker.
@@ -278,14 +285,8 @@ impl Sink for TopK<'_> {
 
 impl<'a> TopK<'a> {
     /// Keeps the first `wanted` rows.
-    pub fn new(order: &'a Order, wanted: usize, ctx: &'a QueryContext) -> Result<TopK<'a>> {
-        let first = order.keys.first().map(|(_, ty)| Threshold::new(*ty, order.options[0], wanted).map(Arc::new));
-        Ok(TopK { order, wanted, ctx, threshold: Mutex::new(None), scanned: first.transpose()? })
-    }
-
-    /// The threshold for the scan below.
-    pub fn scanned(&self) -> Option<&Arc<Threshold>> {
-        self.scanned.as_ref()
+    pub fn new(order: &'a Order, wanted: usize, scanned: Option<&'a Threshold>, ctx: &'a QueryContext) -> TopK<'a> {
+        TopK { order, wanted, ctx, threshold: Mutex::new(None), scanned }
     }
 
     /// The first rows of all workers in order.
@@ -309,7 +310,9 @@ impl<'a> TopK<'a> {
         if best.rows == self.wanted {
             let last = best.slice(best.rows - 1, 1);
             if let Some(threshold) = &self.scanned {
-                threshold.lower(&last.columns[self.order.payload])?;
+                let keys = Batch { columns: last.columns[self.order.payload..].to_vec(), rows: 1 };
+                threshold.lower(&keys.columns[0])?;
+                threshold.ties.as_ref().map_or(Ok(()), |ties| ties.lower(keys))?;
             }
             let last = self.order.rows(local.last.insert(last), &self.ctx.cancel)?;
             let own: Box<[u8]> = last.row(0).as_ref().into();
