@@ -14,6 +14,7 @@ pub(crate) mod fallible;
 mod first_rows;
 mod largest_groups;
 mod late_keys;
+mod late_payload;
 mod members;
 mod modes;
 mod null_safe;
@@ -87,6 +88,8 @@ pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -
     after("join order", &mut query)?;
     unread::run(&mut query, &estimator);
     after("unread joins and sorts", &mut query)?;
+    late_payload::run(&mut query, &estimator);
+    after("late payload", &mut query)?;
     totals::run(&mut query, &estimator);
     after("totals of partitions", &mut query)?;
     unions::run(&mut query, &estimator);

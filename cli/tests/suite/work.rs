@@ -14,10 +14,14 @@ fn place() -> Place {
     place
 }
 
+/// The rows that the first operator in a part of a plan hands on.
+fn rows(node: &str) -> Option<u64> {
+    node.split_once(" rows=")?.1.split_once(' ')?.0.parse().ok()
+}
+
 /// The rows that all operators of a kind hand on.
 fn rows_of(place: &Place, operator: &str, query: &str) -> u64 {
     let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
-    let rows = |node: &str| node.split_once(" rows=")?.1.split_once(' ')?.0.parse::<u64>().ok();
     assert!(plan.contains(operator), "{plan}");
     plan.split(operator).skip(1).map(|node| rows(node).unwrap()).sum()
 }
@@ -38,11 +42,34 @@ fn rows_that_no_answer_needs_are_not_read() {
         ("SELECT sum(s) AS n FROM (SELECT (SELECT sum(id) FROM t u WHERE u.k = t.k) AS s FROM t ORDER BY id LIMIT 3) g", 600_006),
         ("WITH p AS (SELECT CAST(3 AS BIGINT) AS most) SELECT sum(id) AS n FROM t, p WHERE id < most", 3),
         ("SELECT count(*) AS n FROM t FULL JOIN few USING (k) WHERE k = 7", 2),
+        // Thresholds of sorts by a computed key, and by further keys where the first one has ties.
+        ("SELECT sum(id + length(name)) AS n FROM (SELECT * FROM t ORDER BY id % 1000 * 1000000 + id LIMIT 2) f", 1015),
+        ("SELECT sum(id + length(name)) AS n FROM (SELECT * FROM t ORDER BY k % 2, id DESC LIMIT 2) f", 800_016),
     ] {
         assert_eq!(place.csv(query), format!("n\n{answer}\n"), "{query}");
         let rows = rows_of(&place, "Scan t:", query);
         assert!(rows < ROWS / 4, "{query}: {rows} rows");
     }
+}
+
+#[test]
+fn the_first_rows_of_a_join_are_found_before_their_other_columns_are_read() {
+    let place = place();
+    let query = "SELECT a.name AS a, b.name AS b FROM t a JOIN t b ON a.k = b.id ORDER BY a.id + b.k DESC LIMIT 1";
+    assert_eq!(place.csv(query), "a,b\nname 199999,name 199999\n");
+    let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
+    let wide: Vec<&str> = plan.split("Scan t:").skip(1).filter(|scan| scan.lines().next().unwrap().contains("name")).collect();
+    assert!(wide.len() == 2 && wide.iter().all(|scan| rows(scan).unwrap() <= 2), "{plan}");
+}
+
+#[test]
+fn a_large_limit_does_not_sort_all_rows() {
+    let place = Place::new();
+    place.csv("CREATE TABLE t AS SELECT i, i * 7919 % 900001 AS v FROM range(900001) s (i)");
+    let query = "SELECT v FROM t ORDER BY v DESC LIMIT 2 OFFSET 70000";
+    assert_eq!(place.csv(query), "v\n830000\n829999\n");
+    let rows = rows_of(&place, "Scan t:", query);
+    assert!(rows < 850_000, "{rows} rows");
 }
 
 #[test]

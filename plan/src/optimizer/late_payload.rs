@@ -1,0 +1,162 @@
+//! Late materialization for `ORDER BY ... LIMIT n` over joins of wide rows: the joins run twice, first without the columns that are only
+//! returned.
+//!
+//! That gives a join key of each of the first n rows. The second run has a semi join with these keys, whose run-time filters leave a few rows
+//! of each table. Its rows are a part of all rows and include the first n, so that the sort above has the same result.
+
+use hashbrown::HashSet;
+
+use super::estimate::Estimator;
+use super::predicates::{is_volatile, substitute};
+use super::pushdown::Rewriter;
+use super::runtime_filters::filterable;
+use super::totals::rows_read;
+use super::two_steps::{as_it_is, is_exact};
+use crate::distribute::joins::row_bytes;
+use crate::nameless::is_repeatable;
+use crate::unnest::{copied, rename};
+use crate::{AggregateCall, AggregateFunction, ColumnId, Expr, Join, JoinKind, Node, Plan, Query, Side, SortKey};
+
+/// The most rows of a limit: no more strings make a run-time filter.
+const FEW: u64 = 10_000;
+/// Values of the key for each row of the limit, at least.
+const SELECTIVE: f64 = 16.0;
+/// Fewer bytes are joined in no time.
+const FEW_BYTES: f64 = 2e6;
+/// Bytes that must be saved for each row of a table that is filtered once more.
+const WORTHWHILE: f64 = 2.0;
+
+/// Runs the rule on all plans of the query, whose joins have their order.
+pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
+    let mut next = query.next_column();
+    query.plans_mut().into_iter().for_each(|plan| rewrite(plan, estimator, &mut next));
+}
+
+fn rewrite(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut ColumnId) {
+    plan.inputs_mut().into_iter().for_each(|input| rewrite(input, estimator, next));
+    let Node::Sort { input, keys, fetch: Some(fetch), skip } = &mut plan.node else { return };
+    let (wanted, mut order, mut joined) = (fetch.saturating_add(*skip), keys.clone(), &mut **input);
+    while matches!(joined.node, Node::Project { .. }) {
+        let Node::Project { input, exprs } = &mut joined.node else { return };
+        let values = exprs.iter().map(|(field, value)| (field.id, value.clone())).collect();
+        order.iter_mut().for_each(|key| substitute(&mut key.expr, &values));
+        joined = input;
+    }
+    if wanted > FEW || order.iter().any(|key| is_volatile(&key.expr)) || !is_repeatable(joined) {
+        return;
+    }
+    if let Some(key) = worthwhile_key(joined, &order, wanted, estimator) {
+        *joined = Rewriter { estimator }.rewrite(with_first_keys(joined.take(), key, order, wanted, next), vec![], &[]);
+    }
+}
+
+/// The join key with the most values, if it leaves few rows and these save more than a second run costs.
+fn worthwhile_key(joined: &Plan, order: &[SortKey], wanted: u64, estimator: &Estimator<'_>) -> Option<Expr> {
+    let (fields, mut keys) = (joined.fields(), vec![]);
+    inner_keys(joined, &mut keys);
+    keys.retain(|key| key.reads_only(&fields));
+    let read = keys.first().and_then(|_| rows_read_again(joined, false, estimator))?;
+    let rows = estimator.plan(joined);
+    let key = keys.into_iter().max_by(|a, b| rows.distinct(a).total_cmp(&rows.distinct(b)))?;
+    let mut payload = Payload {
+        estimator,
+        needed: order.iter().flat_map(|key| key.expr.columns()).collect(),
+        first: order.first()?.expr.as_column(),
+    };
+    let pays = payload.bytes(joined, Some(rows.rows)) > FEW_BYTES.max(WORTHWHILE * read);
+    (pays && rows.distinct(key) >= SELECTIVE * wanted as f64).then(|| key.clone())
+}
+
+/// The rows of the tables that a plan reads; `None` unless a second run has the same rows. `is_tested`: a condition reads its values, so that
+/// sums must not be rounded in another way.
+fn rows_read_again(plan: &Plan, is_tested: bool, estimator: &Estimator<'_>) -> Option<f64> {
+    use AggregateFunction::{Avg, Count, Max, Min, Sum};
+    let is_tested = match &plan.node {
+        Node::Project { .. } => is_tested,
+        Node::Filter { .. } => true,
+        Node::Join(join) => is_tested || join.residual.is_some() || !join.on.iter().all(|(key, _)| is_exact(key.data_type())),
+        Node::Aggregate(aggregate) => {
+            let is_stable = |call: &AggregateCall| match call.function {
+                Sum | Avg => !is_tested || call.args.iter().all(|arg| is_exact(arg.data_type())),
+                function => matches!(function, Count | Min | Max),
+            };
+            return rows_read(&aggregate.input, estimator).filter(|_| aggregate.calls.iter().all(|(_, call)| is_stable(call)));
+        }
+        _ => return rows_read(plan, estimator),
+    };
+    plan.inputs().into_iter().map(|input| rows_read_again(input, is_tested, estimator)).sum()
+}
+
+/// Collects the columns of equalities that hold in all rows of a plan, so that they are never NULL, and that can filter a scan.
+fn inner_keys<'p>(plan: &'p Plan, keys: &mut Vec<&'p Expr>) {
+    match &plan.node {
+        Node::Filter { input, .. } => inner_keys(input, keys),
+        Node::Join(join) => {
+            if join.kind == JoinKind::Inner && !join.null_equals_null {
+                let pairs =
+                    join.on.iter().filter(|pair| filterable(pair) && pair.0.as_column().and(pair.1.as_column()).is_some());
+                keys.extend(pairs.map(|(left, right)| if join.build == Side::Left { left } else { right }));
+            }
+            let sides = [Side::Left, Side::Right].into_iter().filter(|side| !join.kind.pads(*side));
+            sides.for_each(|side| inner_keys(join.side(side), keys));
+        }
+        _ => {}
+    }
+}
+
+/// Counts the bytes of columns that neither joins nor the order read.
+struct Payload<'a> {
+    estimator: &'a Estimator<'a>,
+    needed: HashSet<ColumnId>,
+    /// The first key of the order. The scan that probes has a threshold by it, and reads few other values anyway.
+    first: Option<ColumnId>,
+}
+
+impl Payload<'_> {
+    /// `probes`: no join builds a table of these rows, and all joins together give so many.
+    fn bytes(&mut self, plan: &Plan, probes: Option<f64>) -> f64 {
+        match &plan.node {
+            Node::Scan(scan) => {
+                let fields = || scan.columns.iter().map(|column| &column.field);
+                let mut unread = fields().filter(|field| !self.needed.contains(&field.id)).map(|field| field.ty).peekable();
+                if unread.peek().is_none() || probes.is_some() && fields().any(|field| Some(field.id) == self.first) {
+                    return 0.0;
+                }
+                self.estimator.plan(plan).rows.min(probes.unwrap_or(f64::MAX)) * row_bytes(unread)
+            }
+            Node::Project { input, exprs } => {
+                let read = exprs.iter().filter(|(field, _)| self.needed.contains(&field.id));
+                self.needed.extend(read.flat_map(|(_, value)| value.columns()).collect::<Vec<_>>());
+                self.bytes(input, probes)
+            }
+            Node::Filter { input, predicate } => {
+                self.needed.extend(predicate.columns());
+                self.bytes(input, probes)
+            }
+            Node::Join(join) => {
+                self.needed.extend(plan.expressions().into_iter().flat_map(Expr::columns));
+                self.bytes(join.side(join.build), None) + self.bytes(join.side(join.build.other()), probes)
+            }
+            _ => 0.0,
+        }
+    }
+}
+
+/// The rows of a plan that have the key of one of its first rows.
+fn with_first_keys(joined: Plan, key: Expr, mut order: Vec<SortKey>, wanted: u64, next: &mut ColumnId) -> Plan {
+    let ((again, ids), mut first_key) = (copied(&joined, next), key.clone());
+    order.iter_mut().map(|key| &mut key.expr).chain([&mut first_key]).for_each(|expr| rename(expr, &ids));
+    let first = Plan::new(Node::Sort { input: Box::new(again), keys: order, fetch: Some(wanted), skip: 0 });
+    let own = first.fields().into_iter().filter(|field| first_key.as_column() == Some(field.id));
+    let exprs = own.map(as_it_is).collect();
+    Plan::new(Node::Join(Box::new(Join {
+        kind: JoinKind::LeftSemi,
+        left: joined,
+        right: Plan::new(Node::Project { input: Box::new(first), exprs }),
+        on: vec![(key, first_key)],
+        null_equals_null: false,
+        residual: None,
+        build: Side::Right,
+        publishes: vec![],
+    })))
+}
