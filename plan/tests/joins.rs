@@ -3,7 +3,7 @@
 mod catalog;
 
 use catalog::{Tables, tpch};
-use stoa_plan::{Join, JoinKind, Node, Plan, Query};
+use stoa_plan::{Join, JoinKind, Node, Phase, Plan, Query};
 
 /// Sales with four dimensions.
 fn star() -> Tables {
@@ -142,6 +142,37 @@ fn any_number_of_tables_is_joined() {
 }
 
 #[test]
+fn joins_below_a_limit_run_twice_if_that_saves_wide_rows() {
+    let tables = star();
+    let all = "SELECT * FROM sales JOIN articles ON o_article = a_key";
+    let grouped = |calls: &str, having: &str| {
+        let groups = format!("SELECT o_article, {calls} AS x FROM sales GROUP BY 1 {having}");
+        format!("SELECT * FROM ({groups}) g JOIN articles ON o_article = a_key ORDER BY x LIMIT 9")
+    };
+    for (sql, twice) in [
+        (format!("{all} ORDER BY o_revenue LIMIT 9"), true),
+        (format!("{all} ORDER BY o_revenue - a_key LIMIT 9 OFFSET 90"), true),
+        (grouped("sum(o_revenue)", "HAVING x > 5"), true),
+        (grouped("sum(o_revenue * 1e0)", ""), true),
+        // Another run may have other rows.
+        (grouped("sum(o_revenue * 1e0)", "HAVING x > 5"), false),
+        (grouped("any_value(o_revenue)", ""), false),
+        (format!("{all} ORDER BY random() LIMIT 9"), false),
+        (format!("{all} AND o_revenue > random() ORDER BY o_revenue LIMIT 9"), false),
+        // It would not pay.
+        (format!("{all} ORDER BY o_revenue LIMIT 20000"), false),
+        ("SELECT * FROM sales JOIN shops ON o_shop = s_key ORDER BY o_revenue LIMIT 9".into(), false),
+        ("SELECT o_day FROM sales JOIN articles ON o_article = a_key ORDER BY o_revenue LIMIT 9".into(), false),
+        // Keys may be NULL.
+        ("SELECT * FROM sales FULL JOIN articles ON o_article = a_key ORDER BY o_revenue LIMIT 9".into(), false),
+    ] {
+        for leaves in [1, 3] {
+            assert_eq!(joins(&tables.optimize(&sql, leaves)).len(), if twice { 3 } else { 1 }, "{sql} on {leaves}");
+        }
+    }
+}
+
+#[test]
 fn many_strings_are_grouped_by_their_join_key_first() {
     let facts = |columns: Vec<(f64, Option<(i64, i64)>)>| &*Box::leak(columns.into_boxed_slice());
     let (key, name) = ((100_000.0, Some((1, 100_000))), (100_000.0, None));
@@ -164,6 +195,9 @@ fn many_strings_are_grouped_by_their_join_key_first() {
     let [once, twice] = [4, 1].map(|leaves| aggregations(all, "name, mail, site", leaves));
     assert_eq!(twice, once + 1, "leaves with fewer rows than there are keys join them first");
     assert_eq!(aggregations(all, "name, mail, site", 2), twice, "those with more group them first");
+    let sql = format!("SELECT {all} FROM visits JOIN people ON person = p_key GROUP BY name, mail, site");
+    let is_local = |plan: &Plan| matches!(&plan.node, Node::Aggregate(groups) if groups.phase == Phase::Local);
+    tables.optimize(&sql, 2).root.walk(&mut |node| assert!(!is_local(node), "strings meet each group once, not once a leaf"));
     assert_eq!(aggregations("city, site, sum(seconds)", "city, site", 1), once, "few strings");
     assert_eq!(aggregations("p_key, name, sum(seconds)", "p_key, name", 1), twice, "sums of BIGINTs have more digits below");
     assert_eq!(aggregations("name, mail, max(seconds * 2)", "name, mail", 1), once, "a product that may overflow");

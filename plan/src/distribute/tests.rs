@@ -171,14 +171,17 @@ fn windows_are_computed_where_their_partitions_are() {
 #[test]
 fn rows_that_are_not_wanted_are_not_sent() {
     let first = FirstRows { by: WindowFunction::Rank, rank: 3 };
-    let plan = ranked(scan(1e6), Some(1), Some(first));
-    let query = distribute_over_leaves(
-        Query { subplans: vec![], output: plan.fields(), root: plan },
-        Net { leaves: 2, always_shuffle: false },
-    );
-    let mut windows = 0;
-    query.root.walk(&mut |node| windows += usize::from(matches!(&node.node, Node::Window(w) if w.first == Some(first))));
-    assert_eq!(windows, 2, "{query:?}");
+    // Where a fifth of the rows is wanted, leaves would drop too few.
+    for (rows, expected) in [(1e4, 2), (2e5, 1)] {
+        let plan = Plan { rows, ..ranked(scan(1e6), Some(1), Some(first)) };
+        let query = distribute_over_leaves(
+            Query { subplans: vec![], output: plan.fields(), root: plan },
+            Net { leaves: 2, always_shuffle: false },
+        );
+        let mut windows = 0;
+        query.root.walk(&mut |node| windows += usize::from(matches!(&node.node, Node::Window(w) if w.first == Some(first))));
+        assert_eq!(windows, expected, "{query:?}");
+    }
 }
 
 /// The exchanges above the scans of a shared subplan of so many rows, whose groups by a column are the result, and whether leaves keep it.

@@ -69,7 +69,7 @@ impl Rule<'_> {
     }
 
     /// The aggregation with those sides of its join grouped for which that pays. Between leaves each groups its own rows: those of a key
-    /// need not meet before the join.
+    /// need not meet before the join, unless each of their groups would bring the strings of the other side once more.
     fn split(&mut self, aggregate: &Aggregate) -> Option<Plan> {
         let (mut above, mut condition, joined) = over_join(aggregate)?;
         let Node::Join(join) = &joined.node else { return None };
@@ -82,12 +82,12 @@ impl Rule<'_> {
         let outputs = calls::split(&mut above, &mut sides, &mut next)?;
         self.next = next;
         let mut join = join.clone();
-        let phase = if self.estimator.leaves > 1 { Phase::Local } else { Phase::Single };
         for side in sides {
             let pairs = join.on.iter_mut().flat_map(|(left, right)| [left, right]).chain(&mut join.residual);
             let arguments = above.calls.iter_mut().flat_map(|(_, call)| call.expressions_mut());
             let keys = above.keys.iter_mut().map(|(_, key)| key);
             pairs.chain(&mut condition).chain(keys).chain(arguments).for_each(|expr| side.read_groups(expr));
+            let phase = if self.estimator.leaves > 1 && !side.saves_strings { Phase::Local } else { Phase::Single };
             side.group(&mut join, phase);
         }
         self.rewrite(&mut join.left);
@@ -103,20 +103,21 @@ impl Rule<'_> {
         let mut pairs = self.estimator.plan(joined).rows;
         let mut sides: Vec<_> = sides.into_iter().map(|side| (self.estimator.plan(join.side(side.side)), side)).collect();
         sides.sort_by(|a, b| a.0.rows.total_cmp(&b.0.rows));
-        sides.retain(|(input, side)| {
+        sides.retain_mut(|(input, side)| {
             let (rows, groups) = (input.rows, input.groups(&side.keys).max(1.0));
             let (a_group, leaves) = (rows / groups, self.estimator.leaves as f64);
             let saves_pairs = pairs > FEW_ROWS && pairs - pairs / a_group >= SAVED * rows
                 || a_group >= MULTIPLIED && self.multiplies(join.side(side.side));
             let saves_moves =
                 side.is_padded && a_group >= PADDED && (leaves > 1.0 || join.build == side.side || groups < FEW_ROWS);
-            let saves_strings = || {
+            let pays = pays(a_group, leaves);
+            side.saves_strings = pays && {
                 let (other, keys) = (join.side(side.side.other()), above.keys.iter().map(|(_, key)| key));
                 let fields = other.fields();
                 let strings = keys.filter(|key| matches!(key, Expr::Column(_, DataType::Utf8)) && key.reads_only(&fields));
                 saves_strings(rows, pairs, &self.estimator.plan(other), strings)
             };
-            let pays = pays(a_group, leaves) && (saves_pairs || rows > FEW_ROWS && saves_moves || saves_strings());
+            let pays = pays && (saves_pairs || rows > FEW_ROWS && saves_moves || side.saves_strings);
             pairs /= if pays { a_group } else { 1.0 };
             pays
         });

@@ -18,6 +18,8 @@ pub(super) struct GroupedSide {
     pub keys: Vec<(Field, Expr)>,
     /// Whether its columns are NULL in rows of the other side without a match.
     pub is_padded: bool,
+    /// Whether the other side has many strings that are grouped by above.
+    pub saves_strings: bool,
     columns: HashSet<ColumnId>,
     calls: Vec<(Field, AggregateCall)>,
 }
@@ -30,7 +32,8 @@ impl GroupedSide {
         }
         let fields = join.side(side).fields();
         let columns = fields.iter().map(|field| field.id).collect();
-        let mut grouped = GroupedSide { side, keys: vec![], is_padded: join.kind.pads(side), columns, calls: vec![] };
+        let mut grouped =
+            GroupedSide { side, keys: vec![], is_padded: join.kind.pads(side), saves_strings: false, columns, calls: vec![] };
         let others = above.calls.iter().filter(|(_, call)| !grouped.takes(call)).flat_map(|(_, call)| call.expressions());
         let read = join.keys(side).chain(&join.residual).chain(condition).chain(above.keys.iter().map(|(_, key)| key));
         let keys = read.chain(others).flat_map(|expr| {
