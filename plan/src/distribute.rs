@@ -332,7 +332,7 @@ fn rename(place: &Place, new: &dyn Fn(ColumnId) -> Option<ColumnId>) -> Place {
 }
 
 /// Whether rows that agree on the columns `has` accepts are all in one fragment.
-fn covers(place: &Place, has: &dyn Fn(ColumnId) -> bool) -> bool {
+pub(crate) fn covers(place: &Place, has: &dyn Fn(ColumnId) -> bool) -> bool {
     match place {
         Place::Partitioned(keys) | Place::Spread(keys) => keys.iter().any(|key| key.iter().all(|id| has(*id))),
         Place::Merged | Place::Everywhere => true,

@@ -12,6 +12,7 @@ use super::estimate::{Estimate, Estimator};
 use super::predicates::{is_volatile, substitute};
 use super::pushdown::filtered;
 use super::{apart, distinct, totals};
+use crate::distribute::{covers, partitioning};
 use crate::nameless::is_repeatable;
 use crate::{Aggregate, ColumnId, DataType, Expr, Join, Node, Phase, Plan, Query, Side};
 use side::GroupedSide;
@@ -87,7 +88,8 @@ impl Rule<'_> {
             let arguments = above.calls.iter_mut().flat_map(|(_, call)| call.expressions_mut());
             let keys = above.keys.iter_mut().map(|(_, key)| key);
             pairs.chain(&mut condition).chain(keys).chain(arguments).for_each(|expr| side.read_groups(expr));
-            let phase = if self.estimator.leaves > 1 && !side.saves_strings { Phase::Local } else { Phase::Single };
+            let merges = side.saves_strings && !is_placed_by_keys(&join, side.side.other());
+            let phase = if self.estimator.leaves > 1 && !merges { Phase::Local } else { Phase::Single };
             side.group(&mut join, phase);
         }
         self.rewrite(&mut join.left);
@@ -143,6 +145,11 @@ impl Rule<'_> {
         let own = if let Node::Join(_) = plan.node { self.estimator.plan(plan).rows } else { 0.0 };
         own + plan.inputs().into_iter().map(|input| self.pairs(input)).sum::<f64>()
     }
+}
+
+/// Whether all rows of a side with equal join keys are on one leaf, where the groups of those keys meet in any case.
+fn is_placed_by_keys(join: &Join, side: Side) -> bool {
+    covers(&partitioning(join.side(side)), &|id| join.keys(side).any(|key| key.as_column() == Some(id)))
 }
 
 /// Whether so many rows a group are enough for an aggregation below a join. A leaf with as many rows as there are keys has a third fewer
