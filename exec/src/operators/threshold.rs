@@ -12,6 +12,7 @@ use arrow::compute::kernels::cmp::{gt, gt_eq, lt, lt_eq};
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
 use stoa_columnstore::{BLOCK_ROWS, Column, Encoding, FilterCounters, Predicate, PreparedFilter, Verdict};
+use stoa_functions::masks::rows_of;
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
@@ -108,12 +109,12 @@ impl Threshold {
     /// The rows with these first keys that may be among the first ones, if not all.
     pub fn passing(&self, keys: &ArrayRef) -> Result<Option<UInt32Array>> {
         let passes = self.compared(keys, true)?.filter(|passes| passes.count_set_bits() < keys.len());
-        Ok(passes.map(|passes| UInt32Array::from_iter_values(passes.set_indices().map(|row| row as u32))))
+        Ok(passes.map(|passes| rows_of(&passes).into()))
     }
 
     /// The keys that sort before the bound, if that is a value. Only these can lower it.
     pub fn before(&self, keys: &ArrayRef) -> Result<Option<ArrayRef>> {
-        self.compared(keys, false)?.map(|before| gather(keys, &before.set_indices().map(|row| row as u32).collect())).transpose()
+        self.compared(keys, false)?.map(|before| gather(keys, &rows_of(&before).into())).transpose()
     }
 
     /// Which keys sort before the bound, if that is a value; with `peers` also its own. To compare values takes far less than the row format.
@@ -163,10 +164,9 @@ impl Threshold {
         let rows = self.order_keys(keys)?;
         let mut last = None;
         if count > self.wanted {
-            let mut order = rows.all();
-            let (_, (_, row), _) = order.select_nth_unstable_by(self.wanted - 1, |a, b| rows.compare(a, b));
-            self.lower(&keys.slice(*row as usize, 1))?;
-            last = Some(rows.row(*row));
+            let (_, row) = least(&rows, self.wanted)[self.wanted - 1];
+            self.lower(&keys.slice(row as usize, 1))?;
+            last = Some(rows.row(row));
         }
         let bound = self.bound();
         let Some(last) = bound.as_ref().map(|bound| &*bound.key).or(last.as_ref().map(AsRef::as_ref)) else { return Ok(None) };

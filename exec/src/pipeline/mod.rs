@@ -118,8 +118,7 @@ impl Pipeline {
     }
 
     /// Gives the threshold to the scan that the pipeline starts with, if the first of the keys behind the last stage comes from the scan's
-    /// columns.
-    /// `is_direct`: all rows behind the last stage reach the sort.
+    /// columns. `is_direct`: all rows behind the last stage reach the sort.
     pub fn attach(&mut self, mut keys: Vec<PushedKey>, threshold: &Arc<Threshold>, mut is_direct: bool) -> Result<()> {
         for stage in self.stages.iter().rev() {
             is_direct &= matches!(stage.operator, Operator::Coalesce(_) | Operator::Project(_));

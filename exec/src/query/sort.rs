@@ -39,14 +39,14 @@ pub(crate) fn open(
 ) -> Result<Pipeline> {
     let rows = match sorted_below(input, keys) {
         Some(below) => fragments(exec, plan, input, below, keys)?,
-        None => FirstRows::new(exec, input, keys, wanted(fetch, skip))?.of((plan, plan), input, scope)?,
+        None => SortInput::new(exec, input, keys, wanted(fetch, skip))?.of((plan, plan), input, scope)?,
     };
     merged(exec, plan, rows, fetch, skip)
 }
 
 /// The rows of a fragment whose last step is the sort `plan`: those of all partitions in one order.
 pub(crate) fn fragment(exec: &Executor<'_>, plan: &Plan, input: &Plan, keys: &[SortKey], fetch: Option<u64>) -> Result<Pipeline> {
-    let first = FirstRows::new(exec, input, keys, wanted(fetch, 0))?;
+    let first = SortInput::new(exec, input, keys, wanted(fetch, 0))?;
     let parts = exec.fragments(plan, |scope| first.of((plan, plan), input, scope))?;
     drop(first);
     merged(exec, plan, Unsorted::joined(parts)?, fetch, 0)
@@ -66,13 +66,13 @@ fn fragments(exec: &Executor<'_>, plan: &Plan, exchange: &Plan, below: &Plan, ke
             && (exec.ctx.is_little(held) || exec.ctx.hold(&mut exec.ctx.memory.reserve("a sort"), held * ROOM)?);
         let mut pipeline = exec.rows(rows, false);
         if !fits {
-            return FirstRows::new(exec, exchange, keys, wanted(*fetch, 0))?.of_pipeline((plan, plan), pipeline);
+            return SortInput::new(exec, exchange, keys, wanted(*fetch, 0))?.of_pipeline((plan, plan), pipeline);
         }
         let order = compute_keys(exec, plan, keys, &mut pipeline)?;
         let (batches, reservations) = in_order(pipeline.run(exec.context(), plan.id, &Collect::new(exec.ctx, "a sort"))?);
         return Ok(Unsorted { order, batches: load(&batches)?, parts, stored: vec![], reservations });
     }
-    let first = FirstRows::new(exec, input, keys, wanted(*fetch, 0))?;
+    let first = SortInput::new(exec, input, keys, wanted(*fetch, 0))?;
     let parts = exec.fragments(below, |scope| {
         let part = first.of((below, plan), input, scope)?;
         exec.recorder.add(below.id, &part.counts());
@@ -83,8 +83,8 @@ fn fragments(exec: &Executor<'_>, plan: &Plan, exchange: &Plan, below: &Plan, ke
     Ok(rows)
 }
 
-/// How a sort finds its first rows. The partitions of a fragment share one, so that the rows of each lower the threshold of all.
-struct FirstRows<'a> {
+/// Collects the rows of a sort, or its first ones. The partitions of a fragment share one, so that the rows of each lower the threshold of all.
+struct SortInput<'a> {
     exec: &'a Executor<'a>,
     keys: &'a [SortKey],
     wanted: Option<usize>,
@@ -93,9 +93,9 @@ struct FirstRows<'a> {
     cutoff: Option<Cutoff<'a>>,
 }
 
-impl<'a> FirstRows<'a> {
-    fn new(exec: &'a Executor<'a>, input: &Plan, keys: &'a [SortKey], wanted: Option<usize>) -> Result<FirstRows<'a>> {
-        let mut first = FirstRows { exec, keys, wanted, threshold: None, cutoff: None };
+impl<'a> SortInput<'a> {
+    fn new(exec: &'a Executor<'a>, input: &Plan, keys: &'a [SortKey], wanted: Option<usize>) -> Result<SortInput<'a>> {
+        let mut first = SortInput { exec, keys, wanted, threshold: None, cutoff: None };
         let (Some(wanted @ 1..), Some(key)) = (wanted, keys.first()) else { return Ok(first) };
         let mut threshold = Threshold::new(key.expr.data_type(), options(key), wanted)?;
         if keys.len() > 1 && wanted <= TOP_K_LIMIT {
@@ -108,7 +108,7 @@ impl<'a> FirstRows<'a> {
         Ok(first)
     }
 
-    /// [`FirstRows::of_pipeline`] of the input of a sort.
+    /// [`SortInput::of_pipeline`] of the input of a sort.
     fn of(&self, nodes: (&Plan, &Plan), input: &Plan, scope: &Scope) -> Result<Unsorted> {
         if let Some(wanted) = self.wanted.filter(|_| !self.exec.ctx.settings.no_fast_paths) {
             self.exec.passing.read_first(input, self.keys, wanted)?;
