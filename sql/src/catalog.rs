@@ -44,6 +44,14 @@ pub trait Catalog: Send + Sync {
         let _ = (name, wanted);
         Ok(None)
     }
+    /// The current value of a session variable.
+    ///
+    /// # Errors
+    /// If it does not exist, or there is no session.
+    fn variable(&self, variable: &crate::Variable) -> Result<stoa_plan::Literal, SqlError> {
+        let _ = variable;
+        Err(SqlError::unsupported("a session variable in this place"))
+    }
     /// User and database of the session, as far as there are several.
     fn session(&self) -> SessionNames {
         SessionNames::default()

@@ -37,12 +37,13 @@ mod statement;
 mod summaries;
 mod token;
 mod types;
+mod variables;
 mod with_changes;
 
 pub use bind::{
     CHANGED, DEFINED, DUPLICATES, Defined, MergeStep, ON_UPDATE, SPELLINGS, Sharing, Spelling, bind_delete,
     bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_shared, bind_shared_delete,
-    bind_shared_update, bind_table_query, bind_update, bind_view, view_text,
+    bind_shared_update, bind_table_query, bind_update, bind_view, column_tables, view_text,
 };
 pub use catalog::{Catalog, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
 pub use dialect::Dialect;
@@ -57,11 +58,13 @@ pub use parse::{parse, split, with_arguments};
 pub use prepared::{PreparedStatement, prepare};
 pub use schemas::without_schemas;
 pub use shape::Shape;
+pub use statement::{Access, Assignment, SessionList, Setting};
 pub use statement::{
     Alter, AlterTable, BitmapIndex, Check, ColumnDef, Computed, Copy, CopyFrom, CreateSequence, CreateTable, Delete, FileOptions,
     FileTable, Ignored, Insert, Like, Merge, NewKey, OfSession, OnDuplicate, Optimize, QueryText, Savepoint, Show, ShowFilter,
     Shown, Statement, Update,
 };
-pub use stoa_functions::Zone;
+pub use stoa_functions::{Zone, value_at};
 pub use token::reserved_words;
+pub use variables::{Variable, constant_sql, inline_variables};
 pub use with_changes::{Changing, with_changes};

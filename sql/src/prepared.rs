@@ -6,7 +6,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{DataType, Literal, Value};
 
-use crate::{Delete, Dialect, Insert, Merge, QueryText, SqlError, Statement, Update, token};
+use crate::{Assignment, Dialect, OfSession, QueryText, Setting, SqlError, Statement, token};
 
 /// A statement, parsed once, and how many values it takes.
 #[derive(Clone, Debug)]
@@ -25,7 +25,8 @@ pub fn prepare(sql: &str) -> Result<PreparedStatement, SqlError> {
         return Err(SqlError::new("expected exactly one statement to prepare").because(Cause::Syntax));
     };
     let changes = matches!(statement, Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_));
-    let takes = changes || matches!(statement, Statement::Query(_) | Statement::Explain { .. });
+    let takes =
+        changes || matches!(statement, Statement::Query(_) | Statement::Explain { .. } | Statement::Session(OfSession::Set(_)));
     let mut parameters = 0;
     let (dialect, text) = Dialect::of(sql.strip_prefix('\u{feff}').unwrap_or(sql));
     for token in token::tokenize_as(text, dialect)? {
@@ -44,6 +45,12 @@ pub fn prepare(sql: &str) -> Result<PreparedStatement, SqlError> {
 }
 
 impl PreparedStatement {
+    /// The statement, with its parameters unbound.
+    #[must_use]
+    pub fn statement(&self) -> &Statement {
+        &self.statement
+    }
+
     /// How many values it takes.
     #[must_use]
     pub fn parameters(&self) -> usize {
@@ -61,23 +68,25 @@ impl PreparedStatement {
             return Err(SqlError::new(format!("the statement has {takes}, but got {given}")).because(Cause::ParameterCount));
         }
         Ok(match &self.statement {
-            Statement::Query(query) => Statement::Query(substitute(query, values)?),
-            Statement::Explain { analyze, json, query } => {
-                Statement::Explain { analyze: *analyze, json: *json, query: substitute(query, values)? }
+            Statement::Session(OfSession::Set(assignments)) => Statement::Session(OfSession::Set(assigned(assignments, values)?)),
+            statement if let (Some(text), 1..) = (statement.query_text(), values.len()) => {
+                statement.with_query_text(substitute(text, values)?)
             }
-            Statement::Insert(insert) => {
-                Statement::Insert(Insert { source: substitute(&insert.source, values)?, ..insert.clone() })
-            }
-            Statement::Update(update) => {
-                Statement::Update(Update { source: substitute(&update.source, values)?, ..update.clone() })
-            }
-            Statement::Delete(delete) => {
-                Statement::Delete(Delete { source: substitute(&delete.source, values)?, ..delete.clone() })
-            }
-            Statement::Merge(merge) => Statement::Merge(Merge { source: substitute(&merge.source, values)?, ..merge.clone() }),
             other => other.clone(),
         })
     }
+}
+
+/// The items of a SET, each with its share of the values.
+fn assigned(assignments: &[Assignment], mut values: &[Literal]) -> Result<Vec<Assignment>, SqlError> {
+    let mut assignments = assignments.to_vec();
+    for assignment in &mut assignments {
+        if let Assignment::User(_, query) | Assignment::System(_, Setting::Expression(query)) = assignment {
+            let count = query.tokens().iter().filter(|token| matches!(token.token, Token::Placeholder(_))).count();
+            *query = substitute(query, values.split_off(..count).unwrap_or_default())?;
+        }
+    }
+    Ok(assignments)
 }
 
 fn substitute(text: &QueryText, values: &[Literal]) -> Result<QueryText, SqlError> {

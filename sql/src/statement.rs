@@ -1,7 +1,10 @@
 //! The statements that a text may hold.
 
+mod access;
 mod change;
 mod copy;
+mod limit;
+mod session;
 mod show;
 mod text;
 
@@ -10,8 +13,10 @@ use stoa_error::Cause;
 use stoa_plan::{DataType, Value};
 
 use crate::{SqlError, TableColumn, TableInfo};
+pub use access::Access;
 pub use change::{Alter, AlterTable, Delete, Insert, Merge, NewKey, OnDuplicate, Optimize, Update};
 pub use copy::{Copy, CopyFrom, FileOptions, FileTable};
+pub use session::{Assignment, OfSession, SessionList, Setting};
 pub use show::{Show, ShowFilter, Shown};
 pub use text::QueryText;
 
@@ -166,32 +171,6 @@ pub enum Savepoint {
     RollBackTo(String),
     /// `RELEASE [SAVEPOINT] name`.
     Release(String),
-}
-
-/// A statement that is about the session alone.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OfSession {
-    /// `PREPARE`.
-    Prepare {
-        /// The name of the statement.
-        name: String,
-        /// Its text.
-        text: String,
-    },
-    /// `EXECUTE`.
-    Execute {
-        /// The name of the statement.
-        name: String,
-        /// The texts of the values of its parameters.
-        values: Vec<String>,
-    },
-    /// `DEALLOCATE`.
-    Deallocate {
-        /// The name of the statement; otherwise all.
-        name: Option<String>,
-    },
-    /// What it asks for is so anyway; the message for people.
-    Nothing(String),
 }
 
 impl Statement {

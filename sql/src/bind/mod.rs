@@ -12,6 +12,7 @@ mod cases;
 mod changes;
 pub(crate) mod clauses;
 mod collations;
+mod column_tables;
 mod common_type;
 mod defined;
 mod definitions;
@@ -36,6 +37,7 @@ mod reshaped;
 pub(crate) mod rows;
 mod scope;
 mod select;
+mod session;
 mod set_operations;
 mod sharing;
 mod shorthand;
@@ -71,6 +73,7 @@ use scope::Scope;
 use sharing::Lifting;
 use with::Named;
 
+pub use column_tables::column_tables;
 pub use definitions::{DEFINED, Defined};
 pub(crate) use literals::bytes;
 pub use sharing::Sharing;
@@ -186,6 +189,11 @@ pub(crate) fn constant(expr: &Written, ty: DataType, dialect: Dialect) -> Result
 pub(crate) struct NoTables;
 
 impl Catalog for NoTables {
+    /// Any value will do: an expression with a variable is not a constant until the session has inlined it.
+    fn variable(&self, _variable: &crate::Variable) -> Result<Literal, SqlError> {
+        Ok(Literal { ty: DataType::Null, value: Value::Null })
+    }
+
     fn table(&self, _name: &str) -> Option<TableInfo> {
         None
     }

@@ -112,7 +112,9 @@ pub fn mysql_statements(text: &[u8], quoting: Quoting) -> Result<Vec<MySqlStatem
             }
             continue;
         }
-        if is_hint(&part.token) && follows_select(&parts) {
+        // The parser needs this modifier of the outermost SELECT.
+        let counts = part.token.is("SQL_CALC_FOUND_ROWS") && parts.len() <= 2;
+        if !counts && is_hint(&part.token) && follows_select(&parts) {
             continue;
         }
         match (&part.token, parts.last_mut()) {
@@ -167,7 +169,7 @@ fn is_hint(token: &MySqlToken<'_>) -> bool {
 }
 
 fn follows_select(parts: &[MySqlPart<'_>]) -> bool {
-    let before = parts.iter().rev().find(|part| !part.token.is("DISTINCT") && !part.token.is("ALL"));
+    let before = parts.iter().rev().find(|part| !part.token.is("DISTINCT") && !part.token.is("ALL") && !is_hint(&part.token));
     before.is_some_and(|part| part.token.is("SELECT"))
 }
 

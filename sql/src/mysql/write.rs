@@ -17,20 +17,46 @@ impl MySqlStatement<'_> {
         self.parts.last().map_or(0, |part| part.place.end)
     }
 
-    /// Writes some of its parts in Stoa's dialect; `value` gives variables and functions of the session, as literals.
+    /// The statement in the engine's quoting. Variables stay references, which the binder resolves when it runs.
+    #[must_use]
+    pub fn to_sql(&self) -> String {
+        let loads = self.parts.first().is_some_and(|part| part.token.is("LOAD"));
+        let is_plain = |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let Ok(sql) = self.sql(0..self.parts.len(), &mut |token| {
+            let mut out = String::new();
+            match token {
+                // In LOAD DATA it names a field that no column gets.
+                MySqlToken::User(name) if loads => put_name(&mut out, "", &format!("@{name}")),
+                MySqlToken::User(name) if is_plain(name) => out = format!("@{name}"),
+                MySqlToken::User(name) => put_name(&mut out, "@", name),
+                MySqlToken::System { scope: "", name } if is_plain(name) => out = format!("@@{name}"),
+                MySqlToken::System { scope, name } if is_plain(scope) && is_plain(name) => out = format!("@@{scope}.{name}"),
+                MySqlToken::System { name, .. } => put_name(&mut out, "@@session.", name),
+                MySqlToken::Function(name) => out = format!("{name}()"),
+                _ => {}
+            }
+            Ok::<_, std::convert::Infallible>(out)
+        });
+        sql
+    }
+
+    /// Writes some of its parts in Stoa's dialect; `value` writes variables and functions of the session.
     ///
     /// # Errors
     /// Those of `value`.
     pub fn sql<E>(&self, parts: Range<usize>, value: &mut dyn FnMut(&MySqlToken<'_>) -> Result<String, E>) -> Result<String, E> {
         let mut out = String::with_capacity(self.end() - self.parts.first().map_or(0, |part| part.place.start) + 16);
         let mut last = parts.start.checked_sub(1).map_or(0, |before| self.parts[before].place.end);
+        let (mut depth, mut in_list) = (0, parts.start == 0 && self.parts.first().is_some_and(|part| part.token.is("SELECT")));
         for (at, part) in self.parts.iter().enumerate().take(parts.end).skip(parts.start) {
             self.put_gap(&mut out, last, part);
             last = part.place.end;
+            depth += i32::from(part.token == MySqlToken::Symbol(b'(')) - i32::from(part.token == MySqlToken::Symbol(b')'));
+            in_list = in_list && !["FROM", "ORDER", "GROUP", "LIMIT"].iter().any(|word| part.token.is(word));
             match &part.token {
                 MySqlToken::System { .. } | MySqlToken::User(_) | MySqlToken::Function(_) => {
                     out.push_str(&value(&part.token)?);
-                    if self.is_item(at) {
+                    if in_list && depth == 0 && self.is_item(at) {
                         put_name(&mut out, " AS ", &String::from_utf8_lossy(&self.text[part.place.clone()]));
                     }
                 }
@@ -58,6 +84,8 @@ impl MySqlStatement<'_> {
         let quoted = matches!(part.token, MySqlToken::Text(_) | MySqlToken::Bytes(_) | MySqlToken::Name(_));
         let glued = match (out.as_bytes().last(), &part.token) {
             (Some(b'-'), MySqlToken::Symbol(b'-')) => true,
+            // `<@` and `^@` are operators.
+            (Some(byte), MySqlToken::User(_) | MySqlToken::System { .. }) => !b" \n(,=+-*/".contains(byte),
             (Some(byte), _) => quoted && (byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'&' | b'\'') || *byte >= 0x80),
             (None, _) => false,
         };
@@ -74,13 +102,7 @@ impl MySqlStatement<'_> {
             matches!(part.token, MySqlToken::Symbol(b','))
                 || ["FROM", "LIMIT", "WHERE", "UNION"].iter().any(|word| part.token.is(word))
         });
-        let in_list = self.parts[0].token.is("SELECT") && !self.parts[..at].iter().any(|part| part.token.is("FROM"));
-        let depth = self.parts[..at].iter().fold(0, |depth, part| match part.token {
-            MySqlToken::Symbol(b'(') => depth + 1,
-            MySqlToken::Symbol(b')') => depth - 1,
-            _ => depth,
-        });
-        begins && ends && in_list && depth == 0
+        begins && ends
     }
 }
 

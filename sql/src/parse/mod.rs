@@ -18,6 +18,7 @@ mod maintenance;
 pub(crate) mod merge;
 mod sequence;
 mod session;
+mod set;
 mod show;
 pub(crate) mod target;
 mod users;
@@ -61,6 +62,13 @@ pub fn split(sql: &str) -> Result<Vec<(Statement, String)>, SqlError> {
 }
 
 pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
+    match session::statement(Cursor::new(tokens), lines) {
+        Some(statement) => statement,
+        None => database_statement(tokens, lines),
+    }
+}
+
+fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
     let mut cursor = Cursor::new(tokens);
     let mut first = cursor.peek_word().unwrap_or_default();
     if first == "WITH"
@@ -116,10 +124,10 @@ pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
         }
         "SET" if cursor.take_two("SET", "PASSWORD") => users::set_password(cursor),
         "SET" if cursor.take_two("SET", "SKIP_OFFLINE_PARTITIONS") => cluster::leave_out(cursor),
-        "SET" if cursor.takes_time_zone() => time_zone(cursor),
-        "SET" | "ANALYZE" | "VACUUM" | "CHECKPOINT" | "PREPARE" | "EXECUTE" | "DEALLOCATE" => {
-            session::statement(&first, cursor, lines)
+        "SET" if (!lines.dialect.is_mysql() || cursor::is_word(cursor.peek_at(1), "TIME")) && cursor.takes_time_zone() => {
+            time_zone(cursor)
         }
+        "SET" => session::set(cursor, lines),
         "DESCRIBE" | "DESC" => {
             cursor.next();
             cursor.take("TABLE");
@@ -131,7 +139,7 @@ pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
 
 fn use_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
-    let database = cursor.name()?;
+    let database = set::name(&mut cursor)?;
     cursor.expect_end()?;
     Ok(Statement::Use { database })
 }
@@ -245,6 +253,12 @@ const OTHER_STATEMENTS: [&str; 4] = ["CALL", "DO", "LOCK", "UNLOCK"];
 fn query(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<QueryText, SqlError> {
     if tokens.is_empty() {
         return Err(SqlError::new("expected a query, found the end of the statement").because(Cause::Syntax));
+    }
+    let is_modifier = |token: &TokenWithSpan| cursor::is_word(Some(&token.token), "SQL_CALC_FOUND_ROWS");
+    if lines.dialect.is_mysql() && tokens.iter().take(3).any(is_modifier) {
+        let mut query = query(&tokens.iter().filter(|token| !is_modifier(token)).cloned().collect::<Vec<_>>(), lines)?;
+        query.counts_found_rows = true;
+        return Ok(query);
     }
     let tree = token::parse_query(tokens)?;
     Ok(QueryText::new(tokens.to_vec(), lines.slice(tokens)).of(lines.dialect).parsed(tree))

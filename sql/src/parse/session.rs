@@ -2,14 +2,14 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use super::cursor::Cursor;
+use super::cursor::{Cursor, is_word};
+use super::set::value_tokens;
 use crate::embedding::parameter;
 use crate::token::{self, Lines};
-use crate::{Dialect, OfSession, Parameter, SqlError, Statement};
+use crate::{Dialect, OfSession, Parameter, QueryText, SessionList, SqlError, Statement};
 
 /// Settings of PostgreSQL, MySQL and DuckDB, and the values of them that are what Stoa does in any case.
-const SETTINGS: [(&str, &[&str]); 20] = [
-    ("autocommit", &["1", "on", "true"]),
+const SETTINGS: [(&str, &[&str]); 19] = [
     ("bytea_output", &["hex"]),
     ("check_function_bodies", &["false", "off"]),
     ("client_encoding", &["utf8", "utf-8", "unicode"]),
@@ -31,25 +31,77 @@ const SETTINGS: [(&str, &[&str]); 20] = [
     ("xmloption", &["content"]),
 ];
 
-/// A statement that begins with one of these words.
-pub(super) fn statement(first: &str, mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
-    match first {
-        "SET" => {
-            cursor.next();
-            set(cursor)
-        }
+/// MySQL statements that dumps send and that have no effect: their first words (`_` is any token), and the warning.
+const IGNORED: [(&[&str], &str); 12] = [
+    (&["LOCK", "TABLES"], "tables are not locked: a transaction sees one state of them"),
+    (&["LOCK", "TABLE"], "tables are not locked: a transaction sees one state of them"),
+    (&["UNLOCK", "TABLES"], ""),
+    (&["UNLOCK", "TABLE"], ""),
+    (&["FLUSH"], "there is nothing to flush: OPTIMIZE TABLE t FLUSH writes the rows of a table to segments"),
+    (&["ALTER", "TABLE", "_", "DISABLE", "KEYS"], ""),
+    (&["ALTER", "TABLE", "_", "ENABLE", "KEYS"], ""),
+    (&["ALTER", "TABLE", "_", "_", "_", "DISABLE", "KEYS"], ""),
+    (&["ALTER", "TABLE", "_", "_", "_", "ENABLE", "KEYS"], ""),
+    (&["CREATE", "INDEX"], "no index was made: columns are found by their zone maps, and by unique keys"),
+    (&["CREATE", "FULLTEXT", "INDEX"], "no index was made: texts are searched as they are stored"),
+    (&["DROP", "INDEX"], "there are no indexes beside unique keys, which stay"),
+];
+
+/// Parses a session statement other than a plain SET; `None` if the tokens are another statement.
+pub(super) fn statement(cursor: Cursor<'_>, lines: &Lines<'_>) -> Option<Result<Statement, SqlError>> {
+    let begins = |words: &[&str]| (0..).zip(words).all(|(at, word)| *word == "_" || is_word(cursor.peek_at(at), word));
+    if let Some((_, warning)) = IGNORED.iter().find(|(words, _)| lines.dialect.is_mysql() && begins(words)) {
+        return Some(Ok(Statement::Session(OfSession::Ignored(Some(*warning).filter(|warning| !warning.is_empty())))));
+    }
+    Some(match cursor.peek_word()?.as_str() {
+        "USING" => super::set::scoped(cursor, lines),
+        "SET" if begins(&["SET", "STATEMENT"]) => super::set::scoped(cursor, lines),
         "PREPARE" => prepare(cursor, lines),
         "EXECUTE" => execute(cursor, lines),
         "DEALLOCATE" => deallocate(cursor),
-        _ => maintenance(cursor),
-    }
+        "DROP" if begins(&["DROP", "PREPARE"]) => deallocate(cursor),
+        "ANALYZE" | "VACUUM" | "CHECKPOINT" => maintenance(cursor),
+        "SHOW" => return show(cursor, lines).transpose(),
+        _ => return None,
+    })
 }
 
-/// `SET name = value`, behind SET, of a setting that is so in any case.
-fn set(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+/// The query `SELECT expressions`.
+pub(super) fn select(expressions: &[TokenWithSpan], lines: &Lines<'_>) -> Result<QueryText, SqlError> {
+    let select = expressions.first().map(|first| TokenWithSpan::new(Token::make_keyword("SELECT"), first.span));
+    super::query(&[select.as_slice(), expressions].concat(), lines)
+}
+
+/// `SHOW [SESSION] VARIABLES | STATUS [LIKE pattern | WHERE condition]`, `SHOW [COUNT(*)] WARNINGS | ERRORS [LIMIT n]`.
+fn show(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Option<Statement>, SqlError> {
+    use SessionList::{Errors, Status, Variables, Warnings};
+    let text = lines.slice(cursor.rest());
+    cursor.next();
+    let counts = cursor.take("COUNT") && [Token::LParen, Token::Mul, Token::RParen].iter().all(|token| cursor.take_token(token));
+    let _ = cursor.take("GLOBAL") || cursor.take("SESSION") || cursor.take("LOCAL");
+    let lists = [("VARIABLES", Variables), ("STATUS", Status), ("WARNINGS", Warnings), ("ERRORS", Errors)];
+    let Some((_, list)) = lists.into_iter().find(|(word, _)| cursor.take(word)) else { return Ok(None) };
+    let template = match list {
+        Warnings if counts => "SELECT count(*) AS `@@session.warning_count` FROM session_list",
+        Errors if counts => "SELECT count(*) AS `@@session.error_count` FROM session_list",
+        Variables | Status if cursor.take("LIKE") => "SELECT * FROM session_list WHERE `Variable_name` ILIKE",
+        _ if matches!(cursor.peek_word().as_deref(), None | Some("WHERE" | "LIMIT")) => "SELECT * FROM session_list",
+        _ => return Err(cursor.error("expected the end of the statement")),
+    };
+    let tokens = [&token::tokenize(template)?, cursor.rest()].concat();
+    let tree = token::parse_query(&tokens)?;
+    Ok(Some(Statement::Session(OfSession::Show { list, query: QueryText::new(tokens, text).of(lines.dialect).parsed(tree) })))
+}
+
+/// SET of variables, or of another system's setting that is so in any case.
+pub(super) fn set(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
+    cursor.next();
+    let items = cursor.clone();
     let _ = cursor.take("SESSION") || cursor.take("LOCAL");
     let start = cursor.clone();
-    let name = cursor.word()?;
+    let Some((name, values)) = SETTINGS.iter().find(|(name, _)| !lines.dialect.is_mysql() && cursor.take(name)) else {
+        return super::set::set(items, lines);
+    };
     if !cursor.take_token(&Token::Eq) {
         cursor.take("TO");
     }
@@ -58,10 +110,9 @@ fn set(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
         other => other.to_string(),
     });
     let value = value.collect::<Vec<_>>().join(" ").replace(" ,", ",").to_lowercase();
-    match SETTINGS.iter().find(|(known, _)| *known == name) {
-        Some((_, values)) if values.contains(&value.as_str()) => Ok(done(&format!("{name} is {value}"))),
-        Some((_, values)) => Err(start.error(&format!("{name} is always {}", values[0]))),
-        None => Err(start.error("there is no such setting")),
+    match values.contains(&value.as_str()) {
+        true => Ok(done(&format!("{name} is {value}"))),
+        false => Err(start.error(&format!("{name} is always {}", values[0]))),
     }
 }
 
@@ -112,12 +163,14 @@ fn prepare(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlEr
     cursor.next();
     let name = cursor.name()?;
     if cursor.take("FROM") {
-        let text = super::copy::text(&mut cursor).ok_or_else(|| cursor.error("expected a statement in quotes"))?;
+        let text = select(value_tokens(&mut cursor)?, lines)?;
         cursor.expect_end()?;
-        return Ok(Statement::Session(OfSession::Prepare { name, text: lines.dialect.mark() + &text }));
+        return Ok(Statement::Session(OfSession::PrepareFrom { name, text }));
     }
     if cursor.take_token(&Token::LParen) {
-        while cursor.next().is_some_and(|token| *token != Token::RParen) {}
+        while cursor.peek().is_some() && !is_word(cursor.peek(), "AS") {
+            cursor.next();
+        }
     }
     cursor.expect("AS")?;
     if cursor.peek().is_none() {
@@ -130,22 +183,22 @@ fn prepare(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlEr
 fn execute(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     cursor.next();
     let name = cursor.name()?;
-    let (mut values, closed) = (vec![], cursor.take_token(&Token::LParen));
+    let (mut values, mut arguments, closed) = (vec![], None, cursor.take_token(&Token::LParen));
     if (closed && !cursor.take_token(&Token::RParen)) || cursor.take("USING") {
+        let all = cursor.rest();
         loop {
-            let value = cursor.rest();
-            cursor.expression()?;
-            values.push(lines.slice(&value[..value.len() - cursor.rest().len()]).to_owned());
+            values.push(lines.slice(value_tokens(&mut cursor)?).to_owned());
             if !cursor.take_token(&Token::Comma) {
                 break;
             }
         }
+        arguments = Some(select(&all[..all.len() - cursor.rest().len()], lines)?);
         if closed {
             cursor.expect_token(&Token::RParen)?;
         }
     }
     cursor.expect_end()?;
-    Ok(Statement::Session(OfSession::Execute { name, values }))
+    Ok(Statement::Session(OfSession::Execute { name, values, arguments }))
 }
 
 /// `DEALLOCATE [PREPARE] name | ALL`.
@@ -222,6 +275,8 @@ mod tests {
         }
         let other = parse("SET client_encoding = 'LATIN1'").unwrap_err().to_string();
         assert!(other.contains("client_encoding is always utf8"), "{other}");
-        assert!(parse("SET work_mem = 1").is_err());
+        for wrong in ["SET", "SET x", "SET x =", "SET = 1", "SET TRANSACTION FASTER", "SET NAMES", "SET @a = 1,", "USING d"] {
+            assert!(parse(wrong).is_err(), "{wrong}");
+        }
     }
 }

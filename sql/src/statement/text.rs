@@ -20,6 +20,8 @@ pub struct QueryText {
     tree: Option<Arc<Query>>,
     /// The values that its tokens have in the places of parameters.
     values: Arc<[Literal]>,
+    /// Whether it has the modifier `SQL_CALC_FOUND_ROWS`.
+    pub(crate) counts_found_rows: bool,
 }
 
 impl PartialEq for QueryText {
@@ -42,6 +44,7 @@ impl QueryText {
             dialect: Dialect::Stoa,
             tree: None,
             values: Arc::default(),
+            counts_found_rows: false,
         }
     }
 
@@ -69,12 +72,19 @@ impl QueryText {
 
     /// The same text with other tokens.
     pub(crate) fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> Self {
-        QueryText::new(tokens, self.sql.clone()).of(self.dialect)
+        QueryText { counts_found_rows: self.counts_found_rows, ..QueryText::new(tokens, self.sql.clone()).of(self.dialect) }
     }
 
     /// A text that is known to have tokens.
     pub(crate) fn of_text(sql: impl Into<Arc<str>>) -> Self {
-        QueryText { tokens: OnceLock::new(), sql: sql.into(), dialect: Dialect::Stoa, tree: None, values: Arc::default() }
+        QueryText {
+            tokens: OnceLock::new(),
+            sql: sql.into(),
+            dialect: Dialect::Stoa,
+            tree: None,
+            values: Arc::default(),
+            counts_found_rows: false,
+        }
     }
 
     /// The same with tokens that have these values in the places of parameters.
@@ -93,7 +103,8 @@ impl QueryText {
     }
 
     /// The dialect that it is in.
-    pub(crate) fn dialect(&self) -> Dialect {
+    #[must_use]
+    pub fn dialect(&self) -> Dialect {
         self.dialect
     }
 

@@ -1,0 +1,143 @@
+//! SET, and the prefixes that change the session for one statement.
+
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+use super::cursor::{Cursor, is_word};
+use super::session::select;
+use crate::token::Lines;
+use crate::{Assignment, OfSession, Setting, SqlError, Statement};
+
+/// The items after SET.
+pub(super) fn set(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
+    let assignments = assignments(&mut cursor, lines)?;
+    cursor.expect_end()?;
+    Ok(Statement::Session(OfSession::Set(assignments)))
+}
+
+/// `USING database statement` (SingleStore) and `SET STATEMENT a = 1 FOR statement` (MariaDB). Repeated prefixes are merged, not nested.
+pub(super) fn scoped(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
+    let (mut database, mut settings) = (None, vec![]);
+    loop {
+        if cursor.take("USING") {
+            database = Some(name(&mut cursor)?);
+        } else if cursor.take_two("SET", "STATEMENT") {
+            settings.extend(assignments(&mut cursor, lines)?);
+            cursor.expect("FOR")?;
+        } else if cursor.peek().is_none() {
+            return Err(cursor.error("expected a statement"));
+        } else {
+            return Ok(Statement::Session(OfSession::Scoped { database, settings, text: lines.marked(cursor.rest()) }));
+        }
+    }
+}
+
+/// An identifier or a string.
+pub(super) fn name(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+    let Some(Token::SingleQuotedString(name)) = cursor.peek() else { return cursor.name() };
+    cursor.next();
+    Ok(name.clone())
+}
+
+fn assignments(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, SqlError> {
+    let mut all = item(cursor, lines)?;
+    while cursor.take_token(&Token::Comma) {
+        all.extend(item(cursor, lines)?);
+    }
+    Ok(all)
+}
+
+fn item(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, SqlError> {
+    let global = ["GLOBAL", "PERSIST", "PERSIST_ONLY"].iter().any(|word| cursor.take(word));
+    let session = !global && (cursor.take("SESSION") || cursor.take("LOCAL"));
+    cursor.take_two("CHARACTERISTICS", "AS");
+    let assignments = if cursor.take("TRANSACTION") {
+        transaction_modes(cursor, session || global, lines)?
+    } else if cursor.take("NAMES") || cursor.take("CHARSET") || cursor.take_two("CHARACTER", "SET") {
+        let value = if cursor.take("DEFAULT") { Setting::Default } else { Setting::Constant(name(cursor)?) };
+        if cursor.take("COLLATE") {
+            name(cursor)?;
+        }
+        let variables = ["character_set_client", "character_set_connection", "character_set_results"];
+        variables.map(|variable| Assignment::System(variable.to_owned(), value.clone())).to_vec()
+    } else {
+        vec![variable(cursor, lines)?]
+    };
+    let scoped = |assignment| match assignment {
+        Assignment::System(name, _) if global => Assignment::Global(name),
+        other => other,
+    };
+    Ok(assignments.into_iter().map(scoped).collect())
+}
+
+/// The modes after TRANSACTION; `session`: they are the defaults of the session.
+fn transaction_modes(cursor: &mut Cursor<'_>, session: bool, lines: &Lines<'_>) -> Result<Vec<Assignment>, SqlError> {
+    let system = |name: &str, value: &str| Assignment::System(name.to_owned(), Setting::Constant(value.to_owned()));
+    let is_mode = |token| is_word(token, "READ") || is_word(token, "ISOLATION");
+    let mut modes = vec![];
+    loop {
+        let read_only = cursor.take_two("READ", "ONLY");
+        modes.push(if read_only || cursor.take_two("READ", "WRITE") {
+            match session {
+                true => system("transaction_read_only", if read_only { "ON" } else { "OFF" }),
+                false => Assignment::TransactionReadOnly(read_only),
+            }
+        } else if cursor.take_two("ISOLATION", "LEVEL") {
+            let levels = [["READ", "UNCOMMITTED"], ["READ", "COMMITTED"], ["REPEATABLE", "READ"]];
+            match levels.iter().find(|[first, second]| cursor.take_two(first, second)) {
+                Some(level) => system("transaction_isolation", &level.join("-")),
+                None if lines.dialect.is_mysql() && cursor.take("SERIALIZABLE") => {
+                    system("transaction_isolation", "SERIALIZABLE")
+                }
+                None => return Err(cursor.error("expected REPEATABLE READ or less: transactions have snapshot isolation")),
+            }
+        } else {
+            return Err(cursor.error("expected READ ONLY, READ WRITE or ISOLATION LEVEL"));
+        });
+        if !(is_mode(cursor.peek()) || is_mode(cursor.peek_at(1)) && cursor.take_token(&Token::Comma)) {
+            return Ok(modes);
+        }
+    }
+}
+
+/// `name = value`, `@@[scope.]name = value` or `@name = value`.
+fn variable(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Assignment, SqlError> {
+    let quoted = cursor.take_token(&Token::AtSign);
+    let first = cursor.word()?.to_lowercase();
+    let second = if first.starts_with("@@") && cursor.take_token(&Token::Period) { Some(cursor.word()?) } else { None };
+    if !(cursor.take_token(&Token::Eq) || cursor.take_token(&Token::Assignment) || cursor.take("TO")) {
+        return Err(cursor.error("expected = and a value"));
+    }
+    let value = value_tokens(cursor)?;
+    let user = if quoted { Some(&first[..]) } else { first.strip_prefix('@').filter(|name| !name.starts_with('@')) };
+    if let Some(name) = user {
+        return Ok(Assignment::User(name.to_owned(), select(value, lines)?));
+    }
+    let setting = match (&value[0].token, value.len()) {
+        (token, 1) if is_word(Some(token), "DEFAULT") => Setting::Default,
+        (token, 1) if is_word(Some(token), "NULL") => Setting::Constant(String::new()),
+        (Token::Word(word), 1) if !word.value.starts_with('@') => Setting::Constant(word.value.clone()),
+        (Token::Number(text, _) | Token::SingleQuotedString(text), 1) => Setting::Constant(text.clone()),
+        _ => Setting::Expression(select(value, lines)?),
+    };
+    Ok(match (first.trim_start_matches('@'), second) {
+        (name, None) => Assignment::System(name.to_owned(), setting),
+        ("session" | "local", Some(name)) => Assignment::System(name, setting),
+        (_, Some(name)) => Assignment::Global(name),
+    })
+}
+
+/// The tokens of a value: up to the next comma, FOR or closing parenthesis at this level.
+pub(super) fn value_tokens<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [TokenWithSpan], SqlError> {
+    let (all, mut depth) = (cursor.rest(), 0usize);
+    while let Some(token) = cursor.peek() {
+        match token {
+            Token::LParen | Token::LBracket | Token::LBrace => depth += 1,
+            Token::RParen | Token::RBracket | Token::RBrace if depth > 0 => depth -= 1,
+            _ if depth == 0 && (matches!(token, Token::Comma | Token::RParen) || is_word(Some(token), "FOR")) => break,
+            _ => {}
+        }
+        cursor.next();
+    }
+    let value = &all[..all.len() - cursor.rest().len()];
+    if value.is_empty() { Err(cursor.error("expected a value")) } else { Ok(value) }
+}

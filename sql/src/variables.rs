@@ -1,0 +1,116 @@
+//! References to session state in expressions: `@name`, `@@name`, and functions such as `connection_id()`.
+//!
+//! The binder asks the [`Catalog`] for their typed values each time a statement runs. DDL is the exception, because the catalog stores
+//! its expressions as text and outlives the session: see [`inline_variables`].
+
+use std::collections::BTreeMap;
+
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use stoa_plan::Literal;
+
+use crate::token::{self, Lines};
+use crate::{Catalog, Dialect, SqlError, prepared};
+
+/// The maximum size of a statement with its variables inlined, in bytes.
+const MAX_INLINED: usize = 64 << 20;
+
+/// A value of the session. Names are in lower case.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Variable {
+    /// `@name`.
+    User(String),
+    /// `@@name`.
+    System(String),
+    /// `connection_id()`.
+    ConnectionId,
+    /// `user()` as MySQL has it: `name@host`.
+    Account,
+    /// `row_count()`.
+    RowCount,
+    /// `found_rows()`.
+    FoundRows,
+}
+
+impl Variable {
+    /// The variable that an unquoted identifier names; `field` follows it after a period.
+    pub(crate) fn named(name: &str, field: Option<&str>) -> Option<Variable> {
+        let name = name.strip_prefix('@')?;
+        match name.strip_prefix('@') {
+            Some(name) => Some(Variable::System(field.unwrap_or(name).to_lowercase())),
+            None => field.is_none().then(|| Variable::User(name.to_lowercase())),
+        }
+    }
+
+    /// The value that a function without arguments returns.
+    pub(crate) fn of_function(name: &str, dialect: Dialect) -> Option<Variable> {
+        match name {
+            "row_count" => Some(Variable::RowCount),
+            "found_rows" => Some(Variable::FoundRows),
+            _ if !dialect.is_mysql() => None,
+            "connection_id" => Some(Variable::ConnectionId),
+            "version" | "aggregator_id" => Some(Variable::System(name.to_owned())),
+            "user" | "current_user" | "session_user" | "system_user" => Some(Variable::Account),
+            _ => None,
+        }
+    }
+}
+
+/// The text of a statement with constants in place of its variables; `None` if it has none.
+///
+/// # Errors
+/// If the text cannot be tokenized, or a system variable does not exist.
+pub fn inline_variables(text: &str, catalog: &dyn Catalog) -> Result<Option<String>, SqlError> {
+    let (dialect, text) = Dialect::of(text);
+    let (tokens, lines) = (token::tokenize_as(text, dialect)?, Lines::new(text));
+    let mut found = BTreeMap::new();
+    for at in 0..tokens.len() {
+        if let Some((variable, length)) = reference(&tokens, at, dialect) {
+            found.insert(lines.offset(tokens[at].span.start), (lines.offset(tokens[at + length - 1].span.end), variable));
+        }
+    }
+    let (mut inlined, mut copied) = (dialect.mark(), 0);
+    for (start, (end, variable)) in &found {
+        inlined.push_str(text.get(copied..*start).unwrap_or_default());
+        inlined.push_str(&constant_sql(&catalog.variable(variable)?)?);
+        copied = *end;
+        if inlined.len() > MAX_INLINED {
+            return Err(SqlError::new("the statement exceeds 64 MiB with the values of its variables"));
+        }
+    }
+    Ok((!found.is_empty()).then(|| inlined + &text[copied..]))
+}
+
+/// The variable that begins at a token, and its length in tokens.
+fn reference(tokens: &[TokenWithSpan], at: usize, dialect: Dialect) -> Option<(Variable, usize)> {
+    let token = |ahead: usize| tokens.get(at + ahead).map(|token| &token.token);
+    // The @ of `user@host`, or the last part of a qualified name.
+    let attached = tokens[..at].last().filter(|before| before.span.end == tokens[at].span.start);
+    if attached.is_some_and(|before| matches!(before.token, Token::Word(_) | Token::SingleQuotedString(_) | Token::Period)) {
+        return None;
+    }
+    match (token(0)?, token(1), token(2)) {
+        (Token::AtSign, Some(Token::Word(name)), _) => Some((Variable::User(name.value.to_lowercase()), 2)),
+        (Token::Word(word), ..) if word.quote_style.is_some() => None,
+        (Token::Word(word), Some(Token::LParen), Some(Token::RParen)) => {
+            Some((Variable::of_function(&word.value.to_lowercase(), dialect)?, 3))
+        }
+        (Token::Word(word), Some(Token::Period), Some(Token::Word(field))) => {
+            Some((Variable::named(&word.value, Some(&field.value))?, 3))
+        }
+        (Token::Word(word), ..) => Some((Variable::named(&word.value, None)?, 1)),
+        _ => None,
+    }
+}
+
+/// A value as an SQL constant, for DDL. Negative numbers are parenthesized and quotes are doubled, so it is one operand anywhere.
+///
+/// # Errors
+/// If the value is outside the range of constants.
+pub fn constant_sql(value: &Literal) -> Result<String, SqlError> {
+    let tokens = prepared::literal(value).ok_or_else(|| SqlError::new("the value cannot be written as a constant"))?;
+    let text = |token: &Token| match token {
+        Token::SingleQuotedString(text) => format!("'{}'", text.replace('\'', "''")),
+        other => other.to_string(),
+    };
+    Ok(tokens.iter().map(text).collect::<Vec<_>>().join(" "))
+}
