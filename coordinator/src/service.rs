@@ -243,6 +243,10 @@ impl SessionService for ClientSession {
     }
 
     fn load(&self, table: &str, statement: u64) -> Result<Box<dyn TableLoad>> {
+        if self.session.writes_in_transaction() {
+            return Ok(Box::new(ClientLoad::new(self.session.load(table).map_err(Error::into_failure)?)));
+        }
+        self.session.check_writable(table).map_err(Error::into_failure)?;
         let hidden = self.session.temporary_name(table);
         let table = &hidden.clone().unwrap_or_else(|| self.table(table));
         let begin = || {

@@ -327,6 +327,11 @@ struct EmbeddedTransaction {
 }
 
 impl Transaction for EmbeddedTransaction {
+    fn use_database(&mut self, name: &str) -> Result<()> {
+        self.names = Names { home: name.into() };
+        Ok(())
+    }
+
     fn see_files(&mut self, files: &FileTables) {
         self.files = files.clone();
     }

@@ -230,6 +230,10 @@ impl Catalog for WithFiles<'_> {
         self.view.system_table(name, wanted)
     }
 
+    fn variable(&self, variable: &stoa_sql::Variable) -> std::result::Result<stoa_plan::Literal, SqlError> {
+        self.session.variable(variable)
+    }
+
     fn session(&self) -> SessionNames {
         self.view.session()
     }

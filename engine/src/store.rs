@@ -280,6 +280,14 @@ pub struct NodeRows {
 
 /// Statements that change rows, which others see together or not at all. Dropped before [`Transaction::commit`], nothing has happened.
 pub trait Transaction: Send {
+    /// Resolves unqualified names in another database from now on.
+    ///
+    /// # Errors
+    /// If the store cannot do that.
+    fn use_database(&mut self, name: &str) -> Result<()> {
+        Err(crate::Error::Invalid(format!("cannot use database '{name}' in this transaction: COMMIT or ROLLBACK first")))
+    }
+
     /// Has the queries of the next statement find these files as tables.
     fn see_files(&mut self, files: &FileTables);
 

@@ -104,4 +104,16 @@ causes! {
     Defect,
     /// A value of a type that an operator or a function does not take.
     WrongType,
+    /// A write in a read-only session or transaction.
+    ReadOnly,
+    /// A system variable that does not exist.
+    UnknownVariable,
+    /// A system variable that cannot be set.
+    ReadOnlyVariable,
+    /// An invalid value for a system variable.
+    WrongSetting,
+    /// An unsupported character set.
+    UnknownCharacterSet,
+    /// A time zone that does not exist.
+    UnknownTimeZone,
 }

@@ -67,6 +67,9 @@ pub struct Column<'a> {
 }
 
 impl Column<'_> {
+    /// The key of a field's metadata that names its table.
+    pub const TABLE_KEY: &'static str = "table";
+
     /// The definition for a column of a result.
     #[must_use]
     pub fn of(field: &Field) -> Column<'_> {
@@ -77,7 +80,7 @@ impl Column<'_> {
         let is_text = ty == ColumnType::Text && flags & IS_BINARY == 0;
         Column {
             name: field.name(),
-            table: "",
+            table: field.metadata().get(Column::TABLE_KEY).map_or("", String::as_str),
             database: "",
             ty,
             character_set: if is_text { UTF8.into() } else { BINARY },

@@ -130,6 +130,18 @@ impl Incoming {
         }
     }
 
+    /// Discards what came of a payload above the limit. Once all of it came, returns the number of the response.
+    pub fn skip_payload(&mut self) -> Option<u8> {
+        self.begun = Vec::new();
+        loop {
+            let (length, number) = header(&self.buffer[self.start..]).filter(|(length, _)| HEADER + length <= self.waiting())?;
+            self.start += HEADER + length;
+            if length < PACKET_BYTES {
+                return Some(number.wrapping_add(1));
+            }
+        }
+    }
+
     /// The next bytes of a file, as far as they came, however long its packets are. An empty packet ends it.
     ///
     /// # Errors

@@ -38,13 +38,15 @@ pub struct Parameters {
     types: Vec<(u8, bool)>,
     /// Values that came in parts.
     long: BTreeMap<u16, Vec<u8>>,
+    /// Why a part was refused. The protocol has no response to a part, so the next execution reports it.
+    refused: Option<Error>,
 }
 
 impl Parameters {
     /// Those of a statement that has so many.
     #[must_use]
     pub fn new(count: usize) -> Parameters {
-        Parameters { count, types: Vec::new(), long: BTreeMap::new() }
+        Parameters { count, types: Vec::new(), long: BTreeMap::new(), refused: None }
     }
 
     /// Adds a part of a value; all of them together may have `limit` bytes.
@@ -53,10 +55,11 @@ impl Parameters {
     /// If there is no such parameter, or the values are longer.
     pub fn add(&mut self, parameter: u16, bytes: &[u8], limit: usize) -> Result<()> {
         if usize::from(parameter) >= self.count {
-            return Err(Error::Malformed("a part of a value is for a parameter that the statement does not have"));
+            let error = Error::Malformed("a part of a value is for a parameter that the statement does not have");
+            return Err(self.refused.insert(error).clone());
         }
         if self.long.values().map(Vec::len).sum::<usize>() + bytes.len() > limit {
-            return Err(Error::TooLarge { limit });
+            return Err(self.refused.insert(Error::TooLarge { limit }).clone());
         }
         self.long.entry(parameter).or_default().extend_from_slice(bytes);
         Ok(())
@@ -65,6 +68,13 @@ impl Parameters {
     /// Forgets the values that came in parts.
     pub fn reset(&mut self) {
         self.long.clear();
+        self.refused = None;
+    }
+
+    /// Whether parts were sent for the next execution, accepted or not.
+    #[must_use]
+    pub fn has_parts(&self) -> bool {
+        !self.long.is_empty() || self.refused.is_some()
     }
 
     /// Bytes of the values that came in parts.
@@ -78,9 +88,9 @@ impl Parameters {
     /// # Errors
     /// If they cannot be read.
     pub fn read(&mut self, payload: &[u8]) -> Result<Vec<Value>> {
-        let long = std::mem::take(&mut self.long);
+        let (long, refused) = (std::mem::take(&mut self.long), self.refused.take());
         if self.count == 0 {
-            return Ok(vec![]);
+            return refused.map_or(Ok(vec![]), Err);
         }
         let mut from = Reader(payload);
         let nulls = from.take(self.count.div_ceil(8))?;
@@ -100,7 +110,7 @@ impl Parameters {
             }
             read(&mut from, *ty, *unsigned)?.ok_or(Error::ParameterType { number: at + 1, ty: *ty })
         };
-        self.types.iter().enumerate().map(value).collect()
+        refused.map_or_else(|| self.types.iter().enumerate().map(value).collect(), Err)
     }
 }
 

@@ -58,6 +58,12 @@ struct Failure {
     noQuery @24;             # no statement runs that has this number
     defect @25;              # a defect of Stoa
     wrongType @26;           # a value of a type that an operator or a function does not take
+    readOnly @27;            # a write in a read-only session or transaction
+    unknownVariable @28;     # a system variable that does not exist
+    readOnlyVariable @29;    # a system variable that cannot be set
+    wrongSetting @30;        # an invalid value for a system variable
+    unknownCharacterSet @31; # an unsupported character set
+    unknownTimeZone @32;     # a time zone that does not exist
   }
 }
 

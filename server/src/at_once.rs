@@ -12,38 +12,34 @@ use stoa_rpc::session::Cancelled;
 
 use crate::parameters::literal;
 use crate::session::ClientSession;
-use crate::statements::Kind;
 
 impl ClientSession {
     /// Answers a command; `false` if it has to take the ordinary way.
     pub(crate) fn answer_at_once(&mut self, payload: &[u8], reply: &mut MySqlReply) -> bool {
         let Ok(command) = Command::read(payload) else { return false };
         let number = reply.out().number();
-        let rows = match command {
+        let written = match command {
             Command::Ping | Command::LongData { .. } | Command::CloseStatement(_) | Command::MultiStatements(_) => {
                 return self.command(&command, reply, &Cancelled::default()).is_ok();
             }
-            _ if self.variables.limit().is_some() => None,
             Command::Execute { statement, cursor: false, values } => self.look_up(statement, values, reply.out()),
             Command::Query(text) => self.look_up_text(text, reply.out()),
             _ => None,
         };
-        let Some(rows) = rows else {
+        if written.is_none() {
             *reply.out() = Outgoing::new(number);
             return false;
-        };
-        self.warnings.clear();
-        self.counts = (0, rows as u64);
+        }
         self.listed.ended();
         true
     }
 
-    /// Writes the result of a prepared statement: how many rows it has.
-    fn look_up(&mut self, number: u32, values: &[u8], out: &mut Outgoing) -> Option<usize> {
+    /// Writes the result of a prepared statement.
+    fn look_up(&mut self, number: u32, values: &[u8], out: &mut Outgoing) -> Option<()> {
         let manner = (Form::Binary, self.ending(), self.status(false));
         let statement = self.prepared.get_mut(&number)?;
-        let Some((prepared, Kind::Read)) = &statement.prepared else { return None };
-        if statement.parameters.held() > 0 {
+        let prepared = statement.prepared.as_ref().filter(|prepared| prepared.access() == stoa_sql::Access::Read)?;
+        if statement.parameters.has_parts() {
             return None;
         }
         let values = statement.parameters.read(values).ok()?;
@@ -52,29 +48,28 @@ impl ClientSession {
             literals.push(literal(value, statement.whole.get(at).is_some_and(|whole| *whole)).ok()?);
         }
         let header = &mut statement.header;
-        let rows = self.inner.session().look_up(prepared, &literals, |answer| write(&answer, header, manner, out))??;
+        self.inner.session().look_up(prepared, &literals, |answer| write(&answer, header, manner, out))??;
         statement.cursor = None;
-        Some(rows)
+        Some(())
     }
 
     /// The same for a SELECT.
-    fn look_up_text(&self, text: &[u8], out: &mut Outgoing) -> Option<usize> {
+    fn look_up_text(&self, text: &[u8], out: &mut Outgoing) -> Option<()> {
         let is_select = text.trim_ascii_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case(b"SELECT"));
         if !is_select || self.inner.session().store().cluster().is_some() {
             return None;
         }
         let statements = self.read(text).ok()?;
         let [statement] = &statements[..] else { return None };
-        let sql = self.variables.dialect().mark() + &self.sql(statement, 0..statement.parts.len()).ok()?;
+        let sql = self.sql(statement);
         let manner = (Form::Text, self.ending(), self.status(false));
         self.inner.session().look_up_text(&sql, |answer| write(&answer, &mut LastHeader::default(), manner, out))?
     }
 }
 
-/// Writes a result: how many rows it has. `None` if a value has no form in the protocol, which the error of the ordinary way names.
-fn write(answer: &Answer<'_>, header: &mut LastHeader, manner: (Form, Ending, Status), out: &mut Outgoing) -> Option<usize> {
+/// Writes a result. `None` if a value has no form in the protocol, which the error of the ordinary way names.
+fn write(answer: &Answer<'_>, header: &mut LastHeader, manner: (Form, Ending, Status), out: &mut Outgoing) -> Option<()> {
     let (form, ending, status) = manner;
-    let mut written = 0;
     match answer {
         Answer::Row(schema, values) => {
             let mut cells = Vec::with_capacity(values.len());
@@ -83,19 +78,17 @@ fn write(answer: &Answer<'_>, header: &mut LastHeader, manner: (Form, Ending, St
             }
             header.write(out, schema, ending, status);
             write_row(out, schema, form, |at| cells[at]).ok()?;
-            written = 1;
         }
         Answer::Batches((schema, batches)) => {
             header.write(out, schema, ending, status);
             for batch in batches {
                 let rows = Rows::new(batch, form).ok()?;
                 (0..rows.len()).try_for_each(|row| rows.write(row, out)).ok()?;
-                written += rows.len();
             }
         }
     }
     end(out, ending, status, 0);
-    Some(written)
+    Some(())
 }
 
 fn cell<'a>(value: Option<&'a Datum>, ty: &DataType) -> Option<Cell<'a>> {

@@ -48,6 +48,12 @@ fn of_cause(cause: Cause) -> Option<ErrorCode> {
         Cause::WrongNumber => ErrorCode::WrongNumber,
         Cause::WrongValue => ErrorCode::WrongDate,
         Cause::NoText => ErrorCode::InvalidCharacters,
+        Cause::ReadOnly => ErrorCode::ReadOnlyTransaction,
+        Cause::UnknownVariable => ErrorCode::UnknownVariable,
+        Cause::ReadOnlyVariable => ErrorCode::ReadOnlyVariable,
+        Cause::WrongSetting => ErrorCode::WrongValue,
+        Cause::UnknownCharacterSet => ErrorCode::UnknownCharacterSet,
+        Cause::UnknownTimeZone => ErrorCode::UnknownTimeZone,
         Cause::NoQuery => ErrorCode::UnknownThread,
     })
 }

@@ -92,6 +92,19 @@ impl Connections {
         (self.1.elapsed().as_secs(), self.0.lock().len())
     }
 
+    /// The rows of SHOW STATUS.
+    pub(crate) fn status(&self) -> Vec<[String; 2]> {
+        let (uptime, threads) = self.counts();
+        let rows = [
+            ("Ssl_cipher", String::new()),
+            ("Ssl_version", String::new()),
+            ("Threads_connected", threads.to_string()),
+            ("Threads_running", self.running().to_string()),
+            ("Uptime", uptime.to_string()),
+        ];
+        rows.map(|(name, value)| [name.to_owned(), value]).to_vec()
+    }
+
     /// A line about the server, as programs take it apart.
     pub(crate) fn statistics(&self) -> String {
         let (uptime, threads) = self.counts();

@@ -1,10 +1,10 @@
 //! Sessions of clients that speak the MySQL protocol.
 //!
 //! [`Server`] is what `stoa_rpc::serve_mysql` puts on a port. It takes the engine's sessions from a [`Backend`]: a data directory or a
-//! coordinator. What MySQL has besides statements is here: variables, the text of several statements, prepared statements, KILL, and the
+//! coordinator. What MySQL has besides statements is here: the text of several statements, prepared statements, KILL, and the
 //! numbers of errors. Invariants:
 //! - A text is read by MySQL's rules of quotes and backslashes before anything runs; the engine sees texts that name their dialect.
-//! - A variable works, is accepted without effect and listed by SHOW WARNINGS, or is an error. There are no answers by pattern.
+//! - Transactions, variables and warnings are state of the engine's session. This crate only encodes them.
 //! - KILL ends the statement that runs when it comes, and never the next one.
 
 mod at_once;
@@ -19,11 +19,8 @@ mod local;
 mod parameters;
 mod results;
 mod session;
-mod set;
 mod statements;
 mod tokens;
-mod variables;
-mod without_effect;
 
 use std::sync::Arc;
 
@@ -37,9 +34,6 @@ pub use directory::Directory;
 pub use local::Local;
 pub use stoa_mysql::{Capabilities, Digest, ErrorCode, sha1_digest, sha2_digest};
 pub use tokens::Tokens;
-
-/// The version that clients see: at 5.7 they ask by SHOW statements, at 8.0 by joins of system tables.
-const VERSION: &str = concat!("5.7.99-Stoa-", env!("CARGO_PKG_VERSION"));
 
 /// Serves clients of the MySQL protocol from a backend.
 pub struct Server {
@@ -57,7 +51,7 @@ impl Server {
 
 impl MySqlService for Server {
     fn version(&self) -> String {
-        VERSION.to_owned()
+        stoa_engine::MYSQL_VERSION.to_owned()
     }
 
     fn number(&self, count: u32) -> u32 {

@@ -21,13 +21,17 @@ pub(crate) fn literal(value: Sent, whole: bool) -> Result<Literal, String> {
     Ok(Literal { ty, value })
 }
 
-/// `-12.50` as 1250 with two digits behind the point.
+/// `-12.50` as 1250 with two digits after the point. An exponent moves the point: `1E-8`.
 pub(crate) fn decimal(text: &str) -> Option<(DataType, Value)> {
+    let (text, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     let all = format!("{whole}{fraction}");
-    let value: i128 = all.parse().ok().filter(|_| all.len() <= 38 && all.bytes().all(|byte| byte.is_ascii_digit()))?;
-    let ty = DataType::Decimal { precision: 38, scale: fraction.len() as i8 };
+    let value: i128 = all.parse().ok().filter(|_| all.bytes().all(|byte| byte.is_ascii_digit()))?;
+    let scale = i8::try_from(fraction.len()).ok()?.checked_sub(exponent.parse().ok()?).filter(|scale| *scale <= 38)?;
+    let value =
+        value.checked_mul(10i128.checked_pow(scale.min(0).unsigned_abs().into())?).filter(|value| *value < 10i128.pow(38))?;
+    let ty = DataType::Decimal { precision: 38, scale: scale.max(0) };
     Some((ty, Value::Decimal(if text.starts_with('-') { -value } else { value })))
 }
 
@@ -49,7 +53,7 @@ mod tests {
         assert_eq!(of(Sent::Float(10.5), true), Value::Float(10.5));
         assert_eq!(of(Sent::Decimal("-1.50".into()), false), Value::Decimal(-150));
         assert_eq!(of(Sent::Time(-3_723_000_001), false), Value::Str("-01:02:03.000001".into()));
-        assert!(literal(Sent::Decimal("1e5".into()), false).is_err() && literal(Sent::Decimal(String::new()), false).is_err());
+        assert!(literal(Sent::Decimal("1e".into()), false).is_err() && literal(Sent::Decimal(String::new()), false).is_err());
     }
 
     #[test]
@@ -58,7 +62,9 @@ mod tests {
         assert_eq!(decimal("-12.50"), Some((ty(2), Value::Decimal(-1250))));
         assert_eq!(decimal("+.5"), Some((ty(1), Value::Decimal(5))));
         assert_eq!(decimal("18446744073709551616"), Some((ty(0), Value::Decimal(1 << 64))));
-        for wrong in ["", "-", ".", "1e3", "1,5", "--1", " 1", "1.2.3", "٣", &"9".repeat(39)] {
+        assert_eq!(decimal("1E-8"), Some((ty(8), Value::Decimal(1))));
+        assert_eq!(decimal("-1.5e+3"), Some((ty(0), Value::Decimal(-1500))));
+        for wrong in ["", "-", ".", "1e38", "1e-39", "1,5", "--1", " 1", "1.2.3", "٣", &"9".repeat(39)] {
             assert_eq!(decimal(wrong), None, "{wrong}");
         }
     }

@@ -1,13 +1,14 @@
 //! What statements give, as responses of the protocol.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{Schema, SchemaRef};
 use stoa_engine::Outcome;
 use stoa_error::Failure;
 use stoa_exec::KeptRows;
-use stoa_mysql::{Ending, Form, Rows, Status, Summary, cursor_header, end, result_header, summary};
+use stoa_mysql::{Column, Ending, Form, Rows, Status, Summary, cursor_header, end, result_header, summary};
 use stoa_rpc::{ClientFile, MySqlError, MySqlReply};
 
 use crate::cursor::Cursor;
@@ -20,8 +21,6 @@ pub(crate) enum Stop {
     Error(MySqlError),
     /// The client is gone.
     Gone(Failure),
-    /// The client wanted no more rows.
-    Enough,
 }
 
 impl From<stoa_engine::Error> for Stop {
@@ -52,6 +51,24 @@ pub(crate) struct Manner {
     pub cursor: bool,
 }
 
+/// Names the tables of a result's columns if two columns have the same name, since drivers distinguish them by table.
+pub(crate) fn with_tables(mut outcome: Outcome, tables: impl FnOnce() -> Vec<Option<String>>) -> Outcome {
+    let mut names = HashSet::new();
+    if let Outcome::Rows { schema, .. } = &mut outcome
+        && !schema.fields().iter().all(|field| names.insert(field.name().clone()))
+        && let tables = tables()
+        && tables.len() == schema.fields().len()
+    {
+        let fields = schema.fields().iter().zip(tables).map(|(field, table)| {
+            let mut field = field.as_ref().clone();
+            field.metadata_mut().extend(table.map(|table| (Column::TABLE_KEY.to_owned(), table)));
+            field
+        });
+        *schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+    }
+    outcome
+}
+
 /// Writes the outcome of one statement.
 pub(crate) struct Output<'a> {
     reply: &'a mut MySqlReply,
@@ -61,19 +78,15 @@ pub(crate) struct Output<'a> {
     ending: Ending,
     /// Of the session before the statement.
     status: Status,
-    /// How many more rows the client wants.
-    limit: Option<u64>,
     /// The columns of the result.
     schema: Option<SchemaRef>,
-    /// Rows that were written.
-    pub rows: u64,
     /// Words for people.
     pub text: String,
 }
 
 impl<'a> Output<'a> {
-    pub fn new(reply: &'a mut MySqlReply, form: Form, ending: Ending, status: Status, limit: Option<u64>) -> Output<'a> {
-        Output { reply, form, waiting: None, ending, status, limit, schema: None, rows: 0, text: String::new() }
+    pub fn new(reply: &'a mut MySqlReply, form: Form, ending: Ending, status: Status) -> Output<'a> {
+        Output { reply, form, waiting: None, ending, status, schema: None, text: String::new() }
     }
 
     /// The same; rows wait there until they are fetched.
@@ -112,21 +125,15 @@ impl<'a> Output<'a> {
 
     fn write(&mut self, batches: &[RecordBatch]) -> Result<(), Stop> {
         for batch in batches {
-            let all = batch.num_rows();
-            let wanted = self.limit.map_or(all, |limit| usize::try_from(limit - self.rows).unwrap_or(usize::MAX).min(all));
             match &mut self.waiting {
-                Some(waiting) => waiting.push(&batch.slice(0, wanted)).map_err(stoa_engine::Error::from)?,
+                Some(waiting) => waiting.push(batch).map_err(stoa_engine::Error::from)?,
                 None => {
                     let rows = Rows::new(batch, self.form)?;
-                    for row in 0..wanted {
+                    for row in 0..rows.len() {
                         rows.write(row, self.reply.out())?;
                         self.reply.hand_on().map_err(Stop::Gone)?;
                     }
                 }
-            }
-            self.rows += wanted as u64;
-            if self.limit == Some(self.rows) {
-                return Err(Stop::Enough);
             }
         }
         Ok(())

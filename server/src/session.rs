@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
-use stoa_engine::{Outcome, Prepared};
+use stoa_engine::{ClientConnection, Outcome, Prepared};
 use stoa_exec::CancelToken;
 use stoa_mysql::{
     Capabilities, Command, Ending, ErrorCode, Form, LastHeader, Parameters, Status, Summary, end, error, field_list, summary,
@@ -17,8 +17,7 @@ use crate::connections::Listed;
 use crate::cursor::{CURSORS, Cursor};
 use crate::parameters::literal;
 use crate::results::{Manner, Stop};
-use crate::statements::{Kind, Work};
-use crate::variables::Variables;
+use crate::statements::{Work, is_kill};
 use crate::{BackendSession, Connections};
 
 /// Prepared statements of a connection, as many as pools of connections keep.
@@ -30,11 +29,6 @@ const BYTES: usize = 64 << 20;
 pub(crate) struct ClientSession {
     pub inner: Box<dyn BackendSession>,
     pub client: MySqlClient,
-    pub variables: Variables,
-    /// Of the last statement.
-    pub warnings: Vec<String>,
-    /// Rows that the last statement changed, and gave.
-    pub counts: (u64, u64),
     pub multi_statements: bool,
     pub connections: Arc<Connections>,
     pub listed: Listed,
@@ -47,8 +41,8 @@ pub(crate) struct ClientSession {
 /// A prepared statement.
 pub(crate) struct Statement {
     text: Vec<u8>,
-    /// Nothing for what is not the engine's, such as SET: it is read again.
-    pub prepared: Option<(Prepared, Kind)>,
+    /// `None` for KILL, which is read again.
+    pub prepared: Option<Prepared>,
     pub parameters: Parameters,
     /// Which parameters have to be integers.
     pub whole: Vec<bool>,
@@ -59,7 +53,13 @@ pub(crate) struct Statement {
 
 impl ClientSession {
     pub fn new(mut inner: Box<dyn BackendSession>, client: MySqlClient, connections: Arc<Connections>) -> ClientSession {
-        let session = inner.session().clone().for_mysql();
+        let counted = connections.clone();
+        let session = inner.session().clone().for_mysql().with_connection(ClientConnection {
+            id: client.connection,
+            account: format!("{}@{}", client.user, client.from),
+            found_rows: client.capabilities.has(Capabilities::FOUND_ROWS),
+            status: Box::new(move || counted.status()),
+        });
         let of_directory = session.store().cluster().is_none();
         *inner.session_mut() = if of_directory { session.with_clients(connections.clone()) } else { session };
         let listed = connections.add(client.connection, &client.user, &client.from.to_string());
@@ -69,9 +69,6 @@ impl ClientSession {
             multi_statements: client.capabilities.has(Capabilities::MULTI_STATEMENTS),
             listed,
             client,
-            variables: Variables::default(),
-            warnings: vec![],
-            counts: (0, 0),
             connections,
             cursor: None,
             prepared: BTreeMap::new(),
@@ -82,9 +79,9 @@ impl ClientSession {
     /// The state of the session; `more`: another result follows.
     pub fn status(&self, more: bool) -> Status {
         Status::default()
-            .with(Status::AUTOCOMMIT, self.variables.autocommit())
+            .with(Status::AUTOCOMMIT, self.inner.session().autocommit())
             .with(Status::IN_TRANSACTION, self.inner.session().in_transaction())
-            .with(Status::NO_BACKSLASH_ESCAPES, self.variables.quoting().plain_backslashes)
+            .with(Status::NO_BACKSLASH_ESCAPES, self.inner.session().quoting().plain_backslashes)
             .with(Status::MORE_RESULTS, more)
     }
 
@@ -94,8 +91,7 @@ impl ClientSession {
 
     /// Writes that a command or statement without rows is done.
     pub fn done(&self, reply: &mut MySqlReply, more: bool) {
-        let warnings = self.warnings.len() as u16;
-        summary(reply.out(), &Summary { warnings, ..Summary::default() }, self.status(more));
+        summary(reply.out(), &Summary::default(), self.status(more));
     }
 
     pub fn command(&mut self, command: &Command<'_>, reply: &mut MySqlReply, cancelled: &Cancelled) -> Result<(), Stop> {
@@ -126,9 +122,12 @@ impl ClientSession {
                 return Ok(());
             }
             Command::Ping => {}
-            Command::InitDb(name) => self.use_database(name)?,
+            Command::InitDb(name) => self.inner.session().use_database(name)?,
             Command::Kill(number) => self.kill(number, true)?,
-            Command::ResetConnection => self.reset(cancelled)?,
+            Command::ResetConnection => {
+                *self.inner.session_mut() = self.inner.session().reset();
+                self.prepared.clear();
+            }
             Command::ResetStatement(number) => {
                 let statement = self.prepared.get_mut(&number).ok_or_else(|| no_statement(number))?;
                 statement.parameters.reset();
@@ -139,17 +138,6 @@ impl ClientSession {
             }
         }
         self.done(reply, false);
-        Ok(())
-    }
-
-    fn reset(&mut self, cancelled: &Cancelled) -> Result<(), Stop> {
-        if self.inner.session().in_transaction() {
-            self.execute_now("ROLLBACK", cancelled)?;
-        }
-        self.variables = Variables::default();
-        self.inner.session().set_time_zone("SYSTEM")?;
-        self.prepared.clear();
-        self.warnings.clear();
         Ok(())
     }
 
@@ -188,17 +176,10 @@ impl ClientSession {
                 token => in_limit = token.is("LIMIT") || token.is("OFFSET"),
             }
         }
-        let kind = Kind::of(statement);
-        let prepared = match kind {
-            Kind::Session => None,
-            _ => {
-                let sql = self.variables.dialect().mark() + &self.sql(statement, 0..statement.parts.len())?;
-                Some((self.inner.session().prepare(&sql)?, kind))
-            }
-        };
-        let count = prepared.as_ref().map_or(0, |(prepared, _)| prepared.parameters());
+        let prepared = if is_kill(statement) { None } else { Some(self.inner.session().prepare(&self.sql(statement))?) };
+        let count = prepared.as_ref().map_or(0, Prepared::parameters);
         let columns = match &prepared {
-            Some((prepared, Kind::Read)) => self.columns(prepared),
+            Some(prepared) if prepared.returns_rows() => self.columns(prepared),
             _ => Arc::new(Schema::empty()),
         };
         let many = |_| MySqlError::new(ErrorCode::TooManyStatements, "a statement has 65535 parameters at most");
@@ -265,7 +246,7 @@ impl ClientSession {
         cancelled: &Cancelled,
     ) -> Result<(), Stop> {
         let (values, manner) = (statement.parameters.read(values)?, Manner { form: Form::Binary, more: false, cursor });
-        let Some((prepared, kind)) = &statement.prepared else {
+        let Some(prepared) = &statement.prepared else {
             let statements = self.read(&statement.text)?;
             return statements.iter().try_for_each(|one| self.statement(one, manner, reply, cancelled));
         };
@@ -275,8 +256,7 @@ impl ClientSession {
                 .map_err(|what| MySqlError::new(ErrorCode::WrongArguments, format!("parameter {}: {what}", at + 1)))
         });
         let literals = literals.collect::<Result<Vec<_>, _>>()?;
-        self.warnings.clear();
-        self.work(&Work::Prepared(prepared, &literals), *kind, manner, reply, cancelled)
+        self.work(&Work::Prepared(prepared, &literals), manner, reply, cancelled)
     }
 }
 
@@ -297,6 +277,7 @@ impl MySqlSession for ClientSession {
         match done {
             Err(Stop::Gone(failure)) => Err(failure),
             Err(Stop::Error(stopped)) if !silent => {
+                self.inner.session().record_error(stopped.code.number(), &stopped.message);
                 error(reply.out(), stopped.code, &stopped.message);
                 Ok(())
             }
@@ -318,6 +299,6 @@ pub(crate) fn logged(stop: &Stop) -> Failure {
     match stop {
         Stop::Error(error) if error.code == ErrorCode::Interrupted => Failure::cancelled(),
         Stop::Error(error) => Failure::new(FailureKind::User, error.message.clone()),
-        Stop::Gone(_) | Stop::Enough => Failure::cancelled(),
+        Stop::Gone(_) => Failure::cancelled(),
     }
 }

@@ -28,6 +28,10 @@ pub fn prepare(sql: &str) -> Result<PreparedStatement, SqlError> {
     let takes =
         changes || matches!(statement, Statement::Query(_) | Statement::Explain { .. } | Statement::Session(OfSession::Set(_)));
     let mut parameters = 0;
+    // Its placeholders belong to the statement that it prepares.
+    if matches!(statement, Statement::Session(OfSession::Prepare { .. })) {
+        return Ok(PreparedStatement { statement, parameters });
+    }
     let (dialect, text) = Dialect::of(sql.strip_prefix('\u{feff}').unwrap_or(sql));
     for token in token::tokenize_as(text, dialect)? {
         let Token::Placeholder(written) = &token.token else { continue };

@@ -280,6 +280,20 @@ fn numbered(batch: &RecordBatch, rows: &[u32], first: usize) -> std::result::Res
 }
 
 impl Transaction for ClusterTransaction {
+    /// A transaction writes to one database: the current one when it first reaches a leaf. It reads the others at its timestamp.
+    fn use_database(&mut self, name: &str) -> Result<()> {
+        // It has no partitions, so no unqualified name reaches the leaves.
+        if name == "information_schema" {
+            return Ok(());
+        }
+        let own = &mut self.participants;
+        self.home = if own.is_on(name) { own.database.clone() } else { self.shared.admin.database(name)? };
+        if own.open.get_mut().is_empty() {
+            own.database = self.home.clone();
+        }
+        Ok(())
+    }
+
     fn see_files(&mut self, files: &FileTables) {
         self.files = files.clone();
     }

@@ -18,7 +18,7 @@ use super::returning::{self, Returning};
 use super::rules::{self, Rules};
 use super::streamed::{Incoming, Take};
 use super::upsert::{self, OnKey, Written};
-use super::{Outcome, Session, partners};
+use super::{Outcome, Session, numbers, partners, unchanged};
 use crate::{Error, Result, Transaction, count};
 
 /// Runs `work`, which changes a table, in the open transaction, or in one of its own.
@@ -28,8 +28,8 @@ pub(super) fn within<T>(
     cancel: &CancelToken,
     work: &dyn Fn(&mut dyn Transaction) -> Result<T>,
 ) -> Result<T> {
+    session.check_writable(table)?;
     if let Some(open) = &mut *session.open.lock() {
-        open.check_changes(table)?;
         return open.run(&*session.store, cancel, &mut |transaction| {
             transaction.savepoint();
             transaction.see_files(&session.files);
@@ -60,9 +60,11 @@ pub(super) fn update(session: &Session, update: &Update, cancel: &CancelToken) -
         let rows = query.run(session, &def, &run)?.batches;
         let rows = if update.joined { partners::one_of_each(&def, rows)? } else { rows };
         let rows = rules::keep_addressed(rules.as_ref(), session, rows, cancel)?;
+        let stored = |addresses: &[u64]| transaction.read(&def.name, addresses);
+        let unchanged = if session.skips_unchanged_rows() { unchanged::count(&def, &rows, stored)? } else { 0 };
         let (updated, rows) = upsert::replace(transaction, &def.name, &rows)?;
         let returned = returning.as_ref().map(|returning| returning.run(session, &def, &rows, cancel)).transpose()?;
-        session.set_changed_rows(updated);
+        session.set_updated_rows(updated, unchanged);
         Ok((format!("{} updated", count(updated, "row")), returned))
     })?;
     Ok(returning::outcome(done))
@@ -207,14 +209,18 @@ pub(super) fn insert(
     let returning = Returning::plan(session, insert.returning, behind_rows, || Ok(insert.bind_returning(&session.view())?))?;
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
+        session.forget_generated_ids();
         let batches = source.batches(session, insert, def, cancel, &|query| transaction.execute(query, cancel))?;
         let written = match &on_key {
-            None => Written { added: insert_all(transaction, &def.name, &batches)?, changed: 0, rows: batches.to_vec() },
+            None => {
+                Written { added: insert_all(transaction, &def.name, &batches)?, rows: batches.to_vec(), ..Written::default() }
+            }
             Some(on_key) => on_key.run(session, transaction, def, &batches, cancel)?,
         };
         let returned = returning.as_ref().map(|returning| returning.run(session, def, &written.rows, cancel)).transpose()?;
+        numbers::keep_written_ids(session, def, &written.rows)?;
         match insert.on_duplicate {
-            OnDuplicate::Update => session.set_upserted_rows(written.added, written.changed),
+            OnDuplicate::Update => session.set_upserted_rows(written.added, written.changed, written.unchanged),
             _ => session.set_changed_rows(written.added + written.changed),
         }
         let given = batches.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
@@ -236,6 +242,7 @@ fn message(on_duplicate: OnDuplicate, Written { added, changed, .. }: &Written, 
 /// The rows of an INSERT that is a transaction of its own; how many.
 fn insert_alone(session: &Session, insert: &Insert, def: &TableDef, source: &Source, cancel: &CancelToken) -> Result<u64> {
     session.rewriting(cancel, || {
+        session.forget_generated_ids();
         let mut incoming = Incoming::new(session, def);
         source.each(session, insert, def, cancel, &mut |rows| incoming.take(rows, cancel))?;
         incoming.finish(cancel)

@@ -12,16 +12,38 @@ pub(super) struct Out<'a> {
     each: &'a mut dyn FnMut(Outcome) -> Result<()>,
     /// Takes rows that follow the first ones of a result, in place of `each`.
     relay: Option<Relay<'a>>,
+    /// How many rows of the current result set `each` got; `None` if there is no result set.
+    pub rows: Option<u64>,
 }
 
 impl<'a> Out<'a> {
     /// A consumer that sees all rows.
     pub fn new(each: &'a mut dyn FnMut(Outcome) -> Result<()>) -> Out<'a> {
-        Out { each, relay: None }
+        Out { each, relay: None, rows: None }
     }
 
     pub fn send(&mut self, outcome: Outcome) -> Result<()> {
+        if let Outcome::Rows { batches, .. } | Outcome::More(batches) = &outcome {
+            *self.rows.get_or_insert(0) += batches.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
+        }
         (self.each)(outcome)
+    }
+
+    /// Runs a query, and stops it once `left` rows are sent.
+    pub fn limited(&mut self, mut left: u64, run: impl FnOnce(&mut Out<'_>) -> Result<()>) -> Result<()> {
+        let mut enough = false;
+        let ran = run(&mut Out::new(&mut |mut outcome| {
+            if let Outcome::Rows { batches, .. } | Outcome::More(batches) = &mut outcome {
+                for batch in batches {
+                    *batch = batch.slice(0, left.min(batch.num_rows() as u64) as usize);
+                    left -= batch.num_rows() as u64;
+                }
+            }
+            self.send(outcome)?;
+            enough = left == 0;
+            if enough { Err(stoa_exec::Error::Cancelled.into()) } else { Ok(()) }
+        }));
+        if enough { Ok(()) } else { ran }
     }
 
     /// Runs a query whose rows are handed on as they come.
@@ -53,7 +75,7 @@ pub(super) fn propagate_consumer_error<E: From<Error>>(
             stoa_exec::Error::Cancelled.into()
         })
     };
-    let ran = run(&mut Out { each: &mut each, relay });
+    let ran = run(&mut Out { each: &mut each, relay, rows: None });
     match refused {
         Some(error) => Err(error),
         None => Ok(ran?),

@@ -27,13 +27,10 @@ impl Session {
     /// Goes on with another database.
     ///
     /// # Errors
-    /// If there is none of this name, or a transaction is open.
+    /// If there is none of this name.
     pub fn use_database(&self, name: &str) -> Result<()> {
         if self.here().store.database_name() == name.to_lowercase() {
             return Ok(());
-        }
-        if self.open.lock().is_some() {
-            return Err(Error::Invalid("a transaction is open, which is on one database: COMMIT or ROLLBACK first".into()));
         }
         let store = self.here().store.in_database(name)?;
         *self.used.lock() = Some(store);

@@ -1,15 +1,21 @@
 //! Rows that come from elsewhere than a statement, into a table with rules.
 
-use arrow::array::RecordBatch;
-use stoa_columnstore::{RowNames, TableDef};
-use stoa_exec::CancelToken;
+use std::cell::Cell;
+use std::sync::Arc;
 
-use super::Session;
+use arrow::array::RecordBatch;
+use stoa_columnstore::{RowNames, TableDef, conform};
+use stoa_exec::{CancelToken, KeptRows};
+
 use super::rules::Rules;
-use crate::{Result, Rows};
+use super::{Session, change};
+use crate::{Error, Result, Rows};
+
+/// Bytes of a load that wait in memory for its transaction; the rest is spilled.
+const PENDING_BYTES: usize = 16 << 20;
 
 impl Session {
-    /// Takes rows for a table. A column of the Arrow type Null is one that they do not have.
+    /// Takes rows for a table. A column of the Arrow type Null is one that they do not have. The load is part of the open transaction.
     ///
     /// # Errors
     /// If there is no such table, or the session's user may not insert into it.
@@ -17,11 +23,14 @@ impl Session {
         let session = self.here();
         let hidden = self.temporary_name(table);
         if let (Some(cluster), None) = (session.store.cluster(), &hidden) {
-            // It is what an INSERT may do.
-            let insert = stoa_sql::parse(&format!("INSERT INTO \"{}\" SELECT 1", table.replace('"', "\"\"")))?;
-            session.with_fresh_catalog(|| insert.iter().try_for_each(|insert| cluster.check(insert)))?;
+            session.with_fresh_catalog(|| cluster.check_insert(table))?;
         }
-        Ok(session.keep_rules(session.store.rows(hidden.as_deref().unwrap_or(table))?))
+        session.check_writable(table)?;
+        if !session.writes_in_transaction() {
+            return Ok(session.keep_rules(session.store.rows(hidden.as_deref().unwrap_or(table))?));
+        }
+        let (def, rows) = (session.existing(table)?, KeptRows::new(PENDING_BYTES, session.store.temporary_space()));
+        Ok(session.keep_rules(Box::new(PendingRows { session: (*session).clone(), def, rows, names: RowNames::default() })))
     }
 
     /// Rows on their way into a table, with what its definition computes and checks.
@@ -31,6 +40,49 @@ impl Session {
             Some(rules) => Box::new(RuledRows { rows, rules, session: self.clone(), names: RowNames::default() }),
             None => rows,
         }
+    }
+}
+
+/// A load inside a transaction. The rows enter it together at the end, so an abandoned load leaves nothing to undo.
+struct PendingRows {
+    session: Session,
+    def: Arc<TableDef>,
+    rows: KeptRows,
+    names: RowNames,
+}
+
+impl Rows for PendingRows {
+    fn table(&self) -> &TableDef {
+        &self.def
+    }
+
+    fn number_rows(&mut self, _file: &str, unit: &'static str, first: u64) {
+        self.names = RowNames { unit, first };
+    }
+
+    fn push(&mut self, batch: &RecordBatch) -> Result<()> {
+        self.rows.push(&conform(&self.def, batch, self.names)?)?;
+        self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>) -> Result<u64> {
+        let (session, def, rows) = (self.session, self.def, Cell::new(Some(self.rows)));
+        session.begin_implicitly()?;
+        if !session.in_transaction() {
+            return Err(Error::Invalid("the transaction ended before its load: no row was inserted".into()));
+        }
+        change::within(&session, &def.name, &session.cancel_token(), &|transaction| {
+            let mut rows =
+                rows.take().ok_or_else(|| Error::Invalid("a node failed during the load: send the rows again".into()))?;
+            change::check_same(transaction, &def)?;
+            let mut inserted = 0;
+            while let Some(batch) = rows.pop()? {
+                let batch = RecordBatch::try_from_iter(def.columns.iter().map(|column| &column.name).zip(batch.columns));
+                inserted += change::insert_all(transaction, &def.name, &[batch.map_err(stoa_exec::Error::from)?])?;
+            }
+            Ok(inserted)
+        })
     }
 }
 

@@ -6,10 +6,10 @@
 mod alter;
 mod cast_errors;
 mod change;
-mod changed;
 mod consumer;
 mod databases;
 mod ddl;
+mod diagnostics;
 mod explain;
 mod files;
 mod insert;
@@ -18,6 +18,7 @@ mod keys;
 mod load;
 mod lookup;
 mod merge;
+mod named;
 mod numbering;
 mod numbers;
 mod open;
@@ -31,15 +32,20 @@ mod replay_safety;
 mod returning;
 mod rules;
 mod sequences;
+mod set;
 mod show;
+mod state;
+mod statements;
 mod streamed;
 mod submitted;
 mod temporary;
+mod transaction_mode;
+mod unchanged;
 mod upsert;
+mod variables;
 mod view;
 mod with_changes;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -47,16 +53,18 @@ use stoa_admin::AdminCommand;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Profile, Progress, QueryResult, Relay, ResultSink};
 use stoa_plan::{Query, optimizer};
-use stoa_sql::{Catalog, QueryText, Shape, Statement, Zone};
+use stoa_sql::{Catalog, QueryText, Statement, Zone};
 
 use crate::file_access::FileAccess;
 use crate::history::{self, Ran};
 use crate::{Activity, Clients, Error, FileTables, Result, Store};
-use changed::Changed;
 use consumer::{Out, propagate_consumer_error};
+use diagnostics::Diagnostics;
 use kept::plain_query;
 use open::Open;
+use state::SessionState;
 use temporary::Temporary;
+use transaction_mode::TransactionMode;
 use view::table_info;
 
 pub use ddl::text_table;
@@ -69,7 +77,9 @@ pub use prepared::Prepared;
 pub use replay_safety::ReplaySafety;
 use sequences::SessionNumbers;
 pub use sequences::{Sequences, is_sequence};
+pub use state::ClientConnection;
 pub use temporary::is_temporary;
+pub use variables::MYSQL_VERSION;
 pub(crate) use view::{View, column_type, is_listed, view_columns};
 
 /// Why a data directory does not skip partitions.
@@ -83,7 +93,10 @@ pub struct Session {
     used: Arc<Mutex<Option<Arc<dyn Store>>>>,
     /// The transaction that BEGIN opened.
     open: Arc<Mutex<Option<Open>>>,
-    changed: Arc<Mutex<Changed>>,
+    mode: Arc<Mutex<TransactionMode>>,
+    state: Arc<Mutex<SessionState>>,
+    /// Of the statement that runs, or ran last.
+    diagnostics: Arc<Mutex<Diagnostics>>,
     /// What the last query did, if it took some time.
     ran: Arc<Mutex<Option<Ran>>>,
     /// What it runs.
@@ -91,20 +104,15 @@ pub struct Session {
     /// What it has taken of sequences.
     numbers: Arc<Mutex<SessionNumbers>>,
     temporary: Arc<Temporary>,
-    /// The time zone of its clocks.
-    zone: Arc<Mutex<Zone>>,
     /// Whether it is one of a client of MySQL.
     mysql: bool,
-    /// What was left out of statements.
-    notes: Arc<Mutex<Vec<String>>>,
+    connection: Option<Arc<ClientConnection>>,
     clients: Option<Arc<dyn Clients>>,
     /// The files that are tables of the statement.
     files: FileTables,
     /// Those that statements may use, unless it is a cluster that decides it.
     access: FileAccess,
     client_files: Option<ClientFiles>,
-    /// Texts of PREPARE, by their names.
-    named: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl Session {
@@ -113,25 +121,25 @@ impl Session {
     pub fn new(store: Arc<dyn Store>) -> Session {
         let (temporary, activity) = (Arc::new(Temporary::new(&store)), store.history().session());
         let (files, access) = (FileTables::default(), FileAccess::All);
-        let (used, open, changed, ran, numbers, zone) = Default::default();
-        let (notes, mysql, clients, client_files, named) = Default::default();
+        let (used, open, mode, state, diagnostics, ran, numbers) = Default::default();
+        let (mysql, connection, clients, client_files) = Default::default();
         Session {
             store,
             used,
             open,
-            changed,
+            mode,
+            state,
+            diagnostics,
             ran,
             activity,
             numbers,
             temporary,
-            zone,
             mysql,
-            notes,
+            connection,
             clients,
             files,
             access,
             client_files,
-            named,
         }
     }
 
@@ -161,43 +169,7 @@ impl Session {
         relay: Option<Relay<'_>>,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        propagate_consumer_error(each, relay, |out| {
-            let run = || self.here().run_all(sql, cancel, progress, out).map_err(databases::visible_error);
-            self.recorded(sql, cancel, progress, run)
-        })
-    }
-
-    fn run_all(&self, sql: &str, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
-        let sql = &*self.without_schemas(sql);
-        let shape = Shape::of(sql);
-        if let Some(done) = self.run_kept(&shape, cancel, progress, out) {
-            return done;
-        }
-        let statements = stoa_sql::split(sql)?;
-        if let [(statement, _)] = &statements[..]
-            && let Some(query) = plain_query(statement, &self.view())?
-        {
-            return self.run_to_keep(query, (&shape, sql), cancel, progress, out);
-        }
-        let last = statements.len().saturating_sub(1);
-        for (at, (statement, text)) in statements.into_iter().enumerate() {
-            let mut has_rows = false;
-            // A USE may have come before.
-            let session = self.here();
-            let statement = session.own_names(statement);
-            session.with_replan(cancel, || {
-                let mut each = |outcome| {
-                    has_rows = matches!(outcome, Outcome::Rows { .. } | Outcome::More(_));
-                    out.send(outcome)
-                };
-                session.dispatch(&statement, &text, cancel, progress, &mut Out::new(&mut each))
-            })?;
-            // The next statement may fail: this result is complete in any case.
-            if has_rows && at < last {
-                out.send(Outcome::More(vec![]))?;
-            }
-        }
-        Ok(())
+        self.request(sql, (cancel, progress), relay, each, |out| self.here().run_all(sql, cancel, progress, out))
     }
 
     /// Runs an administrative command, as its statement.
@@ -245,16 +217,7 @@ impl Session {
 
     fn plan_basis_in(&self, store: &dyn Store) -> Option<PlanBasis> {
         let has_own = self.temporary.is_used() || !self.files.is_empty();
-        if has_own || *self.zone.lock() != Zone::UTC { None } else { store.plan_basis() }
-    }
-
-    /// Chooses the time zone of the session: a name such as `Europe/Berlin`, an offset such as `+02:00`, or `SYSTEM`, which is UTC.
-    ///
-    /// # Errors
-    /// If there is no such zone.
-    pub fn set_time_zone(&self, name: &str) -> Result<()> {
-        *self.zone.lock() = Zone::parse(name).map_err(stoa_exec::Error::from)?;
-        Ok(())
+        if has_own || self.zone() != Zone::UTC || !self.has_default_modes() { None } else { store.plan_basis() }
     }
 
     /// Names of tables and views.
@@ -311,7 +274,7 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        self.changes_nothing_yet();
+        self.set_affected_rows(None);
         self.check_internal_names(statement, text)?;
         if let Some(message) = self.drop_temporary_views(statement)? {
             return out.send(Outcome::Done(message));
@@ -338,7 +301,9 @@ impl Session {
         }
         let cluster = self.store.cluster();
         self.check_privileges(statement)?;
+        self.admit(statement, cancel)?;
         if let Statement::Truncate { table } = statement
+            && !self.ddl_commits()
             && self.open.lock().is_some()
         {
             // As a part of a transaction it can be rolled back.

@@ -28,16 +28,38 @@ pub(super) fn fill(session: &Session, def: &TableDef, rows: &RecordBatch, cancel
     Ok(RecordBatch::try_new(rows.schema(), columns).map_err(stoa_exec::Error::from)?)
 }
 
+/// Corrects the insert id after an upsert: values that were generated for rows that it skipped or turned into updates do not count.
+pub(super) fn keep_written_ids(session: &Session, def: &TableDef, written: &[RecordBatch]) -> Result<()> {
+    let is_numbered = |ordinal: &usize| matches!(def.computed(*ordinal), Some(Computed::Numbered { .. }));
+    let Some(ordinal) = (0..def.columns.len()).find(is_numbered) else { return Ok(()) };
+    let mut diagnostics = session.diagnostics.lock();
+    let generated = std::mem::take(&mut diagnostics.generated);
+    diagnostics.explicit_id = None;
+    for rows in written {
+        let ids = cast(rows.column(ordinal), &DataType::Int64).map_err(stoa_exec::Error::from)?;
+        for id in ids.as_primitive::<Int64Type>().iter().flatten() {
+            if generated.iter().any(|range| range.contains(&id)) {
+                diagnostics.generated.push(id..=id);
+                return Ok(());
+            }
+            diagnostics.explicit_id = Some(id);
+        }
+    }
+    Ok(())
+}
+
 fn numbered(session: &Session, (sequence, zero): (&str, bool), column: &ArrayRef, cancel: &CancelToken) -> Result<ArrayRef> {
     // What is too large for the numbers of a sequence becomes NULL, and is above all of them.
     let given = cast(column, &DataType::Int64).map_err(stoa_exec::Error::from)?;
     let given = given.as_primitive::<Int64Type>();
+    let zero = zero && !session.state.lock().variables.effective.stores_zero_ids;
     let is_missing = |row: usize| column.is_null(row) || (zero && given.is_valid(row) && given.value(row) == 0);
     let missing: BooleanArray = (0..column.len()).map(|row| Some(is_missing(row))).collect();
     let above = (0..column.len()).filter(|row| !missing.value(*row) && given.is_valid(*row)).map(|row| given.value(row)).max();
     let count = missing.true_count() as i64;
     if count == 0 {
         if above.is_some() {
+            session.diagnostics.lock().explicit_id = given.iter().next_back().flatten();
             session.take_numbers(sequence, 0, above, cancel)?;
         }
         return Ok(column.clone());
@@ -55,6 +77,7 @@ fn numbered(session: &Session, (sequence, zero): (&str, bool), column: &ArrayRef
     let numbers = cast_with_options(&numbers, column.data_type(), &checked);
     let too_large = || format!("the next number of sequence '{sequence}', {last}, does not fit");
     let numbers = numbers.map_err(|_| Error::Known(Cause::OutOfRange, too_large()))?;
-    session.note_numbers(sequence, taken.first, last);
+    session.note_numbers(sequence, last);
+    session.diagnostics.lock().generated.push(taken.first..=last);
     Ok(arrow::compute::kernels::zip::zip(&missing, &numbers, column).map_err(stoa_exec::Error::from)?)
 }

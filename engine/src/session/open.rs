@@ -1,11 +1,12 @@
 //! The transaction of a session, between BEGIN and COMMIT or ROLLBACK.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use stoa_exec::CancelToken;
 use stoa_sql::{AlterTable, Savepoint, Statement};
 
-use super::temporary::is_temporary;
 use super::{Outcome, Session};
 use crate::{Error, Result, Store, Transaction};
 
@@ -16,10 +17,10 @@ pub(super) enum Open {
         transaction: Box<dyn Transaction>,
         /// A statement has seen or changed something: only the client can run the whole of it again.
         used: bool,
-        /// It refuses changes.
-        read_only: bool,
+        /// The database that unqualified names referred to in its last statement.
+        database: String,
         /// The names of its savepoints, in their order: the place of each is its number.
-        savepoints: Vec<String>,
+        savepoints: Vec<Option<String>>,
     },
     /// Nothing of it is there any more, and why.
     Lost(&'static str),
@@ -29,14 +30,43 @@ impl Session {
     /// The same session for a statement that runs beside others of it: the rows that it changes are counted apart.
     #[must_use]
     pub fn apart(&self) -> Session {
-        let (changed, ran) = Default::default();
-        Session { changed, ran, ..self.clone() }
+        let (diagnostics, ran) = Default::default();
+        Session { diagnostics, ran, ..self.clone() }
     }
 
     /// The same session with transactions of its own.
     #[must_use]
     pub fn with_own_transaction(&self) -> Session {
-        Session { open: Default::default(), ..self.apart() }
+        Session { open: Default::default(), mode: Arc::new(Mutex::new(*self.mode.lock())), ..self.apart() }
+    }
+
+    /// Runs several statements as one: under a savepoint of the open transaction, or else in a transaction that is retried on conflict.
+    ///
+    /// # Errors
+    /// Those of `run` and of the commit. Nothing has changed then.
+    pub fn atomically<T>(&self, cancel: &CancelToken, mut run: impl FnMut(&Session) -> Result<T>) -> Result<T> {
+        let session = self.here();
+        session.begin_implicitly()?;
+        let savepoint = self.open.lock().as_mut().map(|open| open.set_savepoint(None));
+        if let Some(savepoint) = savepoint {
+            let done = run(&session);
+            if let Some(open) = &mut *self.open.lock() {
+                if done.is_err() {
+                    open.undo_to(savepoint);
+                }
+                open.release(savepoint);
+            }
+            return done;
+        }
+        let mut tries = self.store.retry_limit().tries();
+        loop {
+            let own = session.with_own_transaction();
+            statement(&own, &Statement::Begin { read_only: false }, cancel)?;
+            match run(&own).and_then(|done| statement(&own, &Statement::Commit, cancel).map(|_| done)) {
+                Err(error) => tries.after(error, cancel)?,
+                done => return done.inspect(|_| self.changed_as(&own)),
+            }
+        }
     }
 }
 
@@ -46,14 +76,20 @@ const NODE: &str = "a node failed";
 const ALTERED: &str = "a table was altered";
 
 impl Open {
-    pub fn begin(store: &dyn Store, read_only: bool) -> Result<Open> {
-        Ok(Open::Going { transaction: store.begin()?, used: false, read_only, savepoints: vec![] })
+    pub fn begin(store: &dyn Store) -> Result<Open> {
+        Ok(Open::Going {
+            transaction: store.begin()?,
+            used: false,
+            database: store.database_name().to_owned(),
+            savepoints: vec![],
+        })
     }
 
-    /// Makes a savepoint without a name; its number.
-    pub fn set_savepoint(&mut self) -> u32 {
+    /// Makes a savepoint; its number.
+    fn set_savepoint(&mut self, name: Option<String>) -> u32 {
         let Open::Going { transaction, used, savepoints, .. } = self else { return 0 };
         let number = savepoints.len() as u32;
+        savepoints.push(name);
         // Without a number in the store, undoing goes back to the beginning.
         if *used {
             transaction.set_savepoint(number);
@@ -62,19 +98,16 @@ impl Open {
     }
 
     /// Undoes what was done since the savepoint of a number.
-    pub fn undo_to(&mut self, number: u32) {
+    fn undo_to(&mut self, number: u32) {
         if let Open::Going { transaction, used: true, .. } = self {
             transaction.undo_to(number);
         }
     }
 
-    /// Fails if rows of a table must not be changed.
-    pub fn check_changes(&self, table: &str) -> Result<()> {
-        match self {
-            Open::Going { read_only: true, .. } if !is_temporary(table) => {
-                Err(Error::Invalid("the transaction is READ ONLY: it changes no rows".into()))
-            }
-            _ => Ok(()),
+    /// Forgets the savepoint of a number and all later ones.
+    fn release(&mut self, number: u32) {
+        if let Open::Going { savepoints, .. } = self {
+            savepoints.truncate(number as usize);
         }
     }
 }
@@ -82,9 +115,15 @@ impl Open {
 /// BEGIN, COMMIT, ROLLBACK.
 pub(super) fn statement(session: &Session, statement: &Statement, cancel: &CancelToken) -> Result<String> {
     let mut open = session.open.lock();
+    if !matches!(statement, Statement::Begin { .. }) {
+        session.mode.lock().read_only = None;
+    }
     match (statement, open.take()) {
         (Statement::Begin { read_only }, None) => {
-            *open = Some(Open::begin(&*session.store, *read_only)?);
+            *open = Some(Open::begin(&*session.store)?);
+            if *read_only {
+                session.mode.lock().read_only = Some(true);
+            }
             Ok("transaction begun".into())
         }
         (Statement::Begin { .. }, Some(other)) => {
@@ -108,7 +147,7 @@ pub(super) fn statement(session: &Session, statement: &Statement, cancel: &Cance
 
 /// A note behind the message of a definition that the transaction before it is committed; nothing if that did nothing.
 pub(super) fn noted(session: &Session) -> impl Fn(Outcome) -> Outcome + use<> {
-    let used = matches!(&*session.open.lock(), Some(Open::Going { used: true, .. }));
+    let used = !session.ddl_commits() && matches!(&*session.open.lock(), Some(Open::Going { used: true, .. }));
     move |outcome| match outcome {
         Outcome::Done(message) if used => Outcome::Done(format!("{message}; the transaction before it is committed")),
         outcome => outcome,
@@ -131,15 +170,16 @@ pub(super) fn between(
         Statement::Alter(alter) => !std::iter::once(&alter.change).chain(&alter.more).all(adds),
         _ => true,
     };
-    if removes && !session.mysql {
+    if removes && !session.ddl_commits() {
         let way_out = "COMMIT or ROLLBACK first";
         return Err(Error::Invalid(format!("a transaction is open, and this statement cannot be part of one: {way_out}")));
     }
-    let read_only = matches!(&*session.open.lock(), Some(Open::Going { read_only: true, .. }));
+    let mode = *session.mode.lock();
     statement(session, &Statement::Commit, cancel)?;
     let done = run();
-    if !session.mysql {
-        *session.open.lock() = Some(Open::begin(&*session.store, read_only)?);
+    if !session.ddl_commits() {
+        *session.open.lock() = Some(Open::begin(&*session.store)?);
+        *session.mode.lock() = mode;
     }
     done
 }
@@ -161,21 +201,22 @@ fn adds(change: &AlterTable) -> bool {
 pub(super) fn savepoint(session: &Session, savepoint: &Savepoint) -> Result<String> {
     let mut open = session.open.lock();
     let outside = "no transaction is open: savepoints are for the time between BEGIN and COMMIT";
+    if open.is_none() && session.mysql && session.autocommit() && !matches!(savepoint, Savepoint::RollBackTo(_)) {
+        session.warn("no transaction is open: there is nothing to go back to".to_owned());
+        return Ok(String::new());
+    }
     let open = open.as_mut().ok_or_else(|| Error::Invalid(outside.into()))?;
     let names = match open {
         Open::Going { savepoints, .. } => savepoints,
         Open::Lost(why) => return Err(rolled_back(why, None)),
     };
     let place = |name: &String| {
-        let found = names.iter().rposition(|known| known == name);
+        let found = names.iter().rposition(|known| known.as_ref() == Some(name));
         found.ok_or_else(|| Error::Invalid(format!("the transaction has no savepoint '{name}'")))
     };
     match savepoint {
         Savepoint::Set(name) => {
-            open.set_savepoint();
-            if let Open::Going { savepoints, .. } = open {
-                savepoints.push(name.clone());
-            }
+            open.set_savepoint(Some(name.clone()));
             Ok(format!("savepoint {name} set"))
         }
         Savepoint::RollBackTo(name) => {
@@ -204,7 +245,13 @@ impl Open {
         let mut tries = store.retry_limit().tries();
         loop {
             let (transaction, used) = match self {
-                Open::Going { transaction, used, .. } => (transaction, used),
+                Open::Going { transaction, used, database, .. } => {
+                    if database != store.database_name() {
+                        transaction.use_database(store.database_name())?;
+                        store.database_name().clone_into(database);
+                    }
+                    (transaction, used)
+                }
                 Open::Lost(why) => return Err(rolled_back(why, None)),
             };
             // A transaction that does not need the partitions that stay off line does not wait for them.

@@ -1,15 +1,16 @@
 //! Prepared statements of a session.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::datatypes::{Field as ArrowField, Schema, SchemaRef};
 use parking_lot::Mutex;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{DataType, Field, Literal, Value};
-use stoa_sql::{OfSession, PreparedStatement, Shape, Statement};
+use stoa_sql::{Access, PreparedStatement, Shape, Statement};
 
 use super::plans::Kept;
-use super::{Out, Outcome, Session, databases, plain_query, propagate_consumer_error};
+use super::{Out, Outcome, Session, databases};
 use crate::{Error, Result};
 
 /// A statement that was parsed and waits for the values of its parameters. It holds on to no table: names are looked up when it runs.
@@ -17,6 +18,10 @@ pub struct Prepared {
     sql: String,
     statement: PreparedStatement,
     shape: Shape,
+    /// The database of its unqualified names; `None`: the current one when it runs.
+    database: Option<String>,
+    access: Access,
+    returns_rows: bool,
     /// The plan by which it last ran at once, which saves the search among those of all sessions.
     last_plan: Mutex<Option<Arc<Kept>>>,
 }
@@ -26,6 +31,22 @@ impl Prepared {
     #[must_use]
     pub fn sql(&self) -> &str {
         &self.sql
+    }
+
+    /// What it does. For EXECUTE, this describes the statement that had the name when it was prepared.
+    #[must_use]
+    pub fn access(&self) -> Access {
+        self.access
+    }
+
+    /// Whether it has a result set.
+    #[must_use]
+    pub fn returns_rows(&self) -> bool {
+        self.returns_rows
+    }
+
+    pub(super) fn database(&self) -> Option<&str> {
+        self.database.as_deref()
     }
 
     pub(super) fn last_plan(&self) -> &Mutex<Option<Arc<Kept>>> {
@@ -51,9 +72,15 @@ impl Session {
     /// If the text cannot be parsed, is not one statement, or has parameters but is no query, EXPLAIN, INSERT, UPDATE or DELETE.
     pub fn prepare(&self, sql: &str) -> Result<Prepared> {
         let sql = &*self.without_schemas(sql);
+        let statement = stoa_sql::prepare(sql)?;
+        let named = self.executed_by(statement.statement());
+        let runs = named.as_ref().map_or(statement.statement(), |named| &named.statement);
         Ok(Prepared {
+            database: self.pinned_database(statement.statement()),
+            access: runs.access(),
+            returns_rows: runs.returns_rows(),
             sql: sql.to_owned(),
-            statement: stoa_sql::prepare(sql)?,
+            statement,
             shape: Shape::of(sql),
             last_plan: Mutex::default(),
         })
@@ -64,7 +91,23 @@ impl Session {
     /// # Errors
     /// If the text cannot be parsed, or names what there is not.
     pub fn columns(&self, sql: &str) -> Result<Option<SchemaRef>> {
+        self.describe(sql, |query, session| Ok(schema(&stoa_sql::bind_query(query, &session.view())?.output)))
+    }
+
+    /// The table name or alias of each column of a query, as far as it is known. This may be called while the query runs.
+    #[must_use]
+    pub fn column_tables(&self, sql: &str) -> Vec<Option<String>> {
+        let tables =
+            self.with_own_transaction().describe(sql, |query, session| Ok(stoa_sql::column_tables(query, &session.view())?));
+        tables.ok().flatten().unwrap_or_default()
+    }
+
+    /// Binds a query without running it. `None` for other statements, and for a query whose CTEs have to run first.
+    fn describe<T>(&self, sql: &str, bind: impl Fn(&stoa_sql::QueryText, &Session) -> Result<T>) -> Result<Option<T>> {
         let (session, prepared) = (self.here(), stoa_sql::prepare(&self.without_schemas(sql))?);
+        if prepared.statement().access() != Access::Read {
+            return Ok(None);
+        }
         let without = vec![Literal { ty: DataType::Null, value: Value::Null }; prepared.parameters()];
         let statement = session.own_names(prepared.bind(&without)?);
         let bind = || {
@@ -72,7 +115,7 @@ impl Session {
             let (session, statement) =
                 files.as_ref().map_or((&*session, &statement), |(session, statement)| (session, statement));
             let Statement::Query(query) = statement else { return Ok(None) };
-            Ok(Some(schema(&stoa_sql::bind_query(query, &session.view())?.output)))
+            bind(query, session).map(Some)
         };
         session.with_fresh_catalog(bind).map_err(databases::visible_error)
     }
@@ -89,17 +132,25 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        if values.is_empty() && prepared.parameters() == 0 {
-            // The same text without values: its plan may be kept.
-            return self.run(&prepared.sql, cancel, progress, each);
-        }
-        propagate_consumer_error(each, None, |out| {
-            let run = || self.run_with_values(prepared, values, cancel, progress, out);
-            self.recorded(&prepared.sql, cancel, progress, run)
+        self.request(&prepared.sql, (cancel, progress), None, each, |out| {
+            self.run_with_values(prepared, values, cancel, progress, out)
         })
     }
 
-    fn run_with_values(
+    /// Whether a prepared statement's database is the current one.
+    pub(super) fn is_current(&self, database: Option<&str>) -> bool {
+        database.is_none_or(|name| self.used.lock().as_ref().unwrap_or(&self.store).database_name() == name)
+    }
+
+    /// The session on a prepared statement's database.
+    pub(super) fn in_pinned(&self, database: Option<&str>) -> Result<Cow<'_, Session>> {
+        match database {
+            Some(name) if !self.is_current(database) => self.on_database(name).map(Cow::Owned),
+            _ => Ok(self.here()),
+        }
+    }
+
+    pub(super) fn run_with_values(
         &self,
         prepared: &Prepared,
         values: &[Literal],
@@ -107,55 +158,19 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        let session = self.here();
+        let session = self.in_pinned(prepared.database())?;
+        if values.is_empty() && prepared.parameters() == 0 {
+            return session.run_all(&prepared.sql, cancel, progress, out);
+        }
         let shape = prepared.shape.with_values(values);
         if let Some(done) = shape.as_ref().and_then(|shape| session.run_kept(shape, cancel, progress, out)) {
             return done;
         }
-        let statement = session.own_names(prepared.statement.bind(values)?);
-        if let (Some(shape), Some(query)) = (&shape, plain_query(&statement, &session.view())?) {
+        let statement = prepared.statement.bind(values)?;
+        if let (Some(shape), Some(query)) = (&shape, session.cacheable(&statement)?) {
             return session.run_to_keep(query, (shape, &prepared.sql), cancel, progress, out);
         }
-        let ran = session.with_replan(cancel, || session.dispatch(&statement, &prepared.sql, cancel, progress, &mut *out));
-        ran.map_err(databases::visible_error)
-    }
-}
-
-impl Session {
-    /// PREPARE, EXECUTE, DEALLOCATE, and what is so anyway.
-    pub(super) fn run_of_session(
-        &self,
-        statement: &OfSession,
-        cancel: &CancelToken,
-        progress: &Progress,
-        out: &mut Out<'_>,
-    ) -> Result<()> {
-        let missing = |name: &str| Error::Invalid(format!("there is no prepared statement '{name}'"));
-        let message = match statement {
-            OfSession::Prepare { name, text } => {
-                // It is known now that it can be parsed, and is not one that runs others.
-                let (_, rest) = stoa_sql::Dialect::of(text);
-                if let [Statement::Session(_)] | [] | [_, _, ..] = &stoa_sql::parse(&stoa_sql::parameters(rest)?.0)?[..] {
-                    return Err(Error::Invalid("PREPARE takes one statement about tables".into()));
-                }
-                self.named.lock().insert(name.clone(), text.clone());
-                format!("{name} prepared")
-            }
-            OfSession::Execute { name, values } => {
-                let text = self.named.lock().get(name).cloned().ok_or_else(|| missing(name))?;
-                return self.run_all(&stoa_sql::with_arguments(&text, values)?, cancel, progress, out);
-            }
-            OfSession::Deallocate { name: Some(name) } => {
-                self.named.lock().remove(name).ok_or_else(|| missing(name))?;
-                format!("{name} deallocated")
-            }
-            OfSession::Deallocate { name: None } => {
-                self.named.lock().clear();
-                "all prepared statements deallocated".to_owned()
-            }
-            OfSession::Nothing(message) => message.clone(),
-        };
-        out.send(Outcome::Done(message))
+        session.run_one(statement, &prepared.sql, cancel, progress, out)
     }
 }
 

@@ -39,6 +39,7 @@ impl Session {
 
     /// Checks an explicit call of `nextval` or `setval`.
     pub(super) fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()> {
+        self.check_writable(name)?;
         self.store.cluster().map_or(Ok(()), |cluster| cluster.check_sequence(name, access))
     }
 }

@@ -1,7 +1,6 @@
 //! Replay safety: whether a text may be run again whose coordinator failed before it answered.
 
-use stoa_admin::Effect;
-use stoa_sql::{OfSession, Statement};
+use stoa_sql::{Access, Assignment, OfSession, Statement};
 
 use super::Session;
 use super::open::Open;
@@ -22,7 +21,7 @@ impl Session {
     #[must_use]
     pub fn replay_safety(&self, sql: &str) -> ReplaySafety {
         match stoa_sql::parse(sql) {
-            Ok(statements) => of_all(&statements, self.in_transaction()),
+            Ok(statements) => of_all(&statements, self.in_transaction(), self.autocommit()),
             Err(_) => ReplaySafety::Unclear("this coordinator cannot parse it"),
         }
     }
@@ -51,25 +50,28 @@ impl Session {
 }
 
 /// `open`: they begin in a transaction.
-fn of_all(statements: &[Statement], mut open: bool) -> ReplaySafety {
+fn of_all(statements: &[Statement], mut open: bool, autocommit: bool) -> ReplaySafety {
     const SEVERAL: ReplaySafety = ReplaySafety::Unclear("it is several statements, which do not have their effect at once");
+    const OTHER: ReplaySafety = ReplaySafety::Unclear("it changes what there is beside rows of tables");
     let (mut decided, mut rows) = (false, false);
     for statement in statements {
         if decided {
             return SEVERAL;
         }
-        if let Some(returning) = changes_rows(statement) {
-            (decided, rows) = (!open, rows || returning);
-            continue;
-        }
-        match statement {
-            Statement::Commit => decided = std::mem::take(&mut open),
-            Statement::Begin { .. } => open = true,
-            Statement::Rollback => open = false,
+        match (statement.access(), statement) {
+            (Access::Read | Access::Write, Statement::Copy(_)) => return OTHER,
+            (Access::Write, _) => {
+                open |= !autocommit;
+                (decided, rows) = (!open, rows || statement.returns_rows());
+            }
+            (Access::Transaction, Statement::Commit) => decided = std::mem::take(&mut open),
+            (Access::Transaction, Statement::Begin { .. }) => open = true,
+            (Access::Transaction, Statement::Rollback) => open = false,
             // A client that is in a transaction runs all of it again.
-            Statement::Savepoint(_) => {}
-            reads if only_reads(reads) => rows = true,
-            _ => return ReplaySafety::Unclear("it changes what there is beside rows of tables"),
+            (Access::Transaction, _) => {}
+            (Access::Session, Statement::Session(statement)) if may_write(statement) => return OTHER,
+            (Access::Read | Access::Session, _) => rows = true,
+            (Access::Ddl | Access::Admin, _) => return OTHER,
         }
     }
     match (decided, rows) {
@@ -80,25 +82,13 @@ fn of_all(statements: &[Statement], mut open: bool) -> ReplaySafety {
     }
 }
 
-/// Whether a statement that changes rows returns some; `None`: it is none.
-fn changes_rows(statement: &Statement) -> Option<bool> {
+/// Whether a session statement may run another statement or commit.
+fn may_write(statement: &OfSession) -> bool {
     match statement {
-        Statement::Insert(insert) => Some(insert.returning),
-        Statement::Update(update) => Some(update.returning),
-        Statement::Delete(delete) => Some(delete.returning),
-        Statement::Merge(merge) => Some(merge.returning),
-        _ => None,
-    }
-}
-
-fn only_reads(statement: &Statement) -> bool {
-    match statement {
-        Statement::Query(_) | Statement::Explain { .. } | Statement::ShowTables | Statement::Describe { .. } => true,
-        Statement::DescribeFile(_) | Statement::DescribeQuery(_) => true,
-        Statement::ShowMergeStatus { .. } | Statement::LeaveOut { .. } | Statement::Use { .. } | Statement::Show(_) => true,
-        Statement::SetTimeZone { .. } | Statement::Session(OfSession::Nothing(_)) => true,
-        Statement::Admin(command) => command.effect() == Effect::None,
-        _ => false,
+        OfSession::Execute { .. } | OfSession::Scoped { .. } => true,
+        OfSession::Set(all) => all.iter().any(|one| matches!(one, Assignment::System(name, _) if name == "autocommit")),
+        OfSession::Prepare { .. } | OfSession::PrepareFrom { .. } | OfSession::Deallocate { .. } => false,
+        OfSession::Show { .. } | OfSession::Ignored(_) | OfSession::Nothing(_) => false,
     }
 }
 
@@ -107,7 +97,7 @@ mod tests {
     use super::*;
 
     fn safety(sql: &str, open: bool) -> ReplaySafety {
-        of_all(&stoa_sql::parse(sql).unwrap(), open)
+        of_all(&stoa_sql::parse(sql).unwrap(), open, true)
     }
 
     #[test]
@@ -154,6 +144,8 @@ mod tests {
             ["DELETE FROM t; DELETE FROM u", "DELETE FROM t; SELECT 1", "SELECT 1; DELETE FROM t", "CREATE TABLE t (a INT)"];
         let more = [
             "TRUNCATE t",
+            "WITH added AS (INSERT INTO t VALUES (1) RETURNING a) SELECT a FROM added",
+            "EXECUTE p",
             "DROP TABLE t",
             "KILL 1",
             "OPTIMIZE TABLE t",

@@ -180,7 +180,7 @@ impl Rules {
                 found = true;
                 *column = arrow::array::new_null_array(column.data_type(), rows.num_rows());
                 let name = &self.def.columns[ordinal].name;
-                session.notes.lock().push(format!("column '{name}' is generated from other columns: its values were left out"));
+                session.warn(format!("column '{name}' is generated from other columns: its values were left out"));
             }
         }
         found.then(|| self.batch(columns)).transpose()

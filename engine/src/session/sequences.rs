@@ -42,8 +42,6 @@ struct Taken {
 /// The numbers that a session has taken.
 #[derive(Default)]
 pub(super) struct SessionNumbers {
-    /// The first one that the last INSERT took for a column.
-    last_insert_id: i64,
     last: Option<i64>,
     by_sequence: HashMap<String, i64>,
 }
@@ -178,12 +176,6 @@ fn no_sequence(name: &str) -> Error {
 }
 
 impl Session {
-    /// The first number that the last INSERT of the session took for a column; 0: none.
-    #[must_use]
-    pub fn last_insert_id(&self) -> i64 {
-        self.numbers.lock().last_insert_id
-    }
-
     /// What a call about sequences gives.
     pub(super) fn number(&self, call: &NumberCall, cancel: &CancelToken) -> Result<i64> {
         let not_yet = |what: String| Error::Invalid(format!("{what} has no number yet: nextval was not called in this session"));
@@ -212,9 +204,9 @@ impl Session {
     }
 
     /// Remembers numbers that a column got.
-    pub(super) fn note_numbers(&self, sequence: &str, first: i64, last: i64) {
+    pub(super) fn note_numbers(&self, sequence: &str, last: i64) {
         let mut numbers = self.numbers.lock();
-        (numbers.last_insert_id, numbers.last) = (first, Some(last));
+        numbers.last = Some(last);
         numbers.by_sequence.insert(sequence.to_lowercase(), last);
     }
 

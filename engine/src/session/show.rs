@@ -254,12 +254,6 @@ impl Session {
     pub fn with_clients(self, clients: Arc<dyn crate::Clients>) -> Session {
         Session { clients: Some(clients), ..self }
     }
-
-    /// What was left out of statements since this was called last.
-    #[must_use]
-    pub fn take_notes(&self) -> Vec<String> {
-        std::mem::take(&mut *self.notes.lock())
-    }
 }
 
 #[cfg(test)]

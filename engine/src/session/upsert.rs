@@ -1,7 +1,7 @@
 //! INSERT of rows whose unique keys may be there: REPLACE, ON DUPLICATE KEY UPDATE, ON CONFLICT, INSERT IGNORE.
 
 use std::cmp::Ordering;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array, UInt64Array, make_comparator};
 use arrow::compute::{SortOptions, concat_batches, filter_record_batch, take};
@@ -47,6 +47,8 @@ pub(super) struct Written {
     pub added: u64,
     /// Rows that were there, and gave way or were updated.
     pub changed: u64,
+    /// Updated rows that kept their values; counted for MySQL clients only.
+    pub unchanged: u64,
     /// All of these as they have become.
     pub rows: Vec<RecordBatch>,
 }
@@ -217,6 +219,13 @@ impl Upsert<'_> {
         };
         let result = evaluation.run(self.session, self.def, &run)?;
         let changed = rules::keep_addressed(self.on.rules.as_ref(), self.session, result.batches, self.cancel)?;
+        if self.session.mysql {
+            let places: HashMap<u64, u32> = addresses.iter().copied().zip(0..).collect();
+            self.written.unchanged += super::unchanged::count(self.def, &changed, |wanted| {
+                let rows: UInt32Array = wanted.iter().map(|address| places.get(address).copied()).collect();
+                Ok(arrow::compute::take_arrays(&there, &rows, None).map_err(stoa_exec::Error::from)?)
+            })?;
+        }
         let (changed, rows) = replace(self.transaction, &self.def.name, &changed)?;
         self.written.changed += changed;
         self.written.rows.extend(rows);

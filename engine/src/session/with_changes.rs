@@ -7,7 +7,6 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::DataType;
 use stoa_sql::{Changing, Statement};
 
-use super::open::{self, Open};
 use super::{Out, Outcome, Session};
 use crate::{Error, GivenTable, Result};
 
@@ -33,29 +32,8 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        let savepoint = self.open.lock().as_mut().map(Open::set_savepoint);
-        if let Some(savepoint) = savepoint {
-            let outcomes = self.run_parts(parts, last, cancel, progress);
-            if let (Err(_), Some(open)) = (&outcomes, &mut *self.open.lock()) {
-                // Some of the parts may have had their effect.
-                open.undo_to(savepoint);
-            }
-            return outcomes?.into_iter().try_for_each(|outcome| out.send(outcome));
-        }
-        let mut tries = self.store.retry_limit().tries();
-        loop {
-            let own = self.with_own_transaction();
-            open::statement(&own, &Statement::Begin { read_only: false }, cancel)?;
-            let done = own.run_parts(parts, last, cancel, progress);
-            let done = done.and_then(|outcomes| open::statement(&own, &Statement::Commit, cancel).map(|_| outcomes));
-            match done {
-                Err(error) => tries.after(error, cancel)?,
-                Ok(outcomes) => {
-                    self.changed_as(&own);
-                    return outcomes.into_iter().try_for_each(|outcome| out.send(outcome));
-                }
-            }
-        }
+        let outcomes = self.atomically(cancel, |session| session.run_parts(parts, last, cancel, progress))?;
+        outcomes.into_iter().try_for_each(|outcome| out.send(outcome))
     }
 
     /// What the last statement gives, with the rows of the parts as tables.

@@ -78,7 +78,8 @@ impl Connection {
                 }
                 Err(error) => {
                     // What follows cannot be read.
-                    return self.answer(1, Err(MySqlError::new(error.code(), error.to_string()))).await;
+                    let number = if matches!(error, stoa_mysql::Error::TooLarge { .. }) { self.skip_payload().await? } else { 1 };
+                    return self.answer(number, Err(MySqlError::new(error.code(), error.to_string()))).await;
                 }
             };
             match Command::read(&payload.bytes) {
@@ -107,6 +108,16 @@ impl Connection {
             }
         }
         Ok(self.stream.flush().await?)
+    }
+
+    /// Reads past an oversized command, because clients read the error only after they have sent all of it.
+    async fn skip_payload(&mut self) -> Result<u8, Ended> {
+        loop {
+            if let Some(number) = self.incoming.skip_payload() {
+                return Ok(number);
+            }
+            self.read().await?;
+        }
     }
 
     /// Sends that something is done, or an error.

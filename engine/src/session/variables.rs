@@ -2,9 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use stoa_mysql::ErrorCode;
-use stoa_rpc::MySqlError;
-use stoa_sql::{Dialect, Quoting};
+use stoa_error::Cause;
+use stoa_plan::{DataType, Literal, Value};
+use stoa_sql::{Dialect, Quoting, Zone};
+
+use crate::{Error, Result};
+
+/// The version that MySQL clients see: at 5.7 they ask by SHOW statements, at 8.0 by joins of system tables.
+pub const MYSQL_VERSION: &str = concat!("5.7.99-Stoa-", env!("CARGO_PKG_VERSION"));
+/// The maximum total size of a session's user variables.
+const MAX_USER_BYTES: usize = 64 << 20;
 
 /// What setting a variable does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +37,7 @@ use Effect::{Fixed, Ignored, Works};
 use Form::{Number, Switch, Text};
 
 /// Name, value of a new session, form and effect; in the order of their names.
-const VARIABLES: [(&str, &str, Form, Effect); 86] = [
+static VARIABLES: [(&str, &str, Form, Effect); 86] = [
     ("aggregator_id", "1", Number, Fixed),
     ("auto_increment_increment", "1", Number, Ignored),
     ("auto_increment_offset", "1", Number, Ignored),
@@ -110,7 +117,7 @@ const VARIABLES: [(&str, &str, Form, Effect); 86] = [
     ("unique_checks", "ON", Switch, Ignored),
     ("updatable_views_with_limit", "YES", Text, Ignored),
     ("vector_type_project_format", "JSON", Text, Ignored),
-    ("version", crate::VERSION, Text, Fixed),
+    ("version", MYSQL_VERSION, Text, Fixed),
     ("version_comment", "Stoa", Text, Fixed),
     ("version_compile_machine", std::env::consts::ARCH, Text, Fixed),
     ("version_compile_os", std::env::consts::OS, Text, Fixed),
@@ -122,152 +129,159 @@ const VARIABLES: [(&str, &str, Form, Effect); 86] = [
 /// Older names of variables.
 const SAME: [(&str, &str); 2] = [("tx_isolation", "transaction_isolation"), ("tx_read_only", "transaction_read_only")];
 
-/// The variables of a session.
-#[derive(Clone, Debug)]
-pub(crate) struct Variables {
-    /// Those that were set, by name.
+/// The variables of a session. `autocommit` belongs to its transaction mode.
+#[derive(Debug)]
+pub(super) struct Variables {
+    /// The system variables that were set.
     set: BTreeMap<&'static str, String>,
-    often: Often,
-    /// `@name`, as literals of SQL.
-    pub user: BTreeMap<String, String>,
+    pub effective: Effective,
+    user: BTreeMap<String, Literal>,
+    user_bytes: usize,
 }
 
-/// Values that every statement asks for.
+/// The parsed values of the variables that have an effect.
 #[derive(Clone, Copy, Debug, Default)]
-struct Often {
-    autocommit: bool,
-    limit: Option<u64>,
-    quoting: Quoting,
+pub(super) struct Effective {
+    pub read_only: bool,
+    pub select_limit: Option<u64>,
+    pub quoting: Quoting,
+    pub dialect: Dialect,
+    /// `NO_AUTO_VALUE_ON_ZERO`.
+    pub stores_zero_ids: bool,
+    pub zone: Zone,
 }
 
 impl Default for Variables {
     fn default() -> Variables {
-        let mut variables = Variables { set: BTreeMap::new(), often: Often::default(), user: BTreeMap::new() };
-        variables.look_often();
+        let mut variables =
+            Variables { set: BTreeMap::new(), effective: Effective::default(), user: BTreeMap::new(), user_bytes: 0 };
+        variables.parse_effective();
         variables
     }
 }
 
-fn unknown(name: &str) -> MySqlError {
-    MySqlError::new(ErrorCode::UnknownVariable, format!("Unknown system variable '{name}'"))
+fn find(name: &str) -> Result<&'static (&'static str, &'static str, Form, Effect)> {
+    let name = SAME.iter().find(|(old, _)| *old == name).map_or(name, |(_, new)| *new);
+    let at = VARIABLES.binary_search_by_key(&name, |(known, ..)| known);
+    at.map(|at| &VARIABLES[at]).map_err(|_| Error::Known(Cause::UnknownVariable, format!("Unknown system variable '{name}'")))
 }
 
-fn find(name: &str) -> Result<&'static (&'static str, &'static str, Form, Effect), MySqlError> {
-    let name = name.to_ascii_lowercase();
-    let name = SAME.iter().find(|(old, _)| *old == name).map_or(&*name, |(_, new)| *new);
-    VARIABLES.iter().find(|(known, ..)| *known == name).ok_or_else(|| unknown(name))
+pub(super) fn names() -> impl Iterator<Item = &'static str> {
+    VARIABLES.iter().map(|(name, ..)| *name)
+}
+
+/// A new value of a variable as SHOW VARIABLES prints it; `None` is the default.
+pub(super) fn normalized(name: &str, value: Option<&str>) -> Result<String> {
+    let (name, initial, form, _) = *find(name)?;
+    let value = value.unwrap_or(initial);
+    let wrong = || Error::Known(Cause::WrongSetting, format!("Variable '{name}' can't be set to the value of '{value}'"));
+    Ok(match form {
+        Text => value.to_owned(),
+        Number => value.parse::<u64>().or_else(|_| value.parse::<i64>().map(|_| 0)).map_err(|_| wrong())?.to_string(),
+        Switch => match value.to_ascii_uppercase().as_str() {
+            "1" | "ON" | "TRUE" => "ON".to_owned(),
+            "0" | "OFF" | "FALSE" => "OFF".to_owned(),
+            _ => return Err(wrong()),
+        },
+    })
+}
+
+/// A normalized value as expressions see it.
+pub(super) fn typed(name: &str, value: String) -> Result<Literal> {
+    Ok(match find(name)?.2 {
+        Number => unsigned(value.parse().unwrap_or_default()),
+        Switch => integer((value == "ON").into()),
+        Text => string(value),
+    })
+}
+
+pub(super) fn integer(value: i64) -> Literal {
+    Literal { ty: DataType::Int64, value: Value::Int(value) }
+}
+
+/// A BIGINT if it fits, like a literal.
+pub(super) fn unsigned(value: u64) -> Literal {
+    i64::try_from(value).map_or(Literal { ty: DataType::UInt64, value: Value::UInt(value) }, integer)
+}
+
+pub(super) fn string(value: String) -> Literal {
+    Literal { ty: DataType::Utf8, value: Value::Str(value) }
 }
 
 impl Variables {
     /// The value of a variable as SHOW VARIABLES has it.
-    pub fn get(&self, name: &str) -> Result<&str, MySqlError> {
+    pub fn get(&self, name: &str) -> Result<&str> {
         let (name, initial, ..) = find(name)?;
         Ok(self.set.get(name).map_or(initial, String::as_str))
     }
 
-    /// The value of a variable as a literal of SQL.
-    pub fn literal(&self, name: &str) -> Result<String, MySqlError> {
-        let value = self.get(name)?;
-        Ok(match find(name)?.2 {
-            Number => value.to_owned(),
-            Switch => u8::from(value == "ON").to_string(),
-            Text => quoted(value),
-        })
-    }
-
     /// Sets a variable, `None`: to the value that a new session has. Returns a warning if that has no effect.
-    pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<Option<String>, MySqlError> {
-        let (name, initial, form, effect) = *find(name)?;
-        let wrong = |value: &str| {
-            let what = format!("Variable '{name}' can't be set to the value of '{value}'");
-            MySqlError::new(ErrorCode::WrongValue, what)
-        };
-        let value = match (form, value) {
-            (_, None) => initial.to_owned(),
-            (Text, Some(value)) => value.to_owned(),
-            (Number, Some(value)) => {
-                let whole = value.parse::<u64>().or_else(|_| value.parse::<i64>().map(|_| 0));
-                whole.map_err(|_| wrong(value))?.to_string()
-            }
-            (Switch, Some(value)) => match value.to_ascii_uppercase().as_str() {
-                "1" | "ON" | "TRUE" => "ON".to_owned(),
-                "0" | "OFF" | "FALSE" => "OFF".to_owned(),
-                _ => return Err(wrong(value)),
-            },
-        };
+    pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<Option<String>> {
+        let (name, _, _, effect) = *find(name)?;
+        let value = normalized(name, value)?;
         if self.get(name)?.eq_ignore_ascii_case(&value) {
             return Ok(None);
         }
         if name.starts_with("character_set_") && !is_utf8(&value) {
             let what = format!("texts are UTF-8: '{value}' is not supported, connect with utf8mb4");
-            return Err(MySqlError::new(ErrorCode::UnknownCharacterSet, what));
+            return Err(Error::Known(Cause::UnknownCharacterSet, what));
         }
         if effect == Fixed {
-            let what = format!("Variable '{name}' is a read only variable");
-            return Err(MySqlError::new(ErrorCode::ReadOnlyVariable, what));
+            return Err(Error::Known(Cause::ReadOnlyVariable, format!("Variable '{name}' is a read only variable")));
+        }
+        if name == "time_zone" {
+            let unknown = |error| Error::Known(Cause::UnknownTimeZone, stoa_exec::Error::from(error).to_string());
+            self.effective.zone = Zone::parse(&value).map_err(unknown)?;
         }
         let silent = effect == Works || name.starts_with("character_set_") || name.starts_with("collation_");
         let warning = (!silent).then(|| format!("the variable '{name}' is accepted and has no effect"));
         self.set.insert(name, value);
-        self.look_often();
+        self.parse_effective();
         Ok(warning)
     }
 
-    fn look_often(&mut self) {
-        let modes = self.get("sql_mode").unwrap_or_default().to_ascii_uppercase();
-        let has = |mode: &str| modes.split(',').any(|one| one.trim() == mode);
-        let quoting = Quoting { ansi_quotes: has("ANSI_QUOTES") || has("ANSI"), plain_backslashes: has("NO_BACKSLASH_ESCAPES") };
-        let limit = self.get("sql_select_limit").ok().and_then(|limit| limit.parse().ok()).filter(|limit| *limit < u64::MAX);
-        self.often = Often { autocommit: self.is_on("autocommit"), limit, quoting };
+    fn parse_effective(&mut self) {
+        let get = |name| self.get(name).unwrap_or_default();
+        let has = |mode: &str| get("sql_mode").split(',').any(|one| one.trim().eq_ignore_ascii_case(mode));
+        self.effective = Effective {
+            read_only: get("transaction_read_only") == "ON",
+            select_limit: get("sql_select_limit").parse().ok().filter(|limit| *limit < u64::MAX),
+            quoting: Quoting { ansi_quotes: has("ANSI_QUOTES") || has("ANSI"), plain_backslashes: has("NO_BACKSLASH_ESCAPES") },
+            dialect: Dialect::mysql(get("sql_mode")),
+            stores_zero_ids: has("NO_AUTO_VALUE_ON_ZERO"),
+            zone: self.effective.zone,
+        };
     }
 
-    fn is_on(&self, name: &str) -> bool {
-        self.get(name).is_ok_and(|value| value == "ON")
+    pub fn user(&self, name: &str) -> Option<&Literal> {
+        self.user.get(name)
     }
 
-    /// Whether every statement is a transaction of its own.
-    pub fn autocommit(&self) -> bool {
-        self.often.autocommit
-    }
-
-    /// Whether nothing may be changed.
-    pub fn read_only(&self) -> bool {
-        self.is_on("transaction_read_only")
-    }
-
-    /// How many rows a SELECT gives at most, if that is limited.
-    pub fn limit(&self) -> Option<u64> {
-        self.often.limit
-    }
-
-    /// How quotes are read.
-    pub fn quoting(&self) -> Quoting {
-        self.often.quoting
-    }
-
-    /// What statements mean.
-    pub fn dialect(&self) -> Dialect {
-        Dialect::mysql(self.get("sql_mode").unwrap_or_default())
-    }
-
-    /// A query over all variables, which a LIKE or WHERE may follow.
-    pub fn query(&self) -> String {
-        let rows: Vec<String> = VARIABLES
-            .iter()
-            .map(|(name, initial, ..)| format!("({}, {})", quoted(name), quoted(self.get(name).unwrap_or(initial))))
-            .collect();
-        format!("SELECT * FROM (VALUES {}) AS variables (`Variable_name`, `Value`)", rows.join(", "))
+    pub fn set_user(&mut self, name: &str, value: Literal) -> Result<()> {
+        let size = |literal: &Literal| {
+            let payload = match &literal.value {
+                Value::Str(text) => text.len(),
+                Value::Bytes(bytes) => bytes.len(),
+                _ => 0,
+            };
+            name.len() + size_of::<Literal>() + payload
+        };
+        let bytes = self.user_bytes - self.user.get(name).map_or(0, size) + size(&value);
+        if bytes > MAX_USER_BYTES {
+            return Err(Error::Known(
+                Cause::TooLong,
+                format!("cannot set @{name}: the user variables of a session are limited to 64 MiB"),
+            ));
+        }
+        self.user_bytes = bytes;
+        self.user.insert(name.to_owned(), value);
+        Ok(())
     }
 }
 
 /// Character sets whose texts are UTF-8 as they are; `binary` and none change nothing.
 fn is_utf8(name: &str) -> bool {
     ["utf8mb4", "utf8mb3", "utf8", "ascii", "binary", "null", ""].iter().any(|known| known.eq_ignore_ascii_case(name))
-}
-
-/// A text as a literal of SQL.
-pub(crate) fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }
 
 #[cfg(test)]
@@ -278,21 +292,32 @@ mod tests {
     fn a_variable_works_or_warns_or_is_an_error() {
         let mut variables = Variables::default();
         assert!(VARIABLES.is_sorted_by_key(|(name, ..)| *name));
-        assert_eq!((variables.literal("AutoCommit").unwrap(), variables.autocommit()), ("1".to_owned(), true));
-        assert_eq!(variables.set("autocommit", Some("0")), Ok(None));
-        assert!(!variables.autocommit());
-        assert_eq!(variables.set("autocommit", None), Ok(None));
-        assert!(variables.autocommit());
         assert!(variables.set("unique_checks", Some("0")).unwrap().unwrap().contains("no effect"));
-        assert_eq!(variables.set("foreign_key_checks", Some("on")), Ok(None));
-        assert_eq!(variables.set("nonsense", Some("1")).unwrap_err().code, ErrorCode::UnknownVariable);
-        assert_eq!(variables.set("version", Some("8")).unwrap_err().code, ErrorCode::ReadOnlyVariable);
-        assert_eq!(variables.set("autocommit", Some("maybe")).unwrap_err().code, ErrorCode::WrongValue);
-        assert_eq!(variables.set("character_set_client", Some("latin1")).unwrap_err().code, ErrorCode::UnknownCharacterSet);
+        assert_eq!(variables.set("foreign_key_checks", Some("on")).unwrap(), None);
+        for (name, value, cause) in [
+            ("nonsense", "1", Cause::UnknownVariable),
+            ("version", "8", Cause::ReadOnlyVariable),
+            ("autocommit", "maybe", Cause::WrongSetting),
+            ("character_set_client", "latin1", Cause::UnknownCharacterSet),
+            ("time_zone", "Mars", Cause::UnknownTimeZone),
+        ] {
+            assert_eq!(variables.set(name, Some(value)).unwrap_err().cause(), cause, "{name}");
+        }
         variables.set("sql_select_limit", Some("5")).unwrap();
         variables.set("sql_mode", Some("ansi_quotes, NO_BACKSLASH_ESCAPES")).unwrap();
-        assert_eq!((variables.limit(), variables.quoting()), (Some(5), Quoting { ansi_quotes: true, plain_backslashes: true }));
         variables.set("tx_read_only", Some("1")).unwrap();
-        assert_eq!((variables.read_only(), variables.literal("transaction_read_only").unwrap()), (true, "1".to_owned()));
+        let Effective { select_limit, quoting, read_only, .. } = variables.effective;
+        assert_eq!((select_limit, quoting, read_only), (Some(5), Quoting { ansi_quotes: true, plain_backslashes: true }, true));
+        assert_eq!(variables.get("transaction_read_only").unwrap(), "ON");
+    }
+
+    #[test]
+    fn user_variables_share_a_size_limit() {
+        let (mut variables, half) = (Variables::default(), || string("x".repeat(MAX_USER_BYTES / 2)));
+        variables.set_user("a", half()).unwrap();
+        variables.set_user("a", half()).unwrap();
+        assert_eq!(variables.set_user("b", half()).unwrap_err().cause(), Cause::TooLong);
+        variables.set_user("a", integer(1)).unwrap();
+        variables.set_user("b", half()).unwrap();
     }
 }

@@ -1,0 +1,118 @@
+//! PREPARE, EXECUTE and DEALLOCATE: prepared statements that SQL refers to by name.
+
+use std::sync::Arc;
+
+use stoa_error::Cause;
+use stoa_exec::{CancelToken, Progress};
+use stoa_plan::{DataType, Literal, Value};
+use stoa_sql::{Access, Dialect, OfSession, Parameter, QueryText, Statement};
+
+use super::{Out, Prepared, Session};
+use crate::{Error, Result};
+
+/// A statement of PREPARE.
+pub(super) struct NamedStatement {
+    text: String,
+    pub statement: Statement,
+    /// `None` for DDL and COPY with parameters, which take constants only.
+    pub prepared: Option<Prepared>,
+    /// For each parameter in the text, the index of its argument.
+    arguments: Vec<usize>,
+    database: Option<String>,
+}
+
+fn missing(name: &str) -> Error {
+    Error::Invalid(format!("there is no prepared statement '{name}'"))
+}
+
+fn not_preparable() -> Error {
+    Error::Invalid("PREPARE takes one statement about tables or variables".into())
+}
+
+impl Session {
+    pub(super) fn prepare_named(&self, name: &str, text: &str) -> Result<String> {
+        let (dialect, rest) = Dialect::of(text);
+        let (positional, parameters) = stoa_sql::parameters(rest)?;
+        let positional = dialect.mark() + &positional;
+        let Ok([statement]) = <[Statement; 1]>::try_from(stoa_sql::parse(&positional)?) else { return Err(not_preparable()) };
+        // These could run themselves without end.
+        if let Statement::Session(OfSession::Execute { .. } | OfSession::Scoped { .. }) = statement {
+            return Err(not_preparable());
+        }
+        let mut next = 0..;
+        let arguments = parameters.into_iter().map(|parameter| match parameter {
+            Parameter::Next => next.next(),
+            Parameter::Number(number) => number.checked_sub(1),
+            Parameter::Name(_) => None,
+        });
+        let arguments =
+            arguments.collect::<Option<_>>().ok_or_else(|| Error::Invalid("a parameter is written as $1 or ?".into()))?;
+        let (prepared, database) = (self.prepare(&positional).ok(), self.pinned_database(&statement));
+        let named = NamedStatement { text: text.to_owned(), statement, prepared, arguments, database };
+        self.state.lock().prepared.insert(name.to_owned(), Arc::new(named));
+        Ok(format!("{name} prepared"))
+    }
+
+    /// `PREPARE name FROM string`. A MySQL client's string has MySQL's quotes and comments.
+    pub(super) fn prepare_from(&self, name: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
+        let Value::Str(mut text) = self.evaluate(query, cancel)?.swap_remove(0).value else {
+            return Err(Error::Known(Cause::Syntax, "PREPARE ... FROM takes a string".into()));
+        };
+        if self.mysql {
+            let statements = stoa_sql::mysql_statements(text.as_bytes(), self.quoting())?;
+            let [statement] = &statements[..] else { return Err(not_preparable()) };
+            text = statement.to_sql();
+        }
+        self.prepare_named(name, &(query.dialect().mark() + &text))
+    }
+
+    /// The statement that an EXECUTE runs.
+    pub(super) fn executed_by(&self, statement: &Statement) -> Option<Arc<NamedStatement>> {
+        let Statement::Session(OfSession::Execute { name, .. }) = statement else { return None };
+        self.state.lock().prepared.get(name).cloned()
+    }
+
+    /// Evaluates each argument once and binds it as a value.
+    pub(super) fn execute_named(
+        &self,
+        name: &str,
+        (written, arguments): (&[String], Option<&QueryText>),
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
+        let named = self.state.lock().prepared.get(name).cloned().ok_or_else(|| missing(name))?;
+        let values = arguments.map_or(Ok(vec![]), |arguments| self.evaluate(arguments, cancel))?;
+        let takes = named.arguments.iter().max().map_or(0, |last| last + 1);
+        if takes != values.len() {
+            let message = format!("the prepared statement takes {takes} values, but got {}", values.len());
+            return Err(Error::Known(Cause::ParameterCount, message));
+        }
+        // A value does not distinguish an array from JSON, or TIMESTAMPTZ from TIMESTAMP; the expression as written does.
+        let is_exact = |value: &Literal| !matches!(value.ty, DataType::Json | DataType::Timestamp);
+        if let Some(prepared) = named.prepared.as_ref().filter(|_| values.iter().all(is_exact)) {
+            let values: Vec<Literal> = named.arguments.iter().map(|at| values[*at].clone()).collect();
+            return self.run_with_values(prepared, &values, cancel, progress, out);
+        }
+        let constants = values.iter().zip(written).map(|(value, written)| match is_exact(value) {
+            true => Ok(stoa_sql::constant_sql(value)?),
+            false => Ok(written.clone()),
+        });
+        let text = stoa_sql::with_arguments(&named.text, &constants.collect::<Result<Vec<_>>>()?)?;
+        self.in_pinned(named.database.as_deref())?.run_all(&text, cancel, progress, out)
+    }
+
+    pub(super) fn deallocate(&self, name: Option<&str>) -> Result<String> {
+        let prepared = &mut self.state.lock().prepared;
+        let Some(name) = name else {
+            prepared.clear();
+            return Ok("all prepared statements deallocated".to_owned());
+        };
+        prepared.remove(name).map(|_| format!("{name} deallocated")).ok_or_else(|| missing(name))
+    }
+
+    /// The database that a statement keeps once it is prepared. In MySQL, a later USE does not change its tables.
+    pub(super) fn pinned_database(&self, statement: &Statement) -> Option<String> {
+        (self.mysql && !matches!(statement.access(), Access::Session | Access::Transaction)).then(|| self.database())
+    }
+}

@@ -1,0 +1,229 @@
+//! Statements that read or change the session state: SET, SHOW VARIABLES, SHOW WARNINGS.
+
+use arrow::array::RecordBatch;
+use arrow::util::display::array_value_to_string;
+use stoa_error::Cause;
+use stoa_exec::{CancelToken, Progress};
+use stoa_plan::{DataType, Literal, Value};
+use stoa_sql::{
+    Assignment, Catalog, OfSession, QueryText, SessionList, Setting, SqlError, Statement, SystemTable, TableInfo, Variable,
+    Wanted,
+};
+
+use super::diagnostics::{Diagnostics, UNKNOWN_CODE};
+use super::open::Open;
+use super::variables::{self, integer, string};
+use super::{Out, Outcome, Session};
+use crate::{Error, Result};
+
+impl Session {
+    pub(super) fn run_of_session(
+        &self,
+        statement: &OfSession,
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
+        let message = match statement {
+            OfSession::Prepare { name, text } => self.prepare_named(name, text)?,
+            OfSession::PrepareFrom { name, text } => self.prepare_from(name, text, cancel)?,
+            OfSession::Execute { name, values, arguments } => {
+                return self.execute_named(name, (values, arguments.as_ref()), cancel, progress, out);
+            }
+            OfSession::Deallocate { name } => self.deallocate(name.as_deref())?,
+            OfSession::Set(assignments) => {
+                assignments.iter().try_for_each(|assignment| self.assign(assignment, cancel))?;
+                // MySQL clients ask for warnings; others only see the message.
+                let warnings = self.diagnostics.lock().warnings.clone();
+                if self.mysql { String::new() } else { [vec!["set".to_owned()], warnings].concat().join("; ") }
+            }
+            OfSession::Scoped { database, settings, text } => {
+                let session = database.as_ref().map_or_else(|| Ok(self.clone()), |name| self.on_database(name))?;
+                return self.with_settings(settings, cancel, || session.run_all(text, cancel, progress, out));
+            }
+            OfSession::Show { list, query } => {
+                // Looking at the session does not clear its warnings.
+                let Diagnostics { warnings, error, .. } = self.state.lock().previous.clone();
+                *self.diagnostics.lock() = Diagnostics { warnings, error, ..Diagnostics::default() };
+                let plan = self.physical(stoa_sql::bind_query(query, &List(self, self.list(*list)))?)?;
+                return out.stream(|sink| self.read_committed(&plan, cancel, progress, sink));
+            }
+            OfSession::Ignored(warning) => {
+                warning.iter().for_each(|warning| self.warn((*warning).to_owned()));
+                String::new()
+            }
+            OfSession::Nothing(message) => message.clone(),
+        };
+        out.send(Outcome::Done(message))
+    }
+
+    fn assign(&self, assignment: &Assignment, cancel: &CancelToken) -> Result<()> {
+        match assignment {
+            Assignment::User(name, query) => {
+                let value = match self.evaluate(query, cancel)?.swap_remove(0) {
+                    // MySQL's variables hold neither of these types.
+                    Literal { value: Value::Bool(value), .. } if self.mysql => integer(value.into()),
+                    Literal { value: Value::Str(value), .. } if self.mysql => string(value),
+                    value => value,
+                };
+                self.state.lock().variables.set_user(name, value)
+            }
+            Assignment::System(name, Setting::Default) => self.set_variable(name, None, cancel),
+            Assignment::System(name, Setting::Constant(value)) => self.set_variable(name, Some(value), cancel),
+            Assignment::System(name, Setting::Expression(query)) => {
+                let value =
+                    array_value_to_string(self.single_row(query, cancel)?.column(0), 0).map_err(stoa_exec::Error::from)?;
+                self.set_variable(name, Some(&value), cancel)
+            }
+            Assignment::Global(name) => {
+                let message = format!("variable '{name}' cannot be set globally: use SET SESSION");
+                Err(Error::Known(Cause::ReadOnlyVariable, message))
+            }
+            Assignment::TransactionReadOnly(read_only) => self.set_transaction_read_only(*read_only),
+        }
+    }
+
+    fn set_variable(&self, name: &str, value: Option<&str>, cancel: &CancelToken) -> Result<()> {
+        if name == "autocommit" {
+            return self.set_autocommit(variables::normalized(name, value)? == "ON", cancel);
+        }
+        let warning = self.state.lock().variables.set(name, value).map_err(|error| match error {
+            Error::Known(kind @ Cause::UnknownVariable, _) if !self.mysql => {
+                Error::Known(kind, format!("there is no such setting: {name}"))
+            }
+            error => error,
+        })?;
+        warning.into_iter().for_each(|warning| self.warn(warning));
+        Ok(())
+    }
+
+    /// Runs a statement with other values of some system variables.
+    fn with_settings(&self, settings: &[Assignment], cancel: &CancelToken, run: impl FnOnce() -> Result<()>) -> Result<()> {
+        let current = |setting: &Assignment| match setting {
+            Assignment::System(name, _) if name != "autocommit" => Ok((name.clone(), self.setting(name)?)),
+            _ => Err(Error::Invalid("SET STATEMENT takes session variables other than autocommit".into())),
+        };
+        let before = settings.iter().map(current).collect::<Result<Vec<_>>>()?;
+        let ran = settings.iter().try_for_each(|setting| self.assign(setting, cancel)).and_then(|()| run());
+        let variables = &mut self.state.lock().variables;
+        before.iter().try_for_each(|(name, value)| variables.set(name, Some(value)).map(drop)).and(ran)
+    }
+
+    /// The values of the expressions of a SET or EXECUTE.
+    pub(super) fn evaluate(&self, query: &QueryText, cancel: &CancelToken) -> Result<Vec<Literal>> {
+        let row = self.single_row(query, cancel)?;
+        let values = row.columns().iter().zip(row.schema_ref().fields()).map(|(column, field)| {
+            let ty = DataType::from_arrow(field.data_type()).unwrap_or(DataType::Utf8);
+            let column = arrow::compute::cast(column, &ty.to_arrow());
+            let value = column.and_then(|column| stoa_sql::value_at(&column, 0)).map_err(stoa_exec::Error::from)?;
+            Ok(match value {
+                Value::Null => Literal { ty: DataType::Null, value },
+                Value::Int(value) if ty.is_numeric() => integer(value),
+                Value::UInt(value) => variables::unsigned(value),
+                _ if field.metadata() == &stoa_plan::json_metadata() => Literal { ty: DataType::Json, value },
+                _ => Literal { ty, value },
+            })
+        });
+        values.collect()
+    }
+
+    fn single_row(&self, query: &QueryText, cancel: &CancelToken) -> Result<RecordBatch> {
+        let (mut row, mut count) = (None, 0);
+        let mut each = |outcome| {
+            let (Outcome::Rows { batches, .. } | Outcome::More(batches)) = outcome else { return Ok(()) };
+            for batch in batches.into_iter().filter(|batch| batch.num_rows() > 0 && batch.num_columns() > 0) {
+                count += batch.num_rows();
+                row = Some(batch);
+            }
+            Ok(())
+        };
+        // The SET that restores a session after a failover must work although the transaction is lost.
+        let is_lost = matches!(&*self.open.lock(), Some(Open::Lost(_)));
+        let session = if is_lost { &self.with_own_transaction() } else { self };
+        session.dispatch(&Statement::Query(query.clone()), query.sql(), cancel, &self.progress(), &mut Out::new(&mut each))?;
+        row.filter(|_| count == 1)
+            .ok_or_else(|| Error::Known(Cause::SeveralRows, format!("expected one value, got {count} rows")))
+    }
+
+    /// A system variable as SHOW VARIABLES prints it.
+    fn setting(&self, name: &str) -> Result<String> {
+        Ok(match name {
+            "autocommit" => if self.autocommit() { "ON" } else { "OFF" }.to_owned(),
+            "warning_count" => self.conditions(SessionList::Warnings).len().to_string(),
+            _ => self.state.lock().variables.get(name)?.to_owned(),
+        })
+    }
+
+    /// The value that the binder takes for a variable.
+    pub(crate) fn variable(&self, variable: &Variable) -> std::result::Result<Literal, SqlError> {
+        let null = Literal { ty: DataType::Null, value: Value::Null };
+        Ok(match (variable, &self.connection) {
+            (Variable::User(name), _) => self.state.lock().variables.user(name).cloned().unwrap_or(null),
+            (Variable::System(name), _) => {
+                let value = self.setting(name).and_then(|value| variables::typed(name, value));
+                value.map_err(|error| SqlError::new(error.to_string()).because(error.cause()))?
+            }
+            (Variable::ConnectionId, connection) => connection.as_ref().map_or(null, |connection| integer(connection.id.into())),
+            (Variable::Account, Some(connection)) => string(connection.account.clone()),
+            (Variable::Account, None) => self.view().session().user.map_or(null, string),
+            (Variable::RowCount, _) => match &self.state.lock().previous {
+                previous if previous.error.is_some() || previous.found_rows.is_some() && previous.affected.is_none() => {
+                    integer(-1)
+                }
+                previous => variables::unsigned(previous.changed),
+            },
+            (Variable::FoundRows, _) => variables::unsigned(self.state.lock().found_rows),
+        })
+    }
+
+    /// The rows of SHOW WARNINGS or SHOW ERRORS.
+    fn conditions(&self, list: SessionList) -> Vec<Vec<Value>> {
+        let previous = &self.state.lock().previous;
+        let warnings =
+            previous.warnings.iter().filter(|_| list == SessionList::Warnings).map(|text| ("Note", UNKNOWN_CODE, text));
+        let all = warnings.chain(previous.error.iter().map(|(code, text)| ("Error", *code, text)));
+        all.map(|(level, code, text)| vec![Value::Str(level.to_owned()), Value::Int(code.into()), Value::Str(text.clone())])
+            .collect()
+    }
+
+    fn list(&self, list: SessionList) -> SystemTable {
+        let text = |name: &str| (name.to_owned(), DataType::Utf8);
+        let pairs: Vec<[String; 2]> = match list {
+            SessionList::Variables => {
+                variables::names().map(|name| [name.to_owned(), self.setting(name).unwrap_or_default()]).collect()
+            }
+            SessionList::Status => self.connection.as_ref().map(|connection| (connection.status)()).unwrap_or_default(),
+            SessionList::Warnings | SessionList::Errors => {
+                let rows = self.conditions(list);
+                return SystemTable { columns: vec![text("Level"), ("Code".to_owned(), DataType::Int64), text("Message")], rows };
+            }
+        };
+        let rows = pairs.into_iter().map(|pair| pair.map(Value::Str).to_vec()).collect();
+        SystemTable { columns: vec![text("Variable_name"), text("Value")], rows }
+    }
+}
+
+/// A catalog whose only table is a list of session state.
+struct List<'a>(&'a Session, SystemTable);
+
+impl Catalog for List<'_> {
+    fn table(&self, _name: &str) -> Option<TableInfo> {
+        None
+    }
+
+    fn view(&self, _name: &str) -> Option<String> {
+        None
+    }
+
+    fn names(&self) -> Vec<String> {
+        vec![]
+    }
+
+    fn system_table(&self, name: &str, _wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
+        Ok((name == SessionList::TABLE).then(|| self.1.clone()))
+    }
+
+    fn variable(&self, variable: &Variable) -> std::result::Result<Literal, SqlError> {
+        self.0.variable(variable)
+    }
+}

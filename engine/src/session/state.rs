@@ -1,0 +1,81 @@
+//! The state of a session that outlasts a statement. Every protocol reads and changes it through [`Session`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stoa_sql::{Dialect, Quoting, Zone};
+
+use super::Session;
+use super::diagnostics::Diagnostics;
+use super::named::NamedStatement;
+use super::variables::Variables;
+use crate::Result;
+
+/// See the module. The lock around it is never held while a statement runs.
+#[derive(Default)]
+pub(super) struct SessionState {
+    pub variables: Variables,
+    /// The embedding program forbids writes, and SQL cannot allow them again.
+    pub forced_read_only: bool,
+    /// Statements of PREPARE, by name.
+    pub prepared: BTreeMap<String, Arc<NamedStatement>>,
+    /// What the previous statement did.
+    pub previous: Diagnostics,
+    /// The value of `found_rows()`.
+    pub found_rows: u64,
+    /// The value of `last_insert_id()`.
+    pub last_insert_id: i64,
+}
+
+/// The MySQL connection that a session belongs to.
+pub struct ClientConnection {
+    /// The value of `connection_id()`.
+    pub id: u32,
+    /// `user@host`.
+    pub account: String,
+    /// Whether affected rows include rows that an update left unchanged (`CLIENT_FOUND_ROWS`).
+    pub found_rows: bool,
+    /// The rows of SHOW STATUS.
+    pub status: Box<dyn Fn() -> Vec<[String; 2]> + Send + Sync>,
+}
+
+impl Session {
+    /// The same session, on a MySQL connection.
+    #[must_use]
+    pub fn with_connection(self, connection: ClientConnection) -> Session {
+        Session { connection: Some(Arc::new(connection)), ..self }
+    }
+
+    /// A new session for the same client and current database: no transaction, temporary table, prepared statement or variable remains.
+    #[must_use]
+    pub fn reset(&self) -> Session {
+        let Session { store, used, activity, mysql, clients, connection, access, .. } = self.clone();
+        let session = Session { used, activity, mysql, clients, connection, access, ..Session::new(store) };
+        session.set_read_only(self.state.lock().forced_read_only);
+        session
+    }
+
+    /// Chooses the time zone of the session: a name such as `Europe/Berlin`, an offset such as `+02:00`, or `SYSTEM`, which is UTC.
+    ///
+    /// # Errors
+    /// If there is no such zone.
+    pub fn set_time_zone(&self, name: &str) -> Result<()> {
+        self.state.lock().variables.set("time_zone", Some(name)).map(drop)
+    }
+
+    pub(super) fn zone(&self) -> Zone {
+        self.state.lock().variables.effective.zone
+    }
+
+    /// How `sql_mode` has a MySQL client's quotes read.
+    #[must_use]
+    pub fn quoting(&self) -> Quoting {
+        self.state.lock().variables.effective.quoting
+    }
+
+    /// The MySQL dialect with the session's `sql_mode`.
+    #[must_use]
+    pub fn mysql_dialect(&self) -> Dialect {
+        self.state.lock().variables.effective.dialect
+    }
+}

@@ -1,0 +1,133 @@
+//! Autocommit and read-only, enforced for every statement and load before it writes.
+
+use stoa_admin::AdminCommand;
+use stoa_error::Cause;
+use stoa_exec::CancelToken;
+use stoa_sql::{Access, Savepoint, Statement};
+
+use super::Session;
+use super::open::{self, Open};
+use super::temporary::is_temporary;
+use crate::{Error, Result};
+
+/// How transactions begin. Flight SQL runs several transactions in one session, and each has a mode of its own.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct TransactionMode {
+    /// Autocommit is off: the first write begins a transaction.
+    pub manual_commit: bool,
+    /// Overrides the session's `transaction_read_only` until the current or next transaction ends.
+    pub read_only: Option<bool>,
+}
+
+impl Session {
+    /// Whether a statement outside BEGIN and COMMIT is a transaction of its own.
+    #[must_use]
+    pub fn autocommit(&self) -> bool {
+        !self.mode.lock().manual_commit
+    }
+
+    /// Turns autocommit on or off. Turning it on commits the open transaction.
+    ///
+    /// # Errors
+    /// Those of the commit.
+    pub fn set_autocommit(&self, on: bool, cancel: &CancelToken) -> Result<()> {
+        if on && !self.autocommit() {
+            self.commit_if_open(cancel)?;
+        }
+        self.mode.lock().manual_commit = !on;
+        Ok(())
+    }
+
+    /// Forbids writes, except to temporary tables. Unlike `transaction_read_only`, no statement can undo this.
+    pub fn set_read_only(&self, on: bool) {
+        self.state.lock().forced_read_only = on;
+    }
+
+    /// Whether a write would be part of a transaction that the client ends.
+    #[must_use]
+    pub fn writes_in_transaction(&self) -> bool {
+        !self.autocommit() || self.in_transaction()
+    }
+
+    /// Checks that the session is not read-only, unless `name` is one of its temporary tables.
+    ///
+    /// # Errors
+    /// If it is read-only.
+    pub fn check_writable(&self, name: &str) -> Result<()> {
+        self.check_read_write()
+            .or_else(|error| if is_temporary(name) || self.temporary_name(name).is_some() { Ok(()) } else { Err(error) })
+    }
+
+    fn check_read_write(&self) -> Result<()> {
+        let mode = *self.mode.lock();
+        let state = self.state.lock();
+        let message = match mode.read_only.unwrap_or(state.variables.effective.read_only) {
+            _ if state.forced_read_only => "cannot write: the connection is read-only",
+            true if self.mysql => "Cannot execute statement in a READ ONLY transaction.",
+            true => "cannot write: the transaction is READ ONLY",
+            false => return Ok(()),
+        };
+        Err(Error::Known(Cause::ReadOnly, message.to_owned()))
+    }
+
+    /// Whether DDL commits the open transaction and begins no other, as in MySQL.
+    pub(super) fn ddl_commits(&self) -> bool {
+        self.mysql || !self.autocommit()
+    }
+
+    /// Applies the transaction mode to a statement that is about to run. DDL has the stored names of temporary tables by now.
+    pub(super) fn admit(&self, statement: &Statement, cancel: &CancelToken) -> Result<()> {
+        let targets = || statement.clone().names_mut().into_iter().try_for_each(|name| self.check_writable(name));
+        match statement.access() {
+            Access::Read | Access::Session => Ok(()),
+            // Each data-modifying CTE is admitted as a statement of its own.
+            Access::Write => self.check_read_write().or_else(|_| targets()).and_then(|()| self.begin_implicitly()),
+            Access::Ddl => match statement {
+                Statement::CreateTemporaryView { .. } => Ok(()),
+                Statement::Optimize { .. } if self.ddl_commits() => targets().and_then(|()| self.commit_if_open(cancel)),
+                Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } if is_temporary(&table.name) => Ok(()),
+                _ if statement.clone().names_mut().iter().all(|name| is_temporary(name)) => Ok(()),
+                _ => self.check_read_write(),
+            },
+            Access::Admin => match statement {
+                Statement::Admin(AdminCommand::KillQuery { .. } | AdminCommand::Backup { .. }) => Ok(()),
+                _ => self.check_read_write(),
+            },
+            Access::Transaction => match statement {
+                Statement::Begin { .. } if self.mysql => self.commit_if_open(cancel),
+                Statement::Savepoint(Savepoint::Set(_)) => self.begin_implicitly(),
+                _ => Ok(()),
+            },
+        }
+    }
+
+    /// Begins a transaction if autocommit is off. Reads before it see what is committed when each of them begins.
+    pub(super) fn begin_implicitly(&self) -> Result<()> {
+        let mut open = self.open.lock();
+        if open.is_none() && !self.autocommit() {
+            *open = Some(Open::begin(&*self.store)?);
+        }
+        Ok(())
+    }
+
+    /// Ends the effect of SET TRANSACTION after a statement that was a transaction of its own.
+    pub(super) fn end_autocommit_statement(&self) {
+        let is_set = self.mode.lock().read_only.is_some();
+        if is_set && !self.writes_in_transaction() {
+            self.mode.lock().read_only = None;
+        }
+    }
+
+    fn commit_if_open(&self, cancel: &CancelToken) -> Result<()> {
+        if self.in_transaction() { open::statement(self, &Statement::Commit, cancel).map(drop) } else { Ok(()) }
+    }
+
+    /// `SET TRANSACTION READ ONLY` and `READ WRITE`.
+    pub(super) fn set_transaction_read_only(&self, read_only: bool) -> Result<()> {
+        if !read_only && matches!(&*self.open.lock(), Some(Open::Going { used: true, .. })) && self.check_read_write().is_err() {
+            return Err(Error::Invalid("transaction read-write mode must be set before any query".into()));
+        }
+        self.mode.lock().read_only = Some(read_only);
+        Ok(())
+    }
+}
