@@ -20,6 +20,7 @@ mod answer;
 mod load;
 mod prepared;
 mod sessions;
+mod settings;
 
 use std::sync::Arc;
 

@@ -5,19 +5,19 @@
 //! so that the statement can be run again.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
-use arrow::util::display::array_value_to_string;
 use parking_lot::{Mutex, MutexGuard};
 use stoa_rpc::session::{
     Answer, AnswerPart, Decisions, FINDS_OUT_WITHIN, HowFar, SessionService, StatementOutcome, random_number,
 };
 use stoa_rpc::{Failure, FailureKind, Io, Result, SessionClient};
 
-use crate::answer::{Outputs, Taker};
-use crate::{Cancelled, Login, Options, Output};
+use crate::answer::Taker;
+use crate::settings::{Settings, last_column};
+use crate::{Cancelled, Login, Options};
 
 /// The pause before another coordinator is looked for again.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -34,6 +34,10 @@ pub(crate) struct Sessions {
     options: Options,
     /// The database that another session goes on with.
     database: Mutex<String>,
+    /// The settings that it goes on with, once a SET has run.
+    settings: Mutex<Option<Settings>>,
+    /// The session in which user variables may have been set.
+    with_variables: Mutex<Option<Weak<SessionClient>>>,
     now: Mutex<Arc<SessionClient>>,
     /// See [`crate::Client::changed_rows`].
     changed: Mutex<Option<u64>>,
@@ -53,6 +57,8 @@ impl Sessions {
             io,
             options,
             database,
+            settings: Mutex::default(),
+            with_variables: Mutex::default(),
             now: Mutex::new(Arc::new(first)),
             changed: Mutex::default(),
             turn: Mutex::default(),
@@ -82,7 +88,9 @@ impl Sessions {
             let options = &self.options;
             let (lost, database) = (now.in_transaction(), self.database.lock().clone());
             let login = Login { lost, database, ..options.login.clone() };
-            *now = Arc::new(SessionClient::connect(&self.io, &options.addresses, &options.security, &login)?);
+            let session = SessionClient::connect(&self.io, &options.addresses, &options.security, &login)?;
+            self.settings.lock().iter().try_for_each(|settings| settings.apply(&session))?;
+            *now = Arc::new(session);
             if login.lost && !now.finds_out() {
                 let what = "the coordinator was lost, and the transaction that was open with it: run the transaction again";
                 return Err(Failure::new(FailureKind::Retryable, what));
@@ -108,34 +116,44 @@ impl Sessions {
     pub fn run(&self, sql: Option<&str>, taker: &mut dyn Taker, cancelled: &Cancelled, run: &Run<'_>) -> Result<()> {
         let _turn = self.turn(cancelled)?;
         let done = self.run_again(sql, taker, cancelled, run);
-        if sql.is_some_and(has_use) {
-            self.note_database();
-        }
-        done
+        let noted = sql.map_or(Ok(()), |sql| self.note_state(sql));
+        done.and(noted)
     }
 
-    /// Remembers the database that the session has, for one that takes its place.
-    fn note_database(&self) {
+    /// Remembers what a text may have changed in the session, for one that takes its place.
+    fn note_state(&self, sql: &str) -> Result<()> {
         let session = self.now.lock().clone();
-        let mut each = |output| {
-            if let Output::Rows(rows) = output
-                && let Some(column) = rows.batches.iter().find(|rows| rows.num_rows() > 0).map(|rows| rows.column(0))
-                && let Ok(name) = array_value_to_string(column, 0)
-            {
-                *self.database.lock() = name;
-            }
-            Ok(())
-        };
-        let mut outputs = Outputs::new(&mut each);
-        let asked = session.execute("SELECT database()", &mut outputs, &Cancelled::default());
         // Without a reply the session is gone, and the next one begins as this one did.
-        let _ = asked.and_then(|()| outputs.flush());
+        if has_statement(sql, "use")
+            && let Ok(Some(name)) = last_column(&session, "SELECT database()").map(|mut names| names.pop())
+        {
+            *self.database.lock() = name;
+        }
+        if has_statement(sql, "set") {
+            if sql.contains('@') {
+                *self.with_variables.lock() = Some(Arc::downgrade(&session));
+            }
+            match Settings::of(&session) {
+                Ok(settings) => *self.settings.lock() = Some(settings),
+                Err(failure) if broke(&session, &failure) => return Err(not_known("the new settings may be lost", &failure)),
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails once if a text may read user variables that were lost with their session: they would be NULL.
+    fn check_variables(&self, sql: &str, session: &Arc<SessionClient>) -> Result<()> {
+        let lost = self.with_variables.lock().take_if(|owner| owner.as_ptr() != Arc::as_ptr(session) && sql.contains('@'));
+        let what = "the coordinator was lost, and the user variables with it: set them again";
+        lost.map_or(Ok(()), |_| Err(Failure::new(FailureKind::User, what)))
     }
 
     fn run_again(&self, sql: Option<&str>, taker: &mut dyn Taker, cancelled: &Cancelled, run: &Run<'_>) -> Result<()> {
         let (mut runs, mut sent) = (1, SentMessages::default());
         loop {
             let session = self.session()?;
+            self.check_variables(sql.unwrap_or_default(), &session)?;
             let noted = (sql.is_some() && session.finds_out()).then(Noted::new);
             let failure =
                 match run(&session, &mut Noting { taker, sent: &mut sent, noted: noted.clone(), changed: &self.changed }) {
@@ -206,10 +224,16 @@ impl Sessions {
     }
 }
 
-/// Whether a text may have a USE statement.
-fn has_use(sql: &str) -> bool {
-    let begins = |part: &str| part.trim_start().get(..4).is_some_and(|word| word.to_ascii_lowercase().trim_end() == "use");
-    sql.split([';', '\n']).any(begins)
+/// Whether a text may have a statement that begins with `keyword`.
+fn has_statement(sql: &str, keyword: &str) -> bool {
+    // A semicolon inside a comment must not hide the statement after it, so comments are skipped in the rest of the text.
+    std::iter::once(sql).chain(sql.match_indices(';').map(|(at, _)| &sql[at + 1..])).any(|statement| {
+        let mut rest = statement.trim_start_matches('\u{feff}').trim_start();
+        while let Some((_, end)) = [("--", "\n"), ("/*", "*/")].iter().find(|(start, _)| rest.starts_with(start)) {
+            rest = rest.split_once(end).map_or("", |(_, after)| after.trim_start());
+        }
+        rest.split(|c: char| !c.is_alphanumeric()).next().is_some_and(|word| word.eq_ignore_ascii_case(keyword))
+    })
 }
 
 /// When a session was found broken, by a clock that stands while the machine sleeps and one that does not.
@@ -351,12 +375,12 @@ impl Answer for Noting<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::has_use;
+    use super::has_statement;
 
     #[test]
     fn texts_with_use() {
         for text in ["USE shop", "use `shop`;", "SELECT 1; use shop; SELECT 2", "-- a comment\n  USE\tshop"] {
-            assert!(has_use(text), "{text}");
+            assert!(has_statement(text, "use"), "{text}");
         }
         assert!(!has_use("SELECT 'use', used FROM user") && !has_use("é") && !has_use(""));
     }
