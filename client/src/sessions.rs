@@ -382,6 +382,7 @@ mod tests {
         for text in ["USE shop", "use `shop`;", "SELECT 1; use shop; SELECT 2", "-- a comment\n  USE\tshop"] {
             assert!(has_statement(text, "use"), "{text}");
         }
-        assert!(!has_use("SELECT 'use', used FROM user") && !has_use("é") && !has_use(""));
+        assert!(!["SELECT 'use', used FROM user", "é", ""].iter().any(|text| has_statement(text, "use")));
+        assert!(has_statement("/* a; b */ SET@a = 1", "set") && !has_statement("UPDATE t\nSET a = 1", "set"));
     }
 }

@@ -59,8 +59,12 @@ impl Client {
     }
 
     pub fn new(address: SocketAddr) -> Client {
+        Client::with(address, CAPABILITIES)
+    }
+
+    pub fn with(address: SocketAddr, capabilities: u32) -> Client {
         let mut client = Client::greeted(address);
-        let mut hello = CAPABILITIES.to_le_bytes().to_vec();
+        let mut hello = capabilities.to_le_bytes().to_vec();
         hello.extend_from_slice(&[0; 28]);
         hello.extend_from_slice(b"root\0\0caching_sha2_password\0");
         client.send(1, &hello);

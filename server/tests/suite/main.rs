@@ -6,4 +6,5 @@ mod client;
 mod conversation;
 mod hostile;
 mod rows;
+mod session_state;
 mod small_queries;
