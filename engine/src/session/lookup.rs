@@ -16,6 +16,7 @@ impl Session {
     /// Runs a query that this session has prepared at once if it reads a few rows of a table and its plan is known, and hands its result to `take`. `None`:
     /// nothing has happened, and [`Session::run_prepared`] runs it. This may be called on a thread that must not wait.
     pub fn look_up<T>(&self, prepared: &Prepared, values: &[Literal], take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
+        self.is_current(prepared.database()).then_some(())?;
         let (shape, mut last) = (prepared.shape(), prepared.last_plan().try_lock()?);
         self.found_at_once(shape, &shape.literals_with(values)?, prepared.sql(), &mut last, take)
     }
@@ -54,6 +55,12 @@ impl Session {
         let answer = store.run_at_once(last.as_ref()?.small.as_ref()?, values)?;
         self.count_lookup(store, began, sql);
         drop(used);
+        let rows = match &answer {
+            Answer::Row(..) => 1,
+            Answer::Batches((_, batches)) => batches.iter().map(|batch| batch.num_rows() as u64).sum(),
+        };
+        self.begin_statement();
+        self.end_statement(Some(rows), &Ok(()));
         Some(take(answer))
     }
 

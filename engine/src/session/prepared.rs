@@ -110,6 +110,8 @@ impl Session {
         }
         let without = vec![Literal { ty: DataType::Null, value: Value::Null }; prepared.parameters()];
         let statement = session.own_names(prepared.bind(&without)?);
+        // Describing a statement advances no sequence.
+        let statement = statement.with_numbers(&mut |_| Ok::<_, Error>(0))?.unwrap_or(statement);
         let bind = || {
             let files = session.with_file_tables(&statement)?;
             let (session, statement) =

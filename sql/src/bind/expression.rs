@@ -40,15 +40,14 @@ impl Binder<'_> {
     }
 
     fn any(&mut self, written: &Ast) -> Result<Expr, SqlError> {
+        if let Some(value) = self.variable(written) {
+            return value;
+        }
         if let Some(other) = shorthand::written(written).or_else(|| collations::compared(written)) {
             return self.expr(&other);
         }
         match written {
             Ast::Nested(inner) => self.expr(inner),
-            Ast::Identifier(name) if is_variable(name) => Err(SqlError::unsupported(format!("the variable {name}"))),
-            Ast::CompoundIdentifier(parts) if parts.first().is_some_and(is_variable) => {
-                Err(SqlError::unsupported(format!("the variable {written}")))
-            }
             Ast::Identifier(name) => self.name(std::slice::from_ref(name)),
             Ast::CompoundIdentifier(parts) => self.name(parts),
             Ast::Value(value) => {
@@ -257,10 +256,6 @@ pub(super) fn as_condition(value: Expr) -> Result<Expr, SqlError> {
 /// Whether texts are in a character set of MySQL already.
 fn is_utf8(charset: &str) -> bool {
     ["utf8mb4", "utf8mb3", "utf8"].iter().any(|known| charset.eq_ignore_ascii_case(known))
-}
-
-fn is_variable(name: &Ident) -> bool {
-    name.quote_style.is_none() && name.value.starts_with('@')
 }
 
 fn depth(expr: &Expr) -> usize {
