@@ -20,7 +20,7 @@ use crate::{Error, Result};
 /// Clauses that are left out become notes. Those that change what texts equal are errors but for clients of MySQL.
 pub(super) fn check_ignored(session: &Session, create: &CreateTable) -> Result<()> {
     if session.mysql {
-        session.notes.lock().extend(create.ignored.iter().map(|ignored| ignored.what.clone()));
+        create.ignored.iter().for_each(|ignored| session.warn(ignored.what.clone()));
         return Ok(());
     }
     create.ignored.iter().find(|ignored| ignored.matters).map_or(Ok(()), |first| Err(first.error.clone().into()))
@@ -46,7 +46,7 @@ pub(super) fn with_common_key<'c>(session: &Session, create: &'c CreateTable) ->
     let reference = shard_key.is_empty();
     if reference && session.mysql {
         let what = "its unique keys have no column in common: it is a REFERENCE table, which every leaf has a copy of";
-        session.notes.lock().push(format!("table {}: {what}", create.name));
+        session.warn(format!("table {}: {what}", create.name));
     }
     Cow::Owned(CreateTable { shard_key, reference, ..create.clone() })
 }
