@@ -3,6 +3,8 @@
 //! [`engine::Engine`] joins one data directory with the SQL front end, the optimizer and the executor, in one process and without
 //! sockets. The commands are thin: arguments in, engine calls, text out. The feature `cluster` adds nodes and their clients.
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 pub mod args;
 pub mod commands;
 pub mod config;
@@ -19,6 +21,7 @@ mod hangup;
 mod machine;
 #[cfg(feature = "cluster")]
 mod measures;
+mod messages;
 #[cfg(feature = "cluster")]
 pub mod operations;
 pub mod output;

@@ -23,7 +23,7 @@ fn main() -> ExitCode {
     let command = match environment::check(|name| std::env::var_os(name)).and_then(|()| command()) {
         Ok(command) => command,
         Err(error) => {
-            eprintln!("error: {error}");
+            stoa::errln!("error: {error}");
             return ExitCode::from(2);
         }
     };
@@ -51,7 +51,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(stoa::Error::Output(e)) if e.kind() == std::io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("error: {error}");
+            stoa::errln!("error: {error}");
             ExitCode::FAILURE
         }
     }

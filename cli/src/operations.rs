@@ -40,6 +40,8 @@ pub fn log(node: &NodeArgs) -> Result<()> {
     let consensus = if level >= LevelFilter::DEBUG { LevelFilter::ERROR } else { LevelFilter::OFF };
     let targets = Targets::new().with_default(level).with_target("openraft", consensus);
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).with_ansi(false).with_target(false);
+    // A failed write would be reported with `eprintln!`, which panics on the same closed pipe.
+    let lines = lines.log_internal_errors(false);
     let registry = tracing_subscriber::registry();
     let begun = match node.log_format {
         LogFormat::Text => registry.with(lines.with_filter(targets)).try_init(),

@@ -30,7 +30,7 @@ pub fn run(args: &AdminArgs) -> Result<()> {
     let outcome = progress::watch(|_| cluster.admin(&call(&args.command)))?;
     if let Outcome::Done(done) = &outcome {
         // Not among rows, which a program may read.
-        eprintln!("{done}");
+        crate::errln!("{done}");
     }
     print(args, &outcome)?;
     match (&args.command, damaged(&outcome)) {
@@ -50,7 +50,7 @@ fn agrees() -> Result<bool> {
     if !std::io::stdin().is_terminal() {
         return Err(Error::Invalid("nothing was done: say --yes if that is to be done".into()));
     }
-    eprint!("Make this the catalog of the cluster? [y/N] ");
+    std::io::Write::write_all(&mut std::io::stderr(), b"Make this the catalog of the cluster? [y/N] ")?;
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))

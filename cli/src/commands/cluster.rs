@@ -289,7 +289,7 @@ fn stop(dir: &Path) -> Result<()> {
     let record = Record::load(dir)?;
     let nodes: Vec<&Node> = record.nodes.iter().filter(|node| running(dir, node)).collect();
     if nodes.is_empty() {
-        eprintln!("no node of the cluster in {} runs", dir.display());
+        crate::errln!("no node of the cluster in {} runs", dir.display());
     }
     // The coordinators first, so that they see no leaf go.
     for node in nodes {
@@ -327,7 +327,7 @@ fn status(dir: &Path) -> Result<()> {
     writeln!(out, "{table}")?;
     if let Ok(client) = record.client_unless_users(dir) {
         let Some(client) = client else {
-            eprintln!("the cluster has users: `stoa admin leaves --user NAME` says more");
+            crate::errln!("the cluster has users: `stoa admin leaves --user NAME` says more");
             return Ok(());
         };
         for show in ["SHOW AGGREGATORS", "SHOW LEAVES"] {

@@ -78,7 +78,7 @@ fn load(connection: &Connection, args: &LoadArgs, shown: &mut Shown) -> Result<(
     let rows = writer.finish()?;
     bar.finish_and_clear();
     if let Some((left_out, path)) = rejected.finish()? {
-        eprintln!("{} left out, with the reasons in {}", count(left_out, "row"), path.display());
+        crate::errln!("{} left out, with the reasons in {}", count(left_out, "row"), path.display());
     }
     Ok((rows, start.elapsed().as_secs_f64()))
 }
@@ -102,7 +102,7 @@ impl Shown {
             options.map(|options| format!("read with {options}")).into_iter().chain(notes.iter().map(ToString::to_string));
         for line in lines.map(|line| format!("{name}: {line}")) {
             if self.0.insert(line.clone()) {
-                bar.suspend(|| eprintln!("{line}"));
+                bar.suspend(|| crate::errln!("{line}"));
             }
         }
     }

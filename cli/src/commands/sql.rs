@@ -65,7 +65,7 @@ pub fn run(args: &SqlArgs) -> Result<()> {
     // People get the message of a statement without rows; programs get rows only.
     let silent = summary.has_rows || args.command.is_none() || !io::stderr().is_terminal();
     if let (Ok(()), Some(message), false) = (&outcome, summary.message, silent) {
-        eprintln!("{message}");
+        crate::errln!("{message}");
     }
     outcome
 }
@@ -112,7 +112,7 @@ fn interrupted(cancel: &CancelToken, ended: &AtomicBool) {
     cancel.cancel();
     std::thread::sleep(GRACE);
     if !ended.swap(true, Ordering::SeqCst) {
-        eprintln!("error: {}", stoa_exec::Error::Cancelled);
+        crate::errln!("error: {}", stoa_exec::Error::Cancelled);
         std::process::exit(1);
     }
 }

@@ -52,7 +52,7 @@ pub(crate) fn run(connection: &Connection, format: Format) -> Result<()> {
             token.cancel();
         }
     });
-    let config = Config::builder().auto_add_history(true).completion_type(CompletionType::List).build();
+    let config = Config::builder().completion_type(CompletionType::List).build();
     let mut editor = Editor::<Input<'_>, DefaultHistory>::with_config(config).map_err(io::Error::other)?;
     editor.set_helper(Some(Input::new(connection)));
     let history = history_file();
@@ -60,10 +60,13 @@ pub(crate) fn run(connection: &Connection, format: Format) -> Result<()> {
         // No history yet is no error.
         let _ = editor.load_history(path);
     }
-    println!("stoa {} on {}. \\? for help.", env!("CARGO_PKG_VERSION"), connection.describe());
+    crate::outln!("stoa {} on {}. \\? for help.", env!("CARGO_PKG_VERSION"), connection.describe());
     loop {
         match editor.readline("stoa> ") {
             Ok(line) => {
+                if !stoa_engine::has_password(&line) {
+                    let _ = editor.add_history_entry(&line);
+                }
                 if shell.execute(line.trim()).is_break() {
                     break;
                 }
@@ -95,7 +98,7 @@ impl Shell<'_> {
             None => self.statements(line),
         };
         if let Err(error) = outcome {
-            eprintln!("error: {error}");
+            crate::errln!("error: {error}");
         }
         std::ops::ControlFlow::Continue(())
     }
@@ -104,16 +107,16 @@ impl Shell<'_> {
         let (name, argument) = command.split_once(char::is_whitespace).unwrap_or((command, ""));
         let argument = argument.trim().trim_end_matches(';');
         match name {
-            "?" | "h" | "help" => println!("{HELP}"),
+            "?" | "h" | "help" => crate::outln!("{HELP}"),
             "timing" => {
                 self.timing = !self.timing;
-                println!("timing is {}", if self.timing { "on" } else { "off" });
+                crate::outln!("timing is {}", if self.timing { "on" } else { "off" });
             }
             "d" if argument.is_empty() => self.statements("SHOW TABLES")?,
             "d" => self.statements(&format!("DESCRIBE `{}`", argument.replace('`', "``")))?,
             "format" => match <Format as clap::ValueEnum>::from_str(argument, true) {
                 Ok(format) => self.format = format,
-                Err(_) => println!("formats are table, csv, json, tsv, arrow, none"),
+                Err(_) => crate::outln!("formats are table, csv, json, tsv, arrow, none"),
             },
             "i" => {
                 let file = std::fs::File::open(argument).map_err(crate::Error::file(argument))?;
@@ -122,7 +125,7 @@ impl Shell<'_> {
                     self.statements(&part.text).map_err(|error| part.locate(error))?;
                 }
             }
-            _ => println!("there is no command \\{name}\n{HELP}"),
+            _ => crate::outln!("there is no command \\{name}\n{HELP}"),
         }
         Ok(())
     }
@@ -140,7 +143,7 @@ impl Shell<'_> {
         drop(out);
         *self.running.lock() = None;
         if self.timing {
-            println!("{:.1} ms", start.elapsed().as_secs_f64() * 1e3);
+            crate::outln!("{:.1} ms", start.elapsed().as_secs_f64() * 1e3);
         }
         outcome
     }

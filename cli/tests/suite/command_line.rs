@@ -366,3 +366,29 @@ fn at_a_terminal_the_message_of_a_statement_is_shown() {
     let output = sql(folder.path(), "INSERT INTO t VALUES (2)");
     assert!(output.status.success() && output.stdout.is_empty() && output.stderr.is_empty());
 }
+
+#[test]
+fn closed_standard_error_changes_no_exit_code() {
+    use std::io::{BufRead as _, BufReader, Write as _};
+    use std::process::{Command, Stdio};
+
+    let folder = tempfile::tempdir().unwrap();
+    let sql = |input: [&str; 2]| {
+        let mut command = crate::binary::stoa(&["sql", "--format", "csv", "--data", folder.path().to_str().unwrap()]);
+        let (_, closed) = std::io::pipe().unwrap();
+        command.args(input).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(closed).spawn().unwrap()
+    };
+    assert_eq!(sql(["-c", "SELEC 1"]).wait().unwrap().code(), Some(1));
+
+    let mut waiting = sql(["-f", "-"]);
+    let (mut input, mut output) = (waiting.stdin.take().unwrap(), BufReader::new(waiting.stdout.take().unwrap()));
+    input.write_all(b"SELECT 1;\n").unwrap();
+    output.read_line(&mut String::new()).unwrap();
+    assert!(Command::new("kill").arg(waiting.id().to_string()).status().unwrap().success());
+    let ended = (0..3000).any(|_| {
+        std::thread::sleep(std::time::Duration::from_millis(10));
+        waiting.try_wait().unwrap().is_some()
+    });
+    let _ = waiting.kill();
+    assert_eq!((ended, waiting.wait().unwrap().code()), (true, Some(1)));
+}
