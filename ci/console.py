@@ -181,6 +181,20 @@ def statements(browser: Browser, page: Page, url: str) -> None:
     page.wait_for_selector("#profile .tree >> text=/Scan sales/")
 
 
+def links(browser: Browser, url: str) -> None:
+    """SQL in a link is shown and not run, and Profile refuses a second statement."""
+    page = open_page(browser, url)
+    sent: list[str] = []
+    page.on("request", lambda request: sent.append(request.post_data or ""))
+    for view, field in (("sql", "#sql"), ("profile", "#query")):
+        page.goto(f"{url}#/{view}/SELECT%201%3B%20DROP%20TABLE%20sales")
+        page.reload()
+        assert page.input_value(field) == "SELECT 1; DROP TABLE sales"
+    assert not [body for body in sent if "DROP" in body], sent
+    page.click("main button.main")
+    page.wait_for_selector("#profile >> text=/expected one query/")
+
+
 def other_origins(browser: Browser, url: str) -> None:
     """A page of another origin sends a request in the name of the user, who has a session: nothing comes of it."""
     context = browser.new_context()
@@ -215,6 +229,8 @@ def views(browser: Browser, url: str, names: list[str], shots: Path | None, pass
                 page.wait_for_selector("#sql")
             for name in names:
                 page.goto(f"{url}#/{name}")
+                if name.startswith("profile/"):
+                    page.press("#query", "Control+Enter")
                 # What is asked for is there.
                 until(page, "!/^…$|^Running …$/m.test(document.getElementById('main').innerText)")
                 assert page.evaluate("document.documentElement.scrollWidth") <= size[0], name
@@ -234,6 +250,7 @@ def directory(browser: Browser, url: str, shots: Path | None) -> None:
     editor(page)
     storage(page)
     statements(browser, page, url)
+    links(browser, url)
     other_origins(browser, url)
     page.click("nav >> text=Metrics")
     page.wait_for_selector("[aria-label='Memory of the process'] svg", timeout=30_000)

@@ -24,10 +24,13 @@ const form = dialog.querySelector("form");
 /** Ends what the view that is shown does by itself. */
 let leave;
 let user;
+/** The address that a click on this page has asked for. Any other address may be a link from anybody, and must not run SQL. */
+let requested;
 
-/** Shows a view. */
+/** Shows a view after a click. */
 function go(view, ...parts) {
   const target = `#/${[view, ...parts].map(encodeURIComponent).join("/")}`;
+  requested = target;
   if (location.hash === target) show();
   else location.hash = target;
 }
@@ -54,7 +57,9 @@ function show() {
     else link.removeAttribute("aria-current");
   }
   const parts = rest.map(decoded);
-  leave = open(main, { argument: parts.join("/"), parts, go, user });
+  const clicked = requested === location.hash;
+  requested = undefined;
+  leave = open(main, { argument: parts.join("/"), parts, go, user, clicked });
 }
 
 function welcome(found) {

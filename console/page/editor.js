@@ -110,7 +110,7 @@ function shown(result, { profile }) {
     views.push(element("button", { type: "button", "aria-pressed": "false", onclick: swap }, "Chart"));
   }
   views.push(element("button", { type: "button", onclick: () => download(result) }, "Save as CSV"));
-  if (/^\s*(select|with|values|from|\()/i.test(result.sql)) {
+  if (result.query) {
     views.push(element("button", { type: "button", onclick: () => profile(result.sql) }, "Profile"));
   }
   made.append(element("div", { class: "row" }, ...views), place);
@@ -148,8 +148,10 @@ export function editor(main, { argument, go }) {
     const chosen = area.value.slice(area.selectionStart, area.selectionEnd);
     const sql = chosen.trim() ? chosen : area.value;
     if (running || !sql.trim()) return;
-    localStorage.setItem(KEPT, area.value);
-    history.replaceState(null, "", `#/sql/${encodeURIComponent(area.value)}`);
+    // Passwords stay out of the browser's storage and history.
+    const saved = /identified|password|(create|alter)\s+user\b/i.test(area.value) ? "" : area.value;
+    localStorage.setItem(KEPT, saved);
+    history.replaceState(null, "", `#/sql/${encodeURIComponent(saved)}`);
     running = run(sql, { rows: Number(rows.value), tab: TAB });
     [run_button.disabled, stop.disabled] = [true, false];
     results.replaceChildren(element("p", { class: "dim" }, "Running …"));
@@ -158,7 +160,7 @@ export function editor(main, { argument, go }) {
       results.replaceChildren(...answer.results.map((result) => shown(result, { profile: (text) => go("profile", text) })));
       if (answer.error) results.append(failed(answer.error, area));
       state.textContent = `${answer.database}${answer.transaction ? ", a transaction is open" : ""}`;
-      if (/create|drop|alter|use/i.test(sql)) learn().catch(() => {});
+      if (answer.results.some((result) => !result.columns)) learn().catch(() => {});
     } catch (error) {
       results.replaceChildren(element("p", { class: "bad", role: "alert" }, error.message));
     }

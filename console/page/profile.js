@@ -95,8 +95,8 @@ export function drawn(found) {
   return element("div", { class: "profile" }, element("dl", { class: "figures" }, ...shown), ...plans);
 }
 
-/** The view; its argument is the query. */
-export function profile(main, { argument, go }) {
+/** The view; its argument is the query, which waits for the button unless a click on this page has asked for it. */
+export function profile(main, { argument, go, clicked }) {
   const area = element("textarea", { id: "query", spellcheck: "false", "aria-label": "Query to profile", placeholder: "SELECT ..." });
   area.value = argument;
   const shown = element("div", { id: "profile", "aria-live": "polite" });
@@ -108,7 +108,7 @@ export function profile(main, { argument, go }) {
     history.replaceState(null, "", `#/profile/${encodeURIComponent(sql)}`);
     shown.replaceChildren(element("p", { class: "dim" }, "Running …"));
     const asked = `EXPLAIN (ANALYZE, FORMAT JSON) ${sql}`;
-    running = run(asked);
+    running = run(asked, { single: true });
     stop.disabled = false;
     try {
       const answer = await running.answer;
@@ -132,7 +132,7 @@ export function profile(main, { argument, go }) {
     element("div", { class: "row" }, element("button", { type: "button", class: "main", onclick: start }, "Profile"), stop, element("button", { type: "button", onclick: open }, "Open in the editor")),
     shown,
   );
-  if (argument) start();
+  if (argument && clicked) start();
   else area.focus();
   return () => running?.cancel();
 }

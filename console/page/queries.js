@@ -18,11 +18,15 @@ const ORDERS = [
 const open = (sql) => element("a", { href: `#/sql/${encodeURIComponent(sql)}` }, "Open");
 
 /** A statement that unfolds to its whole text and what it did. */
-function ended(row) {
+function ended(row, go) {
   const inside = element("div", { class: "ended" });
   const fill = async (event) => {
     if (!event.currentTarget.open || inside.firstChild) return;
-    const again = element("a", { href: `#/profile/${encodeURIComponent(row.info)}` }, "Profile it again");
+    const profile = (event) => {
+      event.preventDefault();
+      go("profile", row.info);
+    };
+    const again = element("a", { href: `#/profile/${encodeURIComponent(row.info)}`, onclick: profile }, "Profile it again");
     const where = row.host ? `, through ${row.host}:${row.port}` : "";
     const facts = `${row.user} on ${row.db}${where}, began ${row.began.slice(0, 19)} UTC${row.rows_read === null ? "" : `, read ${grouped(row.rows_read)} rows`}`;
     inside.append(element("p", { class: "dim" }, facts), element("pre", { tabindex: "0" }, row.info), element("p", { class: "row" }, open(row.info), again));
@@ -39,7 +43,7 @@ function ended(row) {
   return element("details", { ontoggle: fill }, element("summary", {}, failed, shown), inside);
 }
 
-export function queries(main, { parts }) {
+export function queries(main, { parts, go }) {
   const running = (rows) => {
     // Panels look with statements too.
     const others = rows.filter((row) => !/ FROM information_schema\.(PROCESSLIST|STATEMENTS) /.test(row.info ?? ""));
@@ -67,7 +71,7 @@ export function queries(main, { parts }) {
     const sized = (value, column) => (row) =>
       column === order && order !== "began" ? element("span", { class: "sized" }, value(row), bar(Number(row[column]) / most)) : value(row);
     const columns = ORDERS.map((way) => [head(way), sized(way[2], way[0]), way[3]]);
-    return small("Ended statements", [...columns, ["Statement", ended, "wide"]], rows);
+    return small("Ended statements", [...columns, ["Statement", (row) => ended(row, go), "wide"]], rows);
   };
   const columns = "id, user, db, began, microseconds, memory_bytes, rows_read, bytes_read, error, info, host, port";
   const last = `SELECT ${columns} FROM information_schema.STATEMENTS ORDER BY ${order} DESC NULLS LAST LIMIT 100`;

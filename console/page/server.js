@@ -36,15 +36,15 @@ export const logout = () => post("/api/logout", {});
 
 let count = 0;
 
-/** Runs statements in the session of a tab: the promise of their results, and what cancels them. */
-export function run(sql, { rows = 1000, tab = "", watches = false } = {}) {
+/** Runs statements in the session of a tab: the promise of their results, and what cancels them. `single` refuses several statements. */
+export function run(sql, { rows = 1000, tab = "", watches = false, single = false } = {}) {
   const id = `${Date.now()}-${count++}`;
-  return { answer: post("/api/run", { sql, rows, tab, id, watches }), cancel: () => post("/api/cancel", { id }) };
+  return { answer: post("/api/run", { sql, rows, tab, id, watches, single }), cancel: () => post("/api/cancel", { id }) };
 }
 
 /** The result of one statement that a panel is made of. */
 export async function query(sql, rows = 10000) {
-  const answer = await run(sql, { rows, watches: true }).answer;
+  const answer = await run(sql, { rows, watches: true, single: true }).answer;
   if (answer.error) throw new Error(answer.error.message);
   return answer.results.at(-1);
 }

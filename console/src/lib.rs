@@ -4,6 +4,7 @@
 //! the user may see, and every panel can name its statement. Invariants:
 //! - A request that does something has a header that pages of other origins cannot send, and a cookie that they do not have.
 //! - A server without a password answers only to `localhost` and to addresses: a name that someone else gives to this machine is refused.
+//! - SQL in the address of the page is shown, and runs only after a click.
 //! - Values are sent as text, and the page writes them as text.
 
 mod logins;
@@ -62,6 +63,8 @@ struct Asked {
     tab: String,
     /// Whether the page only looks, again and again: its short statements are not kept among those that ended.
     watches: bool,
+    /// Whether several statements are an error: the page has built the text around input.
+    single: bool,
     /// A name by which the statements can be cancelled.
     id: String,
 }
@@ -124,7 +127,7 @@ impl Console {
         if asked.watches {
             session.session().activity().only_watches();
         }
-        let body = run::statements(&**session, &asked.sql, asked.rows, cancelled);
+        let body = run::statements(&**session, asked, cancelled);
         WebResponse { status: 200, content_type: JSON, cookie: None, body: body.into_bytes() }
     }
 

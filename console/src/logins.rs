@@ -36,6 +36,8 @@ pub struct Login {
     client: MySqlClient,
     /// What proved the password when the user logged in: with another one the login is over.
     digest: Digest,
+    /// The session that checked the password; it knows whether the account was dropped since.
+    first: Box<dyn BackendSession>,
     began: Instant,
     /// Sessions that are kept between statements.
     tabs: Mutex<HashMap<String, Kept>>,
@@ -79,10 +81,10 @@ impl Logins {
             attributes: vec![("program_name".to_owned(), "stoa console".to_owned())],
             from,
         };
-        backend.enter(&client)?;
+        let first = backend.enter(&client)?;
         client.password = None;
         let (digest, began) = (backend.digest(user), Instant::now());
-        Ok(self.0.add(Login { client, digest, began, tabs: Mutex::default(), running: Mutex::default() }))
+        Ok(self.0.add(Login { client, digest, first, began, tabs: Mutex::default(), running: Mutex::default() }))
     }
 
     /// Ends a login.
@@ -103,7 +105,7 @@ impl Login {
     /// # Errors
     /// If the password has changed since the login, or the user may not log in.
     pub fn session(&self, backend: &dyn Backend, tab: &str) -> Result<Kept, MySqlError> {
-        if backend.digest(&self.client.user) != self.digest {
+        if backend.digest(&self.client.user) != self.digest || self.first.session().check_login().is_err() {
             let what = "the password of this user has changed: log in again";
             return Err(MySqlError::new(stoa_server::ErrorCode::AccessDenied, what));
         }

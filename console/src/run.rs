@@ -12,6 +12,9 @@ use stoa_files::Texts;
 use stoa_plan::DataType;
 use stoa_rpc::session::Cancelled;
 use stoa_server::BackendSession;
+use stoa_sql::Statement;
+
+use crate::Asked;
 
 /// Rows of a result where the page does not say.
 const ROWS: usize = 1000;
@@ -45,12 +48,16 @@ struct Taken {
 }
 
 /// Runs statements: all results, and the error that ended them, if any.
-pub fn statements(session: &dyn BackendSession, sql: &str, rows: usize, cancelled: &Cancelled) -> String {
+pub(crate) fn statements(session: &dyn BackendSession, asked: &Asked, cancelled: &Cancelled) -> String {
+    let (sql, rows) = (asked.sql.as_str(), asked.rows);
     let (mut results, mut error) = (vec![], Value::Null);
     match stoa_sql::split(sql) {
+        Ok(statements) if asked.single && statements.len() > 1 => {
+            error = described(&Error::Invalid("expected one query, found several statements".into()).into_failure(), sql);
+        }
         Ok(statements) => {
-            for (_, text) in statements {
-                match one(session, &text, if rows == 0 { ROWS } else { rows }, cancelled) {
+            for (statement, text) in statements {
+                match one(session, &statement, &text, if rows == 0 { ROWS } else { rows }, cancelled) {
                     Ok(result) => results.push(result),
                     Err(failure) => {
                         error = described(&failure, &text);
@@ -70,7 +77,13 @@ fn described(failure: &Failure, sql: &str) -> Value {
     json!({ "message": failure.message, "place": failure.place, "sql": sql })
 }
 
-fn one(session: &dyn BackendSession, sql: &str, limit: usize, cancelled: &Cancelled) -> Result<String, Failure> {
+fn one(
+    session: &dyn BackendSession,
+    statement: &Statement,
+    sql: &str,
+    limit: usize,
+    cancelled: &Cancelled,
+) -> Result<String, Failure> {
     let (cancel, progress, began) = (CancelToken::from(cancelled.clone()), Progress::default(), Instant::now());
     let mut taken = Taken { limit, ..Taken::default() };
     session.run(
@@ -84,6 +97,7 @@ fn one(session: &dyn BackendSession, sql: &str, limit: usize, cancelled: &Cancel
     let Taken { columns, rows, more, text, .. } = taken;
     let mut result = json!({
         "sql": sql,
+        "query": matches!(statement, Statement::Query(_)),
         "columns": columns,
         "more": more,
         "milliseconds": began.elapsed().as_secs_f64() * 1e3,

@@ -129,3 +129,15 @@ fn other_origins_do_nothing() {
     own.host = "localhost:8040".into();
     assert_eq!(own.run("SHOW TABLES", "")["results"][0]["rows"], json!([]));
 }
+
+#[test]
+fn a_profile_takes_one_query() {
+    let mut browser = browser("");
+    browser.post("/api/login", &json!({}));
+    browser.run("CREATE TABLE t AS SELECT 1 AS a", "");
+    for text in ["SELECT 1; DROP TABLE t", "DELETE FROM t", "WITH d AS (DELETE FROM t RETURNING a) SELECT * FROM d"] {
+        let request = json!({ "sql": format!("EXPLAIN (ANALYZE, FORMAT JSON) {text}"), "single": true });
+        assert!(browser.post("/api/run", &request).1["error"].is_object(), "{text}");
+        assert_eq!(browser.run("SELECT a FROM t", "")["results"][0]["rows"], json!([["1"]]), "{text}");
+    }
+}

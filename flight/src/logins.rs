@@ -93,9 +93,9 @@ impl Logins {
 }
 
 impl Login {
-    /// Whether the user still has the password of the login.
+    /// Whether the account still exists and has the password of the login.
     pub fn is_of(&self, backend: &dyn Backend) -> bool {
-        backend.digest(&self.user) == self.digest
+        backend.digest(&self.user) == self.digest && self.inner.session().check_login().is_ok()
     }
 
     fn connected(&self, connection: &Weak<()>) {
