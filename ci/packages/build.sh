@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Packages of this checkout in a folder: an archive with container files and a Debian package of the program, a wheel and a source distribution
-# for Python, and their checksums. It needs maturin for those of Python.
+# for Python, and their checksums. It needs dpkg-dev, and maturin for those of Python.
 #
 #   ci/packages/build.sh OUT [STOA [WHEEL]]     STOA, WHEEL: what is built already
 set -euo pipefail
@@ -27,14 +27,18 @@ install -D -m 755 "$work/$name/stoa" "$root/usr/bin/stoa"
 install -D -m 644 ci/packages/stoa.service "$root/lib/systemd/system/stoa.service"
 install -D -m 640 ci/packages/stoa.toml "$root/etc/stoa/stoa.toml"
 install -D -m 644 LICENSE "$root/usr/share/doc/stoa/copyright"
-install -D -m 755 ci/packages/postinst "$root/DEBIAN/postinst"
+install -D -m 755 -t "$root/DEBIAN" ci/packages/{postinst,prerm,postrm}
 echo /etc/stoa/stoa.toml > "$root/DEBIAN/conffiles"
+# dpkg-shlibdeps finds the library versions that this build needs. It expects to run in a source package.
+install -D /dev/null "$work/debian/control"
+libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/stoa")
 cat > "$root/DEBIAN/control" <<EOF
 Package: stoa
 Version: $version
 Architecture: $architecture
 Maintainer: The authors of Stoa <stoa@localhost>
-Depends: libc6, adduser
+Depends: ${libraries#shlibs:Depends=}, adduser, procps
+Recommends: ca-certificates
 Section: database
 Description: distributed SQL engine for analytics
  Fast joins and aggregates over many rows that also change all the time, on one data directory or as a cluster.

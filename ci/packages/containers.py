@@ -104,9 +104,19 @@ def one_node(folder: Path, stoa: Path) -> None:
         containers.stop()
 
 
+def check_mounts(services: dict[str, Any]) -> None:
+    """Each service mounts the TLS files that it uses, and no node mounts the authority's key."""
+    for name, service in services.items():
+        mounts = dict(volume.split(":")[:2] for volume in service["volumes"])
+        assert ("certificates" in mounts) == (name == "certificates"), name
+        files = [path for variable, path in service.get("environment", {}).items() if variable.startswith("STOA_TLS_")]
+        assert all(os.path.dirname(path) in mounts.values() for path in files), name
+
+
 def cluster(folder: Path, stoa: Path) -> None:
     """The compose file: a cluster, which is formed once."""
     services = yaml.safe_load((FILES / "compose.yaml").read_text())["services"]
+    check_mounts(services)
     containers = Containers(folder, stoa)
     try:
         wait(containers.start("certificates", services["certificates"]))

@@ -19,7 +19,12 @@ services:
     restart: "no"
     depends_on: {}
     command: [certificates, --dir, /certificates, "coordinator,localhost,127.0.0.1", "leaf1,localhost,127.0.0.1", "leaf2,localhost,127.0.0.1"]
-    volumes: [certificates:/certificates]
+    # Only this service sees the authority's key. Each node mounts its own certificate.
+    volumes:
+      - certificates:/certificates
+      - coordinator-tls:/certificates/coordinator
+      - leaf1-tls:/certificates/leaf1
+      - leaf2-tls:/certificates/leaf2
   coordinator:
     <<: *node
     command: [coordinator, --data, /data/node, --listen, "0.0.0.0:7000", --advertise, "coordinator:7000", --bootstrap]
@@ -27,9 +32,9 @@ services:
       STOA_SECRET: ${STOA_SECRET:?any long random text}
       STOA_TLS_CERT: /certificates/coordinator/cert.pem
       STOA_TLS_KEY: /certificates/coordinator/key.pem
-      STOA_TLS_CA: /certificates/ca.pem
+      STOA_TLS_CA: /certificates/coordinator/ca.pem
     ports: ["127.0.0.1:3306:3306", "127.0.0.1:8040:8040", "127.0.0.1:31337:31337", "127.0.0.1:7000:7000"]
-    volumes: [certificates:/certificates:ro, coordinator:/data]
+    volumes: [coordinator-tls:/certificates/coordinator:ro, coordinator:/data]
   leaf1:
     <<: *node
     command: [leaf, --data, /data/node, --listen, "0.0.0.0:7001"]
@@ -37,8 +42,8 @@ services:
       STOA_SECRET: ${STOA_SECRET:?any long random text}
       STOA_TLS_CERT: /certificates/leaf1/cert.pem
       STOA_TLS_KEY: /certificates/leaf1/key.pem
-      STOA_TLS_CA: /certificates/ca.pem
-    volumes: [certificates:/certificates:ro, leaf1:/data]
+      STOA_TLS_CA: /certificates/leaf1/ca.pem
+    volumes: [leaf1-tls:/certificates/leaf1:ro, leaf1:/data]
   leaf2:
     <<: *node
     command: [leaf, --data, /data/node, --listen, "0.0.0.0:7001"]
@@ -46,7 +51,8 @@ services:
       <<: *leaf1
       STOA_TLS_CERT: /certificates/leaf2/cert.pem
       STOA_TLS_KEY: /certificates/leaf2/key.pem
-    volumes: [certificates:/certificates:ro, leaf2:/data]
+      STOA_TLS_CA: /certificates/leaf2/ca.pem
+    volumes: [leaf2-tls:/certificates/leaf2:ro, leaf2:/data]
   form:
     <<: *node
     restart: on-failure
@@ -55,10 +61,13 @@ services:
       STOA_SECRET: ${STOA_SECRET:?any long random text}
       STOA_PASSWORD: ${STOA_PASSWORD:?the password of the user root}
       STOA_CONNECT: coordinator:7000
-      STOA_TLS_CA: /certificates/ca.pem
-    volumes: [certificates:/certificates:ro]
+      STOA_TLS_CA: /certificates/leaf1/ca.pem
+    volumes: [leaf1-tls:/certificates/leaf1:ro]
 volumes:
   certificates:
   coordinator:
   leaf1:
   leaf2:
+  coordinator-tls:
+  leaf1-tls:
+  leaf2-tls:
