@@ -1,5 +1,6 @@
 //! Columns as arrays of numpy, which takes their memory as it is: by the array interface, without its headers.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::{
@@ -9,7 +10,7 @@ use arrow::array::{
 };
 use arrow::datatypes::{self as types, DataType, IntervalMonthDayNano, TimeUnit};
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyList};
+use pyo3::types::{PyDict, PyList, PyTuple};
 
 use crate::errors::interface_error;
 use crate::objects;
@@ -157,56 +158,70 @@ fn with_nulls<T: ArrowPrimitiveType, V: Copy>(
     values
 }
 
-/// An array of numpy, or a list, as a column. NaN and NaT are missing values there.
+/// An array of numpy, a list, or a tuple of values and their mask, as a column.
 pub fn import(object: &Bound<'_, PyAny>) -> PyResult<ArrayRef> {
+    let Ok(masked) = object.cast::<PyTuple>() else { return import_values(object) };
+    let (values, mask) = (import_values(&masked.get_item(0)?)?, import_values(&masked.get_item(1)?)?);
+    let mask = mask.as_boolean_opt().ok_or_else(|| interface_error(object.py(), "the mask of an array must be boolean"))?;
+    arrow::compute::nullif(&values, mask).map_err(|error| interface_error(object.py(), &error.to_string()))
+}
+
+/// An array of numpy, or a list, as a column. NaN and NaT are missing values there.
+fn import_values(object: &Bound<'_, PyAny>) -> PyResult<ArrayRef> {
     let py = object.py();
     let Ok(interface) = object.getattr("__array_interface__") else { return of_objects(object) };
     let kind: String = interface.get_item("typestr")?.extract()?;
     let (address, _): (usize, bool) = interface.get_item("data")?.extract()?;
-    let length: usize = interface.get_item("shape")?.get_item(0)?.extract()?;
+    let shape: Vec<usize> = interface.get_item("shape")?.extract()?;
+    // An array of shape (n, 1) is a column too.
+    let (&[length] | &[length, 1]) = &shape[..] else {
+        return Err(interface_error(py, &format!("a column must be one-dimensional, but the array has the shape {shape:?}")));
+    };
     if !interface.get_item("strides")?.is_none() {
         return Err(interface_error(py, "the values of an array do not follow each other in memory"));
     }
     macro_rules! copied {
         ($type:ty) => {{
             // SAFETY: the interface gives address, type and number of the values, and `object` keeps them.
-            let values: &[$type] = unsafe { values(address, length) };
+            let values: Cow<'_, [$type]> = unsafe { values(address, length) };
             values
         }};
     }
     Ok(match kind.as_str() {
         "|b1" => Arc::new(copied!(u8).iter().map(|v| Some(*v != 0)).collect::<BooleanArray>()),
-        "|i1" => Arc::new(Int8Array::from(copied!(i8).to_vec())),
-        "<i2" => Arc::new(Int16Array::from(copied!(i16).to_vec())),
-        "<i4" => Arc::new(Int32Array::from(copied!(i32).to_vec())),
-        "<i8" => Arc::new(Int64Array::from(copied!(i64).to_vec())),
-        "|u1" => Arc::new(UInt8Array::from(copied!(u8).to_vec())),
-        "<u2" => Arc::new(UInt16Array::from(copied!(u16).to_vec())),
-        "<u4" => Arc::new(UInt32Array::from(copied!(u32).to_vec())),
-        "<u8" => Arc::new(UInt64Array::from(copied!(u64).to_vec())),
+        "|i1" => Arc::new(Int8Array::from(copied!(i8).into_owned())),
+        "<i2" => Arc::new(Int16Array::from(copied!(i16).into_owned())),
+        "<i4" => Arc::new(Int32Array::from(copied!(i32).into_owned())),
+        "<i8" => Arc::new(Int64Array::from(copied!(i64).into_owned())),
+        "|u1" => Arc::new(UInt8Array::from(copied!(u8).into_owned())),
+        "<u2" => Arc::new(UInt16Array::from(copied!(u16).into_owned())),
+        "<u4" => Arc::new(UInt32Array::from(copied!(u32).into_owned())),
+        "<u8" => Arc::new(UInt64Array::from(copied!(u64).into_owned())),
         "<f4" => Arc::new(copied!(f32).iter().map(|v| (!v.is_nan()).then_some(*v)).collect::<Float32Array>()),
         "<f8" => Arc::new(copied!(f64).iter().map(|v| (!v.is_nan()).then_some(*v)).collect::<Float64Array>()),
         kind => match (kind.get(..3), kind.get(3..).map(unit)) {
-            (Some("<M8"), Some(Some(unit))) => Arc::new(micros(copied!(i64), unit).collect::<TimestampMicrosecondArray>()),
+            (Some("<M8"), Some(Some(unit))) => Arc::new(micros(&copied!(i64), unit).collect::<TimestampMicrosecondArray>()),
             (Some("<m8"), Some(Some(unit))) => {
                 let interval = |micros: i64| IntervalMonthDayNano::new(0, 0, micros.saturating_mul(1000));
-                Arc::new(micros(copied!(i64), unit).map(|v| v.map(interval)).collect::<IntervalMonthDayNanoArray>())
+                Arc::new(micros(&copied!(i64), unit).map(|v| v.map(interval)).collect::<IntervalMonthDayNanoArray>())
             }
             _ => return of_objects(&object.call_method0("tolist")?),
         },
     })
 }
 
-/// The values of an array.
+/// The values of an array, copied if they are not aligned.
 ///
 /// # Safety
 /// There are `length` values of this type at `address` for as long as the slice is used.
-unsafe fn values<'a, T>(address: usize, length: usize) -> &'a [T] {
-    if length == 0 {
-        return &[];
+unsafe fn values<'a, T: Copy>(address: usize, length: usize) -> Cow<'a, [T]> {
+    let first = std::ptr::with_exposed_provenance::<T>(address);
+    if length == 0 || !first.is_aligned() {
+        // SAFETY: by the condition above, each of these addresses holds a value.
+        return (0..length).map(|at| unsafe { first.wrapping_add(at).read_unaligned() }).collect();
     }
-    // SAFETY: by the condition above.
-    unsafe { std::slice::from_raw_parts(std::ptr::with_exposed_provenance::<T>(address), length) }
+    // SAFETY: by the condition above, and the address is aligned.
+    Cow::Borrowed(unsafe { std::slice::from_raw_parts(first, length) })
 }
 
 /// By what a number of this unit of numpy is multiplied, and divided, to be microseconds.

@@ -37,6 +37,8 @@ class Cursor(Fetching):
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         self._last: Rows | None = None
+        self._earlier = 0
+        """Rows that `executemany` changed before its last row of values."""
         self._closed = False
 
     def _given(self) -> Rows:
@@ -52,7 +54,8 @@ class Cursor(Fetching):
     @property
     def rowcount(self) -> int:
         """Rows that the last statement changed, or gave; -1: not known yet."""
-        return -1 if self._last is None else self._last.count
+        count = -1 if self._last is None else self._last.count
+        return count if count < 0 else self._earlier + count
 
     @property
     def statusmessage(self) -> str | None:
@@ -62,7 +65,7 @@ class Cursor(Fetching):
     def execute(self, operation: str, parameters: Parameters | None = None) -> Cursor:
         """Runs statements; values take the places of `?`, `$1`, `$name` or `:name`."""
         self._check()
-        self._last = None
+        self._last, self._earlier = None, 0
         self._last = self.connection._run(operation, parameters)
         return self
 
@@ -70,7 +73,7 @@ class Cursor(Fetching):
         """Runs a statement for each row of values: all of them, or none. An INSERT takes the rows at once."""
         self._check()
         self._last = None
-        self._last = self.connection._run_many(operation, list(seq_of_parameters))
+        self._last, self._earlier = self.connection._run_many(operation, list(seq_of_parameters))
         return self
 
     def _check(self) -> None:
@@ -236,18 +239,21 @@ class Connection(Fetching):
             if progress is not None:
                 progress.end()
 
-    def _run_many(self, sql: str, rows: list[Parameters]) -> Rows | None:
-        """The outcome of the last row; None: there are no rows."""
+    def _run_many(self, sql: str, rows: list[Parameters]) -> tuple[Rows | None, int]:
+        """The outcome of the last row of values, if any, and how many rows the others changed."""
         if rows and not isinstance(rows[0], Mapping):
             inserted = self._session.insert_rows(sql, rows, None)
             if inserted is not None:
-                return inserted
-        last = None
+                return inserted, 0
+        last: Rows | None = None
+        earlier = 0
         alone = not self._session.in_transaction
         if alone:
             self.begin()
         try:
             for row in rows:
+                if last is not None:
+                    earlier += max(last.count, 0) if last.columns is None else len(last.read_all())
                 last = self._run(sql, row)
             if alone:
                 self.commit()
@@ -255,7 +261,7 @@ class Connection(Fetching):
             if alone:
                 self.rollback()
             raise
-        return last
+        return last, earlier
 
 
 def _with_names(error: ProgrammingError) -> ProgrammingError:

@@ -65,10 +65,8 @@ class Fetching:
         return self._rows().fetch()
 
     def __iter__(self) -> Iterator[Row]:
-        """The rows one after the other, read in pieces."""
-        rows = self._rows()
-        while piece := rows.fetch(1024):
-            yield from piece
+        """The remaining rows, each as by `fetchone`."""
+        return iter(self._rows().fetch_one, None)
 
     def df(self) -> pandas.DataFrame:
         """The rows as a pandas DataFrame."""

@@ -57,10 +57,12 @@ def of_columns(columns: dict[str, Any]) -> Table:
 
 
 def contiguous(column: Any) -> object:
-    """A column whose values follow each other in memory, or a list."""
+    """A column as a contiguous array or a list; a masked array as a tuple of its values and its mask."""
     if hasattr(column, "__array_interface__"):
         import numpy
 
+        if numpy.ma.isMaskedArray(column):
+            return numpy.ascontiguousarray(column.data), numpy.ascontiguousarray(numpy.ma.getmaskarray(column))
         return numpy.ascontiguousarray(column)
     return list(column)
 

@@ -149,3 +149,16 @@ def test_errors_have_classes_and_places(con: stoa.Connection) -> None:
         con.execute("SELECT a,\n  wrong\nFROM t WHERE a = $a", {"a": 1})
     assert (caught.value.line, caught.value.column) == (2, 3)
     assert "  wrong\n    ^" in str(caught.value)
+
+
+def test_iteration_takes_no_rows_ahead(con: stoa.Connection) -> None:
+    cursor = con.execute("SELECT i FROM range(3000) AS r (i) ORDER BY i")
+    rows = iter(cursor)
+    assert [next(rows), cursor.fetchone(), next(rows)] == [(0,), (1,), (2,)]
+    assert cursor.fetchall() == [(i,) for i in range(3, 3000)]
+
+
+def test_rowcount_of_executemany_is_the_total(con: stoa.Connection) -> None:
+    cursor = con.execute("CREATE TABLE t AS SELECT i FROM range(10) AS r (i)")
+    assert cursor.executemany("UPDATE t SET i = i WHERE i < ?", [(4,), (2,), (0,)]).rowcount == 6
+    assert cursor.execute("DELETE FROM t WHERE i = 1").rowcount == 1

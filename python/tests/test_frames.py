@@ -7,6 +7,7 @@ import pytest
 
 import stoa
 
+numpy = pytest.importorskip("numpy")
 pandas = pytest.importorskip("pandas")
 polars = pytest.importorskip("polars")
 pyarrow = pytest.importorskip("pyarrow")
@@ -118,3 +119,12 @@ def test_pandas_and_polars_read_queries(con: stoa.Connection) -> None:
         frame = pandas.read_sql("SELECT * FROM t WHERE a > ? ORDER BY a", con, params=[0])
     assert frame.to_dict("list") == {"a": [1, 2], "b": ["x", "y"]}
     assert polars.read_database("SELECT * FROM t ORDER BY a", con)["b"].to_list() == ["x", "y"]
+
+
+def test_numpy_arrays_keep_their_values(con: stoa.Connection) -> None:
+    con.register("masked", con.execute("SELECT * FROM (VALUES (1, NULL), (NULL, true)) AS v (a, b)").fetchnumpy())
+    assert con.execute("SELECT * FROM masked").fetchall() == [(1, None), (None, True)]
+    con.register("unaligned", {"a": numpy.frombuffer(b"x" + numpy.arange(3).tobytes(), dtype="int64", offset=1)})
+    assert con.execute("SELECT * FROM unaligned").fetchall() == [(0,), (1,), (2,)]
+    with pytest.raises(stoa.InterfaceError, match="one-dimensional"):
+        con.register("matrix", {"a": numpy.ones((3, 2))})
