@@ -1,6 +1,7 @@
 //! What programs ask of a text before they run it: which tables it may read, which values it takes, and one INSERT for many rows.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
@@ -41,8 +42,14 @@ pub fn table_names(sql: &str) -> Vec<String> {
 /// If the text cannot be tokenized.
 pub fn identifiers(sql: &str) -> Result<Vec<String>, SqlError> {
     let (dialect, sql) = Dialect::of(sql);
-    let word = |token: TokenWithSpan| if let Token::Word(word) = token.token { Some(word.value) } else { None };
-    Ok(token::tokenize_as(sql, dialect)?.into_iter().filter_map(word).collect())
+    let tokens = token::tokenize_as(sql, dialect)?;
+    let identifier = |(at, token): (usize, &TokenWithSpan)| match &token.token {
+        Token::Word(word) => Some(word.value.clone()),
+        // The parser accepts `database.'table'`.
+        Token::SingleQuotedString(name) if at > 0 && tokens[at - 1].token == Token::Period => Some(name.clone()),
+        _ => None,
+    };
+    Ok(tokens.iter().enumerate().filter_map(identifier).collect())
 }
 
 /// What stands for a value in a text.
@@ -56,7 +63,7 @@ pub enum Parameter {
     Name(String),
 }
 
-/// A text with `?` for each of its parameters, at the same places, and what they are.
+/// A text with `?` for each of its parameters, at the same places, and what they are. Those inside PREPARE belong to its EXECUTE, and stay.
 ///
 /// # Errors
 /// If the text cannot be read.
@@ -65,18 +72,25 @@ pub fn parameters(sql: &str) -> Result<(Cow<'_, str>, Vec<Parameter>), SqlError>
         return Ok((Cow::Borrowed(sql), vec![]));
     }
     let tokens = token::tokenize(sql)?;
-    let (lines, mut text, mut end, mut found) = (Lines::new(sql), String::new(), 0, Vec::new());
-    for at in 0..tokens.len() {
-        let Some((parameter, last)) = parameter(&tokens, at) else { continue };
-        let (from, to) = (lines.offset(tokens[at].span.start), lines.offset(last.span.end));
-        if parameter != Parameter::Next {
-            text.push_str(sql.get(end..from).unwrap_or_default());
-            text.push('?');
-            // What follows keeps its place, for errors.
-            text.extend(std::iter::repeat_n(' ', sql.get(from + 1..to).map_or(0, |rest| rest.chars().count())));
-            end = to;
+    let (lines, mut places, mut found) = (Lines::new(sql), BTreeSet::new(), Vec::new());
+    let statements = tokens.split(|token| token.token == Token::SemiColon);
+    for tokens in statements.filter(|tokens| token::keyword(tokens.first()) != Keyword::PREPARE) {
+        for at in 0..tokens.len() {
+            let Some((parameter, last)) = parameter(tokens, at) else { continue };
+            if parameter != Parameter::Next {
+                places.insert((lines.offset(tokens[at].span.start), lines.offset(last.span.end)));
+            }
+            found.push(parameter);
         }
-        found.push(parameter);
+    }
+    // The tokens of `FROM ... SELECT ...` are not in the order of the text; `places` is.
+    let (mut text, mut end) = (String::new(), 0);
+    for (from, to) in places {
+        text.push_str(sql.get(end..from).unwrap_or_default());
+        text.push('?');
+        // What follows keeps its place, for errors.
+        text.extend(std::iter::repeat_n(' ', sql.get(from + 1..to).map_or(0, |rest| rest.chars().count())));
+        end = to;
     }
     if end == 0 {
         return Ok((Cow::Borrowed(sql), found));
@@ -97,18 +111,46 @@ pub(crate) fn parameter(tokens: &[TokenWithSpan], at: usize) -> Option<(Paramete
         Token::Placeholder(written) => Some((of(written.trim_start_matches(['?', '$', ':'])), token)),
         Token::Colon => {
             let next = tokens.get(at + 1).filter(|next| next.span.start == token.span.end)?;
-            // `a:b` is a path into a value.
-            let follows = at.checked_sub(1).is_some_and(|before| tokens[before].span.end == token.span.start);
-            let operand =
-                follows && matches!(tokens[at - 1].token, Token::Word(_) | Token::Number(..) | Token::RParen | Token::RBracket);
+            let operand = is_separator(&tokens[..at], token);
             match &next.token {
                 Token::Word(Word { value, quote_style: None, .. }) if !operand => Some((Parameter::Name(value.clone()), next)),
-                Token::Number(number, _) if !operand => Some((of(number), next)),
+                Token::Number(number, _) if !operand && !opens_subscript(&tokens[..at]) => Some((of(number), next)),
                 _ => None,
             }
         }
         _ => None,
     }
+}
+
+/// Whether a colon follows an operand, as in the path `a:b`, the slice `a[1:2]` and the struct `{'a':1}`.
+fn is_separator(before: &[TokenWithSpan], colon: &TokenWithSpan) -> bool {
+    let Some((last, earlier)) = before.split_last() else { return false };
+    match &last.token {
+        Token::Number(..) | Token::SingleQuotedString(_) | Token::Placeholder(_) | Token::RBracket | Token::RBrace => true,
+        Token::Word(_) | Token::RParen if last.span.end == colon.span.start => true,
+        Token::Word(word) if word.quote_style.is_some() => true,
+        // After a space, a word may be a keyword before a parameter, unless it begins an element.
+        Token::Word(word) => {
+            let begins =
+                earlier.last().is_some_and(|token| matches!(token.token, Token::LBrace | Token::LBracket | Token::Comma));
+            let prefixes = [Keyword::NOT, Keyword::CASE, Keyword::INTERVAL, Keyword::DATE, Keyword::TIME, Keyword::TIMESTAMP];
+            begins && !prefixes.contains(&word.keyword)
+        }
+        _ => false,
+    }
+}
+
+/// Whether the last token is the bracket of a subscript: `a[:2]` is a slice, and `[:2]` a list with a parameter.
+fn opens_subscript(tokens: &[TokenWithSpan]) -> bool {
+    let [.., before, bracket] = tokens else { return false };
+    let is_operand = matches!(
+        before.token,
+        Token::Word(_) | Token::SingleQuotedString(_) | Token::Placeholder(_) | Token::RParen | Token::RBracket
+    );
+    bracket.token == Token::LBracket
+        && before.span.end == bracket.span.start
+        && is_operand
+        && !is_keyword(&before.token, Keyword::ARRAY)
 }
 
 /// An `INSERT ... VALUES (...)` whose parameters are the columns of a table, so that it inserts a row for each of that; `None` if it is
@@ -198,6 +240,13 @@ mod tests {
             ("SELECT ?  + ? ,\n?      x".to_owned(), vec![Parameter::Number(2), Parameter::Number(1), name("größe")])
         );
         assert_eq!(read("SELECT :a::int, ':b', a[1:2], x:y"), ("SELECT ? ::int, ':b', a[1:2], x:y".to_owned(), vec![name("a")]));
+        for sql in
+            ["SELECT {'a':1, b :x}", "SELECT a[:2], a[1 :n], '{}':k", "PREPARE p AS SELECT $1, $1", "PREPARE p AS SELECT ?"]
+        {
+            assert_eq!(read(sql), (sql.to_owned(), vec![]));
+        }
+        assert_eq!(read("SELECT {'a': :1}, [:2], a[:i], NOT :b").0, "SELECT {'a': ? }, [? ], a[? ], NOT ? ");
+        assert_eq!(read("FROM (SELECT $1 AS a) SELECT a - $2").0, "FROM (SELECT ?  AS a) SELECT a - ? ");
     }
 
     #[test]
