@@ -2,32 +2,20 @@
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
-use arrow_flight::sql::{
-    Any, Command, CommandPreparedStatementQuery, CommandStatementQuery, DoPutUpdateResult, ProstMessageExt as _,
-    TicketStatementQuery,
-};
+use arrow_flight::sql::{Any, Command, CommandStatementQuery, DoPutUpdateResult, ProstMessageExt as _, TicketStatementQuery};
 use arrow_flight::{FlightEndpoint, FlightInfo, Ticket};
 use prost::Message as _;
 use stoa_engine::Error;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, FlightError, FlightReply, FlightResult, FlightRows, FlightSession};
+use stoa_sql::Access;
 
 use crate::columns::client_schema;
 use crate::logins::Login;
-use crate::prepared::Prepared;
-use crate::statements::{Text, internal};
-use crate::transactions::prepare;
+use crate::statements::{Work, internal};
 
 /// Bytes of a ticket before its query: a number of its own, by which it can be cancelled.
 const NUMBER: usize = 16;
-
-/// A statement with what it needs.
-struct Work {
-    text: Text,
-    transaction: Option<Vec<u8>>,
-    /// Of a prepared one.
-    handle: Vec<u8>,
-}
 
 fn read(bytes: &[u8]) -> FlightResult<Command> {
     let wrong = |why: String| Failure::new(FailureKind::User, format!("this is no command of Flight SQL: {why}"));
@@ -45,41 +33,34 @@ fn fetched_by(ticket: Vec<u8>) -> FlightInfo {
     FlightInfo::new().with_endpoint(FlightEndpoint::new().with_ticket(Ticket::new(ticket)))
 }
 
-impl Work {
-    fn of(query: &CommandStatementQuery) -> FlightResult<Work> {
-        let transaction = query.transaction_id.as_ref().map(|name| name.to_vec());
-        Ok(Work { text: Text::read(&query.query)?, transaction, handle: vec![] })
-    }
+fn ticket_of(handle: Vec<u8>) -> Vec<u8> {
+    TicketStatementQuery { statement_handle: handle.into() }.as_any().encode_to_vec()
+}
 
-    fn of_prepared(query: &CommandPreparedStatementQuery) -> FlightResult<Work> {
-        let handle = query.prepared_statement_handle.to_vec();
-        let Prepared { text, transaction } = Prepared::read(&handle)?;
-        Ok(Work { text, transaction, handle })
-    }
+fn expired() -> Failure {
+    Failure::new(FailureKind::User, "this ticket is invalid, or its result was already fetched or has expired")
 }
 
 impl Login {
-    /// What a statement comes to: a ticket for its rows; without rows it is done.
-    fn begin_work(&self, work: &Work, ticket: Vec<u8>, cancelled: &Cancelled) -> FlightResult<FlightInfo> {
-        if work.text.gives_rows {
-            return Ok(fetched_by(ticket));
-        }
-        let session = self.session_of(work.transaction.as_deref())?;
-        if work.transaction.is_some() {
-            prepare(&session, work.text.kind, cancelled)?;
-        }
-        let changed = self.change(&session, &work.text.sql, &self.values(&work.handle, &work.text)?, cancelled)?;
-        let info = FlightInfo::new().with_total_records(changed);
-        Ok(info.try_with_schema(&Schema::empty()).map_err(internal)?)
+    /// Parses a text for the session of a transaction.
+    pub fn work(&self, sql: &str, transaction: &[u8]) -> FlightResult<Work> {
+        Ok(Work::new(self.session_of(transaction)?, sql).map_err(Error::into_failure)?)
     }
 
-    /// Sends the rows of a statement.
-    fn fetch(&self, work: &Work, reply: &mut FlightReply, cancelled: &Cancelled) -> FlightResult<()> {
-        let session = self.session_of(work.transaction.as_deref())?;
-        if work.transaction.is_some() {
-            prepare(&session, work.text.kind, cancelled)?;
+    /// A query gets `ticket`, which runs it. Any other statement runs now.
+    fn begin_work(&self, work: &Work, ticket: Vec<u8>, cancelled: &Cancelled) -> FlightResult<FlightInfo> {
+        if work.is_deferred() {
+            return Ok(fetched_by(ticket));
         }
-        self.send(&session, &work.text.sql, &self.values(&work.handle, &work.text)?, reply, cancelled)
+        // Some administrative commands report what they did as rows.
+        let has_result = work.returns_rows || work.access == Some(Access::Admin);
+        let (affected, result) = self.complete(work, has_result, cancelled)?;
+        if !has_result {
+            return Ok(FlightInfo::new().with_total_records(affected).try_with_schema(&Schema::empty()).map_err(internal)?);
+        }
+        let handle = rand::random::<[u8; NUMBER]>().to_vec();
+        self.stored.lock().insert(handle.clone(), result);
+        Ok(fetched_by(ticket_of(handle)))
     }
 
     /// The rows of a command about the server and its tables; `None`: it is another one.
@@ -106,11 +87,10 @@ impl FlightSession for Login {
             Command::CommandStatementQuery(query) => {
                 let number = rand::random::<[u8; NUMBER]>();
                 let handle = [&number[..], &query.encode_to_vec()].concat();
-                let ticket = TicketStatementQuery { statement_handle: handle.into() };
-                self.begin_work(&Work::of(&query)?, ticket.as_any().encode_to_vec(), cancelled)
+                self.begin_work(&self.work(&query.query, query.transaction_id())?, ticket_of(handle), cancelled)
             }
             Command::CommandPreparedStatementQuery(query) => {
-                self.begin_work(&Work::of_prepared(&query)?, command.to_vec(), cancelled)
+                self.begin_work(&self.prepared(&query.prepared_statement_handle)?, command.to_vec(), cancelled)
             }
             Command::CommandGetSqlInfo(_)
             | Command::CommandGetXdbcTypeInfo(_)
@@ -132,11 +112,11 @@ impl FlightSession for Login {
             return Ok(rows.schema());
         }
         let work = match &command {
-            Command::CommandStatementQuery(query) => Work::of(query)?,
-            Command::CommandPreparedStatementQuery(query) => Work::of_prepared(query)?,
+            Command::CommandStatementQuery(query) => self.work(&query.query, query.transaction_id())?,
+            Command::CommandPreparedStatementQuery(query) => self.prepared(&query.prepared_statement_handle)?,
             other => return unsupported(other),
         };
-        let columns = self.session_of(work.transaction.as_deref())?.columns(&work.text.sql).map_err(Error::into_failure)?;
+        let columns = work.session.columns(&work.sql).map_err(Error::into_failure)?;
         Ok(client_schema(&columns.unwrap_or_else(|| Schema::empty().into())))
     }
 
@@ -148,24 +128,25 @@ impl FlightSession for Login {
             return Ok(reply.rows(&rows)?);
         }
         let work = match &command {
+            Command::TicketStatementQuery(ticket) if ticket.statement_handle.len() == NUMBER => {
+                let result = self.stored.lock().fetch(&ticket.statement_handle).ok_or_else(expired)?;
+                return Ok(result.send(reply)?);
+            }
             Command::TicketStatementQuery(ticket) => {
                 let query = ticket.statement_handle.get(NUMBER..).and_then(|query| CommandStatementQuery::decode(query).ok());
-                Work::of(&query.ok_or_else(|| Failure::new(FailureKind::User, "this ticket is none of this server"))?)?
+                let query = query.ok_or_else(expired)?;
+                self.work(&query.query, query.transaction_id())?
             }
-            Command::CommandPreparedStatementQuery(query) => Work::of_prepared(query)?,
+            Command::CommandPreparedStatementQuery(query) => self.prepared(&query.prepared_statement_handle)?,
             other => return unsupported(other),
         };
-        self.fetch(&work, reply, cancelled)
+        if work.is_deferred() { self.send(&work, reply, cancelled) } else { Err(expired().into()) }
     }
 
     fn put(&self, command: &[u8], rows: &mut FlightRows, cancelled: &Cancelled) -> FlightResult<Vec<u8>> {
         let changed = match read(command)? {
             Command::CommandStatementUpdate(update) => {
-                let query = CommandStatementQuery { query: update.query, transaction_id: update.transaction_id };
-                let mut work = Work::of(&query)?;
-                // No call fetches them.
-                work.text.gives_rows = false;
-                self.begin_work(&work, vec![], cancelled)?.total_records
+                self.complete(&self.work(&update.query, update.transaction_id())?, false, cancelled)?.0
             }
             Command::CommandPreparedStatementUpdate(update) => self.update(&update.prepared_statement_handle, rows, cancelled)?,
             Command::CommandPreparedStatementQuery(query) => return self.bind(&query.prepared_statement_handle, rows),

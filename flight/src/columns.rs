@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions};
-use arrow::compute::{cast, concat_batches};
+use arrow::compute::{CastOptions, cast_with_options, concat_batches};
 use arrow::datatypes::{DataType as Arrow, Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use stoa_files::{sql_type, taken};
@@ -60,7 +60,9 @@ pub(crate) fn for_client(
 }
 
 fn converted(rows: &RecordBatch, schema: &SchemaRef) -> std::result::Result<RecordBatch, ArrowError> {
-    let columns = rows.columns().iter().zip(schema.fields()).map(|(array, field)| cast(array, field.data_type()));
+    let checked = CastOptions { safe: false, ..CastOptions::default() };
+    let columns =
+        rows.columns().iter().zip(schema.fields()).map(|(array, field)| cast_with_options(array, field.data_type(), &checked));
     let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
     RecordBatch::try_new_with_options(schema.clone(), columns.collect::<std::result::Result<_, _>>()?, &options)
 }

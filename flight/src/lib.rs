@@ -3,7 +3,7 @@
 //! [`FlightServer`] is what `stoa_rpc::serve_flight` puts on a port. It takes the engine's sessions from a [`Backend`], as the server of the
 //! MySQL protocol does. Invariants:
 //! - A ticket is the text of its query, which runs when the rows are fetched: nothing waits for a client that never does. What changes
-//!   something runs when it is asked for, and once.
+//!   something runs when it is asked for, and once; its ticket refers to the stored result.
 //! - Rows come to the client from where it connected: there are no addresses of other nodes in a response.
 //! - What a client ingests is there as a whole, or not at all.
 
@@ -16,6 +16,7 @@ mod logins;
 mod metadata;
 mod options;
 mod prepared;
+mod results;
 mod server_info;
 mod statements;
 mod transactions;

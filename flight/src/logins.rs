@@ -12,6 +12,7 @@ use stoa_rpc::{FlightClient, MySqlClient, MySqlError};
 use stoa_server::{Backend, BackendSession, Capabilities, Digest, Tokens};
 
 use crate::prepared::Bound;
+use crate::results::Stored;
 
 /// A login ends when it was not used for so long: drivers close connections that are idle, and come again with their token.
 const IDLE: Duration = Duration::from_secs(24 * 60 * 60);
@@ -37,6 +38,7 @@ pub(crate) struct Login {
     connections: Mutex<Vec<Weak<()>>>,
     pub transactions: Mutex<HashMap<Vec<u8>, Session>>,
     pub bound: Mutex<Bound>,
+    pub stored: Mutex<Stored>,
     /// What runs, by its ticket.
     running: Mutex<Vec<(Vec<u8>, Cancelled)>>,
 }
@@ -75,8 +77,8 @@ impl Logins {
             from: client.from,
         })?;
         let digest = backend.digest(&user);
-        let (connections, transactions, bound, running) = Default::default();
-        let (login, token) = self.0.add(Login { user, digest, inner, connections, transactions, bound, running });
+        let (connections, transactions, bound, stored, running) = Default::default();
+        let (login, token) = self.0.add(Login { user, digest, inner, connections, transactions, bound, stored, running });
         login.connected(&client.connection);
         Ok((login, token))
     }

@@ -102,7 +102,14 @@ fn described(session: &Session, database: &str, table: &str) -> Option<Schema> {
     let fields = columns.fields().iter().zip(client_schema(&columns).fields().to_vec()).map(|(own, field)| {
         let mut metadata = field.metadata().clone();
         let ty = DataType::from_arrow(own.data_type()).map(DataType::name).unwrap_or_default();
-        let about = [("TYPE_NAME", ty.as_str()), ("CATALOG_NAME", CATALOG), ("SCHEMA_NAME", database), ("TABLE_NAME", table)];
+        let about = [
+            ("TYPE_NAME", ty.as_str()),
+            ("CATALOG_NAME", CATALOG),
+            ("DB_SCHEMA_NAME", database),
+            // The key of older versions of the protocol.
+            ("SCHEMA_NAME", database),
+            ("TABLE_NAME", table),
+        ];
         metadata.extend(about.map(|(name, value)| (format!("ARROW:FLIGHT:SQL:{name}"), value.to_owned())));
         Field::new(field.name(), field.data_type().clone(), own.is_nullable()).with_metadata(metadata)
     });

@@ -24,7 +24,7 @@ static INFOS: LazyLock<Built<SqlInfoData>> = LazyLock::new(|| {
     infos.append(SqlInfo::FlightSqlServerTransaction, SqlSupportedTransaction::Transaction as i32);
     infos.append(SqlInfo::FlightSqlServerCancel, true);
     infos.append(SqlInfo::FlightSqlServerBulkIngestion, true);
-    infos.append(SqlInfo::FlightSqlServerIngestTransactionsSupported, false);
+    infos.append(SqlInfo::FlightSqlServerIngestTransactionsSupported, true);
     infos.append(SqlInfo::FlightSqlServerStatementTimeout, 0);
     infos.append(SqlInfo::FlightSqlServerTransactionTimeout, 0);
     infos.append(SqlInfo::SqlDdlCatalog, false);

@@ -1,16 +1,13 @@
-//! Transactions of clients: one begins in the engine with its first statement that changes rows.
-//!
-//! Drivers that do not commit by themselves have a transaction open all the time. Before it changes something, its statements see what is
-//! committed when each of them begins; one that changes definitions commits first. Clients of the MySQL protocol have it the same way.
+//! Transactions of clients: each handle stands for the login's session with autocommit off. The engine decides when the transaction begins.
 
 use arrow_flight::sql::EndTransaction;
-use stoa_engine::Session;
+use stoa_engine::{Error, Session};
 use stoa_exec::{CancelToken, Progress};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, FlightResult, Result};
+use stoa_sql::Statement;
 
 use crate::logins::Login;
-use crate::statements::{Kind, Stop};
 
 /// Transactions of a login at once.
 const MOST: usize = 1024;
@@ -24,18 +21,16 @@ impl Login {
             let what = format!("this session has {MOST} transactions open, the most that it may have: end some of them");
             return Err(Failure::new(FailureKind::User, what).into());
         }
-        transactions.insert(name.clone(), self.inner.session().with_own_transaction());
+        let session = self.inner.session().with_own_transaction();
+        session.set_autocommit(false, &CancelToken::default()).map_err(Error::into_failure)?;
+        transactions.insert(name.clone(), session);
         Ok(name)
     }
 
     /// Ends a transaction.
     pub fn end(&self, name: &[u8], how: i32, cancelled: &Cancelled) -> FlightResult<()> {
         let session = self.transactions.lock().remove(name).ok_or_else(over)?;
-        let how = if how == EndTransaction::Commit as i32 { "COMMIT" } else { "ROLLBACK" };
-        if session.in_transaction() {
-            execute(&session, how, cancelled)?;
-        }
-        Ok(())
+        Ok(finish(&session, how == EndTransaction::Commit as i32, cancelled)?)
     }
 
     /// Rolls everything back that is open.
@@ -44,33 +39,33 @@ impl Login {
         for session in transactions.into_values().chain([self.inner.session().clone()]) {
             if session.may_be_in_transaction() {
                 // Nothing of it was promised to anybody.
-                let _ = execute(&session, "ROLLBACK", cancelled);
+                let _ = finish(&session, false, cancelled);
             }
         }
     }
 
     /// The session for a statement: that of a transaction, or the one that commits by itself.
-    pub fn session_of(&self, transaction: Option<&[u8]>) -> FlightResult<Session> {
-        match transaction.filter(|name| !name.is_empty()) {
-            Some(name) => Ok(self.transactions.lock().get(name).ok_or_else(over)?.apart()),
-            None => Ok(self.inner.session().apart()),
+    pub fn session_of(&self, transaction: &[u8]) -> FlightResult<Session> {
+        match transaction {
+            [] => Ok(self.inner.session().apart()),
+            name => Ok(self.transactions.lock().get(name).ok_or_else(over)?.apart()),
+        }
+    }
+
+    /// The session for an ingest. The ADBC driver omits the handle even with autocommit off, so an ingest joins the open transaction.
+    pub fn session_for_ingest(&self, transaction: &[u8]) -> FlightResult<Session> {
+        let open: Vec<Vec<u8>> = self.transactions.lock().keys().take(2).cloned().collect();
+        match (transaction, &open[..]) {
+            ([], [only]) => self.session_of(only),
+            _ => self.session_of(transaction),
         }
     }
 }
 
-/// Begins or ends the engine's transaction as a statement in one of a client needs it.
-pub(crate) fn prepare(session: &Session, kind: Kind, cancelled: &Cancelled) -> Result<()> {
-    match (kind, session.in_transaction()) {
-        (Kind::Change, false) => execute(session, "BEGIN", cancelled),
-        (Kind::Define, true) => execute(session, "COMMIT", cancelled),
-        _ => Ok(()),
-    }
-}
-
-/// Runs a statement without rows.
-pub(crate) fn execute(session: &Session, sql: &str, cancelled: &Cancelled) -> Result<()> {
+fn finish(session: &Session, commit: bool, cancelled: &Cancelled) -> Result<()> {
+    let (statement, text) = if commit { (Statement::Commit, "COMMIT") } else { (Statement::Rollback, "ROLLBACK") };
     let cancel = CancelToken::from(cancelled.clone());
-    session.run(sql, &cancel, &Progress::default(), &mut |_| Ok(())).map_err(|Stop(failure)| failure)
+    session.run_statement(&statement, text, &cancel, &Progress::default(), &mut |_| Ok(())).map_err(Error::into_failure)
 }
 
 fn over() -> Failure {

@@ -32,6 +32,7 @@ fn class(failure: &Failure) -> &'static str {
             | Cause::WrongNumber
             | Cause::WrongValue
             | Cause::NoText => "DataError",
+            Cause::ReadOnly => "OperationalError",
             Cause::NotSupported => "NotSupportedError",
             _ => "ProgrammingError",
         },

@@ -13,6 +13,7 @@ mod frames;
 mod numpy;
 mod objects;
 mod place;
+mod read_only;
 mod rows;
 mod session;
 mod state;

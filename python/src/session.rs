@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyMapping, PyTuple};
 use stoa_client::{Login, Options, Security, Tls, TlsFiles};
-use stoa_engine::ReplaySafety;
 use stoa_error::{Failure, FailureKind};
 use stoa_sql::Parameter;
 
@@ -17,7 +16,7 @@ use crate::place::{Place, Registry, Setup, Target};
 use crate::rows::Rows;
 use crate::statement::Statement;
 use crate::values::{Value, value};
-use crate::{columns, frames, state};
+use crate::{columns, frames, read_only, state};
 
 /// The name of the table that has the rows of `executemany`.
 const MANY: &str = "stoa rows";
@@ -182,7 +181,7 @@ impl Drop for Session {
 
 impl Session {
     fn open(py: Python<'_>, target: Arc<Target>, read_only: bool) -> PyResult<Session> {
-        let place = open(py, &target)?;
+        let place = open(py, &target, read_only)?;
         let place = Mutex::new(Some((std::process::id(), place)));
         Ok(Session { target, read_only, place, running: Mutex::default() })
     }
@@ -200,10 +199,10 @@ impl Session {
             std::mem::forget(place);
         } else if place.in_transaction() {
             let what = "the process that had the data directory open has ended, and the open transaction with it: run it again";
-            *self.place.lock() = Some((std::process::id(), open(py, &self.target)?));
+            *self.place.lock() = Some((std::process::id(), open(py, &self.target, self.read_only)?));
             return Err(exception(py, &Failure::new(FailureKind::Retryable, what), ""));
         }
-        let place = open(py, &self.target)?;
+        let place = open(py, &self.target, self.read_only)?;
         let before = self.place.lock().replace((std::process::id(), place.clone()));
         if forked {
             std::mem::forget(before);
@@ -215,7 +214,7 @@ impl Session {
         let place = self.place(py)?;
         self.lift(&place);
         if self.read_only {
-            self.check_reads(py, &place, &statement.sql)?;
+            read_only::check(&place, &statement.sql).map_err(|failure| exception(py, &failure, ""))?;
         }
         // Of several statements only the last one's rows are read.
         let several = statement.sql.trim_end().trim_end_matches(';').contains(';');
@@ -239,29 +238,12 @@ impl Session {
             running.iter().filter_map(Weak::upgrade).for_each(|flow| flow.lift());
         }
     }
-
-    fn check_reads(&self, py: Python<'_>, place: &Place, sql: &str) -> PyResult<()> {
-        let reads = match place {
-            Place::Here { session, .. } => py.detach(|| session.replay_safety(sql) == ReplaySafety::NoEffect),
-            Place::There(_) => stoa_sql::parse(sql).is_ok_and(|all| all.iter().all(reads)),
-        };
-        if reads || stoa_sql::parse(sql).is_err() {
-            // The error of a text that cannot be read comes when it runs.
-            return Ok(());
-        }
-        let what = "this connection is read-only: connect without read_only to change something";
-        Err(exception(py, &Failure::new(FailureKind::Denied, what), ""))
-    }
 }
 
-fn reads(statement: &stoa_sql::Statement) -> bool {
-    use stoa_sql::Statement::{Describe, Explain, Query, ShowTables};
-    matches!(statement, Query(_) | Explain { .. } | ShowTables | Describe { .. })
-}
-
-fn open(py: Python<'_>, target: &Target) -> PyResult<Place> {
+fn open(py: Python<'_>, target: &Target, read_only: bool) -> PyResult<Place> {
     let registry: Arc<Registry> = state::registry();
-    py.detach(|| target.open(&registry)).map_err(|failure| exception(py, &failure, ""))
+    let restrict = |place| if read_only { read_only::enable(&place).map(|()| place) } else { Ok(place) };
+    py.detach(|| target.open(&registry).and_then(restrict)).map_err(|failure| exception(py, &failure, ""))
 }
 
 fn sql_error(py: Python<'_>, error: stoa_sql::SqlError, sql: &str) -> PyErr {

@@ -1,0 +1,192 @@
+//! Bulk ingestion: a stream of Arrow batches into a new or existing table, atomically.
+//!
+//! Appending follows the rules of INSERT, and creating those of CREATE [OR REPLACE] TABLE AS. Privileges are checked before rows are read.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, NullArray, RecordBatch, UInt32Array, new_null_array};
+use arrow::compute::take;
+use stoa_columnstore::TableDef;
+use stoa_error::Cause;
+use stoa_exec::{CancelToken, Progress};
+use stoa_plan::DataType;
+use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement};
+
+use super::rules::quoted;
+use super::temporary::{Temporary, is_temporary};
+use super::{Out, Session, databases, ddl, open, sql_type_name};
+use crate::{Error, Result, Rows, existing};
+
+/// The target of [`Session::ingest`].
+#[derive(Clone, Debug)]
+pub struct Ingest {
+    /// The table, in the current database.
+    pub table: String,
+    /// Whether the name refers to the session's temporary tables only.
+    pub temporary: bool,
+    /// Names and types of the incoming columns.
+    pub columns: Vec<(String, DataType)>,
+    /// Whether a missing table is created.
+    pub create: bool,
+    /// What happens to an existing table.
+    pub if_exists: IfExists,
+}
+
+/// What an [`Ingest`] does with an existing table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IfExists {
+    /// It is an error.
+    Fail,
+    /// The rows are added. Columns are matched by name, and omitted ones get their defaults.
+    Append,
+    /// A new table replaces it.
+    Replace,
+}
+
+/// Writes all incoming rows to a table. It can be called once.
+type Fill<'a> = dyn FnMut(&mut dyn Rows) -> Result<()> + 'a;
+
+impl Session {
+    /// Writes `batches` to a table, and returns the number of rows.
+    ///
+    /// # Errors
+    /// Those of the equivalent statement, or of `batches`. The table is unchanged then.
+    pub fn ingest(&self, ingest: &Ingest, batches: &mut dyn Iterator<Item = Result<RecordBatch>>, cancel: &CancelToken) -> Result<u64> {
+        let mut fill = |target: &mut dyn Rows| {
+            let sources = ingest.sources(target.table())?;
+            for batch in &mut *batches {
+                cancel.check()?;
+                let batch = in_table_order(target.table(), &sources, &batch?)?;
+                target.push(&batch)?;
+            }
+            Ok(cancel.check()?)
+        };
+        self.here().ingest_into(ingest, &mut fill, cancel).map_err(databases::visible_error)
+    }
+
+    fn ingest_into(&self, ingest: &Ingest, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
+        let table = &ingest.table;
+        if table.is_empty() || is_temporary(table) {
+            return Err(Error::Invalid(format!("invalid table name {table:?}")));
+        }
+        let is_stored = !ingest.temporary && self.with_fresh_catalog(|| existing(&*self.store, table)).is_ok();
+        // Without a stored table of the name, an append finds a temporary one, as INSERT does.
+        let may_be_temporary = ingest.temporary || !is_stored && ingest.if_exists == IfExists::Append;
+        let has_temporary = may_be_temporary && self.temporary_name(table).is_some();
+        let without_temporary = Session { temporary: Arc::new(Temporary::new(&self.store)), ..self.clone() };
+        let session = if ingest.temporary || has_temporary { self } else { &without_temporary };
+        match (is_stored || has_temporary, ingest.if_exists) {
+            (false, _) if ingest.create => session.create_ingested(&ingest.definition(false), fill, cancel),
+            (false, _) => {
+                Err(Error::Known(Cause::NoTable, format!("there is no table '{table}' to append to: the mode 'create' makes one")))
+            }
+            (true, IfExists::Append) => session.append(table, fill),
+            (true, IfExists::Replace) => session.create_ingested(&ingest.definition(true), fill, cancel),
+            (true, IfExists::Fail) => {
+                Err(Error::Invalid(format!("table '{table}' already exists: the mode 'append' adds rows to it, 'replace' makes it anew")))
+            }
+        }
+    }
+
+    fn append(&self, table: &str, fill: &mut Fill<'_>) -> Result<u64> {
+        let mut rows = self.load(table)?;
+        fill(&mut *rows)?;
+        rows.finish()
+    }
+
+    fn create_ingested(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
+        // The rows of a new table commit with the table.
+        let own = self.with_own_transaction();
+        own.set_autocommit(true, cancel)?;
+        if create.temporary {
+            return if create.or_replace { own.create_staged(create, fill, cancel) } else { own.create_temporary(create, fill, cancel) };
+        }
+        let statement = Statement::CreateTable(create.clone());
+        self.check_privileges(&statement)?;
+        self.admit(&statement, cancel)?;
+        let mut rows = 0;
+        let mut run = || {
+            let is_leader = self.store.cluster().is_none_or(|cluster| cluster.is_leader());
+            rows = if is_leader { ddl::create_filled(&own, create, fill)? } else { own.create_staged(create, fill, cancel)? };
+            Ok(())
+        };
+        if self.in_transaction() { open::between(self, &statement, cancel, run) } else { run() }?;
+        Ok(rows)
+    }
+
+    /// Creates and fills a temporary table, which no other session sees meanwhile.
+    fn create_temporary(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
+        let columns: Vec<_> = create.columns.iter().map(|column| format!("{} {}", quoted(&column.name), column.sql_type)).collect();
+        self.run_ddl(&format!("CREATE TEMPORARY TABLE {} ({})", quoted(&create.name), columns.join(", ")), cancel)?;
+        self.append(&create.name, fill).inspect_err(|_| self.discard_temporary(&create.name))
+    }
+
+    /// Creates a table from a temporary one, which the leader of a cluster can read.
+    fn create_staged(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
+        let name = format!("{} (ingest {})", create.name, self.store.history().number());
+        let staged = CreateTable { name, ..create.clone() };
+        let rows = self.create_temporary(&staged, fill, cancel)?;
+        let or_replace = if create.or_replace { " OR REPLACE" } else { "" };
+        let temporary = if create.temporary { " TEMPORARY" } else { "" };
+        let sql = format!("CREATE{or_replace}{temporary} TABLE {} AS SELECT * FROM {}", quoted(&create.name), quoted(&staged.name));
+        let created = self.run_ddl(&sql, cancel);
+        self.discard_temporary(&staged.name);
+        created.map(|()| rows)
+    }
+
+    /// Drops a temporary table. If that fails, it is dropped with the session.
+    fn discard_temporary(&self, name: &str) {
+        let _ = self.run_ddl(&format!("DROP TEMPORARY TABLE {}", quoted(name)), &CancelToken::default());
+    }
+
+    /// Runs DDL as SQL text, the form in which coordinators forward it to the leader.
+    fn run_ddl(&self, sql: &str, cancel: &CancelToken) -> Result<()> {
+        self.run_all(sql, cancel, &Progress::default(), &mut Out::new(&mut |_| Ok(())))
+    }
+}
+
+impl Ingest {
+    fn definition(&self, or_replace: bool) -> CreateTable {
+        let column = |(name, ty): &(String, DataType)| {
+            let (name, ty, sql_type) = (name.clone(), *ty, sql_type_name(*ty));
+            ColumnDef { name, ty, sql_type, nullable: true, bitmap_index: BitmapIndex::Auto, default: None, computed: None }
+        };
+        let columns = self.columns.iter().map(column).collect();
+        CreateTable { name: self.table.clone(), or_replace, temporary: self.temporary, columns, ..CreateTable::default() }
+    }
+
+    /// For each column of the table, the position of its incoming column.
+    fn sources(&self, def: &TableDef) -> Result<Vec<Option<usize>>> {
+        let mut sources = vec![None; def.columns.len()];
+        for (position, (name, _)) in self.columns.iter().enumerate() {
+            let Some(ordinal) = def.ordinal(name) else {
+                let known = def.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
+                return Err(Error::Invalid(format!("table '{}' has no column '{name}'; its columns are: {known}", def.name)));
+            };
+            if sources[ordinal].replace(position).is_some() {
+                return Err(Error::Invalid(format!("column '{name}' specified more than once")));
+            }
+        }
+        Ok(sources)
+    }
+}
+
+/// A batch with all columns of the table. The Arrow type Null asks the table's rules for a computed default.
+fn in_table_order(def: &TableDef, sources: &[Option<usize>], batch: &RecordBatch) -> Result<RecordBatch> {
+    if batch.num_columns() != sources.iter().flatten().count() {
+        return Err(Error::Invalid("all batches of an ingest must have the same columns".into()));
+    }
+    let (rows, mut columns) = (batch.num_rows(), Vec::new());
+    for (ordinal, (column, source)) in def.columns.iter().zip(sources).enumerate() {
+        let values = match source.map(|position| batch.column(position)) {
+            Some(values) if values.data_type().is_null() => Ok(new_null_array(&column.ty, rows)),
+            Some(values) => stoa_files::taken(values),
+            None => match def.default_value(ordinal)? {
+                Some(value) => take(&value, &UInt32Array::from_value(0, rows), None),
+                None => Ok(Arc::new(NullArray::new(rows)) as ArrayRef),
+            },
+        };
+        columns.push((&column.name, values.map_err(stoa_exec::Error::from)?, true));
+    }
+    Ok(RecordBatch::try_from_iter_with_nullable(columns).map_err(stoa_exec::Error::from)?)
+}
