@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import datetime
+import json
 import os
 import re
 import shutil
@@ -54,10 +55,10 @@ def refused(what: str, call: Any, *arguments: Any, **options: Any) -> None:
     raise AssertionError(f"no error: {arguments}")
 
 
-def connect(address: str, password: str, autocommit: bool = True) -> Any:
-    """A connection as `root`."""
+def connect(address: str, password: str, autocommit: bool = True, user: str = "root") -> Any:
+    """A connection of a user."""
     options = adbc_driver_flightsql.DatabaseOptions
-    login = {"username": "root", "password": password} if password else {}
+    login = {"username": user, "password": password} if password else {}
     ca = os.environ.get("STOA_TLS_CA")
     if ca and address.startswith("grpc+tls"):
         with open(ca, encoding="ascii") as file:
@@ -161,6 +162,77 @@ def ingests(connection: Any) -> None:
         expect([name for (name, *_) in cursor.fetchall() if "made" in name], ["made"])
 
 
+def rows_of(connection: Any, sql: str, parameters: Any = None) -> Any:
+    """The rows of a statement."""
+    with connection.cursor() as cursor:
+        return cursor.execute(sql, parameters).fetchall()
+
+
+def ingest_rules(address: str, password: str) -> None:
+    """Ingestion keeps temporary and stored tables apart, and follows the rules of INSERT."""
+    seven, everything = pyarrow.table({"id": [7]}), "SELECT * FROM ruled ORDER BY id"
+    with connect(address, password) as own, connect(address, password) as other, own.cursor() as cursor:
+        cursor.execute("CREATE OR REPLACE TABLE ruled (id INT PRIMARY KEY, n INT DEFAULT 5, m INT DEFAULT (abs(-6)))")
+        refused("no table 'ruled'", cursor.adbc_ingest, "ruled", seven, mode="append", temporary=True)
+        for mode in ("replace", "replace", "create_append"):
+            cursor.adbc_ingest("ruled", seven, mode=mode, temporary=True)
+        expect((rows_of(own, everything), rows_of(other, everything)), ([(7,), (7,)], []))
+        cursor.adbc_ingest("ruled", seven, mode="append")
+        cursor.adbc_ingest("ruled", pyarrow.table({"id": [8], "n": [None], "m": [None]}), mode="append")
+        expect(rows_of(other, everything), [(7, 5, 6), (8, None, None)])
+        refused("more than once", cursor.adbc_ingest, "ruled", pyarrow.table([[1], [2]], ["id", "ID"]), mode="append")
+        cursor.adbc_ingest("ruled", seven, mode="replace")
+        expect((rows_of(own, everything), rows_of(other, everything)), ([(7,), (7,)], [(7,)]))
+        with connect(address, password, autocommit=False) as manual, manual.cursor() as pending:
+            for end, count in ((manual.rollback, 1), (manual.commit, 2)):
+                pending.adbc_ingest("ruled", seven, mode="append")
+                pending.adbc_ingest("scratch", seven, mode="replace", temporary=True)
+                expect((rows_of(manual, "SELECT * FROM scratch"), len(rows_of(other, everything))), ([(7,)], 1))
+                end()
+                expect(len(rows_of(other, everything)), count)
+        cursor.execute("SET SESSION TRANSACTION READ ONLY")
+        for table, mode in (("ruled", "append"), ("ruled", "replace"), ("new", "create")):
+            refused("READ ONLY", cursor.adbc_ingest, table, seven, mode=mode)
+        refused("catalog 'other'", cursor.adbc_ingest, "ruled", seven, mode="append", catalog_name="other")
+
+
+def ingest_privileges(address: str, password: str) -> None:
+    """Ingestion needs the privileges of the equivalent statement."""
+    seven = pyarrow.table({"id": [7]})
+    with connect(address, password) as root:
+        rows_of(root, f"CREATE USER IF NOT EXISTS root IDENTIFIED BY '{password}'")
+    with connect(address, password) as root:
+        rows_of(root, "CREATE USER maker IDENTIFIED BY 'word'; GRANT CREATE ON stoa.* TO maker")
+        with connect(address, "word", user="maker") as maker, maker.cursor() as cursor:
+            expect(cursor.adbc_ingest("granted", seven, mode="create"), 1)
+            refused("may not INSERT", cursor.adbc_ingest, "granted", seven, mode="append")
+            refused("may not DROP", cursor.adbc_ingest, "granted", seven, mode="replace")
+            for mode in ("create", "append", "replace"):
+                cursor.adbc_ingest("granted", seven, mode=mode, temporary=True)
+        expect(rows_of(root, "SELECT * FROM granted"), [(7,)])
+        rows_of(root, "DROP TABLE granted; DROP USER maker")
+
+
+def results(connection: Any) -> None:
+    """Plans, several rows of parameters, and tickets that are fetched twice."""
+    expect(bool(rows_of(connection, "EXPLAIN SELECT 1")), True)
+    expect(len(rows_of(connection, "SELECT {'a':1}")), 1)
+    rows_of(connection, "PREPARE p AS SELECT 10 - $1, $1 * 2")
+    expect(rows_of(connection, "EXECUTE p (3)"), [(7, 6)])
+    for values in ([None, 1, 2**40], [Decimal("1.50"), None, Decimal("1234.25")]):
+        expect(rows_of(connection, "SELECT ?", pyarrow.table({"a": values})), [(value,) for value in values])
+    rows_of(connection, "CREATE OR REPLACE TABLE once (a INT PRIMARY KEY)")
+    insert = "INSERT INTO once VALUES (?) RETURNING a"
+    expect(rows_of(connection, insert, pyarrow.table({"a": [1, 2]})), [(1,), (2,)])
+    refused("PRIMARY", rows_of, connection, insert, pyarrow.table({"a": [3, 2]}))
+    with connection.cursor() as cursor:
+        (ticket,), _ = cursor.adbc_execute_partitions("INSERT INTO once VALUES (3) RETURNING a")
+        for _ in range(2):
+            cursor.adbc_read_partition(ticket)
+            expect(cursor.fetchall(), [(3,)])
+    expect(connection.adbc_get_table_schema("once").field("a").metadata[b"ARROW:FLIGHT:SQL:DB_SCHEMA_NAME"], b"stoa")
+
+
 def lists(connection: Any) -> None:
     """Catalogs, databases, tables, their columns and keys."""
     expect((connection.adbc_current_catalog, connection.adbc_current_db_schema), ("def", "stoa"))
@@ -242,10 +314,10 @@ def gone(address: str, password: str) -> None:
 def everything(address: str, password: str) -> None:
     """All of it, on one server."""
     with connect(address, password) as connection:
-        for test in (queries, ingests, lists, databases, cancels):
+        for test in (queries, ingests, results, lists, databases, cancels):
             test(connection)
             print(f"  {test.__name__}")
-    for both in (transactions, gone):
+    for both in (transactions, ingest_rules, gone):
         both(address, password)
         print(f"  {both.__name__}")
     refused("ccess denied", connect, address, "another") if password else None
@@ -269,7 +341,8 @@ def served(stoa: str, data: str, *options: str) -> Iterator[str]:
 @contextmanager
 def clustered(stoa: str, folder: str) -> Iterator[tuple[str, str]]:
     """A cluster on this machine: its address and secret."""
-    started = subprocess.run([stoa, "cluster", "start", "--tls", "--dir", folder], check=True, capture_output=True, text=True).stdout
+    command = [stoa, "cluster", "start", "--tls", "--coordinators", "2", "--dir", folder]
+    started = subprocess.run(command, check=True, capture_output=True, text=True).stdout
     try:
         address, secret, ca = LINE.search(started), re.search(r"STOA_SECRET=(\w+)", started), re.search(r"STOA_TLS_CA=(.+)", started)
         assert address and secret and ca, started
@@ -296,6 +369,12 @@ def main() -> int:
         print("a cluster")
         with clustered(stoa, f"{folder}/cluster") as (address, secret):
             everything(address, secret)
+            # The second coordinator forwards DDL to the leader.
+            with open(f"{folder}/cluster/cluster.json", encoding="utf-8") as record:
+                follower = json.load(record)["nodes"][1]["flight"]
+            ingest_rules(follower, secret)
+            for coordinator in (follower, address):
+                ingest_privileges(coordinator, secret)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     return 0

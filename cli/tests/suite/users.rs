@@ -2,6 +2,8 @@
 
 use std::process::Output;
 
+use stoa_client::{Cancelled, Client, Login, Options, Security};
+
 use crate::nodes::{Cluster, text};
 
 struct Users {
@@ -177,4 +179,53 @@ fn privileges_are_granted_and_revoked_one_by_one() {
     users.ok_soon("ada", "DROP DATABASE d");
     users.ok("boss", "REVOKE ALL ON stoa.* FROM ada");
     users.fails("ada", "SELECT * FROM s", "may not SELECT on stoa.s");
+}
+
+/// `ada` connects to a follower and `bob` to the leader.
+#[test]
+fn sequences_temporary_tables_and_accounts() {
+    let users = Users { cluster: Cluster::with(2, 1) };
+    users.cluster.ok("CREATE TABLE t (id BIGINT AUTO_INCREMENT PRIMARY KEY, a INT); CREATE VIEW v AS SELECT 1 AS a");
+    users.cluster.ok("CREATE USER boss IDENTIFIED BY 'of boss'");
+    for user in ["ada", "bob"] {
+        users.ok("boss", &format!("CREATE USER {user} IDENTIFIED BY 'of {user}'; GRANT CREATE ON stoa.* TO {user}"));
+        users.ok("boss", &format!("GRANT INSERT ON t TO {user}"));
+        users.ok_soon(user, "INSERT INTO t (a) VALUES (1)");
+        users.fails(user, "SELECT nextval('t_id_seq')", "may not UPDATE");
+        users.fails(user, "ALTER VIEW v AS SELECT 2 AS a", "may not DROP");
+        let own = "CREATE OR REPLACE TEMPORARY TABLE t (id SERIAL, a INT); INSERT INTO t (a) VALUES (1), (2)";
+        let changes = "UPDATE t SET a = 5; DELETE FROM t WHERE id = 1; ALTER TABLE t ALTER COLUMN a TYPE BIGINT";
+        let copy = "CREATE TEMPORARY TABLE u AS SELECT a FROM t; TRUNCATE t; DROP TABLE t; SELECT * FROM u";
+        assert_eq!(users.ok(user, &format!("{own}; {changes}; {copy}")), "a\n5\n");
+        // A temporary table gives no privilege on the stored table that it hides.
+        users.fails(user, &format!("{own}; CREATE OR REPLACE TABLE t (a INT)"), "may not DROP");
+        users.fails(user, &format!("{own}; DROP TABLE t; DELETE FROM t"), "may not DELETE");
+        users.fails(user, "CREATE TABLE u AS SELECT * FROM \"t\u{1}1\"", "reserved");
+    }
+    sessions_end_with_their_account(&users);
+    passwords_are_not_recorded(&users);
+}
+
+fn sessions_end_with_their_account(users: &Users) {
+    let login = Login { user: "bob".into(), password: "of bob".into(), ..Login::default() };
+    let options = Options { addresses: vec![users.cluster.address(0)], login, security: Security::new(String::new()) };
+    let client = Client::connect(&options).unwrap();
+    let run = |sql| client.execute(sql, &Cancelled::default(), &mut |_| Ok(()));
+    run("ALTER USER bob IDENTIFIED BY 'changed'").unwrap();
+    run("SELECT 1").unwrap();
+    users.ok("boss", "DROP USER bob; CREATE USER bob IDENTIFIED BY 'of bob'; GRANT ALL ON t TO bob");
+    users.ok("bob", "SELECT a FROM t WHERE id = 1");
+    for sql in ["SELECT a FROM t WHERE id = 1", "ALTER USER bob IDENTIFIED BY 'taken'"] {
+        assert!(run(sql).unwrap_err().message.contains("was dropped"), "{sql}");
+    }
+}
+
+fn passwords_are_not_recorded(users: &Users) {
+    for sql in ["CREATE USER u IDENTIFIED 'sesame'", "CREATE USER u 'sesame'", "ALTER USER bob IDENTIFED BY 'sesame'"] {
+        users.fails("boss", sql, "expected");
+    }
+    let mut recorded = users.ok("boss", "SELECT info, error FROM information_schema.STATEMENTS");
+    let files = std::fs::read_dir(users.cluster.path()).unwrap().map(|entry| entry.unwrap().path());
+    recorded.extend(files.filter_map(|path| std::fs::read_to_string(path).ok()));
+    assert!(recorded.contains("with a password") && !recorded.contains("sesame"), "{recorded}");
 }

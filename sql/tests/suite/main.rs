@@ -9,5 +9,6 @@ mod features;
 mod hostile;
 mod mutated;
 mod prepared;
+mod statement_kinds;
 mod statements;
 mod tpch;

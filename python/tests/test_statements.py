@@ -1,0 +1,43 @@
+"""The cases of ci/statements.txt under rollback() and read_only=True, in this process and through another one."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import stoa
+
+CASES = Path(__file__).parents[2] / "ci/statements.txt"
+SETUP = """CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10), (2, 20); CREATE TABLE spare (a INT);
+CREATE VIEW v AS SELECT 1 AS a; CREATE SEQUENCE s; SELECT setval('s', 1); CREATE SEQUENCE unused;
+COPY (SELECT 9 AS id, 9 AS n) TO '{files}/in.parquet'"""
+COLUMNS = "SELECT table_name, column_name FROM information_schema.COLUMNS WHERE table_schema = 'stoa'"
+
+
+def snapshot(con: stoa.Connection) -> list[list[Any]]:
+    return [sorted(con.execute(sql).fetchall()) for sql in ("SELECT * FROM t", "SELECT * FROM s", "SHOW DATABASES", COLUMNS)]
+
+
+@pytest.mark.parametrize("remote", [False, True])
+def test_every_kind_of_statement(directory: Path, remote: bool, request: pytest.FixtureRequest) -> None:
+    if remote:
+        request.getfixturevalue("served")
+    lines = [line for line in CASES.read_text().format(files=directory.parent).splitlines() if not line.startswith(("#", "LeaveOut"))]
+    with stoa.connect(directory) as admin:
+        admin.execute(SETUP.format(files=directory.parent))
+        before = snapshot(admin)
+        for _, effect, _, sql, *undo in ([field.strip() for field in line.split("|")] for line in lines):
+            with stoa.connect(directory) as con:
+                con.execute("SET autocommit = 0").execute(sql)
+                con.rollback()
+            assert (snapshot(admin) != before) == (effect == "durable"), sql
+            for statement in undo:
+                admin.execute(statement)
+            with stoa.connect(directory, read_only=True) as reader:
+                if effect != "none":
+                    for prefix in ("", "SET transaction_read_only = OFF; "):
+                        with pytest.raises(stoa.OperationalError, match=r"(?i)read.only"):
+                            reader.execute(prefix + sql)
+                elif not remote:
+                    reader.execute(sql)
+            assert snapshot(admin) == before, sql
