@@ -1,6 +1,6 @@
 //! Arrow IPC, as a stream or as a file, which is a stream with a frame.
 
-use std::io::{BufReader, Read};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use arrow::datatypes::Field;
@@ -8,6 +8,8 @@ use arrow::ipc::reader::StreamReader;
 use stoa_plan::DataType;
 
 use crate::arrays::{Arranged, Meaning, Stored};
+use crate::arrow_messages::CheckedMessages;
+use crate::error::catch_panic;
 use crate::{Error, Place, Result, Sink, Table};
 
 /// What a file begins with in front of its stream.
@@ -16,14 +18,15 @@ pub(crate) const MAGIC: &[u8] = b"ARROW1\0\0";
 /// An open file.
 pub(crate) struct File {
     path: PathBuf,
-    reader: StreamReader<BufReader<Box<dyn Read + Send>>>,
+    reader: StreamReader<CheckedMessages>,
     stored: Vec<Stored>,
 }
 
 impl File {
     /// Begins a stream.
     pub fn open(path: &Path, input: Box<dyn Read + Send>) -> Result<File> {
-        let reader = StreamReader::try_new(BufReader::new(input), None).map_err(|e| Error::content(path, e.to_string()))?;
+        let input = CheckedMessages::new(input);
+        let reader = catch_panic(path, || StreamReader::try_new(input, None).map_err(|e| Error::content(path, e.to_string())))?;
         let is_uuid = |field: &Field| field.extension_type_name() == Some("arrow.uuid");
         let meaning = |field: &Field| if is_uuid(field) { Meaning::Uuid } else { Meaning::Plain };
         let schema = reader.schema();
@@ -38,14 +41,14 @@ impl File {
 
     /// Hands all rows to the sink.
     pub fn read<S: Sink>(self, table: &Table, sink: &mut S) -> std::result::Result<(), S::Error> {
-        let File { path, reader, stored } = self;
+        let File { path, mut reader, stored } = self;
         let names: Vec<String> = stored.iter().map(|stored| stored.field.name().clone()).collect();
         let columns = table.match_columns(&path, &names)?;
         let (all, arranged) = ((0..names.len()).collect::<Vec<_>>(), Arranged { table, stored: &stored, columns: &columns });
         let mut first = 1;
-        for batch in reader {
+        while let Some(batch) = catch_panic(&path, || Ok(reader.next()))? {
             let batch = batch.map_err(|error| Error::content(&path, format!("from row {first} on: {error}")))?;
-            let rows = arranged.rows(&batch, &all, first).map_err(|what| Error::content(&path, what))?;
+            let rows = catch_panic(&path, || arranged.rows(&batch, &all, first).map_err(|what| Error::content(&path, what)))?;
             if rows.num_rows() > 0 {
                 sink.rows(&rows, Place { line: None, row: first })?;
             }

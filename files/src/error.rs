@@ -1,6 +1,7 @@
 //! What is wrong with a file.
 
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use stoa_error::Cause;
@@ -55,6 +56,12 @@ impl Error {
             other => other,
         }
     }
+}
+
+/// Runs a decoder of the Arrow libraries, which panic on some damaged files.
+pub(crate) fn catch_panic<T>(path: &Path, decode: impl FnOnce() -> Result<T>) -> Result<T> {
+    catch_unwind(AssertUnwindSafe(decode))
+        .unwrap_or_else(|_| Err(Error::content(path, "the file is damaged and cannot be decoded")))
 }
 
 /// Result of reading or writing a file.

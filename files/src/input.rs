@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-use crate::remote::{Bytes, FromPlace};
-use crate::{Error, Format, Options, Result, arrow_file, delimited, pasted, workbook};
+use crate::remote::Bytes;
+use crate::{Cancel, Error, Format, Options, Result, arrow_file, delimited, pasted, workbook};
 
 /// Bytes by which a format is known.
 const MAGIC: usize = 64 * 1024;
@@ -19,6 +19,8 @@ const HEAD: usize = 1 << 20;
 const SAMPLES: u64 = 16;
 /// Bytes at each of them.
 const SAMPLE: usize = 32 * 1024;
+/// Nested layers of compression. A file can decompress to itself.
+const MAX_LAYERS: usize = 4;
 
 /// Takes the number of bytes that were read of a file.
 pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
@@ -43,6 +45,8 @@ pub(crate) struct Text {
     pub whole: bool,
     /// How it is written in the file if not in UTF-8.
     pub encoding: Option<&'static Encoding>,
+    /// The file begins with the byte order mark of UTF-8.
+    pub has_bom: bool,
     /// Lines from places all over a large file, the first and the last of each place perhaps not whole.
     pub samples: Vec<Vec<u8>>,
     /// The sheet of a workbook whose cells it has, with commas between them and texts in quotes.
@@ -85,13 +89,17 @@ pub(crate) fn open(path: &Path, options: &Options, progress: &Progress) -> Resul
         }
         return content(Box::new(io::stdin()), path, options, None);
     }
-    match Bytes::open(path).map_err(Error::file(path))? {
+    match Bytes::open(path, &options.cancel).map_err(Error::file(path))? {
         Bytes::Local(file) => {
             let about = file.metadata().map_err(Error::file(path))?;
             let stored = about.is_file().then_some(about.len());
             content(Box::new(Counted { input: file, progress: progress.clone() }), path, options, stored)
         }
-        Bytes::Remote(blocks) => content(Box::new(FromPlace::new(blocks, 0)), path, options, Some(0)),
+        Bytes::Remote(blocks) => {
+            // The bytes that identify the format are fetched without read-ahead: this may be a Parquet file.
+            blocks.announce(std::iter::once(MAGIC as u64..u64::MAX));
+            content(Box::new(blocks.reader(0)), path, options, Some(0))
+        }
     }
 }
 
@@ -102,11 +110,10 @@ pub(crate) fn stream(input: Box<dyn Read + Send>, path: &Path, options: &Options
 
 /// The content of a file, by the format of its first bytes. `stored`: its size if it can be read at any place; 0 if that
 /// takes time.
-fn content(mut input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: Option<u64>) -> Result<Input> {
-    let mut magic = vec![0; MAGIC];
-    let length = fill(&mut input, &mut magic).map_err(Error::file(path))?;
-    magic.truncate(length);
-    if length < MAGIC
+fn content(input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: Option<u64>) -> Result<Input> {
+    let Decompressed { mut magic, rest, layers } = decompress(input, &options.cancel).map_err(Error::file(path))?;
+    let (input, stored) = (options.cancel.reader(rest), stored.filter(|_| layers == 0));
+    if magic.len() < MAGIC
         && let Some(inner) = pasted::without_fence(&magic)
     {
         magic = inner;
@@ -127,18 +134,11 @@ fn content(mut input: Box<dyn Read + Send>, path: &Path, options: &Options, stor
         };
     }
     let is_arrow = [arrow_file::MAGIC, b"\xff\xff\xff\xff"].map(&begins);
-    let (gzip, zstd) = (magic.starts_with(b"\x1f\x8b"), magic.starts_with(b"\x28\xb5\x2f\xfd"));
     let by_name = ["json", "jsonl", "ndjson", "geojson"].contains(&delimited::extension(path).as_str());
     let is_named = matches!(options.format, Some(Format::Json | Format::JsonLines)) || (by_name && !options.is_delimited());
     let json = is_named || (!options.is_delimited() && is_json(&magic));
     let encoding = options.encoding.or_else(|| wide(&magic)).filter(|encoding| *encoding != UTF_8);
     let input = Cursor::new(magic).chain(input);
-    if gzip {
-        return content(Box::new(flate2::read::MultiGzDecoder::new(input)), path, options, None);
-    }
-    if zstd {
-        return content(Box::new(zstd::Decoder::new(input).map_err(Error::file(path))?), path, options, None);
-    }
     if is_arrow != [false; 2] {
         let (mut input, frame) = (input, if is_arrow[0] { arrow_file::MAGIC.len() } else { 0 });
         fill(&mut input, &mut vec![0; frame]).map_err(Error::file(path))?;
@@ -155,12 +155,36 @@ fn content(mut input: Box<dyn Read + Send>, path: &Path, options: &Options, stor
     Ok(if json { Input::Json(text) } else { Input::Text(text) })
 }
 
+/// A file without its layers of compression.
+struct Decompressed {
+    /// The first bytes.
+    magic: Vec<u8>,
+    rest: Box<dyn Read + Send>,
+    layers: usize,
+}
+
+fn decompress(mut rest: Box<dyn Read + Send>, cancel: &Cancel) -> io::Result<Decompressed> {
+    for layers in 0..=MAX_LAYERS {
+        let mut magic = vec![0; MAGIC];
+        let length = fill(&mut rest, &mut magic)?;
+        magic.truncate(length);
+        let (gzip, zstd) = (magic.starts_with(b"\x1f\x8b"), magic.starts_with(b"\x28\xb5\x2f\xfd"));
+        if !gzip && !zstd {
+            return Ok(Decompressed { magic, rest, layers });
+        }
+        let input = cancel.reader(Cursor::new(magic).chain(rest));
+        rest = if gzip { Box::new(flate2::read::MultiGzDecoder::new(input)) } else { Box::new(zstd::Decoder::new(input)?) };
+    }
+    Err(io::Error::other(format!("the file has more than {MAX_LAYERS} layers of compression")))
+}
+
 impl Text {
     pub fn new(mut input: Box<dyn Read + Send>, path: &Path, encoding: Option<&'static Encoding>) -> Result<Text> {
         let mut head = vec![0; HEAD];
         let length = fill(&mut input, &mut head).map_err(Error::file(path))?;
         head.truncate(length);
-        if head.starts_with(b"\xef\xbb\xbf") {
+        let has_bom = head.starts_with(b"\xef\xbb\xbf");
+        if has_bom {
             head.drain(..3);
         }
         if let Err(error) = std::str::from_utf8(&head)
@@ -172,7 +196,7 @@ impl Text {
             let what = not_utf8(&head[begin..]);
             return Err(Error::content(path, format!("line {line}: {what}")));
         }
-        Ok(Text { head, rest: input, whole: length < HEAD, encoding, samples: vec![], sheet: None })
+        Ok(Text { head, rest: input, whole: length < HEAD, encoding, has_bom, samples: vec![], sheet: None })
     }
 }
 

@@ -4,6 +4,8 @@
 
 mod arrays;
 mod arrow_file;
+mod arrow_messages;
+mod cancel;
 mod delimited;
 mod error;
 mod evidence;
@@ -24,15 +26,16 @@ mod values;
 mod workbook;
 mod write;
 
+pub use cancel::Cancel;
 pub use delimited::Note;
 pub use error::{Error, Result};
 pub use evidence::evidence;
 pub use filter::{Filters, fitted};
 pub use foreign::{sql_type, taken};
 pub use input::{Progress, reserve_standard_input};
-pub use many::{Files, SeenFile, SharedTable, Stream, expand, is_below, read_share, write_share};
+pub use many::{Files, SeenFile, SharedTable, Stream, expand, expand_cancellable, is_below, read_share, write_share};
 pub use options::{Compression, DateOrder, Format, Options};
-pub use remote::{Addresses, RemoteFile, is_address, use_addresses};
+pub use remote::{Addresses, RemoteFile, RemoteStore, is_address, use_addresses, use_remote_store};
 pub use sink::{BadRow, Place, Rejected, Sink};
 pub use source::Source;
 pub use table::{Column, Table};

@@ -2,6 +2,8 @@
 
 use encoding_rs::Encoding;
 
+use crate::Cancel;
+
 /// The delimiter of lines that are one field each: no text has this byte.
 pub(crate) const NO_DELIMITER: u8 = 0xff;
 
@@ -56,6 +58,8 @@ pub struct Options {
     pub file_size: Option<u64>,
     /// How files are compressed that are written; otherwise as their names say.
     pub compression: Option<Compression>,
+    /// Stops reading when the statement is cancelled.
+    pub cancel: Cancel,
 }
 
 /// How a file is compressed.

@@ -8,6 +8,7 @@ use stoa_plan::DataType;
 
 use crate::input::{self, Input, Progress};
 use crate::many::{Found, Part};
+use crate::remote::without_query;
 use crate::{Filters, Format, Note, Options, Result, Sink, Table, arrow_file, delimited, json, parquet};
 
 /// An open file.
@@ -26,7 +27,8 @@ enum Content {
 
 /// Whether a file is taken for one of Parquet without a look at it.
 pub(crate) fn is_named_parquet(path: &Path, options: &Options) -> bool {
-    options.format == Some(Format::Parquet) || path.extension().is_some_and(|end| end.eq_ignore_ascii_case("parquet"))
+    options.format == Some(Format::Parquet)
+        || without_query(path).extension().is_some_and(|end| end.eq_ignore_ascii_case("parquet"))
 }
 
 impl Source {
@@ -50,7 +52,7 @@ impl Source {
 
     fn of_input(input: Input, path: &Path, options: &Options, table: Option<&Table>, progress: Progress) -> Result<Source> {
         let content = match input {
-            Input::Parquet => Content::Parquet(parquet::File::open(path)?),
+            Input::Parquet => Content::Parquet(parquet::File::open(path, &options.cancel)?),
             Input::Arrow(input) => Content::Arrow(Box::new(arrow_file::File::open(path, input)?)),
             Input::Json(text) => Content::Json(Box::new(json::File::open(path, text, table)?)),
             Input::Text(text) => Content::Delimited(Box::new(delimited::File::open(path, text, options, table)?)),

@@ -97,9 +97,8 @@ impl Shown {
     fn explain(&mut self, path: &Path, source: &Source, created: bool, bar: &ProgressBar) {
         let name = if path.as_os_str() == "-" { "standard input".into() } else { path.display().to_string() };
         let options = source.options().filter(|_| created || source.is_guessed());
-        let notes = if created { source.notes() } else { &[] };
-        let lines =
-            options.map(|options| format!("read with {options}")).into_iter().chain(notes.iter().map(ToString::to_string));
+        let notes = source.notes().iter().filter(|note| created || matches!(note, stoa_files::Note::Skipped(_)));
+        let lines = options.map(|options| format!("read with {options}")).into_iter().chain(notes.map(ToString::to_string));
         for line in lines.map(|line| format!("{name}: {line}")) {
             if self.0.insert(line.clone()) {
                 bar.suspend(|| eprintln!("{line}"));

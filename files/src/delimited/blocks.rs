@@ -174,6 +174,11 @@ impl Taken<'_> {
         let Block { mut text, over } = block;
         let mut parsed = parsed;
         if !self.carried.is_empty() {
+            let growth = self.needed.saturating_sub(self.carried.len()) + 2 * BLOCK + text.len();
+            if self.carried.capacity() - self.carried.len() < text.len() && self.carried.try_reserve_exact(growth).is_err() {
+                let what = format!("line {}: the record does not fit in memory: is a quote not closed?", self.line);
+                return Err(Error::content(self.path, what).into());
+            }
             self.carried.extend_from_slice(&text);
             if self.carried.len() < self.needed && !over {
                 return Ok(());
@@ -181,27 +186,16 @@ impl Taken<'_> {
             text = std::mem::take(&mut self.carried);
             parsed = layout.parse(&text, over, &mut Records::default());
         }
-        for (batch, place) in parsed.batches {
-            let line = place.line.map(|line| self.line + line - 1);
-            sink.rows(&batch, Place { line, row: self.rows + 1 })?;
-            self.rows += batch.num_rows() as u64;
+        self.deliver(&mut parsed, &text, layout, sink)?;
+        while parsed.paused {
+            text.drain(..parsed.rest);
+            parsed = layout.parse(&text, over, &mut Records::default());
+            self.deliver(&mut parsed, &text, layout, sink)?;
         }
-        let first = self.line - 1;
-        parsed.bad.sort_by_key(|bad| bad.line);
-        for mut bad in parsed.bad {
-            bad.line += first;
-            sink.bad_row(self.path, &bad)?;
-        }
-        if let Some(mut bad) = parsed.failure {
-            bad.what += self.way_out(&bad, layout, &text);
-            bad.line += first;
-            return Err(Error::content(self.path, bad.message(&layout.table.name)).because(bad.cause).into());
-        }
-        self.line += parsed.line.max(1) - 1;
         if parsed.rest < text.len() {
-            self.carried = text.split_off(parsed.rest);
+            self.carried = if parsed.rest == 0 { std::mem::take(&mut text) } else { text.split_off(parsed.rest) };
             // Doubled each time, so that a long record is not read again for each block.
-            self.needed = if parsed.rest == 0 { 2 * self.carried.len() } else { 0 };
+            self.needed = if parsed.rest == 0 { (2 * self.carried.len()).min(MAX_RECORD + 1) } else { 0 };
             if self.carried.len() > MAX_RECORD {
                 let what = format!("line {}: the record has more than {MAX_RECORD} bytes: is a quote not closed?", self.line);
                 return Err(Error::content(self.path, what).into());
@@ -211,6 +205,34 @@ impl Taken<'_> {
         if used.len() < KEPT {
             used.push(text);
         }
+        Ok(())
+    }
+
+    /// Hands the rows that were parsed from `text` to the sink.
+    fn deliver<S: Sink>(
+        &mut self,
+        parsed: &mut Parsed,
+        text: &[u8],
+        layout: &Layout,
+        sink: &mut S,
+    ) -> std::result::Result<(), S::Error> {
+        for (batch, place) in parsed.batches.drain(..) {
+            let line = place.line.map(|line| self.line + line - 1);
+            sink.rows(&batch, Place { line, row: self.rows + 1 })?;
+            self.rows += batch.num_rows() as u64;
+        }
+        let first = self.line - 1;
+        parsed.bad.sort_by_key(|bad| bad.line);
+        for mut bad in parsed.bad.drain(..) {
+            bad.line += first;
+            sink.bad_row(self.path, &bad)?;
+        }
+        if let Some(mut bad) = parsed.failure.take() {
+            bad.what += self.way_out(&bad, layout, text);
+            bad.line += first;
+            return Err(Error::content(self.path, bad.message(&layout.table.name)).because(bad.cause).into());
+        }
+        self.line += parsed.line.max(1) - 1;
         Ok(())
     }
 

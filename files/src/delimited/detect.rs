@@ -223,11 +223,15 @@ impl Trial {
         self.consistent && quoted.peek().is_some() && quoted.all(needs)
     }
 
+    /// Whether an unquoted field is `\N`.
+    fn has_escaped_null(&self) -> bool {
+        self.rows.iter().any(|row| (0..row.width).any(|at| matches!(self.field(row, at), (b"\\N", Kind::Plain | Kind::Null))))
+    }
+
     /// Tabs with NULL written as `\N`, as databases do: the other texts have escapes too.
     fn has_escapes(&self) -> bool {
         let quoted = |row: &Row| (0..row.width).any(|at| self.field(row, at).1 == Kind::Quoted);
-        let null = |row: &Row| (0..row.width).any(|at| self.field(row, at).0 == b"\\N");
-        self.syntax.delimiter == b'\t' && self.rows.iter().any(null) && !self.rows.iter().any(quoted)
+        self.syntax.delimiter == b'\t' && self.has_escaped_null() && !self.rows.iter().any(quoted)
     }
 }
 
@@ -245,29 +249,7 @@ pub(super) fn detect(text: &[u8], whole: bool, usual: &Dialect, options: &Option
     let keeps = first.consistent && table.map_or(usual.wary && first.width > 1, |table| first.suits(table));
     let mut best = first;
     if !keeps && (best.flawed || !best.rows.is_empty()) {
-        let syntaxes = syntaxes(sample, &usual.syntax, options);
-        best = choose(best, syntaxes.iter().cloned().map(trial), table);
-        // Comments, or blanks in front of quotes, are what else can keep rows from looking like a table.
-        let has = |mark: &[u8]| memchr::memmem::find(sample, mark).is_some();
-        let comment = (options.comment.is_none() && has(b"#")).then_some(b'#');
-        let trim = options.trim.is_none() && (has(b" \"") || has(b" '"));
-        let plain = usual.syntax.inline_comments;
-        for (comment, inline_comments, trim) in
-            [(comment, plain, false), (usual.syntax.comment, plain, trim), (comment, comment.is_some(), false)]
-        {
-            let is_new = comment != usual.syntax.comment || inline_comments != plain || trim != usual.syntax.trim;
-            if is_new && !(best.consistent && best.width > 1) {
-                let again = |syntax: &Syntax| trial(Syntax { comment, inline_comments, trim, ..syntax.clone() });
-                let found = choose(again(&usual.syntax), syntaxes.iter().map(again), table);
-                // Where nothing fits, a text that begins with a comment has comments.
-                let begins =
-                    !inline_comments && sample.starts_with(b"#") && comment == Some(b'#') && found.width >= best.width.max(2);
-                best = if (found.consistent && found.width > 1) || begins { found } else { best };
-            }
-        }
-        if !(best.consistent && best.width > 1) && options.delimiter.is_none() && options.trim.is_none() {
-            best = spaced(best, &syntaxes, comment, trial, table);
-        }
+        best = search(best, sample, options, table, &trial);
     }
     let mut dialect = Dialect { wary: usual.wary && best.syntax == usual.syntax, ..usual.clone() };
     if dialect.wary && memchr::memmem::find(sample, b"\r\n").is_some() && memchr::memchr(b'\\', sample).is_none() {
@@ -289,6 +271,11 @@ pub(super) fn detect(text: &[u8], whole: bool, usual: &Dialect, options: &Option
             dialect.syntax = syntax;
         }
     }
+    // `\N` marks NULL even where other backslashes are literal.
+    let is_open = !keeps && options.nulls.is_empty() && options.escape.is_none() && dialect.syntax.escape.is_none();
+    if is_open && best.width > 1 && best.has_escaped_null() {
+        dialect.syntax.nulls.push(b"\\N".to_vec());
+    }
     if options.trim.is_none() && dialect.syntax.delimiter != b' ' && best.consistent {
         dialect.syntax.trim |= best.has_padding();
     }
@@ -299,6 +286,54 @@ pub(super) fn detect(text: &[u8], whole: bool, usual: &Dialect, options: &Option
         }
     }
     dialect
+}
+
+/// The best of all likely ways to split a sample, starting with the usual one.
+fn search(mut best: Trial, sample: &[u8], options: &Options, table: Option<&Table>, trial: &dyn Fn(Syntax) -> Trial) -> Trial {
+    let usual = Syntax { any_escape: false, ..best.syntax.clone() };
+    let syntaxes = syntaxes(sample, &usual, options);
+    let is_declared =
+        |syntax: &Syntax| options.escape.is_some() || (syntax.escape, syntax.delimiter) == (usual.escape, usual.delimiter);
+    let candidate = |syntax: Syntax| {
+        (syntax.escape.is_none() || is_declared(&syntax) || needs_escapes(&syntax, sample, options, trial)).then(|| trial(syntax))
+    };
+    best = choose(best, syntaxes.iter().cloned().filter_map(candidate), table);
+    // Comments, or blanks in front of quotes, are what else can keep rows from looking like a table.
+    let has = |mark: &[u8]| memchr::memmem::find(sample, mark).is_some();
+    let comment = (options.comment.is_none() && has(b"#")).then_some(b'#');
+    let trim = options.trim.is_none() && (has(b" \"") || has(b" '"));
+    let plain = usual.inline_comments;
+    for (comment, inline_comments, trim) in
+        [(comment, plain, false), (usual.comment, plain, trim), (comment, comment.is_some(), false)]
+    {
+        let is_new = comment != usual.comment || inline_comments != plain || trim != usual.trim;
+        if is_new && !(best.consistent && best.width > 1) {
+            let again = |syntax: &Syntax| Syntax { comment, inline_comments, trim, ..syntax.clone() };
+            let found = choose(trial(again(&usual)), syntaxes.iter().map(again).filter_map(candidate), table);
+            // Where nothing fits, a text that begins with a comment has comments.
+            let begins =
+                !inline_comments && sample.starts_with(b"#") && comment == Some(b'#') && found.width >= best.width.max(2);
+            best = if (found.consistent && found.width > 1) || begins { found } else { best };
+        }
+    }
+    if !(best.consistent && best.width > 1) && options.delimiter.is_none() && options.trim.is_none() {
+        best = spaced(best, &syntaxes, comment, trial, table);
+    }
+    best
+}
+
+/// Whether a sample cannot be split into rows unless backslashes are escapes. Otherwise they are literal, as in `C:\temp\new`.
+fn needs_escapes(syntax: &Syntax, sample: &[u8], options: &Options, trial: &dyn Fn(Syntax) -> Trial) -> bool {
+    let is_escaped = |byte: u8| memchr::memmem::find(sample, &[b'\\', byte]).is_some();
+    let affects_splitting = match syntax.quote {
+        Some(quote) => is_escaped(quote),
+        None => [syntax.delimiter, b'\n', b'\r'].into_iter().any(is_escaped),
+    };
+    affects_splitting && {
+        let quote = syntax.quote.or(options.quote.unwrap_or(Some(b'"')));
+        let literal = trial(Syntax { quote, escape: None, ..syntax.clone() }.with_nulls(&options.nulls));
+        !literal.consistent || literal.rows[literal.start..].iter().any(|row| row.width > literal.width)
+    }
 }
 
 /// The syntax of lines that are a text each.
@@ -381,7 +416,7 @@ fn excel_hint(text: &[u8]) -> (u64, Option<u8>) {
 /// Where the line begins that so many are in front of.
 pub(super) fn skip_lines(text: &[u8], whole: bool, lines: u64) -> usize {
     let mut at = 0;
-    for _ in 0..lines {
+    for _ in 0..lines.min(text.len() as u64) {
         at += super::records::line_end(&text[at..], whole).unwrap_or(0);
     }
     at

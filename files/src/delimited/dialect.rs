@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::records::Syntax;
 use crate::options::NO_DELIMITER;
+use crate::remote::without_query;
 use crate::values::Forms;
 use crate::{Error, Options, Result};
 
@@ -168,7 +169,7 @@ impl Syntax {
 
 /// The end of a file's name, without that of a compression.
 pub(crate) fn extension(path: &Path) -> String {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+    let name = without_query(path).file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
     let plain = [".gz", ".zst"].into_iter().find_map(|end| name.strip_suffix(end)).unwrap_or(&name);
     plain.rsplit_once('.').map_or("", |(_, extension)| extension).to_owned()
 }

@@ -47,7 +47,11 @@ impl Sample<'_> {
             return Ok((options.decimal.unwrap_or(usual), options.thousands.flatten()));
         };
         if marked.is_empty() {
-            return if is_said || self.typed { Ok(first) } else { self.points(&of_class(Class::Float), first, &fitting) };
+            return if is_said || self.typed || self.typed_cells {
+                Ok(first)
+            } else {
+                self.points(&of_class(Class::Float), first, &fitting)
+            };
         }
         let other = fitting[1..].iter().find_map(|other| self.differing(&marked, first, *other));
         match other {

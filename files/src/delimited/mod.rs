@@ -6,6 +6,7 @@ mod detect;
 mod dialect;
 mod header;
 mod marks;
+mod padding;
 mod records;
 mod rows;
 mod scan;
@@ -15,17 +16,18 @@ use std::path::{Path, PathBuf};
 
 use stoa_plan::DataType;
 
-use self::records::{Splitter, Syntax, is_blank};
+use self::records::{MAX_FIELDS, Splitter, Syntax, is_blank};
 pub use self::types::Note;
 use crate::input::Text;
 use crate::many::Found;
 use crate::names::unique;
 use crate::table::Known;
+use crate::values::without_currency;
 use crate::{Error, Options, Sink, Table, evidence, pasted};
 
 pub(crate) use self::blocks::{Cutter, Used, read};
 pub(crate) use self::dialect::{Dialect, extension};
-pub(crate) use self::records::{Field, Flaw, Kind, Records};
+pub(crate) use self::records::{Field, Flaw, Kind, MAX_COLUMNS, Records};
 pub(crate) use self::rows::Layout;
 pub(crate) use self::types::{Sample, Types};
 
@@ -45,6 +47,8 @@ pub(crate) struct File {
     line: u64,
     /// The header has no quotes.
     bare_header: bool,
+    /// See [`Layout::typed_cells`].
+    typed_cells: bool,
 }
 
 impl File {
@@ -72,9 +76,19 @@ impl File {
             None => None,
         };
         let Start { dialect, from, line, bare_header, .. } = start;
-        let types = Types::default();
-        let mut file = File { path: path.to_owned(), text, dialect, usual, names, types, columns, from, line, bare_header };
+        // An explicit NULL marker or number format overrides the conventions of spreadsheets.
+        let is_padded = names.len() > 1
+            && options.nulls.is_empty()
+            && padding::is_from_spreadsheet(&text, &dialect, dialect.skip > 0 && options.skip.is_none())
+            && padding::remove(&mut text, from, dialect.syntax.delimiter);
+        let is_inferred = table.is_none_or(|table| table.inferred) && options.decimal.is_none() && options.thousands.is_none();
+        let (types, typed_cells) = (Types::default(), text.sheet.is_some() && is_inferred);
+        let mut file =
+            File { path: path.to_owned(), text, dialect, usual, names, types, columns, from, line, bare_header, typed_cells };
         file.find_types(options, table)?;
+        if is_padded {
+            file.types.notes.push(Note::Skipped("empty rows at the end of the file are skipped: --null '' keeps them".into()));
+        }
         Ok(file)
     }
 
@@ -144,6 +158,14 @@ impl File {
             Some(table) => !self.columns.iter().any(|known| known.is_for(at, table, |column| !column.is_text())),
         };
         let texts: Vec<bool> = (0..self.names.len()).map(is_text).collect();
+        if table.is_some_and(|table| !table.inferred) {
+            // The number format of amounts is detected without their currency symbols.
+            for at in (0..records.fields()).filter(|at| !texts[at % texts.len()]) {
+                if let Some(number) = without_currency(records.field(at).0) {
+                    records.replace(at, &number);
+                }
+            }
+        }
         let is_whole = |at: usize| match table {
             None => true,
             Some(table) => self.columns.iter().any(|known| known.is_for(at, table, |column| column.ty.is_integer())),
@@ -155,6 +177,7 @@ impl File {
             names: &self.names,
             texts: &texts,
             typed: false,
+            typed_cells: self.typed_cells,
             semicolons: self.dialect.syntax.delimiter == b';',
             wholes: &wholes,
         };
@@ -172,7 +195,8 @@ impl File {
         let by_name = || table.columns.iter().map(|column| self.names.iter().position(|name| *name == column.name)).collect();
         let (dialect, columns) =
             (self.dialect.clone(), self.columns.as_ref().map_or_else(by_name, |known| known.positions(&table)));
-        Layout { dialect, width: self.names.len(), table, columns, tolerant, bare_header: self.bare_header, keys: None }
+        let File { bare_header, typed_cells, .. } = *self;
+        Layout { dialect, width: self.names.len(), table, columns, tolerant, bare_header, typed_cells, keys: None }
     }
 
     /// Hands all rows to the sink.
@@ -265,7 +289,7 @@ impl First {
         let mut splitter = Splitter::new(&text.head[begin..], text.whole, &dialect.syntax);
         let widest = if dialect.null_padding { First::widest(&text.head[begin..], text.whole, dialect) } else { 0 };
         let mut first = First { records: Records::default(), width: widest, begins: vec![] };
-        while first.records.rows() < First::ROWS {
+        while first.records.rows() < First::ROWS && first.records.fields() < MAX_FIELDS {
             let (fields, at) = (first.records.fields(), (begin + splitter.at(), dialect.skip + splitter.line()));
             match splitter.read(&mut first.records) {
                 Ok(true) => {}

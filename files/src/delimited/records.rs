@@ -3,6 +3,11 @@
 
 use super::scan::Scan;
 
+/// Columns of a text file.
+pub(crate) const MAX_COLUMNS: usize = 1 << 16;
+/// Fields that are parsed at a time. Sparse rows are padded, so a short text can have very many.
+pub(super) const MAX_FIELDS: usize = 1 << 22;
+
 /// How fields are separated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Syntax {
@@ -142,6 +147,13 @@ impl Records {
     pub fn pad(&mut self, fields: usize) {
         let null = Field { start: 0, end: 0, kind: Kind::Null, unescaped: false };
         self.fields.resize(self.fields.len() + fields, null);
+    }
+
+    /// Replaces the text of a field.
+    pub fn replace(&mut self, at: usize, text: &[u8]) {
+        let start = self.unescaped.len() as u32;
+        self.unescaped.extend_from_slice(text);
+        self.fields[at] = Field { start, end: self.unescaped.len() as u32, unescaped: true, ..self.fields[at] };
     }
 
     /// Forgets the last field.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use stoa_error::Cause;
 
 use super::dialect::Dialect;
-use super::records::{Flaw, Kind, Records, Splitter, is_blank};
+use super::records::{Flaw, Kind, MAX_FIELDS, Records, Splitter, is_blank};
 use crate::json::{Keys, Objects};
-use crate::values::{Column, Texts, TypeMismatch};
+use crate::values::{Column, Texts, TypeMismatch, is_null_word};
 use crate::{BadRow, Place, Table};
 
 /// Records of a batch.
@@ -27,6 +27,8 @@ pub(crate) struct Layout {
     pub tolerant: bool,
     /// Fields in quotes are unusual, since the header has none.
     pub bare_header: bool,
+    /// Quoted fields are the text cells of a workbook, which do not fit an inferred numeric or boolean column.
+    pub typed_cells: bool,
     /// The text has objects with these keys in place of delimited fields.
     pub keys: Option<Arc<Keys>>,
 }
@@ -85,6 +87,8 @@ pub(crate) struct Parsed {
     /// Where the record begins that is not whole, and its line.
     pub rest: usize,
     pub line: u64,
+    /// Parsing stopped at `rest` to bound memory; complete records may follow.
+    pub paused: bool,
 }
 
 /// The fields of one column.
@@ -113,6 +117,7 @@ impl Layout {
         let (mut parsed, schema) = (Parsed::default(), self.schema());
         records.clear();
         let mut parser = self.parser(text, over);
+        let mut rows_left = (MAX_FIELDS / self.width.max(1)).max(1);
         loop {
             let more = match self.record(&mut parser, records) {
                 Ok(more) => more,
@@ -127,6 +132,9 @@ impl Layout {
                     return parsed;
                 }
             };
+            rows_left -= 1;
+            parsed.paused = more && rows_left == 0;
+            let more = more && !parsed.paused;
             if !more || records.rows() == BATCH_ROWS {
                 if let Err(bad) = self.batch(records, &schema, &mut parsed) {
                     parsed.failure = Some(bad);
@@ -154,8 +162,8 @@ impl Layout {
         let (mut parser, rows, fields) = (self.parser(text, over), records.rows(), records.fields());
         loop {
             match self.record(&mut parser, records) {
-                Ok(true) => {}
-                Ok(false) => break,
+                Ok(true) if records.fields() < 2 * MAX_FIELDS => {}
+                Ok(_) => break,
                 Err(_) if line > 0 => {}
                 Err(_) => {
                     records.truncate(rows, fields);
@@ -217,13 +225,26 @@ impl Layout {
                 let fields = Fields { records, width: self.width, at };
                 let texts =
                     Texts { column: fields, empty_is_null: true, inferred: self.table.inferred, forms: self.dialect.forms };
-                texts.array_of(column).map_err(|TypeMismatch { row, what, cause }| {
-                    let text = String::from_utf8_lossy(records.text(row)).into_owned();
-                    (row, BadRow { line: records.line(row), column: Some(column.name.clone()), what, cause, text })
-                })
+                self.check_cells(fields, column).and_then(|()| texts.array_of(column)).map_err(
+                    |TypeMismatch { row, what, cause }| {
+                        let text = String::from_utf8_lossy(records.text(row)).into_owned();
+                        (row, BadRow { line: records.line(row), column: Some(column.name.clone()), what, cause, text })
+                    },
+                )
             }
         };
         self.table.columns.iter().zip(&self.columns).map(array).collect()
+    }
+
+    /// Fails at a text cell that an inferred type would turn into a number or a boolean.
+    fn check_cells(&self, fields: Fields<'_>, column: &crate::Column) -> Result<(), TypeMismatch> {
+        if !(self.typed_cells && self.table.inferred && (column.ty.is_numeric() || column.ty == DataType::Boolean)) {
+            return Ok(());
+        }
+        let is_text = |row: &usize| matches!(fields.records.field(row * self.width + fields.at), (text, Kind::Quoted) if !is_null_word(text.trim_ascii()));
+        let Some(row) = (0..fields.rows()).find(is_text) else { return Ok(()) };
+        let what = format!("a text cell does not fit {}, the type that the first rows have", column.sql_type);
+        Err(TypeMismatch { row, what, cause: Cause::Other })
     }
 
     /// Adds the next record; false if there is none that is whole.

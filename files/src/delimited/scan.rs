@@ -1,6 +1,6 @@
 //! The scan of one record: where its fields begin and end, what is in quotes or escaped.
 
-use super::records::{Field, Kind, Records, Syntax};
+use super::records::{Field, Kind, MAX_COLUMNS, Records, Syntax};
 
 /// What follows a field.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,6 +55,9 @@ impl<'a> Scan<'a> {
             if self.quick {
                 self.plain_fields(out, base);
             }
+            if out.fields.len() - first >= MAX_COLUMNS {
+                return Err(format!("the record has more than {MAX_COLUMNS} fields"));
+            }
             if self.syntax.trim {
                 self.at += blanks(&self.input[self.at..]);
             }
@@ -82,6 +85,7 @@ impl<'a> Scan<'a> {
                 break;
             }
         }
+        out.raw.try_reserve(self.stop).map_err(|_| "the record does not fit in memory")?;
         out.raw.extend_from_slice(&self.input[..self.stop]);
         if self.torn {
             self.check_torn(out, first)?;
@@ -99,6 +103,8 @@ impl<'a> Scan<'a> {
     /// The fields that follow without a quote or the end of the line, as nearly all do: eight bytes are looked at together.
     fn plain_fields(&mut self, out: &mut Records, base: usize) {
         let (input, delimiter, quote) = (self.input, self.syntax.delimiter, self.syntax.quote.unwrap_or(self.syntax.delimiter));
+        // The caller checks the number of fields between calls.
+        let input = &input[..input.len().min(self.at + 16 * MAX_COLUMNS)];
         let ends = [delimiter, b'\n', b'\r'].map(|byte| u64::from(byte) * ONES);
         let (mut start, mut from) = (self.at, self.at);
         while let Some(word) = input.get(from..).and_then(<[u8]>::first_chunk) {

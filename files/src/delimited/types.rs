@@ -6,7 +6,7 @@ use super::marks::{BLANKS, FORMS, is_number};
 use super::records::{Kind, Records};
 use crate::DateOrder;
 use crate::options::Options;
-use crate::values::{self, Forms, is_null_word, unsigned};
+use crate::values::{self, Forms, is_null_word, unsigned, without_currency};
 
 /// Words that are NULL among texts if they alone are not in quotes, as R, MySQL and PostgreSQL write them.
 const UNQUOTED_NULLS: [&[u8]; 3] = [b"NA", b"NULL", b"null"];
@@ -52,11 +52,13 @@ pub enum Note {
     Text(String),
     /// How the file ends: rows without values, or a total.
     Ending(String),
+    /// Rows of the file that are not read.
+    Skipped(String),
 }
 
 impl std::fmt::Display for Note {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (Note::Text(note) | Note::Ending(note)) = self;
+        let (Note::Text(note) | Note::Ending(note) | Note::Skipped(note)) = self;
         f.write_str(note)
     }
 }
@@ -71,6 +73,8 @@ pub(crate) struct Sample<'a> {
     pub texts: &'a [bool],
     /// What is in quotes is no number, whatever it looks like, as in JSON.
     pub typed: bool,
+    /// Quoted fields are the text cells of a workbook. They can be dates or NULL markers, but not numbers or booleans.
+    pub typed_cells: bool,
     /// Semicolons are between the fields, as programs write them where numbers have decimal commas.
     pub semicolons: bool,
     /// Columns whose values may be integers only.
@@ -111,7 +115,7 @@ impl<'a> Sample<'a> {
         for (at, column) in columns.iter().enumerate() {
             let ty = self.type_of(at, column, found.forms);
             if ty == DataType::Utf8 && !self.texts[at] {
-                found.notes.extend(self.note(at, column).map(Note::Text));
+                found.notes.extend(self.note(at, column).or_else(|| self.unit_note(at)).map(Note::Text));
             }
             found.columns.push(ty);
             found.empty.push(column.fields == 0);
@@ -173,7 +177,7 @@ impl<'a> Sample<'a> {
                 column.escaped_null |= text == b"\\N";
                 continue;
             }
-            let class = if self.typed { self.typed_class(row, at, text) } else { class(text) };
+            let class = if self.typed || self.typed_cells { self.typed_class(row, at, text) } else { class(text) };
             column.classes |= class as u16;
             column.fields += 1;
             if class == Class::Text {
@@ -185,6 +189,9 @@ impl<'a> Sample<'a> {
             column.dates.clear();
             column.numbers = if column.classes & Class::Text as u16 > 0 { 0 } else { column.numbers };
             return column;
+        }
+        if self.typed_cells && column.odd > 0 {
+            column.numbers = 0;
         }
         if column.classes & Class::Text as u16 == 0 {
             // A decimal point rules out other forms.
@@ -348,6 +355,23 @@ impl<'a> Sample<'a> {
             Ok(scale) if whole + behind <= usize::from(DIGITS) => DataType::Decimal { precision: DIGITS, scale },
             _ => DataType::Utf8,
         }
+    }
+
+    /// Why a column of amounts or percentages is text.
+    fn unit_note(&self, at: usize) -> Option<String> {
+        let mut example = None;
+        for text in self.values(at) {
+            let amount = without_currency(text);
+            let number = amount.as_deref().or_else(|| text.strip_suffix(b"%"));
+            if !FORMS.iter().any(|form| is_number(number.unwrap_or(text), *form)) {
+                return None;
+            }
+            example = example.or(number.map(|_| (text, amount.is_some())));
+        }
+        let (text, is_amount) = example?;
+        let unit = if is_amount { "a currency symbol, which can be loaded into a DECIMAL column" } else { "a percent sign" };
+        let (name, text) = (&self.names[at], String::from_utf8_lossy(text));
+        Some(format!("column '{name}' is TEXT because of '{text}': its fields are numbers with {unit}"))
     }
 
     /// Why a column is text although nearly all of its fields are something else: a total, a unit or a mistake.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use stoa_plan::DataType;
 
-use crate::delimited::{Cutter, Dialect, Layout, Records, Sample, Types, Used, read};
+use crate::delimited::{Cutter, Dialect, Layout, MAX_COLUMNS, Records, Sample, Types, Used, read};
 use crate::input::Text;
 use crate::many::Found;
 use crate::names::unique;
@@ -50,6 +50,9 @@ impl File {
                 keys.add(&found);
             }
         }
+        if keys.names.len() > MAX_COLUMNS {
+            return Err(Error::content(path, format!("the objects have more than {MAX_COLUMNS} distinct keys")));
+        }
         keys.strict = table.is_none_or(|table| table.inferred);
         let mut columns = None;
         if let Some(table) = table.filter(|_| !keys.names.is_empty()) {
@@ -78,8 +81,16 @@ impl File {
             layout.sample(text, false, 0, &mut records);
         }
         let (width, no) = (self.names.len(), vec![false; self.names.len()]);
-        let sample =
-            Sample { records: &records, width, names: &self.names, texts: &no, typed: true, semicolons: false, wholes: &no };
+        let sample = Sample {
+            records: &records,
+            width,
+            names: &self.names,
+            texts: &no,
+            typed: true,
+            typed_cells: false,
+            semicolons: false,
+            wholes: &no,
+        };
         self.types = sample.types(&Options::default()).map_err(|what| Error::content(&self.path, what))?;
         let nested = self.keys.nested.iter().copied().chain(std::iter::repeat(false));
         self.types.columns.iter_mut().zip(nested).filter(|(_, nested)| *nested).for_each(|(ty, _)| *ty = DataType::Json);
@@ -104,7 +115,16 @@ impl File {
         let by_name = || table.columns.iter().map(|column| self.names.iter().position(|name| *name == column.name)).collect();
         let columns = self.columns.as_ref().map_or_else(by_name, |known| known.positions(&table));
         let keys = Some(Arc::new(self.keys.clone()));
-        Layout { dialect: Dialect::default(), width: self.keys.names.len(), table, columns, tolerant, bare_header: false, keys }
+        Layout {
+            dialect: Dialect::default(),
+            width: self.keys.names.len(),
+            table,
+            columns,
+            tolerant,
+            bare_header: false,
+            typed_cells: false,
+            keys,
+        }
     }
 
     /// Hands all rows to the sink.

@@ -1,5 +1,7 @@
 //! Several files as one table: their columns by name, those that folders called `key=value` stand for, and the name of the file.
 
+mod lake;
+mod listing;
 mod paths;
 mod reading;
 mod row_groups;
@@ -18,8 +20,8 @@ use stoa_plan::DataType;
 use crate::remote::is_address;
 use crate::{BadRow, Column, Error, Filters, Note, Options, Place, Result, Sink, Source, Table, evidence::evidence};
 
-pub(crate) use self::paths::NULL_FOLDER;
-pub use self::paths::expand;
+pub use self::listing::{expand, expand_cancellable};
+pub(crate) use self::paths::{NULL_FOLDER, is_plain_in_folder};
 pub(crate) use self::schema::Found;
 pub(crate) use self::share::Part;
 pub use self::share::{SeenFile, SharedTable, is_below, read_share, write_share};

@@ -1,4 +1,4 @@
-//! The files that patterns and folders stand for, and what `key=value` in the names of their folders says.
+//! Hive partitioning: the columns that folders named `key=value` stand for.
 
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
@@ -6,49 +6,15 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Date32Array, Int64Array, StringViewArray};
 use stoa_plan::DataType;
 
-use crate::remote::is_address;
+use crate::remote::{is_address, without_query};
 use crate::values::{date, integer, is_code};
-use crate::{Error, Result};
 
 /// What stands in the name of a folder for NULL, as Hive and Spark write it.
 pub(crate) const NULL_FOLDER: &str = "__HIVE_DEFAULT_PARTITION__";
 
-/// The files that a name stands for, in the order of their names: itself, those that are like it, or those in the folder.
-///
-/// # Errors
-/// If there is none.
-pub fn expand(name: &str) -> Result<Vec<PathBuf>> {
-    let path = Path::new(if name == "/dev/stdin" { "-" } else { name });
-    let none = |what: &str| Error::content(path, what);
-    if is_address(path) {
-        return crate::remote::expand(name).map_err(Error::file(path));
-    }
-    if path.is_dir() {
-        let mut files = vec![];
-        within(path, &mut files).map_err(Error::file(path))?;
-        return if files.is_empty() { Err(none("there is no file in this folder")) } else { Ok(files) };
-    }
-    if !name.contains(['*', '?', '[']) || path.exists() {
-        return Ok(vec![path.to_owned()]);
-    }
-    let found = glob::glob(name).map_err(|error| none(&format!("this is no pattern for files: {error}")))?;
-    let files: Vec<PathBuf> = found.filter_map(std::result::Result::ok).filter(|path| path.is_file()).collect();
-    if files.is_empty() { Err(none("there is no file like this")) } else { Ok(files) }
-}
-
-/// Adds the files of a folder and those below it. Programs keep notes of their own in those that begin with `.` or `_`.
-fn within(folder: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
-    let mut entries: Vec<PathBuf> = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<_>>()?;
-    entries.sort_unstable();
-    let is_note = |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(['.', '_']));
-    for entry in entries.into_iter().filter(|path| !is_note(path)) {
-        if entry.is_dir() {
-            within(&entry, files)?;
-        } else {
-            files.push(entry);
-        }
-    }
-    Ok(())
+/// Whether a character needs no percent-encoding in the name of a partition folder.
+pub(crate) fn is_plain_in_folder(c: char) -> bool {
+    c.is_alphanumeric() || "-_.,+ ()".contains(c)
 }
 
 /// A column whose values are in the names of folders.
@@ -82,18 +48,20 @@ pub(super) fn keys(paths: &[PathBuf]) -> Vec<Key> {
 
 /// The `key=value` parts of the folders of a file.
 fn pairs(path: &Path) -> Vec<(String, Option<String>)> {
-    let folders = path.parent().into_iter().flat_map(Path::components);
+    let folders = without_query(path).parent().into_iter().flat_map(Path::components);
     let pair = |part: Component<'_>| {
         let Component::Normal(name) = part else { return None };
-        let (key, value) = name.to_str()?.split_once('=')?;
-        let is_name = !key.is_empty() && key.chars().all(|c| c.is_alphanumeric() || "_-% ".contains(c));
+        // A URL encodes the name of the folder once more.
+        let name = if is_address(path) { decoded(name.to_str()?) } else { name.to_str()?.to_owned() };
+        let (key, value) = name.split_once('=')?;
+        let is_name = !key.is_empty() && key.chars().all(|c| is_plain_in_folder(c) || c == '%');
         is_name.then(|| (decoded(key), (value != NULL_FOLDER).then(|| decoded(value))))
     };
     folders.filter_map(pair).collect()
 }
 
 /// A name without the `%3A` of characters that folders do not have.
-fn decoded(text: &str) -> String {
+pub(super) fn decoded(text: &str) -> String {
     let (mut out, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
     while let [byte, after @ ..] = rest {
         let hex = |at: usize| after.get(at).and_then(|byte| char::from(*byte).to_digit(16)).map(|digit| digit as u8);

@@ -12,6 +12,7 @@ use parquet::arrow::arrow_reader::{
 };
 
 use super::codes::{Entries, coded, has_few_entries};
+use super::validate::Pages;
 use super::{File, Part};
 use crate::arrays::Arranged;
 use crate::{Error, Result, Table};
@@ -72,6 +73,9 @@ impl Projected {
         let wanted = |leaf: usize| columns.contains(&Some(schema.get_column_root_idx(leaf)));
         let about = file.metadata.metadata().row_group(part.group);
         let sizes = about.columns().iter().enumerate().filter(|(leaf, _)| wanted(*leaf));
+        // A NULL of a fixed-length type is small in the file but has its full length once decoded.
+        let fixed: usize =
+            sizes.clone().map(|(_, column)| usize::try_from(column.column_descr().type_length()).unwrap_or(0)).sum();
         let bytes: u64 = sizes.map(|(_, column)| column.uncompressed_size().unsigned_abs()).sum();
         let row = usize::try_from(bytes / about.num_rows().unsigned_abs().max(1)).unwrap_or(usize::MAX);
         let (most, metadata) = match purpose {
@@ -79,11 +83,12 @@ impl Projected {
             Purpose::Operators => (8 * 1024, self.with_codes(part.group)),
         };
         let bytes = file.bytes.again(&file.path).map_err(Error::file(&file.path))?;
+        let pages = Pages::new(bytes, file.metadata.metadata(), part.group);
         let mut reader =
-            ParquetRecordBatchReaderBuilder::new_with_metadata(bytes, metadata.unwrap_or_else(|| file.metadata.clone()))
+            ParquetRecordBatchReaderBuilder::new_with_metadata(pages, metadata.unwrap_or_else(|| file.metadata.clone()))
                 .with_projection(ProjectionMask::roots(schema, columns.iter().flatten().copied()))
                 .with_row_groups(vec![part.group])
-                .with_batch_size((BATCH_BYTES / row.max(1)).clamp(1, most));
+                .with_batch_size((BATCH_BYTES / row.max(fixed).max(1)).clamp(1, most));
         if let Some(selection) = &part.selection {
             reader = reader.with_row_selection(selection.clone());
         }

@@ -6,6 +6,8 @@ mod codes;
 mod decoder;
 mod pruning;
 mod statistics;
+mod thrift;
+mod validate;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,10 +25,11 @@ use stoa_plan::{ColumnStatistics, DataType};
 
 pub(crate) use self::decoder::{Decoder, Projected, Purpose};
 use crate::arrays::{Meaning, Stored};
+use crate::error::catch_panic;
 use crate::filter::Filters;
 use crate::input::Progress;
 use crate::remote::Bytes;
-use crate::{Error, Place, Result, Sink, Table, many};
+use crate::{Cancel, Error, Place, Result, Sink, Table, many};
 
 /// Batches of a row group that wait to be loaded.
 const WAITING: usize = 2;
@@ -89,9 +92,10 @@ pub(crate) struct Part {
 }
 
 impl File {
-    pub fn open(path: &Path) -> Result<File> {
-        let bytes = Bytes::open(path).map_err(Error::file(path))?;
-        let (metadata, meanings) = load(path, &bytes, PageIndexPolicy::Skip)?;
+    pub fn open(path: &Path, cancel: &Cancel) -> Result<File> {
+        let bytes = Bytes::open(path, cancel).map_err(Error::file(path))?;
+        validate::footer(&bytes).map_err(|error| Error::content(path, error.to_string()))?;
+        let (metadata, meanings) = catch_panic(path, || load(path, &bytes, PageIndexPolicy::Skip))?;
         let stored = Stored::all(metadata.schema(), meanings.into_iter());
         Ok(File { path: path.to_owned(), bytes, metadata, stored, filters: Filters::default(), part: None })
     }
@@ -122,7 +126,16 @@ impl File {
     pub fn projected(mut self, table: Table) -> Result<(Arc<Projected>, Vec<Part>)> {
         let names: Vec<String> = self.stored.iter().map(|stored| stored.field.name().clone()).collect();
         let columns = table.match_columns(&self.path, &names)?;
-        let parts = self.parts()?;
+        let path = self.path.clone();
+        let parts = catch_panic(&path, || self.parts())?;
+        if let Bytes::Remote(blocks) = &self.bytes {
+            let schema = self.metadata.parquet_schema();
+            let is_read = |leaf: &usize| columns.contains(&Some(schema.get_column_root_idx(*leaf)));
+            let leaves: Vec<usize> = (0..schema.num_columns()).filter(is_read).collect();
+            let groups = parts.iter().map(|part| self.metadata.metadata().row_group(part.group));
+            let chunks = groups.flat_map(|group| leaves.iter().map(move |leaf| group.column(*leaf).byte_range()));
+            blocks.announce(chunks.map(|(start, length)| start..start + length));
+        }
         Ok((Arc::new(Projected { file: self, table, columns }), parts))
     }
 
@@ -233,6 +246,7 @@ fn load(path: &Path, file: &Bytes, index: PageIndexPolicy) -> Result<(ArrowReade
     let broken = |e: ParquetError| Error::content(path, e.to_string());
     let options = ArrowReaderOptions::default().with_page_index_policy(index);
     let mut metadata = ArrowReaderMetadata::load(file, options.clone()).map_err(broken)?;
+    validate::row_groups(metadata.metadata()).map_err(broken)?;
     let root = metadata.parquet_schema().root_schema();
     let meanings: Vec<Meaning> = root.get_fields().iter().map(|stored| meaning(stored)).collect();
     if meanings.contains(&Meaning::Interval) {

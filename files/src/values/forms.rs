@@ -24,6 +24,18 @@ pub(crate) fn unsigned(text: &[u8]) -> Option<&[u8]> {
     matches!(inner, [b'0'..=b'9' | b'.' | b',', ..]).then_some(inner)
 }
 
+/// An amount without the currency symbol before or after its digits: `-$5`, `($5.00)`, `5,00 €`. `None` if there is no symbol.
+#[cold]
+pub(crate) fn without_currency(text: &[u8]) -> Option<Vec<u8>> {
+    // The range is Unicode's block of currency symbols.
+    let is_symbol = |c: char| matches!(c, '$' | '£' | '¥' | '฿' | '\u{20a0}'..='\u{20c0}');
+    let (before, after) = std::str::from_utf8(text).ok()?.split_once(is_symbol)?;
+    let (before, after) = (before.trim(), after.trim());
+    let is_sign = |part: &str| matches!(part, "" | "-" | "+" | "(" | ")" | "\u{2212}");
+    let is_amount = (is_sign(before) || is_sign(after)) && text.iter().any(u8::is_ascii_digit);
+    is_amount.then(|| [before, after].concat().into_bytes())
+}
+
 /// How numbers and dates of a file are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Forms {

@@ -19,7 +19,7 @@ use arrow::datatypes::{
 use stoa_error::Cause;
 
 pub(crate) use self::dates::orders;
-pub(crate) use self::forms::{Forms, is_null_word, unsigned};
+pub(crate) use self::forms::{Forms, is_null_word, unsigned, without_currency};
 pub(crate) use self::numbers::{float, integer, is_code, keeps_digits};
 pub(crate) use self::temporal::{date, timestamp};
 use crate::Column as Target;
@@ -183,6 +183,17 @@ impl<'a, C: Column<'a>> Texts<C> {
     }
 
     fn numbers<T: ArrowPrimitiveType>(self, read: impl Fn(&[u8]) -> Option<T::Native>) -> Result<PrimitiveArray<T>, usize> {
+        match self.bare_numbers(&read) {
+            // Only a declared type drops currency symbols.
+            Err(row) if !self.inferred && self.column.get(row).and_then(without_currency).is_some() => {
+                let mut plain = Vec::new();
+                self.primitive(|text| read(self.forms.plain(without_currency(text).as_deref().unwrap_or(text), &mut plain)?))
+            }
+            numbers => numbers,
+        }
+    }
+
+    fn bare_numbers<T: ArrowPrimitiveType>(self, read: impl Fn(&[u8]) -> Option<T::Native>) -> Result<PrimitiveArray<T>, usize> {
         let mut plain = Vec::new();
         if !self.forms.has_plain_numbers() {
             return self.primitive(|text| read(self.forms.plain(text, &mut plain)?).filter(|_| !self.inferred || !is_code(text)));

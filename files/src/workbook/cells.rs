@@ -1,9 +1,12 @@
-//! The cells of a sheet as delimited text: commas between them, texts in quotes, days and times as SQL writes them.
+//! Cells as fields of delimited text: strings in quotes, days and times as SQL writes them.
 
+use std::collections::HashMap;
 use std::fmt::Write as _;
+use std::io::BufRead;
 
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 
+use super::strings::SharedStrings;
 use super::xml::{Step, attribute, walk};
 
 const DAY: f64 = 86_400_000.0;
@@ -25,70 +28,41 @@ pub(super) enum Shown {
 /// What cells refer to.
 #[derive(Default)]
 pub(super) struct Shared {
-    /// Texts of more than one cell.
-    pub texts: Vec<String>,
+    pub strings: SharedStrings,
     /// By the number of a cell's style.
     pub styles: Vec<Shown>,
     /// Days are counted from 1904 on.
     pub from_1904: bool,
 }
 
-/// The texts that cells share.
-pub(super) fn texts(xml: &[u8]) -> Result<Vec<String>, String> {
-    let (mut texts, mut reading) = (vec![], Reading::default());
-    walk(xml, |step| match step {
-        Step::Begin(tag) if tag.local_name().as_ref() == b"si" => texts.push(String::new()),
-        Step::Text(text) if reading.text => texts.last_mut().into_iter().for_each(|all: &mut String| all.push_str(text)),
-        step => reading.step(&step),
-    })?;
-    Ok(texts)
-}
-
-/// Whether the text of a cell is being read: pronunciations of Japanese are beside it.
-#[derive(Default)]
-struct Reading {
-    text: bool,
-    beside: bool,
-}
-
-impl Reading {
-    fn step(&mut self, step: &Step<'_>) {
+/// What the numbers of each style stand for.
+pub(super) fn styles(xml: &mut dyn BufRead) -> Result<Vec<Shown>, String> {
+    let (mut own, mut styles, mut of_cells) = (HashMap::new(), vec![], false);
+    walk(xml, |step| {
         match step {
-            Step::Begin(tag) => match tag.local_name().as_ref() {
-                b"t" => self.text = !self.beside,
-                b"rPh" => self.beside = true,
-                _ => {}
-            },
-            Step::End(b"t") => self.text = false,
-            Step::End(b"rPh") => self.beside = false,
+            Step::Begin(tag) => {
+                let number = || attribute(tag, b"numFmtId").and_then(|id| id.parse::<u32>().ok()).unwrap_or(0);
+                match tag.local_name().as_ref() {
+                    b"numFmt" => {
+                        own.entry(number()).or_insert(shown(&attribute(tag, b"formatCode").unwrap_or_default()));
+                    }
+                    b"cellXfs" => of_cells = true,
+                    b"xf" if of_cells => {
+                        let id = number();
+                        let usual = match id {
+                            14..=22 | 27..=36 | 45 | 47 | 50..=58 => Shown::Time,
+                            46 => Shown::Duration,
+                            _ => Shown::Number,
+                        };
+                        styles.push(own.get(&id).copied().unwrap_or(usual));
+                    }
+                    _ => {}
+                }
+            }
+            Step::End(b"cellXfs") => of_cells = false,
             _ => {}
         }
-    }
-}
-
-/// What the numbers of each style stand for.
-pub(super) fn styles(xml: &[u8]) -> Result<Vec<Shown>, String> {
-    let (mut own, mut styles, mut of_cells) = (vec![], vec![], false);
-    walk(xml, |step| match step {
-        Step::Begin(tag) => {
-            let number = || attribute(tag, b"numFmtId").and_then(|id| id.parse::<u32>().ok()).unwrap_or(0);
-            match tag.local_name().as_ref() {
-                b"numFmt" => own.push((number(), shown(&attribute(tag, b"formatCode").unwrap_or_default()))),
-                b"cellXfs" => of_cells = true,
-                b"xf" if of_cells => {
-                    let id = number();
-                    let usual = match id {
-                        14..=22 | 27..=36 | 45 | 47 | 50..=58 => Shown::Time,
-                        46 => Shown::Duration,
-                        _ => Shown::Number,
-                    };
-                    styles.push(own.iter().find(|(own, _)| *own == id).map_or(usual, |(_, shown)| *shown));
-                }
-                _ => {}
-            }
-        }
-        Step::End(b"cellXfs") => of_cells = false,
-        _ => {}
+        Ok(())
     })?;
     Ok(styles)
 }
@@ -115,89 +89,23 @@ fn shown(format: &str) -> Shown {
     found
 }
 
-/// A row with a value: its cells with commas between them, and the columns of the first and the last one.
-#[derive(Default)]
-struct Row {
-    text: String,
-    first: Option<usize>,
-    last: usize,
-}
-
-/// The cells of a sheet, and how many columns they have. Lines have the numbers of the rows; all that are not empty have the same columns.
-pub(super) fn text(xml: &[u8], shared: &Shared) -> Result<(String, usize), String> {
-    let (mut rows, mut number, mut row) = (vec![], 0, Row::default());
-    let (mut reading, mut value, mut in_value) = (Reading::default(), String::new(), false);
-    let (mut kind, mut style, mut column) = (String::new(), 0, 0);
-    walk(xml, |step| {
-        reading.step(&step);
-        match step {
-            Step::Begin(tag) => match tag.local_name().as_ref() {
-                b"row" => {
-                    number = attribute(tag, b"r").and_then(|at| at.parse().ok()).unwrap_or(number + 1);
-                    (row, column) = (Row::default(), 0);
-                }
-                b"c" => {
-                    value.clear();
-                    column = attribute(tag, b"r").and_then(|place| column_of(&place)).unwrap_or(column + 1);
-                    kind = attribute(tag, b"t").unwrap_or_default();
-                    style = attribute(tag, b"s").and_then(|at| at.parse().ok()).unwrap_or(0);
-                }
-                b"v" => in_value = true,
-                _ => {}
-            },
-            Step::Text(text) if in_value || reading.text => value.push_str(text),
-            Step::End(b"v") => in_value = false,
-            Step::End(b"c") if !value.is_empty() => {
-                let last = if row.first.is_some() { row.last } else { column };
-                row.text.extend(std::iter::repeat_n(',', column.saturating_sub(last)));
-                field(&value, &kind, style, shared, &mut row.text);
-                (row.first, row.last) = (row.first.or(Some(column)), column);
-            }
-            Step::End(b"row") if row.first.is_some() => rows.push((number, std::mem::take(&mut row))),
-            _ => {}
-        }
-    })?;
-    let first = rows.iter().filter_map(|(_, row)| row.first).min().unwrap_or(0);
-    let last = rows.iter().map(|(_, row)| row.last).max().unwrap_or(0);
-    let (mut out, mut line) = (String::new(), 1);
-    for (number, Row { text, first: begin, last: end }) in rows {
-        let fill = |count: usize| std::iter::repeat_n(',', count);
-        out.extend(std::iter::repeat_n('\n', usize::saturating_sub(number, line)));
-        out.extend(fill(begin.unwrap_or(first) - first));
-        out.push_str(&text);
-        out.extend(fill(last - end));
-        out.push('\n');
-        line = number.max(line) + 1;
-    }
-    Ok((out, (last + 1).saturating_sub(first)))
-}
-
-/// The column of a place like `AB12`, from 1.
-fn column_of(place: &str) -> Option<usize> {
-    let letters = place.bytes().take_while(u8::is_ascii_alphabetic).take(4);
-    let column = letters.fold(0, |column, letter| column * 26 + usize::from(letter.to_ascii_uppercase() - b'A') + 1);
-    (1..=16_384).contains(&column).then_some(column)
-}
-
-/// Adds a value. `kind`: the type of the cell.
-fn field(value: &str, kind: &str, style: usize, shared: &Shared, out: &mut String) {
-    let quoted = |text: &str| format!("\"{}\"", text.replace("_x000D_", "").replace('"', "\"\""));
-    out.push_str(&match kind {
-        "s" => {
-            let text = value.trim().parse::<usize>().ok().and_then(|at| shared.texts.get(at));
-            text.filter(|text| !text.is_empty()).map(|text| quoted(text)).unwrap_or_default()
-        }
+/// A stored value as a field. `kind`: the type of the cell.
+pub(super) fn field(value: &str, kind: &str, style: usize, shared: &Shared) -> Result<String, &'static str> {
+    let quoted = |text: &str| if text.is_empty() { String::new() } else { format!("\"{}\"", text.replace('"', "\"\"")) };
+    let trimmed = value.trim();
+    Ok(match kind {
+        "s" => quoted(trimmed.parse().ok().and_then(|at| shared.strings.get(at)).ok_or("a shared string does not exist")?),
         "str" | "inlineStr" => quoted(value),
-        "b" => (value.trim() != "0").to_string(),
-        "d" => value.trim_end_matches("T00:00:00").to_owned(),
-        "e" => value.to_owned(),
-        _ => match (shared.styles.get(style), value.trim().parse::<f64>()) {
+        _ if trimmed.contains([',', '"', '\n', '\r']) => quoted(value),
+        "b" => (!matches!(trimmed, "0" | "false")).to_string(),
+        "d" => trimmed.trim_end_matches("T00:00:00").to_owned(),
+        _ => match (shared.styles.get(style), trimmed.parse::<f64>()) {
             (Some(shown @ (Shown::Time | Shown::Duration)), Ok(days)) => {
-                time(days, *shown, shared.from_1904).unwrap_or_else(|| value.to_owned())
+                time(days, *shown, shared.from_1904).unwrap_or_else(|| trimmed.to_owned())
             }
-            _ => value.trim().to_owned(),
+            _ => trimmed.to_owned(),
         },
-    });
+    })
 }
 
 /// A number of days as what it is shown as.
@@ -258,14 +166,5 @@ mod tests {
             assert_eq!(time(days, shown, from_1904).as_deref(), Some(expected), "{days}");
         }
         assert_eq!(time(-1.0, Shown::Time, false), None);
-    }
-
-    #[test]
-    fn cells_keep_their_places() {
-        let shared = Shared { texts: vec!["a \"b\"".into()], styles: vec![Shown::Number, Shown::Time], from_1904: false };
-        let sheet = "<worksheet><sheetData><row r=\"2\"><c r=\"B2\" t=\"s\"><v>0</v></c><c r=\"D2\"><f>1+1</f><v>2</v></c></row>\
-                     <row r=\"3\"><c r=\"C3\" t=\"b\"><v>1</v></c><c r=\"AA3\" s=\"1\"/></row></sheetData></worksheet>";
-        assert_eq!(text(sheet.as_bytes(), &shared), Ok(("\n\"a \"\"b\"\"\",,2\n,true,\n".to_owned(), 3)));
-        assert_eq!((column_of("A1"), column_of("XFD7"), column_of("ZZZ1")), (Some(1), Some(16_384), None));
     }
 }

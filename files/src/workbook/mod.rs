@@ -1,14 +1,21 @@
-//! Workbooks of Excel (`.xlsx`): the cells of a sheet become delimited text, in which titles, header and types are found as in any other.
+//! Workbooks of Excel (`.xlsx`): the cells of a sheet become delimited text, in which titles and header are found as in any other.
+//! Exactly the text cells are quoted, so that type inference can distinguish them from numbers.
 
 mod archive;
 mod cells;
+mod grid;
+mod strings;
 mod xml;
 
-use std::io::{Cursor, Read};
+use std::io::{self, BufRead, Read};
 use std::path::Path;
+
+use tempfile::SpooledTempFile;
 
 use self::archive::Archive;
 use self::cells::Shared;
+use self::grid::Grid;
+use self::strings::SharedStrings;
 use self::xml::{Step, attribute, walk};
 use crate::input::Text;
 use crate::{Error, Options, Result};
@@ -16,6 +23,15 @@ use crate::{Error, Options, Result};
 /// What workbooks begin with, as all ZIP archives do.
 pub(crate) const MAGIC: &[u8] = b"PK\x03\x04";
 
+/// Bytes of a workbook, of its uncompressed parts, and of the cells of a sheet.
+const MAX_BYTES: u64 = 4 << 30;
+/// Bytes of a part that lists sheets, relationships or styles.
+const MAX_METADATA: u64 = 128 << 20;
+/// Sheets and other parts of a workbook.
+const MAX_PARTS: usize = 10_000;
+
+const DAMAGED: &str = "this is a workbook of Excel or a ZIP archive, and it is damaged or cut short";
+const NO_SHEET: &str = "the workbook lacks a sheet that it names";
 const NO_WORKBOOK: &str = "this is a ZIP archive and no workbook of Excel (.xlsx): unpack it first, or save its sheet as CSV";
 
 /// A sheet of a workbook.
@@ -34,47 +50,51 @@ struct Link {
 }
 
 /// The cells of the sheet that the options name, or of the first one with several columns that is not hidden.
-pub(crate) fn open(mut input: impl Read, path: &Path, options: &Options) -> Result<Text> {
-    let mut bytes = Vec::new();
-    input.read_to_end(&mut bytes).map_err(Error::file(path))?;
-    let (sheet, text) = sheet(bytes, options.sheet.as_deref()).map_err(|what| Error::content(path, what))?;
-    let text = Text::new(Box::new(Cursor::new(text.into_bytes())), path, None)?;
+pub(crate) fn open(input: impl Read, path: &Path, options: &Options) -> Result<Text> {
+    let mut file = spool();
+    if io::copy(&mut input.take(MAX_BYTES + 1), &mut file).map_err(Error::file(path))? > MAX_BYTES {
+        return Err(Error::content(path, format!("the workbook exceeds the limit of {MAX_BYTES} bytes")));
+    }
+    let archive = Archive::open(file, &options.cancel).ok_or_else(|| Error::content(path, DAMAGED))?;
+    let (sheet, grid) = sheet(archive, options.sheet.as_deref()).map_err(|what| Error::content(path, what))?;
+    let text = Text::new(Box::new(grid.into_text().map_err(Error::file(path))?), path, None)?;
     Ok(Text { sheet: Some(sheet), ..text })
 }
 
+/// A buffer that moves to an unnamed temporary file when it grows large.
+fn spool() -> SpooledTempFile {
+    SpooledTempFile::new(16 << 20)
+}
+
 /// The name of a sheet and its cells.
-fn sheet(bytes: Vec<u8>, wanted: Option<&str>) -> std::result::Result<(String, String), String> {
-    let archive = Archive::open(bytes).ok_or("this is a workbook of Excel or a ZIP archive, and it is damaged or cut short")?;
+fn sheet(mut archive: Archive, wanted: Option<&str>) -> std::result::Result<(String, Grid), String> {
     let book = archive.find("workbook.xml").ok_or(NO_WORKBOOK)?.to_owned();
     let (folder, file) = book.rsplit_once('/').unwrap_or(("", &book));
-    let links = links(&archive.read(&format!("{folder}/_rels/{file}.rels"))?.unwrap_or_default(), folder)?;
+    let links =
+        archive.parse(&format!("{folder}/_rels/{file}.rels"), MAX_METADATA, |xml| links(xml, folder))?.unwrap_or_default();
     let mut shared = Shared::default();
-    let sheets = sheets(&archive.read(&book)?.unwrap_or_default(), &mut shared)?;
+    let sheets = archive.parse(&book, MAX_METADATA, |xml| sheets(xml, &mut shared))?.unwrap_or_default();
     let is_table = |sheet: &&Sheet| links.iter().any(|link| link.id == sheet.link && link.kind == "worksheet");
     let tables: Vec<&Sheet> = sheets.iter().filter(is_table).collect();
     let all_hidden = tables.iter().all(|sheet| sheet.hidden);
     let is_wanted =
         |sheet: &&&Sheet| wanted.map_or(all_hidden || !sheet.hidden, |wanted| sheet.name.eq_ignore_ascii_case(wanted));
     let found = tables.iter().filter(is_wanted);
-    let part = |is: &dyn Fn(&Link) -> bool| match links.iter().find(|link| is(link)) {
-        Some(link) => archive.read(&link.path),
-        None => Ok(None),
-    };
-    if let Some(xml) = part(&|link| link.kind == "sharedStrings")? {
-        shared.texts = cells::texts(&xml)?;
+    if let Some(link) = links.iter().find(|link| link.kind == "sharedStrings") {
+        shared.strings = archive.parse(&link.path, MAX_BYTES, SharedStrings::parse)?.unwrap_or_default();
     }
-    if let Some(xml) = part(&|link| link.kind == "styles")? {
-        shared.styles = cells::styles(&xml)?;
+    if let Some(link) = links.iter().find(|link| link.kind == "styles") {
+        shared.styles = archive.parse(&link.path, MAX_METADATA, cells::styles)?.unwrap_or_default();
     }
     let mut first = None;
     for sheet in found {
-        let xml = part(&|link| link.id == sheet.link)?.ok_or("the workbook lacks a sheet that it names")?;
-        let (text, columns) = cells::text(&xml, &shared)?;
+        let link = links.iter().find(|link| link.id == sheet.link).ok_or(NO_SHEET)?;
+        let grid = archive.parse(&link.path, MAX_BYTES, |xml| Grid::parse(xml, &shared))?.ok_or(NO_SHEET)?;
         // Notes may be in front of the first table.
-        if columns > 1 || wanted.is_some() {
-            return Ok((sheet.name.clone(), text));
+        if grid.width() > 1 || wanted.is_some() {
+            return Ok((sheet.name.clone(), grid));
         }
-        first.get_or_insert_with(|| (sheet.name.clone(), text));
+        first.get_or_insert_with(|| (sheet.name.clone(), grid));
     }
     first.ok_or_else(|| {
         let names: Vec<String> = tables.iter().map(|sheet| format!("'{}'", sheet.name)).collect();
@@ -83,7 +103,7 @@ fn sheet(bytes: Vec<u8>, wanted: Option<&str>) -> std::result::Result<(String, S
 }
 
 /// The parts that a workbook in a folder of its archive names.
-fn links(xml: &[u8], folder: &str) -> std::result::Result<Vec<Link>, String> {
+fn links(xml: &mut dyn BufRead, folder: &str) -> std::result::Result<Vec<Link>, String> {
     let mut links = vec![];
     walk(xml, |step| {
         if let Step::Begin(tag) = step
@@ -93,15 +113,16 @@ fn links(xml: &[u8], folder: &str) -> std::result::Result<Vec<Link>, String> {
             let path = target.strip_prefix('/').map_or_else(|| format!("{folder}/{target}"), str::to_owned);
             links.push(Link { id, kind: kind.rsplit('/').next().unwrap_or_default().to_owned(), path });
         }
+        check_count(links.len())
     })?;
     Ok(links)
 }
 
 /// The sheets of a workbook, and how it counts days.
-fn sheets(xml: &[u8], shared: &mut Shared) -> std::result::Result<Vec<Sheet>, String> {
+fn sheets(xml: &mut dyn BufRead, shared: &mut Shared) -> std::result::Result<Vec<Sheet>, String> {
     let mut sheets = vec![];
     walk(xml, |step| {
-        let Step::Begin(tag) = step else { return };
+        let Step::Begin(tag) = step else { return Ok(()) };
         match tag.local_name().as_ref() {
             b"workbookPr" => shared.from_1904 = matches!(attribute(tag, b"date1904").as_deref(), Some("1" | "true")),
             b"sheet" => sheets.push(Sheet {
@@ -111,6 +132,11 @@ fn sheets(xml: &[u8], shared: &mut Shared) -> std::result::Result<Vec<Sheet>, St
             }),
             _ => {}
         }
+        check_count(sheets.len())
     })?;
     Ok(sheets)
+}
+
+fn check_count(parts: usize) -> std::result::Result<(), String> {
+    if parts > MAX_PARTS { Err(format!("the workbook has more than {MAX_PARTS} parts")) } else { Ok(()) }
 }

@@ -11,7 +11,7 @@ use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
 
 use super::{OutputFile, RowWriter, Texts, output_format};
-use crate::many::NULL_FOLDER;
+use crate::many::{NULL_FOLDER, is_plain_in_folder};
 use crate::{Error, Format, Options, Result};
 
 /// Files that are written at once: of more folders the one that was not written to for longest is completed.
@@ -244,10 +244,9 @@ fn folders(batch: &RecordBatch, keys: &[usize]) -> std::io::Result<Vec<(String, 
 
 /// A text as a part of a folder's name, with `%3A` for characters that have a meaning there.
 fn encoded(text: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "-_.,+ ()".contains(c);
     let mut out = String::with_capacity(text.len());
     for (at, c) in text.char_indices() {
-        if plain(c) && !(at == 0 && c == '.') {
+        if is_plain_in_folder(c) && !(at == 0 && (c == '.' || text == NULL_FOLDER)) {
             out.push(c);
         } else {
             let mut bytes = [0; 4];

@@ -5,6 +5,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use flate2::write::GzEncoder;
+use tempfile::TempPath;
 
 use crate::{Compression, Error, Format, Options, Result, delimited};
 
@@ -12,11 +13,10 @@ use crate::{Compression, Error, Format, Options, Result, delimited};
 pub struct OutputFile {
     path: PathBuf,
     /// Its name until it is complete.
-    temporary: PathBuf,
+    temporary: TempPath,
     out: Out,
     /// Bytes that were written, before they are compressed.
     written: u64,
-    is_done: bool,
 }
 
 enum Out {
@@ -56,8 +56,11 @@ impl OutputFile {
         if path.is_dir() {
             return Err(Error::content(path, "this is a folder"));
         }
-        let temporary = path.with_file_name(format!(".{}.{}.part", name.to_string_lossy(), std::process::id()));
-        let file = BufWriter::with_capacity(1 << 18, File::create(&temporary).map_err(Error::file(path))?);
+        // A random name keeps concurrent writers of one target apart. The file is removed if an error follows.
+        let (prefix, folder) = (format!(".{}.", name.to_string_lossy()), path.parent().unwrap_or(Path::new(".")));
+        let created = tempfile::Builder::new().prefix(&prefix).suffix(".part").make_in(folder, |path| File::create_new(path));
+        let (file, temporary) = created.map_err(Error::file(path))?.into_parts();
+        let file = BufWriter::with_capacity(1 << 18, file);
         let name = name.to_string_lossy().to_ascii_lowercase();
         let by_name = match name.rsplit_once('.') {
             Some((_, "gz")) => Compression::Gzip,
@@ -70,7 +73,7 @@ impl OutputFile {
             Compression::Zstd => Out::Zstd(zstd::Encoder::new(file, 0).map_err(Error::file(path))?),
             Compression::Snappy => return Err(Error::content(path, "Snappy is for Parquet: give gzip or zstd")),
         };
-        Ok(OutputFile { path: path.to_owned(), temporary, out, written: 0, is_done: false })
+        Ok(OutputFile { path: path.to_owned(), temporary, out, written: 0 })
     }
 
     /// Gives the file its name, in the place of one that had it.
@@ -85,7 +88,7 @@ impl OutputFile {
     fn named(&mut self) -> io::Result<()> {
         self.complete()?;
         fs::rename(&self.temporary, &self.path)?;
-        self.is_done = true;
+        self.temporary.disable_cleanup(true);
         Ok(())
     }
 
@@ -133,15 +136,6 @@ impl Write for OutputFile {
             Out::Gzip(out) => out.flush(),
             Out::Zstd(out) => out.flush(),
             Out::Complete => Ok(()),
-        }
-    }
-}
-
-impl Drop for OutputFile {
-    fn drop(&mut self) {
-        if !self.is_done {
-            // It may be gone already.
-            let _ = fs::remove_file(&self.temporary);
         }
     }
 }

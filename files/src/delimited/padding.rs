@@ -1,0 +1,88 @@
+//! Drops the rows of bare delimiters that spreadsheets save after the last row of data.
+//!
+//! Databases write a row of NULLs in the same way. Such rows are therefore dropped only from files with a trait of a spreadsheet
+//! export, none of which Stoa's own exports have.
+
+use std::io::{self, Cursor, Read};
+
+use super::dialect::Dialect;
+use super::records::line_end;
+use crate::input::Text;
+
+/// Bytes that are held back until it is known whether data follows. A longer run is read as rows.
+const MAX_HELD: usize = 64 << 20;
+
+/// Whether a text has a byte order mark, a legacy encoding, title lines, or a carriage return at the end of its first record.
+pub(super) fn is_from_spreadsheet(text: &Text, dialect: &Dialect, has_titles: bool) -> bool {
+    let mut quoted = false;
+    let first_break = text.head.iter().find(|byte| {
+        quoted ^= Some(**byte) == dialect.syntax.quote;
+        !quoted && matches!(byte, b'\r' | b'\n')
+    });
+    text.has_bom || text.encoding.is_some() || has_titles || first_break == Some(&b'\r')
+}
+
+/// Where the final run of delimiters and line breaks starts.
+fn run_start(text: &[u8], delimiter: u8) -> usize {
+    text.iter().rposition(|byte| ![delimiter, b'\r', b'\n'].contains(byte)).map_or(0, |at| at + 1)
+}
+
+/// Where the last line with data ends.
+fn data_end(text: &[u8], delimiter: u8) -> usize {
+    let start = run_start(text, delimiter);
+    start + line_end(&text[start..], true).unwrap_or(0)
+}
+
+/// Removes the padding from a text whose rows start at `from`. Returns whether any was seen; the end of a long stream is not.
+pub(super) fn remove(text: &mut Text, from: usize, delimiter: u8) -> bool {
+    let tail = if text.whole { Some(&text.head) } else { text.samples.last() };
+    let is_padded = tail.is_some_and(|tail| tail[data_end(tail, delimiter)..].contains(&delimiter));
+    if text.whole {
+        text.head.truncate(data_end(&text.head, delimiter).max(from));
+    } else {
+        let start = run_start(&text.head, delimiter);
+        let (held, input) = (text.head.split_off(start.max(from)), std::mem::replace(&mut text.rest, Box::new(io::empty())));
+        text.rest = Box::new(Unpadded { input, delimiter, held, in_row: start > from, ready: Cursor::default() });
+    }
+    is_padded
+}
+
+/// Passes a stream through, except for the padding at its end.
+struct Unpadded {
+    input: Box<dyn Read + Send>,
+    delimiter: u8,
+    /// The delimiters and line breaks since the last data.
+    held: Vec<u8>,
+    /// The first line of `held` completes a row.
+    in_row: bool,
+    ready: Cursor<Vec<u8>>,
+}
+
+impl Read for Unpadded {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let ready = self.ready.read(buffer)?;
+            if ready > 0 || buffer.is_empty() {
+                return Ok(ready);
+            }
+            let read = self.input.read(buffer)?;
+            if read == 0 {
+                self.held.truncate(line_end(&self.held, true).filter(|_| self.in_row).unwrap_or(0));
+                self.ready = Cursor::new(std::mem::take(&mut self.held));
+                return self.ready.read(buffer);
+            }
+            let (data, run) = buffer[..read].split_at(run_start(&buffer[..read], self.delimiter));
+            if data.is_empty() && self.held.len() < MAX_HELD {
+                self.held.extend_from_slice(run);
+                continue;
+            }
+            self.in_row = true;
+            let mut released = std::mem::replace(&mut self.held, run.to_vec());
+            if released.is_empty() {
+                return Ok(data.len());
+            }
+            released.extend_from_slice(data);
+            self.ready = Cursor::new(released);
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Walks a struct in Thrift's compact protocol without allocating for it, to find the sizes that it declares.
+
+const MAX_DEPTH: usize = 32;
+
+/// Calls `visit` with the path of field ids and the value of each integer field, and with `None` at the end of each struct.
+/// Returns false if the struct is truncated or malformed.
+pub(super) fn walk(bytes: &[u8], visit: impl FnMut(&[i64], Option<i64>)) -> bool {
+    Walker { bytes, path: vec![], visit }.fields(0).is_some()
+}
+
+struct Walker<'a, F> {
+    bytes: &'a [u8],
+    path: Vec<i64>,
+    visit: F,
+}
+
+impl<F: FnMut(&[i64], Option<i64>)> Walker<'_, F> {
+    fn byte(&mut self) -> Option<u8> {
+        self.bytes.split_off_first().copied()
+    }
+
+    fn skip(&mut self, length: u64) -> Option<()> {
+        self.bytes = self.bytes.get(usize::try_from(length).ok()?..)?;
+        Some(())
+    }
+
+    fn varint(&mut self) -> Option<u64> {
+        let mut value = 0;
+        for shift in (0..64).step_by(7) {
+            let byte = self.byte()?;
+            value |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Some(value);
+            }
+        }
+        None
+    }
+
+    fn zigzag(&mut self) -> Option<i64> {
+        self.varint().map(|value| (value >> 1) as i64 ^ -((value & 1) as i64))
+    }
+
+    fn fields(&mut self, depth: usize) -> Option<()> {
+        let mut id = 0i64;
+        loop {
+            let header = self.byte()?;
+            let (delta, kind) = (header >> 4, header & 0xf);
+            if kind == 0 {
+                (self.visit)(&self.path, None);
+                return Some(());
+            }
+            id = if delta == 0 { self.zigzag()? } else { id.checked_add(delta.into())? };
+            // The value of a boolean field is part of its header.
+            if kind > 2 {
+                self.path.push(id);
+                self.value(kind, depth + 1)?;
+                self.path.pop();
+            }
+        }
+    }
+
+    fn value(&mut self, kind: u8, depth: usize) -> Option<()> {
+        match kind {
+            _ if depth > MAX_DEPTH => None,
+            // bool, i8
+            1..=3 => self.skip(1),
+            // i16, i32, i64
+            4..=6 => self.zigzag().map(|value| (self.visit)(&self.path, Some(value))),
+            // double
+            7 => self.skip(8),
+            // binary
+            8 => self.varint().and_then(|length| self.skip(length)),
+            // list, set
+            9 | 10 => {
+                let header = self.byte()?;
+                let count = if header >> 4 == 0xf { self.varint()? } else { u64::from(header >> 4) };
+                (0..count).try_for_each(|_| self.value(header & 0xf, depth + 1))
+            }
+            // map
+            11 => {
+                let count = self.varint()?;
+                let kinds = if count == 0 { 0 } else { self.byte()? };
+                (0..count).try_for_each(|_| self.value(kinds >> 4, depth + 1).and_then(|()| self.value(kinds & 0xf, depth + 1)))
+            }
+            12 => self.fields(depth),
+            // uuid
+            13 => self.skip(16),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Files at addresses like `https://...`, read by byte ranges through a store that the program registers.
+
+mod blocks;
+
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use parquet::errors::{ParquetError, Result as ParquetResult};
+use parquet::file::reader::{ChunkReader, Length};
+
+use self::blocks::Blocks;
+use crate::Cancel;
+
+/// A file elsewhere.
+pub trait RemoteFile: Send + Sync {
+    /// How many bytes it has.
+    fn size(&self) -> u64;
+
+    /// So many bytes from a place on.
+    ///
+    /// # Errors
+    /// If they cannot be read.
+    fn read(&self, from: u64, length: usize) -> io::Result<Vec<u8>>;
+}
+
+/// What reads files at addresses.
+#[derive(Clone, Copy)]
+pub struct Addresses {
+    /// Opens the file at an address.
+    pub open: fn(&str) -> io::Result<Arc<dyn RemoteFile>>,
+    /// The addresses that begin with one.
+    pub list: fn(&str) -> io::Result<Vec<String>>,
+}
+
+/// Opens and lists remote files. Its calls, and reads of the files it opens, stop on cancellation.
+pub trait RemoteStore: Send + Sync {
+    /// Opens the file at an address.
+    ///
+    /// # Errors
+    /// If it does not exist or cannot be reached.
+    fn open(&self, address: &str, cancel: &Cancel) -> io::Result<Arc<dyn RemoteFile>>;
+
+    /// The percent-encoded addresses of the first `limit` files below a prefix.
+    ///
+    /// # Errors
+    /// If they cannot be listed.
+    fn list(&self, prefix: &str, limit: usize, cancel: &Cancel) -> io::Result<Vec<String>>;
+}
+
+impl RemoteStore for Addresses {
+    fn open(&self, address: &str, _: &Cancel) -> io::Result<Arc<dyn RemoteFile>> {
+        (self.open)(address)
+    }
+
+    fn list(&self, prefix: &str, limit: usize, _: &Cancel) -> io::Result<Vec<String>> {
+        Ok((self.list)(prefix)?.into_iter().take(limit).collect())
+    }
+}
+
+static STORE: OnceLock<Box<dyn RemoteStore>> = OnceLock::new();
+
+/// Registers the store for remote files. Only the first call has an effect.
+pub fn use_remote_store(store: impl RemoteStore + 'static) {
+    STORE.get_or_init(|| Box::new(store));
+}
+
+/// As [`use_remote_store`], for functions that cannot be cancelled.
+pub fn use_addresses(addresses: Addresses) {
+    use_remote_store(addresses);
+}
+
+pub(crate) fn store() -> io::Result<&'static dyn RemoteStore> {
+    STORE.get().map(AsRef::as_ref).ok_or_else(|| io::Error::other("this program reads no files at addresses"))
+}
+
+/// Whether a name is an address.
+#[must_use]
+pub fn is_address(path: &Path) -> bool {
+    path.to_str()
+        .and_then(|name| name.split_once("://"))
+        .is_some_and(|(scheme, _)| scheme.len() > 1 && scheme.bytes().all(|c| c.is_ascii_alphanumeric()))
+}
+
+/// Whether a name is an HTTP or HTTPS URL.
+pub(crate) fn is_web(name: &str) -> bool {
+    name.split_once("://").is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https"))
+}
+
+/// A path without the query string of a URL, which is part of neither the file name nor its folders.
+pub(crate) fn without_query(path: &Path) -> &Path {
+    path.to_str().filter(|name| is_web(name)).and_then(|url| url.split_once('?')).map_or(path, |(url, _)| Path::new(url))
+}
+
+/// A file that can be read at any place.
+#[derive(Clone)]
+pub(crate) enum Bytes {
+    Local(Arc<File>),
+    Remote(Arc<Blocks>),
+}
+
+impl Bytes {
+    pub fn open(path: &Path, cancel: &Cancel) -> io::Result<Bytes> {
+        if !is_address(path) {
+            return Ok(Bytes::Local(Arc::new(File::open(path)?)));
+        }
+        let file = store()?.open(&path.to_string_lossy(), cancel)?;
+        Ok(Bytes::Remote(Arc::new(Blocks::new(file))))
+    }
+
+    /// The same file for another thread. Clones of a local one share its position, and another thread would move it between a seek and its
+    /// read: it is opened again.
+    pub fn again(&self, path: &Path) -> io::Result<Bytes> {
+        match self {
+            Bytes::Local(_) => Ok(Bytes::Local(Arc::new(File::open(path)?))),
+            Bytes::Remote(blocks) => Ok(Bytes::Remote(blocks.clone())),
+        }
+    }
+
+    fn reader(&self, start: u64) -> io::Result<Box<dyn Read + Send>> {
+        match self {
+            Bytes::Local(file) => {
+                let mut file = file.clone();
+                file.seek(SeekFrom::Start(start))?;
+                Ok(Box::new(file))
+            }
+            Bytes::Remote(blocks) => Ok(Box::new(blocks.clone().reader(start))),
+        }
+    }
+}
+
+impl Length for Bytes {
+    fn len(&self) -> u64 {
+        match self {
+            Bytes::Local(file) => file.metadata().map_or(0, |about| about.len()),
+            Bytes::Remote(blocks) => blocks.size(),
+        }
+    }
+}
+
+impl ChunkReader for Bytes {
+    type T = BufReader<Box<dyn Read + Send>>;
+
+    fn get_read(&self, start: u64) -> ParquetResult<Self::T> {
+        Ok(BufReader::new(self.reader(start)?))
+    }
+
+    fn get_bytes(&self, start: u64, length: usize) -> ParquetResult<bytes::Bytes> {
+        let truncated = |found: u64| ParquetError::EOF(format!("{length} bytes are wanted at {start}, and {found} are there"));
+        let available = self.len().saturating_sub(start);
+        if length as u64 > available {
+            return Err(truncated(available));
+        }
+        let mut found = Vec::new();
+        found.try_reserve_exact(length).map_err(io::Error::from)?;
+        match self {
+            Bytes::Local(file) => {
+                let mut file = &**file;
+                file.seek(SeekFrom::Start(start))?;
+                file.take(length as u64).read_to_end(&mut found)?;
+            }
+            Bytes::Remote(blocks) => {
+                while found.len() < length {
+                    found.extend_from_slice(&blocks.read(start + found.len() as u64, length - found.len())?);
+                }
+            }
+        }
+        if found.len() == length { Ok(found.into()) } else { Err(truncated(found.len() as u64)) }
+    }
+}
