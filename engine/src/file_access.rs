@@ -3,7 +3,9 @@
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use stoa_files::{SeenFile, is_below};
+use stoa_admin::{AdminCommand, BackupsCommand};
+use stoa_files::{Cancel, SeenFile, is_below};
+use url::Url;
 
 use crate::{Error, Result};
 
@@ -14,6 +16,8 @@ pub enum FileAccess {
     All,
     /// Those below some folders and addresses of the server that serves others. A name without a folder is one of the first of them.
     Below(Arc<[PathBuf]>),
+    /// No files, but backups in any location: for local programs that have access to the data directory.
+    BackupsOnly,
 }
 
 /// Why a server gives no files.
@@ -21,16 +25,30 @@ const NO_FOLDERS: &str = "files of a server are for its clients only below folde
                           reads files where it runs, and `stoa sql --format` writes them";
 
 impl FileAccess {
+    /// The folders that files are confined to, if they are.
+    fn folders(&self) -> Option<&[PathBuf]> {
+        match self {
+            FileAccess::All => None,
+            FileAccess::Below(folders) => Some(folders),
+            FileAccess::BackupsOnly => Some(&[]),
+        }
+    }
+
     /// The files that a name, a pattern or a folder stands for, to be read.
     ///
     /// # Errors
     /// If there are none, or they are not for the session.
     pub fn files(&self, name: &str) -> Result<Vec<PathBuf>> {
+        self.expand(name, &Cancel::default())
+    }
+
+    /// As [`FileAccess::files`], until it is cancelled.
+    pub(crate) fn expand(&self, name: &str, cancel: &Cancel) -> Result<Vec<PathBuf>> {
         #[cfg(feature = "backup")]
         crate::remote::enable();
-        let FileAccess::Below(folders) = self else { return Ok(stoa_files::expand(name)?) };
+        let Some(folders) = self.folders() else { return Ok(stoa_files::expand_cancellable(name, cancel)?) };
         let path = below(folders, name)?;
-        let found = stoa_files::expand(&path.to_string_lossy())?;
+        let found = stoa_files::expand_cancellable(&path.to_string_lossy(), cancel)?;
         // A link may lead elsewhere.
         let is_within = |file: &PathBuf| file.canonicalize().map_or(true, |file| is_below(folders, &file));
         if found.iter().all(is_within) { Ok(found) } else { Err(elsewhere(name)) }
@@ -47,9 +65,9 @@ impl FileAccess {
     /// # Errors
     /// If it is not for the session.
     pub fn target(&self, name: &str) -> Result<PathBuf> {
-        let path = match self {
-            FileAccess::All => name.into(),
-            FileAccess::Below(folders) => below(folders, name)?,
+        let path = match self.folders() {
+            None => name.into(),
+            Some(folders) => below(folders, name)?,
         };
         if stoa_files::is_address(&path) {
             let way_out = "write a file here, and copy it there with a program like curl or aws";
@@ -59,6 +77,46 @@ impl FileAccess {
         // What is there already may be a link, and the first folder that is there too.
         let there = path.ancestors().find_map(|part| part.canonicalize().ok());
         if there.is_some_and(|there| is_below(folders, &there)) { Ok(path) } else { Err(elsewhere(name)) }
+    }
+
+    /// A command with its backup location resolved like the name of a file.
+    pub(crate) fn confine(&self, command: &AdminCommand) -> Result<AdminCommand> {
+        let mut command = command.clone();
+        if let (FileAccess::Below(folders), Some(place)) = (self, backup_place(&mut command)) {
+            *place = self.resolve_backup_place(folders, place).ok_or_else(|| {
+                let advice = "start the server with --files for it, or run the statement there with `stoa sql --data DIR`";
+                Error::Invalid(format!("backup place '{place}' is not below a folder that clients may use: {advice}"))
+            })?;
+        }
+        Ok(command)
+    }
+
+    fn resolve_backup_place(&self, folders: &[PathBuf], place: &str) -> Option<String> {
+        let name = match Url::parse(place) {
+            Ok(url) if url.scheme() == "file" => url.to_file_path().ok()?,
+            _ => place.into(),
+        };
+        // The final slash admits the address of a folder itself.
+        let path = below(folders, name.join("").to_str()?).ok()?;
+        let path =
+            if stoa_files::is_address(&path) { path } else { std::path::absolute(self.target(name.to_str()?).ok()?).ok()? };
+        path.into_os_string().into_string().ok()
+    }
+}
+
+/// The backup location that a command reads or writes.
+fn backup_place(command: &mut AdminCommand) -> Option<&mut String> {
+    match command {
+        AdminCommand::Backup { to: place, .. } | AdminCommand::Restore { from: place, .. } => Some(place),
+        AdminCommand::Backups(command) => {
+            let (BackupsCommand::List { place }
+            | BackupsCommand::Check { place, .. }
+            | BackupsCommand::Restore { place, .. }
+            | BackupsCommand::Drop { place, .. }
+            | BackupsCommand::DropOld { place, .. }) = command;
+            Some(place)
+        }
+        _ => None,
     }
 }
 
@@ -81,11 +139,21 @@ fn below(folders: &[PathBuf], name: &str) -> Result<PathBuf> {
     if climbs || is_place || !within { Err(elsewhere(name)) } else { Ok(path) }
 }
 
-/// Whether an address is below another one, however a server reads it: it has no part that climbs, nothing escaped and no query.
+/// Whether an address is below another one. Both are compared as written and as parsed, since parsing removes tabs and resolves `..`.
 fn is_below_address(folder: &str, name: &str) -> bool {
-    let rest = name.strip_prefix(folder.trim_end_matches('/')).and_then(|rest| rest.strip_prefix('/'));
-    let is_plain = |rest: &str| !rest.contains(['%', '?', '#', '\\']) && !rest.split('/').any(|part| part == "..");
-    stoa_files::is_address(Path::new(folder)) && rest.is_some_and(is_plain)
+    // A pattern is listed from the folder before its first wildcard, whatever follows that.
+    let lists_elsewhere = name.split_once('*').is_some_and(|(prefix, _)| !is_below_address(folder, prefix));
+    if lists_elsewhere || !name.strip_prefix(folder.trim_end_matches('/')).is_some_and(|rest| rest.starts_with('/')) {
+        return false;
+    }
+    let (Ok(folder), Ok(url)) = (Url::parse(folder), Url::parse(name)) else { return false };
+    let rest = url.as_str().strip_prefix(folder.as_str().trim_end_matches('/')).and_then(|rest| rest.strip_prefix('/'));
+    let Some(rest) = rest.map(str::to_ascii_lowercase) else { return false };
+    // Web servers may decode a path, even twice, or drop `;` parameters before they resolve `..`. S3 keys are opaque.
+    let is_ambiguous = matches!(url.scheme(), "http" | "https")
+        && ["%0", "%25", "%2e", "%2f", "%5c", "%c0", "%c1", "%u", "%%"].iter().any(|escape| rest.contains(escape));
+    let climbs = rest.split('/').any(|part| part.starts_with(".."));
+    !is_ambiguous && !climbs && !rest.contains(['?', '#', '\\'])
 }
 
 #[cfg(test)]
@@ -101,6 +169,24 @@ mod tests {
             assert!(error.contains("is an address, which is only read"), "{error}");
         }
         assert_eq!(FileAccess::All.target("x.csv").unwrap(), Path::new("x.csv"));
+    }
+
+    #[test]
+    fn backups_of_clients_stay_below_the_folders() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().to_str().unwrap();
+        let access = FileAccess::Below([root.into(), "s3://bucket/open".into()].into());
+        let list = |place: &str| AdminCommand::Backups(BackupsCommand::List { place: place.into() });
+        for place in ["b", &format!("{root}/b"), &format!("file://{root}/b")] {
+            assert_eq!(access.confine(&list(place)).unwrap(), list(&format!("{root}/b")));
+        }
+        assert_eq!(access.confine(&list("s3://bucket/open")).unwrap(), list("s3://bucket/open/"));
+        for place in ["../b", "/b", "file:/b", &format!("file://{root}/..%2Fb"), "s3://bucket/opened", "s3://bucket/open/.."] {
+            let backup = AdminCommand::Backup { database: String::new(), to: place.into(), incremental: false };
+            assert!(access.confine(&list(place)).is_err() && access.confine(&backup).is_err(), "{place}");
+            assert_eq!(FileAccess::BackupsOnly.confine(&backup).unwrap(), backup);
+        }
+        assert!(FileAccess::BackupsOnly.files("a.csv").is_err() && FileAccess::BackupsOnly.target("a.csv").is_err());
     }
 
     #[test]
@@ -125,9 +211,16 @@ mod tests {
         for name in [
             "s3://bucket/opened/a.csv",
             "s3://bucket/open",
+            "s3://bucket/closed/%2e%2e/open/a.csv",
             "s3://other/open/a.csv",
             "https://127.0.0.1/data/../a.csv",
             "https://127.0.0.1/data/%2e%2e/a.csv",
+            "https://127.0.0.1/data/.\t./a.csv",
+            "https://127.0.0.1/data/.. ",
+            "https://127.0.0.1/data/..;/a.csv",
+            "https://127.0.0.1/data/..%2Fa.csv",
+            "s3://bucket/open/.\n./a.csv",
+            "s3://bucket/open/%2e%2e/a.csv",
             "https://127.0.0.1/database.csv",
             "https://127.0.0.1@example.org/data/a.csv",
             "http://127.0.0.1/data/a.csv",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::ExternalTable;
-use stoa_files::{Files, Note, Options, SharedTable, write_share};
+use stoa_files::{Cancel, Files, Note, Options, SharedTable, write_share};
 use stoa_plan::{DataType, EXTERNAL, ON_LEAVES, Query, StatisticsSource, TableStatistics};
 use stoa_sql::{Catalog, FileOptions, FileTable, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted};
 
@@ -53,9 +53,15 @@ impl FileTables {
     /// # Errors
     /// If one is not there, is not for the session, or is not understood.
     pub fn open(tables: &[FileTable], access: &FileAccess) -> Result<FileTables> {
+        FileTables::open_cancellable(tables, access, &Cancel::default())
+    }
+
+    /// As [`FileTables::open`]. Opening and reading stop on cancellation.
+    pub(crate) fn open_cancellable(tables: &[FileTable], access: &FileAccess, cancel: &Cancel) -> Result<FileTables> {
         let open = |table: &FileTable| -> Result<Opened> {
-            let options = Options::of_table(&table.options).map_err(Error::Invalid)?;
-            let paths: Vec<PathBuf> = table.paths.iter().map(|name| access.files(name)).collect::<Result<Vec<_>>>()?.concat();
+            let options = Options { cancel: cancel.clone(), ..Options::of_table(&table.options).map_err(Error::Invalid)? };
+            let paths: Vec<PathBuf> =
+                table.paths.iter().map(|name| access.expand(name, cancel)).collect::<Result<Vec<_>>>()?.concat();
             // What is found out of them is of files that were so, or of later ones, which leaves refuse.
             let seen = access.look(&paths);
             let files = Arc::new(Files::open(paths, &options)?);

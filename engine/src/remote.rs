@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use stoa_backup::RemoteFile;
-use stoa_files::Addresses;
+use stoa_files::{Cancel, RemoteStore};
 
 struct Opened(RemoteFile);
 
@@ -18,8 +18,19 @@ impl stoa_files::RemoteFile for Opened {
     }
 }
 
+struct Store;
+
+impl RemoteStore for Store {
+    fn open(&self, address: &str, cancel: &Cancel) -> io::Result<Arc<dyn stoa_files::RemoteFile>> {
+        Ok(Arc::new(Opened(RemoteFile::open_cancellable(address, cancel.0.clone())?)))
+    }
+
+    fn list(&self, prefix: &str, limit: usize, cancel: &Cancel) -> io::Result<Vec<String>> {
+        stoa_backup::list_files_cancellable(prefix, limit, &cancel.0)
+    }
+}
+
 /// Has files at addresses be read.
 pub(crate) fn enable() {
-    let open = |address: &str| Ok(Arc::new(Opened(RemoteFile::open(address)?)) as Arc<dyn stoa_files::RemoteFile>);
-    stoa_files::use_addresses(Addresses { open, list: stoa_backup::list_files });
+    stoa_files::use_remote_store(Store);
 }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::{RowNames, TableDef};
-use stoa_error::Cause;
+use stoa_error::{Cause, FailureKind};
 use stoa_exec::{CancelToken, Profile, Progress, QueryResult, ResultSink};
-use stoa_files::{CopyWriter, Files, Options, Rejected, Source};
+use stoa_files::{Cancel, CopyWriter, Files, Options, Rejected, Source};
 use stoa_plan::Query;
 use stoa_sql::{Copy, CopyFrom, FileOptions, FileTable, QueryText, Statement};
 
@@ -37,6 +37,12 @@ impl Session {
         Session { access: FileAccess::Below(folders), ..self }
     }
 
+    /// The same session, whose statements use no files but may use backups in any location: for programs on the same machine.
+    #[must_use]
+    pub fn with_backups_only(self) -> Session {
+        Session { access: FileAccess::BackupsOnly, ..self }
+    }
+
     /// The same session for a statement that reads these tables too.
     #[must_use]
     pub fn with_tables(&self, tables: Vec<GivenTable>) -> Session {
@@ -47,7 +53,7 @@ impl Session {
     /// process reads them.
     pub(super) fn with_file_tables(&self, statement: &Statement) -> Result<Option<(Session, Statement)>> {
         let Some((statement, tables)) = stoa_sql::file_tables(statement, &self.view())? else { return Ok(None) };
-        let files = self.open_files(&tables)?.read_here();
+        let files = self.open_files(&tables, &self.cancel_token())?.read_here();
         Ok(Some((Session { files, ..self.clone() }, statement)))
     }
 
@@ -64,7 +70,7 @@ impl Session {
         let Some((statement, tables)) = stoa_sql::file_tables(statement, &self.view())? else { return Ok(false) };
         let (mut has_delivered, mut mismatch, mut on_leaves) = (false, None, true);
         loop {
-            let files = self.open_files(&tables)?;
+            let files = self.open_files(&tables, cancel)?;
             let files = if on_leaves { files.shared_by(&*self.store) } else { files.read_here() };
             let session = Session { files, ..self.clone() };
             let mut each = |outcome| {
@@ -79,7 +85,7 @@ impl Session {
                     on_leaves = false;
                 }
                 Err(error) if has_delivered || !session.files.are_outdated() => {
-                    return Err(session.files.explained(error, mismatch));
+                    return Err(or_cancelled(session.files.explained(error, mismatch), cancel));
                 }
                 Err(error) => mismatch = Some(error),
             }
@@ -87,8 +93,9 @@ impl Session {
         }
     }
 
-    fn open_files(&self, tables: &[FileTable]) -> Result<FileTables> {
-        Ok(FileTables::open(tables, &self.file_access()?)?.with_given((*self.files.given).clone()))
+    fn open_files(&self, tables: &[FileTable], cancel: &CancelToken) -> Result<FileTables> {
+        let opened = FileTables::open_cancellable(tables, &self.file_access()?, &Cancel(cancel.flag().clone()));
+        Ok(opened.map_err(|error| or_cancelled(error, cancel))?.with_given((*self.files.given).clone()))
     }
 
     /// The files that the session's user may use.
@@ -144,13 +151,18 @@ impl Session {
 pub(super) fn copy(session: &Session, copy: &Copy, cancel: &CancelToken) -> Result<String> {
     match copy {
         Copy::To { query, path, options } => write(session, query, &session.file_access()?.target(path)?, options, cancel),
-        Copy::From(from) => read(session, from, cancel),
+        Copy::From(from) => read(session, from, cancel).map_err(|error| or_cancelled(error, cancel)),
     }
+}
+
+/// File readers report a cancellation as a failed read.
+fn or_cancelled(error: Error, cancel: &CancelToken) -> Error {
+    cancel.check().err().filter(|_| error.kind() == FailureKind::User).map_or(error, Error::from)
 }
 
 /// The columns of a file, and how it is written.
 pub(super) fn describe(session: &Session, file: &FileTable) -> Result<Outcome> {
-    text_table(&["Field", "Type"], &session.open_files(std::slice::from_ref(file))?.describe())
+    text_table(&["Field", "Type"], &session.open_files(std::slice::from_ref(file), &session.cancel_token())?.describe())
 }
 
 /// The rows of a query into a file or a folder, which is there when all of them are.
@@ -188,8 +200,11 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
         return Err(Error::Known(Cause::NoColumn, format!("there is no column '{name}' in table '{}'", def.name)));
     }
     let of_client = session.client_files.as_ref().filter(|_| copy.local);
-    let paths = if of_client.is_some() { vec![PathBuf::from(&copy.path)] } else { session.file_access()?.files(&copy.path)? };
+    let stop = Cancel(cancel.flag().clone());
+    let paths =
+        if of_client.is_some() { vec![PathBuf::from(&copy.path)] } else { session.file_access()?.expand(&copy.path, &stop)? };
     let given = if session.mysql { file_options(&as_mysql(&copy.options))? } else { file_options(&copy.options)? };
+    let given = Options { cancel: stop, ..given };
     let load =
         Load { def: &def, columns: &copy.columns, paths, options: given.for_reading().map_err(Error::Invalid)?, of_client };
     let on_key = OnKey::of_rows(copy.on_duplicate, &def);

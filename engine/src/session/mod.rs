@@ -403,7 +403,7 @@ impl Session {
             Statement::DescribeFile(file) => files::describe(self, file),
             Statement::DescribeQuery(query) => ddl::describe_query(self, query),
             Statement::Copy(copy) => done(files::copy(self, copy, cancel)?),
-            Statement::Admin(command) => self.store.administer(command, cancel),
+            Statement::Admin(command) => self.store.administer(&self.access.confine(command)?, cancel),
             Statement::Update(update) => change::update(self, update, cancel),
             Statement::Delete(delete) => change::delete(self, delete, cancel),
             Statement::Merge(merge) => merge::merge(self, merge, cancel),
