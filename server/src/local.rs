@@ -23,7 +23,7 @@ impl CoordinatorService for Local {
         if !knows_secret {
             return Err(Failure::new(FailureKind::Denied, "this port is for programs that can read the data directory"));
         }
-        Ok(Arc::new(LocalSession(Session::new(self.0.clone()).with_files_below(Arc::new([])))))
+        Ok(Arc::new(LocalSession(Session::new(self.0.clone()).with_backups_only())))
     }
 
     fn peer(&self) -> Arc<dyn PeerService> {
