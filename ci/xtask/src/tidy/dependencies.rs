@@ -4,7 +4,7 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 30] = [
+const LAYERS: [(&str, &[&str]); 32] = [
     ("kernels", &[]),
     ("packing", &["kernels"]),
     ("schema", &[]),
@@ -22,6 +22,8 @@ const LAYERS: [(&str, &[&str]); 30] = [
     ("engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "catalog"]),
     ("mysql", &[]),
     ("mysql/fuzz", &["mysql"]),
+    ("files/fuzz", &["files"]),
+    ("sql/fuzz", &["plan", "sql"]),
     ("rpc", &["schema", "error", "admin", "replication", "mysql", "packing"]),
     ("server", &["error", "columnstore", "mysql", "plan", "sql", "exec", "engine", "rpc"]),
     ("console", &["error", "columnstore", "plan", "files", "sql", "exec", "engine", "rpc", "server"]),
@@ -77,10 +79,8 @@ const RESERVED: [(&str, &[&str]); 8] = [
 ];
 
 /// Dependencies that no source names, by folder.
-const UNNAMED: [(&str, &str); 4] = [
-    // For its features alone: the TLS of object stores.
-    ("backup", "reqwest"),
-    // For their features too: those that tests of the workspace add.
+const UNNAMED: [(&str, &str); 3] = [
+    // For their features alone: those that tests of the workspace add.
     ("python", "digest"),
     ("python", "serde"),
     ("python", "stoa"),
