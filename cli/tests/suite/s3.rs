@@ -94,7 +94,7 @@ fn read(connection: &TcpStream) -> Option<Request> {
         (name.to_owned(), value.replace("%2F", "/"))
     };
     let query = query.split('&').map(pair).collect();
-    Some(Request { method, path: path.replace("%3D", "="), query, range, body })
+    Some(Request { method, path: path.replace("%3D", "=").replace("%23", "#").replace("%25", "%"), query, range, body })
 }
 
 /// The tag of an object as a header.
@@ -162,8 +162,9 @@ fn list(path: &str, prefix: &str, bucket: &Bucket) -> String {
 }
 
 /// The variables by which nodes reach the server: the endpoint, and keys, so that they look for neither elsewhere.
-fn variables(endpoint: &str) -> [(&str, &str); 5] {
+fn variables(endpoint: &str) -> [(&str, &str); 6] {
     [
+        ("AWS_EC2_METADATA_DISABLED", "true"),
         ("AWS_ENDPOINT", endpoint),
         ("AWS_ALLOW_HTTP", "true"),
         ("AWS_ACCESS_KEY_ID", "somebody"),
@@ -273,4 +274,23 @@ fn files_at_addresses_are_tables() {
     let mut missing = stoa(&["sql", "--data", "data", "-c", &format!("SELECT * FROM 'http://{address}/data/none.csv'")]);
     let missing = missing.current_dir(folder.path()).output().unwrap();
     crate::binary::fails(&missing, "none.csv");
+}
+
+#[test]
+fn listings_keep_keys_and_detect_lake_tables() {
+    let (address, bucket) = serve();
+    let folder = tempfile::tempdir().unwrap();
+    for key in ["h/t=10%3A00/a#1.csv", "h/_temporary/a.csv", "d/_delta_log/0.json", "d/p/a.parquet"] {
+        bucket.lock().unwrap().objects.insert(format!("/b/{key}"), b"a\n1\n".to_vec());
+    }
+    let run = |key: &str| {
+        let mut command = stoa(&["sql", "--data", "data", "--format", "csv", "-c", &format!("SELECT * FROM 's3://b/{key}'")]);
+        command.current_dir(folder.path()).envs(variables(&format!("http://{address}"))).output().unwrap()
+    };
+    for key in ["h/*/*.csv", "h/t=10%253A00/a%231.csv"] {
+        assert_eq!(text(&run(key)), "a,t\n1,10:00\n", "{key}");
+    }
+    for key in ["d", "d/p/*.parquet", "**/*.parquet"] {
+        crate::binary::fails(&run(key), "Delta Lake");
+    }
 }

@@ -81,3 +81,45 @@ fn sheets_are_tables() {
     fs::write(&path, archive(&[("a.txt".to_owned(), "a\n1\n".to_owned())])).unwrap();
     fails(&place.run("SELECT * FROM 'x.xlsx'"), "no workbook of Excel");
 }
+
+/// A data directory beside `x.xlsx`, which has one sheet of these rows.
+fn with_sheet(rows: &str) -> Place {
+    let parts = [
+        ("xl/workbook.xml", "<workbook><sheet name=\"s\" id=\"s\"/></workbook>"),
+        ("xl/_rels/workbook.xml.rels", "<Relationship Id=\"s\" Type=\"worksheet\" Target=\"s.xml\"/>"),
+        ("xl/s.xml", rows),
+    ];
+    let place = Place::new();
+    fs::write(place.folder.path().join("x.xlsx"), archive(&parts.map(|(name, xml)| (name.to_owned(), xml.to_owned())))).unwrap();
+    place
+}
+
+fn text_row(cells: &[&str]) -> String {
+    format!("<row>{}</row>", cells.iter().map(|text| format!("<c t=\"str\"><v>{text}</v></c>")).collect::<String>())
+}
+
+#[test]
+fn text_cells_stay_text() {
+    let rows = [["a", "b", "c"], ["1.10", "TRUE", "a_x005F_x0041_b"], ["1.1", "FALSE", "_xD83C__xDF88__x"]];
+    let place = with_sheet(&rows.map(|row| text_row(&row)).concat());
+    assert_eq!(place.csv("SELECT * FROM 'x.xlsx'"), "a,b,c\n1.10,TRUE,a_x0041_b\n1.1,FALSE,\u{1f388}_x\n");
+    place.csv("CREATE TABLE t (a DECIMAL(4,2), b BOOLEAN); COPY t FROM 'x.xlsx'");
+    assert_eq!(place.csv("SELECT sum(a) AS s FROM t"), "s\n2.20\n");
+    // The only text cell of the column comes after the rows that are sampled.
+    let number = format!("<row><c><v>1.5</v></c><c t=\"str\"><v>{}</v></c></row>", "x".repeat(1000));
+    let place = with_sheet(&[text_row(&["a", "b"]), number.repeat(1100), text_row(&["1.10", "y"])].concat());
+    assert_eq!(place.csv("SELECT min(a) AS a FROM 'x.xlsx'"), "a\n1.10\n");
+}
+
+#[test]
+fn oversized_sheets_are_refused() {
+    for (rows, message) in [
+        ("<row r=\"99999999999\"><c><v>1</v></c></row>".to_owned(), "at most 1048576 rows"),
+        (text_row(&["a"]).repeat(7000) + "<row><c r=\"XFD7001\"><v>1</v></c></row>", "the last one in row 7001"),
+        (text_row(&["a"; 16_385]), "beyond column XFD"),
+        (text_row(&[&"a".repeat(5 << 20)]), "exceeds the limit"),
+        ("<a>".repeat(100), "levels deep"),
+    ] {
+        fails(&with_sheet(&rows).run("SELECT count(*) FROM 'x.xlsx'"), message);
+    }
+}
