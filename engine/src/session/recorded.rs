@@ -21,6 +21,11 @@ impl Session {
         self.activity.followed()
     }
 
+    /// The cancellation token of the running statement, for work outside the executor such as planning.
+    pub(crate) fn cancel_token(&self) -> CancelToken {
+        self.activity.cancel()
+    }
+
     /// Runs the statements of a text, which lists show meanwhile, and keeps what they did in the history.
     pub(super) fn recorded(
         &self,
