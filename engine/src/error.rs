@@ -84,7 +84,8 @@ impl Error {
             Error::Node(failure) => failure.kind,
             Error::Exec(error) => error.kind(),
             Error::Storage(error) => error.kind(),
-            Error::Sql(_) | Error::Plan(_) | Error::File(_) | Error::Invalid(_) | Error::Known(..) => FailureKind::User,
+            Error::Sql(error) => error.kind,
+            Error::Plan(_) | Error::File(_) | Error::Invalid(_) | Error::Known(..) => FailureKind::User,
             Error::Denied(_) => FailureKind::Denied,
             Error::Unknown(_) | Error::Delivered(_) => FailureKind::Retryable,
         }
@@ -134,6 +135,15 @@ impl Error {
         matches!(self, Error::Sql(_) | Error::Denied(_) | Error::Storage(stoa_columnstore::Error::NoSuchTable(_)))
     }
 
+    /// The error for the binder, which hands it back with its cause.
+    pub(crate) fn into_sql(self) -> stoa_sql::SqlError {
+        let kind = match self.kind() {
+            kind @ (FailureKind::Denied | FailureKind::Cancelled) => kind,
+            _ => FailureKind::User,
+        };
+        stoa_sql::SqlError { cause: self.cause(), kind, ..stoa_sql::SqlError::new(self.to_string()) }
+    }
+
     /// The error as a failure of a call.
     #[must_use]
     pub fn into_failure(self) -> Failure {
@@ -142,7 +152,7 @@ impl Error {
             Error::Node(failure) => failure,
             Error::Sql(error) => {
                 let place = error.location.map(|place| (place.line, place.column));
-                Failure { place, ..Failure::new(FailureKind::User, error.to_string()).because(cause) }
+                Failure { place, ..Failure::new(error.kind, error.to_string()).because(cause) }
             }
             error => Failure::new(error.kind(), error.to_string()).because(cause),
         }

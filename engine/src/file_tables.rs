@@ -7,9 +7,12 @@ use stoa_error::{Cause, FailureKind};
 use stoa_exec::ExternalTable;
 use stoa_files::{Files, Note, Options, SharedTable, write_share};
 use stoa_plan::{DataType, EXTERNAL, ON_LEAVES, Query, StatisticsSource, TableStatistics};
-use stoa_sql::{Catalog, FileOptions, FileTable, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted};
+use stoa_sql::{
+    Catalog, CatalogEntry, FileOptions, FileTable, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted,
+};
 
 use crate::file_access::FileAccess;
+use crate::given_tables::SCAN_SUFFIX;
 use crate::session::{View, sql_type_name};
 use crate::{Error, GivenTable, Result, Session, Store};
 
@@ -156,10 +159,15 @@ impl FileTables {
         self.given.iter().find(|table| table.name.eq_ignore_ascii_case(name))
     }
 
+    /// The given table that a scan names.
+    fn scanned(&self, name: &str) -> Option<&GivenTable> {
+        self.given(name.strip_suffix(SCAN_SUFFIX)?)
+    }
+
     /// The rows of the table of a name, if it is one of these.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<Arc<dyn ExternalTable>> {
-        if let Some(given) = self.given(name) {
+        if let Some(given) = self.scanned(name) {
             return Some(given.rows.clone());
         }
         self.opened(name).map(|table| stoa_exec::file_table(table.files.clone()))
@@ -192,9 +200,6 @@ impl Catalog for WithFiles<'_> {
             Some(_) => EXTERNAL,
             None => 0,
         };
-        if let Some(given) = self.files.given(name) {
-            return Some(given.info(revision));
-        }
         let Some(Opened { files, .. }) = opened else { return Catalog::table(&self.view, name) };
         let column = |(name, ty): &(String, DataType)| TableColumn::plain(name, *ty, true);
         let columns = files.columns().iter().map(column).collect();
@@ -210,11 +215,32 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn texts(&self, query: Query) -> std::result::Result<Vec<String>, SqlError> {
-        let failed = |error: Error| {
-            let failure = error.into_failure();
-            SqlError { cause: failure.cause, ..SqlError::new(failure.message) }
-        };
-        self.session.texts(query).map_err(failed)
+        self.session.texts(query).map_err(Error::into_sql)
+    }
+
+    fn temporary_relation(&self, name: &str) -> Option<CatalogEntry> {
+        let revision = if self.view.store.cluster().is_some() { EXTERNAL } else { 0 };
+        let given = self.files.given(name).map(|given| CatalogEntry::Table(given.info(revision)));
+        given.or_else(|| self.session.temporary_relation(&self.view, name))
+    }
+
+    fn stored_relation(&self, name: &str) -> Option<CatalogEntry> {
+        match self.files.opened(name) {
+            Some(_) => Catalog::table(self, name).map(CatalogEntry::Table),
+            None => self.view.stored_relation(name),
+        }
+    }
+
+    fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
+        if self.files.opened(name).is_some() { Ok(()) } else { self.view.may_read_stored(name) }
+    }
+
+    fn is_default_schema(&self, qualifier: &str) -> bool {
+        self.view.is_default_schema(qualifier)
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.session.cancel_token().check().is_err()
     }
 
     fn names(&self) -> Vec<String> {
@@ -223,7 +249,7 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn may_read(&self, name: &str) -> std::result::Result<(), SqlError> {
-        if self.files.opened(name).is_some() || self.files.given(name).is_some() { Ok(()) } else { self.view.may_read(name) }
+        if self.files.opened(name).is_some() { Ok(()) } else { self.view.may_read(name) }
     }
 
     fn system_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
@@ -237,7 +263,7 @@ impl Catalog for WithFiles<'_> {
 
 impl StatisticsSource for WithFiles<'_> {
     fn table(&self, name: &str) -> Option<TableStatistics> {
-        if let Some(given) = self.files.given(name) {
+        if let Some(given) = self.files.scanned(name) {
             return given.statistics();
         }
         let Some(table) = self.files.opened(name) else { return StatisticsSource::table(&self.view, name) };

@@ -14,6 +14,9 @@ use stoa_sql::{TableColumn, TableInfo};
 /// Rows that a worker takes at once.
 const MORSEL: usize = 1 << 16;
 
+/// Ends the name of a given table in a plan, which may also scan the stored table of the same name.
+pub(crate) const SCAN_SUFFIX: char = '\u{1}';
+
 /// A table that only the statement sees with which it is given. It hides one of the store with the same name.
 #[derive(Clone)]
 pub struct GivenTable {
@@ -48,7 +51,8 @@ impl GivenTable {
     pub(crate) fn info(&self, revision: u64) -> TableInfo {
         let column = |(name, ty): &(String, DataType)| TableColumn::plain(name, *ty, true);
         let columns = self.columns.iter().map(column).collect();
-        TableInfo { name: self.name.clone(), columns, shard_key: vec![], unique_keys: vec![], reference: false, revision }
+        let name = format!("{}{SCAN_SUFFIX}", self.name);
+        TableInfo { name, columns, shard_key: vec![], unique_keys: vec![], reference: false, revision }
     }
 
     pub(crate) fn statistics(&self) -> Option<TableStatistics> {

@@ -5,7 +5,7 @@ use std::fmt;
 use arrow::error::ArrowError;
 use sqlparser::parser::ParserError;
 use sqlparser::tokenizer;
-use stoa_error::Cause;
+use stoa_error::{Cause, FailureKind};
 
 /// A place in the text: both counted from 1, columns in characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -25,6 +25,8 @@ pub struct SqlError {
     pub location: Option<Location>,
     /// What it is about.
     pub cause: Cause,
+    /// [`FailureKind::User`], unless a privilege is missing or the statement was cancelled.
+    pub kind: FailureKind,
 }
 
 impl fmt::Display for SqlError {
@@ -49,7 +51,7 @@ impl SqlError {
     /// An error without a place.
     #[must_use]
     pub fn new(message: impl Into<String>) -> Self {
-        SqlError { message: message.into(), location: None, cause: Cause::Other }
+        SqlError { message: message.into(), location: None, cause: Cause::Other, kind: FailureKind::User }
     }
 
     /// An error about a value whose type does not do.

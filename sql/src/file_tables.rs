@@ -6,10 +6,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
-use stoa_plan::names::{parted, qualified};
+use stoa_plan::names::parted;
 
+use crate::bind::search_path::{MAX_VIEW_DEPTH, Resolved, SearchPath};
 use crate::token::{fold, tokenize_as};
-use crate::{Catalog, Dialect, FileOptions, FileTable, SqlError, Statement};
+use crate::{Catalog, CatalogEntry, Dialect, FileOptions, FileTable, SqlError, Statement};
 
 /// Begins the name of the table of a file.
 const FILE: &str = "file:";
@@ -44,10 +45,10 @@ type Named = (Vec<TokenWithSpan>, Vec<FileTable>);
 /// # Errors
 /// If the arguments of a function that reads files are none.
 pub fn file_tables(statement: &Statement, catalog: &dyn Catalog) -> Result<Option<(Statement, Vec<FileTable>)>, SqlError> {
-    let mut views = Views { catalog, seen: vec![], files: vec![] };
+    let mut views = Views { catalog, path: SearchPath::Session, depth: 0, seen: vec![], files: vec![] };
     let mut renamed = None;
     match (statement, statement.query_text()) {
-        (Statement::Describe { name }, _) => views.add(name)?,
+        (Statement::Describe { name }, _) => views.add(SearchPath::Session.resolve(catalog, None, None, name))?,
         // The stored text of a view keeps the names of its files.
         (Statement::CreateView { query, .. } | Statement::CreateTemporaryView { query, .. }, _) => {
             views.add_text(query.tokens().to_vec(), None)?;
@@ -85,18 +86,29 @@ pub(crate) fn is_file(name: &Ident) -> bool {
 /// Collects the files of views.
 struct Views<'a> {
     catalog: &'a dyn Catalog,
-    /// Names of the views that were looked at: they may read each other.
-    seen: Vec<String>,
+    /// The search path and nesting depth of the text that is read.
+    path: SearchPath,
+    depth: u32,
+    /// The views that were looked at, and whether each is temporary: they may read each other.
+    seen: Vec<(String, bool)>,
     files: Vec<FileTable>,
 }
 
 impl Views<'_> {
     /// Those of the view of a name, if there is one.
-    fn add(&mut self, name: &str) -> Result<(), SqlError> {
-        let Some(text) = self.catalog.view(name).filter(|_| self.seen.iter().all(|seen| seen != name)) else { return Ok(()) };
-        self.seen.push(name.to_owned());
+    fn add(&mut self, Resolved { name, entry, temporary }: Resolved) -> Result<(), SqlError> {
+        let Some(CatalogEntry::View(text)) = entry else { return Ok(()) };
+        // The binder reports views that are nested too deeply.
+        if self.depth >= MAX_VIEW_DEPTH || self.seen.contains(&(name.clone(), temporary)) {
+            return Ok(());
+        }
+        self.seen.push((name.clone(), temporary));
         let (dialect, text) = Dialect::of(&text);
-        self.add_text(tokenize_as(text, dialect)?, parted(name).0)
+        let outside = (self.path, self.depth);
+        (self.path, self.depth) = (SearchPath::of_view(temporary), self.depth + 1);
+        self.add_text(tokenize_as(text, dialect)?, parted(&name).0)?;
+        (self.path, self.depth) = outside;
+        Ok(())
     }
 
     /// Those of the text of a view in a database.
@@ -117,11 +129,8 @@ impl Views<'_> {
         for at in (0..tokens.len()).filter(|at| precedes_table(tokens, *at, &mut levels)) {
             let Some(first) = name(at + 1) else { continue };
             let second = tokens.get(at + 2).filter(|token| token.token == Token::Period).and_then(|_| name(at + 3));
-            self.add(&match (second, database) {
-                (Some(second), _) => qualified(&first, &second),
-                (None, Some(database)) => qualified(database, &first),
-                (None, None) => first,
-            })?;
+            let (qualifier, name) = second.as_ref().map_or((None, &first), |second| (Some(first.as_str()), second));
+            self.add(self.path.resolve(self.catalog, database, qualifier, name))?;
         }
         Ok(())
     }

@@ -6,12 +6,24 @@ use std::borrow::Cow;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::Dialect;
-use crate::token::{Lines, tokenize_as};
+use crate::token::{Lines, lex};
 
 /// What PostgreSQL, and what SQLite and DuckDB call the schema of a new session.
-const FIRST: [&str; 2] = ["public", "main"];
+pub const DEFAULT_SCHEMAS: [&str; 2] = ["public", "main"];
 /// The schema of PostgreSQL's functions.
 const FUNCTIONS: &str = "pg_catalog";
+
+/// Drops `pg_catalog.` before calls, so that the parser recognizes functions with a syntax of their own.
+pub(crate) fn unqualified_functions(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let qualifiers = qualifiers(&tokens, FUNCTIONS);
+    if qualifiers.is_empty() {
+        return tokens;
+    }
+    let mut dropped = qualifiers.into_iter().flat_map(|at| [at, at + 1]).peekable();
+    let mut positions = 0..;
+    tokens.retain(|_| positions.next().is_some_and(|at| dropped.next_if_eq(&at).is_none()));
+    tokens
+}
 
 /// Whether a text may name a table of such a schema.
 fn may_name(sql: &str, schema: &str) -> bool {
@@ -23,12 +35,14 @@ fn may_name(sql: &str, schema: &str) -> bool {
 }
 
 /// The text with blanks in the place of these schemas, so that all else stays in its place. `is_database`: whether there is one of a name.
+///
+/// Sessions do not call this: they resolve qualified names, which then skip CTEs and temporary tables.
 #[must_use]
 pub fn without_schemas<'s>(sql: &'s str, is_database: &dyn Fn(&str) -> bool) -> Cow<'s, str> {
     let schemas: Vec<&str> =
-        FIRST.into_iter().chain([FUNCTIONS]).filter(|schema| may_name(sql, schema) && !is_database(schema)).collect();
+        DEFAULT_SCHEMAS.into_iter().chain([FUNCTIONS]).filter(|schema| may_name(sql, schema) && !is_database(schema)).collect();
     let (dialect, _) = Dialect::of(sql);
-    let Some(tokens) = (!schemas.is_empty()).then(|| tokenize_as(sql, dialect).ok()).flatten() else { return Cow::Borrowed(sql) };
+    let Some(tokens) = (!schemas.is_empty()).then(|| lex(sql, dialect).ok()).flatten() else { return Cow::Borrowed(sql) };
     let lines = Lines::new(sql);
     let mut text = sql.to_owned();
     for statement in tokens.split(|token| token.token == Token::SemiColon) {

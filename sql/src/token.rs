@@ -11,7 +11,8 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 use crate::dialect::{Dialect, StoaGrammar};
 use crate::parse::change::part_assignments;
 use crate::{
-    SqlError, aliases, asof, exclusions, from_first, json_keys, lambdas, pivots, respelled, samples, soft_keywords, summaries,
+    SqlError, aliases, asof, exclusions, from_first, json_keys, lambdas, pivots, respelled, samples, schemas, soft_keywords,
+    summaries,
 };
 
 static GRAMMAR: StoaGrammar = StoaGrammar;
@@ -86,11 +87,16 @@ pub(crate) fn tokenize(sql: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
 
 /// The tokens of a text, white space and comments left out.
 pub(crate) fn tokenize_as(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
-    let tokens = Tokenizer::new(&GRAMMAR, sql).tokenize_with_location().map_err(|e| SqlError::at(e.message, e.location))?;
-    let tokens = dialect.read(tokens);
+    let tokens = schemas::unqualified_functions(lex(sql, dialect)?);
     check_chains(&tokens)?;
     let tokens = lambdas::as_arrows(respelled::respelled(json_keys::as_names(samples::of_tables(tokens))));
     Ok(asof::with_conditions(from_first::with_lists(summaries::as_queries(pivots::as_queries(tokens)))))
+}
+
+/// The tokens as they are written.
+pub(crate) fn lex(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
+    let tokens = Tokenizer::new(&GRAMMAR, sql).tokenize_with_location().map_err(|e| SqlError::at(e.message, e.location))?;
+    Ok(dialect.read(tokens))
 }
 
 /// The longest chains at one level of parentheses so far.

@@ -29,6 +29,7 @@ mod recorded;
 mod replay_safety;
 mod returning;
 mod rules;
+mod search_path;
 mod sequences;
 mod show;
 mod streamed;
@@ -90,6 +91,8 @@ pub struct Session {
     /// What it has taken of sequences.
     numbers: Arc<Mutex<SessionNumbers>>,
     temporary: Arc<Temporary>,
+    /// The temporary relations that queries see while the target of the statement skips them.
+    temporary_sources: Option<Arc<Temporary>>,
     /// The time zone of its clocks.
     zone: Arc<Mutex<Zone>>,
     /// Whether it is one of a client of MySQL.
@@ -123,6 +126,7 @@ impl Session {
             activity,
             numbers,
             temporary,
+            temporary_sources: None,
             zone,
             mysql,
             notes,
@@ -167,7 +171,6 @@ impl Session {
     }
 
     fn run_all(&self, sql: &str, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
-        let sql = &*self.without_schemas(sql);
         let shape = Shape::of(sql);
         if let Some(done) = self.run_kept(&shape, cancel, progress, out) {
             return done;
@@ -225,7 +228,6 @@ impl Session {
     /// # Errors
     /// If the text is not exactly one query, or it fails.
     pub fn query(&self, sql: &str, cancel: &CancelToken) -> Result<QueryResult> {
-        let sql = &*self.without_schemas(sql);
         let here = self.here();
         let found = match stoa_sql::parse(sql)?.as_slice() {
             [statement @ Statement::Query(query)] => match here.with_file_tables(statement)? {
@@ -243,7 +245,7 @@ impl Session {
     }
 
     fn plan_basis_in(&self, store: &dyn Store) -> Option<PlanBasis> {
-        let has_own = self.temporary.is_used() || !self.files.is_empty();
+        let has_own = self.temporary.is_used() || self.temporary_sources.is_some() || !self.files.is_empty();
         if has_own || *self.zone.lock() != Zone::UTC { None } else { store.plan_basis() }
     }
 
@@ -310,6 +312,10 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
+        if let Some((session, statement)) = self.resolve_targets(statement)? {
+            return session.dispatch(&statement, text, cancel, progress, out);
+        }
+        self.check_view_sources(statement)?;
         self.changes_nothing_yet();
         if let Some(message) = self.drop_temporary_views(statement)? {
             return out.send(Outcome::Done(message));

@@ -3,11 +3,13 @@
 use stoa_columnstore::{ColumnDef, Computed, TableDef, UniqueKey};
 use stoa_plan::names::{parted, relative};
 use stoa_plan::{DataType, Field, StatisticsSource, TableStatistics};
-use stoa_sql::{Catalog, SessionNames, SqlError, Statement, SystemTable, TableColumn, TableInfo, Wanted, Zone};
+use stoa_sql::{
+    Catalog, CatalogEntry, DEFAULT_SCHEMAS, SessionNames, SqlError, Statement, SystemTable, TableColumn, TableInfo, Wanted, Zone,
+};
 
 use super::sequences::is_sequence;
 use super::temporary::{Temporary, is_temporary};
-use crate::{Clients, Result, Store, information_schema};
+use crate::{Clients, Error, Result, Store, information_schema};
 
 /// Whether lists for the session name a table or view.
 pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
@@ -84,6 +86,12 @@ impl View<'_> {
         View { store, ..*self }
     }
 
+    /// A temporary table or view of the session.
+    pub(super) fn temporary_entry(&self, name: &str) -> Option<CatalogEntry> {
+        let table = || Some(CatalogEntry::Table(table_info(&*self.store.table(&self.hidden(name)?)?)));
+        self.temporary_view(name).map(CatalogEntry::View).or_else(table)
+    }
+
     /// The text of a temporary view.
     fn temporary_view(&self, name: &str) -> Option<String> {
         let database = self.store.database_name();
@@ -127,14 +135,31 @@ impl Catalog for View<'_> {
         if self.hidden(name).is_some() || self.is_temporary_view(name) {
             return Ok(());
         }
-        let read = self.store.cluster().map_or(Ok(()), |cluster| cluster.check_read(name));
-        read.map_err(|denied| SqlError::new(denied.to_string()))
+        self.may_read_stored(name)
+    }
+
+    /// By itself it binds stored views only. Statements are bound with [`crate::file_tables::WithFiles`].
+    fn temporary_relation(&self, _name: &str) -> Option<CatalogEntry> {
+        None
+    }
+
+    fn stored_relation(&self, name: &str) -> Option<CatalogEntry> {
+        let table = self.store.table(name).map(|def| CatalogEntry::Table(table_info(&def)));
+        table.or_else(|| self.store.view(name).map(CatalogEntry::View))
+    }
+
+    fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
+        self.store.cluster().map_or(Ok(()), |cluster| cluster.check_read(name)).map_err(Error::into_sql)
+    }
+
+    fn is_default_schema(&self, qualifier: &str) -> bool {
+        DEFAULT_SCHEMAS.contains(&qualifier) && self.store.in_database(qualifier).is_err()
     }
 
     fn system_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
         let (database, table) = parted(name);
         let database = database.unwrap_or(self.store.database_name());
-        information_schema::table(self, (database, table), wanted).map_err(|error| SqlError::new(error.to_string()))
+        information_schema::table(self, (database, table), wanted).map_err(Error::into_sql)
     }
 
     fn session(&self) -> SessionNames {

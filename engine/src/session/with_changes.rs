@@ -63,7 +63,7 @@ impl Session {
         let mut given = (*self.files.given).clone();
         let run = |statement: &Statement, given: &[GivenTable]| {
             let mut outcomes = vec![];
-            let session = Session { files: self.files.with_given(given.to_vec()), ..self.clone() };
+            let session = Session { files: self.files.with_given(given.to_vec()), ..self.clone() }.with_temporary_targets();
             let mut each = |outcome| {
                 outcomes.push(outcome);
                 Ok(())
@@ -81,7 +81,7 @@ impl Session {
                 }
             }
             if let Some(schema) = schema {
-                given.push(table(part, &schema, &rows)?);
+                given.insert(0, table(part, &schema, &rows)?);
             }
         }
         run(last, &given)

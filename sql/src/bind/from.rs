@@ -4,7 +4,7 @@ use sqlparser::ast::{
     Expr as Ast, FunctionArguments, Ident, ObjectName, Query, Spanned, TableAlias, TableFactor, TableWithJoins,
 };
 use stoa_error::Cause;
-use stoa_plan::names::{parted, qualified, shown};
+use stoa_plan::names::shown;
 use stoa_plan::{DataType, Expr, Field, JoinKind, Literal, Node, Plan, ROW_ADDRESS, Scan, ScanColumn, Values};
 
 use super::join::Joined;
@@ -12,13 +12,11 @@ use super::scope::{Clause, Scope, Visible};
 use super::with::renamed;
 use super::{Binder, Relation, clauses, column, extended, single_row, summary, table_functions};
 use crate::error::nearest;
-use crate::token::{self, folded, on_deep_stack};
-use crate::{Dialect, SqlError, SystemTable, TableInfo, file_tables};
+use crate::token::folded;
+use crate::{SqlError, SystemTable, TableInfo};
 
 /// More tables than this in one FROM are refused.
 const MAX_TABLES: usize = 500;
-/// Views may name views, so deep.
-const MAX_VIEW_DEPTH: u32 = 32;
 
 /// What an item of FROM yields.
 pub(super) struct Source {
@@ -202,58 +200,14 @@ impl Binder<'_> {
         Ok(Source { plan: relation.plan, columns })
     }
 
-    /// The rows that a name stands for: a query of WITH, a table or a view.
-    fn relation(&mut self, name: &Ident, database: Option<&Ident>) -> Result<Relation, SqlError> {
-        if database.is_none() {
-            if let Some(round) = self.round(name) {
-                return Ok(round);
-            }
-            if let Some(relation) = self.named(name) {
-                return relation;
-            }
-        }
-        let catalog_name = match database.map(folded).or_else(|| self.database.clone().filter(|_| !file_tables::is_file(name))) {
-            Some(database) => qualified(&database, &folded(name)),
-            None => folded(name),
-        };
-        if let Some(own) = self.own.as_ref().filter(|own| own.name == catalog_name) {
-            let (info, addressed) = (own.info.clone(), own.addressed);
-            return Ok(self.scan(&info, addressed));
-        }
-        if database.is_none() {
-            self.note_table(name);
-        }
-        if let Some(info) = self.catalog.table(&catalog_name) {
-            self.may_read(&catalog_name)?;
-            return Ok(self.scan(&info, false));
-        }
-        if let Some(text) = self.catalog.view(&catalog_name) {
-            self.may_read(&catalog_name)?;
-            return self.view(&catalog_name, &text);
-        }
-        if let Some(table) = self.catalog.system_table(&catalog_name, &self.wanted)? {
-            return Ok(self.system_table(table));
-        }
-        // A table of one row without columns, in MySQL and Oracle.
-        if database.is_none() && name.value.eq_ignore_ascii_case("dual") {
-            return Ok(Relation { plan: single_row(), columns: vec![] });
-        }
-        Err(self.missing_table(&catalog_name))
-    }
-
     /// Rows that are made now: the plan is not for later.
-    fn system_table(&mut self, table: SystemTable) -> Relation {
+    pub(super) fn system_table(&mut self, table: SystemTable) -> Relation {
         self.timeless = false;
         let types: Vec<_> = table.columns.iter().map(|(_, ty)| *ty).collect();
         let fields: Vec<Field> = table.columns.into_iter().map(|(name, ty)| self.field(name, ty, true)).collect();
         let literal = |(value, ty): (_, &_)| Expr::Literal(Literal { ty: *ty, value });
         let rows = table.rows.into_iter().map(|row| row.into_iter().zip(&types).map(literal).collect()).collect();
         Relation { plan: Plan::new(Node::Values(Values { fields: fields.clone(), rows })), columns: fields }
-    }
-
-    /// What stands behind a stored view is the view's business.
-    fn may_read(&self, name: &str) -> Result<(), SqlError> {
-        if self.in_stored_view { Ok(()) } else { self.catalog.may_read(name) }
     }
 
     pub(super) fn missing_table(&self, name: &str) -> SqlError {
@@ -265,7 +219,7 @@ impl Binder<'_> {
         SqlError::new(message).because(Cause::NoTable)
     }
 
-    fn scan(&mut self, info: &TableInfo, addressed: bool) -> Relation {
+    pub(super) fn scan(&mut self, info: &TableInfo, addressed: bool) -> Relation {
         let last = info.columns.len().saturating_sub(1);
         let columns = info.columns.iter().enumerate().map(|(at, column)| {
             let ordinal = if addressed && at == last { ROW_ADDRESS } else { at as u32 };
@@ -299,43 +253,27 @@ impl Binder<'_> {
         });
         Relation { plan: extended(Plan::new(node), intervals), columns: fields }
     }
-
-    /// A view sees nothing of the statement that names it.
-    fn view(&mut self, name: &str, text: &str) -> Result<Relation, SqlError> {
-        if self.views >= MAX_VIEW_DEPTH {
-            return Err(SqlError::new(format!("view '{name}' names itself, or views are nested too deeply", name = shown(name))));
-        }
-        let outside = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.named), std::mem::take(&mut self.rounds));
-        let (dialect, text) = Dialect::of(text);
-        let (tokens, _) = file_tables::of_view(token::tokenize_as(text, dialect)?)?;
-        let written = (std::mem::replace(&mut self.dialect, dialect), self.tokens.take());
-        self.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
-        self.views += 1;
-        let in_stored_view = std::mem::replace(&mut self.in_stored_view, !self.catalog.is_temporary_view(name));
-        let database = std::mem::replace(&mut self.database, parted(name).0.map(str::to_owned));
-        let zone = self.catalog.session().zone;
-        let relation = on_deep_stack(&tokens, || {
-            super::zones::begin(zone);
-            self.query(&token::parse_query(&tokens)?)
-        });
-        self.views -= 1;
-        (self.database, self.in_stored_view) = (database, in_stored_view);
-        (self.scopes, self.named, self.rounds) = outside;
-        (self.dialect, self.tokens) = written;
-        relation.map_err(|error| SqlError::new(format!("in view '{}': {error}", shown(name))).because(error.cause))
-    }
 }
 
 type FunctionInFrom<'f> = (table_functions::Written<'f>, bool, Option<&'f TableAlias>);
+
+/// Functions belong to no database, so `main.range` is `range`.
+fn function_name(name: &ObjectName) -> ObjectName {
+    let is_schema = |schema: &Ident| crate::DEFAULT_SCHEMAS.contains(&folded(schema).as_str());
+    match &name.0[..] {
+        [schema, plain] if schema.as_ident().is_some_and(is_schema) => ObjectName(vec![plain.clone()]),
+        _ => name.clone(),
+    }
+}
 
 /// The function that an item of FROM calls.
 fn function(factor: &TableFactor) -> Result<Option<FunctionInFrom<'_>>, SqlError> {
     Ok(match factor {
         TableFactor::Table { name, args: Some(args), with_ordinality, alias, .. } => {
-            Some((table_functions::written(name, &args.args)?, *with_ordinality, alias.as_ref()))
+            Some((table_functions::written(&function_name(name), &args.args)?, *with_ordinality, alias.as_ref()))
         }
         TableFactor::Function { name, args, with_ordinality, alias, .. } => {
-            Some((table_functions::written(name, args)?, *with_ordinality, alias.as_ref()))
+            Some((table_functions::written(&function_name(name), args)?, *with_ordinality, alias.as_ref()))
         }
         TableFactor::TableFunction { expr: Ast::Function(call), alias } => match &call.args {
             FunctionArguments::List(list) => Some((table_functions::written(&call.name, &list.args)?, false, alias.as_ref())),

@@ -88,7 +88,7 @@ impl Binder<'_> {
 
     /// The values of a query as texts, without NULL and each once; of too many, one more than are allowed.
     fn texts_of(&mut self, query: &str) -> Result<Vec<String>, SqlError> {
-        if self.stars.is_some() {
+        if self.definition.is_some() {
             return Err(SqlError::new("a view keeps its columns, so that its PIVOT lists the values: FOR column IN (1, 2)"));
         }
         self.timeless = false;

@@ -18,7 +18,7 @@ impl Binder<'_> {
             self.define(with, query);
         }
         let bound = self.with_order(query);
-        self.named.truncate(outside);
+        self.undefine(outside);
         bound.map_err(|error| placed(error, query))
     }
 

@@ -288,7 +288,7 @@ impl Binder<'_> {
     /// Whether what stands before the name of a table is the database of the session.
     pub(super) fn is_database(&self, name: &Ident) -> bool {
         let own = self.database.clone().or_else(|| self.catalog.session().database);
-        own.is_some_and(|own| matches(name, &own))
+        own.is_some_and(|own| matches(name, &own)) || self.is_default_schema(name)
     }
 
     fn missing(&self, parts: &[Ident]) -> SqlError {

@@ -385,6 +385,7 @@ impl Binder<'_> {
         let plain = Function { name: ObjectName(vec![name.clone()]), ..function.clone() };
         match &before[..] {
             [schema] if schema.value.eq_ignore_ascii_case("pg_catalog") => Some(plain),
+            [schema] if self.is_default_schema(schema) && self.name(&before).is_err() => Some(plain),
             _ if self.name(&before).is_err() => None,
             [column] => with_receiver(&plain, Ast::Identifier(column.clone())),
             _ => with_receiver(&plain, Ast::CompoundIdentifier(before)),

@@ -5,9 +5,46 @@ use sqlparser::tokenizer::Span;
 use stoa_plan::Query;
 
 use super::scope::Visible;
+use super::search_path::SearchPath;
 use super::{Binder, bind_query};
 use crate::token::{self, Lines, on_deep_stack};
 use crate::{Catalog, QueryText, SqlError, file_tables};
+
+/// Where a view is kept.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Home {
+    Session,
+    CurrentDatabase,
+    OtherDatabase,
+}
+
+/// The edits that make the text of a view independent of later changes to the catalog.
+pub(super) struct Definition {
+    home: Home,
+    /// The columns of each `*`.
+    stars: Vec<(Span, String)>,
+    /// The resolved names of tables.
+    tables: Vec<(Span, String)>,
+}
+
+/// Checks that the query of a stored view reads no temporary relation.
+///
+/// # Errors
+/// If it does, and as [`bind_query`].
+pub fn check_stored_view(query: &QueryText, catalog: &dyn Catalog) -> Result<(), SqlError> {
+    definition(query, catalog, Home::CurrentDatabase, SearchPath::NewView).map(drop)
+}
+
+fn definition(query: &QueryText, catalog: &dyn Catalog, home: Home, path: SearchPath) -> Result<Definition, SqlError> {
+    let unedited = || Definition { home, stars: vec![], tables: vec![] };
+    // Spans must be relative to the text that is stored.
+    let (tokens, _) = file_tables::of_view(token::tokenize_as(query.sql(), query.dialect())?)?;
+    on_deep_stack(&tokens, || {
+        let mut binder = Binder { definition: Some(unedited()), search_path: path, ..Binder::new(catalog, query.dialect()) };
+        binder.query(&token::parse_query(&tokens)?)?;
+        Ok(binder.definition.unwrap_or_else(unedited))
+    })
+}
 
 /// As [`bind_query`], for the query of a view.
 ///
@@ -24,37 +61,62 @@ pub fn bind_view(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlE
 /// # Errors
 /// As [`bind_query`].
 pub fn view_text(query: &QueryText, catalog: &dyn Catalog, elsewhere: bool) -> Result<String, SqlError> {
+    text_for(query, catalog, if elsewhere { Home::OtherDatabase } else { Home::CurrentDatabase })
+}
+
+/// As [`view_text`], for a temporary view.
+///
+/// # Errors
+/// As [`bind_query`].
+pub fn temporary_view_text(query: &QueryText, catalog: &dyn Catalog) -> Result<String, SqlError> {
+    text_for(query, catalog, Home::Session)
+}
+
+fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<String, SqlError> {
     let dialect = query.dialect();
     let bound = bind_view(query, catalog)?;
-    let written = on_deep_stack(query.tokens(), || {
-        let mut binder = Binder::new(catalog, dialect);
-        binder.stars = Some(vec![]);
-        binder.home = if elsewhere { catalog.session().database } else { None };
-        binder.query(&token::parse_query(&file_tables::of_view(token::tokenize_as(query.sql(), dialect)?)?.0)?)?;
-        Ok(replaced(query.sql(), binder.stars.unwrap_or_default()))
-    })?;
-    let marked = |text: &str| dialect.mark() + text;
-    let Some(written) = written else { return Ok(marked(query.sql())) };
+    let Definition { stars, tables, .. } = definition(query, catalog, home, SearchPath::Session)?;
+    let has_same_columns = |text: &String| {
+        let again = token::tokenize_as(text, dialect).map(|tokens| QueryText::new(tokens, text.as_str()).of(dialect));
+        again.and_then(|again| bind_view(&again, catalog)).is_ok_and(|again| {
+            let mut columns = again.output.iter().zip(&bound.output);
+            again.output.len() == bound.output.len() && columns.all(|(a, b)| (&a.name, a.ty) == (&b.name, b.ty))
+        })
+    };
     // Where names are ambiguous the star stays.
-    let again = QueryText::new(token::tokenize_as(&written, dialect)?, written.as_str()).of(dialect);
-    let same = bind_view(&again, catalog).is_ok_and(|again| {
-        let mut columns = again.output.iter().zip(&bound.output);
-        again.output.len() == bound.output.len() && columns.all(|(a, b)| (&a.name, a.ty) == (&b.name, b.ty))
-    });
-    if elsewhere && !same {
+    let expands = !stars.is_empty() && replaced(query.sql(), stars.clone()).as_ref().is_some_and(has_same_columns);
+    if home == Home::OtherDatabase && !stars.is_empty() && !expands {
         return Err(SqlError::new("two tables have columns of one name: list the columns of the view in the place of *"));
     }
-    Ok(marked(if same { &written } else { query.sql() }))
+    let text = replaced(query.sql(), if expands { [stars, tables].concat() } else { tables });
+    Ok(dialect.mark() + &text.ok_or_else(|| SqlError::new("list the columns of the view in the place of *"))?)
 }
 
 impl Binder<'_> {
-    /// Notes the whole name of a table of the session's database, if the text is for another one.
-    pub(super) fn note_table(&mut self, name: &Ident) {
-        let (Some(home), Some(stars)) = (&self.home, &mut self.stars) else { return };
-        let is_new = stars.iter().all(|(known, _)| *known != name.span);
-        if self.views == 0 && name.span.start.line > 0 && is_new && !file_tables::is_file(name) {
-            stars.push((name.span, format!("{}.{}", quoted(home), quoted(&token::folded(name)))));
+    /// Notes the name by which a stored view will find the table that is meant now.
+    pub(super) fn note_table(&mut self, name: &Ident, qualifier: Option<&Ident>) -> Result<(), SqlError> {
+        let Some(home) = self.definition.as_ref().map(|definition| definition.home) else { return Ok(()) };
+        let is_edited = match qualifier {
+            // A database called `public` may be created later.
+            Some(qualifier) => home != Home::Session && self.is_default_schema(qualifier),
+            None => home == Home::OtherDatabase && !file_tables::is_file(name),
+        };
+        if self.views > 0 || !is_edited {
+            return Ok(());
         }
+        if name.span.start.line == 0 {
+            return Err(SqlError::new(format!("qualify table '{}' with its database in this view", name.value)));
+        }
+        let needs_database = home == Home::OtherDatabase || self.may_be_cte(name);
+        let database = self.catalog.session().database.filter(|_| needs_database);
+        let text = database.map(|database| quoted(&database) + ".").unwrap_or_default() + &quoted(&token::folded(name));
+        let span = qualifier.map_or(name.span, |qualifier| qualifier.span.union(&name.span));
+        if let Some(Definition { tables, .. }) = &mut self.definition
+            && tables.iter().all(|(known, _)| *known != span)
+        {
+            tables.push((span, text));
+        }
+        Ok(())
     }
 
     /// Notes what a `*` of the text stands for; what is in a view keeps its own text.
@@ -62,7 +124,7 @@ impl Binder<'_> {
         if self.views > 0 || span.start.line == 0 {
             return;
         }
-        let Some(stars) = &mut self.stars else { return };
+        let Some(Definition { stars, .. }) = &mut self.definition else { return };
         if stars.iter().any(|(known, _)| *known == span) {
             return;
         }
@@ -78,11 +140,8 @@ pub(super) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// The text with other words in some places; `None` if there are none.
+/// The text with other words in some places; `None` if these overlap.
 fn replaced(text: &str, mut places: Vec<(Span, String)>) -> Option<String> {
-    if places.is_empty() {
-        return None;
-    }
     let lines = Lines::new(text);
     places.sort_by_key(|(span, _)| (span.start.line, span.start.column));
     let (mut written, mut end) = (String::new(), 0);

@@ -1,11 +1,14 @@
 //! Queries of WITH. Each use is a copy of the query, unless it must give the same rows everywhere.
 
+use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use sqlparser::ast::{Cte, Expr as Ast, Ident, Query, SetExpr, Spanned, TableAlias, TableFactor, Visit, Visitor, With};
+use sqlparser::ast::{
+    Cte, Expr as Ast, Ident, ObjectName, ObjectNamePart, Query, SetExpr, Spanned, TableAlias, TableFactor, Visit, Visitor, With,
+};
 use stoa_plan::functions::{Function, Volatility};
-use stoa_plan::{ColumnId, Field, Node, Plan, Subplan, SubplanKind, SubplanScan};
+use stoa_plan::{ColumnId, Expr, Field, Node, Plan, Subplan, SubplanKind, SubplanScan};
 
 use super::recursion::reads_itself;
 use super::scope::matches;
@@ -21,8 +24,10 @@ pub(super) struct Named {
     recursive: bool,
     /// How many queries were around its definition: it does not see the columns of others.
     depth: usize,
-    /// Whether all uses must have the same rows.
-    once: bool,
+    /// How many recursive queries were around its definition.
+    rounds: usize,
+    /// Whether the text references it more than once.
+    reused: bool,
     /// Its number and columns, once it is a shared subplan.
     shared: Option<(u32, Vec<Field>)>,
 }
@@ -30,28 +35,67 @@ pub(super) struct Named {
 impl Named {
     /// The same for a binder that has neither the subplans of this one nor its queries around.
     pub(super) fn for_other_statement(&self) -> Named {
-        Named { depth: 0, shared: None, ..self.clone() }
+        Named { depth: 0, rounds: 0, shared: None, ..self.clone() }
     }
 }
 
 impl Binder<'_> {
     /// Notes the queries of a WITH, for `query` and each other.
     pub(super) fn define(&mut self, with: &With, query: &Query) {
-        for (at, cte) in with.cte_tables.iter().enumerate() {
+        let mut references = References::default();
+        // Visits never break off.
+        let _ = query.visit(&mut references);
+        let (depth, rounds) = (self.scopes.len(), self.rounds.len());
+        for cte in &with.cte_tables {
             let name = folded(&cte.alias.name);
-            let later = &with.cte_tables[at + 1..];
-            let uses = || uses_of(&name, &query.body) + later.iter().map(|cte| uses_of(&name, &cte.query)).sum::<usize>();
-            let asked = is_marked(&cte.query);
-            let once = asked || (is_volatile(&*cte.query) && uses() > 1);
+            let own = if with.recursive { uses_of(&name, &cte.query) } else { 0 };
+            let reused = references.0.get(&name.to_lowercase()).is_some_and(|count| *count > own + 1);
             let query = Arc::new(cte.clone());
-            self.named.push(Named { name, query, recursive: with.recursive, depth: self.scopes.len(), once, shared: None });
+            self.named.push(Named { name, query, recursive: with.recursive, depth, rounds, reused, shared: None });
         }
     }
 
-    /// The rows of a query of WITH, if there is one of the name.
+    /// Ends the scope of all but the first CTEs, and of the scalar subqueries that may have read them.
+    pub(super) fn undefine(&mut self, kept: usize) {
+        if self.named.len() > kept {
+            self.named.truncate(kept);
+            self.values.retain(|(_, ctes, _)| *ctes <= kept);
+        }
+    }
+
+    /// Whether a CTE may hide the table of a name.
+    pub(super) fn may_be_cte(&self, name: &Ident) -> bool {
+        self.in_recursive_with || self.named.iter().any(|named| matches(name, &named.name))
+    }
+
+    /// The rows of the innermost CTE of a name; within a recursive one, those of its previous round.
     pub(super) fn named(&mut self, name: &Ident) -> Option<Result<Relation, SqlError>> {
-        let at = self.named.iter().rposition(|named| matches(name, &named.name))?;
-        Some(self.of_named(at))
+        let at = self.named.iter().rposition(|named| matches(name, &named.name));
+        let hidden = at.map_or(0, |at| self.named[at].rounds);
+        let outer: Vec<_> = self.rounds.drain(..hidden).collect();
+        let round = self.round(name);
+        self.rounds.splice(..0, outer);
+        round.map(Ok).or_else(|| Some(self.of_named(at?)))
+    }
+
+    /// Binds the query of a CTE. It sees what was defined before it, and the columns around its definition.
+    fn in_own_scope(&mut self, at: usize, named: &Named) -> Result<Relation, SqlError> {
+        let (later, inner) = (self.named.split_off(at), self.scopes.split_off(named.depth.min(self.scopes.len())));
+        let rounds = self.rounds.split_off(named.rounds);
+        let recursive = named.recursive && reads_itself(&named.name, &named.query.query);
+        let values: Vec<_> = self.values.extract_if(.., |(_, ctes, _)| *ctes > at || recursive).collect();
+        let in_recursive_with = self.in_recursive_with;
+        self.in_recursive_with |= named.recursive;
+        let relation = match recursive {
+            true => self.recursive(&named.name, &named.query),
+            false => self.query(&named.query.query).and_then(|relation| renamed(relation, &named.query.alias)),
+        };
+        self.in_recursive_with = in_recursive_with;
+        self.named.extend(later);
+        self.scopes.extend(inner);
+        self.rounds.extend(rounds);
+        self.values.extend(values);
+        relation
     }
 
     fn of_named(&mut self, at: usize) -> Result<Relation, SqlError> {
@@ -59,18 +103,13 @@ impl Binder<'_> {
         if let Some((number, fields)) = &named.shared {
             return Ok(self.scan_of(*number, fields));
         }
-        // It sees what was defined before it, and the columns around its definition.
-        let (later, inner) = (self.named.split_off(at), self.scopes.split_off(named.depth.min(self.scopes.len())));
-        let relation = if named.recursive && reads_itself(&named.name, &named.query.query) {
-            self.recursive(&named.name, &named.query)
-        } else {
-            let relation = self.query(&named.query.query);
-            relation.and_then(|relation| renamed(relation, &named.query.alias))
-        };
-        self.named.extend(later);
-        self.scopes.extend(inner);
-        let relation = relation?;
-        if !named.once || !self.rounds.is_empty() || !stoa_plan::unnest::free_columns(&relation.plan).is_empty() {
+        let subplans = self.subplans.len();
+        let relation = self.in_own_scope(at, &named)?;
+        // A single reference in a subquery or a recursive step may still run many times.
+        let repeated = named.reused || self.scopes.len() > named.depth || self.rounds.len() > named.rounds;
+        let mut plans = self.subplans.iter().skip(subplans).map(|subplan| &subplan.plan).chain([&relation.plan]);
+        let once = is_marked(&named.query.query) || repeated && plans.any(is_volatile);
+        if !once || named.rounds > 0 || !stoa_plan::unnest::free_columns(&relation.plan).is_empty() {
             return Ok(relation);
         }
         let number = self.shared;
@@ -149,8 +188,29 @@ pub(super) fn volatile(part: &impl Visit) -> Option<String> {
     calls.0
 }
 
-fn is_volatile(part: &impl Visit) -> bool {
-    volatile(part).is_some()
+/// Whether a plan calls a volatile function, which includes those of its views, CTEs, macros and samples.
+pub(super) fn is_volatile(plan: &Plan) -> bool {
+    let mut found = false;
+    let mut check = |expr: &Expr| {
+        found |= matches!(expr, Expr::Function { function, .. } if function.signature().volatility == Volatility::Volatile);
+    };
+    plan.walk(&mut |node| node.expressions().into_iter().for_each(|expr| expr.walk(&mut check)));
+    found
+}
+
+/// Counts the references to each unqualified table, by its name in lower case.
+#[derive(Default)]
+struct References(HashMap<String, usize>);
+
+impl Visitor for References {
+    type Break = ();
+
+    fn pre_visit_relation(&mut self, name: &ObjectName) -> ControlFlow<()> {
+        if let [ObjectNamePart::Identifier(name)] = &name.0[..] {
+            *self.0.entry(name.value.to_lowercase()).or_default() += 1;
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 struct Calls(Option<String>);

@@ -39,7 +39,12 @@ pub(super) fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 pub(super) fn option(cursor: &mut Cursor<'_>, sequence: &mut CreateSequence) -> Result<bool, SqlError> {
     let place = cursor.place();
     if cursor.take_two("SEQUENCE", "NAME") {
-        sequence.name = cursor.table()?;
+        // The sequence of a column is in the database of its table.
+        let name = cursor.table()?;
+        sequence.name = match stoa_plan::names::parted(&name) {
+            (Some(schema), plain) if crate::DEFAULT_SCHEMAS.contains(&schema) => plain.to_owned(),
+            _ => name,
+        };
     } else if cursor.take("START") {
         cursor.take("WITH");
         sequence.start = Some(number(cursor)?);

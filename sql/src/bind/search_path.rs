@@ -1,0 +1,119 @@
+//! Resolves the name of a relation: a CTE first, then a temporary table or view, then a stored one.
+//!
+//! A stored view is read without checking privileges on its tables. Its names therefore resolve in the catalog only: nothing that the
+//! reader defines can change their meaning. `public.t` and `main.t` skip CTEs and temporary relations too.
+
+use sqlparser::ast::Ident;
+use stoa_plan::names::{parted, qualified, shown};
+
+use super::{Binder, Relation, single_row};
+use crate::token::{self, folded, on_deep_stack};
+use crate::{Catalog, CatalogEntry, Dialect, SqlError, file_tables};
+
+/// Views may name views, so deep.
+pub(crate) const MAX_VIEW_DEPTH: u32 = 32;
+
+/// Where names are looked up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SearchPath {
+    /// In a statement or a temporary view.
+    Session,
+    /// In CREATE VIEW, where a temporary relation is an error.
+    NewView,
+    /// In a stored view.
+    StoredView,
+}
+
+/// The result of a lookup.
+pub(crate) struct Resolved {
+    /// The name in the catalog.
+    pub(crate) name: String,
+    pub(crate) entry: Option<CatalogEntry>,
+    pub(crate) temporary: bool,
+}
+
+impl SearchPath {
+    /// Looks up `[qualifier.]name`. `database` is that of the enclosing view, unless it is the session's.
+    pub(crate) fn resolve(self, catalog: &dyn Catalog, database: Option<&str>, qualifier: Option<&str>, name: &str) -> Resolved {
+        let in_schema = qualifier.is_some_and(|qualifier| catalog.is_default_schema(&qualifier.to_lowercase()));
+        let database = qualifier.filter(|_| !in_schema).or(database);
+        let name = database.map_or_else(|| name.to_owned(), |database| qualified(database, name));
+        let own = if in_schema || self == SearchPath::StoredView { None } else { catalog.temporary_relation(&name) };
+        Resolved { temporary: own.is_some(), entry: own.or_else(|| catalog.stored_relation(&name)), name }
+    }
+
+    /// The search path of the query of a view.
+    pub(crate) fn of_view(temporary: bool) -> SearchPath {
+        if temporary { SearchPath::Session } else { SearchPath::StoredView }
+    }
+}
+
+impl Binder<'_> {
+    /// The rows that a name stands for.
+    pub(super) fn relation(&mut self, written: &Ident, qualifier: Option<&Ident>) -> Result<Relation, SqlError> {
+        let plain = folded(written);
+        if qualifier.is_none() {
+            if let Some(relation) = self.named(written) {
+                return relation;
+            }
+            if let Some(own) = self.own.as_ref().filter(|own| self.views == 0 && own.name == plain) {
+                let (info, addressed) = (own.info.clone(), own.addressed);
+                return Ok(self.scan(&info, addressed));
+            }
+        }
+        self.note_table(written, qualifier)?;
+        let database = self.database.as_deref().filter(|_| !file_tables::is_file(written));
+        let Resolved { name, entry, temporary } =
+            self.search_path.resolve(self.catalog, database, qualifier.map(folded).as_deref(), &plain);
+        if temporary && self.search_path == SearchPath::NewView {
+            let message = format!("a stored view cannot read the temporary relation '{plain}': use CREATE TEMPORARY VIEW");
+            return Err(SqlError::new(message));
+        }
+        if entry.is_some() && !temporary && self.search_path != SearchPath::StoredView {
+            self.catalog.may_read_stored(&name)?;
+        }
+        match entry {
+            Some(CatalogEntry::Table(info)) => Ok(self.scan(&info, false)),
+            Some(CatalogEntry::View(text)) => self.view(&name, &text, SearchPath::of_view(temporary)),
+            None => match self.catalog.system_table(&name, &self.wanted)? {
+                Some(table) => Ok(self.system_table(table)),
+                // A table of one row without columns, in MySQL and Oracle.
+                None if qualifier.is_none() && plain.eq_ignore_ascii_case("dual") => {
+                    Ok(Relation { plan: single_row(), columns: vec![] })
+                }
+                None => Err(self.missing_table(&name)),
+            },
+        }
+    }
+
+    /// Whether a qualifier is `public` or `main`, and no database has that name.
+    pub(super) fn is_default_schema(&self, qualifier: &Ident) -> bool {
+        self.catalog.is_default_schema(&qualifier.value.to_lowercase())
+    }
+
+    /// A view sees nothing of the statement that names it.
+    fn view(&mut self, name: &str, text: &str, search_path: SearchPath) -> Result<Relation, SqlError> {
+        use std::mem::{replace, take};
+        if self.views >= MAX_VIEW_DEPTH {
+            return Err(SqlError::new(format!("view '{}' names itself, or views are nested too deeply", shown(name))));
+        }
+        let (dialect, text) = Dialect::of(text);
+        let (tokens, _) = file_tables::of_view(token::tokenize_as(text, dialect)?)?;
+        let outside = (take(&mut self.scopes), take(&mut self.named), take(&mut self.rounds), take(&mut self.values));
+        let written = (replace(&mut self.dialect, dialect), self.tokens.take());
+        self.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
+        self.views += 1;
+        let search_path = replace(&mut self.search_path, search_path);
+        let database = replace(&mut self.database, parted(name).0.map(str::to_owned));
+        let zone = self.catalog.session().zone;
+        let relation = on_deep_stack(&tokens, || {
+            super::zones::begin(zone);
+            self.query(&token::parse_query(&tokens)?)
+        });
+        self.views -= 1;
+        (self.database, self.search_path) = (database, search_path);
+        (self.scopes, self.named, self.rounds, self.values) = outside;
+        (self.dialect, self.tokens) = written;
+        relation.map_err(|error| SqlError { message: format!("in view '{}': {error}", shown(name)), location: None, ..error })
+    }
+}
