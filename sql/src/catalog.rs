@@ -18,6 +18,31 @@ pub trait Catalog: Send + Sync {
         let _ = name;
         false
     }
+    /// The relation of that name that only this session or statement has. It hides a stored one, and reading it needs no privilege.
+    fn temporary_relation(&self, name: &str) -> Option<CatalogEntry> {
+        self.is_temporary_view(name).then(|| self.view(name)).flatten().map(CatalogEntry::View)
+    }
+    /// The stored table or view of that name, even if a temporary one hides it.
+    fn stored_relation(&self, name: &str) -> Option<CatalogEntry> {
+        let view = || self.view(name).filter(|_| !self.is_temporary_view(name)).map(CatalogEntry::View);
+        self.table(name).map(CatalogEntry::Table).or_else(view)
+    }
+    /// As [`Catalog::may_read`], for the result of [`Catalog::stored_relation`].
+    ///
+    /// # Errors
+    /// If the user lacks the privilege.
+    fn may_read_stored(&self, name: &str) -> Result<(), SqlError> {
+        self.may_read(name)
+    }
+    /// Whether a qualifier in lower case is an alias of the current database, as `public` is in `public.t`.
+    fn is_default_schema(&self, qualifier: &str) -> bool {
+        let _ = qualifier;
+        false
+    }
+    /// Whether the statement was cancelled. The binder polls this.
+    fn is_cancelled(&self) -> bool {
+        false
+    }
     /// Runs a query of one column of texts, none of them NULL: the columns of the statement depend on them.
     ///
     /// # Errors
@@ -48,6 +73,15 @@ pub trait Catalog: Send + Sync {
     fn session(&self) -> SessionNames {
         SessionNames::default()
     }
+}
+
+/// A relation that a name in FROM resolves to.
+#[derive(Clone, Debug, PartialEq)]
+pub enum CatalogEntry {
+    /// A table.
+    Table(TableInfo),
+    /// A view, by its definition.
+    View(String),
 }
 
 /// The values that a query lets pass, by the name of the column in lower case; what is not here may have any.

@@ -40,11 +40,11 @@ mod types;
 mod with_changes;
 
 pub use bind::{
-    CHANGED, DEFINED, DUPLICATES, Defined, MergeStep, ON_UPDATE, SPELLINGS, Sharing, Spelling, bind_delete,
+    CHANGED, DEFINED, DUPLICATES, Defined, Listing, MergeStep, ON_UPDATE, SPELLINGS, Sharing, Spelling, bind_delete,
     bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_shared, bind_shared_delete,
-    bind_shared_update, bind_table_query, bind_update, bind_view, view_text,
+    bind_shared_update, bind_table_query, bind_update, bind_view, check_stored_view, temporary_view_text, view_text,
 };
-pub use catalog::{Catalog, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
+pub use catalog::{Catalog, CatalogEntry, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
 pub use dialect::Dialect;
 pub use embedding::{Parameter, insert_from, parameters, table_names};
 pub use error::{Location, SqlError};
@@ -55,7 +55,7 @@ pub use numbers::{NumberCall, sequence_of};
 pub use over::{bind_over, in_backquotes, rename_column, rename_tables};
 pub use parse::{parse, split, with_arguments};
 pub use prepared::{PreparedStatement, prepare};
-pub use schemas::without_schemas;
+pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
 pub use shape::Shape;
 pub use statement::{
     Alter, AlterTable, BitmapIndex, Check, ColumnDef, Computed, Copy, CopyFrom, CreateSequence, CreateTable, Delete, FileOptions,

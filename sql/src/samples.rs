@@ -18,6 +18,8 @@ pub(crate) fn of_tables(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             };
             let sample = [Token::make_keyword("TABLESAMPLE"), Token::LParen, count, Token::make_keyword(unit), Token::RParen];
             let end = at + length + method(&tokens[at + length..]);
+            // The text of a view ends where its last token does.
+            let span = span.union(&tokens[end - 1].span);
             tokens.splice(at..end, sample.map(|token| TokenWithSpan::new(token, span)));
         }
         at += 1;

@@ -45,7 +45,7 @@ pub(crate) fn as_queries(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             Token::LParen => depth += 1,
             Token::RParen | Token::SemiColon => {
                 if open.pop_if(|begun| *begun == depth).is_some() {
-                    end(&mut out, token);
+                    end(&mut out, &tokens[at - 1]);
                 }
                 depth = depth.saturating_sub(usize::from(token.token == Token::RParen));
             }

@@ -7,6 +7,7 @@ pub mod dependencies;
 pub mod functions;
 pub mod lines;
 pub mod modules;
+pub mod parsing;
 pub mod vocabulary;
 
 use std::path::{Path, PathBuf};
@@ -111,6 +112,7 @@ pub fn check(source: Source<'_>) -> Vec<Finding> {
             findings.extend(check(source));
         }
         findings.extend(functions::length(source));
+        findings.extend(parsing::check(source));
     }
     if source.path.ends_with("Cargo.toml") {
         findings.extend(dependencies::table(source));

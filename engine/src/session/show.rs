@@ -6,7 +6,7 @@ use stoa_admin::{AdminCommand, UserCommand};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::names::parted;
-use stoa_sql::{Show, ShowFilter, Shown, Statement};
+use stoa_sql::{Listing, Show, Shown, Statement};
 
 use super::sequences::is_owned;
 use super::{Out, Outcome, Session, ddl, text_table};
@@ -124,15 +124,12 @@ pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress
         }
         _ => {}
     }
-    let text = query(session, show)?;
-    let [Statement::Query(query)] = &stoa_sql::parse(&text)?[..] else {
-        return Err(Error::Invalid("the condition of SHOW is no condition".into()));
-    };
-    session.rows(&session.plan(query)?, cancel, progress, out)
+    let query = listing(session, show)?.bind(&session.view())?;
+    session.rows(&session.physical(query)?, cancel, progress, out)
 }
 
 /// The query that lists it.
-fn query(session: &Session, show: &Show) -> Result<String> {
+fn listing<'s>(session: &Session, show: &'s Show) -> Result<Listing<'s>> {
     let list = LISTS.iter().find(|(what, ..)| *what == show.what);
     let (_, from, of, columns) = list.ok_or_else(|| Error::Invalid("this cannot be shown".into()))?;
     let (database, conditions) = conditions(session, show, of)?;
@@ -145,23 +142,11 @@ fn query(session: &Session, show: &Show) -> Result<String> {
         }
     };
     let columns: Vec<(&str, String)> = columns.split('|').collect::<Vec<_>>().iter().filter_map(shown).collect();
-    let items: Vec<String> = columns.iter().map(|(value, name)| format!("{} AS {}", quoted(value), quoted(name))).collect();
-    let names: Vec<String> = columns.iter().map(|(_, name)| quoted(name)).collect();
-    let filter = match &show.filter {
-        None => String::new(),
-        Some(ShowFilter::Like(pattern)) => format!(" WHERE lower({}) LIKE {}", names[0], text(&pattern.to_lowercase())),
-        Some(ShowFilter::Where(condition)) => format!(" WHERE {condition}"),
-    };
-    let rows = format!("SELECT {} FROM information_schema.{from} WHERE {conditions}", items.join(", "));
-    Ok(format!("SELECT {} FROM ({rows}) AS shown{filter}", names.join(", ")))
-}
-
-fn text(value: &str) -> String {
-    format!("'{}'", value.replace('\'', "''"))
+    Ok(Listing { table: from, columns, filter: show.filter.as_ref(), ..conditions })
 }
 
 /// The database that it is about, and which rows of its table that leaves.
-fn conditions(session: &Session, show: &Show, of: &str) -> Result<(String, String)> {
+fn conditions(session: &Session, show: &Show, of: &'static str) -> Result<(String, Listing<'static>)> {
     let own = session.store.database_name();
     let (database, table) = match &show.table {
         Some(table) => {
@@ -178,17 +163,17 @@ fn conditions(session: &Session, show: &Show, of: &str) -> Result<(String, Strin
     if database != information_schema::NAME && show.database.is_some() && !is_known() {
         return Err(Error::Known(Cause::NoDatabase, format!("there is no database '{database}'")));
     }
-    let mut conditions = vec!["TRUE".to_owned()];
+    let mut rows = Listing::default();
     if !of.is_empty() {
-        conditions.push(format!("{of} = {}", text(&database)));
+        rows.equal.push((of, database.clone()));
     }
-    conditions.extend(table.map(|table| format!("lower(TABLE_NAME) = {}", text(&table.to_lowercase()))));
+    rows.equal_ignoring_case.extend(table.map(|table| ("TABLE_NAME", table.to_owned())));
     match show.what {
-        Shown::Procedures => conditions.push("ROUTINE_TYPE = 'PROCEDURE'".to_owned()),
-        Shown::Functions => conditions.push("ROUTINE_TYPE = 'FUNCTION'".to_owned()),
+        Shown::Procedures => rows.equal.push(("ROUTINE_TYPE", "PROCEDURE".to_owned())),
+        Shown::Functions => rows.equal.push(("ROUTINE_TYPE", "FUNCTION".to_owned())),
         _ => {}
     }
-    Ok((database, conditions.join(" AND ")))
+    Ok((database, rows))
 }
 
 fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {

@@ -1,18 +1,19 @@
 //! Arrays of SQL, which are arrays of JSON: how they are written, their functions, and comparisons with `ANY` and `ALL` of their elements.
 
 use sqlparser::ast::{
-    Array, ArrayElemTypeDef, BinaryOperator, CastKind, DataType as SqlType, Expr as Ast, Function, Ident, OrderByExpr,
-    OrderByKind, Query, SelectItem, SetExpr, UnaryOperator, Value as Written,
+    Array, ArrayElemTypeDef, BinaryOperator, CastKind, DataType as SqlType, Expr as Ast, Function, FunctionArgumentClause,
+    FunctionArguments, Ident, OrderByExpr, OrderByKind, OrderByOptions, Query, SelectItem, SetExpr, TableFactor, UnaryOperator,
+    Value as Written, WindowType,
 };
 use stoa_plan::functions::{Function as Scalar, JsonFunction, OperatorFunction, TextFunction};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
-use super::defined::without_places;
 use super::lambdas;
 use super::shorthand::{number, string, text};
 use super::spelling::{binary, call};
+use super::template::{self, ident};
 use super::{Binder, boolean};
-use crate::{SqlError, token};
+use crate::SqlError;
 
 /// Functions that give an array.
 const ARRAYS: [&str; 33] = [
@@ -105,17 +106,26 @@ pub(super) fn as_array(written: &Ast) -> Ast {
             Some(args) if args.len() == 2 => call("json_split", args),
             _ => written.clone(),
         },
-        Ast::Function(function) if is_call(written, &SERIES) => {
-            collected(&function.to_string()).unwrap_or_else(|| written.clone())
-        }
+        _ if is_series(written) => collected(written.clone()).unwrap_or_else(|| written.clone()),
         other => other.clone(),
     }
 }
 
 /// The array of the rows that a function gives.
-fn collected(call: &str) -> Option<Ast> {
-    let text = format!("ARRAY(SELECT part FROM {call} WITH ORDINALITY AS parts(part, place) ORDER BY place)");
-    token::parser(&without_places(&text).ok()?).parse_expr().ok()
+fn collected(call: Ast) -> Option<Ast> {
+    let rows = numbered_rows(call, [ident("part"), ident("place")])?;
+    let query = template::query("SELECT part FROM source ORDER BY place", Some(rows), &[]).ok()?;
+    let Ast::Function(array) = self::call("array", vec![]) else { return None };
+    Some(Ast::Function(Function { args: FunctionArguments::Subquery(Box::new(query)), ..array }))
+}
+
+/// `call WITH ORDINALITY`, with names for the value and its number.
+pub(super) fn numbered_rows(call: Ast, columns: [Ident; 2]) -> Option<TableFactor> {
+    let Ast::Function(call) = call else { return None };
+    super::spelling::plain_args(&call)?;
+    let FunctionArguments::List(list) = call.args else { return None };
+    let alias = Some(template::alias("the elements", columns));
+    Some(TableFactor::Function { lateral: false, name: call.name, args: list.args, with_ordinality: true, alias })
 }
 
 /// The array of the parts of a text; `None` if a call is no such function.
@@ -125,8 +135,7 @@ pub(super) fn of_parts(call: &Function) -> Option<Ast> {
         return Some(as_array(&written)).filter(|array| is_call(array, &["json_split"]));
     }
     let args = is_call(&written, &PATTERN_SPLITS).then(|| super::spelling::plain_args(call)).flatten()?;
-    let args: Vec<String> = args.iter().map(ToString::to_string).collect();
-    collected(&format!("regexp_split_to_table({})", args.join(", ")))
+    collected(self::call("regexp_split_to_table", args))
 }
 
 /// Whether all elements of an array are texts.
@@ -243,8 +252,8 @@ pub(super) fn rewritten(name: &str, args: &[Ast]) -> Option<Ast> {
         }
         ("list_aggregate" | "list_aggr" | "array_aggregate" | "array_aggr", [array, Ast::Value(aggregate)]) => {
             let aggregate = aggregate.value.clone().into_string().filter(|name| super::aggregates::named(name).is_some())?;
-            let query = format!("(SELECT {aggregate}(value) FROM unnest({}) AS elements(value))", as_array(array));
-            token::parser(&without_places(&query).ok()?).parse_expr().ok()
+            let total = call(&aggregate, vec![template::column("value")]);
+            template::expr("(SELECT $1 FROM unnest($2) AS elements(value))", &[&total, &as_array(array)]).ok()
         }
         (_, [array]) if let Some(aggregate) = name.strip_prefix("list_").filter(|name| OF_LISTS.contains(name)) => {
             rewritten("list_aggregate", &[array.clone(), text(aggregate)])
@@ -286,10 +295,7 @@ pub(super) fn written_otherwise(written: &Ast) -> Option<Ast> {
 /// PostgreSQL's operators of documents and arrays.
 pub(super) fn operator(left: &Ast, op: &BinaryOperator, right: &Ast) -> Option<Ast> {
     let has = |key: Ast| call("jsonb_exists", vec![left.clone(), key]);
-    let joined = |op: &BinaryOperator| {
-        let all = elements(right)?.into_iter().map(has);
-        all.reduce(|left, right| binary(Box::new(left), op.clone(), Box::new(right)))
-    };
+    let joined = |op: &BinaryOperator| template::joined(elements(right)?.into_iter().map(has), op);
     let list = |side: &Ast| match side {
         Ast::Value(_) => elements(side).map_or_else(|| side.clone(), |elem| Ast::Array(Array { elem, named: true })),
         side => as_array(side),
@@ -306,37 +312,44 @@ pub(super) fn operator(left: &Ast, op: &BinaryOperator, right: &Ast) -> Option<A
 /// `ARRAY(SELECT x ... ORDER BY y)`: the values of a query in its order.
 pub(super) fn of_query(query: &Query) -> Option<Ast> {
     let mut query = query.clone();
-    let order = query.order_by.as_ref().and_then(|order| match &order.kind {
-        OrderByKind::Expressions(keys) => Some(keys.clone()),
-        OrderByKind::All(_) => None,
-    });
-    let mut place = String::new();
-    if let (Some(mut keys), SetExpr::Select(select)) = (order, &mut *query.body) {
-        let [SelectItem::UnnamedExpr(item) | SelectItem::ExprWithAlias { expr: item, .. }] = &select.projection[..] else {
-            return None;
-        };
-        if select.distinct.is_some() {
-            // The only item is all that such a query can be ordered by.
-            let key = OrderByExpr { expr: Ast::Identifier(Ident::new("element")), ..keys.swap_remove(0) };
-            query.order_by = None;
-            return aggregated(&query, "element", &format!(" ORDER BY {key}"));
+    let by = |column: &str, options| Some(OrderByExpr { expr: template::column(column), options, with_fill: None });
+    let mut columns = vec![ident("element")];
+    let order = match (query.order_by.as_ref().map(|order| &order.kind), &mut *query.body) {
+        (None, _) => None,
+        (Some(OrderByKind::All(options)), _) => by("element", *options),
+        (Some(OrderByKind::Expressions(keys)), SetExpr::Select(select)) if select.distinct.is_none() => {
+            let [item] = &select.projection[..] else { return None };
+            select.projection.push(SelectItem::UnnamedExpr(row_number(item, keys.clone())?));
+            columns.push(ident("place"));
+            by("place", OrderByOptions::default())
         }
-        for key in keys.iter_mut().filter(|key| super::order::position(&key.expr).is_some()) {
-            key.expr = item.clone();
-        }
-        let keys: Vec<String> = keys.iter().map(ToString::to_string).collect();
-        let number = format!("row_number() OVER (ORDER BY {})", keys.join(", "));
-        let number = token::parser(&without_places(&number).ok()?).parse_expr().ok()?;
-        select.projection.push(SelectItem::UnnamedExpr(number));
-        place.push_str(" ORDER BY place");
+        // The only item is all that such a query can be ordered by.
+        (Some(OrderByKind::Expressions(keys)), _) => by("element", keys.first()?.options),
+    };
+    let mut all = call("array_agg", vec![template::column("element")]);
+    if let Ast::Function(Function { args: FunctionArguments::List(list), .. }) = &mut all {
+        list.clauses.extend(order.map(|key| FunctionArgumentClause::OrderBy(vec![key])));
     }
-    aggregated(&query, if place.is_empty() { "element" } else { "element, place" }, &place)
+    let rows = template::derived(query, "elements", columns);
+    let query = template::query("SELECT coalesce($1, json_array()) FROM source", Some(rows), &[&all]).ok()?;
+    Some(Ast::Subquery(Box::new(query)))
 }
 
-/// The elements that a query with these columns has, as an array.
-fn aggregated(query: &Query, columns: &str, order: &str) -> Option<Ast> {
-    let text = format!("(SELECT coalesce(array_agg(element{order}), json_array()) FROM ({query}) AS elements({columns}))");
-    token::parser(&without_places(&text).ok()?).parse_expr().ok()
+/// The number of a row in the ORDER BY of a query, which may name its only item by position or alias.
+fn row_number(item: &SelectItem, mut keys: Vec<OrderByExpr>) -> Option<Ast> {
+    let (SelectItem::UnnamedExpr(value) | SelectItem::ExprWithAlias { expr: value, .. }) = item else { return None };
+    let is_item = |key: &Ast| match (key, item) {
+        (Ast::Identifier(name), SelectItem::ExprWithAlias { alias, .. }) => {
+            super::scope::matches(name, &crate::token::folded(alias))
+        }
+        _ => super::order::position(key).is_some(),
+    };
+    keys.iter_mut().filter(|key| is_item(&key.expr)).for_each(|key| key.expr = value.clone());
+    let mut number = template::expr("row_number() OVER ()", &[]).ok()?;
+    if let Ast::Function(Function { over: Some(WindowType::WindowSpec(window)), .. }) = &mut number {
+        window.order_by = keys;
+    }
+    Some(number)
 }
 
 impl Binder<'_> {
@@ -420,8 +433,7 @@ impl Binder<'_> {
             (Some(elements), None) => {
                 let joint = if all { BinaryOperator::And } else { BinaryOperator::Or };
                 let one = |element| Ast::Nested(Box::new(binary(Box::new(value.clone()), op.clone(), Box::new(element))));
-                let chain =
-                    elements.into_iter().map(one).reduce(|left, right| binary(Box::new(left), joint.clone(), Box::new(right)));
+                let chain = template::joined(elements.into_iter().map(one), &joint);
                 chain.map_or_else(|| Ok(boolean(all)), |chain| self.expr(&chain))
             }
             (None, Some(negated)) => {

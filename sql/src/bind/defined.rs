@@ -4,19 +4,10 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{BinaryOperator, Expr, Function, FunctionArgumentList, FunctionArguments, visit_expressions_mut};
-use sqlparser::tokenizer::{Span, TokenWithSpan};
 
-use super::aggregates;
 use super::definitions::DEFINED;
 use super::spelling::{binary, plain_args};
-use crate::{SqlError, token};
-
-/// The tokens of a text that is no part of the statement, and has no places in it.
-pub(super) fn without_places(text: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
-    let mut tokens = token::tokenize(text)?;
-    tokens.iter_mut().for_each(|token| token.span = Span::empty());
-    Ok(tokens)
-}
+use super::{aggregates, template};
 
 /// What takes the place of a call.
 pub(super) fn expanded(name: &str, call: &Function) -> Option<Expr> {
@@ -26,7 +17,7 @@ pub(super) fn expanded(name: &str, call: &Function) -> Option<Expr> {
     let bare = FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, ..list.clone() });
     let args = plain_args(&Function { args: bare, filter: None, over: None, ..call.clone() })?;
     let form = forms.find(|form| form.parameters.len() == args.len())?;
-    let mut body = token::parser(&without_places(form.body).ok()?).parse_expr().ok()?;
+    let mut body = template::expr(form.body, &[]).ok()?;
     let mut is_aggregate = false;
     // Visits never break off, and do not enter what they have put in.
     let _ = visit_expressions_mut(&mut body, |expr| {
@@ -73,10 +64,7 @@ mod tests {
     #[test]
     fn bodies_are_expressions_whose_own_names_have_a_blank() {
         for defined in DEFINED {
-            let tokens = token::tokenize(defined.body).unwrap();
-            let mut parser = token::parser(&tokens);
-            let body = parser.parse_expr().unwrap_or_else(|error| panic!("{}: {error}", defined.body));
-            token::expect_end(&parser).unwrap_or_else(|error| panic!("{}: {error}", defined.body));
+            let body = template::expr(defined.body, &[]).unwrap_or_else(|error| panic!("{}: {error}", defined.body));
             let hiding = visit_expressions(&body, |expr| match expr {
                 Expr::Identifier(name) if !name.value.contains(' ') && !defined.parameters.contains(&name.value.as_str()) => {
                     ControlFlow::Break(name.value.clone())

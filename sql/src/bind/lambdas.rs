@@ -1,10 +1,9 @@
 //! Functions that call an expression for each element of an array: `list_transform([1, 2], x -> x + 1)`. Each is a query over the elements.
 
-use sqlparser::ast::{BinaryOperator, Expr as Ast, Ident};
+use sqlparser::ast::{BinaryOperator, Expr as Ast, Ident, Value};
 
-use super::arrays;
-use super::defined::without_places;
-use crate::token;
+use super::spelling::call;
+use super::{arrays, template};
 
 /// The names that an expression gives an element and its number, and the expression.
 struct Lambda {
@@ -88,20 +87,20 @@ pub(super) fn applied(name: &str, args: &[Ast]) -> Option<Ast> {
     let Lambda { names, body } = lambda(each.clone())?;
     // What is left out need not become an array first.
     let (array, kept) = match (filters, &names[..], filtered(array)) {
-        (false, [name], Some((array, kept))) if kept.names == [name.clone()] => (array, format!("WHERE {}", kept.body)),
-        _ => (array.clone(), String::new()),
+        (false, [name], Some((array, kept))) if kept.names == [name.clone()] => (array, kept.body),
+        _ => (array.clone(), Ast::value(Value::Boolean(true))),
     };
-    let rows = arrays::is_series(&array).then(|| array.to_string());
+    let series = arrays::is_series(&array).then(|| array.clone());
     let array = arrays::as_array(&array);
-    let (element, number) = match &names[..] {
-        [element] => (element.to_string(), "\"number of the element\"".to_owned()),
-        [element, number] => (element.to_string(), number.to_string()),
+    let columns = match &names[..] {
+        [element] => [element.clone(), template::ident("number of the element")],
+        [element, number] => [element.clone(), number.clone()],
         _ => return None,
     };
-    let (value, condition) = if filters { (element.clone(), format!("WHERE {body}")) } else { (body.to_string(), kept) };
-    let rows = rows.unwrap_or_else(|| format!("unnest({array})"));
-    let elements = format!("{rows} WITH ORDINALITY AS \"the elements\"({element}, {number})");
-    let mapped = format!("SELECT coalesce(array_agg({value} ORDER BY {number}), json_array()) FROM {elements} {condition}");
-    let text = format!("CASE WHEN ({array}) IS NOT NULL THEN ({mapped}) END");
-    token::parser(&without_places(&text).ok()?).parse_expr().ok()
+    let [element, number] = columns.clone().map(Ast::Identifier);
+    let (value, condition) = if filters { (element, body) } else { (body, kept) };
+    let rows = arrays::numbered_rows(series.unwrap_or_else(|| call("unnest", vec![array.clone()])), columns)?;
+    let mapped = "SELECT coalesce(array_agg($1 ORDER BY $2), json_array()) FROM source WHERE $3";
+    let mapped = template::query(mapped, Some(rows), &[&value, &number, &condition]).ok()?;
+    template::expr("CASE WHEN $1 IS NOT NULL THEN $2 END", &[&array, &Ast::Subquery(Box::new(mapped))]).ok()
 }

@@ -24,6 +24,7 @@ mod join;
 mod json;
 mod known;
 mod lambdas;
+mod listing;
 mod literals;
 mod mysql;
 mod numbers;
@@ -35,6 +36,7 @@ mod recursion;
 mod reshaped;
 pub(crate) mod rows;
 mod scope;
+pub(crate) mod search_path;
 mod select;
 mod set_operations;
 mod sharing;
@@ -44,6 +46,7 @@ mod stored;
 mod subqueries;
 mod summary;
 mod table_functions;
+mod template;
 mod view_text;
 mod wanted;
 mod wildcards;
@@ -57,7 +60,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use sqlparser::ast::{Expr as Written, Ident, Query as Ast, Spanned, TableFactor};
-use sqlparser::tokenizer::{Location, Span, TokenWithSpan};
+use sqlparser::tokenizer::{Location, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Value, Values};
 
@@ -68,16 +71,18 @@ pub use changes::{
 };
 use recursion::Rounds;
 use scope::Scope;
+use search_path::SearchPath;
 use sharing::Lifting;
 use with::Named;
 
 pub use definitions::{DEFINED, Defined};
+pub use listing::Listing;
 pub(crate) use literals::bytes;
 pub use sharing::Sharing;
 pub(crate) use sharing::number;
 pub(crate) use spelling::call;
 pub use spelling::{SPELLINGS, Spelling};
-pub use view_text::{bind_view, view_text};
+pub use view_text::{bind_view, check_stored_view, temporary_view_text, view_text};
 
 use crate::{Catalog, Dialect, QueryText, Shape, SqlError, TableInfo, Wanted};
 
@@ -270,17 +275,16 @@ pub(crate) struct Binder<'a> {
     values: Vec<(Ast, usize, Expr)>,
     /// Recursive queries around the part that is bound.
     rounds: Vec<Rounds>,
+    /// Whether a query of WITH RECURSIVE is being bound.
+    in_recursive_with: bool,
     views: u32,
-    /// Whether what is bound is the text of a stored view, which reads with the rights of its maker.
-    in_stored_view: bool,
+    search_path: SearchPath,
     /// What WHERE demands of the table that is all of the FROM that is bound.
     wanted: Wanted,
     /// The database of the view that is bound, if that is another one than the session's.
     database: Option<String>,
-    /// What each `*` of the text stands for, if that is wanted.
-    stars: Option<Vec<(Span, String)>>,
-    /// The database that names of tables are written with among them, if that is wanted.
-    home: Option<String>,
+    /// The edits to the text of a view that is being defined.
+    definition: Option<view_text::Definition>,
 }
 
 impl<'a> Binder<'a> {
@@ -317,12 +321,12 @@ impl<'a> Binder<'a> {
             named: vec![],
             values: vec![],
             rounds: vec![],
+            in_recursive_with: false,
             views: 0,
-            in_stored_view: false,
+            search_path: SearchPath::Session,
             wanted: Wanted::default(),
             database: None,
-            stars: None,
-            home: None,
+            definition: None,
         }
     }
 

@@ -1,16 +1,17 @@
-//! PIVOT and UNPIVOT, as the text of a query. A PIVOT without a list of values has a query run for them, before the statement is planned.
+//! PIVOT and UNPIVOT, as queries. A PIVOT without a list of values has a query run for them, before the statement is planned.
 
 use sqlparser::ast::{
-    Expr, ExprWithAlias, Function, Ident, NullInclusion, PivotValueSource, TableAlias, TableFactor, visit_expressions,
+    CaseWhen, ExcludeSelectItem, Expr, ExprWithAlias, Function, Ident, NullInclusion, ObjectName, OrderByKind, PivotValueSource,
+    Query, SelectItem, TableAlias, TableFactor, WildcardAdditionalOptions, visit_expressions,
 };
 
-use super::defined::without_places;
-use super::reshaped::{list, text};
-use super::view_text::quoted;
-use super::{Binder, Instants, shorthand};
+use super::shorthand::{number, text};
+use super::spelling::call;
+use super::template::{self, derived, ident, item};
+use super::{Binder, Instants};
 use crate::SqlError;
 use crate::pivots::GROUPS;
-use crate::token::{self, folded};
+use crate::token::folded;
 
 /// Columns that the values of a query may make: each costs a pass over every row.
 const MAX_VALUES: usize = 1000;
@@ -22,17 +23,19 @@ pub(super) fn names_groups(alias: &TableAlias) -> bool {
 
 impl Binder<'_> {
     /// `t PIVOT (sum(x) FOR c IN (1, 2))`: an aggregate with a FILTER for each value, for groups of all other columns.
-    pub(super) fn pivoted(&mut self, factor: &TableFactor) -> Result<String, SqlError> {
+    pub(super) fn pivoted(&mut self, factor: &TableFactor) -> Result<Query, SqlError> {
         let TableFactor::Pivot { table, aggregate_functions, value_column, value_source, default_on_null, alias } = factor else {
             return Err(SqlError::unsupported("PIVOT"));
         };
         let mut items = match alias.as_ref().filter(|alias| names_groups(alias)) {
-            Some(groups) => groups.columns.iter().map(|column| column.name.to_string()).collect(),
+            Some(groups) => {
+                groups.columns.iter().map(|column| SelectItem::UnnamedExpr(Expr::Identifier(column.name.clone()))).collect()
+            }
             None => vec![others(&columns(aggregate_functions.iter().map(|call| &call.expr).chain(value_column)))],
         };
         for value in &self.pivot_values(table, value_column, value_source)? {
             for call in aggregate_functions {
-                let Expr::Function(Function { filter: None, over: None, .. }) = &call.expr else {
+                let Expr::Function(aggregate @ Function { filter: None, over: None, .. }) = &call.expr else {
                     return Err(SqlError::new(format!("PIVOT takes aggregates, not {}", call.expr)));
                 };
                 let name = match &call.alias {
@@ -41,16 +44,17 @@ impl Binder<'_> {
                     None => label(value),
                 };
                 let condition = match &value_column[..] {
-                    [column] => format!("{column} IS NOT DISTINCT FROM {}", value.expr),
-                    several => format!("({}) = {}", list(several.iter().map(ToString::to_string)), value.expr),
+                    [column] => Expr::IsNotDistinctFrom(Box::new(column.clone()), Box::new(value.expr.clone())),
+                    several => template::expr("$1 = $2", &[&Expr::Tuple(several.to_vec()), &value.expr])?,
                 };
-                let filtered = format!("{} FILTER (WHERE {condition})", call.expr);
-                let filtered =
-                    default_on_null.as_ref().map_or(filtered.clone(), |other| format!("coalesce({filtered}, {other})"));
-                items.push(format!("{filtered} AS {}", quoted(&name)));
+                let mut filtered = Expr::Function(Function { filter: Some(Box::new(condition)), ..aggregate.clone() });
+                if let Some(other) = default_on_null {
+                    filtered = self::call("coalesce", vec![filtered, other.clone()]);
+                }
+                items.push(item(filtered, ident(name)));
             }
         }
-        Ok(format!("SELECT {} FROM {table} GROUP BY ALL", list(items)))
+        template::select("SELECT * FROM source GROUP BY ALL", items, Some((**table).clone()), &[])
     }
 
     /// The values that become columns; of several keys all combinations.
@@ -60,26 +64,32 @@ impl Binder<'_> {
         keys: &[Expr],
         source: &PivotValueSource,
     ) -> Result<Vec<ExprWithAlias>, SqlError> {
-        let queries: Vec<String> = match source {
+        let queries: Vec<Query> = match source {
             PivotValueSource::List(values) => return Ok(values.clone()),
-            PivotValueSource::Subquery(query) if keys.len() == 1 => vec![query.to_string()],
+            PivotValueSource::Subquery(query) if keys.len() == 1 => vec![(**query).clone()],
             PivotValueSource::Subquery(_) => {
                 return Err(SqlError::unsupported("a query for the values of several columns of PIVOT"));
             }
             PivotValueSource::Any(order) => {
-                let order = if order.is_empty() { "1".to_owned() } else { list(order.iter().map(ToString::to_string)) };
-                keys.iter().map(|key| format!("SELECT {key} FROM {table} GROUP BY 1 ORDER BY {order}")).collect()
+                let values = |key| {
+                    let mut query = template::query("SELECT $1 FROM source GROUP BY 1 ORDER BY 1", Some(table.clone()), &[key])?;
+                    if let Some(by) = query.order_by.as_mut().filter(|_| !order.is_empty()) {
+                        by.kind = OrderByKind::Expressions(order.clone());
+                    }
+                    Ok(query)
+                };
+                keys.iter().map(values).collect::<Result<_, SqlError>>()?
             }
         };
         let mut rows: Vec<Vec<Expr>> = vec![vec![]];
         for query in queries {
-            let values = self.texts_of(&query)?;
+            let values = self.texts_of(query)?;
             if rows.len() * values.len() > MAX_VALUES {
                 return Err(SqlError::new(format!(
                     "PIVOT would make columns of more than {MAX_VALUES} values: list them, or use GROUP BY"
                 )));
             }
-            let with = |row: &Vec<Expr>, value: &String| [&row[..], &[shorthand::text(value)]].concat();
+            let with = |row: &Vec<Expr>, value: &String| [&row[..], &[text(value)]].concat();
             rows = rows.iter().flat_map(|row| values.iter().map(|value| with(row, value))).collect();
         }
         let value = |mut row: Vec<Expr>| if row.len() == 1 { row.swap_remove(0) } else { Expr::Tuple(row) };
@@ -87,19 +97,17 @@ impl Binder<'_> {
     }
 
     /// The values of a query as texts, without NULL and each once; of too many, one more than are allowed.
-    fn texts_of(&mut self, query: &str) -> Result<Vec<String>, SqlError> {
+    fn texts_of(&mut self, query: Query) -> Result<Vec<String>, SqlError> {
         if self.definition.is_some() {
             return Err(SqlError::new("a view keeps its columns, so that its PIVOT lists the values: FOR column IN (1, 2)"));
         }
         self.timeless = false;
-        let text = format!(
-            "SELECT CAST(v AS TEXT) FROM (SELECT v, row_number() OVER () AS n FROM ({query}) AS q(v)) AS r WHERE v IS NOT NULL \
-             GROUP BY v ORDER BY min(n) LIMIT {}",
-            MAX_VALUES + 1
-        );
+        let distinct = "SELECT CAST(v AS TEXT) FROM (SELECT v, row_number() OVER () AS n FROM source) AS r WHERE v IS NOT NULL
+                        GROUP BY v ORDER BY min(n) LIMIT $1";
+        let query = template::query(distinct, Some(derived(query, "q", [ident("v")])), &[&number(MAX_VALUES + 1)])?;
         let mut binder = Binder::new(self.catalog, self.dialect);
         binder.named = self.named.iter().map(super::with::Named::for_other_statement).collect();
-        let (query, _) = binder.bind(&token::parse_query(&without_places(&text)?)?, Instants::Shown)?;
+        let (query, _) = binder.bind(&query, Instants::Shown)?;
         self.catalog.texts(query)
     }
 }
@@ -125,8 +133,10 @@ fn columns<'e>(expressions: impl IntoIterator<Item = &'e Expr>) -> Vec<Ident> {
 }
 
 /// All columns but some.
-fn others(without: &[Ident]) -> String {
-    if without.is_empty() { "*".to_owned() } else { format!("* EXCLUDE ({})", list(without.iter().map(ToString::to_string))) }
+fn others(without: &[Ident]) -> SelectItem {
+    let names = without.iter().map(|name| ObjectName::from(vec![name.clone()]));
+    let opt_exclude = (!without.is_empty()).then(|| ExcludeSelectItem::Multiple(names.collect()));
+    SelectItem::Wildcard(WildcardAdditionalOptions { opt_exclude, ..WildcardAdditionalOptions::default() })
 }
 
 /// How a value names a column.
@@ -145,29 +155,31 @@ fn label(value: &ExprWithAlias) -> String {
 }
 
 /// `t UNPIVOT (value FOR name IN (a, b))`: each row once for each of the columns.
-pub(super) fn unpivoted(factor: &TableFactor) -> Result<String, SqlError> {
-    const NUMBER: &str = "\"number of the column\"";
+pub(super) fn unpivoted(factor: &TableFactor) -> Result<Query, SqlError> {
     let TableFactor::Unpivot { table, value, name, columns: written, null_inclusion, .. } = factor else {
         return Err(SqlError::unsupported("UNPIVOT"));
     };
     let Expr::Identifier(value) = value else {
         return Err(SqlError::new("UNPIVOT makes one column of values: UNPIVOT (value FOR name IN (a, b))"));
     };
-    let case = |of: &dyn Fn(&ExprWithAlias) -> String| {
-        let branches = written.iter().enumerate().map(|(at, column)| format!("WHEN {} THEN {}", at + 1, of(column)));
-        format!("CASE {NUMBER} {} END", branches.collect::<Vec<_>>().join(" "))
+    let case = |of: &dyn Fn(&ExprWithAlias) -> Expr| {
+        let mut case = template::expr(r#"CASE "number of the column" WHEN 1 THEN NULL END"#, &[])?;
+        if let Expr::Case { conditions, .. } = &mut case {
+            *conditions =
+                written.iter().zip(1..).map(|(column, at)| CaseWhen { condition: number(at), result: of(column) }).collect();
+        }
+        Ok::<_, SqlError>(case)
     };
-    let names = case(&|column| text(&label(column)));
-    let values = case(&|column| column.expr.to_string());
+    let names = case(&|column| text(&label(column)))?;
+    let values = case(&|column| column.expr.clone())?;
     let mut gone = columns(written.iter().map(|column| &column.expr));
-    gone.push(Ident::with_quote('"', NUMBER.trim_matches('"')));
-    let count = written.len();
-    let all = format!(
-        "SELECT {}, {names} AS {name}, {values} AS {value} FROM {table} CROSS JOIN generate_series(1, {count}) AS n({NUMBER})",
-        others(&gone)
-    );
-    Ok(match null_inclusion {
-        Some(NullInclusion::IncludeNulls) => all,
-        _ => format!("SELECT * FROM ({all}) AS \"unpivoted\" WHERE {value} IS NOT NULL"),
-    })
+    gone.push(ident("number of the column"));
+    let items = vec![others(&gone), item(names, name.clone()), item(values, value.clone())];
+    let all = r#"SELECT * FROM source CROSS JOIN generate_series(1, $1) AS "the columns"("number of the column")"#;
+    let all = template::select(all, items, Some((**table).clone()), &[&number(written.len())])?;
+    if matches!(null_inclusion, Some(NullInclusion::IncludeNulls)) {
+        return Ok(all);
+    }
+    let value = Expr::Identifier(value.clone());
+    template::query("SELECT * FROM source WHERE $1 IS NOT NULL", Some(derived(all, "unpivoted", [])), &[&value])
 }

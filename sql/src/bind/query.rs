@@ -1,12 +1,12 @@
 //! Whole queries: WITH, set operations, VALUES, ORDER BY and LIMIT.
 
-use sqlparser::ast::{Expr as Ast, Query, SetExpr, SetOperator, Spanned, Values as Written};
+use sqlparser::ast::{Expr as Ast, Ident, Query, SetExpr, SetOperator, Spanned, Values as Written};
 use stoa_plan::{BinaryOp, DataType, Expr, Field, Generate, Node, Plan, TableFunction, Values};
 
 use super::literals::cast_later;
 use super::order::{Rows, keys};
 use super::scope::{Clause, Scope};
-use super::{Binder, EXCLUDE, Relation, clauses, column, common_type, integer, placed, project, single_row};
+use super::{Binder, EXCLUDE, Relation, clauses, column, common_type, integer, placed, project, single_row, template};
 use crate::{SqlError, exclusions};
 
 impl Binder<'_> {
@@ -57,9 +57,8 @@ impl Binder<'_> {
                 Ok(relation)
             }
             SetExpr::Table(table) => {
-                let name = table.table_name.clone().unwrap_or_default();
-                let query = crate::token::parse_query(&crate::token::tokenize(&format!("SELECT * FROM {name}"))?)?;
-                self.query(&query)
+                let name = table.schema_name.iter().chain(&table.table_name).map(Ident::new).collect();
+                self.query(&template::query("SELECT * FROM source", Some(template::table(name)), &[])?)
             }
             other => Err(SqlError::at("a statement that changes rows is no query", other.span().start)),
         }

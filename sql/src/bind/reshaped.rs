@@ -2,14 +2,17 @@
 //! their types.
 
 use sqlparser::ast::{
-    FunctionArg, Join, JoinOperator, JsonTableColumn, JsonTableColumnErrorHandling, Spanned, TableAlias, TableFactor,
-    TableSample, TableSampleKind, TableSampleUnit, TableWithJoins, Value,
+    CastKind, DataType as SqlType, Expr, FunctionArg, FunctionArgExpr, Join, JoinOperator, JsonTableColumn,
+    JsonTableColumnErrorHandling, JsonTableNamedColumn, Query, Spanned, TableAlias, TableFactor, TableSample, TableSampleKind,
+    TableSampleUnit, TableWithJoins,
 };
 
-use super::defined::without_places;
+use super::shorthand::{as_type, text};
+use super::spelling::call;
+use super::template::{self, item};
 use super::{Binder, pivot};
 use crate::SqlError;
-use crate::token::{self, folded};
+use crate::token::folded;
 
 /// Functions that give a row for each object, or one for the only object.
 const RECORDS: [(&str, bool); 4] =
@@ -47,7 +50,7 @@ impl Binder<'_> {
 
     fn of_factor(&mut self, factor: TableFactor) -> Result<TableFactor, SqlError> {
         let place = factor.span().start;
-        let (text, alias) = match &factor {
+        let (query, alias) = match &factor {
             TableFactor::Pivot { alias, .. } => {
                 (self.pivoted(&factor), alias.clone().filter(|alias| !pivot::names_groups(alias)))
             }
@@ -63,8 +66,7 @@ impl Binder<'_> {
             _ if is_reshaped(&factor) => (Err(SqlError::new("name the columns with their types: AS t(a INT, b TEXT)")), None),
             _ => return Ok(factor),
         };
-        let query = text.and_then(|text| token::parse_query(&without_places(&text)?));
-        let subquery = Box::new(query.map_err(|error| SqlError::at(error.message, place))?);
+        let subquery = Box::new(query.map_err(|error| error.placed(place))?);
         Ok(TableFactor::Derived { lateral: true, subquery, alias, sample: None })
     }
 }
@@ -90,16 +92,8 @@ fn of_records(name: &str) -> Option<bool> {
     RECORDS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, all)| *all)
 }
 
-pub(super) fn text(value: &str) -> String {
-    Value::SingleQuotedString(value.to_owned()).to_string()
-}
-
-pub(super) fn list(parts: impl IntoIterator<Item = String>) -> String {
-    parts.into_iter().collect::<Vec<_>>().join(", ")
-}
-
 /// `t TABLESAMPLE (10 PERCENT)`: each row with that chance; `(10 ROWS)`: so many rows, each as likely as any other.
-fn sampled(factor: &TableFactor) -> (Result<String, SqlError>, Option<TableAlias>) {
+fn sampled(factor: &TableFactor) -> (Result<Query, SqlError>, Option<TableAlias>) {
     let mut table = factor.clone();
     let (sample, alias) = match &mut table {
         TableFactor::Table { name, alias, sample, .. } => {
@@ -117,73 +111,75 @@ fn sampled(factor: &TableFactor) -> (Result<String, SqlError>, Option<TableAlias
     let TableSample { quantity: Some(quantity), seed: None, bucket: None, offset: None, .. } = &*sample else {
         return (Err(SqlError::unsupported("TABLESAMPLE with REPEATABLE or BUCKET")), alias);
     };
-    let text = match quantity.unit {
-        Some(TableSampleUnit::Rows) => format!("SELECT * FROM {table} ORDER BY random() LIMIT {}", quantity.value),
-        _ => format!("SELECT * FROM {table} WHERE random() * 100 < {}", quantity.value),
+    let query = match quantity.unit {
+        Some(TableSampleUnit::Rows) => "SELECT * FROM source ORDER BY random() LIMIT $1",
+        _ => "SELECT * FROM source WHERE random() * 100 < $1",
     };
-    (Ok(text), alias)
+    (template::query(query, Some(table), &[&quantity.value]), alias)
 }
 
 /// `JSON_TABLE(document, '$[*]' COLUMNS (a INT PATH '$.a'))`.
-fn json_table(factor: &TableFactor) -> Result<String, SqlError> {
+fn json_table(factor: &TableFactor) -> Result<Query, SqlError> {
     let TableFactor::JsonTable { json_expr, json_path, columns, .. } = factor else {
         return Err(SqlError::unsupported("JSON_TABLE"));
     };
     let path = json_path.value.clone().into_string().unwrap_or_default();
     let elements = match path.trim().strip_suffix("[*]") {
-        Some(array) => format!("json_extract({json_expr}, {})", text(array)),
+        Some(array) => call("json_extract", vec![json_expr.clone(), text(array)]),
         None => {
-            let value = format!("json_extract({json_expr}, {})", text(&path));
-            format!("CASE WHEN {value} IS NOT NULL THEN json_array({value}) END")
+            let value = call("json_extract", vec![json_expr.clone(), text(&path)]);
+            template::expr("CASE WHEN $1 IS NOT NULL THEN json_array($1) END", &[&value])?
         }
     };
     let items = columns.iter().map(|column| match column {
-        JsonTableColumn::ForOrdinality(name) => Ok(format!("\"number\" AS {name}")),
+        JsonTableColumn::ForOrdinality(name) => Ok(item(template::column("number"), name.clone())),
         JsonTableColumn::Nested(_) => Err(SqlError::unsupported("NESTED PATH in JSON_TABLE")),
-        JsonTableColumn::Named(column) => {
-            let (name, ty, path) = (&column.name, &column.r#type, &column.path);
-            let is_json = matches!(ty, sqlparser::ast::DataType::JSON | sqlparser::ast::DataType::JSONB);
-            let value = match () {
-                () if column.exists => format!("CAST(json_exists(\"element\", {path}) AS {ty})"),
-                () if is_json => format!("json_extract(\"element\", {path})"),
-                () => format!("TRY_CAST(json_value(\"element\", {path}) AS {ty})"),
-            };
-            if [&column.on_empty, &column.on_error].into_iter().flatten().any(|how| *how == JsonTableColumnErrorHandling::Error) {
-                return Err(SqlError::unsupported("ERROR ON EMPTY or ON ERROR in JSON_TABLE"));
-            }
-            match &column.on_empty {
-                Some(JsonTableColumnErrorHandling::Default(other)) => Ok(format!(
-                    "CASE WHEN json_exists(\"element\", {path}) THEN {value} ELSE CAST({other} AS {ty}) END AS {name}"
-                )),
-                _ => Ok(format!("{value} AS {name}")),
-            }
-        }
+        JsonTableColumn::Named(column) => Ok(item(json_column(column)?, column.name.clone())),
     });
-    let items = items.collect::<Result<Vec<_>, SqlError>>()?;
-    Ok(format!("SELECT {} FROM json_array_elements({elements}) WITH ORDINALITY AS e(\"element\", \"number\")", list(items)))
+    let rows = r#"SELECT * FROM json_array_elements($1) WITH ORDINALITY AS e("element", "number")"#;
+    template::select(rows, items.collect::<Result<_, SqlError>>()?, None, &[&elements])
+}
+
+/// The value of a column of JSON_TABLE.
+fn json_column(column: &JsonTableNamedColumn) -> Result<Expr, SqlError> {
+    if [&column.on_empty, &column.on_error].into_iter().flatten().any(|how| *how == JsonTableColumnErrorHandling::Error) {
+        return Err(SqlError::unsupported("ERROR ON EMPTY or ON ERROR in JSON_TABLE"));
+    }
+    let at_path = |function| call(function, vec![template::column("element"), Expr::Value(column.path.clone())]);
+    let value = match column.r#type.clone() {
+        ty if column.exists => as_type(at_path("json_exists"), ty),
+        SqlType::JSON | SqlType::JSONB => at_path("json_extract"),
+        data_type => {
+            Expr::Cast { kind: CastKind::TryCast, expr: Box::new(at_path("json_value")), data_type, array: false, format: None }
+        }
+    };
+    let Some(JsonTableColumnErrorHandling::Default(other)) = &column.on_empty else { return Ok(value) };
+    let other = as_type(Expr::Value(other.clone()), column.r#type.clone());
+    template::expr("CASE WHEN $1 THEN $2 ELSE $3 END", &[&at_path("json_exists"), &value, &other])
 }
 
 /// `json_to_recordset(document) AS t(a INT, b TEXT)`.
-fn records(function: &str, args: &[FunctionArg], alias: &TableAlias) -> Result<String, SqlError> {
-    let [document] = args else { return Err(SqlError::new(format!("{function}() takes one document of JSON"))) };
+fn records(function: &str, args: &[FunctionArg], alias: &TableAlias) -> Result<Query, SqlError> {
+    let [FunctionArg::Unnamed(FunctionArgExpr::Expr(document))] = args else {
+        return Err(SqlError::new(format!("{function}() takes one document of JSON")));
+    };
     let items = alias.columns.iter().map(|column| {
         let key = text(&folded(&column.name));
-        match &column.data_type {
-            Some(sqlparser::ast::DataType::JSON | sqlparser::ast::DataType::JSONB) => {
-                Ok(format!("\"element\" -> {key} AS {}", column.name))
-            }
-            Some(ty) => Ok(format!("CAST(\"element\" ->> {key} AS {ty}) AS {}", column.name)),
-            None => Err(SqlError::new(format!("{function}() needs the type of column {}", column.name))),
-        }
+        let value = match &column.data_type {
+            Some(SqlType::JSON | SqlType::JSONB) => template::expr(r#""element" -> $1"#, &[&key])?,
+            Some(ty) => as_type(template::expr(r#""element" ->> $1"#, &[&key])?, ty.clone()),
+            None => return Err(SqlError::new(format!("{function}() needs the type of column {}", column.name))),
+        };
+        Ok(item(value, column.name.clone()))
     });
     let items = items.collect::<Result<Vec<_>, _>>()?;
     if items.is_empty() {
         return Err(SqlError::new(format!("name the columns of {function}() with their types: AS t(a INT, b TEXT)")));
     }
     let elements = if of_records(function) == Some(true) {
-        document.to_string()
+        document.clone()
     } else {
-        format!("json_array(json_parse(CAST({document} AS TEXT)))")
+        template::expr("json_array(json_parse(CAST($1 AS TEXT)))", &[document])?
     };
-    Ok(format!("SELECT {} FROM json_array_elements({elements}) AS e(\"element\")", list(items)))
+    template::select(r#"SELECT * FROM json_array_elements($1) AS e("element")"#, items, None, &[&elements])
 }

@@ -6,8 +6,8 @@
 use sqlparser::ast::Ident;
 use stoa_plan::names::{parted, qualified, shown};
 
-use super::{Binder, Relation, single_row};
-use crate::token::{self, folded, on_deep_stack};
+use super::{Binder, Relation, single_row, template};
+use crate::token::{folded, on_deep_stack};
 use crate::{Catalog, CatalogEntry, Dialect, SqlError, file_tables};
 
 /// Views may name views, so deep.
@@ -35,7 +35,9 @@ pub(crate) struct Resolved {
 impl SearchPath {
     /// Looks up `[qualifier.]name`. `database` is that of the enclosing view, unless it is the session's.
     pub(crate) fn resolve(self, catalog: &dyn Catalog, database: Option<&str>, qualifier: Option<&str>, name: &str) -> Resolved {
-        let in_schema = qualifier.is_some_and(|qualifier| catalog.is_default_schema(&qualifier.to_lowercase()));
+        // The default schemas of a stored view were resolved when it was created.
+        let in_schema =
+            self != SearchPath::StoredView && qualifier.is_some_and(|schema| catalog.is_default_schema(&schema.to_lowercase()));
         let database = qualifier.filter(|_| !in_schema).or(database);
         let name = database.map_or_else(|| name.to_owned(), |database| qualified(database, name));
         let own = if in_schema || self == SearchPath::StoredView { None } else { catalog.temporary_relation(&name) };
@@ -98,7 +100,7 @@ impl Binder<'_> {
             return Err(SqlError::new(format!("view '{}' names itself, or views are nested too deeply", shown(name))));
         }
         let (dialect, text) = Dialect::of(text);
-        let (tokens, _) = file_tables::of_view(token::tokenize_as(text, dialect)?)?;
+        let tokens = template::view_tokens(text, dialect)?;
         let outside = (take(&mut self.scopes), take(&mut self.named), take(&mut self.rounds), take(&mut self.values));
         let written = (replace(&mut self.dialect, dialect), self.tokens.take());
         self.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
@@ -108,7 +110,7 @@ impl Binder<'_> {
         let zone = self.catalog.session().zone;
         let relation = on_deep_stack(&tokens, || {
             super::zones::begin(zone);
-            self.query(&token::parse_query(&tokens)?)
+            self.query(&template::view_query(&tokens)?)
         });
         self.views -= 1;
         (self.database, self.search_path) = (database, search_path);

@@ -10,7 +10,7 @@ use stoa_plan::{DataType, Expr};
 use super::expression::constant_text;
 use super::literals::{cast, folded};
 use super::spelling::{binary, call, plain_args};
-use super::{Binder, arrays, formats};
+use super::{Binder, arrays, formats, template};
 use crate::{SqlError, types};
 
 pub(super) fn text(value: &str) -> Ast {
@@ -243,7 +243,8 @@ fn of_other_values(name: &str, args: &[Ast]) -> Option<Ast> {
         }
         ("num_nulls" | "num_nonnulls", values) => {
             let test = if name == "num_nulls" { Ast::IsNull } else { Ast::IsNotNull };
-            values.iter().map(|value| as_type(test(Box::new(value.clone())), SqlType::BigInt(None))).reduce(sum)
+            let counts = values.iter().map(|value| as_type(test(Box::new(value.clone())), SqlType::BigInt(None)));
+            template::joined(counts, &BinaryOperator::Plus)
         }
         ("oct", [value]) => Some(call("conv", vec![value.clone(), number(10), number(8)])),
         ("unicode", [value]) => Some(call("ascii", vec![value.clone()])),
@@ -301,15 +302,20 @@ fn like_any(written: &Ast) -> Option<Ast> {
             _ => None,
         })?,
     };
+    // Each copy would otherwise clone all patterns.
+    let mut bare = written.clone();
+    if let Ast::Like { pattern, .. } | Ast::ILike { pattern, .. } = &mut bare {
+        **pattern = text("");
+    }
     let one = |wanted: Ast| {
-        let mut single = written.clone();
+        let mut single = bare.clone();
         if let Ast::Like { any, pattern, negated, .. } | Ast::ILike { any, pattern, negated, .. } = &mut single {
             (*any, *negated) = (false, false);
             **pattern = wanted;
         }
         single
     };
-    let any = patterns.into_iter().map(one).reduce(|left, right| binary(Box::new(left), BinaryOperator::Or, Box::new(right)))?;
+    let any = template::joined(patterns.into_iter().map(one), &BinaryOperator::Or)?;
     let any = Ast::Nested(Box::new(any));
     Some(if *negated { Ast::UnaryOp { op: sqlparser::ast::UnaryOperator::Not, expr: Box::new(any) } } else { any })
 }

@@ -1,67 +1,72 @@
 //! `SUMMARIZE`: a row for each column of a query, with its bounds, distinct values and spread. All are computed in one pass.
 
-use sqlparser::ast::{Query, TableAlias, Value};
+use sqlparser::ast::{Query, SelectItem, SetExpr, SetOperator, SetQuantifier, TableAlias};
 use stoa_plan::{DataType, Field};
 
-use super::defined::without_places;
+use super::shorthand::{number, text};
+use super::template::{self, column, derived, ident, item};
 use super::{Binder, Relation};
+use crate::SqlError;
 use crate::summaries::SUMMARY;
-use crate::{SqlError, token};
+
+/// Each column becomes a branch of a UNION ALL.
+const MAX_COLUMNS: usize = 1000;
 
 /// Whether a query in FROM stands for its summary.
 pub(super) fn is_summary(alias: Option<&TableAlias>) -> bool {
     alias.is_some_and(|alias| alias.name.value == SUMMARY)
 }
 
-/// The aggregates of a column, each with the name of its result.
-fn aggregates(at: usize, ty: DataType) -> String {
-    let shown = match ty {
-        DataType::Binary => ["NULL"; 2].map(str::to_owned),
-        DataType::Json => ["min", "max"].map(|function| format!("{function}(CAST(c{at} AS TEXT))")),
-        _ => ["min", "max"].map(|function| format!("CAST({function}(c{at}) AS TEXT)")),
+/// The statistics of a column `$1`, by their names in the result.
+fn statistics(ty: DataType) -> [(&'static str, &'static str); 10] {
+    let [min, max] = match ty {
+        DataType::Binary => ["CAST(NULL AS TEXT)"; 2],
+        DataType::Json => ["min(CAST($1 AS TEXT))", "max(CAST($1 AS TEXT))"],
+        _ => ["CAST(min($1) AS TEXT)", "CAST(max($1) AS TEXT)"],
     };
-    let spread = match ty.is_numeric() {
-        true => [
-            format!("avg(c{at})"),
-            format!("stddev(c{at})"),
-            format!("approx_percentile_cont(c{at}, 0.25)"),
-            format!("approx_percentile_cont(c{at}, 0.5)"),
-            format!("approx_percentile_cont(c{at}, 0.75)"),
-        ],
-        false => ["NULL"; 5].map(str::to_owned),
-    };
-    let spread = spread.iter().zip(["avg", "std", "q25", "q50", "q75"]);
-    let spread: Vec<String> = spread.map(|(value, name)| format!("CAST({value} AS DOUBLE) AS {name}{at}")).collect();
-    let [min, max] = shown;
-    format!(
-        "count(c{at}) AS n{at}, CAST({min} AS TEXT) AS min{at}, CAST({max} AS TEXT) AS max{at}, approx_distinct(c{at}) AS d{at}, {}",
-        spread.join(", ")
-    )
+    let numeric = |template| if ty.is_numeric() { template } else { "CAST(NULL AS DOUBLE)" };
+    [
+        ("min", min),
+        ("max", max),
+        ("approx_unique", "approx_distinct($1)"),
+        ("avg", numeric("CAST(avg($1) AS DOUBLE)")),
+        ("std", numeric("CAST(stddev($1) AS DOUBLE)")),
+        ("q25", numeric("CAST(approx_percentile_cont($1, 0.25) AS DOUBLE)")),
+        ("q50", numeric("CAST(approx_percentile_cont($1, 0.5) AS DOUBLE)")),
+        ("q75", numeric("CAST(approx_percentile_cont($1, 0.75) AS DOUBLE)")),
+        ("count", "count(*)"),
+        ("null_percentage", "round(100.0 * (count(*) - count($1)) / nullif(count(*), 0), 2)"),
+    ]
 }
 
-fn summary(query: &Query, columns: &[Field]) -> String {
-    let all = || columns.iter().enumerate();
-    let aggregates: Vec<String> = all().map(|(at, column)| aggregates(at, column.ty)).collect();
-    let names: Vec<String> = all().map(|(at, _)| format!("c{at}")).collect();
-    let row = |(at, column): (usize, &Field)| {
-        let [name, ty] = [column.name.clone(), column.ty.name()].map(|text| Value::SingleQuotedString(text).to_string());
-        let values = ["min", "max", "d", "avg", "std", "q25", "q50", "q75"].map(|value| format!("{value}{at}")).join(", ");
-        format!("SELECT {at}, {name}, {ty}, {values}, n, round(100.0 * (n - n{at}) / nullif(n, 0), 2) FROM \"rows\"")
-    };
-    let rows: Vec<String> = all().map(row).collect();
-    format!(
-        "WITH \"rows\" AS MATERIALIZED (SELECT count(*) AS n, {} FROM ({query}) AS q({}))
-         SELECT * EXCLUDE (place) FROM ({}) AS s(place, column_name, column_type, min, max, approx_unique, avg, std, q25, q50, q75, count,
-         null_percentage) ORDER BY place",
-        aggregates.join(", "),
-        names.join(", "),
-        rows.join(" UNION ALL ")
-    )
+/// One row with the statistics of all columns, and a UNION ALL that reads those of each.
+fn summary(query: &Query, columns: &[Field]) -> Result<Query, SqlError> {
+    let (mut totals, mut rows): (Vec<SelectItem>, _) = (vec![], vec![]);
+    for (at, field) in columns.iter().enumerate() {
+        let head = [("place", number(at)), ("column_name", text(&field.name)), ("column_type", text(&field.ty.name()))];
+        let mut row = head.map(|(name, value)| item(value, ident(name))).to_vec();
+        for (name, statistic) in statistics(field.ty) {
+            let own = format!("{name} {at}");
+            totals.push(item(template::expr(statistic, &[&column(format!("c{at}"))])?, ident(&own)));
+            row.push(item(column(own), ident(name)));
+        }
+        rows.push(template::select("SELECT * FROM totals", row, None, &[])?.body);
+    }
+    let source = derived(query.clone(), "q", (0..columns.len()).map(|at| ident(format!("c{at}"))));
+    let totals = derived(template::select("SELECT * FROM source", totals, Some(source), &[])?, "t", []);
+    let mut all = template::query("WITH totals AS MATERIALIZED (SELECT * FROM source) SELECT 1", Some(totals), &[])?;
+    let union =
+        |left, right| Box::new(SetExpr::SetOperation { left, op: SetOperator::Union, set_quantifier: SetQuantifier::All, right });
+    all.body = template::balanced(rows, &union).ok_or_else(|| SqlError::new("SUMMARIZE needs at least one column"))?;
+    template::query("SELECT * EXCLUDE (place) FROM source ORDER BY place", Some(derived(all, "s", [])), &[])
 }
 
 impl Binder<'_> {
     pub(super) fn summarized(&mut self, query: &Query) -> Result<Relation, SqlError> {
         let columns = self.query(query)?.columns;
-        self.query(&token::parse_query(&without_places(&summary(query, &columns))?)?)
+        if columns.len() > MAX_COLUMNS {
+            return Err(SqlError::new(format!("SUMMARIZE takes at most {MAX_COLUMNS} columns")));
+        }
+        self.query(&summary(query, &columns)?)
     }
 }

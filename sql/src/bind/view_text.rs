@@ -6,7 +6,7 @@ use stoa_plan::Query;
 
 use super::scope::Visible;
 use super::search_path::SearchPath;
-use super::{Binder, bind_query};
+use super::{Binder, bind_query, template};
 use crate::token::{self, Lines, on_deep_stack};
 use crate::{Catalog, QueryText, SqlError, file_tables};
 
@@ -38,10 +38,10 @@ pub fn check_stored_view(query: &QueryText, catalog: &dyn Catalog) -> Result<(),
 fn definition(query: &QueryText, catalog: &dyn Catalog, home: Home, path: SearchPath) -> Result<Definition, SqlError> {
     let unedited = || Definition { home, stars: vec![], tables: vec![] };
     // Spans must be relative to the text that is stored.
-    let (tokens, _) = file_tables::of_view(token::tokenize_as(query.sql(), query.dialect())?)?;
+    let tokens = template::view_tokens(query.sql(), query.dialect())?;
     on_deep_stack(&tokens, || {
         let mut binder = Binder { definition: Some(unedited()), search_path: path, ..Binder::new(catalog, query.dialect()) };
-        binder.query(&token::parse_query(&tokens)?)?;
+        binder.query(&template::view_query(&tokens)?)?;
         Ok(binder.definition.unwrap_or_else(unedited))
     })
 }
@@ -77,7 +77,7 @@ fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<Stri
     let bound = bind_view(query, catalog)?;
     let Definition { stars, tables, .. } = definition(query, catalog, home, SearchPath::Session)?;
     let has_same_columns = |text: &String| {
-        let again = token::tokenize_as(text, dialect).map(|tokens| QueryText::new(tokens, text.as_str()).of(dialect));
+        let again = template::view_tokens(text, dialect).map(|tokens| QueryText::new(tokens, text.as_str()).of(dialect));
         again.and_then(|again| bind_view(&again, catalog)).is_ok_and(|again| {
             let mut columns = again.output.iter().zip(&bound.output);
             again.output.len() == bound.output.len() && columns.all(|(a, b)| (&a.name, a.ty) == (&b.name, b.ty))
@@ -136,7 +136,7 @@ impl Binder<'_> {
     }
 }
 
-pub(super) fn quoted(name: &str) -> String {
+fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 

@@ -15,7 +15,9 @@ pub(super) fn copy(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statemen
         let inner = enclosed(&mut cursor)?;
         query(inner, lines)?
     } else {
+        let start = cursor.rest();
         let table = cursor.table()?;
+        let name_length = start.len() - cursor.rest().len();
         let columns = if cursor.peek() == Some(&Token::LParen) { cursor.names()? } else { vec![] };
         if cursor.take("FROM") {
             let path = path(&mut cursor)?;
@@ -23,11 +25,16 @@ pub(super) fn copy(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statemen
             cursor.expect_end()?;
             return Ok(Statement::Copy(Copy::From(CopyFrom { table, columns, path, options, ..CopyFrom::default() })));
         }
-        let quoted = |name: &String| format!("\"{}\"", name.replace('"', "\"\""));
-        let columns: Vec<String> = columns.iter().map(quoted).collect();
-        let columns = if columns.is_empty() { "*".to_owned() } else { columns.join(", ") };
-        let sql = format!("SELECT {columns} FROM {}", quoted(&table));
-        QueryText::new(token::tokenize(&sql)?, sql)
+        let written = &start[..start.len() - cursor.rest().len()];
+        let quoted = |name: &str| Token::make_word(name, Some('"'));
+        let items = columns.iter().flat_map(|name| [Token::Comma, quoted(name)]).skip(1);
+        let name = written[..name_length].iter().map(|part| match &part.token {
+            Token::Word(word) => quoted(&token::fold(&word.value, word.quote_style)),
+            period => period.clone(),
+        });
+        let select = [Token::make_keyword("SELECT")].into_iter().chain(items).chain(columns.is_empty().then_some(Token::Mul));
+        let tokens = select.chain([Token::make_keyword("FROM")]).chain(name);
+        QueryText::new(tokens.map(|token| TokenWithSpan::new(token, written[0].span)).collect(), lines.slice(written))
     };
     cursor.expect("TO")?;
     let path = path(&mut cursor)?;

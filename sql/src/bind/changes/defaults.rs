@@ -4,13 +4,13 @@ use sqlparser::ast::{Assignment, AssignmentTarget, Expr, Ident, Insert, ObjectNa
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 
-use crate::token;
+use crate::bind::template;
 use crate::{SqlError, TableColumn, TableInfo, prepared};
 
 /// Puts defaults in the place of the word, and makes rows of the forms of INSERT that have none: `DEFAULT VALUES` and `SET c = e, ...`.
 pub(super) fn in_insert(insert: &mut Insert, info: &TableInfo) -> Result<(), SqlError> {
     if insert.source.is_none() {
-        let mut source = token::parse_query(&token::tokenize("VALUES (1)")?)?;
+        let mut source = template::query("VALUES (1)", None, &[])?;
         let assignments = std::mem::take(&mut insert.assignments);
         let given = assignments.into_iter().map(|assignment| match assignment.target {
             AssignmentTarget::ColumnName(column) => Ok((column, assignment.value)),
@@ -69,12 +69,12 @@ fn is_default(expr: &Expr) -> bool {
 /// What a column holds where nothing is given.
 fn default(column: &TableColumn) -> Result<Expr, SqlError> {
     if let Some(expression) = &column.expression {
-        let expression = token::parser(&token::tokenize(expression)?).parse_expr().map_err(SqlError::from_parser)?;
+        let expression = template::expr_of_tokens(&template::stored_tokens(expression)?)?;
         return Ok(Expr::Nested(Box::new(expression)));
     }
     let stoa_plan::Expr::Literal(value) = super::insert::default(column)? else { return Ok(Expr::value(Value::Null)) };
     let literal = prepared::literal(&value);
     let literal = literal.ok_or_else(|| SqlError::new(format!("the default of column '{}' has no literal", column.name)))?;
     let tokens: Vec<TokenWithSpan> = literal.into_iter().map(TokenWithSpan::wrap).collect();
-    token::parser(&tokens).parse_expr().map_err(SqlError::from_parser)
+    template::expr_of_tokens(&tokens)
 }

@@ -64,7 +64,7 @@ fn concat(args: Vec<Expr>) -> Option<Expr> {
     let join = |left: Expr, right: Expr| binary(Box::new(left), BinaryOperator::StringConcat, Box::new(right));
     let empty = Expr::value(Value::SingleQuotedString(String::new()));
     let single = args.len() == 1;
-    args.into_iter().chain(single.then_some(empty)).reduce(join)
+    crate::bind::template::balanced(args.into_iter().chain(single.then_some(empty)).collect(), &join)
 }
 
 /// NULL if one of the arguments is.
