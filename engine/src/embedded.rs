@@ -68,6 +68,7 @@ impl Embedded {
     pub fn open(directory: &Path, storage: Options, settings: Settings, threads: usize, memory_limit: usize) -> Result<Embedded> {
         let pool = rayon::ThreadPoolBuilder::new()
             .num_threads(threads)
+            .stack_size(stoa_plan::stack::THREAD_BYTES)
             .thread_name(|i| format!("stoa-worker-{i}"))
             .build()
             .map_err(|e| Error::Invalid(format!("cannot start {threads} threads: {e}")))?;

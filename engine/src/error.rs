@@ -1,16 +1,17 @@
 //! What a statement can fail with.
 
 use stoa_error::{Cause, Failure, FailureKind};
+use stoa_plan::optimizer::OptimizeError;
 
 /// An error of a statement; its text is for the user.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// SQL that cannot be parsed or bound, with its place.
     #[error(transparent)]
-    Sql(#[from] stoa_sql::SqlError),
+    Sql(stoa_sql::SqlError),
     /// The plan cannot be made.
     #[error(transparent)]
-    Plan(#[from] stoa_plan::optimizer::OptimizeError),
+    Plan(OptimizeError),
     /// The query failed while it ran.
     #[error(transparent)]
     Exec(stoa_exec::Error),
@@ -42,6 +43,19 @@ pub enum Error {
 
 /// Result of a statement.
 pub type Result<T> = std::result::Result<T, Error>;
+
+/// A cancellation is the same error in every phase of a statement.
+impl From<stoa_sql::SqlError> for Error {
+    fn from(error: stoa_sql::SqlError) -> Error {
+        if error.kind == FailureKind::Cancelled { Error::Exec(stoa_exec::Error::Cancelled) } else { Error::Sql(error) }
+    }
+}
+
+impl From<OptimizeError> for Error {
+    fn from(error: OptimizeError) -> Error {
+        if error == OptimizeError::Cancelled { Error::Exec(stoa_exec::Error::Cancelled) } else { Error::Plan(error) }
+    }
+}
 
 /// What another node failed with stays that.
 impl From<stoa_exec::Error> for Error {

@@ -262,6 +262,10 @@ impl Catalog for WithFiles<'_> {
 }
 
 impl StatisticsSource for WithFiles<'_> {
+    fn is_cancelled(&self) -> bool {
+        Catalog::is_cancelled(self)
+    }
+
     fn table(&self, name: &str) -> Option<TableStatistics> {
         if let Some(given) = self.files.scanned(name) {
             return given.statistics();

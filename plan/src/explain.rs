@@ -49,7 +49,7 @@ pub fn tree(query: &Query) -> Vec<(String, Explained)> {
     };
     let subplans =
         query.subplans.iter().map(|subplan| (purpose(subplan), names.explained(keeps(&subplan.plan).unwrap_or(&subplan.plan))));
-    subplans.chain([("Result".to_owned(), names.explained(&query.root))]).collect()
+    crate::stack::with_depth(query.depth(), || subplans.chain([("Result".to_owned(), names.explained(&query.root))]).collect())
 }
 
 /// The plan as text. `annotate` gives more lines for a node, e.g. what it did when the query ran.
@@ -75,7 +75,7 @@ impl Explained {
         for line in self.details.iter().chain(&more) {
             let _ = writeln!(out, "{pad}    {line}");
         }
-        self.inputs.iter().for_each(|input| input.write(depth + 1, annotate, out));
+        self.inputs.iter().for_each(|input| crate::stack::recurse(|| input.write(depth + 1, annotate, out)));
     }
 }
 

@@ -444,6 +444,10 @@ impl Plan {
     /// The output columns, in order.
     #[must_use]
     pub fn fields(&self) -> Vec<Field> {
+        crate::stack::recurse(|| self.output_fields())
+    }
+
+    fn output_fields(&self) -> Vec<Field> {
         match &self.node {
             Node::Scan(scan) => scan.columns.iter().map(|c| c.field.clone()).collect(),
             Node::Values(values) => values.fields.clone(),

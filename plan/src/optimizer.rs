@@ -3,6 +3,7 @@
 //! What it keeps true: the rows of a query never change, only how they are found. In debug builds the plan is checked after every rule.
 
 mod apart;
+mod cancellation;
 mod dependent_keys;
 mod distinct;
 mod eager;
@@ -48,6 +49,9 @@ pub enum OptimizeError {
     /// The plan is not one that the front end may emit; the text has the reason.
     #[error("invalid plan: {0}")]
     Invalid(String),
+    /// The statement was cancelled.
+    #[error("the query was cancelled")]
+    Cancelled,
 }
 
 /// The optimizer's result.
@@ -56,8 +60,12 @@ pub type Result<T> = std::result::Result<T, OptimizeError>;
 /// Optimizes a query with the statistics of its tables, for tables that are on so many leaves: between several rows move at a price.
 ///
 /// # Errors
-/// [`OptimizeError::Invalid`] if the plan is malformed.
-pub fn optimize(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -> Result<Query> {
+/// [`OptimizeError::Invalid`] if the plan is malformed, [`OptimizeError::Cancelled`] if the statement is cancelled.
+pub fn optimize(query: Query, statistics: &dyn StatisticsSource, net: Net) -> Result<Query> {
+    crate::stack::with_depth(query.depth(), || cancellation::cancellable(|| run_rules(query, statistics, net)))
+}
+
+fn run_rules(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -> Result<Query> {
     after("the front end", &mut query)?;
     renames::run(&mut query);
     after("renames", &mut query)?;

@@ -6,6 +6,11 @@ use crate::Value;
 pub trait StatisticsSource: Send + Sync {
     /// The statistics of a table, or `None` if there is no such table or nothing is known.
     fn table(&self, name: &str) -> Option<TableStatistics>;
+
+    /// Whether the statement was cancelled. The optimizer polls this.
+    fn is_cancelled(&self) -> bool {
+        false
+    }
 }
 
 /// Statistics of one table over all partitions.

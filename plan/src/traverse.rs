@@ -7,7 +7,7 @@ impl Plan {
     pub fn walk<'a>(&'a self, visit: &mut dyn FnMut(&'a Plan)) {
         visit(self);
         for input in self.inputs() {
-            input.walk(visit);
+            crate::stack::recurse(|| input.walk(visit));
         }
     }
 
@@ -15,7 +15,7 @@ impl Plan {
     pub fn walk_mut(&mut self, visit: &mut dyn FnMut(&mut Plan)) {
         visit(self);
         for input in self.inputs_mut() {
-            input.walk_mut(visit);
+            crate::stack::recurse(|| input.walk_mut(visit));
         }
     }
 

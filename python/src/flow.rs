@@ -104,7 +104,7 @@ impl Flow {
             there.state.lock().end = Some(end);
             there.changed.notify_all();
         };
-        let thread = std::thread::Builder::new().name("stoa-statement".to_owned()).spawn(work);
+        let thread = std::thread::Builder::new().name("stoa-statement".to_owned()).stack_size(stoa_plan::stack::THREAD_BYTES).spawn(work);
         thread.map_err(|e| Failure::new(FailureKind::Fatal, format!("cannot start a thread: {e}")))?;
         Ok(flow)
     }

@@ -13,6 +13,9 @@ use tokio::task::LocalSet;
 
 use crate::{Cause, Failure, FailureKind, Result, call_threads};
 
+/// Calls plan and run statements, so they get the stack of a main thread. Only touched pages take memory.
+const CALL_STACK_BYTES: usize = 8 << 20;
+
 type Job = Box<dyn FnOnce() + Send>;
 
 /// Blocking calls at once: more than a node's limits of queries let in.
@@ -81,6 +84,7 @@ impl Io {
         let runtime = Builder::new_current_thread()
             .enable_all()
             .max_blocking_threads(calls)
+            .thread_stack_size(CALL_STACK_BYTES)
             .thread_name(format!("{name}-call"))
             .build()
             .map_err(fail)?;

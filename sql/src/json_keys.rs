@@ -1,9 +1,9 @@
 //! Operators of JSON that the tokenizer does not find. SingleStore's `a::$b` and `a::%b`: the parser takes what stands behind `::` for a type,
-//! so that `$b` and `%b` become names in quotes. PostgreSQL's `a#>b`: names may have a `#`.
+//! so that `$b` and `%b` become names in quotes. PostgreSQL's `a#>b` and `a@>b`: names may have a `#` or an `@`.
 
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
-/// `#>`, `#>>` and `#-` right behind a name, before a path such as `'{a,0}'`.
+/// `#>`, `#>>` and `#-` right behind a name, before a path such as `'{a,0}'`; and `@>`.
 fn with_hash(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     for at in 1..tokens.len().saturating_sub(1) {
         let found = match tokens[at].token {
@@ -19,6 +19,9 @@ fn with_hash(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         if let Some(name) = word.value.strip_suffix('#').filter(|_| is_path && is_glued) {
             tokens[at - 1].token = Token::make_word(name, None);
             tokens[at].token = found;
+        } else if let Some(name) = word.value.strip_suffix('@').filter(|_| is_glued && found == Token::HashArrow) {
+            tokens[at - 1].token = Token::make_word(name, None);
+            tokens[at].token = Token::AtArrow;
         }
     }
     tokens

@@ -23,6 +23,7 @@ mod lambdas;
 mod lexeme;
 mod literals;
 mod mysql;
+mod nesting;
 mod numbers;
 mod over;
 mod parse;

@@ -8,7 +8,9 @@ use sqlparser::keywords::{
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
-use crate::dialect::{Dialect, StoaGrammar};
+use crate::dialect::{Dialect, StoaGrammar, fuel};
+use crate::nesting;
+pub(crate) use crate::nesting::{is_shallow, on_deep_stack};
 use crate::parse::change::part_assignments;
 use crate::{
     SqlError, aliases, asof, exclusions, from_first, json_keys, lambdas, pivots, respelled, samples, schemas, soft_keywords,
@@ -25,59 +27,10 @@ const MAX_CONDITIONS: u32 = 4000;
 const MAX_OPERATORS: u32 = 400;
 /// How many SELECTs and JOINs may: `... UNION ... UNION ...`.
 const MAX_RELATIONS: u32 = 1000;
-/// Parsing, binding and rewriting recurse over the expression; only what is touched of this costs memory.
-const STACK_BYTES: usize = 1 << 30;
 
-/// Statements up to this depth take the stack that the caller has; frames are larger without optimization.
-const MAX_SHALLOW: u32 = if cfg!(debug_assertions) { 40 } else { 300 };
-/// A parenthesis or subquery takes as much stack as so many operators in a row.
-const LEVEL: u32 = 5;
-
-/// Runs `work` on a statement, on a stack that is deep enough for what the limits above let through.
-pub(crate) fn on_deep_stack<T: Send>(
-    statement: &[TokenWithSpan],
-    work: impl FnOnce() -> Result<T, SqlError> + Send,
-) -> Result<T, SqlError> {
-    if is_shallow(statement) {
-        return work();
-    }
-    std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().name("stoa-sql".to_owned()).stack_size(STACK_BYTES).spawn_scoped(scope, work);
-        let running = thread.map_err(|e| SqlError::new(format!("cannot start a thread: {e}")))?;
-        running.join().unwrap_or_else(|_| Err(SqlError::new("the front end failed on this statement: please report it")))
-    })
-}
-
-/// Whether a statement becomes a tree that is not deep: operators in a row and what is in parentheses are below each other.
-pub(crate) fn is_shallow(tokens: &[TokenWithSpan]) -> bool {
-    let (mut depth, mut levels) = (0, vec![0]);
-    for token in tokens {
-        let own = match &token.token {
-            Token::LParen | Token::LBracket => {
-                levels.push(0);
-                LEVEL
-            }
-            Token::RParen | Token::RBracket if levels.len() > 1 => {
-                depth -= levels.pop().unwrap_or(0);
-                continue;
-            }
-            Token::Comma | Token::SemiColon => {
-                depth -= levels.last_mut().map_or(0, std::mem::take);
-                continue;
-            }
-            Token::Word(word) if word.keyword == Keyword::SELECT || word.keyword == Keyword::CASE => LEVEL,
-            Token::Word(word) => u32::from(matches!(word.keyword, Keyword::AND | Keyword::OR | Keyword::NOT | Keyword::JOIN)),
-            other => u32::from(is_operator(other)),
-        };
-        depth += own;
-        if depth > MAX_SHALLOW {
-            return false;
-        }
-        if let Some(level) = levels.last_mut() {
-            *level += own;
-        }
-    }
-    true
+/// The tokens of a fixed part of a statement, which have no position in its text.
+pub(crate) fn fixed(sql: &'static str) -> Result<Vec<TokenWithSpan>, SqlError> {
+    Ok(lex(sql, Dialect::Stoa)?.into_iter().map(|token| TokenWithSpan::wrap(token.token)).collect())
 }
 
 /// The tokens of a text in Stoa's dialect, white space and comments left out.
@@ -89,12 +42,14 @@ pub(crate) fn tokenize(sql: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
 pub(crate) fn tokenize_as(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
     let tokens = schemas::unqualified_functions(lex(sql, dialect)?);
     check_chains(&tokens)?;
+    nesting::depth(&tokens)?;
     let tokens = lambdas::as_arrows(respelled::respelled(json_keys::as_names(samples::of_tables(tokens))));
     Ok(asof::with_conditions(from_first::with_lists(summaries::as_queries(pivots::as_queries(tokens)))))
 }
 
 /// The tokens as they are written.
 pub(crate) fn lex(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
+    nesting::check_in_lists(sql)?;
     let tokens = Tokenizer::new(&GRAMMAR, sql).tokenize_with_location().map_err(|e| SqlError::at(e.message, e.location))?;
     Ok(dialect.read(tokens))
 }
@@ -149,7 +104,7 @@ fn check_chains(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
     Ok(())
 }
 
-fn is_operator(token: &Token) -> bool {
+pub(crate) fn is_operator(token: &Token) -> bool {
     match token {
         Token::Word(w) => {
             matches!(w.keyword, Keyword::IS | Keyword::LIKE)
@@ -175,6 +130,7 @@ pub(crate) fn precedence(of: Precedence) -> u8 {
 
 /// A parser over tokens.
 pub(crate) fn parser(tokens: &[TokenWithSpan]) -> Parser<'static> {
+    fuel::refill(tokens.len());
     Parser::new(&GRAMMAR)
         .with_recursion_limit(MAX_NESTING)
         .with_tokens_with_locations(soft_keywords::as_names(exclusions::as_keys(tokens)))

@@ -3,10 +3,11 @@
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use stoa_plan::functions::{Function, Volatility};
 
 use crate::parse::statement;
-use crate::token::{Lines, fold, keyword};
-use crate::{QueryText, SqlError, Statement};
+use crate::token::{Lines, fold, keyword, on_deep_stack};
+use crate::{QueryText, SqlError, Statement, respelled};
 
 /// A part of a statement that changes rows, and the table that its RETURNING is.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,6 +36,18 @@ impl QueryText {
         };
         self.tokens().windows(3).any(begins)
     }
+}
+
+/// Whether a plain CTE must give every part the same rows, and so runs as a part of its own.
+fn is_computed_once(query: &[TokenWithSpan]) -> bool {
+    let is_volatile =
+        |name: &str| Function::named(name).is_some_and(|function| function.signature().volatility == Volatility::Volatile);
+    query.windows(2).any(|pair| match (&pair[0].token, &pair[1].token) {
+        (Token::Word(word), _) if word.keyword == Keyword::TABLESAMPLE => true,
+        (Token::Word(word), Token::LParen) => is_volatile(&word.value.to_lowercase()),
+        (_, Token::Word(word)) => word.quote_style.is_some() && word.value == respelled::ONCE,
+        _ => false,
+    })
 }
 
 /// The parenthesis that closes the one at `open`.
@@ -74,7 +87,8 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
     let lines = Lines::new(&padded).of(text.dialect());
     let behind = |plain: &[TokenWithSpan], rest: &[TokenWithSpan]| {
         let with = if plain.is_empty() { &[][..] } else { &tokens[..1] };
-        statement(&[with, plain, rest].concat(), &lines)
+        let part = [with, plain, rest].concat();
+        on_deep_stack(&part, || statement(&part, &lines))
     };
     let (mut found, mut plain, mut at): (Vec<Changing>, Vec<TokenWithSpan>, usize) = (vec![], vec![], 1);
     loop {
@@ -86,12 +100,13 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
         };
         let open = behind_names + usize::from(keyword(tokens.get(behind_names)) == Keyword::AS);
         let close = closing(tokens, open).ok_or_else(end)?;
-        if changes(tokens.get(open + 1)) {
+        let body = tokens.get(open + 1..close).ok_or_else(end)?;
+        if changes(body.first()) || is_computed_once(body) {
             let names = tokens[at + 1..behind_names].iter().filter_map(|token| match &token.token {
                 Token::Word(word) => Some(fold(&word.value, word.quote_style)),
                 _ => None,
             });
-            let statement = behind(&plain, &tokens[open + 1..close])?;
+            let statement = behind(&plain, if changes(body.first()) { body } else { &tokens[open..=close] })?;
             found.push(Changing { name: fold(&name.value, name.quote_style), columns: names.collect(), statement });
         } else {
             if !plain.is_empty() {

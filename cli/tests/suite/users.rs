@@ -68,6 +68,10 @@ fn users_do_what_was_granted() {
     no("SELECT * FROM s", "may not SELECT on stoa.s: GRANT SELECT ON stoa.s TO 'ada' allows it");
     no("SELECT a FROM t WHERE a IN (SELECT a FROM s)", "may not SELECT on stoa.s");
     no("WITH x AS (SELECT * FROM s) SELECT * FROM x", "may not SELECT on stoa.s");
+    // Temporary relations neither change a stored view nor lend their privileges to the table that they hide.
+    let hidden = "CREATE TEMPORARY VIEW s AS SELECT 1 AS a";
+    assert!(users.ok("ada", &format!("{hidden}; SELECT * FROM v")).ends_with("b\n42\n"));
+    no(&format!("{hidden}; SELECT * FROM public.s"), "may not SELECT on stoa.s");
     no("EXPLAIN SELECT * FROM s", "may not SELECT on stoa.s");
     no("CREATE VIEW w AS SELECT * FROM s", "may not CREATE on stoa.*");
     // A temporary view has the rights of its session, also when a name in it comes to mean another table.

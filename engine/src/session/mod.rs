@@ -464,6 +464,6 @@ impl Session {
     /// Optimizes and distributes a bound query.
     fn physical(&self, query: Query) -> Result<Query> {
         let query = optimizer::optimize(query, &self.view(), self.store.net())?;
-        Ok(self.store.distribute(query))
+        Ok(stoa_plan::stack::with_depth(query.depth(), || self.store.distribute(query)))
     }
 }

@@ -4,19 +4,20 @@
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use stoa_exec::{CancelToken, Progress};
-use stoa_plan::DataType;
+use stoa_plan::{DataType, Field};
 use stoa_sql::{Changing, Statement};
 
 use super::open::{self, Open};
 use super::{Out, Outcome, Session};
 use crate::{Error, GivenTable, Result};
 
-/// The table that a part gave.
-fn table(part: &Changing, schema: &SchemaRef, rows: &[RecordBatch]) -> Result<GivenTable> {
+/// The table that a part gave. `bound`: its columns if it is a query, as results have UUIDs as strings.
+fn table(part: &Changing, schema: &SchemaRef, rows: &[RecordBatch], bound: &[Field]) -> Result<GivenTable> {
     let columns = schema.fields().iter().enumerate().map(|(at, field)| {
         let name = part.columns.get(at).unwrap_or(field.name()).clone();
         let json = field.metadata() == &stoa_plan::json_metadata();
         let ty = if json { Some(DataType::Json) } else { DataType::from_arrow(field.data_type()) };
+        let ty = bound.get(at).map(|field| field.ty).filter(|ty| *ty == DataType::Uuid).or(ty);
         let ty = ty.ok_or_else(|| Error::Invalid(format!("column '{name}' of '{}' has no type of SQL", part.name)))?;
         Ok((name, ty))
     });
@@ -81,7 +82,11 @@ impl Session {
                 }
             }
             if let Some(schema) = schema {
-                given.insert(0, table(part, &schema, &rows)?);
+                let bound = match &part.statement {
+                    Statement::Query(query) => stoa_sql::bind_query(query, &self.with_tables(given.clone()).view()).ok(),
+                    _ => None,
+                };
+                given.insert(0, table(part, &schema, &rows, &bound.map(|query| query.output).unwrap_or_default())?);
             }
         }
         run(last, &given)

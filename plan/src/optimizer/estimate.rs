@@ -15,6 +15,7 @@ use hashbrown::HashMap;
 
 pub use self::joins::{JoinShape, equalities, joined};
 use self::texts::TextScale;
+use super::cancellation::Poller;
 use super::selectivity;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction, ColumnId, ColumnStatistics, DataType, Expr, Node, Plan, Query, Scan,
@@ -204,12 +205,13 @@ pub struct Estimator<'a> {
     statistics: &'a dyn StatisticsSource,
     tables: RefCell<HashMap<String, Option<std::rc::Rc<TableStatistics>>>>,
     shared: HashMap<u32, Estimate>,
+    poller: Poller,
 }
 
 impl<'a> Estimator<'a> {
     /// An estimator over the statistics of tables.
     pub fn new(statistics: &'a dyn StatisticsSource, leaves: usize) -> Estimator<'a> {
-        Estimator { leaves, statistics, tables: RefCell::new(HashMap::new()), shared: HashMap::new() }
+        Estimator { leaves, statistics, tables: RefCell::new(HashMap::new()), shared: HashMap::new(), poller: Poller::default() }
     }
 
     /// Statistics of a table; asked for once.
@@ -253,6 +255,7 @@ impl<'a> Estimator<'a> {
     }
 
     fn node(&self, plan: &Plan, mut inputs: Vec<Estimate>) -> Estimate {
+        self.poller.poll(self.statistics);
         let first = if inputs.is_empty() { Estimate::default() } else { inputs.remove(0) };
         match &plan.node {
             Node::Scan(scan) => self.scan(scan),

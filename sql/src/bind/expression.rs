@@ -14,23 +14,15 @@ use super::rows::row;
 use super::{Binder, collations, json, null, numbers, placed, shorthand, zones};
 use crate::SqlError;
 
-/// How deep the expressions of a plan may nest; AND and OR chains are balanced and do not count much.
-const MAX_DEPTH: usize = 400;
-
 impl Binder<'_> {
     /// An expression over the columns of the query.
     pub(super) fn expr(&mut self, written: &Ast) -> Result<Expr, SqlError> {
-        self.any(written).map_err(|error| placed(error, written))
+        self.bounded_expr(written, |binder| binder.any(written)).map_err(|error| placed(error, written))
     }
 
-    /// A whole expression of a clause: its depth is checked.
+    /// A whole expression of a clause.
     pub(super) fn value(&mut self, written: &Ast) -> Result<Expr, SqlError> {
-        let expr = self.expr(written)?;
-        if depth(&expr) > MAX_DEPTH {
-            let error = SqlError::new(format!("an expression is nested more than {MAX_DEPTH} levels deep"));
-            return Err(placed(error, written));
-        }
-        Ok(expr)
+        self.expr(written)
     }
 
     /// A whole expression that is a condition.
@@ -261,10 +253,6 @@ fn is_utf8(charset: &str) -> bool {
 
 fn is_variable(name: &Ident) -> bool {
     name.quote_style.is_none() && name.value.starts_with('@')
-}
-
-fn depth(expr: &Expr) -> usize {
-    1 + expr.children().into_iter().map(depth).max().unwrap_or(0)
 }
 
 /// The text of a constant.

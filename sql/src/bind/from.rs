@@ -17,6 +17,8 @@ use crate::{SqlError, SystemTable, TableInfo};
 
 /// More tables than this in one FROM are refused.
 const MAX_TABLES: usize = 500;
+/// What a table counts as in the size of a statement.
+const TABLE_SIZE: usize = 16;
 
 /// What an item of FROM yields.
 pub(super) struct Source {
@@ -78,7 +80,8 @@ impl Binder<'_> {
         };
         for join in &table.joins {
             let how = Joined::of(&join.join_operator).map_err(|error| super::placed(error, &join.relation))?;
-            source = self.beside(source, &join.relation, &how).map_err(|error| super::placed(error, &join.relation))?;
+            let joined = self.bounded_plan(|source: &Source| &source.plan, |binder| binder.beside(source, &join.relation, &how));
+            source = joined.map_err(|error| super::placed(error, &join.relation))?;
         }
         Ok(source)
     }
@@ -186,6 +189,7 @@ impl Binder<'_> {
             [database, own] => (Some(database), own),
             _ => return Err(SqlError::at(format!("'{name}' is not a table name"), name.span().start)),
         };
+        self.charge(TABLE_SIZE)?;
         let relation = self.relation(own, database).map_err(|error| super::placed(error, name))?;
         let relation = match alias {
             Some(alias) => renamed(relation, alias)?,

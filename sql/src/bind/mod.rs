@@ -7,6 +7,7 @@
 mod aggregates;
 mod arrays;
 mod asof;
+mod budget;
 mod calls;
 mod cases;
 mod changes;
@@ -278,6 +279,7 @@ pub(crate) struct Binder<'a> {
     /// Whether a query of WITH RECURSIVE is being bound.
     in_recursive_with: bool,
     views: u32,
+    budget: budget::Budget,
     search_path: SearchPath,
     /// What WHERE demands of the table that is all of the FROM that is bound.
     wanted: Wanted,
@@ -323,6 +325,7 @@ impl<'a> Binder<'a> {
             rounds: vec![],
             in_recursive_with: false,
             views: 0,
+            budget: budget::Budget::default(),
             search_path: SearchPath::Session,
             wanted: Wanted::default(),
             database: None,
@@ -362,10 +365,11 @@ impl<'a> Binder<'a> {
     }
 
     /// The plan of the statement.
-    pub(crate) fn finish(self, relation: Relation) -> Result<(Query, bool), SqlError> {
+    pub(crate) fn finish(mut self, relation: Relation) -> Result<(Query, bool), SqlError> {
+        self.charge(0)?;
         let query = Query { subplans: self.subplans, root: relation.plan, output: relation.columns };
         let place = self.outer_column.unwrap_or_else(Location::empty);
-        let query = stoa_plan::unnest::unnest(query);
+        let query = stoa_plan::stack::with_depth(query.depth(), || stoa_plan::unnest::unnest(query));
         let query = query.map_err(|error| SqlError::at(error.to_string(), place).because(Cause::NotSupported))?;
         Ok((stored::stored(query), self.timeless))
     }

@@ -5,10 +5,10 @@ use sqlparser::ast::{
     Query, SelectItem, TableAlias, TableFactor, WildcardAdditionalOptions, visit_expressions,
 };
 
+use super::Binder;
 use super::shorthand::{number, text};
 use super::spelling::call;
 use super::template::{self, derived, ident, item};
-use super::{Binder, Instants};
 use crate::SqlError;
 use crate::pivots::GROUPS;
 use crate::token::folded;
@@ -107,7 +107,11 @@ impl Binder<'_> {
         let query = template::query(distinct, Some(derived(query, "q", [ident("v")])), &[&number(MAX_VALUES + 1)])?;
         let mut binder = Binder::new(self.catalog, self.dialect);
         binder.named = self.named.iter().map(super::with::Named::for_other_statement).collect();
-        let (query, _) = binder.bind(&query, Instants::Shown)?;
+        (binder.budget, binder.search_path, binder.views) = (self.budget, self.search_path, self.views);
+        binder.database.clone_from(&self.database);
+        let relation = binder.query(&query);
+        self.budget = binder.budget;
+        let (query, _) = binder.finish(relation?)?;
         self.catalog.texts(query)
     }
 }

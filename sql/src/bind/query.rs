@@ -9,9 +9,16 @@ use super::scope::{Clause, Scope};
 use super::{Binder, EXCLUDE, Relation, clauses, column, common_type, integer, placed, project, single_row, template};
 use crate::{SqlError, exclusions};
 
+/// Set operations in a row. Those of plain SELECTs have a lower limit when they are tokenized.
+const MAX_SET_OPERATIONS: usize = stoa_plan::stack::MAX_PLAN_DEPTH;
+
 impl Binder<'_> {
     /// A query, also one in parentheses or in another one.
     pub(crate) fn query(&mut self, query: &Query) -> Result<Relation, SqlError> {
+        self.bounded_plan(|relation: &Relation| &relation.plan, |binder| binder.with_ctes(query))
+    }
+
+    fn with_ctes(&mut self, query: &Query) -> Result<Relation, SqlError> {
         clauses::of_query(query)?;
         let outside = self.named.len();
         if let Some(with) = &query.with {
@@ -48,6 +55,11 @@ impl Binder<'_> {
                     let op = if *op == SetOperator::Minus { SetOperator::Except } else { *op };
                     rights.push((op, *set_quantifier, right));
                     first = left;
+                }
+                if rights.len() > MAX_SET_OPERATIONS {
+                    return Err(SqlError::new(format!(
+                        "more than {MAX_SET_OPERATIONS} set operations in a row; use VALUES or a table"
+                    )));
                 }
                 let mut relation = self.body(first)?;
                 for (op, quantifier, right) in rights.into_iter().rev() {

@@ -12,6 +12,8 @@ use crate::{Catalog, CatalogEntry, Dialect, SqlError, file_tables};
 
 /// Views may name views, so deep.
 pub(crate) const MAX_VIEW_DEPTH: u32 = 32;
+/// A view is parsed at each use. So many of its tokens count as one expression of the statement.
+const TOKENS_PER_EXPRESSION: usize = 4;
 
 /// Where names are looked up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,9 +109,8 @@ impl Binder<'_> {
         self.views += 1;
         let search_path = replace(&mut self.search_path, search_path);
         let database = replace(&mut self.database, parted(name).0.map(str::to_owned));
-        let zone = self.catalog.session().zone;
         let relation = on_deep_stack(&tokens, || {
-            super::zones::begin(zone);
+            self.charge(tokens.len() / TOKENS_PER_EXPRESSION)?;
             self.query(&template::view_query(&tokens)?)
         });
         self.views -= 1;

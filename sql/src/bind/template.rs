@@ -22,7 +22,8 @@ pub(super) fn expr(template: &'static str, args: &[&Expr]) -> Result<Expr, SqlEr
 
 /// A query from a template.
 pub(super) fn query(template: &'static str, source: Option<TableFactor>, args: &[&Expr]) -> Result<Query, SqlError> {
-    Ok(filled(token::parse_query(&stored_tokens(template)?)?, source, args))
+    let tokens = stored_tokens(template)?;
+    Ok(filled(token::on_deep_stack(&tokens, || token::parse_query(&tokens))?, source, args))
 }
 
 /// As [`query`], with `items` as its SELECT list.

@@ -8,6 +8,8 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::fuel;
+
 /// The grammar.
 #[derive(Debug)]
 pub(crate) struct StoaGrammar;
@@ -35,12 +37,11 @@ impl StoaGrammar {
         let first = parser.parse_subexpr(precedence)?;
         parser.expect_keyword(Keyword::AND)?;
         let second = parser.parse_subexpr(precedence)?;
-        let between = |low: &Expr, high: &Expr| {
-            let (expr, low, high) = (Box::new(expr.clone()), Box::new(low.clone()), Box::new(high.clone()));
-            Box::new(Expr::Between { expr, negated, low, high })
-        };
+        let between =
+            |expr, low, high| Box::new(Expr::Between { expr: Box::new(expr), negated, low: Box::new(low), high: Box::new(high) });
         let op = if negated { BinaryOperator::And } else { BinaryOperator::Or };
-        let both = Expr::BinaryOp { left: between(&first, &second), op, right: between(&second, &first) };
+        let left = between(fuel::copy(expr)?, fuel::copy(&first)?, fuel::copy(&second)?);
+        let both = Expr::BinaryOp { left, op, right: between(expr.clone(), second, first) };
         Ok(Expr::Nested(Box::new(both)))
     }
 }
@@ -249,6 +250,9 @@ impl Dialect for StoaGrammar {
     }
 
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
+        if let Err(error) = fuel::burn() {
+            return Some(Err(error));
+        }
         let (op, precedence) = match &parser.peek_token_ref().token {
             Token::Minus => (UnaryOperator::Minus, CARET),
             Token::Plus => (UnaryOperator::Plus, CARET),
@@ -260,6 +264,7 @@ impl Dialect for StoaGrammar {
             {
                 return Some(interval(parser));
             }
+            Token::Word(word) if word.keyword == Keyword::INTERVAL => return fuel::interval(parser),
             _ => return plain(parser),
         };
         parser.next_token();

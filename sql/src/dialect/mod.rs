@@ -4,6 +4,7 @@
 //! the definition of a view, of a default or of a CHECK, and among the plans that are kept. The binder asks [`Dialect`] where the two
 //! differ; `bind/mysql/` has what MySQL means there. Plans know no dialect.
 
+pub(crate) mod fuel;
 mod grammar;
 #[cfg(test)]
 mod precedence;

@@ -25,16 +25,19 @@ pub(super) fn copy(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statemen
             cursor.expect_end()?;
             return Ok(Statement::Copy(Copy::From(CopyFrom { table, columns, path, options, ..CopyFrom::default() })));
         }
-        let written = &start[..start.len() - cursor.rest().len()];
         let quoted = |name: &str| Token::make_word(name, Some('"'));
         let items = columns.iter().flat_map(|name| [Token::Comma, quoted(name)]).skip(1);
-        let name = written[..name_length].iter().map(|part| match &part.token {
+        let name = start[..name_length].iter().map(|part| match &part.token {
             Token::Word(word) => quoted(&token::fold(&word.value, word.quote_style)),
             period => period.clone(),
         });
         let select = [Token::make_keyword("SELECT")].into_iter().chain(items).chain(columns.is_empty().then_some(Token::Mul));
         let tokens = select.chain([Token::make_keyword("FROM")]).chain(name);
-        QueryText::new(tokens.map(|token| TokenWithSpan::new(token, written[0].span)).collect(), lines.slice(written))
+        // The text is for display only.
+        let shown = |name: &String| format!("\"{}\"", name.replace('"', "\"\""));
+        let list = if columns.is_empty() { "*".to_owned() } else { columns.iter().map(shown).collect::<Vec<_>>().join(", ") };
+        let sql = format!("SELECT {list} FROM {}", shown(&table));
+        QueryText::new(tokens.map(|token| TokenWithSpan::new(token, start[0].span)).collect(), sql)
     };
     cursor.expect("TO")?;
     let path = path(&mut cursor)?;

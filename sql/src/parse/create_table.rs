@@ -78,7 +78,8 @@ fn rows(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<QueryText, SqlErr
     }
     let all = query(&tokens[..tokens.len() - 3], lines)?;
     let none = format!("SELECT * FROM ({}) AS q LIMIT 0", all.sql());
-    Ok(QueryText::new(token::tokenize_as(&none, lines.dialect)?, none).of(lines.dialect))
+    let tokens = [&token::fixed("SELECT * FROM (")?, all.tokens(), &token::fixed(") AS q LIMIT 0")?].concat();
+    Ok(QueryText::new(tokens, none).of(lines.dialect))
 }
 
 /// What MySQL does not know, behind the columns: there dumps have it in a comment that only Stoa reads.

@@ -1,0 +1,146 @@
+//! Bounds the depth and the work of binding, and polls for cancellation.
+//!
+//! CTEs, views, aliases and macros are expanded at each use, so a short text can stand for a very deep or an exponentially large plan. The
+//! size of a statement is counted while it is expanded, against a budget that grows with its text.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{BinaryOperator, Expr as Ast, visit_expressions};
+use stoa_error::FailureKind;
+use stoa_plan::stack::{self, MAX_PLAN_DEPTH};
+use stoa_plan::{Expr, Literal, Plan, Value};
+
+use super::Binder;
+use crate::SqlError;
+use crate::nesting::{Extent, STRING_UNIT};
+
+/// Queries and expressions that are being bound inside each other.
+const MAX_RECURSION: usize = 2000;
+/// How deep the expressions of a plan may nest; AND and OR chains are balanced and do not count much.
+const MAX_EXPRESSION_DEPTH: usize = 400;
+/// The size that any statement may expand to, in expressions, and what each token of its text adds.
+const BASE_SIZE: usize = 500_000;
+const SIZE_PER_TOKEN: usize = 8;
+/// What a query or a join counts as.
+const RELATION_SIZE: usize = 40;
+/// Columns of all tables and intermediate results.
+const MAX_COLUMNS: usize = 2_000_000;
+/// Size between two polls for cancellation. A plan that is smaller cannot be too deep either.
+const INTERVAL: usize = 512;
+
+/// What a statement has used.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Budget {
+    recursion: usize,
+    size: usize,
+    /// The most tokens that the statement and its open views have had.
+    tokens: usize,
+    /// The size at the last poll that found the statement running.
+    polled: usize,
+}
+
+impl Binder<'_> {
+    /// Adds to the size of the statement. Once this fails it always does, so a caller that tries alternatives cannot hide the error.
+    pub(super) fn charge(&mut self, size: usize) -> Result<(), SqlError> {
+        let budget = &mut self.budget;
+        budget.size = budget.size.saturating_add(size);
+        if budget.size - budget.polled < INTERVAL {
+            return Ok(());
+        }
+        budget.tokens = budget.tokens.max(Extent::current().tokens);
+        if budget.size > BASE_SIZE + SIZE_PER_TOKEN * budget.tokens || self.columns.len() > MAX_COLUMNS {
+            return Err(SqlError::new("the statement is too large after expanding its CTEs, views, aliases and functions"));
+        }
+        if self.catalog.is_cancelled() {
+            return Err(SqlError { kind: FailureKind::Cancelled, ..SqlError::new("the query was cancelled") });
+        }
+        budget.polled = budget.size;
+        Ok(())
+    }
+
+    fn descend<T>(&mut self, size: usize, bind: impl FnOnce(&mut Self) -> Result<T, SqlError>) -> Result<T, SqlError> {
+        self.charge(size)?;
+        if self.budget.recursion >= MAX_RECURSION {
+            let levels = format!("more than {MAX_RECURSION} levels of CTEs, views, subqueries and expressions");
+            return Err(SqlError::new(format!("the statement is nested too deeply: {levels}")));
+        }
+        self.budget.recursion += 1;
+        let bound = stack::with_bytes(Extent::current().stack_bytes(), || bind(self));
+        self.budget.recursion -= 1;
+        bound
+    }
+
+    /// Binds a query or a join within the limits.
+    pub(super) fn bounded_plan<T>(
+        &mut self,
+        plan: fn(&T) -> &Plan,
+        bind: impl FnOnce(&mut Self) -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        let bound = self.descend(RELATION_SIZE, bind)?;
+        if self.budget.size > INTERVAL && plan(&bound).depth() > MAX_PLAN_DEPTH { Err(plan_too_deep()) } else { Ok(bound) }
+    }
+
+    /// Binds an expression within the limits.
+    pub(super) fn bounded_expr(
+        &mut self,
+        written: &Ast,
+        bind: impl FnOnce(&mut Self) -> Result<Expr, SqlError>,
+    ) -> Result<Expr, SqlError> {
+        let before = self.budget.size;
+        let expr = self.descend(1 + copies(written), bind)?;
+        let (size, depth) = measure(&expr);
+        if depth > MAX_EXPRESSION_DEPTH {
+            return Err(SqlError::new(format!("an expression is nested more than {MAX_EXPRESSION_DEPTH} levels deep")));
+        }
+        // Each of these becomes an operator above the others.
+        if self
+            .scopes
+            .last()
+            .is_some_and(|scope| scope.waiting.len() + scope.windows.len() + scope.generated.len() > MAX_PLAN_DEPTH)
+        {
+            return Err(plan_too_deep());
+        }
+        // Operands that were bound once and then copied.
+        self.charge(size.saturating_sub(self.budget.size - before))?;
+        Ok(expr)
+    }
+}
+
+fn plan_too_deep() -> SqlError {
+    SqlError::new(format!("the statement is nested too deeply: its plan has more than {MAX_PLAN_DEPTH} levels"))
+}
+
+/// The size of the copies that a construct makes of its operand, one for each item of a list. It is charged before they are made.
+fn copies(written: &Ast) -> usize {
+    let size = |expr: &Ast| {
+        let mut size = 0;
+        // Visits never break off.
+        let _ = visit_expressions(expr, |_| {
+            size += 1;
+            ControlFlow::<()>::Continue(())
+        });
+        size
+    };
+    match written {
+        Ast::Case { operand: Some(operand), conditions, .. } => size(operand) * conditions.len(),
+        Ast::AnyOp { compare_op: BinaryOperator::Eq, .. } => 0,
+        Ast::AllOp { compare_op: BinaryOperator::NotEq, .. } => 0,
+        Ast::AnyOp { left, right, .. } | Ast::AllOp { left, right, .. } => size(left) * size(right),
+        Ast::Like { any: true, expr, pattern, .. } | Ast::ILike { any: true, expr, pattern, .. } => size(expr) * size(pattern),
+        _ => 0,
+    }
+}
+
+/// The size and the depth of an expression.
+fn measure(expr: &Expr) -> (usize, usize) {
+    let add = |(size, depth): (usize, usize), child: &Expr| {
+        let child = measure(child);
+        (size + child.0, depth.max(child.1 + 1))
+    };
+    match expr {
+        Expr::Literal(Literal { value: Value::Str(text), .. }) => (1 + text.len() / STRING_UNIT, 1),
+        Expr::Literal(_) | Expr::Column(..) => (1, 1),
+        Expr::Binary { left, right, .. } => stack::recurse(|| add(add((1, 1), left), right)),
+        other => stack::recurse(|| other.children().into_iter().fold((1, 1), add)),
+    }
+}
