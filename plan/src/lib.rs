@@ -19,6 +19,7 @@ pub mod names;
 pub mod optimizer;
 #[cfg(test)]
 mod sample;
+pub mod stack;
 pub mod statistics;
 mod traverse;
 pub mod types;

@@ -51,7 +51,7 @@ impl Session {
 
     /// A text without the schemas of other systems that are no databases here.
     pub(super) fn without_schemas<'s>(&self, sql: &'s str) -> Cow<'s, str> {
-        stoa_sql::without_schemas(sql, &|name| self.here().store.in_database(name).is_ok())
+        Cow::Borrowed(sql)
     }
 
     /// A statement whose names of tables are those of this session.

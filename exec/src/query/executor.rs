@@ -173,6 +173,10 @@ impl<'a> Executor<'a> {
 
     /// The pipeline that yields a plan's rows. Whatever must be complete before its first row has run when this returns.
     pub fn open(&self, plan: &Plan, scope: &Scope) -> Result<Pipeline> {
+        stoa_plan::stack::with_depth(1, || self.open_node(plan, scope))
+    }
+
+    fn open_node(&self, plan: &Plan, scope: &Scope) -> Result<Pipeline> {
         self.ctx.cancel.check()?;
         if let Some((rows, ordered)) = self.passing.part(plan) {
             return Ok(self.rows(rows, ordered));

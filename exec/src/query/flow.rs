@@ -53,7 +53,7 @@ pub fn stream_query(
     progress: &Progress,
     sink: &mut ResultSink<'_>,
 ) -> Result<Profile> {
-    guarded(|reads| {
+    let run = |reads: &_| {
         let started = Instant::now();
         let (storage, pool, leaves): (&dyn Storage, _, _) = match tables {
             Tables::Local(storage, pool) => (storage, pool, None),
@@ -64,7 +64,8 @@ pub fn stream_query(
         on(pool.filter(|_| !query.subplans.is_empty()), || run_subplans(query, &mut exec))?;
         deliver(query, &exec, &Flow::new(&exec, pool), sink)?;
         Ok(exec.recorder.finish(started.elapsed(), ctx.memory.peak()))
-    })
+    };
+    stoa_plan::stack::with_depth(query.depth(), || guarded(run))
 }
 
 /// Runs the root of a query.

@@ -349,7 +349,7 @@ fn parsed(text: &str) -> Result<Expr, SqlError> {
 
 /// `SELECT items [FROM tables] [WHERE condition]`.
 pub(super) fn select(items: Vec<SelectItem>, from: Vec<TableWithJoins>, condition: Option<Expr>) -> Result<Select, SqlError> {
-    let mut query = token::parse_query(&token::tokenize("SELECT 1")?)?;
+    let mut query = super::template::query("SELECT 1", None, &[])?;
     if let SetExpr::Select(select) = &mut *query.body {
         select.projection = items;
         select.from = from;
@@ -360,7 +360,7 @@ pub(super) fn select(items: Vec<SelectItem>, from: Vec<TableWithJoins>, conditio
 
 /// `table AS alias`.
 pub(super) fn table_as(table: &str, alias: &Ident) -> Result<TableWithJoins, SqlError> {
-    let query = token::parse_query(&token::tokenize("SELECT 1 FROM t AS a")?)?;
+    let query = super::template::query("SELECT 1 FROM t AS a", None, &[])?;
     let SetExpr::Select(select) = *query.body else { return Err(SqlError::new("expected SELECT")) };
     let mut from = select.from.into_iter().next().ok_or_else(|| SqlError::new("expected a table"))?;
     if let TableFactor::Table { name, alias: Some(own), .. } = &mut from.relation {
