@@ -209,7 +209,7 @@ impl Session {
         if is_there && !or_replace || self.temporary.name(database, name).is_some() {
             return Err(stoa_columnstore::Error::AlreadyExists(name.to_owned()).into());
         }
-        let text = stoa_sql::view_text(query, &self.view(), false)?;
+        let text = stoa_sql::temporary_view_text(query, &self.view())?;
         self.temporary.views.lock().insert((database.to_owned(), name.to_lowercase()), text);
         Ok(format!("view {name} created"))
     }

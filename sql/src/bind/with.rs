@@ -107,8 +107,8 @@ impl Binder<'_> {
         let relation = self.in_own_scope(at, &named)?;
         // A single reference in a subquery or a recursive step may still run many times.
         let repeated = named.reused || self.scopes.len() > named.depth || self.rounds.len() > named.rounds;
-        let mut plans = self.subplans.iter().skip(subplans).map(|subplan| &subplan.plan).chain([&relation.plan]);
-        let once = is_marked(&named.query.query) || repeated && plans.any(is_volatile);
+        let plans = || self.subplans.iter().skip(subplans).map(|subplan| &subplan.plan).chain([&relation.plan]);
+        let once = is_marked(&named.query.query) || repeated && plans().any(is_volatile);
         if !once || named.rounds > 0 || !stoa_plan::unnest::free_columns(&relation.plan).is_empty() {
             return Ok(relation);
         }
