@@ -1,16 +1,17 @@
 //! What a statement can fail with.
 
 use stoa_error::{Cause, Failure, FailureKind};
+use stoa_plan::optimizer::OptimizeError;
 
 /// An error of a statement; its text is for the user.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// SQL that cannot be parsed or bound, with its place.
     #[error(transparent)]
-    Sql(#[from] stoa_sql::SqlError),
+    Sql(stoa_sql::SqlError),
     /// The plan cannot be made.
     #[error(transparent)]
-    Plan(#[from] stoa_plan::optimizer::OptimizeError),
+    Plan(OptimizeError),
     /// The query failed while it ran.
     #[error(transparent)]
     Exec(stoa_exec::Error),
@@ -42,6 +43,19 @@ pub enum Error {
 
 /// Result of a statement.
 pub type Result<T> = std::result::Result<T, Error>;
+
+/// A cancellation is the same error in every phase of a statement.
+impl From<stoa_sql::SqlError> for Error {
+    fn from(error: stoa_sql::SqlError) -> Error {
+        if error.kind == FailureKind::Cancelled { Error::Exec(stoa_exec::Error::Cancelled) } else { Error::Sql(error) }
+    }
+}
+
+impl From<OptimizeError> for Error {
+    fn from(error: OptimizeError) -> Error {
+        if error == OptimizeError::Cancelled { Error::Exec(stoa_exec::Error::Cancelled) } else { Error::Plan(error) }
+    }
+}
 
 /// What another node failed with stays that.
 impl From<stoa_exec::Error> for Error {
@@ -84,7 +98,8 @@ impl Error {
             Error::Node(failure) => failure.kind,
             Error::Exec(error) => error.kind(),
             Error::Storage(error) => error.kind(),
-            Error::Sql(_) | Error::Plan(_) | Error::File(_) | Error::Invalid(_) | Error::Known(..) => FailureKind::User,
+            Error::Sql(error) => error.kind,
+            Error::Plan(_) | Error::File(_) | Error::Invalid(_) | Error::Known(..) => FailureKind::User,
             Error::Denied(_) => FailureKind::Denied,
             Error::Unknown(_) | Error::Delivered(_) => FailureKind::Retryable,
         }
@@ -134,6 +149,15 @@ impl Error {
         matches!(self, Error::Sql(_) | Error::Denied(_) | Error::Storage(stoa_columnstore::Error::NoSuchTable(_)))
     }
 
+    /// The error for the binder, which hands it back with its cause.
+    pub(crate) fn into_sql(self) -> stoa_sql::SqlError {
+        let kind = match self.kind() {
+            kind @ (FailureKind::Denied | FailureKind::Cancelled) => kind,
+            _ => FailureKind::User,
+        };
+        stoa_sql::SqlError { cause: self.cause(), kind, ..stoa_sql::SqlError::new(self.to_string()) }
+    }
+
     /// The error as a failure of a call.
     #[must_use]
     pub fn into_failure(self) -> Failure {
@@ -142,7 +166,7 @@ impl Error {
             Error::Node(failure) => failure,
             Error::Sql(error) => {
                 let place = error.location.map(|place| (place.line, place.column));
-                Failure { place, ..Failure::new(FailureKind::User, error.to_string()).because(cause) }
+                Failure { place, ..Failure::new(error.kind, error.to_string()).because(cause) }
             }
             error => Failure::new(error.kind(), error.to_string()).because(cause),
         }

@@ -23,6 +23,7 @@ mod lambdas;
 mod lexeme;
 mod literals;
 mod mysql;
+mod nesting;
 mod numbers;
 mod over;
 mod parse;
@@ -41,11 +42,11 @@ mod variables;
 mod with_changes;
 
 pub use bind::{
-    CHANGED, DEFINED, DUPLICATES, Defined, MergeStep, ON_UPDATE, SPELLINGS, Sharing, Spelling, bind_delete,
+    CHANGED, DEFINED, DUPLICATES, Defined, Listing, MergeStep, ON_UPDATE, SPELLINGS, Sharing, Spelling, bind_delete,
     bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_shared, bind_shared_delete,
-    bind_shared_update, bind_table_query, bind_update, bind_view, column_tables, view_text,
+    bind_shared_update, bind_table_query, bind_update, bind_view, check_stored_view, column_tables, temporary_view_text, view_text,
 };
-pub use catalog::{Catalog, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
+pub use catalog::{Catalog, CatalogEntry, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
 pub use dialect::Dialect;
 pub use embedding::{Parameter, identifiers, insert_from, parameters, table_names};
 pub use error::{Location, SqlError};
@@ -56,7 +57,7 @@ pub use numbers::{NumberCall, sequence_of};
 pub use over::{bind_over, in_backquotes, rename_column, rename_tables};
 pub use parse::{parse, split, with_arguments};
 pub use prepared::{PreparedStatement, prepare};
-pub use schemas::without_schemas;
+pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
 pub use shape::Shape;
 pub use statement::{Access, Assignment, SessionList, Setting};
 pub use statement::{

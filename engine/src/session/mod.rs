@@ -31,6 +31,7 @@ mod recorded;
 mod replay_safety;
 mod returning;
 mod rules;
+mod search_path;
 mod sequences;
 mod set;
 mod show;
@@ -104,6 +105,8 @@ pub struct Session {
     /// What it has taken of sequences.
     numbers: Arc<Mutex<SessionNumbers>>,
     temporary: Arc<Temporary>,
+    /// The temporary relations that queries see while the target of the statement skips them.
+    temporary_sources: Option<Arc<Temporary>>,
     /// Whether it is one of a client of MySQL.
     mysql: bool,
     connection: Option<Arc<ClientConnection>>,
@@ -134,6 +137,7 @@ impl Session {
             activity,
             numbers,
             temporary,
+            temporary_sources: None,
             mysql,
             connection,
             clients,
@@ -198,7 +202,6 @@ impl Session {
     /// # Errors
     /// If the text is not exactly one query, or it fails.
     pub fn query(&self, sql: &str, cancel: &CancelToken) -> Result<QueryResult> {
-        let sql = &*self.without_schemas(sql);
         let here = self.here();
         let found = match stoa_sql::parse(sql)?.as_slice() {
             [statement @ Statement::Query(query)] => match here.with_file_tables(statement)? {
@@ -216,7 +219,7 @@ impl Session {
     }
 
     fn plan_basis_in(&self, store: &dyn Store) -> Option<PlanBasis> {
-        let has_own = self.temporary.is_used() || !self.files.is_empty();
+        let has_own = self.temporary.is_used() || self.temporary_sources.is_some() || !self.files.is_empty();
         if has_own || self.zone() != Zone::UTC || !self.has_default_modes() { None } else { store.plan_basis() }
     }
 
@@ -274,6 +277,10 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
+        if let Some((session, statement)) = self.resolve_targets(statement)? {
+            return session.dispatch(&statement, text, cancel, progress, out);
+        }
+        self.check_view_sources(statement)?;
         self.set_affected_rows(None);
         self.check_internal_names(statement, text)?;
         if let Some(message) = self.drop_temporary_views(statement)? {
@@ -423,6 +430,6 @@ impl Session {
     /// Optimizes and distributes a bound query.
     fn physical(&self, query: Query) -> Result<Query> {
         let query = optimizer::optimize(query, &self.view(), self.store.net())?;
-        Ok(self.store.distribute(query))
+        Ok(stoa_plan::stack::with_depth(query.depth(), || self.store.distribute(query)))
     }
 }

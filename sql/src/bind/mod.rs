@@ -7,6 +7,7 @@
 mod aggregates;
 mod arrays;
 mod asof;
+mod budget;
 mod calls;
 mod cases;
 mod changes;
@@ -25,6 +26,7 @@ mod join;
 mod json;
 mod known;
 mod lambdas;
+mod listing;
 mod literals;
 mod mysql;
 mod numbers;
@@ -36,6 +38,7 @@ mod recursion;
 mod reshaped;
 pub(crate) mod rows;
 mod scope;
+pub(crate) mod search_path;
 mod select;
 mod session;
 mod set_operations;
@@ -46,6 +49,7 @@ mod stored;
 mod subqueries;
 mod summary;
 mod table_functions;
+mod template;
 mod view_text;
 mod wanted;
 mod wildcards;
@@ -59,7 +63,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use sqlparser::ast::{Expr as Written, Ident, Query as Ast, Spanned, TableFactor};
-use sqlparser::tokenizer::{Location, Span, TokenWithSpan};
+use sqlparser::tokenizer::{Location, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Value, Values};
 
@@ -70,17 +74,19 @@ pub use changes::{
 };
 use recursion::Rounds;
 use scope::Scope;
+use search_path::SearchPath;
 use sharing::Lifting;
 use with::Named;
 
 pub use column_tables::column_tables;
 pub use definitions::{DEFINED, Defined};
+pub use listing::Listing;
 pub(crate) use literals::bytes;
 pub use sharing::Sharing;
 pub(crate) use sharing::number;
 pub(crate) use spelling::call;
 pub use spelling::{SPELLINGS, Spelling};
-pub use view_text::{bind_view, view_text};
+pub use view_text::{bind_view, check_stored_view, temporary_view_text, view_text};
 
 use crate::{Catalog, Dialect, QueryText, Shape, SqlError, TableInfo, Wanted};
 
@@ -278,17 +284,17 @@ pub(crate) struct Binder<'a> {
     values: Vec<(Ast, usize, Expr)>,
     /// Recursive queries around the part that is bound.
     rounds: Vec<Rounds>,
+    /// Whether a query of WITH RECURSIVE is being bound.
+    in_recursive_with: bool,
     views: u32,
-    /// Whether what is bound is the text of a stored view, which reads with the rights of its maker.
-    in_stored_view: bool,
+    budget: budget::Budget,
+    search_path: SearchPath,
     /// What WHERE demands of the table that is all of the FROM that is bound.
     wanted: Wanted,
     /// The database of the view that is bound, if that is another one than the session's.
     database: Option<String>,
-    /// What each `*` of the text stands for, if that is wanted.
-    stars: Option<Vec<(Span, String)>>,
-    /// The database that names of tables are written with among them, if that is wanted.
-    home: Option<String>,
+    /// The edits to the text of a view that is being defined.
+    definition: Option<view_text::Definition>,
 }
 
 impl<'a> Binder<'a> {
@@ -325,12 +331,13 @@ impl<'a> Binder<'a> {
             named: vec![],
             values: vec![],
             rounds: vec![],
+            in_recursive_with: false,
             views: 0,
-            in_stored_view: false,
+            budget: budget::Budget::default(),
+            search_path: SearchPath::Session,
             wanted: Wanted::default(),
             database: None,
-            stars: None,
-            home: None,
+            definition: None,
         }
     }
 
@@ -366,10 +373,11 @@ impl<'a> Binder<'a> {
     }
 
     /// The plan of the statement.
-    pub(crate) fn finish(self, relation: Relation) -> Result<(Query, bool), SqlError> {
+    pub(crate) fn finish(mut self, relation: Relation) -> Result<(Query, bool), SqlError> {
+        self.charge(0)?;
         let query = Query { subplans: self.subplans, root: relation.plan, output: relation.columns };
         let place = self.outer_column.unwrap_or_else(Location::empty);
-        let query = stoa_plan::unnest::unnest(query);
+        let query = stoa_plan::stack::with_depth(query.depth(), || stoa_plan::unnest::unnest(query));
         let query = query.map_err(|error| SqlError::at(error.to_string(), place).because(Cause::NotSupported))?;
         Ok((stored::stored(query), self.timeless))
     }

@@ -1,24 +1,31 @@
 //! Whole queries: WITH, set operations, VALUES, ORDER BY and LIMIT.
 
-use sqlparser::ast::{Expr as Ast, Query, SetExpr, SetOperator, Spanned, Values as Written};
+use sqlparser::ast::{Expr as Ast, Ident, Query, SetExpr, SetOperator, Spanned, Values as Written};
 use stoa_plan::{BinaryOp, DataType, Expr, Field, Generate, Node, Plan, TableFunction, Values};
 
 use super::literals::cast_later;
 use super::order::{Rows, keys};
 use super::scope::{Clause, Scope};
-use super::{Binder, EXCLUDE, Relation, clauses, column, common_type, integer, placed, project, single_row};
+use super::{Binder, EXCLUDE, Relation, clauses, column, common_type, integer, placed, project, single_row, template};
 use crate::{SqlError, exclusions};
+
+/// Set operations in a row. Those of plain SELECTs have a lower limit when they are tokenized.
+const MAX_SET_OPERATIONS: usize = stoa_plan::stack::MAX_PLAN_DEPTH;
 
 impl Binder<'_> {
     /// A query, also one in parentheses or in another one.
     pub(crate) fn query(&mut self, query: &Query) -> Result<Relation, SqlError> {
+        self.bounded_plan(|relation: &Relation| &relation.plan, |binder| binder.with_ctes(query))
+    }
+
+    fn with_ctes(&mut self, query: &Query) -> Result<Relation, SqlError> {
         clauses::of_query(query)?;
         let outside = self.named.len();
         if let Some(with) = &query.with {
             self.define(with, query);
         }
         let bound = self.with_order(query);
-        self.named.truncate(outside);
+        self.undefine(outside);
         bound.map_err(|error| placed(error, query))
     }
 
@@ -49,6 +56,11 @@ impl Binder<'_> {
                     rights.push((op, *set_quantifier, right));
                     first = left;
                 }
+                if rights.len() > MAX_SET_OPERATIONS {
+                    return Err(SqlError::new(format!(
+                        "more than {MAX_SET_OPERATIONS} set operations in a row; use VALUES or a table"
+                    )));
+                }
                 let mut relation = self.body(first)?;
                 for (op, quantifier, right) in rights.into_iter().rev() {
                     let other = self.body(right)?;
@@ -57,9 +69,8 @@ impl Binder<'_> {
                 Ok(relation)
             }
             SetExpr::Table(table) => {
-                let name = table.table_name.clone().unwrap_or_default();
-                let query = crate::token::parse_query(&crate::token::tokenize(&format!("SELECT * FROM {name}"))?)?;
-                self.query(&query)
+                let name = table.schema_name.iter().chain(&table.table_name).map(Ident::new).collect();
+                self.query(&template::query("SELECT * FROM source", Some(template::table(name)), &[])?)
             }
             other => Err(SqlError::at("a statement that changes rows is no query", other.span().start)),
         }
