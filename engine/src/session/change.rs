@@ -70,7 +70,7 @@ pub(super) fn update(session: &Session, update: &Update, cancel: &CancelToken) -
 
 /// Writes all rows of a table again, with what its definition computes.
 pub(super) fn rewrite(session: &Session, def: &TableDef, cancel: &CancelToken) -> Result<()> {
-    let is_given = |ordinal: &usize| def.computed(*ordinal).is_none_or(|computed| computed.sequence().is_some());
+    let is_given = |ordinal: &usize| !matches!(def.computed(*ordinal), Some(Computed::Generated(_)));
     let Some(given) = (0..def.columns.len()).find(is_given) else { return Ok(()) };
     let (table, column) = (rules::quoted(&def.name), rules::quoted(&def.columns[given].name));
     let text = format!("UPDATE {table} SET {column} = {column}");
