@@ -190,6 +190,9 @@ pub struct User {
     pub password_hash: String,
     /// What it may do.
     pub grants: Grants,
+    /// The catalog version at its creation, which distinguishes it from earlier users of the same name; 0 if unknown.
+    #[serde(default)]
+    pub created: u64,
 }
 
 impl fmt::Debug for User {
@@ -225,7 +228,8 @@ impl Catalog {
         if self.users.is_empty() {
             grants.everywhere = Privilege::all_on(&Scope::Everywhere);
         }
-        self.users.insert(key(name), User { name: name.to_owned(), password_hash: password_hash.to_owned(), grants });
+        let user = User { name: name.to_owned(), password_hash: password_hash.to_owned(), grants, created: self.version + 1 };
+        self.users.insert(key(name), user);
         Ok(())
     }
 

@@ -10,10 +10,12 @@ use parking_lot::Mutex;
 use stoa_admin::{AdminCommand, UserCommand};
 use stoa_catalog::{Catalog, Privilege, Scope};
 use stoa_plan::names::parted;
-use stoa_sql::{Copy, CreateSequence, CreateTable, Merge, OnDuplicate, Show, Shown, Statement};
+use stoa_sql::{AlterTable, ColumnDef, Computed, Copy, CreateTable, Merge, OnDuplicate, Show, Shown, Statement};
 
-use stoa_engine::{Error, Result};
+use stoa_engine::{Error, Result, SequenceAccess, is_temporary};
 use stoa_server::sha1_digest;
+
+use crate::principal::Principal;
 
 /// The user of what a cluster does by itself; clients cannot have this name.
 pub(crate) const CLUSTER: &str = "";
@@ -69,18 +71,37 @@ pub(crate) struct AuthContext<'a> {
     pub catalog: Arc<Catalog>,
     pub user: &'a str,
     pub database: &'a str,
+    /// `None` for a user whose session is on another coordinator.
+    pub principal: Option<&'a Principal>,
 }
 
 impl AuthContext<'_> {
     /// Whether the user may do something.
     pub fn may(&self, privilege: Privilege, scope: &Scope) -> bool {
-        self.catalog.users.is_empty() || self.user == CLUSTER || self.catalog.allows(self.user, privilege, scope)
+        let owns = || self.principal.is_some_and(|principal| principal.owns(scope));
+        !self.is_dropped() && (self.is_unrestricted() || self.catalog.allows(self.user, privilege, scope) || owns())
+    }
+
+    fn is_unrestricted(&self) -> bool {
+        self.catalog.users.is_empty() || self.user == CLUSTER
+    }
+
+    fn is_dropped(&self) -> bool {
+        self.principal.is_some_and(|principal| principal.is_dropped(&self.catalog))
+    }
+
+    /// The account that opened the session still exists.
+    pub fn check_login(&self) -> Result<()> {
+        if self.is_dropped() {
+            return Err(Error::Denied(format!("user '{}' was dropped after this session began: log in again", self.user)));
+        }
+        Ok(())
     }
 
     /// Whether the user may do anything there, and so may know that it is there.
     pub fn sees(&self, scope: &Scope) -> bool {
         let granted = || self.catalog.user(self.user).is_some_and(|user| user.grants.touch(scope));
-        self.catalog.users.is_empty() || self.user == CLUSTER || granted()
+        !self.is_dropped() && (self.is_unrestricted() || granted())
     }
 
     /// The user may do something.
@@ -91,6 +112,7 @@ impl AuthContext<'_> {
         if self.catalog.user(self.user).is_none() {
             return Err(Error::Denied(format!("there is no user '{}' any more: log in as another one", self.user)));
         }
+        self.check_login()?;
         let way_out = format!("GRANT {privilege} ON {scope} TO '{}'", self.user);
         Err(Error::Denied(format!("user '{}' may not {privilege} on {scope}: {way_out} allows it", self.user)))
     }
@@ -117,19 +139,12 @@ impl AuthContext<'_> {
             Statement::Query(_) | Statement::Explain { .. } | Statement::DescribeQuery(_) => Ok(()),
             // A temporary view reads with the rights that its session has then.
             Statement::ShowTables | Statement::Use { .. } | Statement::CreateTemporaryView { .. } => Ok(()),
-            Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } if table.or_replace => {
-                self.check_table(Privilege::Drop, &table.name)?;
-                self.check(Privilege::Create, &self.place(&table.name))?;
-                table.like.as_ref().map_or(Ok(()), |like| self.check_described(&like.table))
-            }
-            Statement::CreateTable(CreateTable { like: Some(like), name, .. }) => {
+            Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => self.check_create_table(table),
+            Statement::CreateView { name, or_replace, .. } => {
                 self.check(Privilege::Create, &self.place(name))?;
-                self.check_described(&like.table)
+                if *or_replace && self.exists(name) { self.check_table(Privilege::Drop, name) } else { Ok(()) }
             }
-            Statement::CreateTable(CreateTable { name, .. })
-            | Statement::CreateTableAs { table: CreateTable { name, .. }, .. }
-            | Statement::CreateView { name, .. }
-            | Statement::CreateSequence(CreateSequence { name, .. }) => self.check(Privilege::Create, &self.place(name)),
+            Statement::CreateSequence(sequence) => self.check(Privilege::Create, &self.place(&sequence.name)),
             Statement::DropTable { names, .. } | Statement::DropView { names, .. } | Statement::DropSequence { names, .. } => {
                 names.iter().try_for_each(|name| self.check_table(Privilege::Drop, name))
             }
@@ -138,22 +153,107 @@ impl AuthContext<'_> {
             Statement::Delete(delete) => self.check_table(Privilege::Delete, &delete.table),
             Statement::Merge(merge) => self.check_merge(merge),
             Statement::Truncate { table } => self.check_table(Privilege::Drop, table),
-            Statement::Alter(alter) => self.check_table(Privilege::Alter, &alter.table),
+            Statement::Alter(alter) => {
+                self.check_table(Privilege::Alter, &alter.table)?;
+                std::iter::once(&alter.change).chain(&alter.more).try_for_each(|change| self.check_alter(&alter.table, change))
+            }
             Statement::Optimize { table, .. } => self.check_table(Privilege::Alter, table),
             Statement::Begin { .. } | Statement::Commit | Statement::Rollback | Statement::Savepoint(_) => Ok(()),
             Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),
             Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
             Statement::ShowMergeStatus { table: None } => self.check(Privilege::Cluster, &Scope::Everywhere),
-            Statement::Describe { name }
-            | Statement::Show(Show { what: Shown::Columns | Shown::Keys, table: Some(name), .. }) => self.check_described(name),
-            Statement::Show(Show { what: Shown::CreateTable | Shown::CreateView, table: Some(name), .. }) => {
-                self.check_described(name)
-            }
-            Statement::Show(_) => Ok(()),
+            Statement::Describe { name } => self.check_described(name),
+            Statement::Show(show) => self.check_show(show),
             Statement::Copy(Copy::From(load)) => self.check_added(&load.table, load.on_duplicate),
             // What they do with files is checked when these are opened.
             Statement::Copy(Copy::To { .. }) | Statement::DescribeFile(_) => Ok(()),
             Statement::Admin(command) => self.check_command(command),
+        }
+    }
+
+    /// Whether a table or view of this name exists.
+    fn exists(&self, name: &str) -> bool {
+        let (database, name) = parted(name);
+        let (database, key) = (self.catalog.database(database.unwrap_or(self.database)), name.to_lowercase());
+        database.is_ok_and(|database| database.tables.contains_key(&key) || database.views.contains_key(&key))
+    }
+
+    fn check_create_table(&self, table: &CreateTable) -> Result<()> {
+        if table.or_replace && (!is_temporary(&table.name) || self.exists(&table.name)) {
+            self.check_table(Privilege::Drop, &table.name)?;
+        }
+        self.check(Privilege::Create, &self.place(&table.name))?;
+        table.columns.iter().try_for_each(|column| self.check_column(column))?;
+        table.like.as_ref().map_or(Ok(()), |like| self.check_described(&like.table))
+    }
+
+    /// Inserts advance the sequence of a column without a check, so attaching an existing sequence is checked instead.
+    fn check_column(&self, column: &ColumnDef) -> Result<()> {
+        match &column.computed {
+            Some(Computed::Numbered { sequence, .. }) if !sequence.name.is_empty() => {
+                self.check_sequence(&sequence.name, SequenceAccess::Advance)
+            }
+            Some(Computed::Numbered { .. } | Computed::Default(_) | Computed::Generated(_)) | None => Ok(()),
+        }
+    }
+
+    /// `setval` needs UPDATE; `nextval` needs UPDATE, as in PostgreSQL, or INSERT, as in MariaDB.
+    pub fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()> {
+        match access {
+            SequenceAccess::Advance if self.may(Privilege::Insert, &self.table(name)) => Ok(()),
+            SequenceAccess::Advance | SequenceAccess::Set => self.check_table(Privilege::Update, name),
+        }
+    }
+
+    /// What a clause of ALTER TABLE needs besides ALTER.
+    fn check_alter(&self, table: &str, change: &AlterTable) -> Result<()> {
+        match change {
+            AlterTable::IfNeeded(change) => self.check_alter(table, change),
+            AlterTable::AddColumn(column) => self.check_column(column),
+            AlterTable::Modify { to, .. } => self.check_column(to),
+            AlterTable::SetDefault { default, .. } => {
+                let sequence = default.as_deref().and_then(stoa_sql::sequence_of);
+                sequence.map_or(Ok(()), |name| self.check_sequence(&name, SequenceAccess::Advance))
+            }
+            AlterTable::Number { sequence, .. }
+                if !sequence.name.is_empty() && self.place(&sequence.name) != self.place(table) =>
+            {
+                self.check(Privilege::Create, &self.place(&sequence.name))
+            }
+            // A renamed table stays in its database and keeps its grants.
+            AlterTable::RenameTable(_)
+            | AlterTable::Number { .. }
+            | AlterTable::DropColumn(_)
+            | AlterTable::RenameColumn { .. }
+            | AlterTable::AddKeys(_)
+            | AlterTable::AddCheck(_)
+            | AlterTable::DropCheck { .. }
+            | AlterTable::SetNullable { .. }
+            | AlterTable::SetType { .. } => Ok(()),
+        }
+    }
+
+    fn check_show(&self, show: &Show) -> Result<()> {
+        match show.what {
+            Shown::Columns | Shown::Keys | Shown::CreateTable | Shown::CreateView => {
+                show.table.as_ref().map_or(Ok(()), |table| self.check_described(table))
+            }
+            // These list only what the user may see.
+            Shown::Tables
+            | Shown::TemporaryTables
+            | Shown::Databases
+            | Shown::TableStatus
+            | Shown::Collations
+            | Shown::CharacterSets
+            | Shown::Engines
+            | Shown::Plugins
+            | Shown::Triggers
+            | Shown::Events
+            | Shown::Procedures
+            | Shown::Functions
+            | Shown::ProcessList
+            | Shown::Grants
+            | Shown::CreateDatabase => Ok(()),
         }
     }
 

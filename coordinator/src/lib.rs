@@ -8,6 +8,7 @@ mod membership;
 mod mysql;
 mod observer;
 mod prepared;
+mod principal;
 mod processes;
 mod service;
 mod statements;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use stoa_catalog::{Privilege, Scope};
+use stoa_catalog::{Catalog, Privilege, Scope};
 use stoa_engine::{Error, Session};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{MySqlClient, MySqlError, Result};
@@ -53,14 +53,19 @@ impl MySqlBackend {
                 }
             }
         }
-        let session = open(&self.coordinator, &client.user, &client.database)?;
+        let session = open(&self.coordinator, &catalog, &client.user, &client.database)?;
         Ok(Box::new(MySqlSession { session }))
     }
 }
 
-fn open(coordinator: &Coordinator, user: &str, database: &str) -> std::result::Result<ClientSession, MySqlError> {
+fn open(
+    coordinator: &Coordinator,
+    catalog: &Catalog,
+    user: &str,
+    database: &str,
+) -> std::result::Result<ClientSession, MySqlError> {
     let name = if database.is_empty() { DEFAULT_DATABASE } else { database };
-    coordinator.session(user, name).map_err(|failure| {
+    coordinator.session(catalog, user, name).map_err(|failure| {
         let error = error_of(&failure);
         let unknown = error.code == ErrorCode::UnknownDatabase;
         if unknown { MySqlError::new(error.code, format!("Unknown database '{name}'")) } else { error }
@@ -113,7 +118,8 @@ impl BackendSession for MySqlSession {
     }
 
     fn may_kill(&self, user: &str) -> bool {
-        user.eq_ignore_ascii_case(&self.session.user) || self.session.auth().may(Privilege::Cluster, &Scope::Everywhere)
+        let auth = self.session.auth();
+        auth.check_login().is_ok() && user.eq_ignore_ascii_case(auth.user) || auth.may(Privilege::Cluster, &Scope::Everywhere)
     }
 
     fn run(&self, sql: &str, cancelled: &Cancelled, run: &mut dyn FnMut() -> Result<()>) -> Result<()> {

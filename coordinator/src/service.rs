@@ -21,6 +21,7 @@ use crate::access::{self, AuthContext};
 use crate::admin::listings::sees;
 use crate::cluster::{Cluster, Shared};
 use crate::prepared::ClientStatement;
+use crate::principal::Principal;
 use crate::statements::Statements;
 use crate::{Membership, Processes};
 
@@ -49,7 +50,7 @@ impl Coordinator {
 
     /// A user of another coordinator.
     fn auth<'a>(&self, user: &'a str) -> AuthContext<'a> {
-        AuthContext { catalog: self.membership.catalog(), user, database: "" }
+        AuthContext { catalog: self.membership.catalog(), user, database: "", principal: None }
     }
 
     /// Takes no more statements: clients go to another coordinator.
@@ -116,26 +117,28 @@ impl Coordinator {
     fn let_in(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
         let name = if login.database.is_empty() { DEFAULT_DATABASE } else { &login.database };
         let user = if login.user.is_empty() { ROOT } else { &login.user };
-        access::enter(&self.membership.catalog(), user, &login.password, knows_secret).map_err(Error::into_failure)?;
-        let session = self.session(user, name)?;
+        let catalog = self.membership.catalog();
+        access::enter(&catalog, user, &login.password, knows_secret).map_err(Error::into_failure)?;
+        let session = self.session(&catalog, user, name)?;
         if login.lost {
             session.session.mark_outcome_unknown();
         }
         Ok(Arc::new(session))
     }
 
-    /// A session of a user that has logged in.
-    pub(crate) fn session(&self, user: &str, name: &str) -> Result<ClientSession> {
+    /// A session of a user that was authenticated against `catalog`.
+    pub(crate) fn session(&self, catalog: &Catalog, user: &str, name: &str) -> Result<ClientSession> {
         // The default database may be missing: a session on it can make it. Any other must be there.
         let store = if name == DEFAULT_DATABASE {
             Cluster::named(name, user, &self.shared)
         } else {
             Cluster::open(name, user, &self.shared).map_err(Error::into_failure)?
         };
+        let store = store.with_principal(Arc::new(Principal::logged_in(catalog, user)));
         let (user, database) = (user.to_owned(), name.to_lowercase());
-        let (membership, statements, cluster) = (self.membership.clone(), self.statements.clone(), Arc::new(store));
+        let (statements, cluster) = (self.statements.clone(), Arc::new(store));
         let session = Session::new(cluster.clone());
-        Ok(ClientSession { session, cluster, membership, statements, user, database })
+        Ok(ClientSession { session, cluster, statements, user, database })
     }
 }
 
@@ -148,8 +151,9 @@ impl PeerService for Coordinator {
         if !self.membership.consensus().map_err(Error::into_failure)?.is_leader() {
             return Ok(Decided::NotLeader);
         }
+        let store = Cluster::named(&statement.database, &statement.user, &self.shared);
         // What a definition leaves out is the error of the session that it came from.
-        let session = Session::new(Arc::new(Cluster::named(&statement.database, &statement.user, &self.shared))).for_mysql();
+        let session = Session::new(Arc::new(store.with_principal(Arc::new(Principal::forwarded())))).for_mysql();
         let (mut text, mut rows) = (String::new(), None);
         let mut each = |outcome| {
             match (outcome, &mut rows) {
@@ -199,7 +203,6 @@ pub(crate) struct ClientSession {
     pub session: Session,
     /// Its store.
     pub cluster: Arc<Cluster>,
-    membership: Arc<Membership>,
     pub statements: Statements,
     pub user: String,
     /// That of the login; USE chooses another one.
@@ -214,7 +217,7 @@ impl ClientSession {
     }
 
     pub fn auth(&self) -> AuthContext<'_> {
-        AuthContext { catalog: self.membership.catalog(), user: &self.user, database: &self.database }
+        self.cluster.auth()
     }
 }
 

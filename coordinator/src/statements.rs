@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use stoa_engine::{Session, without_password};
+use stoa_engine::{Error, Session, error_without_password, without_password};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -54,7 +54,7 @@ impl Statements {
         let listed = self.processes.begin(node, (user, &database), session.activity(), sql, cancelled);
         let _span = tracing::info_span!("statement", id = listed.number, user, database).entered();
         let began = Instant::now();
-        let outcome = run();
+        let outcome = session.check_login().map_err(Error::into_failure).and_then(|()| run());
         let took = began.elapsed();
         let word = match &outcome {
             Ok(()) => "done",
@@ -64,7 +64,13 @@ impl Statements {
         metrics::counter!("stoa_statements_total", "outcome" => word).increment(1);
         metrics::histogram!("stoa_statement_seconds").record(took.as_secs_f64());
         match &outcome {
-            Err(failure) => tracing::info!(sql = line(sql), ?took, error = %failure, "{word}"),
+            Err(failure) if failure.kind == FailureKind::Denied => {
+                tracing::info!(sql = line(sql), ?took, error = %failure, "{word}")
+            }
+            Err(failure) => {
+                let error = error_without_password(sql, failure.to_string());
+                tracing::info!(sql = line(sql), ?took, %error, "{word}");
+            }
             Ok(()) if took > self.slow => tracing::warn!(sql = line(sql), ?took, "slow statement"),
             Ok(()) => tracing::debug!(sql = line(sql), ?took, "{word}"),
         }

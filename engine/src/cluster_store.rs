@@ -9,6 +9,15 @@ use stoa_sql::{SessionNames, Statement};
 
 use crate::{Outcome, Result};
 
+/// What a statement does with a sequence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SequenceAccess {
+    /// `nextval`, or a new column default that calls it.
+    Advance,
+    /// `setval`.
+    Set,
+}
+
 /// A cluster, as a session sees it beside its tables.
 pub trait ClusterStore {
     /// Checks that the session's user may run a statement, as far as that does not depend on the tables that it reads.
@@ -22,6 +31,34 @@ pub trait ClusterStore {
     /// # Errors
     /// If the privilege is missing, with the GRANT that gives it.
     fn check_read(&self, name: &str) -> Result<()>;
+
+    /// Checks that the session's user may insert into a table.
+    ///
+    /// # Errors
+    /// If the privilege is missing, with the GRANT that gives it.
+    fn check_insert(&self, table: &str) -> Result<()>;
+
+    /// Checks that the account that opened the session still exists.
+    ///
+    /// # Errors
+    /// If it was dropped, even if another user has its name now.
+    fn check_login(&self) -> Result<()>;
+
+    /// Checks that the session's user may change a sequence.
+    ///
+    /// # Errors
+    /// If the privilege is missing, with the GRANT that gives it.
+    fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()>;
+
+    /// Checks that a client's DDL does not spell the internal name of a temporary table. The leader relies on this check: it takes every
+    /// such name in a forwarded statement for a table of the client's own session.
+    ///
+    /// # Errors
+    /// If it does, and the user is not an administrator.
+    fn check_internal_names(&self, sql: &str) -> Result<()>;
+
+    /// Records the internal names of the session's temporary tables in this database. The session has every privilege on them.
+    fn set_temporary_tables(&self, tables: Vec<String>);
 
     /// The folders whose files the session's user may use.
     ///

@@ -66,12 +66,24 @@ impl Ended {
 /// A text as others may see it, without passwords.
 #[must_use]
 pub fn without_password(text: &str) -> String {
+    if has_password(text) { "(a statement with a password)".to_owned() } else { text.to_owned() }
+}
+
+/// The error of a statement for lists and logs. A syntax error may quote a misplaced password.
+#[must_use]
+pub fn error_without_password(text: &str, error: String) -> String {
+    if has_password(text) { "(the error of a statement with a password)".to_owned() } else { error }
+}
+
+/// Whether a text may contain a password. It is not parsed, because mistyped statements contain passwords too.
+#[must_use]
+pub fn has_password(text: &str) -> bool {
     let upper = text.to_ascii_uppercase();
-    if upper.contains("IDENTIFIED") || upper.contains("PASSWORD") {
-        "(a statement with a password)".to_owned()
-    } else {
-        text.to_owned()
-    }
+    let defines_user = || {
+        let mut found = upper.match_indices("USER").filter(|(at, _)| !upper[at + 4..].starts_with(['_', 'S']));
+        found.any(|(at, _)| ["CREATE", "ALTER"].iter().any(|verb| upper[..at].trim_end().ends_with(verb)))
+    };
+    upper.contains("IDENTIFIED") || upper.contains("PASSWORD") || upper.contains("USER") && defines_user()
 }
 
 /// How many statements have ended, and the time that they took together.
@@ -122,6 +134,7 @@ impl History {
             return;
         }
         let mut ended = describe();
+        let error = error.map(|error| error_without_password(&ended.text, error));
         ended.text = without_password(&ended.text);
         ended.text.truncate(ended.text.floor_char_boundary(TEXT));
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -31,7 +31,7 @@ pub use activity::{Activity, percent};
 pub use backup::{Definitions, Origin, summary};
 #[cfg(feature = "backup")]
 pub use backups::{check_backups, manage_backups};
-pub use cluster_store::ClusterStore;
+pub use cluster_store::{ClusterStore, SequenceAccess};
 pub use databases::{FIRST as FIRST_DATABASE, renamed};
 pub use embedded::{Embedded, OneTable};
 pub use error::{Error, Result};
@@ -39,7 +39,7 @@ pub use file_access::FileAccess;
 pub use file_tables::FileTables;
 pub use files::{FileRows, file_table, with_folders};
 pub use given_tables::GivenTable;
-pub use history::{History, PROCESS_COLUMNS, StatementCounts, without_password};
+pub use history::{History, PROCESS_COLUMNS, StatementCounts, error_without_password, has_password, without_password};
 pub use information_schema::{ClientProcess, Clients, Granted};
 pub use memory::available_memory;
 pub use retry::{RetryLimit, wait};

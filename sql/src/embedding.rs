@@ -7,7 +7,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
 use crate::file_tables::{Level, follows_table};
 use crate::token::Lines;
-use crate::{SqlError, token};
+use crate::{Dialect, SqlError, token};
 
 /// The names in a text that stand where tables do, in lower case unless quoted; names of WITH queries are among them.
 #[must_use]
@@ -33,6 +33,16 @@ pub fn table_names(sql: &str) -> Vec<String> {
         expects = follows_table(token, &mut levels, before) || is_keyword(&token.token, Keyword::USING);
     }
     names
+}
+
+/// All identifiers and keywords of a text, without their quotes.
+///
+/// # Errors
+/// If the text cannot be tokenized.
+pub fn identifiers(sql: &str) -> Result<Vec<String>, SqlError> {
+    let (dialect, sql) = Dialect::of(sql);
+    let word = |token: TokenWithSpan| if let Token::Word(word) = token.token { Some(word.value) } else { None };
+    Ok(token::tokenize_as(sql, dialect)?.into_iter().filter_map(word).collect())
 }
 
 /// What stands for a value in a text.

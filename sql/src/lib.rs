@@ -46,7 +46,7 @@ pub use bind::{
 };
 pub use catalog::{Catalog, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
 pub use dialect::Dialect;
-pub use embedding::{Parameter, insert_from, parameters, table_names};
+pub use embedding::{Parameter, identifiers, insert_from, parameters, table_names};
 pub use error::{Location, SqlError};
 pub use file_tables::file_tables;
 pub use literals::literal_rows;

@@ -21,7 +21,7 @@ impl Cluster {
     /// The same for a session on another database.
     pub(super) fn on(&self, database: &str) -> Cluster {
         let client_transactions = self.client_transactions.clone();
-        Cluster { client_transactions, ..Cluster::named(database, &self.user, &self.shared) }
+        Cluster { client_transactions, principal: self.principal.clone(), ..Cluster::named(database, &self.user, &self.shared) }
     }
 
     /// The database that a name is of and the plain name there; `None`: this one.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stoa_catalog::{Privilege, Scope};
-use stoa_engine::{ClusterStore, Outcome, Result, Store, count, is_sequence};
+use stoa_engine::{ClusterStore, Error, Outcome, Result, SequenceAccess, count, is_temporary};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_rpc::peer::ForLeader;
@@ -22,11 +22,31 @@ impl ClusterStore for Cluster {
     }
 
     fn check_read(&self, name: &str) -> Result<()> {
-        // Statements that fill a table read the sequences of its columns.
-        if self.table(name).is_some_and(|def| is_sequence(&def)) {
+        self.auth().check_table(Privilege::Select, name)
+    }
+
+    fn check_insert(&self, table: &str) -> Result<()> {
+        self.auth().check_table(Privilege::Insert, table)
+    }
+
+    fn check_login(&self) -> Result<()> {
+        self.auth().check_login()
+    }
+
+    fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()> {
+        self.auth().check_sequence(name, access)
+    }
+
+    fn check_internal_names(&self, sql: &str) -> Result<()> {
+        let is_exempt = || self.principal.is_forwarded() || self.auth().may(Privilege::Cluster, &Scope::Everywhere);
+        if !is_temporary(sql) || is_exempt() || !stoa_sql::identifiers(sql)?.iter().any(|name| is_temporary(name)) {
             return Ok(());
         }
-        self.auth().check_table(Privilege::Select, name)
+        Err(Error::Denied("identifiers that contain U+0001 are reserved for temporary tables".into()))
+    }
+
+    fn set_temporary_tables(&self, tables: Vec<String>) {
+        self.principal.set_temporary_tables(&self.database, tables);
     }
 
     fn file_folders(&self) -> Result<Arc<[PathBuf]>> {

@@ -42,6 +42,7 @@ use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use crate::ClusterAdmin;
 use crate::access::AuthContext;
+use crate::principal::Principal;
 pub(crate) use backup::backup;
 pub(crate) use client_transactions::ClientTransactions;
 pub use database::Database;
@@ -57,6 +58,7 @@ const CHANGE_TRIES: u32 = 100;
 pub struct Cluster {
     database: String,
     user: String,
+    principal: Arc<Principal>,
     shared: Shared,
     client_transactions: Arc<ClientTransactions>,
     /// The partitions that queries read, if some are left out.
@@ -111,12 +113,17 @@ impl Cluster {
     pub fn named(database: &str, user: &str, shared: &Shared) -> Cluster {
         let client_transactions = Arc::new(ClientTransactions::new(&shared.transactions));
         let (database, user, there) = (database.to_lowercase(), user.to_owned(), Mutex::default());
-        Cluster { database, user, shared: shared.clone(), client_transactions, there }
+        Cluster { database, user, principal: Arc::default(), shared: shared.clone(), client_transactions, there }
+    }
+
+    /// The same database for the session of a principal.
+    pub(crate) fn with_principal(self, principal: Arc<Principal>) -> Cluster {
+        Cluster { principal, ..self }
     }
 
     /// The same for one transaction beside the statements of the session, which its client asks for with this number; 0: it will not ask.
     pub(crate) fn beside(&self, number: u64) -> Result<Cluster> {
-        let beside = Cluster::named(&self.database, &self.user, &self.shared);
+        let beside = Cluster::named(&self.database, &self.user, &self.shared).with_principal(self.principal.clone());
         Ok(match number {
             0 => beside,
             number => {
@@ -131,7 +138,12 @@ impl Cluster {
     }
 
     pub(crate) fn auth(&self) -> AuthContext<'_> {
-        AuthContext { catalog: self.shared.admin.catalog(), user: &self.user, database: &self.database }
+        AuthContext {
+            catalog: self.shared.admin.catalog(),
+            user: &self.user,
+            database: &self.database,
+            principal: Some(&self.principal),
+        }
     }
 
     fn view(&self) -> Result<Arc<Database>> {

@@ -190,14 +190,17 @@ impl Store for Cluster {
     }
 
     fn separate(&self) -> Result<Option<Arc<dyn Store>>> {
-        Ok(Some(Arc::new(self.beside(0)?)))
+        // Sequences advance with the cluster's privileges: inserting into an AUTO_INCREMENT column needs no grant on its sequence.
+        Ok(Some(Arc::new(Cluster::named(&self.database, crate::access::CLUSTER, &self.shared))))
     }
 
     fn plan_basis(&self) -> Option<PlanBasis> {
         let database = self.view().ok()?;
         let statistics = self.shared.summaries.version(&database, &self.shared.leaves);
         let scope = format!("{}\n{}", self.user, self.database);
-        Some(PlanBasis { scope, definitions: self.shared.admin.catalog().version, statistics })
+        // Cached plans were authorized for the current user of that name.
+        let catalog = self.shared.admin.catalog();
+        (!self.principal.is_dropped(&catalog)).then_some(PlanBasis { scope, definitions: catalog.version, statistics })
     }
 
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {

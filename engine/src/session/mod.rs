@@ -25,6 +25,7 @@ mod outcome;
 mod partners;
 mod plans;
 mod prepared;
+mod privileges;
 mod recorded;
 mod replay_safety;
 mod returning;
@@ -311,6 +312,7 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         self.changes_nothing_yet();
+        self.check_internal_names(statement, text)?;
         if let Some(message) = self.drop_temporary_views(statement)? {
             return out.send(Outcome::Done(message));
         }
@@ -335,9 +337,7 @@ impl Session {
             ddl::check_ignored(self, table)?;
         }
         let cluster = self.store.cluster();
-        if let Some(cluster) = cluster {
-            self.with_fresh_catalog(|| cluster.check(statement))?;
-        }
+        self.check_privileges(statement)?;
         if let Statement::Truncate { table } = statement
             && self.open.lock().is_some()
         {

@@ -16,7 +16,7 @@ use stoa_sql::{CreateSequence, CreateTable, NumberCall, Statement};
 
 use super::{Outcome, Session, change};
 use crate::store::existing;
-use crate::{Error, Result, Store};
+use crate::{Error, Result, SequenceAccess, Store};
 
 /// The type, as declared, of the first column of a sequence, and of one that belongs to a column.
 const KINDS: [&str; 2] = ["SEQUENCE", "IDENTITY"];
@@ -189,6 +189,7 @@ impl Session {
         let not_yet = |what: String| Error::Invalid(format!("{what} has no number yet: nextval was not called in this session"));
         match call {
             NumberCall::Next(name) => {
+                self.check_sequence(name, SequenceAccess::Advance)?;
                 let number = self.take_numbers(name, 1, None, cancel)?.first;
                 let mut numbers = self.numbers.lock();
                 numbers.last = Some(number);
@@ -248,6 +249,7 @@ impl Session {
 
     /// Has a sequence go on behind a number, or with it.
     fn set_number(&self, sequence: &str, value: i64, called: bool, cancel: &CancelToken) -> Result<i64> {
+        self.check_sequence(sequence, SequenceAccess::Set)?;
         let scope = self.store.plan_basis().map(|basis| basis.scope).unwrap_or_default();
         let taken = self.store.sequences().of(&scope, sequence);
         let mut taken = taken.lock();
