@@ -193,6 +193,8 @@ pub enum Command {
         /// The definition from now on, of a later version and with the new name.
         definition: Definition,
     },
+    /// Several commands in order, all or none. Coordinators before protocol 1.9 cannot read it.
+    Batch(Vec<Command>),
 }
 
 /// Why a command changed nothing.

@@ -195,12 +195,7 @@ impl Catalog {
             Command::Receive { address } => self.receive(address)?,
             Command::AddCoordinator { address } => self.add_coordinator(address)?,
             Command::RemoveCoordinator { address } => self.remove_coordinator(address)?,
-            Command::SetPartitions(changes) => {
-                // The one command of several parts: done on a copy, so that it is all or nothing.
-                let mut next = self.clone();
-                next.set_partitions(changes)?;
-                *self = next;
-            }
+            Command::SetPartitions(changes) => self.atomically(|next| next.set_partitions(changes))?,
             Command::CreateUser { name, password_hash } => self.create_user(name, password_hash)?,
             Command::SetPassword { name, password_hash } => self.set_password(name, password_hash)?,
             Command::DropUser(name) => self.drop_user(name)?,
@@ -209,8 +204,17 @@ impl Catalog {
             Command::TakeOut { address, state } => self.take_out(address, *state)?,
             Command::BeginTerm { database, partition, term } => self.begin_term(database, *partition, *term)?,
             Command::SetJob { database, job } => self.set_job(database, *job)?,
+            Command::Batch(commands) => self.atomically(|next| commands.iter().try_for_each(|command| next.apply(command)))?,
         }
         self.version += 1;
+        Ok(())
+    }
+
+    /// Makes a change of several parts on a copy, so that it is all or nothing.
+    fn atomically(&mut self, change: impl FnOnce(&mut Catalog) -> Applied) -> Applied {
+        let mut next = self.clone();
+        change(&mut next)?;
+        *self = next;
         Ok(())
     }
 

@@ -290,6 +290,9 @@ fn tables(key: &str, database: &mut Database, held: &BTreeMap<String, Holdings>,
         for def in copy.tables.iter().filter_map(|table| decode_definition(table).ok()) {
             let (first, ordinals, count) =
                 everywhere.entry(def.name.to_lowercase()).or_insert_with(|| (def.clone(), BTreeSet::new(), 0));
+            if first.version() < def.version() {
+                (*first, *ordinals, *count) = (def.clone(), BTreeSet::new(), 0);
+            }
             if *first == def && def.reference == (copy.ordinal == REFERENCE) {
                 ordinals.insert(copy.ordinal);
                 *count += 1;
@@ -297,7 +300,18 @@ fn tables(key: &str, database: &mut Database, held: &BTreeMap<String, Holdings>,
         }
     }
     for (name, (def, ordinals, count)) in everywhere {
-        if database.tables.contains_key(&name) || database.views.contains_key(&name) {
+        // Leaves get a definition only after its commit, so the later version is the right one.
+        let is_same = |known: &TableDef| known.name.to_lowercase() == name || known.continues(&def) || def.continues(known);
+        let known =
+            database.tables.values().map(Definition::table).filter(|known| is_same(known)).map(|known| known.version()).max();
+        if known.is_some_and(|version| version >= def.version()) || database.views.contains_key(&name) {
+            continue;
+        }
+        if known.is_some() {
+            let what = format!("{}: leaves have a later definition than the catalog", def.name);
+            findings.push(Finding::of("ALTER TABLE", what).in_database(&database.name, None));
+            database.tables.retain(|_, known| !is_same(known.table()));
+            database.tables.insert(name, Definition::new(def));
             continue;
         }
         let whole = if def.reference { count == held.len() } else { ordinals.len() == database.partitions.len() };

@@ -14,6 +14,7 @@ use stoa_error::Cause;
 use crate::computed::{Check, Computed};
 use crate::definition::{ColumnDef, TableDef};
 use crate::encoding::{EncodedColumn, Encoding, encode_as};
+use crate::schema_change::TableState;
 use crate::writer::{RowNames, canonical_column};
 use crate::{Error, Result};
 
@@ -72,6 +73,9 @@ pub struct Layout {
     pub(crate) version: u64,
     /// Names that the table had and no other table has now, the last one at the end: by them it is found where its new one is not known yet.
     pub(crate) former_names: Vec<String>,
+    pub(crate) state: TableState,
+    /// See [`TableDef::identity`].
+    pub(crate) identity: u64,
 }
 
 /// A column of the stored rows.
@@ -82,6 +86,8 @@ pub(crate) struct StoredColumn {
     pub(crate) initial: Option<Arc<[u8]>>,
     /// How it gets its value in rows that do not have it. `None`: from `initial`.
     pub(crate) computed: Option<Computed>,
+    /// See [`TableDef::nested_type`].
+    pub(crate) nested_type: Option<String>,
 }
 
 impl TableDef {
@@ -118,7 +124,7 @@ impl TableDef {
         Ok(def)
     }
 
-    fn rename(&mut self, name: &str) {
+    pub(crate) fn rename(&mut self, name: &str) {
         let former = std::mem::replace(&mut self.name, name.to_owned());
         self.layout.former_names.retain(|known| !known.eq_ignore_ascii_case(&former));
         self.layout.former_names.push(former);
@@ -213,6 +219,24 @@ impl TableDef {
         self.initial_values(ordinal, 1)
     }
 
+    /// The declared type of an array, struct or map column, such as `INT[]`. Its values are stored as JSON.
+    #[must_use]
+    pub fn nested_type(&self, ordinal: usize) -> Option<&str> {
+        self.layout.columns.get(ordinal)?.nested_type.as_deref()
+    }
+
+    /// The same definition with another [`TableDef::nested_type`] for a column.
+    #[must_use]
+    pub fn with_nested_type(mut self, ordinal: usize, nested_type: Option<&str>) -> TableDef {
+        if nested_type.is_some() {
+            self.number_columns();
+        }
+        if let Some(column) = self.layout.columns.get_mut(ordinal) {
+            column.nested_type = nested_type.map(str::to_owned);
+        }
+        self
+    }
+
     /// The numbers of the columns.
     pub(crate) fn column_numbers(&self) -> Vec<u32> {
         if self.layout.columns.is_empty() {
@@ -281,7 +305,7 @@ impl TableDef {
             return Err(self.refused(Cause::NullValue, &what));
         }
         self.number_columns();
-        self.layout.columns.push(StoredColumn { number: self.layout.next, initial, computed: None });
+        self.layout.columns.push(StoredColumn { number: self.layout.next, initial, computed: None, nested_type: None });
         self.layout.next += 1;
         self.columns.push(column.clone());
         Ok(())
@@ -332,7 +356,8 @@ impl TableDef {
     pub(crate) fn number_columns(&mut self) {
         if self.layout.columns.is_empty() {
             let count = self.columns.len() as u32;
-            let columns = (0..count).map(|number| StoredColumn { number, initial: None, computed: None }).collect();
+            let columns =
+                (0..count).map(|number| StoredColumn { number, initial: None, computed: None, nested_type: None }).collect();
             (self.layout.columns, self.layout.next) = (columns, count);
         }
     }

@@ -62,8 +62,11 @@ impl Backup {
     /// The definitions of a partition are those that the coordinator knows.
     fn check(&self, ordinal: u32, source: &BackupSource) -> Result<()> {
         for table in self.tables.iter().filter(|table| table.reference == (ordinal == REFERENCE)) {
-            let own = TableDef { partitions: 1, ..table.clone() };
-            if source.definition(&table.name).is_none_or(|found| *found != own) {
+            // Former names change without a new version, and older coordinators omit newer fields.
+            if source
+                .definition(&table.name)
+                .is_none_or(|found| found.version() != table.version() || found.columns != table.columns)
+            {
                 let what = format!("table '{}' of {} is being made or changed", table.name, self.name(ordinal));
                 return Err(Failure::new(FailureKind::Retryable, what));
             }

@@ -249,12 +249,13 @@ impl Databases {
     }
 
     pub fn drop_table(&self, name: &str, table: &str) -> Result<()> {
-        let (parts, drop) = (self.parts(name)?, |database: &Arc<Database>| database.drop_table(table, true));
-        let reference = drop(&parts.reference)?;
+        let (parts, drop) = (self.parts(name)?, |database: &Arc<Database>| database.release_name(table, u64::MAX));
+        let reference = parts.reference.table(table).is_some();
+        drop(&parts.reference)?;
         match parts.homes(false) {
             // A REFERENCE table does not wait for masters that are not ready.
             Err(_) if reference => Ok(()),
-            homes => homes?.iter().try_for_each(|home| drop(home).map(|_| ())).map_err(Failure::from),
+            homes => homes?.iter().try_for_each(drop).map_err(Failure::from),
         }
     }
 
@@ -267,7 +268,12 @@ impl Databases {
     pub fn alter_table(&self, name: &str, definition: &[u8]) -> Result<()> {
         let def = decode_definition(definition)?;
         let alter = |database: &Arc<Database>| database.redefine_table(&def).map_err(Failure::from);
-        self.parts(name)?.homes(def.reference)?.iter().try_for_each(alter)
+        let parts = self.parts(name)?;
+        parts.homes(def.reference)?.iter().try_for_each(alter)?;
+        // A REFERENCE table may have taken the name of a sharded one, or the reverse.
+        let others = parts.homes(!def.reference).unwrap_or_default();
+        let mut stale = others.iter().filter(|other| other.table(&def.name).is_some());
+        Ok(stale.try_for_each(|other| other.release_name(&def.name, def.version()))?)
     }
 
     /// Flushes or merges a table.

@@ -59,7 +59,9 @@ pub use web::{WebRequest, WebResponse, WebService, serve_web};
 /// Major version of the interfaces: nodes of different ones do not talk to each other.
 pub const MAJOR: u16 = 1;
 /// Minor version: it only adds.
-pub const MINOR: u16 = 8;
+pub const MINOR: u16 = 9;
+/// From this minor version on, leaves lock and replace tables, and coordinators apply batches of catalog commands.
+const ATOMIC_DDL: u16 = 9;
 /// From this minor version on a coordinator finds out the outcome of statements of others ([`session::SessionService::outcome`]).
 pub(crate) const FINDS_OUT: u16 = 2;
 /// Bytes of a message; rows come in chunks that are far smaller.

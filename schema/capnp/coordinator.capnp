@@ -31,6 +31,7 @@ struct PeerEntered {
     peer @0 :Peer;
     failure @1 :Failure;
   }
+  minor @2 :UInt16;          # of the coordinator that answers; 0: before version 1.9
 }
 
 # Statements, prepared ones too, run one after the other in the order in which they were sent; calls may be sent before the last was

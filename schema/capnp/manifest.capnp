@@ -43,6 +43,7 @@ struct Column {
   index @7 :BitmapIndex;     # if bitmapIndex is `extended`
   computed @8 :Computed;
   expression @9 :Text;       # in SQL
+  nestedType @10 :Text;      # the declared type of an array, struct or map, e.g. INT[]; sqlType is JSON[] or JSON then. Empty: unknown
 }
 
 struct Table {
@@ -59,6 +60,16 @@ struct Table {
   checks @10 :List(Check);
   required @11 :UInt64;      # a bit for each feature that readers must know; there is none yet
   formerNames @12 :List(Text); # that no other table has now; the last one at the end
+  state @13 :TableState;
+  identity @14 :UInt64;      # the same on all nodes and across renames; 0: none
+}
+
+# The part that a table has in a running DDL statement.
+enum TableState {
+  live @0;
+  staged @1;                 # not published yet; recovery drops it
+  locked @2;                 # writes are refused; recovery unlocks it
+  renaming @3;               # locked, and another table may take its name first
 }
 
 # A condition that is not false for any row.

@@ -19,6 +19,7 @@ use crate::definition::{BitmapIndex, ColumnDef, TableDef, UniqueKey};
 use crate::encoding::write_rows;
 use crate::log::{self, InsertedRows, MAX_LIST_BYTES, SegmentEntry, read_entry, treemap_bytes, write_entry};
 use crate::memory::MemoryRows;
+use crate::schema_change::TableState;
 use crate::segment::{corrupt, io_error};
 use crate::sizes::{pieces, slices};
 use crate::table::{Partition, Table};
@@ -173,6 +174,8 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_reference(def.reference);
     to.set_next_column(def.layout.next);
     to.set_version(def.layout.version);
+    to.set_identity(def.layout.identity);
+    to.set_state(stored_state(def.layout.state));
     let former = &def.layout.former_names;
     if !former.is_empty() {
         let mut names = to.reborrow().init_former_names(former.len() as u32);
@@ -193,8 +196,9 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         };
         out.set_bitmap_index(if extended { manifest_capnp::BitmapIndex::Extended } else { index });
         out.set_index(if extended { index } else { manifest_capnp::BitmapIndex::Auto });
-        if let Some(StoredColumn { number, initial, computed }) = def.layout.columns.get(i) {
+        if let Some(StoredColumn { number, initial, computed, nested_type }) = def.layout.columns.get(i) {
             out.set_number(*number);
+            nested_type.iter().for_each(|declared| out.set_nested_type(declared));
             initial.iter().for_each(|blob| out.set_initial(blob));
             if let Some(computed) = computed {
                 let (kind, expression) = computed.stored();
@@ -219,6 +223,24 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         out.set_name(&key.name);
         let mut columns = out.init_columns(key.columns.len() as u32);
         key.columns.iter().enumerate().for_each(|(i, ordinal)| columns.set(i as u32, *ordinal));
+    }
+}
+
+fn stored_state(state: TableState) -> manifest_capnp::TableState {
+    match state {
+        TableState::Live => manifest_capnp::TableState::Live,
+        TableState::Staged => manifest_capnp::TableState::Staged,
+        TableState::Locked => manifest_capnp::TableState::Locked,
+        TableState::Renaming => manifest_capnp::TableState::Renaming,
+    }
+}
+
+fn read_state(state: manifest_capnp::TableState) -> TableState {
+    match state {
+        manifest_capnp::TableState::Live => TableState::Live,
+        manifest_capnp::TableState::Staged => TableState::Staged,
+        manifest_capnp::TableState::Locked => TableState::Locked,
+        manifest_capnp::TableState::Renaming => TableState::Renaming,
     }
 }
 
@@ -285,7 +307,9 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
     let mut columns = Vec::new();
     let former_names =
         from.get_former_names()?.iter().map(|name| Ok(name?.to_string()?)).collect::<capnp::Result<Vec<String>>>()?;
-    let mut layout = Layout { columns: vec![], next: from.get_next_column(), version: from.get_version(), former_names };
+    let (state, identity) = (read_state(from.get_state()?), from.get_identity());
+    let mut layout =
+        Layout { columns: vec![], next: from.get_next_column(), version: from.get_version(), former_names, state, identity };
     for column in from.get_columns()? {
         let ty = match read_type(column.get_type()?) {
             Ok(ty) => ty,
@@ -302,7 +326,8 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
             let initial = column.get_initial()?;
             let initial = (!initial.is_empty()).then(|| initial.into());
             let computed = Computed::read(column.get_computed()?, column.get_expression()?.to_string()?);
-            layout.columns.push(StoredColumn { number: column.get_number(), initial, computed });
+            let nested_type = Some(column.get_nested_type()?.to_string()?).filter(|declared| !declared.is_empty());
+            layout.columns.push(StoredColumn { number: column.get_number(), initial, computed, nested_type });
         }
     }
     let def = TableDef {

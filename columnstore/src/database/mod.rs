@@ -27,6 +27,7 @@ mod replica;
 mod replication;
 mod rewrite;
 mod row_lookup;
+mod schema;
 mod snapshots;
 mod tasks;
 mod transaction;
@@ -307,6 +308,7 @@ impl Database {
     pub fn truncate_table(self: &Arc<Self>, name: &str) -> Result<()> {
         let table = self.commit(|head| {
             let table = head.catalog.named(name)?;
+            table.def.check_writable()?;
             Ok((vec![Change::TruncateTable(table.id)], Arc::clone(table)))
         })?;
         table.segments().for_each(|segment| segment.set_delete_on_drop(true));
@@ -324,27 +326,6 @@ impl Database {
             let table = head.catalog.named(name)?;
             Ok((vec![Change::AlterTable { id: table.id, def: Arc::new(table.def.altered(change)?) }], ()))
         })
-    }
-
-    /// Gives a table a later version of its definition, as [`Database::alter_table`] does. Idempotent: nothing happens if it has
-    /// that version or a later one.
-    ///
-    /// # Errors
-    /// As [`Database::alter_table`].
-    pub fn redefine_table(self: &Arc<Self>, def: &TableDef) -> Result<()> {
-        let redefine = |head: &Head| {
-            let earlier = |name: &String| head.catalog.named(name).ok().filter(|table| table.def.version() < def.version());
-            let table = match head.catalog.named(&def.name) {
-                Ok(table) => table,
-                // It has got another name meanwhile.
-                Err(error) => def.layout.former_names.iter().rev().find_map(earlier).ok_or(error)?,
-            };
-            if table.def.version() >= def.version() {
-                return Ok((vec![], ()));
-            }
-            Ok((vec![Change::AlterTable { id: table.id, def: Arc::new(table.def.redefined(def)?) }], ()))
-        };
-        self.retry_ddl(&def.name, || self.commit(redefine))
     }
 
     /// Creates a view, or replaces one.

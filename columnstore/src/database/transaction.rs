@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take;
+use parking_lot::Mutex;
 use roaring::RoaringTreemap;
 
 use super::commit::Head;
@@ -24,13 +25,15 @@ use crate::sharding::rows_by_partition;
 use crate::sizes::joined;
 use crate::table::{OWN_ROWS, Partition, Table};
 use crate::writer::{Load, RowNumbers, canonical_columns};
-use crate::{Error, Reads, Result, in_memory};
+use crate::{Error, HIDDEN_MARK, Reads, Result, in_memory};
 
 /// A transaction. It rolls back when it is dropped without [`Transaction::commit`].
 pub struct Transaction {
     pub(super) database: Arc<Database>,
     number: u64,
     snapshot: Arc<Catalog>,
+    /// Temporary tables that were created after the snapshot, as they were when first used. Only its own session changes them.
+    adopted: Mutex<Vec<Arc<Table>>>,
     /// Its changes of tables, by table id.
     pub(super) changed: BTreeMap<u64, TableChanges>,
     /// Bulk loads into other tables.
@@ -80,7 +83,15 @@ impl Database {
         let mut writers = self.writers.lock();
         let snapshot = state();
         writers.insert(number, snapshot.sequence);
-        Transaction { database: Arc::clone(self), number, snapshot, changed: BTreeMap::new(), loads: vec![], numbered: vec![] }
+        Transaction {
+            database: Arc::clone(self),
+            number,
+            snapshot,
+            adopted: Mutex::default(),
+            changed: BTreeMap::new(),
+            loads: vec![],
+            numbered: vec![],
+        }
     }
 }
 
@@ -88,8 +99,24 @@ impl Transaction {
     /// A table as the transaction sees it; its name is compared without regard to case.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<Arc<Table>> {
-        let table = self.snapshot.table(name)?;
-        Some(Arc::clone(self.changed.get(&table.id).map_or(table, |changed| &changed.table)))
+        let own = |table: &Arc<Table>| Arc::clone(self.changed.get(&table.id).map_or(table, |changed| &changed.table));
+        self.snapshot.table(name).map(own).or_else(|| self.adopt(name).as_ref().map(own))
+    }
+
+    fn adopt(&self, name: &str) -> Option<Arc<Table>> {
+        let newest = name.contains(HIDDEN_MARK).then(|| self.database.table(name))??;
+        let mut adopted = self.adopted.lock();
+        if let Some(table) = adopted.iter().find(|table| table.id == newest.id) {
+            return Some(Arc::clone(table));
+        }
+        adopted.push(Arc::clone(&newest));
+        Some(newest)
+    }
+
+    /// The changes to commit. Those of a temporary table that the session has dropped are discarded.
+    fn pending(&self) -> impl Iterator<Item = (&u64, &TableChanges)> {
+        let is_dropped = |name: &str| name.contains(HIDDEN_MARK) && self.database.table(name).is_none();
+        self.changed.iter().filter(move |(_, changed)| !is_dropped(changed.table.name()))
     }
 
     /// A savepoint.
@@ -290,7 +317,7 @@ impl Transaction {
     /// The inserted rows, as changes.
     pub(super) fn inserted(&self) -> Result<Vec<Inserted>> {
         let (mut inserted, mut budget) = (Vec::new(), RecordBudget::new(self.database.options()));
-        for changed in self.changed.values() {
+        for (_, changed) in self.pending() {
             for (partition, part) in changed.table.partitions.iter().enumerate().filter(|(_, part)| part.own.rows() > 0) {
                 let (columns, _) = part.own.live(u64::MAX)?;
                 let change = self.database.insert_change(&changed.table, partition, columns.clone(), &mut budget)?;
@@ -307,9 +334,10 @@ impl Transaction {
         for load in &self.loads {
             changes.extend(load.changes(&head.catalog)?);
         }
-        for (id, changed) in &self.changed {
+        for (id, changed) in self.pending() {
             let name = changed.table.name();
             let now = head.catalog.table_of(*id).ok_or_else(|| Error::NoSuchTable(name.into()))?;
+            now.def.check_writable()?;
             if now.def != changed.table.def {
                 return Err(Error::Conflict(format!("table '{name}' was altered")));
             }

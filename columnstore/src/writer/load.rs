@@ -56,6 +56,10 @@ impl Load {
             changes.push(Change::CreateTable { id: table.id, def: Arc::clone(&table.def) });
         } else {
             let now = newest.table_of(table.id).ok_or_else(|| Error::NoSuchTable(table.name().into()))?;
+            now.def.check_writable()?;
+            if !now.def.accepts_rows_of(&table.def) {
+                return Err(Error::Altered(table.name().into()));
+            }
             // Leaves may have joined meanwhile, which the load does not know.
             if now.def.reference && now.def.version() != table.def.version() {
                 return Err(Error::Altered(table.name().into()));

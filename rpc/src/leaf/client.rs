@@ -201,6 +201,10 @@ impl LeafService for RemoteLeaf {
         Ok(Box::new(RemoteDelivery::open(&self.open.remote, (query, number), form, self.silence, self.open.minor >= QUERY)))
     }
 
+    fn has_atomic_ddl(&self) -> bool {
+        self.open.minor >= crate::ATOMIC_DDL
+    }
+
     fn runs_chains(&self) -> bool {
         self.open.minor >= CHAINS
     }

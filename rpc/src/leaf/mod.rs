@@ -66,6 +66,11 @@ pub trait LeafService: Send + Sync {
     /// If no such query has begun.
     fn receive(&self, query: u64, number: u32) -> Result<Box<dyn Delivery>>;
 
+    /// Whether it enforces table locks and replaces tables with staged ones.
+    fn has_atomic_ddl(&self) -> bool {
+        true
+    }
+
     /// Whether it runs the chains of fragments, and takes [`LeafService::deliver`].
     fn runs_chains(&self) -> bool {
         true

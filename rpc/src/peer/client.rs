@@ -36,6 +36,8 @@ impl PeerPool {
 struct RemotePeer {
     remote: Remote<peer::Client>,
     link: Arc<LinkState>,
+    /// Its minor version.
+    minor: u16,
 }
 
 impl Connection for RemotePeer {
@@ -47,8 +49,8 @@ impl Connection for RemotePeer {
             let mut request = gate.peer_request();
             write_hello(&Hello::new(&security.secret), request.get().init_hello());
             let response = first_reply((&to, NodeKind::Coordinator), &security, limit, request.send().promise).await?;
-            let peer = read_entered(response.get()?.get_result()?)?;
-            Ok(RemotePeer { remote: Remote::new(own, peer), link })
+            let entered = response.get()?.get_result()?;
+            Ok(RemotePeer { remote: Remote::new(own, read_entered(entered)?), link, minor: entered.get_minor() })
         })
     }
 
@@ -79,6 +81,10 @@ impl PeerService for RemotePeer {
             true => Err(Failure::cancelled()),
             false => Ok(()),
         })
+    }
+
+    fn has_atomic_ddl(&self) -> bool {
+        self.minor >= crate::ATOMIC_DDL
     }
 
     fn adopt(&self, node: u64) -> Result<()> {

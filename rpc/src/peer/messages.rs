@@ -10,6 +10,7 @@ use crate::{Failure, Result};
 
 /// Writes the coordinator that a connection entered, or why it did not.
 pub(crate) fn write_entered(entered: Result<peer::Client>, mut to: peer_entered::Builder<'_>) {
+    to.set_minor(crate::MINOR);
     match entered {
         Ok(peer) => to.set_peer(peer),
         Err(failure) => failure.write(to.init_failure()),

@@ -23,6 +23,11 @@ pub trait PeerService: Send + Sync {
     /// Those of the statement.
     fn decide(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<Decided>;
 
+    /// Whether it can apply batches of catalog commands.
+    fn has_atomic_ddl(&self) -> bool {
+        true
+    }
+
     /// Assigns a coordinator that belongs to no cluster its number in the caller's.
     ///
     /// # Errors
