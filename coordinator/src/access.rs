@@ -157,6 +157,8 @@ impl AuthContext<'_> {
                 self.check_table(Privilege::Alter, &alter.table)?;
                 std::iter::once(&alter.change).chain(&alter.more).try_for_each(|change| self.check_alter(&alter.table, change))
             }
+            Statement::RenameTables(pairs) => self.check_renames(pairs),
+            Statement::DropTemporaryTable { .. } => Ok(()),
             Statement::Optimize { table, .. } => self.check_table(Privilege::Alter, table),
             Statement::Begin { .. } | Statement::Commit | Statement::Rollback | Statement::Savepoint(_) => Ok(()),
             Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),
@@ -231,6 +233,13 @@ impl AuthContext<'_> {
             | AlterTable::SetNullable { .. }
             | AlterTable::SetType { .. } => Ok(()),
         }
+    }
+
+    /// Grants follow a renamed table, so a name that an earlier pair introduced needs no check.
+    fn check_renames(&self, pairs: &[(String, String)]) -> Result<()> {
+        let is_new = |at: usize, name: &String| pairs[..at].iter().any(|(_, to)| to == name);
+        let mut sources = pairs.iter().enumerate().filter(|(at, (from, _))| !is_new(*at, from));
+        sources.try_for_each(|(_, (from, _))| self.check_table(Privilege::Alter, from))
     }
 
     fn check_show(&self, show: &Show) -> Result<()> {

@@ -4,6 +4,7 @@
 mod access;
 mod admin;
 pub mod cluster;
+mod ddl_recovery;
 mod membership;
 mod mysql;
 mod observer;

@@ -138,6 +138,8 @@ impl Supervisor {
         let ended = Arc::new(AtomicBool::new(false));
         let watch = Watch { shared: shared.clone(), leaves: Arc::new(leaves), timeouts, ended: ended.clone() };
         thread("stoa-supervisor", move || watch.run())?;
+        let (shared, recovery_ended) = (shared.clone(), ended.clone());
+        thread("stoa-ddl-recovery", move || crate::ddl_recovery::run(&shared, &recovery_ended))?;
         Ok(Supervisor(ended))
     }
 }

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stoa_columnstore::{Computed, Database, TableDef};
+use stoa_columnstore::{Computed, Database, SchemaChange, TableDef, TableVersion};
 use stoa_error::Cause;
 use stoa_plan::names::{parted, qualified};
 
@@ -28,6 +28,20 @@ pub fn renamed(def: &TableDef, name: &dyn Fn(&str) -> String) -> TableDef {
         }
     }
     def
+}
+
+/// A schema change whose tables, views and sequences have other names.
+#[must_use]
+pub fn renamed_change(change: &SchemaChange, name: &dyn Fn(&str) -> String) -> SchemaChange {
+    let other = |table: &TableVersion| TableVersion { name: name(&table.name), version: table.version };
+    match change {
+        SchemaChange::Drop(table) => SchemaChange::Drop(other(table)),
+        SchemaChange::DropView(view) => SchemaChange::DropView(name(view)),
+        SchemaChange::Alter { table, def } => SchemaChange::Alter { table: other(table), def: renamed(def, name) },
+        SchemaChange::Replace { table, staged, def } => {
+            SchemaChange::Replace { table: other(table), staged: other(staged), def: renamed(def, name) }
+        }
+    }
 }
 
 /// Names of tables as sessions on a database have them, and as they are kept.
@@ -116,7 +130,7 @@ pub(crate) fn create(database: &Arc<Database>, name: &str, if_not_exists: bool) 
     Ok(format!("database {name} created"))
 }
 
-/// DROP DATABASE: its tables go one by one, and the database last.
+/// DROP DATABASE, in one commit.
 pub(crate) fn drop(database: &Arc<Database>, name: &str, if_exists: bool) -> Result<String> {
     let key = name.to_lowercase();
     if !all(database).contains(&key) {
@@ -126,14 +140,9 @@ pub(crate) fn drop(database: &Arc<Database>, name: &str, if_exists: bool) -> Res
         return Err(Error::Invalid(format!("the database '{FIRST}' is that of the data directory: DROP its tables instead")));
     }
     let is_of = |kept: &str| parted(kept).0 == Some(&key);
-    for table in database.tables().iter().filter(|table| is_of(table.name())) {
-        database.drop_table(table.name(), true)?;
-    }
-    let mut views: Vec<String> = database.views().into_iter().map(|(view, _)| view).filter(|view| is_of(view)).collect();
-    views.sort_by_key(|view| parted(view).1.is_empty());
-    for view in views {
-        database.drop_view(&view, true)?;
-    }
+    let tables = database.tables().into_iter().map(|table| SchemaChange::Drop(table.def.table_version()));
+    let views = database.views().into_iter().map(|(view, _)| SchemaChange::DropView(view));
+    database.commit_schema(&tables.chain(views).filter(|change| is_of(change.name())).collect::<Vec<_>>())?;
     Ok(format!("database {name} dropped"))
 }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_admin::AdminCommand;
 use stoa_columnstore::{
-    AlterTable, Database, MergeStatus, Options, RowNames, Savepoint, Snapshot, StorageListing, StorageRequest, Table, TableDef,
-    TableWriter,
+    AlterTable, Database, MergeStatus, Options, RowNames, Savepoint, SchemaChange, Snapshot, StorageListing, StorageRequest,
+    Table, TableDef, TableWriter,
 };
 use stoa_exec::{
     Answer, CancelToken, ExternalTable, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink,
@@ -18,16 +18,19 @@ use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
 use crate::databases::{self, Names};
-use crate::session::{PlanBasis, Plans, Sequences, is_temporary};
+use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
+use crate::session::{PlanBasis, Plans, Sequences, is_temporary, repair_interrupted_ddl};
 use crate::{Error, FileTables, History, NodeRows, Outcome, Result, Rows, Store, Transaction, admin, information_schema};
 
 /// One data directory, and the threads and the memory that queries over it may use.
+#[derive(Clone)]
 pub struct Embedded {
     database: Arc<Database>,
     workers: Workers,
     plans: Arc<Plans>,
     history: Arc<History>,
     sequences: Arc<Sequences>,
+    ddl_locks: Arc<DdlLocks>,
     names: Names,
 }
 
@@ -66,25 +69,43 @@ impl Embedded {
     /// # Errors
     /// If it cannot be read or made, another process uses it, or another version wrote it.
     pub fn open(directory: &Path, storage: Options, settings: Settings, threads: usize, memory_limit: usize) -> Result<Embedded> {
+        Embedded::with_database(Database::open(directory, storage)?, settings, threads, memory_limit)
+    }
+
+    /// Takes over a data directory that has just been opened, and recovers from interrupted DDL.
+    ///
+    /// # Errors
+    /// If threads cannot be started, or the directory cannot be written.
+    pub fn with_database(database: Arc<Database>, settings: Settings, threads: usize, memory_limit: usize) -> Result<Embedded> {
         let pool = rayon::ThreadPoolBuilder::new()
             .num_threads(threads)
             .thread_name(|i| format!("stoa-worker-{i}"))
             .build()
             .map_err(|e| Error::Invalid(format!("cannot start {threads} threads: {e}")))?;
-        let database = Database::open(directory, storage)?;
-        // Those of sessions that ended with their process.
-        for table in database.tables().iter().filter(|table| is_temporary(table.name())) {
-            database.drop_table(table.name(), true)?;
+        let workers = Workers { pool: Arc::new(pool), settings, memory_limit, space: TemporarySpace::new(database.root()) };
+        let (plans, history, sequences, ddl_locks, names) = Default::default();
+        let store = Embedded { database, workers, plans, history, sequences, ddl_locks, names };
+        for name in store.databases() {
+            let home: Arc<dyn Store> = Arc::new(store.on(&name));
+            roll_back_abandoned_ddl(&*home)?;
+            repair_interrupted_ddl(&home)?;
         }
-        let workers = Workers { pool: Arc::new(pool), settings, memory_limit, space: TemporarySpace::new(directory) };
-        Ok(Embedded {
-            database,
-            workers,
-            plans: Arc::default(),
-            history: Arc::default(),
-            sequences: Arc::default(),
-            names: Names::default(),
-        })
+        // Those of sessions that ended with their process.
+        for table in store.database.tables().iter().filter(|table| is_temporary(table.name())) {
+            store.database.drop_table(table.name(), true)?;
+        }
+        Ok(store)
+    }
+
+    fn on(&self, database: &str) -> Embedded {
+        Embedded { names: Names { home: database.into() }, ..self.clone() }
+    }
+
+    /// A new table as it is stored. Its version differs from those of dropped tables, whose plans must not run on it.
+    fn new_table(&self, def: TableDef) -> Result<TableDef> {
+        let def = self.names.kept_def(def);
+        databases::check(&self.database, &def.name)?;
+        Ok(def.with_version(self.database.lsn()))
     }
 
     /// Disk space for what does not fit a query's memory.
@@ -145,14 +166,7 @@ impl Store for Embedded {
         if key != information_schema::NAME && !databases::all(&self.database).contains(&key) {
             return Err(databases::missing(name));
         }
-        Ok(Arc::new(Embedded {
-            database: self.database.clone(),
-            workers: self.workers.clone(),
-            plans: self.plans.clone(),
-            history: self.history.clone(),
-            sequences: self.sequences.clone(),
-            names: Names { home: key.into() },
-        }))
+        Ok(Arc::new(self.on(&key)))
     }
 
     fn statistics(&self, table: &str) -> Option<TableStatistics> {
@@ -164,9 +178,7 @@ impl Store for Embedded {
     }
 
     fn create_table(&self, def: TableDef) -> Result<()> {
-        let def = self.names.kept_def(def);
-        databases::check(&self.database, &def.name)?;
-        self.database.create_table(def)?;
+        self.database.create_table(self.new_table(def)?)?;
         Ok(())
     }
 
@@ -237,13 +249,11 @@ impl Store for Embedded {
     }
 
     fn create_table_rows(&self, def: TableDef) -> Result<Box<dyn Rows>> {
-        let def = self.names.kept_def(def);
-        databases::check(&self.database, &def.name)?;
-        let writer = self.database.create_table_writer(def)?;
-        Ok(self.rows_of(writer))
+        Ok(self.rows_of(self.database.create_table_writer(self.new_table(def)?)?))
     }
 
     fn rows(&self, table: &str) -> Result<Box<dyn Rows>> {
+        writable(self, table, CancelToken::default)?;
         Ok(self.rows_of(self.database.writer(&self.names.kept(table))?))
     }
 
@@ -265,6 +275,20 @@ impl Store for Embedded {
             change => change,
         };
         Ok(self.database.alter_table(&self.names.kept(table), &change)?)
+    }
+
+    fn commit_schema(&self, changes: Vec<SchemaChange>) -> Result<()> {
+        let kept = |change| databases::renamed_change(change, &|name| self.names.kept(name).into_owned());
+        let changes: Vec<SchemaChange> = changes.iter().map(kept).collect();
+        changes
+            .iter()
+            .filter_map(SchemaChange::redefined)
+            .try_for_each(|(_, def)| databases::check(&self.database, &def.name))?;
+        Ok(self.database.commit_schema(&changes)?)
+    }
+
+    fn ddl_locks(&self) -> &DdlLocks {
+        &self.ddl_locks
     }
 
     fn truncate(&self, table: &str, _: &CancelToken) -> Result<()> {
@@ -378,9 +402,17 @@ impl Transaction for EmbeddedTransaction {
     fn commit(self: Box<Self>, _: &CancelToken) -> Result<()> {
         let EmbeddedTransaction { transaction, rows, segment_threshold_rows, workers, .. } = *self;
         if rows < segment_threshold_rows {
-            return Ok(transaction.commit()?);
+            return transaction.commit().map_err(commit_error);
         }
-        Ok(workers.pool.install(|| transaction.commit())?)
+        workers.pool.install(|| transaction.commit()).map_err(commit_error)
+    }
+}
+
+/// A table that is gone at the commit may have been replaced, so the statement is planned again.
+fn commit_error(error: stoa_columnstore::Error) -> Error {
+    match error {
+        stoa_columnstore::Error::NoSuchTable(table) => stoa_columnstore::Error::Altered(table).into(),
+        error => error.into(),
     }
 }
 
@@ -452,6 +484,6 @@ impl Rows for Writer {
 
     fn finish(self: Box<Self>) -> Result<u64> {
         let Writer { writer, pool, .. } = *self;
-        Ok(pool.install(|| writer.finish())?)
+        pool.install(|| writer.finish()).map_err(commit_error)
     }
 }

@@ -11,6 +11,7 @@ mod backup;
 mod backups;
 mod cluster_store;
 mod databases;
+mod ddl_locks;
 mod embedded;
 mod error;
 mod file_access;
@@ -32,7 +33,8 @@ pub use backup::{Definitions, Origin, summary};
 #[cfg(feature = "backup")]
 pub use backups::{check_backups, manage_backups};
 pub use cluster_store::{ClusterStore, SequenceAccess};
-pub use databases::{FIRST as FIRST_DATABASE, renamed};
+pub use databases::{FIRST as FIRST_DATABASE, renamed, renamed_change};
+pub use ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
 pub use embedded::{Embedded, OneTable};
 pub use error::{Error, Result};
 pub use file_access::FileAccess;
@@ -43,6 +45,7 @@ pub use history::{History, PROCESS_COLUMNS, StatementCounts, error_without_passw
 pub use information_schema::{ClientProcess, Clients, Granted};
 pub use memory::available_memory;
 pub use retry::{RetryLimit, wait};
+pub use session::repair_interrupted_ddl;
 pub use session::{
     ClientFiles, Outcome, PlanBasis, Plans, Prepared, ReplaySafety, Sequences, Session, definition, is_sequence, is_temporary,
     sql_type_name, text_table,

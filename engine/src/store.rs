@@ -1,10 +1,10 @@
 //! What a session needs of the place where the tables are.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_admin::AdminCommand;
-use stoa_columnstore::{AlterTable, MergeStatus, StorageRequest, Table, TableDef};
+use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
 use stoa_exec::{
     Answer, CancelToken, FoundResult, MetricsHistory, Profile, Progress, QueryResult, ResultSink, SmallQuery, TemporarySpace,
 };
@@ -15,7 +15,7 @@ use stoa_sql::Optimize;
 use crate::activity::Listed;
 use crate::retry::RetryLimit;
 use crate::session::{PlanBasis, Plans, Sequences};
-use crate::{ClientProcess, ClusterStore, FileTables, Granted, History, Outcome, Result};
+use crate::{ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, Result};
 
 /// Tables and views, and what runs queries over them.
 pub trait Store: Send + Sync {
@@ -228,6 +228,21 @@ pub trait Store: Send + Sync {
     /// # Errors
     /// If there is no such table, or it cannot be so.
     fn alter_table(&self, table: &str, change: AlterTable) -> Result<()>;
+
+    /// Makes several changes of tables and views in one commit.
+    ///
+    /// # Errors
+    /// If a table is not of the expected version, or a new name is taken. Nothing is changed then.
+    fn commit_schema(&self, changes: Vec<SchemaChange>) -> Result<()> {
+        drop(changes);
+        Err(Error::Known(stoa_error::Cause::NotSupported, "this store does not support atomic schema changes".into()))
+    }
+
+    /// The table names that running DDL statements hold. By default all stores of the process share them.
+    fn ddl_locks(&self) -> &DdlLocks {
+        static SHARED: LazyLock<DdlLocks> = LazyLock::new(DdlLocks::default);
+        &SHARED
+    }
 
     /// Removes all rows of a table.
     ///

@@ -44,6 +44,7 @@ pub use bind::{
     bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_shared, bind_shared_delete,
     bind_shared_update, bind_table_query, bind_update, bind_view, view_text,
 };
+pub use bind::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue, column_references};
 pub use catalog::{Catalog, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
 pub use dialect::Dialect;
 pub use embedding::{Parameter, identifiers, insert_from, parameters, table_names};
@@ -52,8 +53,8 @@ pub use file_tables::file_tables;
 pub use literals::literal_rows;
 pub use mysql::{MySqlPart, MySqlStatement, MySqlToken, Quoting, mysql_statements};
 pub use numbers::{NumberCall, sequence_of};
-pub use over::{bind_over, in_backquotes, rename_column, rename_tables};
-pub use parse::{parse, split, with_arguments};
+pub use over::{bind_over, in_backquotes, rename_column};
+pub use parse::{parse, rename_tables, split, with_arguments};
 pub use prepared::{PreparedStatement, prepare};
 pub use schemas::without_schemas;
 pub use shape::Shape;

@@ -12,10 +12,11 @@ use crate::{Catalog, Dialect, QueryText, SessionNames, SqlError, TableInfo, bind
 /// What is wrong with the query.
 pub fn bind_over(sql: &str, table: &TableInfo, session: &SessionNames) -> Result<(Query, bool), SqlError> {
     let query = QueryText::new(token::tokenize(sql)?, sql);
-    bind::bind_stored(&query, &OneTable { table, session })
+    bind::bind_stored(&query, &OneTable { table: Some(table), session })
 }
 
 /// An expression in which a column has another name; `None` if it does not name that column.
+/// It matches words, keywords included: [`crate::column_references`] resolves names and is the safe way to rename.
 ///
 /// # Errors
 /// If the text is none.
@@ -62,42 +63,15 @@ pub fn in_backquotes(text: &str, mysql: bool) -> String {
     written
 }
 
-/// The text of a statement that makes, changes or drops tables, with other names for some; none of them is temporary in it.
-///
-/// # Errors
-/// If the text is none.
-pub fn rename_tables(statement: &str, names: &[(String, String)]) -> Result<String, SqlError> {
-    let (dialect, statement) = Dialect::of(statement);
-    let tokens = token::tokenize_as(statement, dialect)?;
-    let (lines, mut renamed, mut end) = (Lines::new(statement), dialect.mark(), 0);
-    for token in tokens.iter().take_while(|token| token.token != Token::LParen) {
-        let Token::Word(word) = &token.token else { continue };
-        let is_temporary = ["TEMPORARY", "TEMP", "LOCAL"].iter().any(|other| word.value.eq_ignore_ascii_case(other));
-        let other = match names.iter().find(|(name, _)| name.eq_ignore_ascii_case(&word.value)) {
-            Some((_, other)) => format!("\"{}\"", other.replace('"', "\"\"")),
-            None if is_temporary && word.quote_style.is_none() => String::new(),
-            None => continue,
-        };
-        renamed.push_str(statement.get(end..lines.offset(token.span.start)).unwrap_or_default());
-        renamed.push_str(&other);
-        end = lines.offset(token.span.end);
-        if !other.is_empty() && names.len() == 1 {
-            // What follows may have columns of that name.
-            break;
-        }
-    }
-    renamed.push_str(statement.get(end..).unwrap_or_default());
-    Ok(renamed)
-}
-
-struct OneTable<'a> {
-    table: &'a TableInfo,
-    session: &'a SessionNames,
+/// A catalog with at most one table.
+pub(crate) struct OneTable<'a> {
+    pub(crate) table: Option<&'a TableInfo>,
+    pub(crate) session: &'a SessionNames,
 }
 
 impl Catalog for OneTable<'_> {
     fn table(&self, name: &str) -> Option<TableInfo> {
-        (name == self.table.name).then(|| self.table.clone())
+        self.table.filter(|table| table.name == name).cloned()
     }
 
     fn view(&self, _name: &str) -> Option<String> {

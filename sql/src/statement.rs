@@ -45,6 +45,13 @@ pub enum Statement {
         /// Whether a missing table is fine.
         if_exists: bool,
     },
+    /// `DROP TEMPORARY TABLE`, which never drops a permanent table.
+    DropTemporaryTable {
+        /// The tables.
+        names: Vec<String>,
+        /// Whether a missing table is fine.
+        if_exists: bool,
+    },
     /// `CREATE VIEW`.
     CreateView {
         /// The view.
@@ -98,6 +105,8 @@ pub enum Statement {
     },
     /// `ALTER TABLE`.
     Alter(Alter),
+    /// `RENAME TABLE a TO b, c TO d`, with more than one pair.
+    RenameTables(Vec<(String, String)>),
     /// `OPTIMIZE TABLE`.
     Optimize {
         /// The table.
@@ -230,6 +239,8 @@ impl Statement {
             }
             Statement::CreateView { name, .. } | Statement::CreateTemporaryView { name, .. } => vec![name],
             Statement::Describe { name } => vec![name],
+            Statement::DropTemporaryTable { names, .. } => names.iter_mut().collect(),
+            Statement::RenameTables(pairs) => pairs.iter_mut().flat_map(|(from, to)| [from, to]).collect(),
             Statement::CreateSequence(sequence) => vec![&mut sequence.name],
             Statement::Insert(Insert { table, .. })
             | Statement::Update(Update { table, .. })
@@ -274,6 +285,8 @@ impl Statement {
             Statement::CreateTable(_)
             | Statement::CreateTableAs { .. }
             | Statement::DropTable { .. }
+            | Statement::DropTemporaryTable { .. }
+            | Statement::RenameTables(_)
             | Statement::CreateView { .. }
             | Statement::DropView { .. }
             | Statement::CreateSequence(_)

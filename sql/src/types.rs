@@ -66,6 +66,35 @@ pub(crate) fn from_sql(ty: &Sql) -> Result<DataType, SqlError> {
     })
 }
 
+/// The type name that stands for a logical type.
+pub(crate) fn to_sql(ty: DataType) -> Sql {
+    match ty {
+        DataType::Bool => Sql::Boolean,
+        DataType::Int8 => Sql::TinyInt(None),
+        DataType::Int16 => Sql::Int16,
+        DataType::Int32 => Sql::Int32,
+        DataType::Int64 => Sql::Int64,
+        DataType::UInt8 => Sql::UInt8,
+        DataType::UInt16 => Sql::UInt16,
+        DataType::UInt32 => Sql::UInt32,
+        DataType::UInt64 => Sql::UInt64,
+        DataType::Float32 => Sql::Float32,
+        DataType::Float64 => Sql::Float64,
+        DataType::Decimal { precision, scale } => {
+            Sql::Decimal(ExactNumberInfo::PrecisionAndScale(precision.into(), scale.into()))
+        }
+        DataType::Date => Sql::Date,
+        DataType::Time => Sql::Time(None, TimezoneInfo::None),
+        DataType::Timestamp => Sql::Timestamp(None, TimezoneInfo::None),
+        DataType::Instant => Sql::Timestamp(None, TimezoneInfo::Tz),
+        DataType::Interval => Sql::Interval { fields: None, precision: None },
+        DataType::Null | DataType::Utf8 => Sql::Text,
+        DataType::Json => Sql::JSON,
+        DataType::Uuid => Sql::Uuid,
+        DataType::Binary => Sql::Bytea,
+    }
+}
+
 /// Types of Oracle and MySQL that the parser does not know.
 fn named(name: &str, modifiers: &[String], ty: &Sql) -> Result<DataType, SqlError> {
     let number = |at: usize| modifiers.get(at).and_then(|modifier| modifier.trim().parse().ok());

@@ -159,7 +159,9 @@ impl ClusterAdmin {
             let Some(known) = catalog.databases.get(&copy.database) else { continue };
             for held in copy.tables.iter().filter_map(|table| decode_definition(table).ok()) {
                 let (database, table) = (copy.database.clone(), held.name.clone());
-                match reference_tables(known).find(|def| def.name.eq_ignore_ascii_case(&table)) {
+                // The table may have been published or renamed, or replaced with a sharded one.
+                let continued = reference_tables(known).find(|def| def.continues(&held));
+                match continued.or_else(|| known.tables.get(&table.to_lowercase()).map(stoa_catalog::Definition::table)) {
                     None => leaf.change(Change::DropTable { database, table }).map_err(|failure| not_for_long(failure.into()))?,
                     // With a transaction in doubt the change would wait for it: the leaf gets the definition when the table is used.
                     Some(def) if held.version() < def.version() && !doubts.iter().any(|one| one.ordinal == REFERENCE) => {

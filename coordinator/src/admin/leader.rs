@@ -118,6 +118,18 @@ impl ClusterAdmin {
         self.catalog().version > known
     }
 
+    /// Whether every coordinator is known to apply batches of commands. Those that are not known to are asked.
+    pub(crate) fn all_apply_batches(&self) -> bool {
+        let (catalog, own) = (self.catalog(), self.node());
+        let unknown: Vec<_> =
+            catalog.coordinators.iter().filter(|(id, _)| id.0 != own && !self.upgraded.lock().contains(id)).collect();
+        let answers =
+            self.ask_peers(unknown.iter().map(|(_, other)| other.address.clone()), CATCH_UP, |peer| Ok(peer.has_atomic_ddl()));
+        let mut upgraded = self.upgraded.lock();
+        upgraded.extend(unknown.iter().zip(answers).filter(|(_, (_, answer))| *answer == Some(true)).map(|((id, _), _)| **id));
+        unknown.iter().all(|(id, _)| upgraded.contains(id))
+    }
+
     fn wait_for(&self, version: u64, limit: Duration) {
         let began = Instant::now();
         loop {

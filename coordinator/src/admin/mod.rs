@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use stoa_catalog::placement::{GROUPS, PlacementKind};
 use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, LeafState, NodeId, Partition};
-use stoa_engine::{Error, Result, count};
+use stoa_engine::{DdlLocks, Error, Result, count};
 use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::Change;
 
@@ -56,6 +56,10 @@ pub struct ClusterAdmin {
     giving: Mutex<()>,
     /// Tables that are being made, by database and name in lower case: on the leaves they may be there already.
     making: Arc<Mutex<HashSet<(String, String)>>>,
+    /// The table names that DDL statements on this coordinator hold.
+    pub(crate) ddl_locks: DdlLocks,
+    /// The other coordinators that were seen to run a release that applies [`Command::Batch`].
+    upgraded: Mutex<HashSet<NodeId>>,
     /// Databases as sessions see them, with the version of the catalog that they are of.
     seen: Mutex<HashMap<String, (u64, Arc<cluster::Database>)>>,
 }
@@ -75,6 +79,8 @@ impl ClusterAdmin {
             changing: Mutex::default(),
             giving: Mutex::default(),
             making: Arc::default(),
+            ddl_locks: DdlLocks::default(),
+            upgraded: Mutex::default(),
             seen: Mutex::default(),
         }
     }

@@ -44,6 +44,11 @@ impl ClusterAdmin {
             leaf.change(Change::CreatePartitions { database: name.clone(), ordinals: vec![] })?;
         }
         let source = self.source(&catalog, address)?;
+        if matches!(source, Source::Others)
+            && let Some(locked) = catalog.databases.values().flat_map(reference_tables).find(|table| table.is_locked())
+        {
+            return Err(Error::retryable(format!("REFERENCE table '{}' is being altered", locked.name)));
+        }
         self.decide(&Command::Receive { address: address.to_owned() })?;
         let given = match source {
             Source::Others => self.give_held(shared, address, &*leaf).map_err(not_for_long),
@@ -147,8 +152,10 @@ fn has_tables(catalog: &Catalog, held: &Holdings) -> bool {
     catalog.databases.iter().all(|(name, database)| {
         let copies = held.copies.iter().filter(|copy| (&copy.database, copy.ordinal) == (name, REFERENCE));
         let there = copies.flat_map(|copy| &copy.tables).filter_map(|table| decode_definition(table).ok());
-        let there: Vec<String> = there.map(|def| def.name.to_lowercase()).collect();
-        reference_tables(database).all(|def| there.contains(&def.name.to_lowercase()))
+        let there: Vec<TableDef> = there.collect();
+        let is_held =
+            |def: &TableDef, held: &TableDef| def.continues(held) || held.name.to_lowercase() == def.name.to_lowercase();
+        reference_tables(database).all(|def| there.iter().any(|held| is_held(def, held)))
     })
 }
 

@@ -7,7 +7,9 @@ use stoa_engine::{Error, FileTables, Result};
 use stoa_exec::{
     CancelToken, ExternalTable, Fragments, Profile, Progress, QueryContext, Relay, ResultSink, Tables, stream_query,
 };
-use stoa_plan::Query;
+use stoa_plan::names::parted;
+use stoa_plan::{Query, Scan};
+use stoa_rpc::{Cause, Failure, FailureKind};
 
 use super::elsewhere::QueryOnDatabases;
 use super::fragments::QueryOnLeaves;
@@ -57,8 +59,23 @@ impl Shared {
         let mut sink = ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay };
         let run =
             |leaves: &dyn Fragments| stream_query(query, Tables::OnLeaves(leaves, &Here(files)), &context, progress, &mut sink);
-        let ran = self.on_leaves(over, (query, files), progress, run);
+        let home = over.0.clone();
+        let ran = self.on_leaves(over, (query, files), progress, run).map_err(|error| self.or_altered(error, &home, query));
         ran.map_err(|error| if delivered && cancel.check().is_ok() { error.after_delivery() } else { error })
+    }
+
+    /// A leaf lacks a table while a rename is on its way to the leaf or to this coordinator. The query is planned again then.
+    fn or_altered(&self, error: Error, home: &Database, query: &Query) -> Error {
+        let Error::Node(failure @ Failure { kind: FailureKind::User, cause: Cause::NoTable, .. }) = error else { return error };
+        self.admin.catch_up(0);
+        let may_have_moved = |scan: &Scan| {
+            let (database, table) = parted(&scan.table);
+            let database = self.admin.database(database.unwrap_or(&home.name)).ok();
+            let def = database.as_ref().and_then(|database| database.tables.get(&table.to_lowercase()));
+            !scan.is_external() && def.is_none_or(|def| def.identity() != 0 || !def.former_names().is_empty())
+        };
+        let kind = if query.scans().into_iter().any(may_have_moved) { FailureKind::Altered } else { failure.kind };
+        Error::Node(Failure { kind, ..failure })
     }
 
     /// Begins a query and ends it.

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use stoa_admin::AdminCommand;
 use stoa_catalog::{Command, Definition, Privilege, Scope};
-use stoa_columnstore::{AlterTable, MergeState, MergeStatus, StorageRequest, Table, TableDef};
+use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
 use stoa_engine::{
-    ClientProcess, ClusterStore, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, Result, RetryLimit,
-    Rows, Sequences, Store, Transaction, existing,
+    ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, Result,
+    RetryLimit, Rows, Sequences, Store, Transaction, existing, writable,
 };
 use stoa_exec::{
     CancelToken, FoundResult, Profile, Progress, QueryResult, ResultSink, SmallQuery, Tables, TemporarySpace, stream_query,
 };
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
-use stoa_rpc::leaf::{Change, OptimizeHow, REFERENCE};
+use stoa_rpc::leaf::{OptimizeHow, REFERENCE};
 use stoa_sql::Optimize;
 
 use super::Cluster;
@@ -126,17 +126,11 @@ impl Store for Cluster {
         Ok(Box::new(rows.creating(self.shared.admin.clone(), claim)))
     }
 
-    /// First in the catalog, then on the leaves: what stays there if that fails is never asked for again.
     fn drop_table(&self, name: &str, if_exists: bool) -> Result<()> {
-        if let Some((other, name)) = self.elsewhere(name) {
-            return other.drop_table(name, if_exists);
+        match existing(self, name) {
+            Err(_) if if_exists => Ok(()),
+            def => self.commit_changes(&[SchemaChange::Drop(def?.table_version())]),
         }
-        if self.table(name).is_none() {
-            return if if_exists { Ok(()) } else { Err(stoa_columnstore::Error::NoSuchTable(name.to_owned()).into()) };
-        }
-        self.shared.admin.change(&Command::DropTable { database: self.database.clone(), table: name.to_owned() })?;
-        self.shared.summaries.forget(&self.database);
-        Ok(self.on_leaves(&self.view()?.leaves, &Change::DropTable { database: self.database.clone(), table: name.to_owned() })?)
     }
 
     fn create_view(&self, name: &str, sql: &str, or_replace: bool) -> Result<()> {
@@ -244,6 +238,7 @@ impl Store for Cluster {
             return Ok(self.seen_rows(other.rows(table)?, &other.database));
         }
         let open = || {
+            writable(self, table, CancelToken::default)?;
             let mut database = self.view()?;
             let def = database.tables.get(&self.key(table)).cloned();
             let def = def.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(table.to_owned()))?;
@@ -274,24 +269,17 @@ impl Store for Cluster {
         Ok(QueryResult::collect(run)?)
     }
 
-    /// First in the catalog, then on the leaves. Plans and rows name the version that they are of: where a leaf has another one they are
-    /// refused, and made full.
     fn alter_table(&self, table: &str, change: AlterTable) -> Result<()> {
-        if let AlterTable::RenameTable(to) = &change {
-            return self.rename_table(table, to);
-        }
-        if let Some((other, table)) = self.elsewhere(table) {
-            return other.alter_table(table, change);
-        }
         let def = existing(self, table)?;
-        let (before, def) = (def.version(), self.newest(def.altered(&change)?));
-        let definition = Definition::new(def.clone());
-        self.shared.admin.change(&Command::AlterTable { database: self.database.clone(), before, definition })?;
-        self.shared.summaries.forget(&self.database);
-        if let Err(error) = self.send_definition(&def) {
-            tracing::warn!(table, %error, "a leaf was not told that a table was altered: it will be when the table is used");
-        }
-        Ok(())
+        self.commit_changes(&[SchemaChange::Alter { table: def.table_version(), def: def.altered(&change)? }])
+    }
+
+    fn commit_schema(&self, changes: Vec<SchemaChange>) -> Result<()> {
+        self.commit_changes(&changes)
+    }
+
+    fn ddl_locks(&self) -> &DdlLocks {
+        &self.shared.admin.ddl_locks
     }
 
     fn truncate(&self, table: &str, cancel: &CancelToken) -> Result<()> {
@@ -300,6 +288,10 @@ impl Store for Cluster {
         }
         self.shared.retry_limit.retry(cancel, || {
             let def = existing(self, table)?;
+            if def.identity() != 0 {
+                // Truncation carries no version, so it would empty the old table on a leaf that missed its replacement.
+                self.send_definition(&def)?;
+            }
             let mut transaction = ClusterTransaction::blind(self.view()?, &self.shared, &self.client_transactions);
             transaction.truncate(&def)?;
             Box::new(transaction).commit(cancel)

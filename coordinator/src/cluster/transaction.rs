@@ -17,7 +17,7 @@ use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use parking_lot::Mutex;
 use stoa_columnstore::{Clock, RowNames, TableDef, conform, partition_of_address};
-use stoa_engine::{Error, FileTables, Result, Transaction};
+use stoa_engine::{Error, FileTables, Result, Transaction, is_temporary};
 use stoa_exec::{CancelToken, Profile, Progress, ResultSink};
 use stoa_plan::Query;
 use stoa_plan::names::parted;
@@ -182,7 +182,10 @@ impl ClusterTransaction {
             (Some(database), own) if database == self.database().name => own,
             _ => return Err(one_database(table)),
         };
-        let def = self.database().tables.get(&own.to_lowercase()).cloned();
+        let find = |database: &Database| database.tables.get(&own.to_lowercase()).cloned();
+        // The session may have created a temporary table since the transaction began.
+        let newest = || is_temporary(own).then(|| self.shared.admin.database(&self.database().name))?.ok();
+        let def = find(self.database()).or_else(|| find(&*newest()?));
         Ok(def.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(table.to_owned()))?)
     }
 

@@ -68,27 +68,6 @@ pub(super) fn update(session: &Session, update: &Update, cancel: &CancelToken) -
     Ok(returning::outcome(done))
 }
 
-/// Writes all rows of a table again, with what its definition computes.
-pub(super) fn rewrite(session: &Session, def: &TableDef, cancel: &CancelToken) -> Result<()> {
-    let is_given = |ordinal: &usize| !matches!(def.computed(*ordinal), Some(Computed::Generated(_)));
-    let Some(given) = (0..def.columns.len()).find(is_given) else { return Ok(()) };
-    let (table, column) = (rules::quoted(&def.name), rules::quoted(&def.columns[given].name));
-    let text = format!("UPDATE {table} SET {column} = {column}");
-    let [Statement::Update(update)] = &stoa_sql::parse(&text)?[..] else { return Ok(()) };
-    session.with_replan(cancel, || {
-        let def = session.existing(&def.name)?;
-        let query = CastQuery::plan(session, stoa_sql::bind_update(update, &session.view())?)?;
-        let Some(rules) = Rules::of(&def) else { return Ok(()) };
-        within(session, &def.name, cancel, &|transaction| {
-            check_same(transaction, &def)?;
-            let rows = query.run(session, &def, &|plan| transaction.execute(plan, cancel))?.batches;
-            let keep = |rows: &RecordBatch| rules.keep_addressed(session, rows, true, cancel);
-            let rows = rows.iter().filter(|rows| rows.num_rows() > 0).map(keep).collect::<Result<Vec<_>>>()?;
-            upsert::replace(transaction, &def.name, &rows).map(drop)
-        })
-    })
-}
-
 /// A transaction must see a table as the statement was planned for it.
 pub(super) fn check_same(transaction: &dyn Transaction, def: &TableDef) -> Result<()> {
     Ok(transaction.table(&def.name).map_or(Ok(()), |seen| seen.check_revision(def.revision()))?)

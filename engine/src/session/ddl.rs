@@ -4,18 +4,18 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, RecordBatch, StringViewArray};
-use stoa_columnstore::{AlterTable, BitmapIndex, Check, ColumnDef, Computed, TableDef, UniqueKey};
+use stoa_columnstore::{BitmapIndex, Check, ColumnDef, Computed, SchemaChange, TableDef, UniqueKey};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::names::parted;
 use stoa_plan::{DataType, Literal};
-use stoa_sql::{CreateTable, Like, Optimize, QueryText, Statement};
+use stoa_sql::{CreateTable, Optimize, QueryText, Statement};
 
-use super::rules::Rules;
+use super::schema::{SchemaTransaction, same_name};
 use super::sequences::{self, is_sequence};
-use super::{Outcome, Session, is_listed, temporary};
+use super::{Outcome, Session, expressions, is_listed};
 use crate::file_tables::WithFiles;
-use crate::{Error, Result};
+use crate::{Error, Result, Store, existing};
 
 /// Clauses that are left out become notes. Those that change what texts equal are errors but for clients of MySQL.
 pub(super) fn check_ignored(session: &Session, create: &CreateTable) -> Result<()> {
@@ -49,75 +49,6 @@ pub(super) fn with_common_key<'c>(session: &Session, create: &'c CreateTable) ->
         session.notes.lock().push(format!("table {}: {what}", create.name));
     }
     Cow::Owned(CreateTable { shard_key, reference, ..create.clone() })
-}
-
-/// Makes a table in the place of one that there may be: that stays until the new one is whole.
-pub(super) fn replacing(
-    session: &Session,
-    create: &CreateTable,
-    make: impl FnOnce(&CreateTable) -> Result<String>,
-) -> Result<String> {
-    let there = session.store.table(&create.name).filter(|_| create.or_replace);
-    let Some(there) = there else { return make(create) };
-    if is_sequence(&there) {
-        return Err(Error::Invalid(format!("'{}' is a sequence: DROP SEQUENCE drops it", create.name)));
-    }
-    let (store, [new, old]) = (&session.store, [(); 2].map(|()| temporary::hidden(&create.name)));
-    let message = make(&CreateTable { name: new.clone(), or_replace: false, ..create.clone() })?;
-    let rename = |from: &str, to: &str| store.alter_table(from, AlterTable::RenameTable(to.to_owned()));
-    rename(&create.name, &old)?;
-    if let Err(error) = rename(&new, &create.name) {
-        rename(&old, &create.name)?;
-        drop_tables(session, &[new], true)?;
-        return Err(error);
-    }
-    drop_tables(session, &[old], true)?;
-    Ok(temporary::visible(&message))
-}
-
-pub(super) fn create_table(session: &Session, written: &CreateTable) -> Result<String> {
-    let create = &*with_common_key(session, written);
-    if create.if_not_exists && session.store.table(&create.name).is_some() {
-        return Ok(format!("table {} is there already", create.name));
-    }
-    let def = match &create.like {
-        Some(like) => {
-            let other = session.existing(&like.table)?;
-            copied(create, like, &other)?
-        }
-        None => table_def(create)?,
-    };
-    let implicit = create.reference && !written.reference && session.store.cluster().is_some();
-    sequences::create_numbered(session, create, checked(session, def)?, |def| session.store.create_table(def))?;
-    let what = if implicit { " as a REFERENCE table, since its unique keys have no column in common" } else { "" };
-    Ok(format!("table {} created{what}", create.name))
-}
-
-/// A new definition whose rules are known to mean something.
-pub(super) fn checked(session: &Session, def: TableDef) -> Result<TableDef> {
-    Rules::of(&def).map_or(Ok(()), |rules| rules.check_definition(session))?;
-    Ok(def)
-}
-
-/// The definition of CREATE TABLE ... LIKE.
-fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDef> {
-    let unique_keys = if like.all { other.unique_keys.clone() } else { vec![] };
-    let (name, reference) = (create.name.clone(), create.reference || other.reference);
-    let shard_key = if reference { vec![] } else { other.shard_key.clone() };
-    let copy = TableDef { name, reference, shard_key, unique_keys, partitions: 0, layout: Default::default(), ..other.clone() };
-    let copy = if like.all { copy } else { TableDef { checks: vec![], ..copy } };
-    (0..other.columns.len()).filter(|_| like.all).try_fold(copy, |copy, column| {
-        let computed = match other.computed(column).cloned() {
-            // The copy has a sequence of its own.
-            Some(Computed::Numbered { zero, .. }) => Some(Computed::Numbered { sequence: String::new(), zero }),
-            computed => computed,
-        };
-        let copy = copy.with_computed(column, computed);
-        match other.default_value(column)? {
-            Some(value) => Ok(copy.with_default(column, &value)?),
-            None => Ok(copy),
-        }
-    })
 }
 
 /// The definition that a CREATE TABLE statement makes.
@@ -159,7 +90,7 @@ pub(super) fn table_def(create: &CreateTable) -> Result<TableDef> {
         Ok::<_, Error>(def)
     })?;
     create.columns.iter().enumerate().try_fold(def, |def, (i, column)| {
-        let def = def.with_computed(i, computed(column));
+        let def = def.with_computed(i, computed(column)).with_nested_type(i, stored_sql_type(column.ty, &column.sql_type).1);
         match default_value(column)? {
             Some(value) => Ok(def.with_default(i, &value)?),
             None => Ok(def),
@@ -176,7 +107,7 @@ pub(super) fn named_check(def: &TableDef, check: &stoa_sql::Check) -> Result<Che
         }
         Some(name) => name.clone(),
         None => {
-            let plain = format!("{}_check", def.name);
+            let plain = format!("{}_check", expressions::plain_name(def));
             let others = (1..).map(|number: u32| format!("{plain}{number}"));
             std::iter::once(plain.clone()).chain(others).find(|name| !is_taken(name)).unwrap_or(plain)
         }
@@ -184,13 +115,16 @@ pub(super) fn named_check(def: &TableDef, check: &stoa_sql::Check) -> Result<Che
     Ok(Check { name, condition: check.condition.clone() })
 }
 
-/// A constant as an expression.
+/// A constant as a stored expression.
 pub(super) fn literal_text(ty: DataType, value: &stoa_plan::Value) -> Result<String> {
     let value = stoa_exec::literal(&Literal { ty, value: value.clone() })?;
     if value.is_null(0) {
         return Ok("NULL".to_owned());
     }
     let text = arrow::util::display::array_value_to_string(&value, 0).map_err(stoa_exec::Error::from)?;
+    if ty == DataType::Binary {
+        return Ok(format!("X'{text}'"));
+    }
     Ok(format!("CAST('{}' AS {})", text.replace('\'', "''"), sql_type_name(ty)))
 }
 
@@ -222,6 +156,16 @@ pub(super) fn as_stored(values: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
     Ok(cast(values, stored_type(ty))?)
 }
 
+/// The SQL type under which a declared type is stored, and its [`TableDef::nested_type`]. Arrays, structs and maps are stored as JSON.
+pub(super) fn stored_sql_type(ty: DataType, declared: &str) -> (&str, Option<&str>) {
+    let upper = declared.to_ascii_uppercase();
+    if ty != DataType::Json || ["JSON", "JSONB", ColumnDef::ARRAY].contains(&upper.as_str()) {
+        return (if upper == ColumnDef::ARRAY { ColumnDef::ARRAY } else { declared }, None);
+    }
+    let is_array = upper.ends_with(']') || upper.ends_with("ARRAY") || upper.starts_with("ARRAY");
+    (if is_array { ColumnDef::ARRAY } else { "JSON" }, Some(declared))
+}
+
 pub(super) fn column_def(c: &stoa_sql::ColumnDef) -> ColumnDef {
     ColumnDef {
         name: c.name.clone(),
@@ -232,19 +176,24 @@ pub(super) fn column_def(c: &stoa_sql::ColumnDef) -> ColumnDef {
             stoa_sql::BitmapIndex::Declared => BitmapIndex::Declared,
             stoa_sql::BitmapIndex::None => BitmapIndex::None,
         },
-        sql_type: c.sql_type.clone(),
+        sql_type: stored_sql_type(c.ty, &c.sql_type).0.to_owned(),
     }
 }
 
-pub(super) fn drop_tables(session: &Session, names: &[String], if_exists: bool) -> Result<String> {
-    for name in names {
-        let def = session.store.table(name);
-        if def.as_ref().is_some_and(|def| is_sequence(def)) {
-            return Err(Error::Invalid(format!("'{name}' is a sequence: DROP SEQUENCE drops it")));
-        }
-        session.store.drop_table(name, if_exists)?;
-        def.map_or(Ok(()), |def| sequences::drop_owned(&*session.store, &def))?;
+pub(super) fn check_not_sequence(def: &TableDef) -> Result<()> {
+    if is_sequence(def) { Err(Error::Invalid(format!("'{}' is a sequence: DROP SEQUENCE drops it", def.name))) } else { Ok(()) }
+}
+
+/// Drops tables and their sequences, all or none.
+pub(super) fn drop_tables(store: &dyn Store, names: &[String], if_exists: bool, cancel: &CancelToken) -> Result<String> {
+    let mut transaction = SchemaTransaction::begin(store, &names.iter().map(String::as_str).collect::<Vec<_>>(), cancel)?;
+    for name in names.iter().filter(|name| !if_exists || store.table(name).is_some()) {
+        let def = existing(store, name)?;
+        check_not_sequence(&def)?;
+        transaction.drop_table(&def);
+        sequences::sequences_of(&def).try_for_each(|sequence| transaction.drop_owned_sequence(&def, sequence))?;
     }
+    transaction.commit()?;
     Ok(format!("table {} dropped", names.join(", ")))
 }
 
@@ -257,9 +206,13 @@ pub(super) fn create_view(session: &Session, name: &str, query: &QueryText, or_r
 }
 
 pub(super) fn drop_views(session: &Session, names: &[String], if_exists: bool) -> Result<String> {
-    for name in names {
-        session.store.drop_view(name, if_exists)?;
+    let mut changes: Vec<SchemaChange> = vec![];
+    for name in names.iter().filter(|name| !if_exists || session.store.view(name).is_some()) {
+        if !changes.iter().any(|change| same_name(change.name(), name)) {
+            changes.push(SchemaChange::DropView(name.clone()));
+        }
     }
+    session.store.commit_schema(changes)?;
     Ok(format!("view {} dropped", names.join(", ")))
 }
 
@@ -295,7 +248,7 @@ pub(super) fn describe(session: &Session, name: &str) -> Result<Outcome> {
         }
         return text_table(&["Field", "Type", "Null", "Key"], &rows);
     }
-    let table = session.existing(name)?;
+    let table = session.described(name)?;
     for (i, column) in table.columns.iter().enumerate() {
         let in_key = |key: &[u32], word: &'static str| if key.contains(&(i as u32)) { Some(word) } else { None };
         let unique =
@@ -316,6 +269,7 @@ pub(super) fn describe_query(session: &Session, query: &QueryText) -> Result<Out
 }
 
 pub(super) fn truncate(session: &Session, table: &str, cancel: &CancelToken) -> Result<String> {
+    let _exclusive = SchemaTransaction::begin(&*session.store, &[table], cancel)?;
     session.store.truncate(table, cancel)?;
     Ok(format!("table {table} is empty"))
 }
@@ -328,7 +282,7 @@ pub(super) fn optimize(session: &Session, table: &str, how: Optimize) -> Result<
 /// As SingleStore names the columns, as far as they mean something here.
 pub(super) fn show_merge_status(session: &Session, table: Option<&str>) -> Result<Outcome> {
     if let Some(table) = table {
-        session.existing(table)?;
+        session.described(table)?;
     }
     let mut rows = Vec::new();
     for status in session.store.merge_status()? {

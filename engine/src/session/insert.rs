@@ -1,17 +1,13 @@
-//! INSERT and CREATE TABLE AS: the rows of a query into a table, all or none.
+//! INSERT: the rows of a query into a table, all or none.
 
-use arrow::array::RecordBatch;
-use stoa_columnstore::TableDef;
-use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_plan::{DataType, Field};
-use stoa_sql::{ColumnDef, CreateTable, Insert, QueryText};
+use stoa_sql::Insert;
 
 use super::cast_errors::CastQuery;
 use super::change::{self, Given, Source};
 use super::rules::Rules;
-use super::{Outcome, Session, ddl, sequences, streamed};
-use crate::{Error, Result, count};
+use super::{Outcome, Session};
+use crate::Result;
 
 pub(super) fn insert(session: &Session, insert: &Insert, cancel: &CancelToken) -> Result<Outcome> {
     let view = session.view();
@@ -28,70 +24,18 @@ pub(super) fn insert(session: &Session, insert: &Insert, cancel: &CancelToken) -
     change::insert(session, insert, &def, &source, cancel)
 }
 
-pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &QueryText, cancel: &CancelToken) -> Result<String> {
-    if table.if_not_exists && session.store.table(&table.name).is_some() {
-        return Ok(format!("table {} is there already", table.name));
-    }
-    let (query, arrays) = stoa_sql::bind_table_query(query, &session.view())?;
-    let mut table = table.clone();
-    table.columns = columns(&table, &query.output, &arrays, session.mysql)?;
-    let table = ddl::with_common_key(session, &table);
-    let def = ddl::checked(session, ddl::table_def(&table)?)?;
-    let plan = session.physical(query)?;
-    let write = |def: &TableDef| {
-        let mut rows = session.keep_rules(session.store.create_table_rows(def.clone())?);
-        let mut take = |batch: RecordBatch| rows.push(&batch).map_err(Error::after_delivery);
-        streamed::each(&|plan, sink| session.run_committed(plan, cancel, sink), &plan, &mut take)??;
-        rows.finish().map_err(Error::after_delivery)
-    };
-    let rows = sequences::create_numbered(session, &table, def, |def| session.rewriting(cancel, || write(&def)))?;
-    session.set_changed_rows(rows);
-    Ok(format!("table {} created, {} inserted", table.name, count(rows, "row")))
-}
-
-/// The columns of the new table: as declared, with names or types taken from the query where they are not. In MySQL those without NULLs are
-/// NOT NULL. `arrays`: which of the query have those.
-fn columns(table: &CreateTable, output: &[Field], arrays: &[bool], mysql: bool) -> Result<Vec<ColumnDef>> {
-    if !table.columns.is_empty() && table.columns.len() != output.len() {
-        let (has, gives) = (table.columns.len(), output.len());
-        let what = format!("table '{}' has {has} columns, but the query gives {gives}", table.name);
-        return Err(Error::Known(Cause::ValueCount, what));
-    }
-    let column = |(i, field): (usize, &Field)| {
-        let ty = if field.ty == DataType::Null { DataType::Utf8 } else { field.ty };
-        let inferred = ColumnDef {
-            name: field.name.clone(),
-            ty,
-            sql_type: if arrays.get(i) == Some(&true) {
-                stoa_columnstore::ColumnDef::ARRAY.to_owned()
-            } else {
-                ddl::sql_type_name(ty)
-            },
-            nullable: field.nullable || !mysql && !table.primary_key.iter().any(|key| key.eq_ignore_ascii_case(&field.name)),
-            bitmap_index: stoa_sql::BitmapIndex::Auto,
-            default: None,
-            computed: None,
-        };
-        match table.columns.get(i) {
-            None => inferred,
-            Some(declared) if declared.ty == DataType::Null => ColumnDef { name: declared.name.clone(), ..inferred },
-            Some(declared) => declared.clone(),
-        }
-    };
-    Ok(output.iter().enumerate().map(column).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
+    use arrow::array::RecordBatch;
     use arrow::compute::concat_batches;
     use stoa_columnstore::Options;
     use stoa_exec::{Progress, Settings};
     use stoa_sql::Statement;
 
     use super::*;
-    use crate::{Embedded, Store};
+    use crate::{Embedded, Error, Store};
 
     const TYPES: [&str; 24] = [
         "BOOL",

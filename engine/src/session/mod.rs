@@ -8,17 +8,17 @@ mod cast_errors;
 mod change;
 mod changed;
 mod consumer;
+mod create;
 mod databases;
 mod ddl;
 mod explain;
+mod expressions;
 mod files;
 mod insert;
 mod kept;
-mod keys;
 mod load;
 mod lookup;
 mod merge;
-mod numbering;
 mod numbers;
 mod open;
 mod outcome;
@@ -27,9 +27,11 @@ mod plans;
 mod prepared;
 mod privileges;
 mod recorded;
+mod repair;
 mod replay_safety;
 mod returning;
 mod rules;
+mod schema;
 mod sequences;
 mod show;
 mod streamed;
@@ -66,6 +68,7 @@ pub use files::ClientFiles;
 pub use outcome::Outcome;
 pub use plans::{PlanBasis, Plans};
 pub use prepared::Prepared;
+pub use repair::repair_interrupted_ddl;
 pub use replay_safety::ReplaySafety;
 use sequences::SessionNumbers;
 pub use sequences::{Sequences, is_sequence};
@@ -336,7 +339,6 @@ impl Session {
         if let Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } = statement {
             ddl::check_ignored(self, table)?;
         }
-        let cluster = self.store.cluster();
         self.check_privileges(statement)?;
         if let Statement::Truncate { table } = statement
             && self.open.lock().is_some()
@@ -347,13 +349,13 @@ impl Session {
         if !statement.changes_catalog() {
             return self.with_fresh_catalog(|| self.execute(statement, cancel, progress, &mut *out));
         }
-        if self.open.lock().is_some() {
+        if self.open.lock().is_some() && !temporary::is_temporary_ddl(statement) {
             let with_note = open::noted(self);
             let mut noted = |outcome| out.send(with_note(outcome));
             let define = || self.dispatch_named(statement, text, cancel, progress, &mut Out::new(&mut noted));
             return open::between(self, statement, cancel, define);
         }
-        match cluster.map_or(Ok(None), |cluster| cluster.forward(&self.for_leader(statement, text), cancel))? {
+        match self.run_on_leader(statement, text, cancel)? {
             Some((outcome, changed)) => {
                 self.set_affected_rows(changed);
                 out.send(outcome)
@@ -377,14 +379,11 @@ impl Session {
         let outcome = match statement {
             Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, out),
             Statement::Explain { query, analyze, json } => explain::run(self, query, (*analyze, *json), cancel),
-            Statement::CreateTable(create) => {
-                let message = ddl::replacing(self, create, |create| ddl::create_table(self, create))?;
-                done(ddl::created(self, create, &message))
-            }
-            Statement::CreateTableAs { table, query } => {
-                done(ddl::replacing(self, table, |table| insert::create_table_as(self, table, query, cancel))?)
-            }
-            Statement::DropTable { names, if_exists } => done(ddl::drop_tables(self, names, *if_exists)?),
+            Statement::CreateTable(table) => done(ddl::created(self, table, &create::create_table(self, table, cancel)?)),
+            Statement::CreateTableAs { table, query } => done(create::create_table_as(self, table, query, cancel)?),
+            Statement::DropTable { names, if_exists } => done(ddl::drop_tables(&*self.store, names, *if_exists, cancel)?),
+            Statement::DropTemporaryTable { .. } => return self.dispatch(statement, "", cancel, progress, out),
+            Statement::RenameTables(pairs) => done(alter::rename_tables(self, pairs, cancel)?),
             Statement::CreateView { name, if_not_exists: true, .. } if self.store.view(name).is_some() => {
                 done(format!("view {name} is there already"))
             }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, NullArray, RecordBatch, RecordBatchOptions, UInt64Array};
+use arrow::array::{Array, ArrayRef, AsArray, NullArray, RecordBatch, RecordBatchOptions, UInt64Array};
 use arrow::compute::{SortOptions, sort_to_indices, take};
 use arrow::datatypes::DataType;
 use arrow::util::display::array_value_to_string;
@@ -14,13 +14,12 @@ use parking_lot::Mutex;
 use stoa_columnstore::{Check, ColumnDef, Computed, RowNames, TableDef, conform};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_plan::functions::Volatility;
-use stoa_plan::{Expr, Node, Plan, Query};
-use stoa_sql::TableInfo;
+use stoa_plan::Query;
+use stoa_sql::{RowQuery, RowSelection, RowValue, TableInfo};
 
 use super::returning::rows_table;
 use super::view::column_type;
-use super::{Session, ddl, numbers, table_info};
+use super::{Session, expressions, numbers, table_info};
 use crate::{Error, Result};
 
 /// Numbers the rows, or has their addresses.
@@ -33,7 +32,7 @@ pub(super) struct Rules {
     /// The table, whose computed columns may be NULL until they are computed.
     def: TableDef,
     info: TableInfo,
-    /// The last projection and its plan: the time in it is that of all rows of a statement.
+    /// The last plan with its cache key: the time in it is that of all rows of a statement.
     planned: Mutex<Option<(String, Arc<Query>)>>,
 }
 
@@ -45,7 +44,8 @@ impl Rules {
             for (ordinal, column) in loose.columns.iter_mut().enumerate() {
                 column.nullable |= def.computed(ordinal).is_some();
             }
-            let info = TableInfo { name: stoa_sql::CHANGED.to_owned(), shard_key: vec![], ..table_info(def) };
+            let info =
+                TableInfo { name: stoa_sql::CHANGED.to_owned(), shard_key: vec![], unique_keys: vec![], ..table_info(def) };
             Rules { info, def: loose, planned: Mutex::default() }
         })
     }
@@ -111,14 +111,8 @@ impl Rules {
         Ok(kept)
     }
 
-    /// The same for rows whose first column is their address; `numbers`: columns that are numbered get numbers in the place of NULLs.
-    pub fn keep_addressed(
-        &self,
-        session: &Session,
-        rows: &RecordBatch,
-        numbers: bool,
-        cancel: &CancelToken,
-    ) -> Result<RecordBatch> {
+    /// The same for rows whose first column is their address.
+    pub fn keep_addressed(&self, session: &Session, rows: &RecordBatch, cancel: &CancelToken) -> Result<RecordBatch> {
         let (address, columns) = rows.columns().split_first().ok_or_else(no_columns)?;
         let address = arrow::compute::cast(address, &DataType::UInt64).map_err(stoa_exec::Error::from)?;
         let mut columns = columns.to_vec();
@@ -128,7 +122,6 @@ impl Rules {
             }
         }
         let columns = conform(&self.def, &self.batch(columns)?, RowNames::default())?;
-        let columns = if numbers { numbers::fill(session, &self.def, &columns, cancel)? } else { columns };
         let kept = self.computed(session, &address, &columns, &vec![false; columns.num_columns()], cancel)?;
         let names = std::iter::once(ROW).chain(self.def.columns.iter().map(|column| column.name.as_str()));
         batch(names.map(str::to_owned).zip(kept).collect(), rows.num_rows())
@@ -151,10 +144,10 @@ impl Rules {
         let given = if session.mysql { self.without_generated(session, rows)? } else { None };
         let rows = given.as_ref().unwrap_or(rows);
         self.check_generated(rows)?;
-        let Some(text) = self.projection(missing).filter(|_| rows.num_rows() > 0) else {
+        if rows.num_rows() == 0 || !self.has_work(missing) {
             return Ok(std::iter::once(numbers.clone()).chain(rows.columns().iter().cloned()).collect());
-        };
-        let plan = self.plan(session, text)?;
+        }
+        let plan = self.plan(session, missing)?;
         let columns = std::iter::once((ROW.to_owned(), DataType::UInt64));
         let columns = columns.chain(self.def.columns.iter().map(|column| (column.name.clone(), column.ty.clone())));
         let arrays = std::iter::once(numbers.clone()).chain(rows.columns().iter().cloned()).collect();
@@ -162,9 +155,9 @@ impl Rules {
         let result = session.store.execute_over(&plan, table, cancel)?;
         let computed = arrow::compute::concat_batches(&result.schema, &result.batches).map_err(stoa_exec::Error::from)?;
         let width = 1 + self.def.columns.len();
-        for (check, kept) in self.def.checks.iter().zip(&computed.columns()[width..]) {
-            let kept = arrow::compute::cast(kept, &DataType::Boolean).map_err(stoa_exec::Error::from)?;
-            if let Some(row) = first_false(kept.as_boolean()) {
+        for (check, violated) in self.def.checks.iter().zip(&computed.columns()[width..]) {
+            let violated = arrow::compute::cast(violated, &DataType::Boolean).map_err(stoa_exec::Error::from)?;
+            if let Some(row) = violated.as_boolean().iter().position(|violated| violated == Some(true)) {
                 return Err(broken(&self.def, check, &computed.columns()[1..width], row));
             }
         }
@@ -198,114 +191,55 @@ impl Rules {
         Ok(())
     }
 
-    /// The query that computes and checks: first defaults, then generated columns, then conditions. `None` if there is nothing to do.
-    fn projection<'a>(&'a self, missing: &[bool]) -> Option<String> {
-        let mut from = format!("{} AS {}", quoted(stoa_sql::CHANGED), quoted(&self.def.name));
-        let mut changed = !self.def.checks.is_empty() || has_intervals(&self.def);
-        let default = |ordinal: usize| match self.def.computed(ordinal) {
-            Some(Computed::Default(text)) if missing[ordinal] => Some(text),
-            _ => None,
+    /// Whether anything has to be computed or checked for rows that lack these columns.
+    fn has_work(&self, missing: &[bool]) -> bool {
+        let is_computed = |(ordinal, missing): (usize, &bool)| match self.def.computed(ordinal) {
+            Some(Computed::Default(_)) => *missing,
+            Some(Computed::Generated(_)) => true,
+            Some(Computed::Numbered { .. }) | None => false,
         };
-        let generated = |ordinal: usize| match self.def.computed(ordinal) {
-            Some(Computed::Generated(text)) => Some(text),
-            _ => None,
-        };
-        let steps: [&dyn Fn(usize) -> Option<&'a String>; 2] = [&default, &generated];
-        for step in steps {
-            if (0..self.def.columns.len()).any(|ordinal| step(ordinal).is_some()) {
-                let columns = self.columns(step);
-                from = format!("(SELECT {columns} FROM {from}) AS {}", quoted(&self.def.name));
-                changed = true;
-            }
-        }
-        let mut items = quoted(ROW);
-        for column in &self.def.columns {
-            let name = quoted(&column.name);
-            items.push_str(&if column.is_interval() { format!(", CAST({name} AS TEXT) AS {name}") } else { format!(", {name}") });
-        }
-        for (at, check) in self.def.checks.iter().enumerate() {
-            items.push_str(&format!(", ({}) IS NOT FALSE AS {}", check.condition, quoted(&format!("$check {at}"))));
-        }
-        changed.then(|| format!("SELECT {items} FROM {from}"))
+        !self.def.checks.is_empty() || has_intervals(&self.def) || missing.iter().enumerate().any(is_computed)
     }
 
-    /// A SELECT list of all columns, some of which are computed.
-    fn columns<'a>(&'a self, computed: &dyn Fn(usize) -> Option<&'a String>) -> String {
-        let mut items = quoted(ROW);
-        for (ordinal, column) in self.def.columns.iter().enumerate() {
-            let name = quoted(&column.name);
-            match computed(ordinal) {
-                Some(text) => items.push_str(&format!(", {} AS {name}", self.cast(ordinal, text))),
-                None => items.push_str(&format!(", {name}")),
-            }
-        }
-        items
-    }
-
-    /// An expression as a value of a column; its declared length is checked when the row is written.
-    fn cast(&self, ordinal: usize, text: &str) -> String {
-        format!("CAST(({text}) AS {})", ddl::sql_type_name(column_type(&self.def.columns[ordinal])))
-    }
-
-    fn plan(&self, session: &Session, text: String) -> Result<Arc<Query>> {
+    fn plan(&self, session: &Session, missing: &[bool]) -> Result<Arc<Query>> {
+        let pattern: String = missing.iter().map(|missing| if *missing { 'm' } else { 'g' }).collect();
+        let key = format!("RULES {pattern}{} {}", self.def.revision(), quoted(&self.def.name));
         let mut planned = self.planned.lock();
-        if let Some((_, plan)) = planned.as_ref().filter(|(of, _)| *of == text) {
+        if let Some((_, plan)) = planned.as_ref().filter(|(of, _)| *of == key) {
             return Ok(plan.clone());
         }
-        let plan = session.kept_plan(&text, || self.bind(session, &text))?;
-        *planned = Some((text, plan.clone()));
+        let plan = session.kept_plan(&key, || self.bind(session, missing))?;
+        *planned = Some((key, plan.clone()));
         Ok(plan)
     }
 
-    fn bind(&self, session: &Session, text: &str) -> Result<(Query, bool)> {
-        let mut info = self.info.clone();
+    /// Computes defaults, then generated columns, then which CHECK constraints are violated. The row number comes first.
+    fn bind(&self, session: &Session, missing: &[bool]) -> Result<(Query, bool)> {
+        let (def, mut info) = (&self.def, self.info.clone());
         info.columns.insert(0, stoa_sql::TableColumn::plain(ROW, stoa_plan::DataType::UInt64, false));
-        Ok(stoa_sql::bind_over(text, &info, &stoa_sql::Catalog::session(&session.view()))?)
-    }
-
-    /// Checks that the expressions of a new definition mean something, and are of one row.
-    pub fn check_definition(&self, session: &Session) -> Result<()> {
-        let table = quoted(&self.def.name);
-        let invalid =
-            |what: &str, error: Error| Error::Known(error.cause(), format!("table '{}', {what}: {error}", self.def.name));
-        for (ordinal, column) in self.def.columns.iter().enumerate() {
-            let (what, from) = match self.def.computed(ordinal) {
-                Some(Computed::Default(text)) => (format!("DEFAULT of column '{}'", column.name), self.cast(ordinal, text)),
-                Some(Computed::Generated(text)) => {
-                    let from = format!("{} FROM {} AS {table}", self.cast(ordinal, text), quoted(stoa_sql::CHANGED));
-                    (format!("generated column '{}'", column.name), from)
-                }
-                _ => continue,
-            };
-            let (query, timeless) = self.given_only().bind(session, &format!("SELECT {from}")).map_err(|e| invalid(&what, e))?;
-            if matches!(self.def.computed(ordinal), Some(Computed::Generated(_))) && !timeless {
-                let why = "its expression would not always give the same for a row";
-                return Err(Error::Invalid(format!("table '{}', {what}: {why}", self.def.name)));
+        let mut query = RowQuery::new(info.columns.len());
+        let mut slots: Vec<usize> = (1..info.columns.len()).collect();
+        for (ordinal, column) in def.columns.iter().enumerate() {
+            if let Some(Computed::Default(text)) = def.computed(ordinal).filter(|_| missing[ordinal]) {
+                slots[ordinal] = query.push(expressions::default(text, column_type(column)));
             }
-            self.check_one_row(&what, &query)?;
         }
-        for check in &self.def.checks {
-            let what = format!("CHECK '{}'", check.name);
-            let text = format!("SELECT ({}) IS NOT FALSE FROM {} AS {table}", check.condition, quoted(stoa_sql::CHANGED));
-            let (query, _) = self.bind(session, &text).map_err(|e| invalid(&what, e))?;
-            self.check_one_row(&what, &query)?;
+        let given = expressions::scope(def, |ordinal| Some(slots[ordinal]));
+        for (ordinal, column) in def.columns.iter().enumerate() {
+            if let Some(Computed::Generated(text)) = def.computed(ordinal) {
+                slots[ordinal] = query.push(RowValue::Expression(text.clone(), given.clone()).cast(column_type(column)));
+            }
         }
-        Ok(())
-    }
-
-    /// The same without the generated columns, which do not read each other.
-    fn given_only(&self) -> Rules {
-        let is_given = |ordinal: &usize| !matches!(self.def.computed(*ordinal), Some(Computed::Generated(_)));
-        let columns = (0..self.info.columns.len()).filter(is_given).map(|ordinal| self.info.columns[ordinal].clone()).collect();
-        Rules { def: self.def.clone(), info: TableInfo { columns, ..self.info.clone() }, planned: Mutex::default() }
-    }
-
-    fn check_one_row(&self, what: &str, query: &Query) -> Result<()> {
-        if query.plans().into_iter().all(is_of_one_row) {
-            return Ok(());
+        let (all, mut output) = (expressions::scope(def, |ordinal| Some(slots[ordinal])), vec![0]);
+        for (column, slot) in def.columns.iter().zip(slots) {
+            output.push(if column.is_interval() {
+                query.push(RowValue::Slot(slot).cast(stoa_plan::DataType::Utf8))
+            } else {
+                slot
+            });
         }
-        let why = "subqueries, aggregates and window functions are not supported";
-        Err(Error::Known(Cause::NotSupported, format!("table '{}', {what}: {why}", self.def.name)))
+        output.extend(def.checks.iter().map(|check| query.push(expressions::violation(&check.condition, &all))));
+        Ok(query.bind(&info, &stoa_sql::Catalog::session(&session.view()), RowSelection::All, &output)?)
     }
 
     fn batch(&self, columns: Vec<ArrayRef>) -> Result<RecordBatch> {
@@ -322,7 +256,7 @@ pub(super) fn keep_addressed(
     cancel: &CancelToken,
 ) -> Result<Vec<RecordBatch>> {
     let Some(rules) = rules else { return Ok(rows) };
-    rows.iter().filter(|rows| rows.num_rows() > 0).map(|rows| rules.keep_addressed(session, rows, false, cancel)).collect()
+    rows.iter().filter(|rows| rows.num_rows() > 0).map(|rows| rules.keep_addressed(session, rows, cancel)).collect()
 }
 
 /// The error of a row for which a condition is false, with its values.
@@ -362,40 +296,10 @@ fn without_missing(def: &TableDef, named: &[String], rows: &RecordBatch) -> Resu
     batch(columns.collect(), rows.num_rows())
 }
 
-/// What a column that is added with a computed default holds in the rows that are there; `None`: another value in each.
-pub(super) fn first_value(session: &Session, column: &stoa_sql::ColumnDef, expression: &str) -> Result<Option<ArrayRef>> {
-    let sql = format!("SELECT CAST(({expression}) AS {})", ddl::sql_type_name(column.ty));
-    let info =
-        TableInfo { name: String::new(), columns: vec![], shard_key: vec![], unique_keys: vec![], reference: false, revision: 0 };
-    let (query, _) = stoa_sql::bind_over(&sql, &info, &stoa_sql::Catalog::session(&session.view()))?;
-    let mut volatile = false;
-    let mut look = |expr: &Expr| {
-        volatile |= matches!(expr, Expr::Function { function, .. } if function.signature().volatility == Volatility::Volatile);
-    };
-    for plan in query.plans() {
-        plan.walk(&mut |plan| plan.expressions().into_iter().for_each(|expr| expr.walk(&mut look)));
-    }
-    if volatile {
-        return Ok(None);
-    }
-    let rows = session.store.execute(&session.physical(query)?, &CancelToken::default())?;
-    let value = rows.batches.iter().find(|rows| rows.num_rows() == 1).map(|rows| rows.column(0).clone());
-    let value = value.ok_or_else(|| Error::Invalid(format!("the DEFAULT of column '{}' has no value", column.name)))?;
-    ddl::as_stored(&value, column.ty).map(Some)
-}
-
 /// The error of a statement that writes a generated column.
 pub(super) fn generated(def: &TableDef, column: &str) -> Error {
     let way_out = "leave it out, or write DEFAULT";
     Error::Invalid(format!("column '{column}' of table '{}' is generated from other columns: {way_out}", def.name))
-}
-
-fn is_of_one_row(plan: &Plan) -> bool {
-    matches!(plan.node, Node::Project { .. } | Node::Scan(_) | Node::Values(_)) && plan.inputs().into_iter().all(is_of_one_row)
-}
-
-fn first_false(values: &BooleanArray) -> Option<usize> {
-    (0..values.len()).find(|row| values.is_valid(*row) && !values.value(*row))
 }
 
 pub(super) fn quoted(name: &str) -> String {

@@ -10,10 +10,11 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Int64Type};
 use parking_lot::Mutex;
-use stoa_columnstore::{BitmapIndex, ColumnDef, Computed, TableDef};
+use stoa_columnstore::{BitmapIndex, ColumnDef, TableDef};
 use stoa_exec::CancelToken;
-use stoa_sql::{CreateSequence, CreateTable, NumberCall, Statement};
+use stoa_sql::{CreateSequence, NumberCall, Statement};
 
+use super::schema::SchemaTransaction;
 use super::{Outcome, Session, change};
 use crate::store::existing;
 use crate::{Error, Result, SequenceAccess, Store};
@@ -64,8 +65,8 @@ pub(super) fn is_owned(def: &TableDef) -> bool {
     def.columns.first().is_some_and(|column| column.sql_type == KINDS[1])
 }
 
-/// Makes a sequence; `owned`: it goes with the table of its column.
-pub(super) fn create(session: &Session, sequence: &CreateSequence, owned: bool) -> Result<()> {
+/// The table of a sequence; `owned`: it is dropped with the table of its column.
+pub(super) fn definition(name: &str, owned: bool) -> TableDef {
     let column = |name: &str, sql_type: &str| ColumnDef {
         name: name.to_owned(),
         ty: DataType::Int64,
@@ -76,12 +77,16 @@ pub(super) fn create(session: &Session, sequence: &CreateSequence, owned: bool) 
     let columns =
         vec![column("last_value", KINDS[usize::from(owned)]), column("increment_by", "BIGINT"), column("max_value", "BIGINT")];
     // The shard key never changes, so that the row stays in one partition.
-    let def = TableDef { name: sequence.name.clone(), columns, shard_key: vec![1], partitions: 1, ..TableDef::default() };
+    TableDef { name: name.to_owned(), columns, shard_key: vec![1], partitions: 1, ..TableDef::default() }
+}
+
+/// Creates the table of a sequence with its row.
+pub(super) fn create(store: &dyn Store, def: TableDef, sequence: &CreateSequence) -> Result<()> {
     let first = sequence.start.unwrap_or(1).checked_sub(sequence.increment);
-    let first = first.ok_or_else(|| Error::Invalid(format!("sequence '{}' starts too low", sequence.name)))?;
+    let first = first.ok_or_else(|| Error::Invalid(format!("sequence '{}' starts too low", def.name)))?;
     let row = [("last_value", first), ("increment_by", sequence.increment), ("max_value", sequence.max)];
     let row = row.map(|(name, value)| (name, Arc::new(Int64Array::from(vec![value])) as ArrayRef));
-    let mut rows = session.store.create_table_rows(def)?;
+    let mut rows = store.create_table_rows(def)?;
     rows.push(&RecordBatch::try_from_iter(row).map_err(stoa_exec::Error::from)?)?;
     rows.finish()?;
     Ok(())
@@ -89,19 +94,22 @@ pub(super) fn create(session: &Session, sequence: &CreateSequence, owned: bool) 
 
 /// CREATE SEQUENCE.
 pub(super) fn create_statement(session: &Session, sequence: &CreateSequence) -> Result<String> {
+    let _exclusive = SchemaTransaction::begin(&*session.store, &[&sequence.name], &session.activity.cancel())?;
     if sequence.if_not_exists && session.store.table(&sequence.name).is_some_and(|def| is_sequence(&def)) {
         return Ok(format!("sequence {} is there already", sequence.name));
     }
-    create(session, sequence, false)?;
+    create(&*session.store, definition(&sequence.name, false), sequence)?;
     Ok(format!("sequence {} created", sequence.name))
 }
 
 /// DROP SEQUENCE.
 pub(super) fn drop_statement(session: &Session, names: &[String], if_exists: bool) -> Result<String> {
+    let held: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut transaction = SchemaTransaction::begin(&*session.store, &held, &session.activity.cancel())?;
     for name in names {
         match session.store.table(name) {
             None if if_exists => continue,
-            Some(def) if is_sequence(&def) => {}
+            Some(def) if is_sequence(&def) => transaction.drop_table(&def),
             _ => return Err(no_sequence(name)),
         }
         let uses = |def: &&Arc<TableDef>| sequences_of(def).any(|used| used.eq_ignore_ascii_case(name));
@@ -109,68 +117,18 @@ pub(super) fn drop_statement(session: &Session, names: &[String], if_exists: boo
             let way_out = format!("DROP the DEFAULT of the column, or the table '{}'", def.name);
             return Err(Error::Invalid(format!("sequence '{name}' numbers the rows of table '{}': {way_out} first", def.name)));
         }
-        session.store.drop_table(name, if_exists)?;
     }
+    transaction.commit()?;
     Ok(format!("sequence {} dropped", names.join(", ")))
 }
 
 /// The sequences that number the rows of a table.
-fn sequences_of(def: &TableDef) -> impl Iterator<Item = &str> {
+pub(super) fn sequences_of(def: &TableDef) -> impl Iterator<Item = &str> {
     (0..def.columns.len()).filter_map(|ordinal| def.computed(ordinal)?.sequence())
 }
 
-/// Drops those of a table that is gone.
-pub(super) fn drop_owned(store: &dyn Store, def: &TableDef) -> Result<()> {
-    sequences_of(def).try_for_each(|name| drop_one_owned(store, name))
-}
-
-/// Drops the sequence of a column that is gone, unless others may use it.
-pub(super) fn drop_one_owned(store: &dyn Store, name: &str) -> Result<()> {
-    match store.table(name) {
-        Some(def) if is_owned(&def) => store.drop_table(name, true),
-        _ => Ok(()),
-    }
-}
-
-/// Creates a table by `make`, after the sequences of those of its columns that have one of their own.
-pub(super) fn create_numbered<T>(
-    session: &Session,
-    create: &CreateTable,
-    mut def: TableDef,
-    make: impl FnOnce(TableDef) -> Result<T>,
-) -> Result<T> {
-    let mut own = Vec::new();
-    let mut number = || {
-        for ordinal in 0..def.columns.len() {
-            let Some(Computed::Numbered { sequence, zero }) = def.computed(ordinal).cloned() else { continue };
-            if !sequence.is_empty() {
-                session.store.table(&sequence).filter(|def| is_sequence(def)).ok_or_else(|| no_sequence(&sequence))?;
-                continue;
-            }
-            let options = match create.columns.get(ordinal).and_then(|column| column.computed.as_ref()) {
-                Some(stoa_sql::Computed::Numbered { sequence, .. }) => sequence.clone(),
-                _ => CreateSequence::default(),
-            };
-            let name = name_for(&*session.store, &def.name, &def.columns[ordinal].name);
-            self::create(session, &CreateSequence { name: name.clone(), ..options }, true)?;
-            own.push(name.clone());
-            def = def.clone().with_computed(ordinal, Some(Computed::Numbered { sequence: name, zero }));
-        }
-        Ok(())
-    };
-    let numbered = number();
-    numbered.and_then(|()| make(def)).inspect_err(|_| {
-        // The error that counts is the first.
-        own.iter().for_each(|name| drop(session.store.drop_table(name, true)));
-    })
-}
-
-/// A free name for the sequence of a column.
-pub(super) fn name_for(store: &dyn Store, table: &str, column: &str) -> String {
-    let plain = format!("{table}_{column}_seq");
-    let is_free =
-        |name: &String| store.table(name).is_none() && !store.views().iter().any(|(view, _)| view.eq_ignore_ascii_case(name));
-    std::iter::once(plain.clone()).chain((1..).map(|n: u32| format!("{plain}{n}"))).find(is_free).unwrap_or(plain)
+pub(super) fn check_exists(store: &dyn Store, name: &str) -> Result<()> {
+    store.table(name).filter(|def| is_sequence(def)).map(drop).ok_or_else(|| no_sequence(name))
 }
 
 fn no_sequence(name: &str) -> Error {

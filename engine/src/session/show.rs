@@ -168,7 +168,7 @@ fn conditions(session: &Session, show: &Show, of: &str) -> Result<(String, Strin
             let (database, plain) = parted(table);
             let database = database.unwrap_or(own).to_owned();
             if database != information_schema::NAME && session.store.view(table).is_none() {
-                session.existing(table)?;
+                session.described(table)?;
             }
             (database, Some(plain))
         }
@@ -198,7 +198,7 @@ fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {
         let row = [plain.to_owned(), text, CHARACTERS.to_owned(), COLLATION.to_owned()];
         return text_table(&["View", "Create View", "character_set_client", "collation_connection"], &[row]);
     }
-    let def = session.existing(name)?;
+    let def = session.described(name)?;
     if what == Shown::CreateView {
         return Err(Error::Invalid(format!("'{plain}' is no view: SHOW CREATE TABLE shows it")));
     }

@@ -6,17 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use stoa_columnstore::TableDef;
+use stoa_columnstore::{HIDDEN_MARK as MARK, TableDef};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{parted, qualified};
-use stoa_sql::{Alter, CreateTable, Dialect, QueryText, Statement};
+use stoa_sql::{Dialect, OfSession, QueryText, Statement};
 
 use super::rules::quoted;
-use super::{Session, sequences};
-use crate::{Error, Result, Store};
-
-/// Stands in the names of temporary tables, before a number: no text has it by accident.
-const MARK: char = '\u{1}';
+use super::{Outcome, Session, create, databases, ddl};
+use crate::{Error, Result, Store, writable};
 
 /// Texts by database, and name in lower case.
 type ByName = BTreeMap<(String, String), String>;
@@ -38,11 +35,38 @@ pub fn is_temporary(name: &str) -> bool {
 
 /// A name that no other table has, in this process or another one.
 pub(super) fn hidden(name: &str) -> String {
+    format!("{name}{MARK}{}{:x}", std::process::id(), unique_number())
+}
+
+/// The time in nanoseconds, and never the same twice.
+pub(super) fn unique_number() -> u64 {
     static LAST: AtomicU64 = AtomicU64::new(0);
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
     let next = |last: u64| Some(now.max(last + 1));
     let last = LAST.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or(0);
-    format!("{name}{MARK}{}{:x}", std::process::id(), now.max(last + 1))
+    now.max(last + 1)
+}
+
+/// Whether a statement, with internal names, only creates or drops temporary tables. That does not end a transaction.
+pub(super) fn is_temporary_ddl(statement: &Statement) -> bool {
+    match statement {
+        Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => is_temporary(&table.name),
+        Statement::DropTable { names, .. } => names.iter().all(|name| is_temporary(name)),
+        _ => false,
+    }
+}
+
+/// The statement with which the leader of a cluster drops temporary tables.
+fn drop_text(hidden: &[String]) -> String {
+    format!("DROP TABLE IF EXISTS {}", hidden.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", "))
+}
+
+/// Drops a table that no session can name any more. If that fails, the table stays invisible.
+fn discard(store: &dyn Store, hidden: String) {
+    let (names, cancel) = ([hidden], CancelToken::default());
+    if matches!(store.cluster().map_or(Ok(None), |cluster| cluster.forward(&drop_text(&names), &cancel)), Ok(None)) {
+        let _ = ddl::drop_tables(store, &names, true, &cancel);
+    }
 }
 
 impl Temporary {
@@ -93,15 +117,7 @@ impl Drop for Temporary {
         let store = self.store.clone();
         let drop_all = move || {
             for ((database, _), hidden) in tables {
-                let hidden = if database == store.database_name() { hidden } else { qualified(&database, &hidden) };
-                let statement = format!("DROP TABLE IF EXISTS \"{hidden}\"");
-                let forwarded = store.cluster().map_or(Ok(None), |cluster| cluster.forward(&statement, &CancelToken::default()));
-                if matches!(forwarded, Ok(None)) {
-                    // Nothing reads it any more; what is left of it is invisible.
-                    let def = store.table(&hidden);
-                    let _ = store.drop_table(&hidden, true);
-                    let _ = def.map(|def| sequences::drop_owned(&*store, &def));
-                }
+                discard(&*store, if database == store.database_name() { hidden } else { qualified(&database, &hidden) });
             }
         };
         if self.store.cluster().is_none() {
@@ -123,71 +139,123 @@ fn no_table(name: &str) -> Error {
     Error::Invalid(format!("'{name}' names a temporary view, not a table"))
 }
 
-/// What becomes of the names of a session when a statement has run.
-pub(super) enum Renamed {
-    Added(String, String),
-    Removed(Vec<String>),
-    Same,
+/// How a statement changes the temporary tables of its session if it succeeds.
+#[derive(Default)]
+pub(super) struct Renamed {
+    /// In order: a name in lower case, and the internal name that it has afterwards.
+    names: Vec<(String, Option<String>)>,
+    /// The internal name of a table that was replaced.
+    replaced: Option<String>,
+}
+
+/// Replaces the names of temporary tables in a statement with their internal names.
+struct Resolver<'s> {
+    session: &'s Session,
+    renamed: Renamed,
+}
+
+impl Resolver<'_> {
+    fn find(&self, name: &str) -> Result<Option<String>> {
+        let (temporary, database, key) = (&self.session.temporary, self.session.store.database_name(), name.to_lowercase());
+        // The statement would change a permanent table that the session does not see.
+        if temporary.view(database, name).is_some() {
+            return Err(no_table(name));
+        }
+        let changed = self.renamed.names.iter().rev().find(|(changed, _)| *changed == key);
+        Ok(changed.map_or_else(|| temporary.name(database, name), |(_, hidden)| hidden.clone()))
+    }
+
+    /// Returns the name as it was written, if it is that of a temporary table.
+    fn resolve(&self, name: &mut String) -> Result<Option<String>> {
+        Ok(self.find(name)?.map(|hidden| std::mem::replace(name, hidden)))
+    }
+
+    fn remove(&mut self, name: &str) {
+        self.renamed.names.push((name.to_lowercase(), None));
+    }
+
+    fn add(&mut self, name: &mut String) -> Result<()> {
+        if !matches!(self.find(name), Ok(None)) {
+            return Err(stoa_columnstore::Error::AlreadyExists(name.clone()).into());
+        }
+        let internal = hidden(name);
+        let written = std::mem::replace(name, internal);
+        self.renamed.names.push((written.to_lowercase(), Some(name.clone())));
+        Ok(())
+    }
+
+    /// A temporary table stays temporary under its new name.
+    fn rename(&mut self, from: &mut String, to: Option<&mut String>) -> Result<()> {
+        let (Some(written), Some(to)) = (self.resolve(from)?, to) else { return Ok(()) };
+        self.remove(&written);
+        self.add(to)
+    }
+
+    fn statement(&mut self, statement: &mut Statement) -> Result<()> {
+        match statement {
+            Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => {
+                table.like.as_mut().map(|like| self.resolve(&mut like.table)).transpose()?;
+                if !std::mem::take(&mut table.temporary) {
+                    return Ok(());
+                }
+                match self.find(&table.name) {
+                    // The query may read the old table, which is dropped afterwards.
+                    Ok(Some(old)) if table.or_replace => {
+                        self.renamed.replaced = Some(old);
+                        self.remove(&table.name);
+                        self.add(&mut table.name)
+                    }
+                    Ok(Some(_)) if table.if_not_exists => self.resolve(&mut table.name).map(drop),
+                    _ => self.add(&mut table.name),
+                }
+            }
+            Statement::DropTable { names, .. } | Statement::DropTemporaryTable { names, .. } => {
+                let written = names.iter_mut().map(|name| self.resolve(name)).collect::<Result<Vec<_>>>()?;
+                written.iter().flatten().for_each(|name| self.remove(name));
+                Ok(())
+            }
+            Statement::RenameTables(pairs) => pairs.iter_mut().try_for_each(|(from, to)| self.rename(from, Some(to))),
+            Statement::Truncate { .. } | Statement::Alter(_) => {
+                let mut names = statement.names_mut().into_iter();
+                names.next().map_or(Ok(()), |table| self.rename(table, names.next_back()))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// DROP TEMPORARY TABLE as a statement that names only temporary tables, and its text. `names` has written and resolved names.
+fn drop_temporary(names: Vec<(String, String)>, if_exists: bool) -> Result<(Statement, String)> {
+    let (found, missing): (Vec<_>, Vec<_>) = names.into_iter().partition(|(written, resolved)| written != resolved);
+    if let Some((name, _)) = missing.first().filter(|_| !if_exists) {
+        return Err(Error::Known(stoa_error::Cause::NoTable, format!("temporary table '{name}' does not exist")));
+    }
+    if found.is_empty() {
+        return Ok((Statement::Session(OfSession::Nothing("no temporary table dropped".to_owned())), String::new()));
+    }
+    let names: Vec<String> = found.into_iter().map(|(_, hidden)| hidden).collect();
+    let text = drop_text(&names);
+    Ok((Statement::DropTable { names, if_exists }, text))
 }
 
 impl Session {
-    /// A statement about definitions with the names that the store has for temporary tables, and its text; `None` if it names none.
+    /// DDL with the internal names of temporary tables, and its text for the leader of a cluster; `None` if it names none.
     pub(super) fn with_temporary(&self, statement: &Statement, text: &str) -> Result<Option<(Statement, String, Renamed)>> {
-        let known = |name: &String| self.temporary.name(self.store.database_name(), name);
-        let is_view = |name: &String| self.temporary.view(self.store.database_name(), name).is_some();
-        let (statement, names, renamed) = match statement {
-            Statement::CreateTable(create) | Statement::CreateTableAs { table: create, .. } if create.temporary => {
-                if is_view(&create.name) || known(&create.name).is_some() && !create.if_not_exists && !create.or_replace {
-                    return Err(stoa_columnstore::Error::AlreadyExists(create.name.clone()).into());
-                }
-                // What is there already stays: the statement finds it.
-                if let Some(there) = known(&create.name) {
-                    let names = vec![(create.name.clone(), there.clone())];
-                    let table = CreateTable { name: there, temporary: false, ..create.clone() };
-                    let text = if create.or_replace { stoa_sql::rename_tables(text, &names)? } else { text.to_owned() };
-                    let statement = match statement {
-                        Statement::CreateTableAs { query, .. } if create.or_replace => {
-                            Statement::CreateTableAs { table, query: query.clone() }
-                        }
-                        _ => Statement::CreateTable(table),
-                    };
-                    return Ok(Some((statement, text, Renamed::Same)));
-                }
-                let hidden = hidden(&create.name);
-                let table = CreateTable { name: hidden.clone(), temporary: false, ..create.clone() };
-                let names = vec![(create.name.clone(), hidden.clone())];
-                let statement = match statement {
-                    Statement::CreateTableAs { query, .. } => Statement::CreateTableAs { table, query: query.clone() },
-                    _ => Statement::CreateTable(table),
-                };
-                (statement, names, Renamed::Added(create.name.clone(), hidden))
-            }
-            // They would change a stored table that the session does not see.
-            Statement::DropTable { names, .. } if names.iter().any(is_view) => return Err(no_table(&names.join(", "))),
-            Statement::Truncate { table } | Statement::Alter(Alter { table, .. }) if is_view(table) => {
-                return Err(no_table(table));
-            }
-            Statement::DropTable { names, if_exists } if names.iter().any(|name| known(name).is_some()) => {
-                let own = names.iter().filter_map(|name| Some((name.clone(), known(name)?)));
-                let own: Vec<(String, String)> = own.collect();
-                let removed = own.iter().map(|(name, _)| name.clone()).collect();
-                let names = names.iter().map(|name| known(name).unwrap_or_else(|| name.clone())).collect();
-                (Statement::DropTable { names, if_exists: *if_exists }, own, Renamed::Removed(removed))
-            }
-            Statement::Truncate { table } => match known(table) {
-                Some(hidden) => (Statement::Truncate { table: hidden.clone() }, vec![(table.clone(), hidden)], Renamed::Same),
-                None => return Ok(None),
-            },
-            Statement::Alter(alter) => match known(&alter.table) {
-                Some(hidden) => {
-                    let names = vec![(alter.table.clone(), hidden.clone())];
-                    (Statement::Alter(Alter { table: hidden, ..alter.clone() }), names, Renamed::Same)
-                }
-                None => return Ok(None),
-            },
-            _ => return Ok(None),
+        if !statement.changes_catalog() {
+            return Ok(None);
+        }
+        let (mut resolver, mut statement) = (Resolver { session: self, renamed: Renamed::default() }, statement.clone());
+        let names = |statement: &mut Statement| statement.names_mut().into_iter().map(|name| name.clone()).collect::<Vec<_>>();
+        let written = names(&mut statement);
+        resolver.statement(&mut statement)?;
+        let names: Vec<(String, String)> = written.into_iter().zip(names(&mut statement)).collect();
+        let (statement, text) = match statement {
+            Statement::DropTemporaryTable { if_exists, .. } => drop_temporary(names, if_exists)?,
+            _ if names.iter().all(|(written, resolved)| written == resolved) => return Ok(None),
+            statement if self.store.cluster().is_some() => (statement, stoa_sql::rename_tables(text, &names)?),
+            statement => (statement, text.to_owned()),
         };
-        Ok(Some((statement, stoa_sql::rename_tables(text, &names)?, renamed)))
+        Ok(Some((statement, text, resolver.renamed)))
     }
 
     /// CREATE TEMPORARY VIEW.
@@ -229,15 +297,33 @@ impl Session {
         }
     }
 
-    /// The text of a statement for the leader of a cluster, which does not have this session: a query that fills a table gets a WITH for the
-    /// temporary tables and views that it names.
-    pub(super) fn for_leader(&self, statement: &Statement, text: &str) -> String {
-        match statement {
-            Statement::CreateTableAs { query, .. } if let Some((before, behind)) = text.rsplit_once(query.sql()) => {
-                format!("{before}{}{behind}", self.self_contained(query.sql(), &mut vec![]))
-            }
-            _ => text.to_owned(),
+    /// Has the leader of a cluster run DDL, and returns its outcome and the number of changed rows; `None` if it runs here.
+    ///
+    /// The leader does not have this session. So the query of CREATE TABLE AS gets a WITH for the temporary tables and views that it names,
+    /// and in a transaction the leader only creates the table, which is filled here.
+    pub(super) fn run_on_leader(
+        &self,
+        statement: &Statement,
+        text: &str,
+        cancel: &CancelToken,
+    ) -> Result<Option<(Outcome, Option<u64>)>> {
+        let Some(cluster) = self.store.cluster() else { return Ok(None) };
+        let Statement::CreateTableAs { table, query } = statement else { return cluster.forward(text, cancel) };
+        let Some((before, after)) = text.rsplit_once(query.sql()) else { return cluster.forward(text, cancel) };
+        let fills_here = self.open.lock().is_some() && self.store.table(&table.name).is_none();
+        let after = if fills_here { " WITH NO DATA" } else { after };
+        let forwarded = cluster.forward(&format!("{before}{}{after}", self.self_contained(query.sql(), &mut vec![])), cancel)?;
+        if forwarded.is_none() || !fills_here {
+            return Ok(forwarded);
         }
+        let filled = self.with_file_tables(statement).and_then(|with_files| match with_files {
+            Some((session, Statement::CreateTableAs { query, .. })) => {
+                create::fill_created(&session, &table.name, &query, cancel)
+            }
+            _ => create::fill_created(self, &table.name, query, cancel),
+        });
+        let message = filled.inspect_err(|_| discard(&*self.store, table.name.clone()))?;
+        Ok(Some((Outcome::Done(databases::visible(&message)), self.affected_rows())))
     }
 
     /// A query with such a WITH. `around`: the views that it is a part of, which may name themselves.
@@ -257,12 +343,15 @@ impl Session {
 
     /// Remembers which temporary tables there are.
     pub(super) fn note_temporary(&self, renamed: Renamed) {
-        let mut tables = self.temporary.tables.lock();
-        let key = |name: &str| (self.store.database_name().to_owned(), name.to_lowercase());
-        match renamed {
-            Renamed::Added(name, hidden) => drop(tables.insert(key(&name), hidden)),
-            Renamed::Removed(names) => names.iter().for_each(|name| drop(tables.remove(&key(name)))),
-            Renamed::Same => {}
+        for (name, hidden) in renamed.names {
+            let (mut tables, key) = (self.temporary.tables.lock(), (self.store.database_name().to_owned(), name));
+            match hidden {
+                Some(hidden) => tables.insert(key, hidden),
+                None => tables.remove(&key),
+            };
+        }
+        if let Some(replaced) = renamed.replaced {
+            discard(&*self.store, replaced);
         }
     }
 
@@ -273,8 +362,14 @@ impl Session {
         session.temporary.name(session.store.database_name(), name)
     }
 
-    /// A table that must be there, a temporary one of the session first.
+    /// As [`Session::described`], for a write: waits while DDL has the table locked.
     pub(super) fn existing(&self, name: &str) -> Result<Arc<TableDef>> {
+        let def = self.described(name)?;
+        if def.is_locked() { writable(&*self.store, &def.name, || self.activity.cancel()) } else { Ok(def) }
+    }
+
+    /// A table that must be there, a temporary one of the session first.
+    pub(super) fn described(&self, name: &str) -> Result<Arc<TableDef>> {
         if self.temporary.view(self.store.database_name(), name).is_some() {
             return Err(no_table(name));
         }

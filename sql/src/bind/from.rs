@@ -265,7 +265,7 @@ impl Binder<'_> {
         SqlError::new(message).because(Cause::NoTable)
     }
 
-    fn scan(&mut self, info: &TableInfo, addressed: bool) -> Relation {
+    pub(super) fn scan(&mut self, info: &TableInfo, addressed: bool) -> Relation {
         let last = info.columns.len().saturating_sub(1);
         let columns = info.columns.iter().enumerate().map(|(at, column)| {
             let ordinal = if addressed && at == last { ROW_ADDRESS } else { at as u32 };

@@ -33,6 +33,7 @@ mod pivot;
 mod query;
 mod recursion;
 mod reshaped;
+mod row_query;
 pub(crate) mod rows;
 mod scope;
 mod select;
@@ -73,6 +74,7 @@ use with::Named;
 
 pub use definitions::{DEFINED, Defined};
 pub(crate) use literals::bytes;
+pub use row_query::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue, column_references};
 pub use sharing::Sharing;
 pub(crate) use sharing::number;
 pub(crate) use spelling::call;

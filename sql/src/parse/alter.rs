@@ -191,18 +191,37 @@ fn needed(if_needed: bool, change: AlterTable) -> AlterTable {
     if if_needed { AlterTable::IfNeeded(Box::new(change)) } else { change }
 }
 
-/// `RENAME TABLE a TO b`.
+/// A cursor at the new name in each RENAME TO among the clauses.
+pub(super) fn rename_targets<'t>(mut cursor: Cursor<'t>, lines: &Lines<'_>) -> Result<Vec<Cursor<'t>>, SqlError> {
+    let mut targets = vec![];
+    loop {
+        let mut start = cursor.clone();
+        if key(&mut cursor)?.is_none() && matches!(change(&mut cursor, lines)?, AlterTable::RenameTable(_)) {
+            start.next();
+            let _ = start.take("TO") || start.take("AS");
+            targets.push(start);
+        }
+        if !cursor.take_token(&Token::Comma) {
+            return Ok(targets);
+        }
+    }
+}
+
+/// `RENAME TABLE a TO b, ...`.
 pub(super) fn rename(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
     cursor.expect("TABLE")?;
-    let table = cursor.table()?;
-    cursor.expect("TO")?;
-    let change = AlterTable::RenameTable(cursor.table()?);
-    if cursor.peek() == Some(&Token::Comma) {
-        return Err(cursor.error("RENAME TABLE renames one table: write a statement for each"));
+    let mut pairs = vec![];
+    while pairs.is_empty() || cursor.take_token(&Token::Comma) {
+        let from = cursor.table()?;
+        cursor.expect("TO")?;
+        pairs.push((from, cursor.table()?));
     }
     cursor.expect_end()?;
-    Ok(Statement::Alter(Alter::of(table, change)))
+    Ok(match &pairs[..] {
+        [(from, to)] => Statement::Alter(Alter::of(from.clone(), AlterTable::RenameTable(to.clone()))),
+        _ => Statement::RenameTables(pairs),
+    })
 }
 
 /// What follows ALTER COLUMN.
@@ -231,8 +250,7 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
         }
     }
     cursor.expect("TYPE")?;
-    let ColumnDef { ty, sql_type, computed: None, .. } = create_table::typed_column(cursor, column.clone(), lines.dialect)?
-    else {
+    let ColumnDef { ty, sql_type, computed: None, .. } = create_table::typed_column(cursor, column.clone(), lines)? else {
         return Err(cursor.error("a column cannot become a SERIAL"));
     };
     let using = if cursor.take("USING") { Some(computed::any_text(cursor, lines)?) } else { None };
@@ -251,7 +269,7 @@ fn added_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<ColumnDef,
 /// The type of a column and its options.
 fn column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Result<ColumnDef, SqlError> {
     let generated = computed::before_type(cursor, lines)?;
-    let mut column = create_table::typed_column(cursor, name, lines.dialect)?;
+    let mut column = create_table::typed_column(cursor, name, lines)?;
     column.computed = generated.or(column.computed);
     let mut keys = CreateTable::default();
     loop {

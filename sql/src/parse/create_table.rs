@@ -10,9 +10,7 @@ use stoa_plan::DataType;
 use super::cursor::is_word;
 use super::{Cursor, Lines, computed, ignored, query};
 use crate::bind::ROW_COLUMN;
-use crate::{
-    BitmapIndex, ColumnDef, Computed, CreateSequence, CreateTable, Dialect, Like, QueryText, SqlError, Statement, token, types,
-};
+use crate::{BitmapIndex, ColumnDef, Computed, CreateSequence, CreateTable, Like, QueryText, SqlError, Statement, token, types};
 
 /// Parses what follows `CREATE [REFERENCE] TABLE`.
 pub(super) fn create_table(
@@ -223,7 +221,7 @@ fn column(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -
         return Ok(());
     }
     let generated = computed::before_type(cursor, lines)?;
-    let mut column = typed_column(cursor, name, lines.dialect)?;
+    let mut column = typed_column(cursor, name, lines)?;
     column.computed = generated.or(column.computed);
     while option(cursor, &mut column, table, lines)? {}
     if !matches!(cursor.peek(), None | Some(Token::Comma | Token::RParen)) {
@@ -256,36 +254,35 @@ fn untyped_column(name: String) -> ColumnDef {
 }
 
 /// A column whose type is next.
-pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, dialect: Dialect) -> Result<ColumnDef, SqlError> {
-    let place = cursor.place();
+pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Result<ColumnDef, SqlError> {
+    let (place, tokens) = (cursor.place(), cursor.rest());
+    let written = |cursor: &Cursor<'_>| lines.slice(&tokens[..tokens.len() - cursor.rest().len()]).to_owned();
     if let Some((ty, sql_type)) = computed::serial(cursor) {
         let numbered = Computed::Numbered { sequence: CreateSequence::default(), zero: false };
         let column = ColumnDef { ty, sql_type: sql_type.to_owned(), nullable: false, ..untyped_column(name) };
         return Ok(ColumnDef { computed: Some(numbered), ..column });
     }
-    if let Some(sql_type) = nested_type(cursor)? {
-        return Ok(ColumnDef { ty: DataType::Json, sql_type: sql_type.to_owned(), ..untyped_column(name) });
+    if nested_type(cursor)? {
+        return Ok(ColumnDef { ty: DataType::Json, sql_type: written(cursor), ..untyped_column(name) });
     }
     let declared = match cursor.data_type()? {
         // Only in MySQL it is one of whole numbers.
-        declared if types::is_bare_decimal(&declared) && !dialect.is_mysql() => types::any_decimal(),
+        declared if types::is_bare_decimal(&declared) && !lines.dialect.is_mysql() => types::any_decimal(),
         declared => declared,
     };
     let ty = types::from_sql(&declared).map_err(|error| error.placed(place))?;
-    // Arrays, structures and maps are documents.
     let sql_type = match declared {
-        SqlType::Array(_) => "JSON[]".to_owned(),
-        SqlType::Struct(..) | SqlType::Map(..) => "JSON".to_owned(),
+        SqlType::Array(_) | SqlType::Struct(..) | SqlType::Map(..) => written(cursor),
         SqlType::Interval { .. } => ty.name(),
         declared => declared.to_string(),
     };
     Ok(ColumnDef { ty, sql_type, ..untyped_column(name) })
 }
 
-/// Takes `STRUCT(a INT, b TEXT)` or `MAP(TEXT, INT)`, which the parser knows with angle brackets only: the type of such documents.
-fn nested_type(cursor: &mut Cursor<'_>) -> Result<Option<&'static str>, SqlError> {
+/// Takes `STRUCT(a INT, b TEXT)` or `MAP(TEXT, INT)`, which the parser knows with angle brackets only, if one is next.
+fn nested_type(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
     if cursor.peek_at(1) != Some(&Token::LParen) || !(cursor.take("STRUCT") || cursor.take("MAP")) {
-        return Ok(None);
+        return Ok(false);
     }
     cursor.next();
     let mut depth = 1usize;
@@ -297,12 +294,10 @@ fn nested_type(cursor: &mut Cursor<'_>) -> Result<Option<&'static str>, SqlError
             None => return Err(cursor.error("expected )")),
         }
     }
-    let mut ty = "JSON";
     while cursor.take_token(&Token::LBracket) {
         cursor.expect_token(&Token::RBracket)?;
-        ty = "JSON[]";
     }
-    Ok(Some(ty))
+    Ok(true)
 }
 
 /// Takes one option of a column if there is one.

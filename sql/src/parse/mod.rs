@@ -19,6 +19,7 @@ pub(crate) mod merge;
 mod sequence;
 mod session;
 mod show;
+mod table_names;
 pub(crate) mod target;
 mod users;
 
@@ -29,6 +30,7 @@ use crate::token::{self, Lines, on_deep_stack};
 use crate::{Dialect, QueryText, SqlError, Statement, numbers};
 use cursor::Cursor;
 pub use session::with_arguments;
+pub use table_names::rename_tables;
 
 /// Splits a text at its semicolons and parses each statement.
 ///
@@ -378,7 +380,8 @@ fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     if cursor.take("BACKUPS") {
         return backups::drop_old(cursor);
     }
-    let view = cursor.take("VIEW");
+    let temporary = cursor.take("TEMPORARY") || cursor.take("TEMP");
+    let view = !temporary && cursor.take("VIEW");
     if !view {
         cursor.expect("TABLE")?;
     }
@@ -395,5 +398,8 @@ fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
         cursor.take("RESTRICT");
     }
     cursor.expect_end()?;
+    if temporary {
+        return Ok(Statement::DropTemporaryTable { names, if_exists });
+    }
     Ok(if view { Statement::DropView { names, if_exists } } else { Statement::DropTable { names, if_exists } })
 }

@@ -1,0 +1,176 @@
+//! Schema changes on a cluster. One catalog command commits a change; the leaves then receive the new definitions.
+//!
+//! Plans and rows carry the version of their definition. A leaf that has another one refuses them, and the statement sends the definitions
+//! again and retries. So a change is never seen in part, even if the leader dies before it reaches every leaf.
+
+use stoa_catalog::{Catalog, CatalogError, Command, Definition};
+use stoa_columnstore::{HIDDEN_MARK, SchemaChange, TableDef, TableState, TableVersion};
+use stoa_engine::{Error, Result, Store, renamed_change};
+use stoa_exec::CancelToken;
+use stoa_plan::names::parted;
+use stoa_rpc::leaf::Change;
+
+use super::Cluster;
+use crate::admin::Claim;
+
+/// A change with its database, in whose terms it names tables.
+type Placed = (Cluster, SchemaChange);
+
+impl Cluster {
+    /// See [`Store::commit_schema`].
+    pub(super) fn commit_changes(&self, changes: &[SchemaChange]) -> Result<()> {
+        let changes = changes.iter().map(|change| self.place(change)).collect::<Result<Vec<Placed>>>()?;
+        let _claims = changes.iter().map(|(home, change)| home.prepare_leaves(change)).collect::<Result<Vec<_>>>()?;
+        let catalog = self.shared.admin.catalog();
+        let versions = changes.iter().flat_map(|(_, change)| change.tables()).map(|table| table.version);
+        let version = versions.fold(catalog.version, u64::max) + 1;
+        // Tables that are renamed together give up all of their names first.
+        let (mut commands, mut later) = (vec![], vec![]);
+        for (home, change) in &changes {
+            match change {
+                SchemaChange::Alter { table, def } if table.name != def.name && home.state(table) == TableState::Renaming => {
+                    let aside = TableDef { name: format!("{HIDDEN_MARK}{}", def.identity()), ..def.clone() };
+                    let aside = aside.succeeding(&table.name, version);
+                    // Leaves find it by its identity, and its former names may belong to other tables now.
+                    let mut renamed = def.clone().succeeding(&def.name, version + 1);
+                    def.former_names().iter().for_each(|name| renamed.forget_name(name));
+                    later.push(home.redefinition(&aside.table_version(), renamed));
+                    commands.push(home.redefinition(table, aside));
+                }
+                change => commands.extend(home.commands(change, version)),
+            }
+        }
+        let divisible = later.is_empty();
+        commands.append(&mut later);
+        self.propose(&catalog, commands, divisible)?;
+        changes.iter().try_for_each(|(home, change)| home.deliver(change))
+    }
+
+    fn place(&self, change: &SchemaChange) -> Result<Placed> {
+        let database = parted(change.name()).0.unwrap_or(&self.database);
+        if change.redefined().is_some_and(|(_, def)| parted(&def.name).0.unwrap_or(&self.database) != database) {
+            return Err(Error::Invalid(format!("table '{}': a table of a cluster stays in its database", change.name())));
+        }
+        let home = self.on(database);
+        let change =
+            if database == self.database { change.clone() } else { renamed_change(change, &|name| parted(name).1.to_owned()) };
+        let is_stale = |table: &&TableVersion| home.table(&table.name).is_none_or(|now| now.version() != table.version);
+        if let Some(stale) = change.tables().find(is_stale) {
+            return Err(stoa_columnstore::Error::Altered(stale.name.clone()).into());
+        }
+        Ok((home, change))
+    }
+
+    fn state(&self, table: &TableVersion) -> TableState {
+        self.table(&table.name).map(|def| def.state()).unwrap_or_default()
+    }
+
+    /// Checks that the leaves can follow a change, and frees a table's new name on them.
+    fn prepare_leaves(&self, change: &SchemaChange) -> Result<Option<Claim>> {
+        let Some((table, def)) = change.redefined().filter(|(table, def)| def.is_locked() || table.name != def.name) else {
+            return Ok(None);
+        };
+        let claim = self.shared.admin.claim(&self.database, &def.name)?;
+        self.shared.retry_limit.retry(&CancelToken::default(), || {
+            let database = self.view()?;
+            if !def.reference {
+                database.placement()?;
+            }
+            for address in database.leaves.iter().filter(|_| def.is_locked() || change.dropped().is_some()) {
+                if !self.shared.leaves.leaf(address)?.has_atomic_ddl() {
+                    return Err(Error::Invalid(format!(
+                        "leaf {address} runs an older release: upgrade leaves before coordinators"
+                    )));
+                }
+            }
+            if table.name != def.name && self.table(&def.name).is_none() {
+                self.send_renamed(&def.name)?;
+                self.shared.admin.confirm()?;
+                // A leaf may have been away when a table of this name was dropped.
+                self.drop_on_leaves(&def.name)?;
+            }
+            Ok(())
+        })?;
+        Ok(Some(claim))
+    }
+
+    /// A replaced table keeps its catalog entry, and with it its grants.
+    fn commands(&self, change: &SchemaChange, version: u64) -> Vec<Command> {
+        let drop = |table: &TableVersion| Command::DropTable { database: self.database.clone(), table: table.name.clone() };
+        match change {
+            SchemaChange::Drop(table) => vec![drop(table)],
+            SchemaChange::DropView(name) => vec![Command::DropView { database: self.database.clone(), name: name.clone() }],
+            SchemaChange::Alter { table, def } => vec![self.redefinition(table, def.clone().succeeding(&table.name, version))],
+            SchemaChange::Replace { table, staged, def } => {
+                vec![drop(staged), self.redefinition(table, def.clone().succeeding(&staged.name, version))]
+            }
+        }
+    }
+
+    fn redefinition(&self, table: &TableVersion, def: TableDef) -> Command {
+        let (database, before, is_renamed) = (self.database.clone(), table.version, table.name != def.name);
+        let definition = Definition::new(def);
+        match is_renamed {
+            true => Command::RenameTable { database, from: table.name.clone(), before, definition },
+            false => Command::AlterTable { database, before, definition },
+        }
+    }
+
+    /// Commits commands as one. While a coordinator of an older release cannot read that, `divisible` commands are committed in order: each
+    /// table still changes in a single one.
+    fn propose(&self, catalog: &Catalog, commands: Vec<Command>, divisible: bool) -> Result<()> {
+        let (admin, mut trial) = (&self.shared.admin, catalog.clone());
+        commands.iter().try_for_each(|command| trial.apply(command)).map_err(|error| match error {
+            CatalogError::Stale(what) => Error::retryable(what),
+            error => Error::Known(error.cause(), error.to_string()),
+        })?;
+        if commands.len() > 1 && admin.all_apply_batches() {
+            return admin.change(&Command::Batch(commands));
+        }
+        if !divisible {
+            return Err(Error::Invalid(
+                "renaming several tables at once needs every coordinator to be upgraded and reachable".into(),
+            ));
+        }
+        commands.iter().try_for_each(|command| admin.change(command))
+    }
+
+    /// Sends a committed change to the leaves. Only a lock has to reach them now.
+    fn deliver(&self, change: &SchemaChange) -> Result<()> {
+        let def = change.redefined().and_then(|(_, def)| self.table(&def.name));
+        let send = || {
+            def.as_ref().map_or(Ok(()), |def| self.send_definition(def))?;
+            change.dropped().map_or(Ok(()), |table| self.drop_on_leaves(&table.name))
+        };
+        if def.as_ref().is_some_and(|def| def.is_locked()) {
+            return self.shared.retry_limit.retry(&CancelToken::default(), || self.on_all_masters(send));
+        }
+        if let Err(error) = send() {
+            tracing::warn!(table = change.name(), %error, "a leaf missed a schema change, and will receive it when the table is used");
+        }
+        self.shared.summaries.forget(&self.database);
+        Ok(())
+    }
+
+    /// Fails if a failover may have let a partition miss what `send` sends.
+    fn on_all_masters(&self, send: impl FnOnce() -> Result<()>) -> Result<()> {
+        let before = self.view()?;
+        self.shared.admin.order(&before.leaves)?;
+        send()?;
+        if self.view()?.masters == before.masters { Ok(()) } else { Err(Error::retryable("partitions changed their masters")) }
+    }
+
+    /// Drops what the leaves have under a name, unless the catalog has a table of that name.
+    fn drop_on_leaves(&self, name: &str) -> Result<()> {
+        if self.table(name).is_some() {
+            return Ok(());
+        }
+        Ok(self.on_leaves(&self.view()?.leaves, &Change::DropTable { database: self.database.clone(), table: name.to_owned() })?)
+    }
+
+    /// Sends the leaves the definition of a table that had a name, before another one gets it.
+    pub(super) fn send_renamed(&self, name: &str) -> Result<()> {
+        let database = self.view()?;
+        database.tables.values().filter(|table| table.was_called(name)).try_for_each(|table| self.send_definition(table))
+    }
+}

@@ -1,0 +1,51 @@
+//! Background recovery of DDL. The leader rolls back statements that a crash or an election interrupted, and completes those that had committed.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use stoa_engine::{Result, Store, repair_interrupted_ddl, roll_back_abandoned_ddl};
+
+use crate::access::CLUSTER;
+use crate::cluster::{Cluster, Shared};
+
+const INTERVAL: Duration = Duration::from_millis(100);
+/// Rounds between two attempts to reach nodes that did not answer.
+const RETRY_ROUNDS: u64 = 10;
+
+/// Runs until `ended` is set.
+pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
+    let shared = &Shared { retry_limit: stoa_engine::RetryLimit::NEVER, ..shared.clone() };
+    // The databases that have not been repaired since this coordinator became the leader.
+    let mut pending: Option<Vec<String>> = None;
+    for round in (0u64..).take_while(|_| !ended.load(Ordering::Relaxed)) {
+        let mut is_due = round.is_multiple_of(RETRY_ROUNDS);
+        if !shared.admin.leads() {
+            pending = None;
+        } else if pending.is_none() && shared.admin.confirm().is_ok() {
+            (pending, is_due) = (Some(shared.admin.catalog().databases.keys().cloned().collect()), true);
+        }
+        if let Some(pending) = pending.as_mut().filter(|_| is_due) {
+            for database in shared.admin.catalog().databases.keys() {
+                succeeded(database, roll_back_abandoned_ddl(&Cluster::named(database, CLUSTER, shared)));
+            }
+            pending.retain(|database| !succeeded(database, repair(Cluster::named(database, CLUSTER, shared))));
+        }
+        if is_due {
+            // The answers are remembered, for DDL while a coordinator is down.
+            shared.admin.all_apply_batches();
+        }
+        std::thread::sleep(INTERVAL);
+    }
+}
+
+fn repair(cluster: Cluster) -> Result<()> {
+    let cluster = Arc::new(cluster);
+    repair_interrupted_ddl(&(cluster.clone() as Arc<dyn Store>))?;
+    let tables = cluster.tables();
+    tables.iter().filter(|def| def.identity() != 0).try_for_each(|def| cluster.send_definition(def))
+}
+
+fn succeeded(database: &str, result: Result<()>) -> bool {
+    result.inspect_err(|error| tracing::debug!(database, %error, "DDL recovery will be retried")).is_ok()
+}

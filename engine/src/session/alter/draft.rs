@@ -1,0 +1,337 @@
+//! The effect of the clauses of an ALTER TABLE: the new definition, and the value of each column in the existing rows. Nothing is stored here.
+
+use arrow::array::ArrayRef;
+use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, HIDDEN_MARK, TableDef};
+use stoa_error::Cause;
+use stoa_plan::{DataType, Literal, Value};
+use stoa_sql::{AlterTable, CreateSequence, NewKey, RowQuery, RowValue};
+
+use super::keys;
+use crate::session::expressions::{self, is_generated};
+use crate::session::{Session, ddl, rules, sequences};
+use crate::{Error, Result};
+
+/// See the module.
+#[derive(Clone)]
+pub(super) struct Draft<'s> {
+    session: &'s Session,
+    pub def: TableDef,
+    /// The stored columns and the initial values of added ones.
+    pub query: RowQuery,
+    /// One for each column of `def`.
+    pub columns: Vec<Source>,
+    /// The names of the CHECK constraints that existing rows have yet to pass.
+    pub new_checks: Vec<String>,
+    /// The sequences of dropped columns.
+    pub dropped_sequences: Vec<String>,
+    /// Whether the rows are copied into a new table.
+    pub rebuilds: bool,
+}
+
+/// Where a column gets its value in existing rows.
+#[derive(Clone)]
+pub(super) struct Source {
+    /// The slot of its value before any conversion.
+    pub slot: usize,
+    pub value: RowValue,
+    /// It is a new generated or numbered column, which is filled in as for an INSERT.
+    pub computed: bool,
+    /// Existing rows may have NULL.
+    pub nullable: bool,
+    /// The sequence that is to be created for it.
+    pub sequence: Option<CreateSequence>,
+}
+
+impl Source {
+    fn new(slot: usize, nullable: bool) -> Source {
+        Source { slot, value: RowValue::Slot(slot), computed: false, nullable, sequence: None }
+    }
+
+    pub fn is_converted(&self) -> bool {
+        !matches!(self.value, RowValue::Slot(_))
+    }
+}
+
+impl<'s> Draft<'s> {
+    /// Applies clauses in order. One that needs a later clause, such as a CHECK on a column that is yet to be added, is retried at the end.
+    pub fn of(session: &'s Session, table: &TableDef, clauses: &[&AlterTable]) -> Result<Draft<'s>> {
+        let columns = table.columns.iter().enumerate().map(|(slot, column)| Source::new(slot, column.nullable)).collect();
+        let (def, query) = (table.clone(), RowQuery::new(table.columns.len()));
+        let mut draft = Draft { session, def, query, columns, new_checks: vec![], dropped_sequences: vec![], rebuilds: false };
+        let mut deferred = vec![];
+        for clause in clauses {
+            session.activity.cancel().check()?;
+            let mut next = draft.clone();
+            match next.apply(clause) {
+                Ok(()) => draft = next,
+                Err(error) if error.cause() == Cause::NoColumn && draft.may_defer(clause) => deferred.push(clause),
+                Err(error) => return Err(error),
+            }
+        }
+        deferred.into_iter().try_for_each(|clause| draft.apply(clause))?;
+        Ok(draft)
+    }
+
+    /// A clause must not drop or rename a column that is added after it.
+    fn may_defer(&self, clause: &AlterTable) -> bool {
+        match clause {
+            AlterTable::DropColumn(name) | AlterTable::RenameColumn { from: name, .. } => self.def.ordinal(name).is_some(),
+            _ => true,
+        }
+    }
+
+    /// Whether the statement depends on the existing rows.
+    pub fn reads_rows(&self) -> bool {
+        self.rebuilds
+            || !self.new_checks.is_empty()
+            || self.new_not_null().next().is_some()
+            || self.columns.iter().any(|column| column.sequence.is_some())
+    }
+
+    /// The NOT NULL columns in which existing rows may have NULL.
+    pub fn new_not_null(&self) -> impl Iterator<Item = usize> {
+        let columns = self.columns.iter().zip(&self.def.columns).enumerate();
+        columns
+            .filter(|(_, (source, column))| source.nullable && !source.computed && !column.nullable)
+            .map(|(ordinal, _)| ordinal)
+    }
+
+    fn apply(&mut self, clause: &AlterTable) -> Result<()> {
+        match clause {
+            AlterTable::IfNeeded(clause) => match &**clause {
+                AlterTable::AddColumn(column) if self.def.ordinal(&column.name).is_some() => Ok(()),
+                AlterTable::DropColumn(name) if self.def.ordinal(name).is_none() => Ok(()),
+                clause => self.apply(clause),
+            },
+            AlterTable::AddColumn(column) => self.add_column(column),
+            AlterTable::DropColumn(name) => self.drop_column(name),
+            AlterTable::RenameColumn { from, to } => self.rename_column(self.ordinal(from)?, to),
+            // The other clauses use the old name.
+            AlterTable::RenameTable(_) => Ok(()),
+            AlterTable::AddKeys(new) => {
+                (self.def, self.rebuilds) = (keys::with_keys(&self.def, new)?, true);
+                Ok(())
+            }
+            AlterTable::AddCheck(check) => {
+                let check = ddl::named_check(&self.def, check)?;
+                self.new_checks.push(check.name.clone());
+                self.change(&Change::AddCheck(check))?;
+                self.check_references()
+            }
+            AlterTable::DropCheck { name, if_exists } => {
+                match self.def.checks.iter().any(|check| check.name.eq_ignore_ascii_case(name)) {
+                    true => self.change(&Change::DropCheck(name.clone())),
+                    false if *if_exists => Ok(()),
+                    false => Err(Error::Invalid(format!("table '{}' has no CHECK '{name}'", self.def.name))),
+                }
+            }
+            AlterTable::SetDefault { column, default } => match default.as_deref().and_then(stoa_sql::sequence_of) {
+                Some(sequence) => self.number(self.ordinal(column)?, Numbering::Existing(&sequence), false),
+                None => self.set_default(self.ordinal(column)?, default.clone()),
+            },
+            AlterTable::Number { column, sequence } => self.number(self.ordinal(column)?, Numbering::New(sequence), false),
+            AlterTable::SetNullable { column, nullable } => self.set_nullable(self.ordinal(column)?, *nullable),
+            AlterTable::SetType { column, ty, sql_type, using } => {
+                let ordinal = self.ordinal(column)?;
+                let default = self.def.default_value(ordinal)?;
+                self.set_type(ordinal, *ty, sql_type, using.as_deref())?;
+                default.map_or(Ok(()), |value| self.convert_default(ordinal, &value, *ty))
+            }
+            AlterTable::Modify { column, to } => self.modify(self.ordinal(column)?, to),
+        }
+    }
+
+    fn ordinal(&self, column: &str) -> Result<usize> {
+        let missing = || Error::Known(Cause::NoColumn, format!("table '{}': there is no column '{column}'", self.def.name));
+        self.def.ordinal(column).ok_or_else(missing)
+    }
+
+    fn change(&mut self, change: &Change) -> Result<()> {
+        self.def = self.def.altered(change)?;
+        Ok(())
+    }
+
+    fn edit(&mut self, edit: impl FnOnce(TableDef) -> TableDef) {
+        self.def = edit(std::mem::take(&mut self.def));
+    }
+
+    /// Fails if an expression names a missing column, before another column can take that name. Types are checked after the last clause.
+    fn check_references(&self) -> Result<()> {
+        expressions::check(self.session, &self.def)
+            .or_else(|error| if error.cause() == Cause::NoColumn { Err(error) } else { Ok(()) })
+    }
+
+    fn add_column(&mut self, column: &stoa_sql::ColumnDef) -> Result<()> {
+        let constant = RowValue::Literal(Literal { ty: column.ty, value: column.default.clone().unwrap_or(Value::Null) });
+        let (value, initial) = match &column.computed {
+            Some(stoa_sql::Computed::Default(text)) => {
+                (expressions::default(text, column.ty), expressions::initial_value(self.session, column, text)?)
+            }
+            _ => (constant, ddl::default_value(column)?),
+        };
+        let per_row = column.computed.is_some() && initial.is_none();
+        let mut source = Source::new(self.query.push(value), column.nullable || per_row);
+        source.computed = matches!(column.computed, Some(stoa_sql::Computed::Generated(_) | stoa_sql::Computed::Numbered { .. }));
+        if let Some(stoa_sql::Computed::Numbered { sequence, .. }) = &column.computed {
+            source.sequence = Numbering::of(sequence).resolve(self.session)?.1;
+        }
+        let (ordinal, stored) = (self.columns.len(), ColumnDef { nullable: source.nullable, ..ddl::column_def(column) });
+        self.change(&Change::AddColumn { column: stored, default: initial, computed: ddl::computed(column) })?;
+        self.def.columns[ordinal].nullable = column.nullable;
+        self.edit(|def| def.with_nested_type(ordinal, ddl::stored_sql_type(column.ty, &column.sql_type).1));
+        self.columns.push(source);
+        self.rebuilds |= per_row;
+        if is_generated(&self.def, ordinal) { self.check_references() } else { Ok(()) }
+    }
+
+    fn drop_column(&mut self, name: &str) -> Result<()> {
+        let ordinal = self.ordinal(name)?;
+        self.dropped_sequences.extend(self.def.computed(ordinal).and_then(Computed::sequence).map(str::to_owned));
+        self.change(&Change::DropColumn(name.to_owned()))?;
+        self.columns.remove(ordinal);
+        self.check_references()
+    }
+
+    fn rename_column(&mut self, ordinal: usize, to: &str) -> Result<()> {
+        if self.def.columns[ordinal].name != to {
+            self.def = expressions::rename_column(self.session, &self.def, ordinal, to)?;
+        }
+        Ok(())
+    }
+
+    fn set_computed(&mut self, ordinal: usize, computed: Option<Computed>) -> Result<()> {
+        let name = &self.def.columns[ordinal].name;
+        if is_generated(&self.def, ordinal) {
+            return Err(rules::generated(&self.def, name));
+        }
+        if self.columns[ordinal].computed {
+            return Err(Error::Invalid(format!("cannot change the default of column '{name}' in the statement that numbers it")));
+        }
+        self.edit(|def| def.with_computed(ordinal, computed));
+        Ok(())
+    }
+
+    /// A constant default is also the value of rows that predate the column, so it stays and an expression overrides it.
+    fn set_default(&mut self, ordinal: usize, default: Option<String>) -> Result<()> {
+        let has_default = self.def.computed(ordinal).is_some() || self.def.default_value(ordinal)?.is_some();
+        self.set_computed(ordinal, default.or_else(|| has_default.then(|| "NULL".to_owned())).map(Computed::Default))
+    }
+
+    fn number(&mut self, ordinal: usize, numbering: Numbering<'_>, zero: bool) -> Result<()> {
+        let column = &self.def.columns[ordinal];
+        if !column.ty.is_integer() || column.nullable {
+            let what =
+                format!("column '{}' of table '{}' must be an integer and NOT NULL to be numbered", column.name, self.def.name);
+            return Err(Error::Invalid(what));
+        }
+        let (sequence, options) = numbering.resolve(self.session)?;
+        self.columns[ordinal].sequence = options;
+        self.set_computed(ordinal, Some(Computed::Numbered { sequence, zero }))
+    }
+
+    fn is_in_primary_key(&self, ordinal: usize) -> bool {
+        self.def.unique_keys.iter().any(|key| key.name == NewKey::PRIMARY && key.columns.contains(&(ordinal as u32)))
+    }
+
+    fn set_nullable(&mut self, ordinal: usize, nullable: bool) -> Result<()> {
+        if nullable && self.is_in_primary_key(ordinal) {
+            let column = &self.def.columns[ordinal].name;
+            return Err(Error::Invalid(format!("column '{column}' is part of the PRIMARY KEY, which has no NULLs")));
+        }
+        self.def.columns[ordinal].nullable = nullable;
+        Ok(())
+    }
+
+    /// If the values are converted, the column loses its constant default.
+    fn set_type(&mut self, ordinal: usize, ty: DataType, declared: &str, using: Option<&str>) -> Result<()> {
+        let old = &self.def.columns[ordinal];
+        if is_generated(&self.def, ordinal) {
+            let way_out = "DROP it, and ADD it with the other type";
+            return Err(Error::Invalid(format!("generated column '{}' cannot change its type: {way_out}", old.name)));
+        }
+        let (sql_type, nested_type) = ddl::stored_sql_type(ty, declared);
+        let new = ColumnDef { ty: ddl::stored_type(ty), sql_type: sql_type.to_owned(), ..old.clone() };
+        if using.is_some() || !keeps_values(old, &new) {
+            keys::check_conversion(&self.def, ordinal, &new, using.is_some())?;
+            self.convert_values(ordinal, ty, using)?;
+            let column = ColumnDef { name: HIDDEN_MARK.to_string(), nullable: true, ..new.clone() };
+            self.change(&Change::AddColumn { column, default: None, computed: self.def.computed(ordinal).cloned() })?;
+            self.change(&Change::ReplaceColumn(new.name.clone()))?;
+        }
+        self.def.columns[ordinal] = new;
+        self.edit(|def| def.with_nested_type(ordinal, nested_type));
+        Ok(())
+    }
+
+    /// As in PostgreSQL, USING reads the row as it was before any conversion.
+    fn convert_values(&mut self, ordinal: usize, ty: DataType, using: Option<&str>) -> Result<()> {
+        let scope = expressions::scope(&self.def, |at| {
+            Some(&self.columns[at]).filter(|source| !source.computed).map(|source| source.slot)
+        });
+        let source = &mut self.columns[ordinal];
+        if source.is_converted() || source.computed {
+            return Err(Error::Invalid(format!("cannot alter the type of column '{}' twice", self.def.columns[ordinal].name)));
+        }
+        source.value = using.map_or(RowValue::Slot(source.slot), |text| RowValue::Expression(text.to_owned(), scope)).cast(ty);
+        (source.nullable, self.rebuilds) = (true, true);
+        Ok(())
+    }
+
+    fn convert_default(&mut self, ordinal: usize, value: &ArrayRef, ty: DataType) -> Result<()> {
+        let column = &self.def.columns[ordinal];
+        let value = stoa_exec::cast(value, &ty.to_arrow(), false).map_err(|error| {
+            let what = format!("the default of column '{}' cannot be cast to {}: {error}", column.name, column.sql_type);
+            Error::Known(Cause::WrongValue, what)
+        })?;
+        self.def = self.def.clone().with_default(ordinal, &ddl::as_stored(&value, ty)?)?;
+        Ok(())
+    }
+
+    /// MODIFY and CHANGE replace the whole declaration, except that a numbered column keeps its sequence.
+    fn modify(&mut self, ordinal: usize, to: &stoa_sql::ColumnDef) -> Result<()> {
+        self.set_nullable(ordinal, to.nullable && !self.is_in_primary_key(ordinal))?;
+        self.set_type(ordinal, to.ty, &to.sql_type, None)?;
+        match &to.computed {
+            Some(stoa_sql::Computed::Generated(_)) => {
+                let name = &self.def.columns[ordinal].name;
+                return Err(Error::Invalid(format!("column '{name}' cannot become a generated one: ADD a new one")));
+            }
+            _ if matches!(self.def.computed(ordinal), Some(Computed::Numbered { .. })) => {}
+            Some(stoa_sql::Computed::Numbered { sequence, zero }) => self.number(ordinal, Numbering::of(sequence), *zero)?,
+            Some(stoa_sql::Computed::Default(text)) => self.set_default(ordinal, Some(text.clone()))?,
+            None => self.set_default(ordinal, to.default.as_ref().map(|value| ddl::literal_text(to.ty, value)).transpose()?)?,
+        }
+        self.rename_column(ordinal, &to.name)
+    }
+}
+
+/// The sequence of a numbered column.
+#[derive(Clone, Copy)]
+enum Numbering<'a> {
+    Existing(&'a str),
+    New(&'a CreateSequence),
+}
+
+impl<'a> Numbering<'a> {
+    /// In a column declaration, only `DEFAULT nextval('s')` names its sequence.
+    fn of(sequence: &'a CreateSequence) -> Numbering<'a> {
+        if sequence.name.is_empty() { Numbering::New(sequence) } else { Numbering::Existing(&sequence.name) }
+    }
+
+    /// The name of the sequence, or the options with which it is to be created.
+    fn resolve(self, session: &Session) -> Result<(String, Option<CreateSequence>)> {
+        match self {
+            Numbering::Existing(name) => sequences::check_exists(&*session.store, name).map(|()| (name.to_owned(), None)),
+            Numbering::New(options) => Ok((String::new(), Some(options.clone()))),
+        }
+    }
+}
+
+/// Whether every stored value of one declaration is a stored value of the other.
+fn keeps_values(old: &ColumnDef, new: &ColumnDef) -> bool {
+    let wider = new.max_length().is_none_or(|after| old.max_length().is_some_and(|before| before <= after));
+    let finer = new.second_digits().is_none_or(|after| old.second_digits().is_some_and(|before| before <= after));
+    let form = |column: &ColumnDef| (column.is_json(), column.is_uuid(), column.is_interval(), column.choices());
+    let is_free = form(new) == (false, false, false, None);
+    new.ty == old.ty && wider && finer && (is_free || form(old) == form(new)) && old.is_instant() == new.is_instant()
+}

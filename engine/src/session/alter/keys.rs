@@ -1,0 +1,49 @@
+//! Keys in ALTER TABLE. They decide which partition a row is in, so a new key rebuilds the table.
+
+use stoa_columnstore::{ColumnDef, TableDef, UniqueKey};
+use stoa_error::Cause;
+use stoa_sql::NewKey;
+
+use crate::{Error, Result};
+
+/// The definition with more unique keys, and a shard key that all of them contain.
+pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
+    let mut keyed = def.clone();
+    for key in keys {
+        let ordinal = |name: &String| {
+            let missing = || Error::Known(Cause::NoColumn, format!("table '{}' has no column '{name}'", def.name));
+            def.ordinal(name).map(|ordinal| ordinal as u32).ok_or_else(missing)
+        };
+        let columns = key.columns.iter().map(ordinal).collect::<Result<Vec<u32>>>()?;
+        if let Some(column) = columns.iter().map(|at| &def.columns[*at as usize]).find(|column| column.is_interval()) {
+            let why = "which cannot be part of a key: one value has several texts";
+            return Err(Error::Invalid(format!("'{}' is INTERVAL, {why}", column.name)));
+        }
+        let name = if key.name.is_empty() { key.columns.join("_") } else { key.name.clone() };
+        if keyed.unique_keys.iter().any(|other| other.name.eq_ignore_ascii_case(&name)) {
+            return Err(Error::Invalid(format!("table '{}' has a key '{name}' already", def.name)));
+        }
+        if name == NewKey::PRIMARY {
+            columns.iter().for_each(|at| keyed.columns[*at as usize].nullable = false);
+        }
+        keyed.unique_keys.push(UniqueKey { name, columns });
+    }
+    let is_common = |ordinal: &u32| keyed.unique_keys.iter().all(|key| key.columns.contains(ordinal));
+    if keyed.reference || !keyed.shard_key.is_empty() && keyed.shard_key.iter().all(is_common) {
+        return Ok(keyed);
+    }
+    let common = keyed.unique_keys.first().map(|key| key.columns.iter().copied().filter(is_common).collect()).unwrap_or_default();
+    Ok(TableDef { reference: Vec::is_empty(&common), shard_key: common, ..keyed })
+}
+
+/// A key column can only be cast from one integer type to another.
+pub(super) fn check_conversion(def: &TableDef, ordinal: usize, to: &ColumnDef, has_using: bool) -> Result<()> {
+    let unique = def.unique_keys.iter().flat_map(|key| &key.columns);
+    if (def.columns[ordinal].ty.is_integer() && to.ty.is_integer() && !has_using)
+        || !def.shard_key.iter().chain(&def.sort_key).chain(unique).any(|key| *key == ordinal as u32)
+    {
+        return Ok(());
+    }
+    let way_out = "CREATE a new TABLE with it, and INSERT the rows there";
+    Err(Error::Invalid(format!("column '{}' is part of a key, and cannot become {}: {way_out}", to.name, to.sql_type)))
+}

@@ -1,0 +1,118 @@
+//! ALTER TABLE and RENAME TABLE.
+//!
+//! The clauses are applied to a draft of the definition in memory. If existing rows have to be validated or rewritten, the table is locked
+//! against writes and scanned. One commit then publishes the result.
+
+mod draft;
+mod keys;
+mod scan;
+
+use std::sync::Arc;
+
+use stoa_columnstore::{Computed, TableDef, TableState};
+use stoa_exec::CancelToken;
+use stoa_plan::names::{parted, qualified};
+use stoa_sql::{Alter, AlterTable, CreateSequence};
+
+use super::schema::{SchemaTransaction, same_name};
+use super::{Session, expressions, sequences};
+use crate::{Error, Result, existing};
+use draft::Draft;
+pub(super) use scan::Scan;
+
+pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken) -> Result<String> {
+    let clauses: Vec<&AlterTable> = std::iter::once(&alter.change).chain(&alter.more).collect();
+    let renamed = clauses.iter().rev().find_map(|clause| if let AlterTable::RenameTable(to) = clause { Some(to) } else { None });
+    let mut transaction = SchemaTransaction::begin(&*session.store, &[&alter.table, renamed.unwrap_or(&alter.table)], cancel)?;
+    if alter.if_exists && session.store.table(&alter.table).is_none() {
+        return Ok(format!("there is no table {}: nothing altered", alter.table));
+    }
+    let table = alterable(session, &alter.table)?;
+    let mut draft = Draft::of(session, &table, &clauses)?;
+    if let Some(name) = renamed {
+        check_database(session, &table.name, name)?;
+        if !same_name(name, &table.name) {
+            transaction.check_free(name)?;
+        }
+        draft.def = TableDef { name: name.clone(), ..expressions::unqualified(session, &draft.def)? };
+    }
+    if draft.def != *table {
+        expressions::check(session, &draft.def)?;
+        let table = if draft.reads_rows() { transaction.lock(&table, TableState::Locked)? } else { table };
+        prepare(&mut transaction, &Scan { session, table: &table, cancel }, draft)?;
+        transaction.commit()?;
+    }
+    Ok(format!("table {} altered", alter.table))
+}
+
+/// Validates or rewrites the rows, and adds the changes to the transaction.
+fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: Draft<'_>) -> Result<()> {
+    for sequence in &draft.dropped_sequences {
+        if !sequences::sequences_of(&draft.def).any(|used| same_name(used, sequence)) {
+            transaction.drop_owned_sequence(scan.table, sequence)?;
+        }
+    }
+    for (ordinal, column) in draft.columns.iter().enumerate() {
+        let (Some(options), Some(&Computed::Numbered { zero, .. })) = (&column.sequence, draft.def.computed(ordinal)) else {
+            continue;
+        };
+        let largest = if column.computed { None } else { scan.largest(&draft.query, &column.value)? };
+        let start = largest.map(|largest| largest.saturating_add(options.increment)).max(options.start);
+        let sequence = transaction.stage_sequence(&draft.def, ordinal, &CreateSequence { start, ..options.clone() })?;
+        draft.def = draft.def.with_computed(ordinal, Some(Computed::Numbered { sequence, zero }));
+    }
+    if draft.rebuilds {
+        return scan.copy(&draft, &transaction.stage_table(&draft.def, Some(scan.table))?);
+    }
+    scan.validate(&draft)?;
+    transaction.alter(scan.table, draft.def);
+    Ok(())
+}
+
+/// RENAME TABLE with several pairs, which apply from left to right.
+pub(super) fn rename_tables(session: &Session, pairs: &[(String, String)], cancel: &CancelToken) -> Result<String> {
+    let names: Vec<&str> = pairs.iter().flat_map(|(from, to)| [from.as_str(), to]).collect();
+    let mut transaction = SchemaTransaction::begin(&*session.store, &names, cancel)?;
+    // Each table with the name that it has so far.
+    let mut moves: Vec<(Arc<TableDef>, &str)> = vec![];
+    for (from, to) in pairs {
+        check_database(session, from, to)?;
+        let holder = |name: &str| moves.iter().position(|(_, now)| same_name(now, name));
+        let is_vacated = |name: &str| moves.iter().any(|(table, _)| same_name(&table.name, name));
+        let is_taken = holder(to).is_some() || (!is_vacated(to) && transaction.check_free(to).is_err());
+        match holder(from) {
+            Some(at) => moves[at].1 = to,
+            None if is_vacated(from) => return Err(stoa_columnstore::Error::NoSuchTable(from.clone()).into()),
+            None => moves.push((alterable(session, from)?, to)),
+        }
+        if is_taken && !same_name(from, to) {
+            return Err(stoa_columnstore::Error::AlreadyExists(to.clone()).into());
+        }
+    }
+    for (table, name) in moves {
+        let def = TableDef { name: name.to_owned(), ..expressions::unqualified(session, &table)? };
+        expressions::check(session, &def)?;
+        // Leaves receive the new definitions one by one, and must not take a table that still has its old name for a dropped one.
+        let table = if session.store.cluster().is_some() { transaction.lock(&table, TableState::Renaming)? } else { table };
+        transaction.alter(&table, def);
+    }
+    transaction.commit()?;
+    Ok("tables renamed".to_owned())
+}
+
+fn alterable(session: &Session, name: &str) -> Result<Arc<TableDef>> {
+    let def = existing(&*session.store, name)?;
+    if sequences::is_sequence(&def) {
+        return Err(Error::Invalid(format!("'{name}' is a sequence, which cannot be altered")));
+    }
+    Ok(def)
+}
+
+fn check_database(session: &Session, from: &str, to: &str) -> Result<()> {
+    let [home, target] = [from, to].map(|name| parted(name).0.unwrap_or(session.store.database_name()));
+    if home == target || session.store.cluster().is_none() {
+        return Ok(());
+    }
+    let way_out = format!("RENAME TO {}", qualified(home, parted(to).1));
+    Err(Error::Invalid(format!("table '{from}': a table of a cluster stays in its database: {way_out}")))
+}

@@ -1,0 +1,120 @@
+//! Reads the rows of a locked table for ALTER TABLE: validates new constraints, or streams the rows into a staged table.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, AsArray, RecordBatch};
+use arrow::datatypes::Int64Type;
+use stoa_columnstore::{RowNames, TableDef};
+use stoa_error::Cause;
+use stoa_exec::CancelToken;
+use stoa_plan::{DataType, Literal, Query, Value};
+use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue};
+
+use super::draft::{Draft, Source};
+use crate::session::rules::{self, Rules};
+use crate::session::{Session, column_type, expressions, streamed, table_info};
+use crate::{Error, Result, existing};
+
+/// See the module.
+pub(in crate::session) struct Scan<'a> {
+    pub session: &'a Session,
+    pub table: &'a Arc<TableDef>,
+    pub cancel: &'a CancelToken,
+}
+
+impl Scan<'_> {
+    /// Checks the existing rows against the new NOT NULL and CHECK constraints.
+    pub(super) fn validate(&self, draft: &Draft<'_>) -> Result<()> {
+        let find = |violation: RowValue, shown: &[usize]| {
+            let mut query = draft.query.clone();
+            let violation = query.push(violation);
+            self.first_row(&query, RowSelection::AnyWhere(violation), shown)
+        };
+        let slots: Vec<usize> = draft.columns.iter().map(|source| source.slot).collect();
+        for ordinal in draft.new_not_null() {
+            if find(RowValue::IsNull(Box::new(RowValue::Slot(slots[ordinal]))), &[slots[ordinal]])?.is_some() {
+                return Err(has_nulls(&draft.def, ordinal));
+            }
+        }
+        let scope = expressions::scope(&draft.def, |ordinal| Some(slots[ordinal]));
+        for check in draft.def.checks.iter().filter(|check| draft.new_checks.contains(&check.name)) {
+            if let Some(row) = find(expressions::violation(&check.condition, &scope), &slots)? {
+                return Err(rules::broken(&draft.def, check, row.columns(), 0));
+            }
+        }
+        Ok(())
+    }
+
+    /// The maximum of an integer value over all rows.
+    pub fn largest(&self, query: &RowQuery, value: &RowValue) -> Result<Option<i64>> {
+        let mut query = query.clone();
+        let slot = query.push(value.clone().cast(DataType::Int64));
+        let row = self.first_row(&query, RowSelection::Largest(slot), &[slot])?;
+        Ok(row.and_then(|row| row.column(0).as_primitive_opt::<Int64Type>()?.iter().next()?))
+    }
+
+    /// Writes every row, in its new form, into a staged table.
+    pub(super) fn copy(&self, draft: &Draft<'_>, staged: &str) -> Result<()> {
+        let Scan { session, cancel, .. } = *self;
+        let pending = pending_rules(draft, &*existing(&*session.store, staged)?);
+        let (mut query, mut output) = (draft.query.clone(), vec![]);
+        for (ordinal, (source, column)) in draft.columns.iter().zip(&pending.columns).enumerate() {
+            let null = || RowValue::Literal(Literal { ty: column_type(column), value: Value::Null });
+            let value = if pending.computed(ordinal).is_some() { null() } else { source.value.clone() };
+            // A column that was or is an INTERVAL is stored as text.
+            let is_text = column.is_interval() || column_type(column) == DataType::Utf8;
+            output.push(query.push(if is_text { value.cast(DataType::Utf8) } else { value }));
+        }
+        let (plan, rules) = (self.plan(&query, RowSelection::All, &output)?, Rules::of(&pending));
+        let not_null: Vec<usize> = draft.new_not_null().filter(|ordinal| pending.computed(*ordinal).is_none()).collect();
+        let copy = || {
+            let (mut rows, mut names) = (session.store.rows(staged)?, RowNames::default());
+            let mut take = |mut batch: RecordBatch| {
+                if let Some(ordinal) = not_null.iter().find(|ordinal| batch.column(**ordinal).logical_null_count() > 0) {
+                    return Err(has_nulls(&draft.def, *ordinal));
+                }
+                if let Some(rules) = &rules {
+                    batch = rules.keep_next(session, &[], &batch, &mut names, cancel)?;
+                }
+                rows.push(&batch).map_err(Error::after_delivery)
+            };
+            streamed::each(&|plan, sink| session.run_committed(plan, cancel, sink), &plan, &mut take)??;
+            rows.finish().map(drop).map_err(Error::after_delivery)
+        };
+        self.retrying(|| session.rewriting(cancel, copy))
+    }
+
+    fn plan(&self, query: &RowQuery, selection: RowSelection, output: &[usize]) -> Result<Query> {
+        let (bound, _) = query.bind(&table_info(self.table), &self.session.view().session(), selection, output)?;
+        self.session.physical(bound)
+    }
+
+    fn first_row(&self, query: &RowQuery, selection: RowSelection, output: &[usize]) -> Result<Option<RecordBatch>> {
+        let plan = self.plan(query, selection, output)?;
+        let result = self.retrying(|| self.session.collect_committed(&plan, self.cancel))?;
+        Ok(result.batches.into_iter().find(|rows| rows.num_rows() > 0))
+    }
+
+    /// Retries a scan while a leaf does not show the locked version yet. If the lock was lost, the whole statement has to start again.
+    fn retrying<T>(&self, scan: impl Fn() -> Result<T>) -> Result<T> {
+        let attempt = || match existing(&*self.session.store, &self.table.name)?.check_revision(self.table.revision()) {
+            Ok(()) => scan().map(Ok),
+            Err(lost) => Ok(Err(lost)),
+        };
+        Ok(self.session.with_replan(self.cancel, attempt)??)
+    }
+}
+
+/// The staged definition with only the rules that existing rows do not satisfy yet.
+fn pending_rules(draft: &Draft<'_>, staged: &TableDef) -> TableDef {
+    let converts = draft.columns.iter().any(Source::is_converted);
+    let mut pending = staged.clone();
+    pending.checks.retain(|check| converts || draft.new_checks.contains(&check.name));
+    let is_kept =
+        |ordinal: &usize| !(draft.columns[*ordinal].computed || converts && expressions::is_generated(staged, *ordinal));
+    (0..draft.columns.len()).filter(is_kept).fold(pending, |pending, ordinal| pending.with_computed(ordinal, None))
+}
+
+fn has_nulls(def: &TableDef, ordinal: usize) -> Error {
+    Error::Known(Cause::NullValue, format!("column '{}' of table '{}' has NULLs", def.columns[ordinal].name, def.name))
+}

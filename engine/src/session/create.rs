@@ -1,0 +1,184 @@
+//! CREATE [OR REPLACE] TABLE [AS]. The table appears in one commit with its rows and sequences.
+
+use stoa_columnstore::{Computed, TableDef, TableState};
+use stoa_error::Cause;
+use stoa_exec::{CancelToken, ResultSink};
+use stoa_plan::{DataType, Field, Query};
+use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText};
+
+use super::schema::{SchemaTransaction, same_name};
+use super::{Session, ddl, expressions, sequences, streamed};
+use crate::{Error, Result, Rows, count};
+
+/// Writes the first rows of a table.
+type Fill<'a> = dyn FnMut(&mut dyn Rows) -> Result<()> + 'a;
+
+pub(super) fn create_table(session: &Session, written: &CreateTable, cancel: &CancelToken) -> Result<String> {
+    let create = &*ddl::with_common_key(session, written);
+    let transaction = SchemaTransaction::begin(&*session.store, &[&create.name], cancel)?;
+    if is_skipped(session, create) {
+        return Ok(format!("table {} is there already", create.name));
+    }
+    publish(session, transaction, create, None)?;
+    let implicit = create.reference && !written.reference && session.store.cluster().is_some();
+    let what = if implicit { " as a REFERENCE table, since its unique keys have no column in common" } else { "" };
+    Ok(format!("table {} created{what}", create.name))
+}
+
+/// Creates or replaces a table with the rows that `fill` writes, and returns their number. `fill` runs at most once.
+pub(super) fn create_filled(session: &Session, create: &CreateTable, fill: &mut Fill<'_>) -> Result<u64> {
+    let transaction = SchemaTransaction::begin(&*session.store, &[&create.name], &session.activity.cancel())?;
+    publish(session, transaction, &ddl::with_common_key(session, create), Some(fill))
+}
+
+pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &QueryText, cancel: &CancelToken) -> Result<String> {
+    session.rewriting(cancel, || {
+        let mut transaction = SchemaTransaction::begin(&*session.store, &[&table.name], cancel)?;
+        if is_skipped(session, table) {
+            return Ok(format!("table {} is there already", table.name));
+        }
+        let bind = || stoa_sql::bind_table_query(query, &session.view());
+        let (mut bound, mut arrays) = bind()?;
+        // A write between the query and the commit would be lost.
+        if let Some(replaced) = session.store.table(&table.name).filter(|def| table.or_replace && !sequences::is_sequence(def))
+            && bound.scans().iter().any(|scan| same_name(&scan.table, &replaced.name))
+        {
+            transaction.lock(&replaced, TableState::Locked)?;
+            (bound, arrays) = bind()?;
+        }
+        let table = CreateTable { columns: columns(table, &bound.output, &arrays, session.mysql)?, ..table.clone() };
+        let plan = session.physical(bound)?;
+        let fill = &mut |rows: &mut dyn Rows| write_query(session, &plan, rows, cancel);
+        let rows = publish(session, transaction, &ddl::with_common_key(session, &table), Some(fill))?;
+        Ok(created_with(session, &table.name, rows))
+    })
+}
+
+/// Fills a temporary table that the leader has created for CREATE TABLE AS.
+pub(super) fn fill_created(session: &Session, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
+    let plan = session.physical(stoa_sql::bind_table_query(query, &session.view())?.0)?;
+    let rows = load(session, session.store.rows(table)?, &mut |rows| write_query(session, &plan, rows, cancel))?;
+    Ok(created_with(session, table, rows))
+}
+
+fn created_with(session: &Session, table: &str, rows: u64) -> String {
+    session.set_changed_rows(rows);
+    format!("table {table} created, {} inserted", count(rows, "row"))
+}
+
+fn is_skipped(session: &Session, create: &CreateTable) -> bool {
+    create.if_not_exists && !create.or_replace && session.store.table(&create.name).is_some()
+}
+
+/// The query of a temporary table runs in the open transaction, if there is one.
+fn write_query(session: &Session, plan: &Query, rows: &mut dyn Rows, cancel: &CancelToken) -> Result<()> {
+    let run = |plan: &Query, sink: &mut ResultSink<'_>| session.read(plan, cancel, &session.progress(), sink);
+    streamed::each(&run, plan, &mut |batch| rows.push(&batch).map_err(Error::after_delivery))?
+}
+
+fn load(session: &Session, rows: Box<dyn Rows>, fill: &mut Fill<'_>) -> Result<u64> {
+    let mut rows = session.keep_rules(rows);
+    fill(&mut *rows)?;
+    rows.finish().map_err(Error::after_delivery)
+}
+
+fn publish(
+    session: &Session,
+    mut transaction: SchemaTransaction<'_>,
+    create: &CreateTable,
+    fill: Option<&mut Fill<'_>>,
+) -> Result<u64> {
+    let store = &*session.store;
+    let mut def = match &create.like {
+        Some(like) => copied(create, like, &expressions::unqualified(session, &*session.described(&like.table)?)?)?,
+        None => ddl::table_def(create)?,
+    };
+    expressions::check(session, &def)?;
+    sequences::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| sequences::check_exists(store, name))?;
+    let replaced = store.table(&create.name).filter(|_| create.or_replace);
+    if let Some(replaced) = &replaced {
+        ddl::check_not_sequence(replaced)?;
+        let is_unused = |name: &&str| !sequences::sequences_of(&def).any(|used| same_name(used, name));
+        sequences::sequences_of(replaced)
+            .filter(is_unused)
+            .try_for_each(|name| transaction.drop_owned_sequence(replaced, name))?;
+    } else if sequences::sequences_of(&def).any(str::is_empty) {
+        transaction.check_free(&def.name)?;
+    } else {
+        // Nothing else changes, so the table needs no staging.
+        return match fill {
+            Some(fill) => load(session, store.create_table_rows(def)?, fill),
+            None => store.create_table(def).map(|()| 0),
+        };
+    }
+    for ordinal in 0..def.columns.len() {
+        let Some(&Computed::Numbered { zero, .. }) = def.computed(ordinal).filter(|computed| computed.sequence() == Some(""))
+        else {
+            continue;
+        };
+        let options = match create.columns.get(ordinal).and_then(|column| column.computed.as_ref()) {
+            Some(stoa_sql::Computed::Numbered { sequence, .. }) => sequence.clone(),
+            _ => CreateSequence::default(),
+        };
+        let sequence = transaction.stage_sequence(&def, ordinal, &options)?;
+        def = def.with_computed(ordinal, Some(Computed::Numbered { sequence, zero }));
+    }
+    let staged = transaction.stage_table(&def, replaced.as_deref())?;
+    let rows = fill.map_or(Ok(0), |fill| load(session, store.rows(&staged)?, fill))?;
+    transaction.commit()?;
+    Ok(rows)
+}
+
+/// The definition of CREATE TABLE ... LIKE.
+fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDef> {
+    let unique_keys = if like.all { other.unique_keys.clone() } else { vec![] };
+    let (name, reference) = (create.name.clone(), create.reference || other.reference);
+    let shard_key = if reference { vec![] } else { other.shard_key.clone() };
+    let copy = TableDef { name, reference, shard_key, unique_keys, partitions: 0, layout: Default::default(), ..other.clone() };
+    let copy = if like.all { copy } else { TableDef { checks: vec![], ..copy } };
+    let copy = (0..other.columns.len()).fold(copy, |copy, column| copy.with_nested_type(column, other.nested_type(column)));
+    (0..other.columns.len()).filter(|_| like.all).try_fold(copy, |copy, column| {
+        let computed = match other.computed(column).cloned() {
+            // The copy has a sequence of its own.
+            Some(Computed::Numbered { zero, .. }) => Some(Computed::Numbered { sequence: String::new(), zero }),
+            computed => computed,
+        };
+        let copy = copy.with_computed(column, computed);
+        match other.default_value(column)? {
+            Some(value) => Ok(copy.with_default(column, &value)?),
+            None => Ok(copy),
+        }
+    })
+}
+
+/// The columns of the new table: as declared, with names or types taken from the query where they are not. In MySQL those without NULLs are
+/// NOT NULL. `arrays`: which of the query have those.
+fn columns(table: &CreateTable, output: &[Field], arrays: &[bool], mysql: bool) -> Result<Vec<ColumnDef>> {
+    if !table.columns.is_empty() && table.columns.len() != output.len() {
+        let (has, gives) = (table.columns.len(), output.len());
+        let what = format!("table '{}' has {has} columns, but the query gives {gives}", table.name);
+        return Err(Error::Known(Cause::ValueCount, what));
+    }
+    let column = |(i, field): (usize, &Field)| {
+        let ty = if field.ty == DataType::Null { DataType::Utf8 } else { field.ty };
+        let inferred = ColumnDef {
+            name: field.name.clone(),
+            ty,
+            sql_type: if arrays.get(i) == Some(&true) {
+                stoa_columnstore::ColumnDef::ARRAY.to_owned()
+            } else {
+                ddl::sql_type_name(ty)
+            },
+            nullable: field.nullable || !mysql && !table.primary_key.iter().any(|key| key.eq_ignore_ascii_case(&field.name)),
+            bitmap_index: stoa_sql::BitmapIndex::Auto,
+            default: None,
+            computed: None,
+        };
+        match table.columns.get(i) {
+            None => inferred,
+            Some(declared) if declared.ty == DataType::Null => ColumnDef { name: declared.name.clone(), ..inferred },
+            Some(declared) => declared.clone(),
+        }
+    };
+    Ok(output.iter().enumerate().map(column).collect())
+}

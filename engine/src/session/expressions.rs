@@ -1,0 +1,136 @@
+//! The stored expressions of a table: defaults, generated columns and CHECK constraints. Validates them, and keeps their column references
+//! intact across renames.
+
+use std::sync::Arc;
+
+use arrow::array::ArrayRef;
+use stoa_columnstore::{AlterTable, Computed, TableDef};
+use stoa_exec::CancelToken;
+use stoa_plan::names::parted;
+use stoa_plan::optimizer::is_volatile;
+use stoa_plan::{DataType, Query};
+use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames};
+
+use super::rules::quoted;
+use super::{Session, column_type, ddl, table_info, temporary};
+use crate::{Error, Result};
+
+/// The name of a table as its own expressions write it.
+pub(super) fn plain_name(def: &TableDef) -> String {
+    temporary::visible(parted(&def.name).1)
+}
+
+/// The columns of a table to which `slot` assigns a slot.
+pub(super) fn scope(def: &TableDef, slot: impl Fn(usize) -> Option<usize>) -> Arc<RowScope> {
+    let columns = def.columns.iter().enumerate().filter_map(|(ordinal, column)| Some((column.name.clone(), slot(ordinal)?)));
+    Arc::new(RowScope { table: plain_name(def), columns: columns.collect() })
+}
+
+pub(super) fn is_generated(def: &TableDef, ordinal: usize) -> bool {
+    matches!(def.computed(ordinal), Some(Computed::Generated(_)))
+}
+
+/// A default expression, which reads no columns.
+pub(super) fn default(text: &str, ty: DataType) -> RowValue {
+    RowValue::Expression(text.to_owned(), Arc::default()).cast(ty)
+}
+
+/// True for the rows that violate a condition.
+pub(super) fn violation(condition: &str, scope: &Arc<RowScope>) -> RowValue {
+    RowValue::IsFalse(Box::new(RowValue::Expression(condition.to_owned(), scope.clone())))
+}
+
+/// The plan of one value for each row of a table, and whether it is independent of the time of the statement.
+pub(super) fn bind(def: &TableDef, names: &SessionNames, value: RowValue) -> Result<(Query, bool)> {
+    let mut query = RowQuery::new(def.columns.len());
+    let slot = query.push(value);
+    Ok(query.bind(&table_info(def), names, RowSelection::All, &[slot])?)
+}
+
+/// Checks that all expressions of a definition are valid.
+pub(super) fn check(session: &Session, def: &TableDef) -> Result<()> {
+    let names = session.view().session();
+    let is_timeless = |what: &str, value: RowValue| match bind(def, &names, value) {
+        Ok((_, timeless)) => Ok(timeless),
+        Err(error) => Err(Error::Known(error.cause(), format!("table '{}', {what}: {error}", def.name))),
+    };
+    // Generated columns do not read each other.
+    let (all, given) = (scope(def, Some), scope(def, |ordinal| (!is_generated(def, ordinal)).then_some(ordinal)));
+    for (ordinal, column) in def.columns.iter().enumerate() {
+        match def.computed(ordinal) {
+            Some(Computed::Default(text)) => {
+                is_timeless(&format!("DEFAULT of column '{}'", column.name), default(text, column_type(column)))?;
+            }
+            Some(Computed::Generated(text)) => {
+                let what = format!("generated column '{}'", column.name);
+                if !is_timeless(&what, RowValue::Expression(text.clone(), given.clone()).cast(column_type(column)))? {
+                    let why = "its expression would not always give the same for a row";
+                    return Err(Error::Invalid(format!("table '{}', {what}: {why}", def.name)));
+                }
+            }
+            Some(Computed::Numbered { .. }) | None => {}
+        }
+    }
+    def.checks
+        .iter()
+        .try_for_each(|check| is_timeless(&format!("CHECK '{}'", check.name), violation(&check.condition, &all)).map(drop))
+}
+
+/// The value of a new column's default in the existing rows; `None` if the expression is volatile.
+pub(super) fn initial_value(session: &Session, column: &stoa_sql::ColumnDef, text: &str) -> Result<Option<ArrayRef>> {
+    let (query, _) = bind(&TableDef::default(), &session.view().session(), default(text, column.ty))?;
+    let mut volatile = false;
+    for plan in query.plans() {
+        plan.walk(&mut |plan| volatile |= plan.expressions().into_iter().any(is_volatile));
+    }
+    if volatile {
+        return Ok(None);
+    }
+    let rows = session.store.execute(&session.physical(query)?, &CancelToken::default())?;
+    let value = rows.batches.iter().find(|rows| rows.num_rows() == 1).map(|rows| rows.column(0).clone());
+    let value = value.ok_or_else(|| Error::Invalid(format!("the DEFAULT of column '{}' has no value", column.name)))?;
+    ddl::as_stored(&value, column.ty).map(Some)
+}
+
+/// The definition with a column renamed, in its expressions too.
+pub(super) fn rename_column(session: &Session, def: &TableDef, ordinal: usize, to: &str) -> Result<TableDef> {
+    let change = AlterTable::RenameColumn { from: def.columns[ordinal].name.clone(), to: to.to_owned(), expressions: vec![] };
+    rewrite(session, def, def.altered(&change)?, |reference| reference.ordinal == ordinal)
+}
+
+/// The definition without the table's name in its expressions, so that it is valid under any name.
+pub(super) fn unqualified(session: &Session, def: &TableDef) -> Result<TableDef> {
+    // A table whose expressions are invalid already can still be renamed, which may be what repairs it.
+    if check(session, def).is_err() {
+        return Ok(def.clone());
+    }
+    rewrite(session, def, def.clone(), |reference| reference.qualified)
+}
+
+/// Spells some references in the expressions of `old` with the column names of `new`.
+fn rewrite(session: &Session, old: &TableDef, mut new: TableDef, wanted: impl Fn(&ColumnReference) -> bool) -> Result<TableDef> {
+    let names = session.view().session();
+    let [before, after] = [old, &new].map(|def| (scope(def, Some), table_info(def)));
+    let rewritten = |text: &str| {
+        let references = stoa_sql::column_references(text, &before.0, &before.1, &names)?;
+        let mut result = text.to_owned();
+        for reference in references.iter().rev().filter(|reference| wanted(reference)) {
+            result.replace_range(reference.range.clone(), &quoted(&after.1.columns[reference.ordinal].name));
+        }
+        // The new name may capture a word that meant something else, such as `user`.
+        let resolved = stoa_sql::column_references(&result, &after.0, &after.1, &names)?;
+        if !resolved.iter().map(|reference| reference.ordinal).eq(references.iter().map(|reference| reference.ordinal)) {
+            return Err(Error::Invalid(format!("table '{}': the new name would change the meaning of {text}", old.name)));
+        }
+        Ok(result)
+    };
+    for check in &mut new.checks {
+        check.condition = rewritten(&check.condition)?;
+    }
+    for ordinal in 0..old.columns.len() {
+        if let Some(Computed::Generated(text)) = old.computed(ordinal) {
+            new = new.with_computed(ordinal, Some(Computed::Generated(rewritten(text)?)));
+        }
+    }
+    Ok(new)
+}

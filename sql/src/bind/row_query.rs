@@ -1,0 +1,265 @@
+//! Queries that the engine builds over the rows of one table, to compute defaults and generated columns, test constraints and convert
+//! columns. The only text in them is that of stored expressions, each of which is parsed and bound separately.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use stoa_error::Cause;
+use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, SortKey, UnaryOp};
+
+use super::scope::{Clause, Scope, Visible};
+use super::{Binder, Relation, column, extended, filter, project};
+use crate::over::OneTable;
+use crate::token::{self, Lines};
+use crate::{Dialect, SessionNames, SqlError, TableInfo, types};
+
+/// The names that an expression can use.
+#[derive(Clone, Debug, Default)]
+pub struct RowScope {
+    /// The qualifier of the columns.
+    pub table: String,
+    /// Column names with their slots.
+    pub columns: Vec<(String, usize)>,
+}
+
+/// A value that is computed for each row.
+#[derive(Clone, Debug)]
+pub enum RowValue {
+    /// The value in a slot of the [`RowQuery`].
+    Slot(usize),
+    /// A constant.
+    Literal(Literal),
+    /// A stored expression.
+    Expression(String, Arc<RowScope>),
+    /// `CAST(value AS type)`.
+    Cast(Box<RowValue>, DataType),
+    /// `value IS FALSE`.
+    IsFalse(Box<RowValue>),
+    /// `value IS NULL`.
+    IsNull(Box<RowValue>),
+}
+
+impl RowValue {
+    /// `CAST(self AS ty)`.
+    #[must_use]
+    pub fn cast(self, ty: DataType) -> RowValue {
+        RowValue::Cast(Box::new(self), ty)
+    }
+
+    fn text(&self) -> Option<&str> {
+        match self {
+            RowValue::Slot(_) | RowValue::Literal(_) => None,
+            RowValue::Expression(text, _) => Some(text),
+            RowValue::Cast(value, _) | RowValue::IsFalse(value) | RowValue::IsNull(value) => value.text(),
+        }
+    }
+}
+
+/// The rows that a [`RowQuery`] returns.
+#[derive(Clone, Copy, Debug)]
+pub enum RowSelection {
+    /// Every row.
+    All,
+    /// One row in which a slot is true.
+    AnyWhere(usize),
+    /// The row with the largest value in a slot.
+    Largest(usize),
+}
+
+/// Numbered values of a row, called slots: first the columns of the table, then values that are computed from earlier slots.
+#[derive(Clone, Debug)]
+pub struct RowQuery {
+    width: usize,
+    values: Vec<RowValue>,
+}
+
+impl RowQuery {
+    /// A query over a table with `width` columns.
+    #[must_use]
+    pub fn new(width: usize) -> RowQuery {
+        RowQuery { width, values: vec![] }
+    }
+
+    /// Adds a value and returns its slot.
+    pub fn push(&mut self, value: RowValue) -> usize {
+        if let RowValue::Slot(slot) = value {
+            return slot;
+        }
+        self.values.push(value);
+        self.width + self.values.len() - 1
+    }
+
+    /// The plan that returns the slots in `output`, and whether it can be cached. A table without columns stands for one row. Privileges are not
+    /// checked.
+    ///
+    /// # Errors
+    /// If an expression or a cast is invalid.
+    pub fn bind(
+        &self,
+        table: &TableInfo,
+        session: &SessionNames,
+        selection: RowSelection,
+        output: &[usize],
+    ) -> Result<(Query, bool), SqlError> {
+        let tokens = self.values.iter().map(|value| value.text().map_or(Ok(vec![]), token::tokenize));
+        let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
+        let deepest = tokens.iter().find(|tokens| !token::is_shallow(tokens));
+        over_table(table, session, deepest.map_or(&[], Vec::as_slice), |mut binder, Relation { mut plan, columns: mut slots }| {
+            // Values share a projection until one reads another.
+            let mut layer: Vec<(Field, Expr)> = vec![];
+            for (value, tokens) in self.values.iter().zip(&tokens) {
+                let expr = binder.row_value(value, tokens, &slots)?;
+                if expr.columns().iter().any(|id| layer.iter().any(|(field, _)| field.id == *id)) {
+                    plan = extended(plan, std::mem::take(&mut layer));
+                }
+                let field = binder.field_of(slots.len().to_string(), &expr);
+                slots.push(field.clone());
+                layer.push((field, expr));
+            }
+            let plan = select(extended(plan, layer), selection, &slots)?;
+            let mut exprs = vec![];
+            for at in output {
+                let expr = slot(&slots, *at)?;
+                exprs.push((binder.field_of(exprs.len().to_string(), &expr), expr));
+            }
+            let columns = exprs.iter().map(|(field, _)| field.clone()).collect();
+            binder.finish(Relation { plan: project(plan, exprs), columns })
+        })
+    }
+}
+
+/// A place where a stored expression names a column.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ColumnReference {
+    /// The column.
+    pub ordinal: usize,
+    /// The bytes of its name and qualifiers.
+    pub range: Range<usize>,
+    /// Whether it has a qualifier.
+    pub qualified: bool,
+}
+
+/// The names in an expression that the binder resolves to columns of a table, in the order of the text.
+///
+/// # Errors
+/// If the expression is invalid.
+pub fn column_references(
+    expression: &str,
+    scope: &RowScope,
+    table: &TableInfo,
+    session: &SessionNames,
+) -> Result<Vec<ColumnReference>, SqlError> {
+    let tokens = token::tokenize(expression)?;
+    let names =
+        over_table(table, session, &tokens, |mut binder, rows| Ok(binder.row_expression(&tokens, scope, &rows.columns)?.1))?;
+    let (lines, mut references) = (Lines::new(expression), vec![]);
+    for (ordinal, name) in names {
+        let is_name = |token: &TokenWithSpan| {
+            token.span == name.span && matches!(&token.token, Token::Word(word) if word.value == name.value)
+        };
+        let unplaced = || SqlError::unsupported(format!("renaming column '{}' in this expression", name.value));
+        let last = tokens.iter().position(is_name).ok_or_else(unplaced)?;
+        let mut first = last;
+        while first >= 2 && tokens[first - 1].token == Token::Period {
+            first -= 2;
+        }
+        let range = lines.offset(tokens[first].span.start)..lines.offset(name.span.end);
+        references.push(ColumnReference { ordinal, range, qualified: first < last });
+    }
+    references.sort_by_key(|reference| reference.range.start);
+    references.dedup();
+    Ok(references)
+}
+
+/// Runs `bind` on a scan of a table, with enough stack for `tokens`.
+fn over_table<T: Send>(
+    table: &TableInfo,
+    session: &SessionNames,
+    tokens: &[TokenWithSpan],
+    bind: impl FnOnce(Binder<'_>, Relation) -> Result<T, SqlError> + Send,
+) -> Result<T, SqlError> {
+    token::on_deep_stack(tokens, || {
+        let catalog = OneTable { table: None, session };
+        let mut binder = Binder::new(&catalog, Dialect::Stoa);
+        let one_row = || Relation { plan: super::single_row(), columns: vec![] };
+        let rows = if table.columns.is_empty() { one_row() } else { binder.scan(table, false) };
+        bind(binder, rows)
+    })
+}
+
+fn slot(slots: &[Field], at: usize) -> Result<Expr, SqlError> {
+    slots.get(at).map(column).ok_or_else(|| SqlError::new(format!("slot {at} is read before it is computed")))
+}
+
+fn select(plan: Plan, selection: RowSelection, slots: &[Field]) -> Result<Plan, SqlError> {
+    Ok(match selection {
+        RowSelection::All => plan,
+        RowSelection::AnyWhere(at) => {
+            Plan::new(Node::Limit { input: Box::new(filter(plan, slot(slots, at)?)), fetch: Some(1), skip: 0 })
+        }
+        RowSelection::Largest(at) => {
+            let keys = vec![SortKey { expr: slot(slots, at)?, descending: true, nulls_first: false }];
+            Plan::new(Node::Sort { input: Box::new(plan), keys, fetch: Some(1), skip: 0 })
+        }
+    })
+}
+
+impl Binder<'_> {
+    /// `tokens` are those of the expression in the value.
+    fn row_value(&mut self, value: &RowValue, tokens: &[TokenWithSpan], slots: &[Field]) -> Result<Expr, SqlError> {
+        match value {
+            RowValue::Slot(at) => slot(slots, *at),
+            RowValue::Literal(literal) => Ok(Expr::Literal(literal.clone())),
+            RowValue::Expression(_, scope) => Ok(self.row_expression(tokens, scope, slots)?.0),
+            RowValue::Cast(input, ty) => {
+                let input = self.row_value(input, tokens, slots)?;
+                self.cast(input, &types::to_sql(*ty), false)
+            }
+            RowValue::IsFalse(input) => {
+                let input = self.row_value(input, tokens, slots)?;
+                Ok(Expr::Unary { op: UnaryOp::IsFalse, input: Box::new(self.truth(input)?) })
+            }
+            RowValue::IsNull(input) => {
+                Ok(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(self.row_value(input, tokens, slots)?) })
+            }
+        }
+    }
+
+    /// An expression, and the names in it with the slots that they resolve to.
+    fn row_expression(
+        &mut self,
+        tokens: &[TokenWithSpan],
+        names: &RowScope,
+        slots: &[Field],
+    ) -> Result<(Expr, Vec<(usize, Ident)>), SqlError> {
+        let mut parser = token::parser(tokens);
+        let written = parser.parse_expr().map_err(SqlError::from_parser)?;
+        token::expect_end(&parser)?;
+        let visible = |(name, at): &(String, usize)| {
+            let (table, name, value) = (Some(names.table.clone()), name.clone(), slot(slots, *at)?);
+            Ok(Visible { database: None, table, name, value, starred: true, bare: true })
+        };
+        self.scopes.push(Scope::new(names.columns.iter().map(visible).collect::<Result<_, SqlError>>()?, Clause::Items));
+        let value = self.value(&written)?;
+        let is_scalar = |scope: &Scope| {
+            scope.aggregates.is_empty()
+                && scope.groupings.is_empty()
+                && scope.windows.is_empty()
+                && scope.waiting.is_empty()
+                && scope.generated.is_empty()
+        };
+        let scope =
+            self.scopes.pop().filter(is_scalar).filter(|_| self.subplans.iter().all(|subplan| is_constant(&subplan.plan)));
+        let unsupported =
+            || SqlError::new("subqueries, aggregates and window functions are not supported").because(Cause::NotSupported);
+        let mentioned = scope.ok_or_else(unsupported)?.mentioned.into_iter();
+        Ok((value, mentioned.filter_map(|(id, name, _)| Some((slots.iter().position(|field| field.id == id)?, name))).collect()))
+    }
+}
+
+/// Whether a subquery only computes values, as `(SELECT 1)` does.
+fn is_constant(plan: &Plan) -> bool {
+    matches!(plan.node, Node::Project { .. } | Node::Values(_)) && plan.inputs().into_iter().all(is_constant)
+}

@@ -1,0 +1,73 @@
+//! Substitutes table names in the text of DDL. The leader of a cluster receives statements as text, and knows temporary tables only by their
+//! internal names.
+
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use stoa_plan::names::parted;
+
+use super::alter;
+use super::cursor::{Cursor, is_word};
+use crate::token::{self, Lines};
+use crate::{Dialect, SqlError};
+
+/// The text of a statement that creates, changes or drops tables, with other table names and without TEMPORARY. `names` has pairs of old and
+/// new name in the order of the text. Columns, keywords and queries are left alone.
+///
+/// # Errors
+/// If the text is not such a statement.
+pub fn rename_tables(statement: &str, names: &[(String, String)]) -> Result<String, SqlError> {
+    let (dialect, statement) = Dialect::of(statement);
+    let (tokens, lines) = (token::tokenize_as(statement, dialect)?, Lines::new(statement).of(dialect));
+    let (mut renamed, mut end) = (dialect.mark(), 0);
+    let mut replace = |tokens: &[TokenWithSpan], text: &str| {
+        let (Some(first), Some(last)) = (tokens.first(), tokens.last()) else { return };
+        renamed.push_str(statement.get(end..lines.offset(first.span.start)).unwrap_or_default());
+        renamed.push_str(text);
+        end = lines.offset(last.span.end);
+    };
+    let header =
+        tokens.iter().take_while(|token| !["TABLE", "INDEX", "TRUNCATE"].iter().any(|word| is_word(Some(&token.token), word)));
+    for token in header.filter(|token| ["TEMPORARY", "TEMP", "LOCAL"].iter().any(|word| is_word(Some(&token.token), word))) {
+        replace(std::slice::from_ref(token), "");
+    }
+    let mut names = names.iter().peekable();
+    for mut cursor in places(Cursor::new(&tokens), &lines)? {
+        let (start, written) = (cursor.rest(), cursor.table()?);
+        let pair = names.next_if(|(from, _)| parted(from).1.eq_ignore_ascii_case(parted(&written).1));
+        if let Some((_, to)) = pair.filter(|(from, to)| from != to) {
+            replace(&start[..start.len() - cursor.rest().len()], &format!("\"{}\"", to.replace('"', "\"\"")));
+        }
+    }
+    Ok(renamed + statement.get(end..).unwrap_or_default())
+}
+
+/// A cursor at each table name.
+fn places<'t>(mut cursor: Cursor<'t>, lines: &Lines<'_>) -> Result<Vec<Cursor<'t>>, SqlError> {
+    let verb = cursor.peek_word().unwrap_or_default();
+    cursor.next();
+    if verb == "TRUNCATE" {
+        cursor.take("TABLE");
+        return Ok(vec![cursor]);
+    }
+    let before_name = if cursor.take_two("UNIQUE", "INDEX") { "ON" } else { "TABLE" };
+    while !cursor.take(before_name) && cursor.next().is_some() {}
+    let _ = cursor.take_two("IF", "EXISTS") || (cursor.take_two("IF", "NOT") && cursor.take("EXISTS"));
+    let _ = verb == "ALTER" && matches!(cursor.peek_at(1), Some(Token::Word(_))) && cursor.take("ONLY");
+    let mut places = vec![cursor.clone()];
+    cursor.table()?;
+    match verb.as_str() {
+        "ALTER" => places.extend(alter::rename_targets(cursor, lines)?),
+        "CREATE" => {
+            cursor.take_token(&Token::LParen);
+            if cursor.take("LIKE") && matches!(cursor.peek(), Some(Token::Word(_))) {
+                places.push(cursor);
+            }
+        }
+        _ => {
+            while cursor.take_token(&Token::Comma) || cursor.take("TO") {
+                places.push(cursor.clone());
+                cursor.table()?;
+            }
+        }
+    }
+    Ok(places)
+}
