@@ -54,6 +54,8 @@ struct Shared {
     next_node: u64,
     /// Manifests and files of the log that were read wrong.
     flipped: Vec<PathBuf>,
+    /// The process ends at the sync that follows so many others.
+    syncs_left: Option<u64>,
 }
 
 enum Node {
@@ -195,6 +197,11 @@ fn names(path: &Path) -> Vec<String> {
 }
 
 impl Shared {
+    fn count_sync(&mut self) {
+        self.process += u64::from(self.syncs_left == Some(0));
+        self.syncs_left = self.syncs_left.and_then(|left| left.checked_sub(1));
+    }
+
     fn rng(&mut self, path: &Path) -> StdRng {
         let uses = self.uses.entry(path.to_path_buf()).or_default();
         *uses += 1;
@@ -283,7 +290,7 @@ impl FaultyDisk {
     pub fn new(seed: u64) -> Arc<FaultyDisk> {
         let nodes = BTreeMap::from([(ROOT, Node::Folder(Folder::default()))]);
         let (faults, uses) = (Faults::default(), HashMap::new());
-        let shared = Shared { seed, process: 0, faults, uses, nodes, next_node: 1, flipped: vec![] };
+        let shared = Shared { seed, process: 0, faults, uses, nodes, next_node: 1, flipped: vec![], syncs_left: None };
         Arc::new(FaultyDisk { shared: Arc::new(Mutex::new(shared)), process: 0 })
     }
 
@@ -302,6 +309,12 @@ impl FaultyDisk {
         let mut shared = self.shared.lock();
         shared.process += 1;
         Arc::new(FaultyDisk { shared: Arc::clone(&self.shared), process: shared.process })
+    }
+
+    /// Ends the process at the sync that follows so many others; `None`: never.
+    #[allow(dead_code, reason = "the tests of DDL use it")]
+    pub fn kill_after_syncs(&self, syncs: Option<u64>) {
+        self.shared.lock().syncs_left = syncs;
     }
 
     /// Drops what failed syncs lost. Real disks may still return it until they are mounted again, which no process can detect.
@@ -448,6 +461,7 @@ impl Disk for FaultyDisk {
     }
 
     fn sync_folder(&self, path: &Path) -> io::Result<()> {
+        self.shared.lock().count_sync();
         self.call(path, |shared, faults, rng| {
             maybe(rng, faults.name, ErrorKind::Other, "sync of a folder fails")?;
             shared.folder(path)?.sync();
@@ -506,6 +520,7 @@ impl DiskFile for FaultyFile {
     }
 
     fn sync(&self) -> io::Result<()> {
+        self.shared.lock().count_sync();
         self.call(|content, faults, rng| {
             if rng.random_bool(faults.sync) {
                 content.fail_sync(rng);

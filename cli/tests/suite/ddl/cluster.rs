@@ -1,0 +1,61 @@
+//! DDL on a cluster of processes: through a coordinator that does not lead, and while the leader dies.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use stoa_client::Cancelled;
+
+use crate::coordinators::leader;
+use crate::nodes::{Cluster, kill_rounds, text};
+
+#[test]
+fn temporary_tables_and_grants_through_a_follower() {
+    let cluster = Cluster::with(3, 1);
+    let follower = cluster.address((leader(&cluster, &cluster.address(0)) + 1) % 3);
+    let run = |user: &str, sql: &str| {
+        let mut command = cluster.command_at(&follower, &["sql", "--user", user, "--format", "csv", "-c", sql]);
+        let output = command.env("STOA_PASSWORD", "secret").output().unwrap();
+        assert!(output.status.success(), "{sql}: {}", text(&output));
+        String::from_utf8(output.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let sql = r#"CREATE TABLE t (a INT); BEGIN; INSERT INTO t VALUES (1);
+        CREATE TEMPORARY TABLE temp AS SELECT * FROM t; INSERT INTO temp VALUES (2); SELECT sum(a) AS s FROM temp;
+        CREATE TEMPORARY TABLE "table" LIKE temp; DROP TEMPORARY TABLE temp; ROLLBACK; SELECT count(*) AS n FROM t;
+        ALTER TABLE "table" ADD "table" INT, RENAME TO "q""x"; CREATE UNIQUE INDEX local ON "q""x" (a); SELECT * FROM "q""x""#;
+    assert_eq!(run("root", sql), "s 3 n 0 a,table");
+    run("root", "CREATE USER root IDENTIFIED BY 'secret'");
+    run("root", "CREATE USER ada IDENTIFIED BY 'secret'; GRANT SELECT, ALTER ON t TO ada; CREATE OR REPLACE TABLE t AS SELECT 7 AS a");
+    assert_eq!(run("ada", "ALTER TABLE t ADD PRIMARY KEY (a), ADD s SERIAL, RENAME TO u; SELECT * FROM u"), "a,s 7,1");
+}
+
+#[test]
+fn tables_survive_the_death_of_the_leader() {
+    const STATEMENTS: [&str; 4] = [
+        "CREATE OR REPLACE TABLE a AS SELECT x FROM a",
+        "ALTER TABLE a ADD PRIMARY KEY (x), ADD s SERIAL",
+        "RENAME TABLE a TO c, b TO a, c TO b",
+        "CREATE OR REPLACE REFERENCE TABLE b AS SELECT x FROM b",
+    ];
+    let cluster = Cluster::start(2);
+    cluster.ok("CREATE TABLE a AS SELECT x FROM generate_series(1, 10) g(x); CREATE TABLE b AS SELECT x * 100 AS x FROM a");
+    for round in 0..kill_rounds(4) as u64 {
+        let (client, done, cancelled) = (cluster.client(), AtomicU64::new(0), Cancelled::default());
+        std::thread::scope(|scope| {
+            let statements = scope.spawn(|| {
+                for sql in STATEMENTS.iter().cycle().take_while(|_| !cancelled.load(Ordering::Relaxed)) {
+                    let result = client.execute(sql, &cancelled, &mut |_| Ok(()));
+                    assert!(done.fetch_add(1, Ordering::Relaxed) >= round % 4 || result.is_ok(), "{sql}: {:?}", result.err());
+                }
+            });
+            while done.load(Ordering::Relaxed) < round % 4 && !statements.is_finished() {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            std::thread::sleep(Duration::from_millis(round * 37 % 150));
+            cluster.signal(0, "KILL");
+            cancelled.store(true, Ordering::Relaxed);
+            cluster.start_again();
+        });
+        let check = "UPDATE a SET x = x; UPDATE b SET x = x; SELECT (SELECT sum(x) FROM a) + (SELECT sum(x) FROM b) AS s";
+        assert_eq!(cluster.ok(check), "s\n5555\n", "round {round}");
+    }
+}
