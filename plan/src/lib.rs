@@ -7,6 +7,7 @@
 //!
 //! What it keeps true: every column of a query has one [`ColumnId`], defined by exactly one node and visible only above it.
 
+pub mod barrier;
 pub mod codec;
 pub mod distribute;
 pub mod explain;

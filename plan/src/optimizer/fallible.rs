@@ -1,8 +1,8 @@
 //! Which expressions may fail for some row: a rule must not compute these for rows that the query leaves out.
 
 use super::two_steps::MOST_DIGITS;
-use crate::functions::Function;
-use crate::{BinaryOp, DataType, Expr, Literal, Value};
+use crate::functions::{Function, NumberFunction, OperatorFunction, TextFunction, TimeFunction};
+use crate::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 /// Whether an expression has a value for any row, so that it may be computed for rows that the query does not ask it of.
 pub(super) fn is_total(expr: &Expr) -> bool {
@@ -12,19 +12,64 @@ pub(super) fn is_total(expr: &Expr) -> bool {
 /// Whether an expression has arithmetic whose result may not fit its type.
 fn can_overflow(expr: &Expr) -> bool {
     let mut found = false;
-    expr.walk(&mut |part| {
-        let has_room = match (part.data_type(), part) {
-            (DataType::Bool | DataType::Float32 | DataType::Float64, _) => true,
-            // The type of a result has all digits that its operands can give, unless those are more than the most.
-            (DataType::Decimal { .. }, _) => digits(part).is_some_and(|digits| digits < MOST_DIGITS),
-            (DataType::Int64, Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul, left, right, .. }) => {
-                fits_32_bits(left) && fits_32_bits(right)
-            }
-            _ => false,
-        };
-        found |= !has_room && matches!(part, Expr::Binary { .. } | Expr::Unary { .. });
-    });
+    expr.walk(&mut |part| found |= matches!(part, Expr::Binary { .. } | Expr::Unary { .. }) && !has_room(part));
     found
+}
+
+/// Whether every result of an operator fits its type.
+fn has_room(operator: &Expr) -> bool {
+    match (operator.data_type(), operator) {
+        (DataType::Bool | DataType::Float32 | DataType::Float64, _) => true,
+        // The type of a result has all digits that its operands can give, unless those are more than the most.
+        (DataType::Decimal { .. }, _) => digits(operator).is_some_and(|digits| digits < MOST_DIGITS),
+        (DataType::Int64, Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul, left, right, .. }) => {
+            fits_32_bits(left) && fits_32_bits(right)
+        }
+        _ => false,
+    }
+}
+
+/// Whether the root operator of an expression may fail, depending on the row. More precise than [`is_total`], because a predicate that is
+/// held back needlessly costs more than a rewrite that is skipped.
+pub(crate) fn operator_may_fail(expr: &Expr) -> bool {
+    use BinaryOp as B;
+    match expr {
+        Expr::Function { function, args, .. } => function_may_fail(*function, args),
+        Expr::Cast { input, ty, safe } => !safe && cast_may_fail(input.data_type().stored(), ty.stored()),
+        Expr::Binary { op: B::Div, right, ty: DataType::Decimal { .. }, .. } => !is_divisor(right) || !has_room(expr),
+        Expr::Binary { op: B::Div | B::Mod, right, .. } => !is_divisor(right),
+        Expr::Binary { op: B::Add | B::Sub | B::Mul | B::ShiftLeft | B::ShiftRight, .. }
+        | Expr::Unary { op: UnaryOp::Negate, .. } => !has_room(expr),
+        Expr::Binary { op: B::RegexMatch | B::RegexIMatch | B::RegexNotMatch | B::RegexNotIMatch, right: pattern, .. }
+        | Expr::Like { pattern, .. } => !pattern.columns().is_empty(),
+        _ => false,
+    }
+}
+
+fn function_may_fail(function: Function, args: &[Expr]) -> bool {
+    // These accept any value in one argument; only the others (a unit, a pattern, a length) can be invalid.
+    let unchecked = match function {
+        Function::Condition(_) => return false,
+        Function::Number(NumberFunction::Abs | NumberFunction::Round)
+            if args.first().is_some_and(|value| value.data_type() == DataType::Float64) =>
+        {
+            0
+        }
+        Function::Pattern(_) | Function::Text(TextFunction::Substring | TextFunction::SplitPart) => 0,
+        Function::Time(TimeFunction::Date) | Function::Operator(OperatorFunction::ClockOf) => 0,
+        Function::Time(TimeFunction::DatePart | TimeFunction::DateTrunc) => 1,
+        _ => return function.signature().fallible,
+    };
+    args.iter().enumerate().any(|(at, arg)| at != unchecked && !matches!(arg, Expr::Literal(_)))
+}
+
+fn cast_may_fail(from: DataType, to: DataType) -> bool {
+    use DataType as T;
+    match (from, to) {
+        (T::Date, T::Timestamp) | (T::Timestamp, T::Date) | (T::Bool, T::Int64) | (T::Int8 | T::Int16, T::Int32) => false,
+        (_, T::Utf8) => from == T::Binary,
+        _ => from != to && !widens(from, to),
+    }
 }
 
 /// The most digits of the values of a decimal expression. Its type may have far more, as `1 - discount` has room for any BIGINT.

@@ -7,7 +7,7 @@
 use hashbrown::HashSet;
 
 use super::estimate::Estimator;
-use super::predicates::{is_volatile, substitute};
+use super::predicates::{can_inline, is_volatile, substitute};
 use super::pushdown::Rewriter;
 use super::runtime_filters::filterable;
 use super::totals::rows_read;
@@ -39,6 +39,9 @@ fn rewrite(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut ColumnId) {
     while matches!(joined.node, Node::Project { .. }) {
         let Node::Project { input, exprs } = &mut joined.node else { return };
         let values = exprs.iter().map(|(field, value)| (field.id, value.clone())).collect();
+        if !order.iter().all(|key| can_inline(&key.expr, &values)) {
+            return;
+        }
         order.iter_mut().for_each(|key| substitute(&mut key.expr, &values));
         joined = input;
     }

@@ -13,11 +13,7 @@ pub fn split_conjuncts(expr: Expr, out: &mut Vec<Expr>) {
             split_conjuncts(*right, out);
         }
         Expr::Literal(Literal { value: Value::Bool(true), .. }) => {}
-        other => {
-            if !out.contains(&other) {
-                out.push(other);
-            }
-        }
+        other => push_new(out, other),
     }
 }
 
@@ -78,7 +74,7 @@ fn conjuncts_of(expr: &Expr) -> Vec<Expr> {
 }
 
 fn push_new(out: &mut Vec<Expr>, expr: Expr) {
-    if !out.contains(&expr) {
+    if !out.contains(&expr) || is_volatile(&expr) {
         out.push(expr);
     }
 }
@@ -160,6 +156,23 @@ pub fn substitute(expr: &mut Expr, map: &HashMap<ColumnId, Expr>) {
     for child in expr.children_mut() {
         substitute(child, map);
     }
+}
+
+/// Whether [`substitute`] leaves an expression of a reasonable size. Each projection in a chain can double it.
+pub fn can_inline(expr: &Expr, map: &HashMap<ColumnId, Expr>) -> bool {
+    const MAX_OPERATORS: usize = 400;
+    let operators = |expr: &Expr| {
+        let mut count = 0;
+        expr.walk(&mut |part| count += usize::from(!matches!(part, Expr::Column(..) | Expr::Literal(_) | Expr::Parameter(..))));
+        count
+    };
+    let mut added = 0;
+    expr.walk(&mut |part| {
+        if added <= MAX_OPERATORS {
+            added += part.as_column().and_then(|id| map.get(&id)).map_or(0, operators);
+        }
+    });
+    added == 0 || operators(expr) + added <= MAX_OPERATORS
 }
 
 /// Folds what is constant in boolean expressions: `NOT TRUE`, `x AND FALSE`, `x OR TRUE`, operators on TRUE and FALSE, and

@@ -3,8 +3,11 @@
 use hashbrown::HashMap;
 
 use super::estimate::Estimator;
-use super::predicates::{conjunction, constant, factor, fold, implied_lists, is_volatile, split_conjuncts, substitute};
+use super::predicates::{
+    can_inline, conjunction, constant, factor, fold, implied_lists, is_volatile, split_conjuncts, substitute,
+};
 use super::{outer, region};
+use crate::barrier::may_fail;
 use crate::{Aggregate, ColumnId, DataType, Expr, Field, Generate, JoinKind, Node, Plan, Window};
 
 /// Rewrites plans of one query.
@@ -21,10 +24,13 @@ impl Rewriter<'_> {
         let again = |node| Plan { id, rows, node };
         match node {
             Node::Filter { input, predicate } => {
-                let mut all = predicates;
+                // The lower filter comes first, as it may guard the others.
+                let mut all = vec![];
                 split_conjuncts(predicate, &mut all);
+                all.extend(predicates);
                 self.rewrite(*input, factor(all), groups)
             }
+            Node::Limit { input, fetch: None, skip: 0 } => self.barrier(*input, predicates, groups),
             Node::Scan(mut scan) => {
                 let (mine, above) = predicates.into_iter().partition(|p| !p.columns().is_empty() && !is_volatile(p));
                 let mut mine: Vec<Expr> = mine;
@@ -75,6 +81,12 @@ impl Rewriter<'_> {
                 filtered(plan, predicates)
             }
         }
+    }
+
+    /// Predicates that may fail stay above a [barrier](crate::barrier), which has then served its purpose.
+    fn barrier(&self, input: Plan, predicates: Vec<Expr>, groups: &[(ColumnId, DataType)]) -> Plan {
+        let (above, below) = predicates.into_iter().partition(may_fail);
+        filtered(self.rewrite(input, below, groups), above)
     }
 
     /// Predicates go to every input. Those that they rule out by a constant, as in `SELECT 'web' AS channel`, are not read.
@@ -165,7 +177,7 @@ fn push_through(predicates: Vec<Expr>, map: &HashMap<ColumnId, Expr>, may: &dyn 
     for mut predicate in predicates {
         let columns = predicate.columns();
         let stable = columns.iter().filter_map(|id| map.get(id)).all(|e| !is_volatile(e)) && !is_volatile(&predicate);
-        if !columns.is_empty() && stable && may(&predicate) {
+        if !columns.is_empty() && stable && may(&predicate) && can_inline(&predicate, map) {
             substitute(&mut predicate, map);
             below.push(predicate);
         } else {

@@ -102,8 +102,12 @@ impl ScanSource {
         }
         let mut predicates = Vec::new();
         let mut rest = Vec::new();
-        for filter in &scan.filters {
+        for (at, filter) in scan.filters.iter().enumerate() {
             match crate::expression::scan_predicate(filter, &every, parameters, settings)? {
+                // Predicates are reordered by cost. The residual runs after them and in order, so that earlier filters guard this one.
+                Some((_, stoa_columnstore::Predicate::Function(_))) if at > 0 && stoa_plan::barrier::may_fail(filter) => {
+                    rest.push(filter)
+                }
                 Some((id, predicate)) if ordinal(&every, id)? != ROW_ADDRESS as usize => {
                     ScanPredicate::add(&mut predicates, ordinal(&every, id)?, predicate);
                 }
