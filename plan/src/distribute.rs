@@ -27,6 +27,7 @@ mod windows;
 
 use std::mem::discriminant;
 
+use crate::optimizer::is_volatile;
 use crate::{Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey};
 use aggregates::{Reader, place_aggregate};
 
@@ -262,6 +263,10 @@ fn exchange(input: Plan, kind: ExchangeKind) -> Plan {
 }
 
 fn place(plan: Plan, net: Placing<'_>) -> (Plan, Place) {
+    place_for(plan, Reader::Other, net)
+}
+
+fn place_node(plan: Plan, reader: Reader<'_>, net: Placing<'_>) -> (Plan, Place) {
     let Plan { id, rows, node } = plan;
     let again = |node| Plan { id, rows, node };
     match node {
@@ -296,7 +301,11 @@ fn place(plan: Plan, net: Placing<'_>) -> (Plan, Place) {
             (again(Node::Project { input: Box::new(input), exprs }), place)
         }
         Node::Join(join) => joins::place_join(id, rows, *join, net),
-        node @ (Node::Aggregate(_) | Node::Window(_)) => place_for(again(node), Reader::Other, net),
+        Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, rows, reader, net),
+        Node::Window(window) => {
+            let (window, place) = windows::place_window(*window, rows, reader, net);
+            (again(Node::Window(Box::new(window))), place)
+        }
         Node::Sort { input, keys, fetch, skip } => place_sort(again, *input, keys, (fetch, skip), net),
         Node::Limit { input, fetch, skip } => (place_limit(again, *input, fetch, skip, net), Place::Merged),
         Node::Union { inputs, fields } => {
@@ -387,15 +396,10 @@ pub fn sorted_below<'a>(input: &'a Plan, keys: &[SortKey]) -> Option<&'a Plan> {
 
 /// As [`place`], of the input of a reader on which it depends by which keys groups and windows are best shuffled.
 fn place_for(plan: Plan, reader: Reader<'_>, net: Placing<'_>) -> (Plan, Place) {
-    let Plan { id, rows, node } = plan;
-    let again = |node| Plan { id, rows, node };
-    match node {
-        Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, rows, reader, net),
-        Node::Window(window) => {
-            let (window, place) = windows::place_window(*window, rows, reader, net);
-            (again(Node::Window(Box::new(window))), place)
-        }
-        node => place(again(node), net),
+    match place_node(plan, reader, net) {
+        // Each fragment would compute different rows.
+        (plan, Place::Everywhere) if plan.expressions().into_iter().any(is_volatile) => (plan, Place::Merged),
+        placed => placed,
     }
 }
 

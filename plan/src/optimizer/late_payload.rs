@@ -12,6 +12,7 @@ use super::pushdown::Rewriter;
 use super::runtime_filters::filterable;
 use super::totals::rows_read;
 use super::two_steps::{as_it_is, is_exact};
+use crate::barrier::may_fail;
 use crate::distribute::joins::row_bytes;
 use crate::nameless::is_repeatable;
 use crate::unnest::{copied, rename};
@@ -32,6 +33,12 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     query.plans_mut().into_iter().for_each(|plan| rewrite(plan, estimator, &mut next));
 }
 
+/// The rule pushes predicates down again, and the barriers that held such a predicate back are gone by now.
+fn has_fallible_predicate(plan: &Plan) -> bool {
+    let is_own = matches!(plan.node, Node::Filter { .. } | Node::Join(_)) && plan.expressions().into_iter().any(may_fail);
+    is_own || plan.inputs().into_iter().any(has_fallible_predicate)
+}
+
 fn rewrite(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut ColumnId) {
     plan.inputs_mut().into_iter().for_each(|input| rewrite(input, estimator, next));
     let Node::Sort { input, keys, fetch: Some(fetch), skip } = &mut plan.node else { return };
@@ -45,7 +52,8 @@ fn rewrite(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut ColumnId) {
         order.iter_mut().for_each(|key| substitute(&mut key.expr, &values));
         joined = input;
     }
-    if wanted > FEW || order.iter().any(|key| is_volatile(&key.expr)) || !is_repeatable(joined) {
+    if wanted > FEW || order.iter().any(|key| is_volatile(&key.expr)) || !is_repeatable(joined) || has_fallible_predicate(joined)
+    {
         return;
     }
     if let Some(key) = worthwhile_key(joined, &order, wanted, estimator) {

@@ -9,7 +9,7 @@ use hashbrown::HashMap;
 
 use super::estimate::Estimate;
 use super::fallible::is_total;
-use super::predicates::{binary, factor, implied, split_conjuncts};
+use super::predicates::{binary, factor, implied, is_volatile, split_conjuncts};
 use super::pushdown::{Rewriter, filtered};
 use super::{order, outer};
 use crate::{BinaryOp, ColumnId, DataType, Expr, Join, JoinKind, Node, Plan};
@@ -155,11 +155,16 @@ fn reads(expr: &Expr, owners: &HashMap<ColumnId, usize>) -> Set {
 
 fn flatten(plan: Plan, parts: &mut JoinInputs) {
     match plan.node {
-        Node::Filter { input, predicate } => {
+        // A volatile filter decides once for each of its own rows, not for each row of the joins above it.
+        Node::Filter { input, predicate } if !is_volatile(&predicate) => {
             split_conjuncts(predicate, &mut parts.conjuncts);
             flatten(*input, parts);
         }
-        Node::Join(join) if parts.joins + 1 < MAX_ITEMS && is_flat(&join) => {
+        Node::Join(join)
+            if parts.joins + 1 < MAX_ITEMS
+                && is_flat(&join)
+                && (parts.joins == 0 || !join.residual.as_ref().is_some_and(is_volatile)) =>
+        {
             parts.joins += 1;
             flatten_join(*join, parts);
         }
@@ -325,7 +330,7 @@ fn claim(dependent: &mut Dependent, at: usize, owners: &HashMap<ColumnId, usize>
     let mut rest = Vec::new();
     for conjunct in factor(conjuncts) {
         let all = reads(&conjunct, owners);
-        if all == bit(at) && !super::predicates::is_volatile(&conjunct) {
+        if all == bit(at) && !is_volatile(&conjunct) {
             pushed.push(conjunct);
             continue;
         }

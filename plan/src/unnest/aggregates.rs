@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use super::domain::Outside;
 use super::{Result, StandIns, Unnester, column, join_of, with};
 use crate::functions::Function;
-use crate::optimizer::predicates::{binary, conjunction};
+use crate::optimizer::predicates::{binary, conjunction, is_volatile};
 use crate::{
     Aggregate, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Literal, Node, Plan, UnaryOp,
     Value,
@@ -16,7 +16,10 @@ use crate::{
 /// Whether the top of a plan is an aggregation without keys, with nothing but projections and filters above it.
 pub(super) fn on_top(plan: &Plan) -> bool {
     match &plan.node {
-        Node::Project { input, .. } | Node::Filter { input, .. } => on_top(input),
+        Node::Project { input, .. } | Node::Filter { input, .. } => {
+            // Their expressions will be inlined into each other.
+            !plan.expressions().into_iter().any(is_volatile) && on_top(input)
+        }
         Node::Aggregate(aggregate) => aggregate.keys.is_empty() && aggregate.grouping_sets.is_empty(),
         _ => false,
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 
 use super::{Result, Unnester, outer_columns};
+use crate::barrier::may_fail;
 use crate::optimizer::fallible::can_fail;
 use crate::optimizer::predicates::{conjunction, is_volatile, split_conjuncts};
 use crate::{
@@ -49,7 +50,7 @@ impl Unnester<'_> {
     }
 
     /// Whether a plan reads a round of a recursive query around it.
-    fn reads_round(&self, plan: &Plan) -> bool {
+    pub(super) fn reads_round(&self, plan: &Plan) -> bool {
         let (mut read, mut own) = (vec![], vec![]);
         plan.walk(&mut |node| match &node.node {
             Node::SubplanScan(scan) => read.push(scan.subplan),
@@ -150,7 +151,7 @@ fn smallest<'p>(plan: &'p Plan, ids: &[ColumnId], same: bool) -> &'p Plan {
 /// The part of the left side that the right one needs. An expression may fail for a value that no outer row has.
 fn source<'p>(join: &'p Join, ids: &[ColumnId]) -> &'p Plan {
     let mut fallible = false;
-    join.right.walk(&mut |node| fallible |= node.expressions().iter().any(|expr| can_fail(expr)));
+    join.right.walk(&mut |node| fallible |= node.expressions().iter().any(|expr| can_fail(expr) || may_fail(expr)));
     smallest(&join.left, ids, fallible)
 }
 

@@ -12,6 +12,7 @@
 
 mod aggregates;
 mod domain;
+mod identity;
 mod pull;
 mod push;
 
@@ -154,7 +155,7 @@ impl Unnester<'_> {
         }
     }
 
-    fn dependent(&mut self, mut join: Join, outer: Vec<Field>) -> Result<Plan> {
+    fn dependent(&mut self, mut join: Join, mut outer: Vec<Field>) -> Result<Plan> {
         if !matches!(
             join.kind,
             JoinKind::Inner | JoinKind::Left | JoinKind::LeftSemi | JoinKind::LeftAnti | JoinKind::LeftMark(_)
@@ -163,8 +164,10 @@ impl Unnester<'_> {
         }
         let ids: Vec<ColumnId> = outer.iter().map(|field| field.id).collect();
         let mut pulled = vec![];
-        let right = pull::up(join.right.take(), &ids, &mut pulled);
-        join.right = right;
+        let is_volatile = !crate::is_repeatable(&join.right);
+        if !is_volatile {
+            join.right = pull::up(join.right.take(), &ids, &mut pulled);
+        }
         if !free_columns(&join.right).iter().any(|id| ids.contains(id)) {
             return Ok(joined(join, pulled));
         }
@@ -172,10 +175,15 @@ impl Unnester<'_> {
         if let Some(condition) = conjunction(pulled) {
             join.right = Plan::new(Node::Filter { input: Box::new(join.right.take()), predicate: condition });
         }
-        if !free_columns(&join.left).is_empty() && domain::is_shared(&join, &ids) {
+        let has_intervals = outer.iter().any(|field| field.ty == DataType::Interval);
+        if !free_columns(&join.left).is_empty() && (is_volatile || has_intervals || domain::is_shared(&join, &ids)) {
             // It can only be shared once it has no columns of the joins around it.
             return Ok(Plan::new(Node::Join(Box::new(join))));
         }
+        if is_volatile {
+            self.distinguish_rows(&mut join, &mut outer);
+        }
+        self.distinguish_intervals(&mut join, &mut outer);
         match aggregates::on_top(&join.right) {
             true => self.aggregated(join, outer),
             false => self.pushed(join, outer),

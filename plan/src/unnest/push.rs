@@ -7,8 +7,9 @@ use hashbrown::HashMap;
 use super::domain::{Outside, Round};
 use super::pull::{has, reads_below};
 use super::{Result, StandIns, Unnester, column, is_not_distinct, join_of, refused, with};
+use crate::barrier::{self, may_fail};
 use crate::functions::Function;
-use crate::optimizer::predicates::{binary, conjunction, split_conjuncts};
+use crate::optimizer::predicates::{binary, conjunction, is_volatile, split_conjuncts};
 use crate::optimizer::region::turned;
 use crate::{
     BinaryOp, ColumnId, DataType, Expr, Field, Frame, Join, JoinKind, Literal, Node, Plan, Recursive, SortKey, SubplanScan,
@@ -37,7 +38,7 @@ impl Unnester<'_> {
                 let map: HashMap<ColumnId, Expr> = exprs.iter().map(|(field, value)| (field.id, value.clone())).collect();
                 let reads = |expr: &Expr| expr.columns().iter().any(|id| outside.ids.contains(id));
                 let known = equal.iter().map(|(outer, expr)| (*outer, with(expr.clone(), &map))).filter(|(_, expr)| !reads(expr));
-                let known: Vec<Equal> = known.collect();
+                let known: Vec<Equal> = known.filter(|(_, expr)| !is_volatile(expr)).collect();
                 let (input, stand_ins) = self.push(*input, outside, &known)?;
                 let mut exprs: Vec<(Field, Expr)> =
                     exprs.into_iter().map(|(field, value)| (field, with(value, &stand_ins.map()))).collect();
@@ -53,6 +54,7 @@ impl Unnester<'_> {
             // Nothing counts off the rows.
             Node::Sort { input, fetch: None, skip: 0, .. } => self.push(*input, outside, equal),
             Node::Sort { input, keys, fetch, skip } => self.push_first(*input, keys, fetch, skip, outside),
+            Node::Limit { input, fetch: None, skip: 0 } => self.push_barrier(*input, outside, equal),
             Node::Limit { input, fetch, skip } => self.push_first(*input, vec![], fetch, skip, outside),
             Node::Window(mut window) => {
                 let (input, stand_ins) = self.push(window.input.take(), outside, &[])?;
@@ -79,6 +81,12 @@ impl Unnester<'_> {
             Node::SubplanScan(scan) => self.push_round(scan, outside),
             Node::Scan(_) | Node::Values(_) | Node::Exchange { .. } => refused("here"),
         }
+    }
+
+    fn push_barrier(&mut self, input: Plan, outside: &mut Outside, equal: &[Equal]) -> Result<(Plan, StandIns)> {
+        let known: Vec<Equal> = equal.iter().filter(|(_, expr)| !may_fail(expr)).cloned().collect();
+        let (input, stand_ins) = self.push(input, outside, &known)?;
+        Ok((barrier::above(input), stand_ins))
     }
 
     /// The rows of the round before, which carry the outer columns.
@@ -309,8 +317,11 @@ impl Unnester<'_> {
     }
 }
 
-/// Whether a plan reads an outer column, or rows that carry it from the round before.
+/// Whether a plan reads an outer column, or rows that carry it from the round before, or computes volatile values for each outer row.
 fn needs(plan: &Plan, outside: &Outside) -> bool {
+    if matches!(plan.node, Node::Project { .. }) && plan.expressions().into_iter().any(is_volatile) {
+        return true;
+    }
     let mut carried = false;
     if !outside.rounds.is_empty() {
         plan.walk(&mut |node| {
@@ -328,7 +339,7 @@ fn equality(part: &Expr, outer: &[ColumnId]) -> Option<Equal> {
     let of = |outside: &Expr, inside: &Expr| {
         let id = outside.as_column().filter(|id| outer.contains(id))?;
         let columns = inside.columns();
-        let own = !columns.is_empty() && !columns.iter().any(|id| outer.contains(id));
+        let own = !columns.is_empty() && !is_volatile(inside) && !columns.iter().any(|id| outer.contains(id));
         (own && outside.data_type() == inside.data_type()).then(|| (id, inside.clone()))
     };
     of(left, right).or_else(|| of(right, left))

@@ -1,0 +1,44 @@
+//! Outer rows that must not share one evaluation of a subquery although their correlated columns compare equal.
+
+use hashbrown::HashMap;
+
+use super::{Unnester, column};
+use crate::functions::{Function, HashFunction};
+use crate::optimizer::predicates::substitute;
+use crate::{DataType, Expr, Field, Join, Node, Plan};
+
+impl Unnester<'_> {
+    /// Correlates a join on the text of its INTERVAL columns: 30 days equal a month, but give another date when added to one.
+    pub(super) fn distinguish_intervals(&mut self, join: &mut Join, outer: &mut [Field]) {
+        let (mut texts, mut restored) = (vec![], HashMap::new());
+        for field in outer.iter_mut().filter(|field| field.ty == DataType::Interval) {
+            let text = self.field(&field.name, DataType::Utf8, field.nullable);
+            texts.push((text.clone(), column(field).cast(DataType::Utf8)));
+            restored.insert(field.id, column(&text).cast(DataType::Interval));
+            *field = text;
+        }
+        if !texts.is_empty() {
+            extend(&mut join.left, texts);
+            join.right.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(|expr| substitute(expr, &restored)));
+        }
+    }
+
+    /// Correlates a join on a unique value of each outer row, so that a volatile subquery is evaluated once per row.
+    pub(super) fn distinguish_rows(&mut self, join: &mut Join, outer: &mut Vec<Field>) {
+        if self.reads_round(&join.left) {
+            // The rows of a recursive step cannot be materialized together with their ids.
+            *outer = join.left.fields();
+            return;
+        }
+        // Unlike a row number, a UUID needs no coordination between partitions.
+        let id = self.field("row id", DataType::Utf8, false);
+        let unique = Expr::Function { function: Function::Hash(HashFunction::Uuid), args: vec![], ty: id.ty };
+        extend(&mut join.left, vec![(id.clone(), unique)]);
+        outer.push(id);
+    }
+}
+
+fn extend(plan: &mut Plan, new: Vec<(Field, Expr)>) {
+    let exprs = plan.fields().into_iter().map(|field| (field.clone(), column(&field))).chain(new).collect();
+    *plan = Plan::new(Node::Project { input: Box::new(plan.take()), exprs });
+}
