@@ -1,8 +1,11 @@
 //! Recursive queries of WITH.
 
-use sqlparser::ast::{Cte, Ident, Query, SetExpr, SetOperator, SetQuantifier};
+use sqlparser::ast::{
+    Cte, DataType as SqlType, ExactNumberInfo, Expr as Ast, Ident, Query, SelectItem, SetExpr, SetOperator, SetQuantifier,
+};
 use stoa_error::Cause;
-use stoa_plan::{ColumnId, DataType, Field, Node, Plan, Recursive};
+use stoa_plan::functions::{Function, NumberFunction, common_type};
+use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, Plan, Recursive, Value};
 
 use super::scope::matches;
 use super::with::{at_name, reads, renamed};
@@ -22,8 +25,64 @@ pub(super) fn reads_itself(name: &str, query: &Query) -> bool {
     reads(name, query)
 }
 
+/// Whether a column of the first rows is cast to a type that fixes its digits.
+fn has_declared_type(seed: &SetExpr, at: usize) -> bool {
+    let value = match seed {
+        SetExpr::Query(query) => return has_declared_type(&query.body, at),
+        SetExpr::Values(values) => values.rows.first().and_then(|row| row.content.get(at)),
+        SetExpr::Select(select) => match select.projection.get(at) {
+            Some(SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) => Some(expr),
+            _ => None,
+        },
+        _ => None,
+    };
+    match value {
+        Some(Ast::Cast { data_type: SqlType::Numeric(digits) | SqlType::Decimal(digits) | SqlType::Dec(digits), .. }) => {
+            *digits != ExactNumberInfo::None
+        }
+        other => matches!(other, Some(Ast::Cast { .. })),
+    }
+}
+
+/// The expression that computes a column of a plan.
+fn definition(plan: &Plan, column: &Field) -> Expr {
+    let exprs = if let Node::Project { exprs, .. } = &plan.node { &exprs[..] } else { &[] };
+    exprs.iter().find(|(field, _)| field.id == column.id).map_or_else(|| super::column(column), |(_, value)| value.clone())
+}
+
+/// A wider type for a column, if a cast to its current type would silently cut off part of a value.
+fn widened(current: DataType, value: &Expr) -> Option<DataType> {
+    use NumberFunction::{Ceil, Floor, Round, Truncate};
+    if (current, value.data_type()) == (DataType::Date, DataType::Timestamp) {
+        let has_time = |operand: &Expr| matches!(operand, Expr::Literal(Literal { value: Value::Interval { nanos, .. }, .. }) if *nanos != 0);
+        return value.children().into_iter().any(has_time).then_some(DataType::Timestamp);
+    }
+    // Digits after the point; a floating-point number counts as having more than any DECIMAL.
+    let scale = |ty: DataType| match ty {
+        DataType::Decimal { scale, .. } => i64::from(scale),
+        DataType::Float32 => i64::MAX - 1,
+        DataType::Float64 => i64::MAX,
+        _ => 0,
+    };
+    let rounded_to = match value {
+        Expr::Function { function: Function::Number(Ceil | Floor | Round | Truncate), args, .. } => match args.get(1) {
+            None => 0,
+            Some(Expr::Literal(Literal { value: Value::Int(digits), .. })) => *digits,
+            Some(_) => i64::MAX,
+        },
+        _ => i64::MAX,
+    };
+    if !current.is_numeric() || scale(value.data_type()).min(rounded_to) <= scale(current) {
+        return None;
+    }
+    Some(match common_type(&[current, value.data_type()])? {
+        DataType::Decimal { scale, .. } => DataType::Decimal { precision: 38, scale },
+        wider => wider,
+    })
+}
+
 impl Binder<'_> {
-    /// `first rows UNION [ALL] next rows`. Its columns have the types of the first ones.
+    /// `first rows UNION [ALL] next rows`. Its columns have the types of the first ones, [widened] if the next ones have more digits.
     pub(super) fn recursive(&mut self, name: &str, cte: &Cte) -> Result<Relation, SqlError> {
         let query = &cte.query;
         let rest = [
@@ -48,18 +107,17 @@ impl Binder<'_> {
             let message = format!("column '{}' of the recursive query '{name}' has no type: {way_out}", column.name);
             return Err(at_name(message, cte));
         }
-        let fields: Vec<Field> = seed.columns.iter().map(|column| self.copy_of(column, true)).collect();
         let number = self.shared;
         self.shared += 1;
-        self.rounds.push(Rounds { name: name.to_owned(), number, fields: fields.clone() });
-        let step = self.body(right);
-        self.rounds.pop();
+        let mut rounds = Rounds {
+            name: name.to_owned(),
+            number,
+            fields: seed.columns.iter().map(|column| self.copy_of(column, true)).collect(),
+        };
+        let step = self.step(&mut rounds, cte, left, right)?;
+        let fields = rounds.fields;
         let types: Vec<DataType> = fields.iter().map(|field| field.ty).collect();
-        let step = step?;
-        if step.columns.len() != fields.len() {
-            let (a, b) = (fields.len(), step.columns.len());
-            return Err(at_name(format!("the parts of the recursive query '{name}' have {a} and {b} columns"), cte));
-        }
+        let seed = self.cast_to(seed, &types)?;
         let step = self.cast_to(step, &types)?;
         let input = |relation: Relation| -> (Plan, Vec<ColumnId>) {
             (relation.plan, relation.columns.iter().map(|column| column.id).collect())
@@ -67,6 +125,33 @@ impl Binder<'_> {
         let distinct = !matches!(set_quantifier, SetQuantifier::All);
         let node = Recursive { seed: input(seed), step: input(step), number, fields: fields.clone(), distinct };
         Ok(Relation { plan: Plan::new(Node::Recursive(Box::new(node))), columns: fields })
+    }
+
+    /// Binds the recursive term, and again after each widening of the columns that it reads.
+    fn step(&mut self, rounds: &mut Rounds, cte: &Cte, seed: &SetExpr, term: &SetExpr) -> Result<Relation, SqlError> {
+        let initial: Vec<DataType> = rounds.fields.iter().map(|field| field.ty).collect();
+        loop {
+            self.rounds.push(rounds.clone());
+            let step = self.body(term);
+            self.rounds.pop();
+            let step = step?;
+            if step.columns.len() != initial.len() {
+                let (name, a, b) = (&rounds.name, initial.len(), step.columns.len());
+                return Err(at_name(format!("the parts of the recursive query '{name}' have {a} and {b} columns"), cte));
+            }
+            let mut is_stable = true;
+            for (at, (field, next)) in rounds.fields.iter_mut().zip(&step.columns).enumerate() {
+                // MySQL always converts to the types of the first rows.
+                let is_fixed = self.dialect.is_mysql() || has_declared_type(seed, at);
+                let Some(wider) = widened(field.ty, &definition(&step.plan, next)).filter(|_| !is_fixed) else { continue };
+                // A scale that grows with every round, as that of a product does, fits no DECIMAL.
+                *field = self.field(&field.name, if field.ty == initial[at] { wider } else { DataType::Float64 }, true);
+                is_stable = false;
+            }
+            if is_stable {
+                return Ok(step);
+            }
+        }
     }
 
     /// The rows of the round before, if that is what a name means.
