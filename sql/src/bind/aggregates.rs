@@ -11,7 +11,7 @@ use super::expression::as_condition;
 use super::literals::cast;
 use super::operators::balanced;
 use super::scope::Clause;
-use super::{Binder, column, integer, intervals, json, numbers};
+use super::{Binder, column, json};
 use crate::SqlError;
 
 const NAMES: [(&str, F); 66] = [
@@ -92,6 +92,7 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
 }
 
 /// What a call of an aggregate is made of.
+#[derive(Clone)]
 pub(super) struct Parts {
     pub(super) args: Vec<Expr>,
     pub(super) distinct: bool,
@@ -108,59 +109,10 @@ impl Binder<'_> {
         }
         let parts = self.parts(name, call);
         self.scope()?.in_aggregate = false;
-        let parts = self.aggregated_parts(function, parts?)?;
-        match (function, parts.args.first().map(Expr::data_type)) {
-            (F::Sum | F::Avg, Some(DataType::Interval)) => self.of_spans(name, function, &parts),
-            (
-                F::Avg | F::Median | F::PercentileCont | F::ApproxPercentile,
-                Some(DataType::Date | DataType::Timestamp | DataType::Instant | DataType::Interval),
-            ) => self.between_times(name, function, parts),
-            _ => self.of_groups(name, typed(name, function, parts)?),
-        }
+        self.aggregate_value(name, function, parts?, None)
     }
 
-    /// The average of times, or the time or INTERVAL at a share of them: that of their seconds.
-    fn between_times(&mut self, name: &str, function: F, mut parts: Parts) -> Result<Expr, SqlError> {
-        let time = std::mem::replace(&mut parts.args[0], integer(0));
-        let is_span = time.data_type() == DataType::Interval;
-        let time = if is_span { time } else { cast(time, DataType::Timestamp)? };
-        parts.args[0] = self.time_part("epoch", time)?;
-        let seconds = self.of_groups(name, typed(name, function, parts)?)?;
-        let start = Expr::Literal(Literal { ty: DataType::Timestamp, value: Value::Int(0) });
-        let span = intervals::spans("1 second", &seconds)?;
-        if is_span { Ok(span) } else { numbers::arithmetic(BinaryOp::Add, start, span) }
-    }
-
-    /// The sum or the average of INTERVALs: that of their months, days and seconds.
-    fn of_spans(&mut self, name: &str, function: F, parts: &Parts) -> Result<Expr, SqlError> {
-        const UNITS: [(&str, &[(&str, i64)]); 3] = [
-            ("1 month", &[("year", 12), ("month", 1)]),
-            ("1 day", &[("day", 1)]),
-            ("1 second", &[("hour", 3600), ("minute", 60), ("second", 1)]),
-        ];
-        if parts.distinct {
-            return Err(SqlError::unsupported(format!("{name}(DISTINCT x) of an INTERVAL")));
-        }
-        let mut total = None;
-        for (unit, fields) in UNITS {
-            let mut amount = integer(0);
-            for (field, factor) in fields {
-                let part = self.time_part(field, parts.args[0].clone())?;
-                amount = numbers::arithmetic(BinaryOp::Add, amount, numbers::arithmetic(BinaryOp::Mul, part, integer(*factor))?)?;
-            }
-            let filter = parts.filter.clone();
-            let parts = Parts { args: vec![amount], distinct: false, filter, order_by: vec![], ignore_nulls: false };
-            let value = self.of_groups(name, typed(name, function, parts)?)?;
-            let span = intervals::spans(unit, &value)?;
-            total = Some(match total {
-                Some(before) => numbers::arithmetic(BinaryOp::Add, before, span)?,
-                None => span,
-            });
-        }
-        total.ok_or_else(|| SqlError::new("an INTERVAL without units"))
-    }
-
-    fn of_groups(&mut self, name: &str, call: AggregateCall) -> Result<Expr, SqlError> {
+    pub(super) fn of_groups(&mut self, name: &str, call: AggregateCall) -> Result<Expr, SqlError> {
         let function = call.function;
         let owner = self.owner(&call);
         if let Clause::Rows(clause) = self.scopes[owner].clause {
@@ -208,6 +160,9 @@ impl Binder<'_> {
                     }
                     FunctionArg::Unnamed(FunctionArgExpr::Expr(arg)) => parts.args.push(self.expr(arg)?),
                     FunctionArg::Unnamed(FunctionArgExpr::Wildcard) if name == "count" && !parts.distinct => {}
+                    FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table)) if name == "count" => {
+                        parts.args.push(self.counted_row(table, parts.distinct)?);
+                    }
                     other => return Err(SqlError::new(format!("{name}() has no argument {other}"))),
                 }
             }
@@ -404,7 +359,8 @@ fn share(call: &mut AggregateCall, order_by: &[SortKey]) -> Result<(), SqlError>
     Ok(())
 }
 
-fn normalized(mut call: AggregateCall) -> AggregateCall {
+/// The call in the form that the executor computes.
+pub(super) fn normalized(mut call: AggregateCall) -> AggregateCall {
     if let (F::AnyValue, [arg], false) = (call.function, &call.args[..], call.order_by.is_empty()) {
         // The first one that there is.
         let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(arg.clone()) };

@@ -227,7 +227,8 @@ impl Binder<'_> {
         if let Some(function) = Function::named(&name) {
             refuse_clauses(&name, call)?;
             let args = self.arguments(&name, call)?;
-            return self.call(function, args);
+            let value = self.call(function, args)?;
+            return Ok(self.identified(value, call.name.span().start));
         }
         if name == "columns" {
             self.scope()?.meets_columns = true;

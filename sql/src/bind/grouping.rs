@@ -1,15 +1,19 @@
 //! GROUP BY, and what the clauses above it see of the rows.
 
-use sqlparser::ast::{Expr as Ast, Function as Call, GroupByExpr, GroupByWithModifier, Select, Spanned};
+use sqlparser::ast::{Expr as Ast, Function as Call, GroupByExpr, GroupByWithModifier, Select, SelectItem, Spanned};
 use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
-use stoa_plan::{Aggregate, AggregateCall, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, Value};
+use stoa_plan::optimizer::is_volatile;
+use stoa_plan::{
+    Aggregate, AggregateCall, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, UnaryOp, Value,
+};
 
 use super::aggregates::one_of;
 use super::literals::cast_later;
-use super::scope::{Clause, Waiting};
+use super::scope::{Clause, Waiting, matches};
 use super::select::{Bound, Item};
-use super::{Binder, column, numbers};
+use super::volatile::are_alike;
+use super::{Binder, column, extended, numbers, order};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
@@ -17,6 +21,8 @@ use crate::dialect::SqlMode;
 const MAX_GROUPING_KEYS: usize = 32;
 /// Keys of one CUBE: it has a set for each combination.
 const MAX_CUBE_KEYS: usize = 12;
+/// Grouping sets of one query, as in PostgreSQL.
+const MAX_GROUPING_SETS: usize = 4096;
 
 /// What the rows are grouped by.
 #[derive(Default)]
@@ -38,12 +44,39 @@ impl Binder<'_> {
         Ok(value)
     }
 
+    /// Turns constant items that are keys of grouping sets into columns, since they are NULL in the sets without them.
+    pub(super) fn constant_keys(&mut self, select: &Select, items: &mut [Item]) -> Result<Vec<(Field, Expr)>, SqlError> {
+        let mut constants = vec![];
+        for key in keys_of_sets(&select.group_by) {
+            let repeats = |item: &SelectItem| matches!(item, SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } if expr == key);
+            let at = match (order::position(key), key) {
+                (Some(digits), _) => digits.parse::<usize>().ok().and_then(|at| at.checked_sub(1)),
+                (_, Ast::Identifier(name)) if self.scope()?.columns().iter().any(|column| matches(name, &column.name)) => None,
+                (_, Ast::Identifier(name)) => items.iter().position(|item| matches(name, &item.name)),
+                _ => select.projection.iter().position(repeats).filter(|_| select.projection.len() == items.len()),
+            };
+            if let Some(item) = at.and_then(|at| items.get_mut(at))
+                && matches!(&item.value, Expr::Literal(literal) if literal.value != Value::Null)
+            {
+                let field = self.field_of(&item.name, &item.value);
+                item.text = Some(Box::new(key.clone()));
+                constants.push((field.clone(), std::mem::replace(&mut item.value, column(&field))));
+            }
+        }
+        Ok(constants)
+    }
+
     /// The groups of the rows, if there are any, and the clauses above in terms of these.
     pub(super) fn groups(&mut self, select: &Select, plan: Plan, bound: &mut Bound) -> Result<Plan, SqlError> {
         let Keys { exprs, sets, .. } = self.keys(&select.group_by, &bound.items)?;
         let scope = self.scope()?;
         let (calls, waiting) = (std::mem::take(&mut scope.aggregates), std::mem::take(&mut scope.waiting));
-        let groupings = std::mem::take(&mut scope.groupings);
+        let mut groupings = std::mem::take(&mut scope.groupings);
+        for arg in groupings.iter_mut().flat_map(|(_, args)| args) {
+            if let Some((field, _)) = bound.constants.iter().find(|(_, constant)| constant == arg) {
+                *arg = column(field);
+            }
+        }
         // In MySQL a HAVING without groups filters rows.
         let one_group = select.having.is_some() && !self.dialect.is_mysql() || is_empty_set(&select.group_by);
         if exprs.is_empty() && sets.is_empty() && calls.is_empty() && !one_group {
@@ -56,7 +89,7 @@ impl Binder<'_> {
         let read: Vec<ColumnId> = exprs.iter().flat_map(Expr::columns).collect();
         let (below, above): (Vec<Waiting>, Vec<Waiting>) =
             waiting.into_iter().partition(|waiting| waiting.of_rows || waiting.defines().iter().any(|id| read.contains(id)));
-        let input = self.with_waiting(plan, below);
+        let input = self.with_waiting(extended(plan, std::mem::take(&mut bound.constants)), below);
         // Of a function whose values are grouped by, each row has its own.
         let mut read = read;
         for generate in bound.generated.iter().rev() {
@@ -91,7 +124,7 @@ impl Binder<'_> {
         let mut plain: Vec<u32> = vec![];
         for key in written {
             let own = match key {
-                Ast::Rollup(parts) => Some(rollup(&self.key_sets(parts, items, &mut keys)?)),
+                Ast::Rollup(parts) => Some(rollup(&self.key_sets(parts, items, &mut keys)?)?),
                 Ast::Cube(parts) => Some(cube(&self.key_sets(parts, items, &mut keys)?)?),
                 Ast::GroupingSets(parts) => Some(self.key_sets(parts, items, &mut keys)?),
                 Ast::Tuple(parts) => {
@@ -105,11 +138,11 @@ impl Binder<'_> {
                     None
                 }
             };
-            sets = crossed(sets, own);
+            sets = crossed(sets, own)?;
         }
         match modifiers[..] {
             [] => {}
-            [GroupByWithModifier::Rollup] if sets.is_none() => sets = Some(rollup(&alone(&mut plain))),
+            [GroupByWithModifier::Rollup] if sets.is_none() => sets = Some(rollup(&alone(&mut plain))?),
             [GroupByWithModifier::Cube] if sets.is_none() => sets = Some(cube(&alone(&mut plain))?),
             _ => return Err(SqlError::unsupported("this combination of ROLLUP, CUBE and GROUPING SETS")),
         }
@@ -165,10 +198,12 @@ impl Binder<'_> {
             let field = self.field(name, key.data_type(), nullable);
             self.note_value(&field, &key);
             // The key of equal INTERVALs is their length; what is shown is one of them.
-            if key.data_type() == DataType::Interval && !rolled {
+            if key.data_type() == DataType::Interval {
                 let one = self.field(name, DataType::Interval, nullable);
                 calls.push((one.clone(), one_of(&key)));
-                shown.push((key.clone(), column(&one)));
+                let is_grouped = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(column(&field)) };
+                let in_set = Expr::Case { branches: vec![(is_grouped, column(&one))], otherwise: None, ty: one.ty };
+                shown.push((key.clone(), if rolled { in_set } else { column(&one) }));
             } else {
                 shown.push((key.clone(), column(&field)));
             }
@@ -238,6 +273,17 @@ impl Binder<'_> {
     }
 }
 
+/// The keys that some grouping sets may leave out.
+fn keys_of_sets(group_by: &GroupByExpr) -> Vec<&Ast> {
+    let GroupByExpr::Expressions(keys, modifiers) = group_by else { return vec![] };
+    let each = keys.iter().flat_map(|key| match key {
+        Ast::Rollup(parts) | Ast::Cube(parts) | Ast::GroupingSets(parts) => parts.iter().flatten().collect(),
+        _ if modifiers.is_empty() => vec![],
+        key => vec![key],
+    });
+    each.collect()
+}
+
 /// `GROUP BY ()`: all rows are one group.
 fn is_empty_set(group_by: &GroupByExpr) -> bool {
     matches!(group_by, GroupByExpr::Expressions(keys, _) if matches!(&keys[..], [Ast::Tuple(parts)] if parts.is_empty()))
@@ -252,11 +298,26 @@ struct Groups {
 
 /// Replaces whole expressions in all clauses above the groups, and in their subqueries.
 fn replace_all(bound: &mut Bound, map: &[(Expr, Expr)]) {
-    bound.expressions_mut().for_each(|expr| replace(expr, map));
+    bound.expressions_mut().for_each(|expr| replace_keys(expr, map));
     for waiting in &mut bound.waiting {
         waiting.on.iter_mut().for_each(|(outer, _)| replace(outer, map));
         waiting.plan.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(|expr| replace(expr, map)));
     }
+}
+
+/// As [`replace`]. An expression that repeats a volatile key also means that key.
+pub(super) fn replace_keys(expr: &mut Expr, keys: &[(Expr, Expr)]) {
+    if !is_volatile(expr) {
+        return replace(expr, keys);
+    }
+    match key_position(expr, keys) {
+        Some(at) => *expr = keys[at].1.clone(),
+        None => expr.children_mut().into_iter().for_each(|child| replace_keys(child, keys)),
+    }
+}
+
+fn key_position(expr: &Expr, keys: &[(Expr, Expr)]) -> Option<usize> {
+    keys.iter().position(|(key, _)| key == expr).or_else(|| keys.iter().position(|(key, _)| are_alike(key, expr)))
 }
 
 /// Replaces whole expressions, the outermost first.
@@ -276,8 +337,11 @@ fn alone(keys: &mut Vec<u32>) -> Vec<Vec<u32>> {
 }
 
 /// `(a, b, c)`, `(a, b)`, `(a)`, `()`.
-fn rollup(parts: &[Vec<u32>]) -> Vec<Vec<u32>> {
-    (0..=parts.len()).rev().map(|kept| parts[..kept].concat()).collect()
+fn rollup(parts: &[Vec<u32>]) -> Result<Vec<Vec<u32>>, SqlError> {
+    if parts.len() > MAX_GROUPING_KEYS {
+        return Err(SqlError::new(format!("more than {MAX_GROUPING_KEYS} keys in grouping sets")));
+    }
+    Ok((0..=parts.len()).rev().map(|kept| parts[..kept].concat()).collect())
 }
 
 fn cube(parts: &[Vec<u32>]) -> Result<Vec<Vec<u32>>, SqlError> {
@@ -290,11 +354,14 @@ fn cube(parts: &[Vec<u32>]) -> Result<Vec<Vec<u32>>, SqlError> {
 }
 
 /// Each set of one clause with each of the other.
-fn crossed(sets: Option<Vec<Vec<u32>>>, own: Option<Vec<Vec<u32>>>) -> Option<Vec<Vec<u32>>> {
-    match (sets, own) {
+fn crossed(sets: Option<Vec<Vec<u32>>>, own: Option<Vec<Vec<u32>>>) -> Result<Option<Vec<Vec<u32>>>, SqlError> {
+    if sets.iter().chain(&own).map(Vec::len).product::<usize>() > MAX_GROUPING_SETS {
+        return Err(SqlError::new(format!("more than {MAX_GROUPING_SETS} grouping sets")));
+    }
+    Ok(match (sets, own) {
         (Some(sets), Some(own)) => Some(sets.iter().flat_map(|a| own.iter().map(|b| [&a[..], b].concat())).collect()),
         (sets, own) => sets.or(own),
-    }
+    })
 }
 
 /// The bits of the grouping id that belong to some keys.
@@ -304,7 +371,7 @@ fn grouping_value(args: &[Expr], groups: &Groups) -> Result<Expr, SqlError> {
     };
     let mut sum: Option<Expr> = None;
     for (at, arg) in args.iter().enumerate() {
-        let key = groups.shown.iter().position(|(key, _)| key == arg);
+        let key = key_position(arg, &groups.shown);
         let key = key.ok_or_else(|| SqlError::new("grouping() takes keys of GROUP BY"))?;
         let bit = Literal { ty: DataType::UInt32, value: Value::UInt(1 << (groups.shown.len() - 1 - key)) };
         let masked = Expr::Binary {

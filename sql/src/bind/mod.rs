@@ -13,6 +13,8 @@ mod changes;
 pub(crate) mod clauses;
 mod collations;
 mod common_type;
+mod composite_aggregates;
+mod conditional_subqueries;
 mod defined;
 mod definitions;
 mod expression;
@@ -33,6 +35,7 @@ mod pivot;
 mod query;
 mod recursion;
 mod reshaped;
+mod row_markers;
 pub(crate) mod rows;
 mod scope;
 mod select;
@@ -45,6 +48,7 @@ mod subqueries;
 mod summary;
 mod table_functions;
 mod view_text;
+mod volatile;
 mod wanted;
 mod wildcards;
 mod windows;
@@ -358,8 +362,11 @@ impl<'a> Binder<'a> {
     }
 
     /// The plan of the statement.
-    pub(crate) fn finish(self, relation: Relation) -> Result<(Query, bool), SqlError> {
-        let query = Query { subplans: self.subplans, root: relation.plan, output: relation.columns };
+    pub(crate) fn finish(mut self, mut relation: Relation) -> Result<(Query, bool), SqlError> {
+        self.evaluate_calls_once(&mut relation.plan);
+        self.defer_row_checks(&mut relation.plan);
+        let mut query = Query { subplans: self.subplans, root: relation.plan, output: relation.columns };
+        stoa_plan::barrier::remove_unneeded(&mut query);
         let place = self.outer_column.unwrap_or_else(Location::empty);
         let query = stoa_plan::unnest::unnest(query);
         let query = query.map_err(|error| SqlError::at(error.to_string(), place).because(Cause::NotSupported))?;

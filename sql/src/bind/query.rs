@@ -74,7 +74,11 @@ impl Binder<'_> {
                 let error = SqlError::new(format!("VALUES has rows of {width} and of {} values", row.content.len()));
                 return Err(row.content.first().map_or(error.clone(), |value| placed(error, value)));
             }
-            row.content.iter().map(|value| self.value(value)).collect()
+            let values = row.content.iter().map(|value| {
+                self.forget_volatile_calls();
+                self.value(value)
+            });
+            values.collect()
         });
         let rows = rows.collect::<Result<Vec<Vec<Expr>>, SqlError>>();
         let waiting = self.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();

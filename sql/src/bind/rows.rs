@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 
-use sqlparser::ast::{Expr as Ast, Function as Call, Query, Value as Written};
+use sqlparser::ast::{BinaryOperator, Expr as Ast, Function as Call, Query, Value as Written};
 use stoa_plan::functions::{Function, OperatorFunction};
 use stoa_plan::{AggregateFunction, BinaryOp, Expr, JoinKind};
 
 use super::operators::{balanced, not};
 use super::set_operations::grouped;
-use super::spelling::{call, number, plain_args};
+use super::spelling::{binary, call, number, plain_args};
 use super::subqueries::{has_one_row_at_most, subquery};
 use super::{Binder, Relation, boolean, column};
 use crate::SqlError;
@@ -32,6 +32,19 @@ pub(super) fn row(written: &Ast) -> Option<Cow<'_, [Ast]>> {
         Ast::Tuple(values) => Some(Cow::Borrowed(values)),
         Ast::Function(call) if call.name.to_string().eq_ignore_ascii_case("row") => plain_args(call).map(Cow::Owned),
         _ => None,
+    }
+}
+
+/// `(a, b) IS [NOT] NULL`, which is true if the test is true for every value.
+pub(super) fn null_test(values: &[Ast], test: fn(Box<Ast>) -> Ast) -> Option<Ast> {
+    match values {
+        [] => None,
+        // A nested row is a value that is not NULL.
+        [value] => Some(test(Box::new(if row(value).is_some() { number(0) } else { value.clone() }))),
+        _ => {
+            let (left, right) = values.split_at(values.len() / 2);
+            Some(binary(Box::new(null_test(left, test)?), BinaryOperator::And, Box::new(null_test(right, test)?)))
+        }
     }
 }
 

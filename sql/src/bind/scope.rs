@@ -4,11 +4,13 @@ use std::cell::OnceCell;
 use std::collections::HashMap;
 
 use sqlparser::ast::{Expr as Ast, Function, FunctionArguments, Ident, Query, WindowSpec};
+use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
 use stoa_plan::functions::{Function as Scalar, JsonFunction};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{AggregateCall, ColumnId, DataType, Expr, Field, JoinKind, Plan};
 
+use super::row_markers::RowMarker;
 use super::windows::Call;
 use super::{Binder, json};
 use crate::SqlError;
@@ -103,6 +105,9 @@ pub(super) struct Scope {
     pub(super) groupings: Vec<(Field, Vec<Expr>)>,
     /// Names of columns as they were written, for errors about groups.
     pub(super) mentioned: Vec<(ColumnId, Ident, String)>,
+    /// The calls of volatile functions in the value that is being bound, by their place in the text.
+    pub(super) volatile_calls: Vec<(Location, Expr)>,
+    pub(super) row_markers: Vec<RowMarker>,
 }
 
 impl Scope {
@@ -125,11 +130,19 @@ impl Scope {
             generated: vec![],
             groupings: vec![],
             mentioned: vec![],
+            volatile_calls: vec![],
+            row_markers: vec![],
         }
     }
 
     pub(super) fn columns(&self) -> &[Visible] {
         &self.columns
+    }
+
+    /// Gives a column a new value for all that is bound from now on.
+    pub(super) fn reassign(&mut self, old: &Expr, new: &Expr) {
+        self.columns.iter_mut().filter(|column| column.value == *old).for_each(|column| column.value = new.clone());
+        self.listed.clear();
     }
 
     /// The columns of a name, which is in lower case unless it was quoted.

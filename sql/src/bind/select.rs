@@ -5,9 +5,10 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{
     Distinct, Expr as Ast, Ident, OrderByExpr, Select, SelectFlavor, SelectItem, Spanned, TopQuantity, visit_expressions,
 };
-use stoa_plan::{AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Generate, Plan, SortKey};
+use stoa_error::Cause;
+use stoa_plan::{AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Generate, Plan, SortKey, barrier};
 
-use super::grouping::replace;
+use super::grouping::replace_keys;
 use super::literals::cast;
 use super::order::{self, Count, Rows, position};
 use super::query::text_name;
@@ -25,6 +26,8 @@ pub(super) struct Item {
     pub(super) value: Expr,
     /// Whether the name is one that the list gives.
     alias: bool,
+    /// Its text, if binding that again gives another value. GROUP BY and ORDER BY mean the item when they repeat the text.
+    pub(super) text: Option<Box<Ast>>,
 }
 
 /// The names of columns in GROUP BY, also of those that are there by the position or name of an item.
@@ -64,7 +67,7 @@ fn named_item(item: &SelectItem) -> Option<(Ident, Option<Ast>)> {
 impl Item {
     /// A column under its own name.
     pub(super) fn of_column(name: String, value: Expr) -> Item {
-        Item { name, value, alias: false }
+        Item { name, value, alias: false, text: None }
     }
 }
 
@@ -78,6 +81,8 @@ pub(super) struct Bound {
     pub(super) windows: Vec<Call>,
     pub(super) generated: Vec<Generate>,
     pub(super) waiting: Vec<Waiting>,
+    /// Constant items that are keys of grouping sets, as columns of the rows.
+    pub(super) constants: Vec<(Field, Expr)>,
 }
 
 impl Bound {
@@ -137,7 +142,8 @@ impl Binder<'_> {
             plan = self.restricted(plan, condition)?;
         }
         let mut bound = self.clauses(select, order_by)?;
-        plan = self.groups(select, plan, &mut bound)?;
+        self.add_row_markers(&mut plan)?;
+        plan = self.groups(select, barrier::above(plan), &mut bound)?;
         let waiting = std::mem::take(&mut bound.waiting);
         let having = bound.having.take();
         let read: Vec<ColumnId> = bound.expressions_mut().flat_map(|expr| expr.columns()).collect();
@@ -148,11 +154,11 @@ impl Binder<'_> {
             Some(having) => self.kept(plan, having, own),
             None => self.with_waiting(plan, own),
         };
-        plan = self.with_windows(plan, std::mem::take(&mut bound.windows));
+        plan = self.with_windows(barrier::above(plan), std::mem::take(&mut bound.windows));
         if let Some(qualify) = bound.qualify.take() {
             plan = filter(plan, qualify);
         }
-        plan = self.with_generated(plan, std::mem::take(&mut bound.generated))?;
+        plan = barrier::above(self.with_generated(plan, std::mem::take(&mut bound.generated))?);
         match &select.distinct {
             Some(Distinct::Distinct) => self.distinct_items(plan, &bound, order_by, rows),
             Some(Distinct::On(_)) => Ok(self.first_of_each(plan, &bound, rows)),
@@ -166,7 +172,8 @@ impl Binder<'_> {
     /// The clauses above GROUP BY.
     fn clauses(&mut self, select: &Select, order_by: &[OrderByExpr]) -> Result<Bound, SqlError> {
         self.scope()?.clause = Clause::Items;
-        let items = self.items(select)?;
+        let mut items = self.items(select)?;
+        let constants = self.constant_keys(select, &mut items)?;
         let aliases: Vec<(String, Expr)> =
             items.iter().filter(|item| item.alias).map(|item| (item.name.clone(), item.value.clone())).collect();
         let first_aliases = self.first_aliases(select, &aliases)?;
@@ -193,7 +200,7 @@ impl Binder<'_> {
         }
         let scope = self.scope()?;
         let (windows, generated) = (std::mem::take(&mut scope.windows), std::mem::take(&mut scope.generated));
-        Ok(Bound { items, having, qualify, order_by: keys, distinct_on, windows, generated, waiting: vec![] })
+        Ok(Bound { items, having, qualify, order_by: keys, distinct_on, windows, generated, waiting: vec![], constants })
     }
 
     /// Names of items that mean these in the clauses above GROUP BY though a column has the name too: `HAVING amount > 10` with
@@ -215,13 +222,37 @@ impl Binder<'_> {
         if let Some(digits) = position(key) {
             return order::at(digits, items, clause).map(|item| item.value.clone()).map_err(|error| placed(error, key));
         }
-        if let Ast::Identifier(name) = key
-            && clause != "GROUP BY"
-            && let Some(item) = items.iter().find(|item| item.alias && matches(name, &item.name))
-        {
+        if let Some(item) = items.iter().find(|item| item.text.as_deref() == Some(key)) {
             return Ok(item.value.clone());
         }
-        self.value(key)
+        let output = if let Ast::Identifier(name) = key { self.output_column(name, items) } else { None };
+        match output {
+            Some(output) if clause != "GROUP BY" => Ok(output),
+            Some(output) if self.dialect.is_mysql() => {
+                self.value(key).or_else(|error| if error.cause == Cause::AmbiguousColumn { Ok(output) } else { Err(error) })
+            }
+            _ => self.value(key),
+        }
+    }
+
+    /// The value of the output column of a name, unless the name is ambiguous.
+    fn output_column(&self, name: &Ident, items: &[Item]) -> Option<Expr> {
+        let mut named: Vec<&Item> = items.iter().filter(|item| matches(name, &item.name)).collect();
+        if let Some(item) = named.iter().find(|item| item.alias) {
+            return Some(item.value.clone());
+        }
+        // Columns may differ in case alone.
+        let exact = folded(name);
+        if !self.dialect.is_mysql() && self.scopes.last()?.columns().iter().any(|column| column.name == exact) {
+            named.retain(|item| item.name == exact);
+        }
+        let (first, others) = named.split_first()?;
+        others.iter().all(|other| other.value == first.value).then(|| first.value.clone())
+    }
+
+    /// The text of the item that was bound last, if it calls a volatile function.
+    fn text_if_volatile(&self, written: &Ast) -> Option<Box<Ast>> {
+        self.scopes.last().filter(|scope| !scope.volatile_calls.is_empty()).map(|_| Box::new(written.clone()))
     }
 
     fn items(&mut self, select: &Select) -> Result<Vec<Item>, SqlError> {
@@ -244,13 +275,13 @@ impl Binder<'_> {
                         Some(names) => mysql::of_value(expr).unwrap_or_else(|| names[at].clone()),
                         None => self.name_of(expr),
                     };
-                    items.push(Item { name, value, alias: false });
+                    items.push(Item { name, value, alias: false, text: self.text_if_volatile(expr) });
                 }
                 SelectItem::ExprWithAlias { expr, alias } => {
                     let name = if written.is_some() { alias.value.clone() } else { folded(alias) };
                     match self.item(expr) {
                         Err(_) if self.scope()?.meets_columns => items.extend(self.each_column(item)?),
-                        value => items.push(Item { value: value?, name, alias: true }),
+                        value => items.push(Item { value: value?, name, alias: true, text: self.text_if_volatile(expr) }),
                     }
                 }
                 SelectItem::Wildcard(options) => items.extend(self.wildcard(None, Some(options))?),
@@ -269,6 +300,7 @@ impl Binder<'_> {
 
     /// The value of an item. `current_time` by itself is a text, which programs read as that.
     pub(super) fn item(&mut self, written: &Ast) -> Result<Expr, SqlError> {
+        self.forget_volatile_calls();
         let value = self.value(written)?;
         let value = self.lifted_value(value, written);
         match written {
@@ -307,7 +339,8 @@ impl Binder<'_> {
         for Item { name, value, .. } in items {
             let value = self.as_shown(value);
             let kept = value.as_column().and_then(|id| fields.iter().find(|field| field.id == id));
-            let field = match kept {
+            // A repeated column gets an id of its own: grouping sets may set one of the two to NULL.
+            let field = match kept.filter(|field| exprs.iter().all(|(known, _)| known.id != field.id)) {
                 Some(field) => {
                     let nullable = self.columns[field.id.0 as usize].1;
                     Field { name, nullable, ..field.clone() }
@@ -317,9 +350,7 @@ impl Binder<'_> {
                     self.field_of(name, &value)
                 }
             };
-            if exprs.iter().all(|(known, _)| known.id != field.id) {
-                exprs.push((field.clone(), value));
-            }
+            exprs.push((field.clone(), value));
             columns.push(field);
         }
         Relation { plan: if computed { project(plan, exprs) } else { plan }, columns }
@@ -332,7 +363,7 @@ impl Binder<'_> {
         let items: Vec<(Expr, Expr)> = items.collect();
         let keys = bound.order_by.iter().enumerate().map(|(at, key)| {
             let mut key = key.clone();
-            replace(&mut key.expr, &items);
+            replace_keys(&mut key.expr, &items);
             if key.expr.columns().iter().all(|id| relation.columns.iter().any(|own| own.id == *id)) {
                 return Ok(key);
             }
@@ -346,25 +377,31 @@ impl Binder<'_> {
     /// `DISTINCT ON (keys)`: of the rows with equal keys, the first one.
     fn first_of_each(&mut self, plan: Plan, bound: &Bound, rows: Rows) -> Relation {
         let keys: Vec<(Field, Expr)> = bound.distinct_on.iter().map(|key| (self.field_of("key", key), key.clone())).collect();
-        let first = bound.items.iter().map(|item| {
-            let ty = item.value.data_type();
+        let mut first = vec![];
+        let mut first_value = |name: &str, value: &Expr| {
+            let ty = value.data_type();
             let call = AggregateCall {
                 function: AggregateFunction::FirstValue,
-                args: vec![item.value.clone()],
+                args: vec![value.clone()],
                 distinct: false,
                 filter: None,
                 order_by: bound.order_by.clone(),
                 ty,
             };
-            (self.field(&item.name, ty, true), call)
-        });
-        let first: Vec<(Field, AggregateCall)> = first.collect();
-        let columns = first.iter().map(|(field, _)| field.clone()).collect();
-        let order = bound.order_by.iter().filter_map(|order| {
-            let (field, _) = keys.iter().find(|(_, key)| *key == order.expr)?;
-            Some(SortKey { expr: column(field), ..order.clone() })
-        });
-        let order: Vec<SortKey> = order.collect();
+            let field = self.field(name, ty, true);
+            first.push((field.clone(), call));
+            field
+        };
+        let columns = bound.items.iter().map(|item| first_value(&item.name, &item.value)).collect();
+        let mut order: Vec<SortKey> = vec![];
+        for by in &bound.order_by {
+            // The keys are unique in the result, so nothing after them affects its order.
+            if keys.iter().all(|(field, _)| order.iter().any(|known| known.expr == column(field))) {
+                break;
+            }
+            let key = keys.iter().find(|(_, key)| *key == by.expr).map(|(field, _)| field.clone());
+            order.push(SortKey { expr: column(&key.unwrap_or_else(|| first_value("sort key", &by.expr))), ..by.clone() });
+        }
         let plan = grouped(plan, keys, first);
         Relation { plan: self.sorted(plan, order, rows), columns }
     }

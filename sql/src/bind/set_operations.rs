@@ -6,7 +6,7 @@
 use sqlparser::ast::{SetOperator, SetQuantifier};
 use stoa_plan::{
     Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Phase, Plan,
-    Side,
+    Side, barrier,
 };
 
 use super::literals::cast_later;
@@ -206,5 +206,5 @@ fn matched(kind: JoinKind, left: Relation, right: Relation) -> Relation {
         build: Side::Right,
         publishes: vec![],
     };
-    Relation { plan: Plan::new(Node::Join(Box::new(join))), columns: left.columns }
+    Relation { plan: barrier::above(Plan::new(Node::Join(Box::new(join)))), columns: left.columns }
 }

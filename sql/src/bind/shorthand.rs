@@ -10,7 +10,7 @@ use stoa_plan::{DataType, Expr};
 use super::expression::constant_text;
 use super::literals::{cast, folded};
 use super::spelling::{binary, call, plain_args};
-use super::{Binder, arrays, formats};
+use super::{Binder, arrays, formats, rows};
 use crate::{SqlError, types};
 
 pub(super) fn text(value: &str) -> Ast {
@@ -353,6 +353,8 @@ pub(super) fn written(expr: &Ast) -> Option<Ast> {
             }
             _ => None,
         },
+        Ast::IsNull(value) => rows::null_test(&rows::row(value)?, Ast::IsNull),
+        Ast::IsNotNull(value) => rows::null_test(&rows::row(value)?, Ast::IsNotNull),
         Ast::MemberOf(member) => {
             Some(call("json_contains", vec![(*member.array).clone(), call("to_json", vec![(*member.value).clone()])]))
         }

@@ -10,6 +10,7 @@ use stoa_plan::{
     AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Plan, Side, UnaryOp,
 };
 
+use super::aggregates::normalized;
 use super::expression::comparison_operator;
 use super::join::conjuncts;
 use super::literals::folded;
@@ -144,7 +145,7 @@ impl Binder<'_> {
 
     pub(super) fn aggregated(&mut self, name: &str, function: F, args: Vec<Expr>, ty: DataType) -> (Field, AggregateCall) {
         let field = self.field(name, ty, function != F::Count);
-        (field, AggregateCall { function, args, distinct: false, filter: None, order_by: vec![], ty })
+        (field, normalized(AggregateCall { function, args, distinct: false, filter: None, order_by: vec![], ty }))
     }
 
     fn scalar(&mut self, query: &Query) -> Result<Expr, SqlError> {

@@ -106,7 +106,9 @@ impl Binder<'_> {
         alias: Option<&TableAlias>,
     ) -> Result<(Generate, Vec<Visible>), SqlError> {
         let Names { table, columns: named, number } = names(call, alias, numbered)?;
+        self.forget_volatile_calls();
         let args = call.args.iter().map(|arg| self.value(arg)).collect::<Result<Vec<_>, _>>()?;
+        let is_zoned = is_zoned_series(call.function, &args);
         let (args, ty) = typed(call.function, &call.name, args)?;
         let field = self.field(named[0].clone(), ty, call.function == TableFunction::Elements);
         self.note_elements(call.function, &args, &field);
@@ -119,7 +121,7 @@ impl Binder<'_> {
             starred: true,
             bare: true,
         };
-        let values = parts(call, &field);
+        let values = if is_zoned { vec![cast(column(&field), DataType::Instant)?] } else { parts(call, &field) };
         let mut columns: Vec<Visible> = named.iter().zip(&values).map(|(name, value)| visible(name, value.clone())).collect();
         columns.extend(ordinality.iter().map(|number| visible(&number.name, column(number))));
         // `FROM json_array_elements(j) AS e` has `e` and `e.value`.
@@ -155,11 +157,13 @@ impl Binder<'_> {
         let args = super::calls::plain_arguments(name, call)?;
         let call = elements(Written { name: name.to_owned(), function, args })?;
         let args = call.args.iter().map(|arg| self.value(arg)).collect::<Result<Vec<_>, _>>()?;
+        let is_zoned = is_zoned_series(call.function, &args);
         let (args, ty) = typed(call.function, name, args)?;
         let field = self.field(name, ty, true);
         self.note_elements(call.function, &args, &field);
         let mut parts = parts(&call, &field);
         let value = parts.swap_remove(0);
+        let value = if is_zoned { cast(value, DataType::Instant)? } else { value };
         if !parts.is_empty() {
             return Err(SqlError::new(format!("{name}() gives rows of several columns: it is called in FROM")));
         }
@@ -266,6 +270,12 @@ fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Ex
     }
 }
 
+/// Whether a function returns a series of TIMESTAMPTZ values.
+fn is_zoned_series(function: TableFunction, args: &[Expr]) -> bool {
+    matches!(function, TableFunction::Series | TableFunction::Range)
+        && args.iter().any(|arg| arg.data_type() == DataType::Instant)
+}
+
 /// The first value, the last one and the step: whole numbers, or times and an INTERVAL.
 fn series(name: &str, mut args: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlError> {
     let types: Vec<DataType> = args.iter().map(Expr::data_type).collect();
@@ -280,15 +290,18 @@ fn series(name: &str, mut args: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlE
         return Ok((args.into_iter().map(|arg| cast(arg, DataType::Int64)).collect::<Result<_, _>>()?, DataType::Int64));
     }
     let text = |ty: &DataType| matches!(ty, DataType::Utf8 | DataType::Null);
-    let is_time = |ty: &DataType| matches!(ty, DataType::Date | DataType::Timestamp);
+    let is_time = |ty: &DataType| matches!(ty, DataType::Date | DataType::Timestamp | DataType::Instant);
     if let [start, stop, step] = &types[..]
         && (is_time(start) || is_time(stop))
         && [start, stop].iter().all(|ty| is_time(ty) || text(ty))
         && (*step == DataType::Interval || text(step))
     {
-        let to = [DataType::Timestamp, DataType::Timestamp, DataType::Interval];
-        let args = args.into_iter().zip(to).map(|(arg, ty)| cast(arg, ty)).collect::<Result<_, _>>()?;
-        return Ok((args, DataType::Timestamp));
+        let step = cast(args.remove(2), DataType::Interval)?;
+        // As in addition, hours are elapsed time, while days and months follow the session's calendar.
+        let is_elapsed = matches!(step, Expr::Literal(Literal { value: Value::Interval { months: 0, days: 0, .. }, .. }));
+        let ty = if is_elapsed && types.contains(&DataType::Instant) { DataType::Instant } else { DataType::Timestamp };
+        let bounds = args.into_iter().map(|bound| cast(bound, ty));
+        return Ok((bounds.chain([Ok(step)]).collect::<Result<_, _>>()?, ty));
     }
     Err(SqlError::new(format!(
         "{name}() takes whole numbers, or two dates or times and an INTERVAL: the first, the last and the step"

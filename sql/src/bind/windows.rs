@@ -11,8 +11,10 @@ use stoa_plan::{
     SortKey, UnaryOp, Value, Window, WindowCall, WindowFunction,
 };
 
+use super::aggregates::Parts;
 use super::literals::cast;
 use super::scope::Clause;
+use super::volatile::are_alike;
 use super::{Binder, EXCLUDE, aggregates, column, common_type, extended, stored};
 use crate::SqlError;
 use crate::error::did_you_mean;
@@ -31,6 +33,26 @@ impl Call {
     pub(super) fn expressions_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
         let keys = self.partition_by.iter_mut().chain(self.order_by.iter_mut().map(|key| &mut key.expr));
         keys.chain(self.call.args.iter_mut()).chain(&mut self.call.filter)
+    }
+}
+
+/// An OVER clause.
+#[derive(Clone)]
+pub(super) struct Over {
+    partition_by: Vec<Expr>,
+    order_by: Vec<SortKey>,
+    frame: Frame,
+}
+
+impl Over {
+    /// Whether a call has the same keys, apart from the identity of volatile calls.
+    fn is_like(&self, call: &Call) -> bool {
+        let same = |(a, b): (&SortKey, &SortKey)| {
+            (a.descending, a.nulls_first) == (b.descending, b.nulls_first) && are_alike(&a.expr, &b.expr)
+        };
+        (self.partition_by.len(), self.order_by.len()) == (call.partition_by.len(), call.order_by.len())
+            && self.partition_by.iter().zip(&call.partition_by).all(|(a, b)| are_alike(a, b))
+            && self.order_by.iter().zip(&call.order_by).all(same)
     }
 }
 
@@ -169,7 +191,35 @@ impl Binder<'_> {
         let mut order_by = self.order_of(&spec.order_by)?;
         let frame = self.frame(spec.window_frame.as_ref(), &spec, &order_by, exclude)?;
         order_by.retain(|key| !matches!(key.expr, Expr::Literal(_)));
-        let Typed { mut call, order, ty, nullable } = self.window_call(name, &written, frame)?;
+        let mut over = Over { partition_by, order_by, frame };
+        // Functions over `ORDER BY random()` see one order.
+        if let Some(known) = self.scope()?.windows.iter().find(|known| over.is_like(known)) {
+            (over.partition_by, over.order_by) = (known.partition_by.clone(), known.order_by.clone());
+        }
+        self.window_call(name, &written, &over)
+    }
+
+    /// An aggregate over the frames of a window.
+    pub(super) fn of_frames(
+        &mut self,
+        name: &str,
+        function: AggregateFunction,
+        parts: Parts,
+        over: &Over,
+    ) -> Result<Expr, SqlError> {
+        let mut call = aggregates::typed(name, function, parts)?;
+        // The least INTERVAL is otherwise the first one in its own order, which a moving frame cannot have.
+        let is_extreme = matches!(function, AggregateFunction::Min | AggregateFunction::Max);
+        if is_extreme && call.ty == DataType::Interval && !is_whole(&over.frame, &over.order_by) {
+            call.function = function;
+        }
+        self.window_column(name, of_aggregate(call, over.frame.clone())?, over)
+    }
+
+    /// The column with the results of a call.
+    fn window_column(&mut self, name: &str, typed: Typed, over: &Over) -> Result<Expr, SqlError> {
+        let Typed { mut call, order, ty, nullable } = typed;
+        let Over { partition_by, mut order_by, frame: Frame { exclude, .. } } = over.clone();
         if !order.is_empty() && order != order_by {
             if !is_whole(&call.frame, &order_by) {
                 let what = format!("an order of the values of '{name}' over a frame that is not the whole partition");
@@ -192,7 +242,7 @@ impl Binder<'_> {
         Ok(value)
     }
 
-    fn window_call(&mut self, name: &str, written: &Called, frame: Frame) -> Result<Typed, SqlError> {
+    fn window_call(&mut self, name: &str, written: &Called, over: &Over) -> Result<Expr, SqlError> {
         let name = match name {
             "first" => "first_value",
             "last" => "last_value",
@@ -212,7 +262,7 @@ impl Binder<'_> {
             if ignore_nulls {
                 return refuse("IGNORE NULLS", "is an aggregate");
             }
-            return of_aggregate(aggregates::typed(name, aggregate, self.aggregated_parts(aggregate, parts)?)?, frame);
+            return self.aggregate_value(name, aggregate, parts, Some(over));
         };
         if parts.filter.is_some() {
             return refuse("FILTER", "is no aggregate");
@@ -225,8 +275,8 @@ impl Binder<'_> {
             return refuse("IGNORE NULLS", "picks no value");
         }
         let (args, ty, nullable) = arguments(name, function, parts.args)?;
-        let call = WindowCall { function, args, distinct: false, filter: None, ignore_nulls, frame };
-        Ok(Typed { call, order: parts.order_by, ty, nullable })
+        let call = WindowCall { function, args, distinct: false, filter: None, ignore_nulls, frame: over.frame.clone() };
+        self.window_column(name, Typed { call, order: parts.order_by, ty, nullable }, over)
     }
 
     /// The frame of a window, whose default is up to the current row and its peers.

@@ -2,7 +2,7 @@
 
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, UInt32Builder};
 use arrow::buffer::NullBuffer;
-use arrow::datatypes::Float64Type;
+use arrow::datatypes::{Float64Type, IntervalMonthDayNanoType};
 use stoa_plan::{AggregateFunction as F, DataType, WindowFunction};
 
 use super::bags::{self, Combined, Distinct};
@@ -32,8 +32,8 @@ pub(super) fn column(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Fra
             from_i64(bags::count_distinct(call, sorted, frames, taken.valid.as_ref())?, None, call.ty)
         }
         F::AnyValue => any(call, sorted, frames, &taken),
-        F::Min | F::Max if matches!(call.arg_type()?, DataType::Utf8 | DataType::Binary) => {
-            texts(call, function == F::Max, sorted, frames, &taken)
+        F::Min | F::Max if matches!(call.arg_type()?, DataType::Utf8 | DataType::Binary | DataType::Interval) => {
+            extremes(call, function == F::Max, sorted, frames, &taken)
         }
         F::Min | F::Max if call.arg_type()? == DataType::Null => as_type(sorted.rows.columns[call.args[0]].clone(), call.ty),
         F::Sum | F::Avg | F::Min | F::Max if call.arg_type()? == DataType::Float64 => {
@@ -267,8 +267,8 @@ fn any(call: &Call, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Resu
     as_type(gather(&sorted.rows.columns[call.args[0]], &picked.finish())?, call.ty)
 }
 
-/// Least or greatest strings and bytes, by the rows that have them.
-fn texts(call: &Call, max: bool, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Result<ArrayRef> {
+/// Least or greatest strings, bytes and intervals, by the rows that have them.
+fn extremes(call: &Call, max: bool, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Result<ArrayRef> {
     const NONE: u32 = u32::MAX;
     let column = crate::batch::canonical(&sorted.rows.columns[call.args[0]], call.arg_type()?)?;
     let rows: Vec<u32> = (0..super::number(sorted.rows.rows)).collect();
@@ -280,6 +280,11 @@ fn texts(call: &Call, max: bool, sorted: &Sorted<'_>, frames: &Frames, taken: &T
     };
     let results = if let Some(texts) = column.as_string_view_opt() {
         let combine = |a, b| either(a, b, &|a, b| texts.value(a).cmp(texts.value(b)));
+        combined(call, sorted, frames, taken, &Fold { values, empty: NONE, combine })?
+    } else if call.arg_type()? == DataType::Interval {
+        let lengths = stoa_functions::by_length(column.clone());
+        let lengths = lengths.as_primitive::<IntervalMonthDayNanoType>();
+        let combine = |a, b| either(a, b, &|a, b| lengths.value(a).cmp(&lengths.value(b)));
         combined(call, sorted, frames, taken, &Fold { values, empty: NONE, combine })?
     } else {
         let bytes = column.as_binary::<i32>();

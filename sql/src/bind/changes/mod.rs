@@ -2,10 +2,10 @@
 //! change.
 //!
 //! That table is offered under a name of its own, with one more column, `$row`: the address of the row. Its other uses in the same
-//! statement, in subqueries, are those of the catalog and do not have the column. All expressions of SET read the row as it was.
+//! statement, in subqueries, are those of the catalog and do not have the column.
 
+mod assignments;
 mod defaults;
-mod in_order;
 mod insert;
 mod merge;
 mod on_conflict;
@@ -189,21 +189,13 @@ impl Change<'_> {
         condition: Option<Expr>,
     ) -> Result<(Query, bool, Sharing), SqlError> {
         defaults::in_assignments(&mut assignments, self.info)?;
-        if self.dialect.is_mysql() && from.len() == 1 && from[0].joins.is_empty() {
-            in_order::assign(&mut assignments, self.alias)?;
-        }
+        let in_order = self.dialect.is_mysql() && from.len() == 1 && from[0].joins.is_empty();
         let assigned = self.assigned(&assignments)?;
-        let mut items = vec![column_item(self.alias, ROW_COLUMN)];
-        for (at, column) in self.info.columns.iter().enumerate() {
-            items.push(match assigned.iter().find(|(column, _)| *column == at) {
-                Some((_, value)) => SelectItem::ExprWithAlias { expr: (*value).clone(), alias: quoted(&column.name) },
-                None if column.expression.as_ref().is_some_and(|text| text.ends_with(ON_UPDATE)) => {
-                    SelectItem::ExprWithAlias { expr: self.touched(column, &assigned)?, alias: quoted(&column.name) }
-                }
-                None => column_item(self.alias, &column.name),
-            });
-        }
-        let (mut binder, relation) = self.bound(select(items, from, condition)?)?;
+        // The values are part of the query so that their references to CTEs are counted.
+        let values = assigned.iter().map(|(_, value)| SelectItem::UnnamedExpr((*value).clone())).collect();
+        let query = self.with_clauses(select(values, from, condition)?);
+        let mut binder = self.binder();
+        let relation = binder.updated_rows(self, &query, &assigned, in_order)?;
         let types: Vec<DataType> = self.info.columns.iter().map(|column| column.ty).collect();
         let relation = binder.as_table(relation, 1, &types)?;
         self.finished(binder, relation)
@@ -221,28 +213,6 @@ impl Change<'_> {
         Ok((query, timeless, sharing))
     }
 
-    /// The current time if any of the assigned values is another one, as in MySQL; else the column itself.
-    fn touched(&self, column: &TableColumn, assigned: &[(usize, &Expr)]) -> Result<Expr, SqlError> {
-        let own = |name: &str| Expr::CompoundIdentifier(vec![self.alias.clone(), quoted(name)]);
-        let mut changed = parsed("FALSE")?;
-        for (at, value) in assigned {
-            let assigned = &self.info.columns[*at];
-            let mut cast = parsed(&format!("CAST(NULL AS {})", assigned.ty.name()))?;
-            if let Expr::Cast { expr, .. } = &mut cast {
-                **expr = (*value).clone();
-            }
-            let differs = Expr::IsDistinctFrom(Box::new(own(&assigned.name)), Box::new(cast));
-            let (left, right) = (Box::new(changed), Box::new(Expr::Nested(Box::new(differs))));
-            changed = Expr::BinaryOp { left, op: BinaryOperator::Or, right };
-        }
-        let mut choice = parsed("CASE WHEN NULL THEN now() ELSE NULL END")?;
-        if let Expr::Case { conditions, else_result, .. } = &mut choice {
-            conditions[0].condition = changed;
-            *else_result = Some(Box::new(own(&column.name)));
-        }
-        Ok(choice)
-    }
-
     /// The assigned columns, as ordinals, and their values.
     fn assigned<'v>(&self, assignments: &'v [Assignment]) -> Result<Vec<(usize, &'v Expr)>, SqlError> {
         let known = quoted(&self.info.name);
@@ -258,7 +228,14 @@ impl Change<'_> {
     }
 
     /// The rows of a SELECT that may name the changed table.
-    pub(super) fn bound(&self, mut select: Select) -> Result<(Binder<'_>, Relation), SqlError> {
+    pub(super) fn bound(&self, select: Select) -> Result<(Binder<'_>, Relation), SqlError> {
+        let mut binder = self.binder();
+        let relation = binder.query(&self.with_clauses(select))?;
+        Ok((binder, relation))
+    }
+
+    /// Adds the WITH, ORDER BY and LIMIT of the statement to a SELECT.
+    fn with_clauses(&self, mut select: Select) -> Select {
         select.with.clone_from(&self.with);
         // Without a LIMIT the order means nothing.
         if let Some(limit) = &self.first.limit {
@@ -266,10 +243,7 @@ impl Change<'_> {
             let keys = self.first.order_by.clone();
             select.order_by = (!keys.is_empty()).then_some(OrderBy { kind: OrderByKind::Expressions(keys), interpolate: None });
         }
-        let mut binder = self.binder();
-        binder.lifting = self.shape.and_then(|(shape, text)| Lifting::new(shape, text));
-        let relation = binder.query(&select)?;
-        Ok((binder, relation))
+        select
     }
 
     /// A binder that knows the changed table.
@@ -279,6 +253,7 @@ impl Change<'_> {
         let table = OwnTable { name: self.table.to_owned(), info, addressed };
         let mut binder = Binder::with_table(self.catalog, self.dialect, table);
         binder.changes = true;
+        binder.lifting = self.shape.and_then(|(shape, text)| Lifting::new(shape, text));
         binder
     }
 }
@@ -332,18 +307,6 @@ pub(super) fn broken(flow: ControlFlow<SqlError>) -> Result<(), SqlError> {
     match flow {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
-    }
-}
-
-/// An expression by its text.
-fn parsed(text: &str) -> Result<Expr, SqlError> {
-    let query = token::parse_query(&token::tokenize(&format!("SELECT {text}"))?)?;
-    match *query.body {
-        SetExpr::Select(mut select) => match select.projection.pop() {
-            Some(SelectItem::UnnamedExpr(expr)) => Ok(expr),
-            _ => Err(SqlError::new("expected an expression")),
-        },
-        _ => Err(SqlError::new("expected SELECT")),
     }
 }
 

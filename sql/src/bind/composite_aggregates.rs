@@ -1,0 +1,110 @@
+//! Aggregates that are computed from other aggregates, over groups and over windows alike.
+
+use stoa_plan::functions::{Function, TextFunction};
+use stoa_plan::optimizer::is_volatile;
+use stoa_plan::{AggregateFunction as F, BinaryOp, DataType, Expr, Literal, SortKey, UnaryOp, Value};
+
+use super::aggregates::{Parts, typed};
+use super::cases::chosen;
+use super::json::text;
+use super::literals::cast;
+use super::windows::Over;
+use super::{Binder, integer, intervals, numbers};
+use crate::SqlError;
+
+impl Binder<'_> {
+    /// The value of an aggregate for each group, or for each frame of a window.
+    pub(super) fn aggregate_value(
+        &mut self,
+        name: &str,
+        function: F,
+        parts: Parts,
+        over: Option<&Over>,
+    ) -> Result<Expr, SqlError> {
+        let parts = self.aggregated_parts(function, parts)?;
+        let second_varies = matches!(&parts.args[..], [_, second] if !second.columns().is_empty() || is_volatile(second));
+        match (function, parts.args.first().map(Expr::data_type)) {
+            (F::Sum | F::Avg, Some(DataType::Interval)) => self.of_spans(name, function, &parts, over),
+            (
+                F::Avg | F::Median | F::PercentileCont | F::ApproxPercentile,
+                Some(DataType::Date | DataType::Timestamp | DataType::Instant | DataType::Interval),
+            ) => self.between_times(name, function, parts, over),
+            (F::StringAgg, _) if second_varies => self.with_separators(name, parts, over),
+            (F::PercentileDisc, _) if second_varies => {
+                Err(SqlError::new("the share of a percentile must be a constant from 0 to 1"))
+            }
+            _ => self.primitive(name, function, parts, over),
+        }
+    }
+
+    /// An aggregate that the executor computes itself.
+    fn primitive(&mut self, name: &str, function: F, parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+        match over {
+            Some(over) => self.of_frames(name, function, parts, over),
+            None => self.of_groups(name, typed(name, function, parts)?),
+        }
+    }
+
+    /// The average of times, or the time or INTERVAL at a share of them: that of their seconds.
+    fn between_times(&mut self, name: &str, function: F, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+        let time = std::mem::replace(&mut parts.args[0], integer(0));
+        let is_span = time.data_type() == DataType::Interval;
+        let time = if is_span { time } else { cast(time, DataType::Timestamp)? };
+        parts.args[0] = self.time_part("epoch", time)?;
+        let seconds = self.primitive(name, function, parts, over)?;
+        let start = Expr::Literal(Literal { ty: DataType::Timestamp, value: Value::Int(0) });
+        let span = intervals::spans("1 second", &seconds)?;
+        if is_span { Ok(span) } else { numbers::arithmetic(BinaryOp::Add, start, span) }
+    }
+
+    /// The sum or the average of INTERVALs: that of their months, days and seconds.
+    fn of_spans(&mut self, name: &str, function: F, parts: &Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+        const UNITS: [(&str, &[(&str, i64)]); 3] = [
+            ("1 month", &[("year", 12), ("month", 1)]),
+            ("1 day", &[("day", 1)]),
+            ("1 second", &[("hour", 3600), ("minute", 60), ("second", 1)]),
+        ];
+        if parts.distinct {
+            return Err(SqlError::unsupported(format!("{name}(DISTINCT x) of an INTERVAL")));
+        }
+        let mut total = None;
+        for (unit, fields) in UNITS {
+            let mut amount = integer(0);
+            for (field, factor) in fields {
+                let part = self.time_part(field, parts.args[0].clone())?;
+                amount = numbers::arithmetic(BinaryOp::Add, amount, numbers::arithmetic(BinaryOp::Mul, part, integer(*factor))?)?;
+            }
+            let filter = parts.filter.clone();
+            let parts = Parts { args: vec![amount], distinct: false, filter, order_by: vec![], ignore_nulls: false };
+            let value = self.primitive(name, function, parts, over)?;
+            let span = intervals::spans(unit, &value)?;
+            total = Some(match total {
+                Some(before) => numbers::arithmetic(BinaryOp::Add, before, span)?,
+                None => span,
+            });
+        }
+        total.ok_or_else(|| SqlError::new("an INTERVAL without units"))
+    }
+
+    /// `string_agg` with a separator per row. Every value is preceded by its separator, and the first separator is then cut off.
+    fn with_separators(&mut self, name: &str, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+        if parts.distinct {
+            return Err(SqlError::unsupported(format!("{name}(DISTINCT ...) with a separator that is not constant")));
+        }
+        let (value, separator) = (cast(parts.args[0].clone(), DataType::Utf8)?, self.text(parts.args[1].clone())?);
+        let separator = self.call(Function::COALESCE, vec![separator, text("")])?;
+        let length = self.call(Function::Text(TextFunction::Length), vec![separator.clone()])?;
+        // Both aggregates must start with a separator of the same length, however ties are sorted.
+        if over.is_none() && !parts.order_by.is_empty() {
+            parts.order_by.push(SortKey { expr: length.clone(), descending: false, nulls_first: false });
+        }
+        let length = chosen(vec![Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(value.clone()) }], vec![length])?;
+        let piece = Expr::Binary { op: BinaryOp::Concat, left: Box::new(separator), right: Box::new(value), ty: DataType::Utf8 };
+        let pieces = self.primitive(name, F::StringAgg, Parts { args: vec![piece, text("")], ..parts.clone() }, over)?;
+        // Without ORDER BY, only the same aggregate function is sure to see the rows in the same order.
+        let lengths = self.primitive(name, F::StringAgg, Parts { args: vec![length, text(",")], ..parts }, over)?;
+        let first = self.call(Function::Text(TextFunction::SplitPart), vec![lengths, text(","), integer(1)])?;
+        let start = numbers::arithmetic(BinaryOp::Add, cast(first, DataType::Int64)?, integer(1))?;
+        self.call(Function::Text(TextFunction::Substring), vec![pieces, start])
+    }
+}

@@ -1,0 +1,218 @@
+//! Volatile functions: each call in the statement is evaluated once per row.
+//!
+//! The binder copies expressions (`x BETWEEN a AND b`, `ORDER BY alias`) and merges equal ones (GROUP BY keys, aggregates). While a
+//! statement is bound, a call of `random()` or `uuid()` therefore has an id as its only argument: copies are equal, separate calls are
+//! not. Afterwards a call with several copies is computed in a projection below them, and the ids are removed.
+
+use std::collections::HashMap;
+
+use sqlparser::tokenizer::Location;
+use stoa_plan::functions::{Function, Volatility};
+use stoa_plan::{Expr, Field, Join, JoinKind, Literal, Node, Plan, Side, Value};
+
+use super::{Binder, column, extended, filter, integer, project, single_row};
+
+type CallId = i64;
+
+fn takes_id(function: Function) -> bool {
+    function.signature().volatility == Volatility::Volatile && function.signature().parameters.is_empty()
+}
+
+fn id_of(expr: &Expr) -> Option<CallId> {
+    let Expr::Function { function, args, .. } = expr else { return None };
+    let [Expr::Literal(Literal { value: Value::Int(id), .. })] = &args[..] else { return None };
+    takes_id(*function).then_some(*id)
+}
+
+fn remove_ids(expr: &mut Expr) {
+    expr.walk_mut(&mut |part| match part {
+        Expr::Function { function, args, .. } if takes_id(*function) => args.clear(),
+        _ => {}
+    });
+}
+
+/// Whether two expressions are equal if separate calls of a volatile function count as equal.
+pub(super) fn are_alike(a: &Expr, b: &Expr) -> bool {
+    let mut both = [a.clone(), b.clone()];
+    both.iter_mut().for_each(remove_ids);
+    both[0] == both[1]
+}
+
+/// The calls in expressions, once for each evaluation.
+fn calls_in<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Vec<(CallId, Expr)> {
+    let mut calls = vec![];
+    let mut note = |part: &Expr| calls.extend(id_of(part).map(|id| (id, part.clone())));
+    for expr in exprs {
+        expr.walk(&mut |part| match part {
+            // The executor may evaluate the operand for each element of the list.
+            Expr::InList { input, .. } => input.walk(&mut note),
+            _ => note(part),
+        });
+    }
+    calls
+}
+
+/// How often each call is evaluated in a plan.
+fn count_calls(plan: &Plan) -> HashMap<CallId, (usize, Expr)> {
+    let mut counts = HashMap::new();
+    plan.walk(&mut |node| {
+        calls_in(node.expressions()).into_iter().for_each(|(id, call)| counts.entry(id).or_insert((0, call)).0 += 1)
+    });
+    counts
+}
+
+/// Replaces calls in the expressions of one node.
+fn replace_calls(node: &mut Plan, values: &HashMap<CallId, Expr>) {
+    for expr in node.expressions_mut() {
+        expr.walk_mut(&mut |part| {
+            if let Some(value) = id_of(part).and_then(|id| values.get(&id)) {
+                *part = value.clone();
+            }
+        });
+    }
+}
+
+/// Passes a column through the projections above its definition. Returns whether the plan then outputs it.
+fn expose(plan: &mut Plan, field: &Field) -> bool {
+    let outputs = |plan: &Plan| plan.fields().iter().any(|own| own.id == field.id);
+    if !outputs(plan)
+        && plan.inputs_mut().into_iter().any(|input| expose(input, field))
+        && let Node::Project { exprs, .. } = &mut plan.node
+    {
+        exprs.push((field.clone(), column(field)));
+    }
+    outputs(plan)
+}
+
+impl Binder<'_> {
+    /// Gives a call of a volatile function its id. Calls at the same place are copies that a macro made of its argument.
+    pub(super) fn identified(&mut self, call: Expr, place: Location) -> Expr {
+        let Expr::Function { function, ty, .. } = call else { return call };
+        if !takes_id(function) || id_of(&call).is_some() {
+            return call;
+        }
+        let mut known = self.scopes.last().into_iter().flat_map(|scope| &scope.volatile_calls);
+        if let Some((_, known)) = known.find(|(at, known)| place.line > 0 && *at == place && are_alike(known, &call)) {
+            return known.clone();
+        }
+        // Column ids are unique within the statement.
+        let id = integer(self.field(function.name(), ty, false).id.0.into());
+        let call = Expr::Function { function, args: vec![id], ty };
+        if let Some(scope) = self.scopes.last_mut() {
+            scope.volatile_calls.push((place, call.clone()));
+        }
+        call
+    }
+
+    /// Starts a value whose calls are separate from earlier ones at the same place, as in two uses of one DEFAULT.
+    pub(super) fn forget_volatile_calls(&mut self) {
+        if let Some(scope) = self.scopes.last_mut() {
+            scope.volatile_calls.clear();
+        }
+    }
+
+    /// Makes all copies of a call read one value, in a plan and all subplans.
+    pub(super) fn evaluate_calls_once(&mut self, root: &mut Plan) {
+        if self.timeless {
+            return;
+        }
+        for mut subplan in std::mem::take(&mut self.subplans) {
+            self.hoist_calls(&mut subplan.plan);
+            self.subplans.push(subplan);
+        }
+        self.hoist_calls(root);
+    }
+
+    fn hoist_calls(&mut self, plan: &mut Plan) {
+        let counts = count_calls(plan);
+        if counts.is_empty() {
+            return;
+        }
+        let fields = plan.fields();
+        Hoister { binder: self, counts, columns: HashMap::new() }.visit(plan);
+        if plan.fields().len() > fields.len() {
+            *plan = project(plan.take(), fields.iter().map(|field| (field.clone(), column(field))).collect());
+        }
+    }
+}
+
+/// Moves the calls of one plan into projections.
+struct Hoister<'b, 'a> {
+    binder: &'b mut Binder<'a>,
+    counts: HashMap<CallId, (usize, Expr)>,
+    /// The columns of the calls that have been moved.
+    columns: HashMap<CallId, Field>,
+}
+
+impl Hoister<'_, '_> {
+    fn visit(&mut self, plan: &mut Plan) {
+        if let Node::Join(join) = &mut plan.node
+            && join.kind == JoinKind::Inner
+            && let Some(residual) =
+                join.residual.take_if(|residual| calls_in([&*residual]).iter().any(|(id, _)| self.counts[id].0 > 1))
+        {
+            *plan = filter(plan.take(), residual);
+        }
+        match &mut plan.node {
+            Node::Join(join) => self.visit_sides(join),
+            _ => plan.inputs_mut().into_iter().for_each(|input| self.visit(input)),
+        }
+        // These operators merge equal expressions.
+        let always = matches!(plan.node, Node::Aggregate(_) | Node::Window(_));
+        let mut values = HashMap::new();
+        for (id, call) in calls_in(plan.expressions()) {
+            if always || self.counts[&id].0 > 1 {
+                values.entry(id).or_insert_with(|| self.value_for(plan, id, call));
+            }
+        }
+        replace_calls(plan, &values);
+        plan.expressions_mut().into_iter().for_each(remove_ids);
+    }
+
+    /// A call with copies both inside and outside a subquery belongs to the outer row.
+    fn visit_sides(&mut self, join: &mut Join) {
+        self.visit(&mut join.left);
+        let mut values = HashMap::new();
+        for (id, (count, call)) in count_calls(&join.right) {
+            if count < self.counts[&id].0 {
+                values.insert(id, self.column_of(&mut join.left, id, call));
+            }
+        }
+        join.right.walk_mut(&mut |node| replace_calls(node, &values));
+        self.visit(&mut join.right);
+    }
+
+    /// The expression by which a node reads the value of a call.
+    fn value_for(&mut self, node: &mut Plan, id: CallId, call: Expr) -> Expr {
+        if let Node::Join(join) = &mut node.node {
+            let in_right_key = calls_in(join.on.iter().map(|(_, right)| right)).iter().any(|(own, _)| *own == id);
+            let keeps_right = matches!(join.kind, JoinKind::Right | JoinKind::RightSemi | JoinKind::RightAnti);
+            let in_left_key = calls_in(join.on.iter().map(|(left, _)| left)).iter().any(|(own, _)| *own == id);
+            let side = if in_right_key || keeps_right && !in_left_key { Side::Right } else { Side::Left };
+            return self.column_of(join.side_mut(side), id, call);
+        }
+        if let Some(input) = node.inputs_mut().pop() {
+            return self.column_of(input, id, call);
+        }
+        // A row of VALUES has no input and is evaluated once.
+        let mut row = single_row();
+        self.column_of(&mut row, id, call);
+        self.binder.parameter(row, &self.columns[&id])
+    }
+
+    /// Makes the value of a call a column of a plan.
+    fn column_of(&mut self, plan: &mut Plan, id: CallId, mut call: Expr) -> Expr {
+        if let Some(field) = self.columns.get(&id).filter(|field| expose(plan, field)) {
+            return column(field);
+        }
+        remove_ids(&mut call);
+        let field = self.binder.field_of("volatile", &call);
+        match &mut plan.node {
+            Node::Project { exprs, .. } => exprs.push((field.clone(), call)),
+            _ => *plan = extended(plan.take(), vec![(field.clone(), call)]),
+        }
+        let value = column(&field);
+        self.columns.insert(id, field);
+        value
+    }
+}
