@@ -7,11 +7,12 @@
 use hashbrown::HashSet;
 
 use super::estimate::Estimator;
-use super::predicates::{is_volatile, substitute};
+use super::predicates::{can_inline, is_volatile, substitute};
 use super::pushdown::Rewriter;
 use super::runtime_filters::filterable;
 use super::totals::rows_read;
 use super::two_steps::{as_it_is, is_exact};
+use crate::barrier::may_fail;
 use crate::distribute::joins::row_bytes;
 use crate::nameless::is_repeatable;
 use crate::unnest::{copied, rename};
@@ -32,6 +33,12 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     query.plans_mut().into_iter().for_each(|plan| rewrite(plan, estimator, &mut next));
 }
 
+/// The rule pushes predicates down again, and the barriers that held such a predicate back are gone by now.
+fn has_fallible_predicate(plan: &Plan) -> bool {
+    let is_own = matches!(plan.node, Node::Filter { .. } | Node::Join(_)) && plan.expressions().into_iter().any(may_fail);
+    is_own || plan.inputs().into_iter().any(has_fallible_predicate)
+}
+
 fn rewrite(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut ColumnId) {
     plan.inputs_mut().into_iter().for_each(|input| rewrite(input, estimator, next));
     let Node::Sort { input, keys, fetch: Some(fetch), skip } = &mut plan.node else { return };
@@ -39,10 +46,14 @@ fn rewrite(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut ColumnId) {
     while matches!(joined.node, Node::Project { .. }) {
         let Node::Project { input, exprs } = &mut joined.node else { return };
         let values = exprs.iter().map(|(field, value)| (field.id, value.clone())).collect();
+        if !order.iter().all(|key| can_inline(&key.expr, &values)) {
+            return;
+        }
         order.iter_mut().for_each(|key| substitute(&mut key.expr, &values));
         joined = input;
     }
-    if wanted > FEW || order.iter().any(|key| is_volatile(&key.expr)) || !is_repeatable(joined) {
+    if wanted > FEW || order.iter().any(|key| is_volatile(&key.expr)) || !is_repeatable(joined) || has_fallible_predicate(joined)
+    {
         return;
     }
     if let Some(key) = worthwhile_key(joined, &order, wanted, estimator) {

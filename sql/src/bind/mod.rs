@@ -15,6 +15,8 @@ pub(crate) mod clauses;
 mod collations;
 mod column_tables;
 mod common_type;
+mod composite_aggregates;
+mod conditional_subqueries;
 mod defined;
 mod definitions;
 mod expression;
@@ -36,6 +38,7 @@ mod pivot;
 mod query;
 mod recursion;
 mod reshaped;
+mod row_markers;
 mod row_query;
 pub(crate) mod rows;
 mod scope;
@@ -52,6 +55,7 @@ mod summary;
 mod table_functions;
 mod template;
 mod view_text;
+mod volatile;
 mod wanted;
 mod wildcards;
 mod windows;
@@ -375,9 +379,12 @@ impl<'a> Binder<'a> {
     }
 
     /// The plan of the statement.
-    pub(crate) fn finish(mut self, relation: Relation) -> Result<(Query, bool), SqlError> {
+    pub(crate) fn finish(mut self, mut relation: Relation) -> Result<(Query, bool), SqlError> {
         self.charge(0)?;
-        let query = Query { subplans: self.subplans, root: relation.plan, output: relation.columns };
+        self.evaluate_calls_once(&mut relation.plan);
+        self.defer_row_checks(&mut relation.plan);
+        let mut query = Query { subplans: self.subplans, root: relation.plan, output: relation.columns };
+        stoa_plan::barrier::remove_unneeded(&mut query);
         let place = self.outer_column.unwrap_or_else(Location::empty);
         let query = stoa_plan::stack::with_depth(query.depth(), || stoa_plan::unnest::unnest(query));
         let query = query.map_err(|error| SqlError::at(error.to_string(), place).because(Cause::NotSupported))?;
