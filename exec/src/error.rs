@@ -1,6 +1,8 @@
 //! What can go wrong while a query runs.
 
+use arrow::error::ArrowError;
 use stoa_error::{Cause, Failure, FailureKind};
+use stoa_functions::budget::Exhausted;
 
 /// An execution error: the user's, retryable, or fatal.
 #[derive(Debug, thiserror::Error)]
@@ -108,18 +110,25 @@ impl From<stoa_columnstore::Error> for Error {
     fn from(error: stoa_columnstore::Error) -> Error {
         match error {
             stoa_columnstore::Error::Function(cause, what) => Error::because(cause, what),
+            stoa_columnstore::Error::Arrow(error) if exhausted(&error).is_some() => error.into(),
             other => Error::Storage(other),
         }
     }
 }
 
-impl From<arrow::error::ArrowError> for Error {
-    fn from(error: arrow::error::ArrowError) -> Error {
-        match stoa_functions::explained(&error) {
-            Some((cause, what)) => Error::because(cause, what),
-            None => Error::Internal(error.to_string()),
+impl From<ArrowError> for Error {
+    fn from(error: ArrowError) -> Error {
+        match (exhausted(&error), stoa_functions::explained(&error)) {
+            (Some(Exhausted::Memory(limit)), _) => Error::Memory { limit, operator: "an expression".to_owned() },
+            (Some(Exhausted::Cancelled), _) => Error::Cancelled,
+            (None, Some((cause, what))) => Error::because(cause, what),
+            (None, None) => Error::Internal(error.to_string()),
         }
     }
+}
+
+fn exhausted(error: &ArrowError) -> Option<Exhausted> {
+    if let ArrowError::ExternalError(error) = error { error.downcast_ref().copied() } else { None }
 }
 
 /// Result of an execution call.

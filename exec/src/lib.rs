@@ -20,6 +20,7 @@ pub use context::metrics_history::MetricsHistory;
 pub use context::profile::{HowFar, Profile, Progress};
 pub use context::{CancelToken, MemoryBudget, QueryContext, Reservation, Settings};
 pub use error::{Error, Result};
+pub use expression::sequences::{SequenceScope, SequenceSource};
 pub use expression::{Parameters, literal};
 pub use operators::external::{ExternalRows, ExternalTable};
 pub use operators::files::file_table;

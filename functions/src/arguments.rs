@@ -6,8 +6,9 @@ use arrow::compute::take;
 use arrow::datatypes::ArrowNativeType;
 use arrow::error::ArrowError;
 use stoa_kernels::elementwise;
+use stoa_plan::functions::Function;
 
-use crate::Result;
+use crate::{Result, budget, footprint};
 
 /// An argument, in the type that the function's signature passes it in.
 #[derive(Clone, Debug)]
@@ -31,7 +32,11 @@ impl Argument {
         match self {
             Argument::Column(array) => Ok(array.clone()),
             Argument::Constant(array) if rows == 1 => Ok(array.clone()),
-            Argument::Constant(array) => take(array, &UInt32Array::from(vec![0; rows]), None),
+            Argument::Constant(array) => {
+                // Strings share their bytes, but binary values are copied.
+                budget::reserve(array.as_binary_opt::<i32>().map_or(0, |bytes| bytes.value(0).len() * rows))?;
+                take(array, &UInt32Array::from(vec![0; rows]), None)
+            }
         }
     }
 }
@@ -42,6 +47,10 @@ pub(crate) struct Arguments<'a> {
     pub(crate) rows: usize,
     /// The rows whose result is not NULL because an argument is.
     pub(crate) nulls: Option<NullBuffer>,
+    /// The memory that the thread had reserved before the call.
+    reserved_before: usize,
+    /// The input size of the largest row, or 0 if all rows are small.
+    row_bytes: usize,
 }
 
 /// Texts that are read by row.
@@ -128,7 +137,24 @@ impl<'a> Arguments<'a> {
         let columns = arguments.iter().filter(|argument| strict && matches!(argument, Argument::Column(_)));
         let nulls =
             columns.fold(None, |nulls, column| NullBuffer::union(nulls.as_ref(), column.array().logical_nulls().as_ref()));
-        Arguments { arguments, rows, nulls }
+        Arguments { arguments, rows, nulls, reserved_before: budget::reserved(), row_bytes: 0 }
+    }
+
+    /// Reserves the memory that the function needs for one row.
+    pub(crate) fn reserved_for(self, function: Function) -> Result<Arguments<'a>> {
+        Ok(Arguments { row_bytes: footprint::reserve(function, self.arguments)?, ..self })
+    }
+
+    /// Raises the reservation of the call to the size of its result so far.
+    pub(crate) fn account(&self, bytes: usize) -> Result<()> {
+        budget::reserve((self.reserved_before + bytes).saturating_sub(budget::reserved()))?;
+        budget::spend(0)
+    }
+
+    /// Checks for cancellation before a row, if rows are large.
+    #[inline]
+    pub(crate) fn begin_row(&self) -> Result<()> {
+        if self.row_bytes == 0 { Ok(()) } else { budget::spend(self.row_bytes) }
     }
 
     pub(crate) fn len(&self) -> usize {

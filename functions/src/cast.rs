@@ -39,6 +39,12 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
     if from == to {
         return Ok(Arc::clone(array));
     }
+    if matches!(to, DataType::Binary | DataType::Interval(_))
+        && let Some(texts) = array.as_string_view_opt()
+    {
+        // These casts copy the bytes of every row, including those that rows share.
+        crate::budget::reserve(texts.total_buffer_bytes_used())?;
+    }
     match (from, to) {
         (DataType::Null, _) => Ok(new_null_array(to, array.len())),
         _ if let Some(same) = in_another_width(array, to) => Ok(same),

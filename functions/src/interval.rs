@@ -32,15 +32,39 @@ fn whole(span: IntervalMonthDayNano) -> IntervalMonthDayNano {
 }
 
 /// The text of an INTERVAL as Arrow reads it: clock times in words and signs at their numbers. `1 day - 02:30` is `1 day -02 hours -30 minutes`.
-/// A number without a unit at the end has seconds. `P1DT2H` is the form of ISO 8601.
+/// A number without a unit at the end has seconds. `P1DT2H` is the form of ISO 8601. A final `ago` negates all fields, and a leading `@`
+/// has no meaning.
 #[must_use]
 pub fn in_words(text: &str) -> Cow<'_, str> {
+    let text = text.trim_start().strip_prefix('@').map_or(text, str::trim_start);
+    match text.trim_end().rsplit_once(char::is_whitespace) {
+        Some((fields, last)) if last.eq_ignore_ascii_case("ago") => Cow::Owned(negated(&fields_in_words(fields))),
+        _ => fields_in_words(text),
+    }
+}
+
+/// Reverses the sign of every number.
+fn negated(fields: &str) -> String {
+    let (mut out, mut in_number) = (String::new(), false);
+    for character in fields.chars() {
+        let is_numeric = matches!(character, '0'..='9' | '.' | '-');
+        match (is_numeric && !in_number, character) {
+            (true, '-') => {}
+            (true, _) => out.extend(['-', character]),
+            (false, _) => out.push(character),
+        }
+        in_number = is_numeric;
+    }
+    out
+}
+
+fn fields_in_words(text: &str) -> Cow<'_, str> {
     if let Some(words) = of_iso(text) {
         return Cow::Owned(words);
     }
     let is_sign = |word: &str| matches!(word, "-" | "+");
     let ends_in_number = text.split_whitespace().next_back().is_some_and(|last| last.parse::<f64>().is_ok());
-    if !ends_in_number && !text.contains(':') && !text.split_whitespace().any(is_sign) {
+    if !ends_in_number && !text.contains([':', '+']) && !text.split_whitespace().any(is_sign) {
         return Cow::Borrowed(text);
     }
     let word = |word: &str| {
@@ -50,7 +74,7 @@ pub fn in_words(text: &str) -> Cow<'_, str> {
         match parts[..] {
             [hours, minutes] => format!("{sign}{hours} hours {sign}{minutes} minutes"),
             [hours, minutes, seconds] => format!("{sign}{hours} hours {sign}{minutes} minutes {sign}{seconds} seconds"),
-            _ => word.to_owned(),
+            _ => format!("{sign}{clock}"),
         }
     };
     let (mut words, mut sign) = (vec![], "");

@@ -4,11 +4,13 @@
 //! `stoa_plan::functions` is the table of functions. Each family has a `match` over its enum here: [`evaluate`] leads to it.
 
 mod arguments;
+pub mod budget;
 pub mod calendar;
 mod cast;
 mod condition;
 mod constant;
 mod digits;
+mod footprint;
 mod hash;
 mod integer_texts;
 mod interpreter;
@@ -38,12 +40,14 @@ use arguments::Arguments;
 pub use cast::cast;
 pub use constant::{array_of, value_at, wide_type};
 pub use digits::exact;
-pub use interpreter::{Lookup, cast as cast_value, compare, interpret, like_expression};
+pub use footprint::shared_bytes;
+pub use interpreter::{Lookup, cast as cast_value, compare, fold, interpret, like_expression};
 pub use interval::{by_length, in_words};
 pub use operator::SEVERAL_ROWS;
 pub use regexp::{check_regex, regex};
 pub use text::digits_behind_point;
 pub use time::at;
+pub use time::zoned::has_zone_field;
 pub use zone::Zone;
 
 /// Result of a kernel. [`explained`] gives the message of an error that the arguments are to blame for.
@@ -67,8 +71,9 @@ pub fn evaluate(function: Function, arguments: &[Argument], rows: usize) -> Resu
     if strict && arguments.iter().any(is_null) {
         return Ok(new_null_array(&DataType::Null, rows));
     }
-    let arguments = Arguments::new(arguments, rows, strict);
-    match function {
+    json::check_depth(function, arguments)?;
+    let arguments = Arguments::new(arguments, rows, strict).reserved_for(function)?;
+    let result = match function {
         Function::Condition(function) => condition::evaluate(function, &arguments),
         Function::Text(function) => text::evaluate(function, &arguments),
         Function::Pattern(function) => regexp::evaluate(function, &arguments),
@@ -77,7 +82,10 @@ pub fn evaluate(function: Function, arguments: &[Argument], rows: usize) -> Resu
         Function::Json(function) => json::evaluate(function, &arguments),
         Function::Hash(function) => hash::evaluate(function, &arguments),
         Function::Operator(function) => operator::evaluate(function, &arguments),
-    }
+    };
+    // An interrupted kernel may have stopped early without an error.
+    budget::spend(0)?;
+    result
 }
 
 /// An error of the user's making.

@@ -14,7 +14,19 @@ pub const SEVERAL_ROWS: &str = "a subquery that is used as a value returned more
 pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let expanded = || arguments.expanded();
     match function {
-        OperatorFunction::IntervalTimes => time::interval_times(&expanded()?),
+        OperatorFunction::IntervalTimes => time::intervals::multiply(arguments),
+        OperatorFunction::TruncateInterval => time::intervals::truncate(arguments),
+        OperatorFunction::IntervalToChar => time::intervals::to_char(arguments),
+        OperatorFunction::TruncateInZone => time::zoned::truncate(arguments),
+        OperatorFunction::InstantToChar => time::zoned::to_char(arguments),
+        OperatorFunction::UtcOffset => time::zoned::utc_offset(arguments),
+        OperatorFunction::ScientificField => text::printf::float_field(arguments, false),
+        OperatorFunction::GeneralField => text::printf::float_field(arguments, true),
+        OperatorFunction::PadField => text::printf::pad_field(arguments),
+        OperatorFunction::NextValue
+        | OperatorFunction::SetValue
+        | OperatorFunction::CurrentValue
+        | OperatorFunction::LastValue => refused_for(Cause::NotSupported, "sequence functions need a session"),
         OperatorFunction::RoundTime => time::round(&expanded()?),
         OperatorFunction::LeftBytes => left_bytes(arguments),
         OperatorFunction::NumberKey => digits::keys(&expanded()?),

@@ -73,6 +73,7 @@ pub(crate) fn read(items: &[Item], text: &str) -> Option<i64> {
                     parts.month = Some(place);
                 }
             }
+            Item::Zone(_) => return None,
             Item::Half { .. } => {
                 rest = rest.trim_start();
                 let halves = [("a.m.", false), ("p.m.", true), ("am", false), ("pm", true)];

@@ -5,8 +5,9 @@ use chrono::DateTime;
 
 use crate::calendar::{DAY, civil, days_of, iso_week, month_days, weekday};
 use crate::parse::StrftimeReader;
+use crate::time::zoned::ZoneField;
 use crate::timestamp::padded;
-use crate::{Result, refused};
+use crate::{Result, Zone, budget, refused};
 
 /// Whose patterns are meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +42,7 @@ pub(crate) enum Item {
         case: Case,
         width: usize,
     },
+    Zone(ZoneField),
     /// AM or PM.
     Half {
         case: Case,
@@ -146,6 +148,7 @@ fn number(field: Field, width: usize) -> Item {
 
 impl Pattern {
     pub(crate) fn new(text: &str, dialect: Dialect) -> Result<Pattern> {
+        budget::check_pattern(text)?;
         match dialect {
             Dialect::Mysql => mysql(text).map(Pattern::Items),
             Dialect::Strftime => Ok(Pattern::of_percents(text)),
@@ -170,7 +173,7 @@ fn with_micros(pattern: &str) -> String {
 }
 
 /// Takes a word off the beginning, in whatever case.
-fn strip<'a>(text: &'a str, word: &str) -> Option<&'a str> {
+pub(crate) fn strip<'a>(text: &'a str, word: &str) -> Option<&'a str> {
     text.get(..word.len()).filter(|start| start.eq_ignore_ascii_case(word)).map(|_| &text[word.len()..])
 }
 
@@ -213,6 +216,9 @@ fn postgres(text: &str) -> Result<Vec<Item>> {
 
 /// The item that a text begins with, and what follows it.
 fn postgres_item(text: &str, filled: bool) -> Option<(Item, &str)> {
+    if let Some((field, after)) = ZoneField::parse(text) {
+        return Some((Item::Zone(field), after));
+    }
     for (word, month, short) in NAMES {
         if let Some(after) = strip(text, word) {
             let width = if filled && !short { LONGEST } else { 0 };
@@ -343,7 +349,7 @@ impl Pattern {
     pub(crate) fn unit(&self) -> i64 {
         let (Pattern::Items(items) | Pattern::Strftime(_, Some(items), _)) = self else { return 1 };
         let of_item = |item: &Item| match item {
-            Item::Text(_) | Item::Name { .. } => DAY,
+            Item::Text(_) | Item::Name { .. } | Item::Zone(_) => DAY,
             Item::Half { .. } => DAY / 24,
             Item::Number { field, .. } => match field {
                 Field::Fraction => 1,
@@ -358,6 +364,11 @@ impl Pattern {
 
     /// Formats a timestamp.
     pub(crate) fn write(&self, micros: i64, out: &mut String) -> Result<()> {
+        self.write_zoned(micros, None, out)
+    }
+
+    /// Formats a local time. Time zone fields describe `zoned`, a zone and an instant.
+    pub(crate) fn write_zoned(&self, micros: i64, zoned: Option<(Zone, i64)>, out: &mut String) -> Result<()> {
         let time = PointInTime::of(micros);
         let items = match self {
             Pattern::Items(items) => items,
@@ -375,6 +386,7 @@ impl Pattern {
         for item in items {
             match item {
                 Item::Text(text) => out.push_str(text),
+                Item::Zone(field) => field.write(zoned, out),
                 Item::Number { field, width, ordinal } => {
                     let value = field.of(&time, *width);
                     padded(value, *width, out);

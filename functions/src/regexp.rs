@@ -14,7 +14,7 @@ use stoa_plan::functions::PatternFunction;
 
 use crate::arguments::{Arguments, Last, Texts};
 use crate::results::Made;
-use crate::{Result, json, refused};
+use crate::{Result, budget, json, refused};
 use runs::{Place, Runs};
 
 pub(crate) fn evaluate(function: PatternFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
@@ -45,6 +45,7 @@ struct Expression {
 }
 
 fn compile(pattern: &str, flags: &str) -> Result<Expression> {
+    budget::check_pattern(pattern)?;
     let (mut all, mut any_case, mut blanks) = (false, false, false);
     let (mut dot_is_all, mut lines) = (true, false);
     for flag in flags.chars() {
@@ -166,6 +167,8 @@ fn groups(arguments: &Arguments<'_>) -> Result<ArrayRef> {
             return Ok(false);
         }
         let groups = expression.places.len();
+        // Nested groups repeat the text, and an escaped character takes up to six bytes.
+        budget::grow(out, (0..groups).filter_map(|group| expression.place(group)).map(|place| 6 * place.len()).sum())?;
         json::write_array((usize::from(groups > 1)..groups).map(|group| expression.group(text, group)), out);
         Ok(true)
     })
@@ -179,13 +182,13 @@ fn like(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 fn replace(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (replacements, mut expressions) = (arguments.texts(2), Expressions::new(arguments, 3));
     if (1..arguments.len()).all(|at| !arguments.is_column(at)) && (0..arguments.rows).any(|row| arguments.is_valid(row)) {
-        let (expression, parts) = (expressions.at(0)?, parts(replacements.at(0)));
-        return arguments.cut_or_write_texts(|_, text, out| Ok(expression.replace(text, &parts, out)));
+        let (expression, parts) = (expressions.at(0)?, parts(replacements.at(0))?);
+        return arguments.cut_or_write_texts(|_, text, out| expression.replace(text, &parts, out));
     }
     let mut last = Last::default();
     arguments.cut_or_write_texts(|row, text, out| {
-        let parts: &mut Vec<Part<'_>> = last.get(replacements.view(row), |_| Ok(parts(replacements.at(row))))?;
-        Ok(expressions.at(row)?.replace(text, parts, out))
+        let parts: &mut Vec<Part<'_>> = last.get(replacements.view(row), |_| parts(replacements.at(row)))?;
+        expressions.at(row)?.replace(text, parts, out)
     })
 }
 
@@ -196,7 +199,8 @@ enum Part<'a> {
     Group(usize),
 }
 
-fn parts(replacement: &str) -> Vec<Part<'_>> {
+fn parts(replacement: &str) -> Result<Vec<Part<'_>>> {
+    budget::check_available(replacement.matches('\\').count() * 2 * size_of::<Part<'_>>())?;
     let (mut parts, mut rest) = (Vec::new(), replacement);
     while let Some(at) = rest.find('\\') {
         let group = match rest.as_bytes().get(at + 1) {
@@ -212,7 +216,7 @@ fn parts(replacement: &str) -> Vec<Part<'_>> {
     }
     parts.push(Part::Text(rest));
     parts.retain(|part| !matches!(part, Part::Text("")));
-    parts
+    Ok(parts)
 }
 
 impl Expression {
@@ -250,6 +254,10 @@ impl Expression {
     #[inline]
     fn next(&mut self, text: &str, end: Option<usize>, groups: bool) -> Option<Range<usize>> {
         let from = end.unwrap_or(0);
+        // Each search may read the whole rest of the text.
+        if budget::is_interrupted(text.len() - from) {
+            return None;
+        }
         let found = self.find(text, from, groups).then(|| self.place(0))??;
         if found.is_empty() && Some(found.end) == end {
             let behind = from + text[from..].chars().next()?.len_utf8();
@@ -277,28 +285,29 @@ impl Expression {
 
     /// A text with its first match replaced, or all. It is not copied if there is none, or if a group replaces all of it.
     #[inline]
-    fn replace(&mut self, text: &str, parts: &[Part<'_>], out: &mut String) -> Made {
+    fn replace(&mut self, text: &str, parts: &[Part<'_>], out: &mut String) -> Result<Made> {
         let has_groups = parts.iter().any(|part| matches!(part, Part::Group(1..)));
-        let Some(mut found) = self.next(text, None, has_groups) else { return Made::Part(0, text.len()) };
+        let Some(mut found) = self.next(text, None, has_groups) else { return Ok(Made::Part(0, text.len())) };
         if let ([Part::Group(number)], true) = (parts, found.len() == text.len()) {
             let group = self.place(*number).unwrap_or_default();
-            return Made::Part(group.start, group.end);
+            return Ok(Made::Part(group.start, group.end));
         }
         let mut end = 0;
         loop {
-            out.push_str(&text[end..found.start]);
+            budget::push(out, &text[end..found.start])?;
             end = found.end;
             for part in parts {
-                out.push_str(match part {
+                let piece = match part {
                     Part::Text(text) => text,
                     Part::Group(number) => self.group(text, *number).unwrap_or_default(),
-                });
+                };
+                budget::push(out, piece)?;
             }
             let Some(next) = self.all.then(|| self.next(text, Some(end), has_groups)).flatten() else { break };
             found = next;
         }
-        out.push_str(&text[end..]);
-        Made::Written
+        budget::push(out, &text[end..])?;
+        Ok(Made::Written)
     }
 }
 
@@ -321,7 +330,7 @@ fn count(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     arguments.try_compute::<Int64Type>(|row| {
         let text = texts.at(row);
         let from = place(text, number(arguments, 2, row, 1, 1)?);
-        Ok(expressions.at(row)?.regex.find_iter(&text[from..]).count() as i64)
+        Ok(expressions.at(row)?.regex.find_iter(&text[from..]).take_while(|_| !budget::is_interrupted(text.len())).count() as i64)
     })
 }
 
@@ -385,7 +394,7 @@ mod tests {
         for pattern in ["(a*)", "()", "(a|)", "(b)?", "(^)", "($)", r"(\b)", "(é*)"] {
             for text in ["", "a", "baab", "aébaa a", "bb"] {
                 let (mut expression, mut out) = (compile(pattern, "g").unwrap(), String::new());
-                expression.replace(text, &parts(r"<\1>"), &mut out);
+                expression.replace(text, &parts(r"<\1>").unwrap(), &mut out).unwrap();
                 assert_eq!(out, expression.regex.replace_all(text, "<$1>"), "{pattern} in {text}");
             }
         }
@@ -411,7 +420,7 @@ mod tests {
 
     fn replaced(text: &str, pattern: &str, replacement: &str, flags: &str) -> String {
         let mut out = String::new();
-        match compile(pattern, flags).unwrap().replace(text, &parts(replacement), &mut out) {
+        match compile(pattern, flags).unwrap().replace(text, &parts(replacement).unwrap(), &mut out).unwrap() {
             Made::Part(start, end) => text[start..end].to_owned(),
             Made::Written => out,
             Made::Nothing => panic!("a replacement is never NULL"),

@@ -14,7 +14,9 @@ use crate::arguments::Arguments;
 use crate::{Result, refused, refused_for};
 
 /// Bytes of a buffer of texts, after which the next one is begun.
-const BUFFER: usize = 1 << 24;
+pub(crate) const BUFFER: usize = 1 << 24;
+/// A result may grow by this many bytes between two updates of its reservation.
+const ACCOUNTING_STEP: usize = 256 << 10;
 /// The longest text.
 pub(crate) const LONGEST_TEXT: usize = (1 << 31) - 1;
 
@@ -26,7 +28,7 @@ impl Arguments<'_> {
 
     /// As [`Arguments::write_texts`]; the result is NULL where `write` returns false.
     pub(crate) fn write_some_texts(&self, mut write: impl FnMut(usize, &mut String) -> Result<bool>) -> Result<ArrayRef> {
-        let mut texts = Texts { views: Vec::with_capacity(self.rows), buffers: vec![], open: String::new() };
+        let mut texts = Texts::new(self, vec![]);
         let mut missing = vec![];
         for row in 0..self.rows {
             if !self.is_valid(row) {
@@ -36,7 +38,7 @@ impl Arguments<'_> {
             }
         }
         let nulls = without(self.nulls.clone(), &missing, self.rows);
-        Ok(texts.finish(nulls))
+        texts.finish(nulls)
     }
 
     /// Bytes for each row, which `write` appends to what it is given; NULL where it returns false.
@@ -44,10 +46,14 @@ impl Arguments<'_> {
         let (mut offsets, mut bytes, mut missing) = (Vec::with_capacity(self.rows + 1), Vec::new(), vec![]);
         offsets.push(0);
         for row in 0..self.rows {
+            self.begin_row()?;
             let start = bytes.len();
             if self.is_valid(row) && !write(row, &mut bytes)? {
                 bytes.truncate(start);
                 missing.push(row);
+            }
+            if bytes.len() / ACCOUNTING_STEP != start / ACCOUNTING_STEP {
+                self.account(bytes.len())?;
             }
             match i32::try_from(bytes.len()) {
                 Ok(end) => offsets.push(end),
@@ -67,6 +73,7 @@ impl Arguments<'_> {
                 views.push(0);
                 continue;
             }
+            self.begin_row()?;
             let text = texts.at(row);
             let (from, to) = cut(row, text)?;
             views.push(part(texts.view(row), text, from, to));
@@ -77,13 +84,14 @@ impl Arguments<'_> {
     /// A part of the text of the first argument for each row, or another text.
     pub(crate) fn cut_or_write_texts(&self, mut make: impl FnMut(usize, &str, &mut String) -> Result<Made>) -> Result<ArrayRef> {
         let source = self.texts(0);
-        let mut texts = Texts { views: Vec::with_capacity(self.rows), buffers: source.buffers().to_vec(), open: String::new() };
+        let mut texts = Texts::new(self, source.buffers().to_vec());
         let mut missing = vec![];
         for row in 0..self.rows {
             if !self.is_valid(row) {
                 texts.views.push(0);
                 continue;
             }
+            self.begin_row()?;
             let (text, start) = (source.at(row), texts.open.len());
             match make(row, text, &mut texts.open)? {
                 Made::Written => texts.close(start)?,
@@ -94,7 +102,7 @@ impl Arguments<'_> {
                 }
             }
         }
-        Ok(texts.finish(without(self.nulls.clone(), &missing, self.rows)))
+        texts.finish(without(self.nulls.clone(), &missing, self.rows))
     }
 
     /// A number for each row.
@@ -119,6 +127,7 @@ impl Arguments<'_> {
     ) -> Result<ArrayRef> {
         let (mut values, mut missing) = (Vec::with_capacity(self.rows), vec![]);
         for row in 0..self.rows {
+            self.begin_row()?;
             let value = if self.is_valid(row) { compute(row)? } else { None };
             if value.is_none() {
                 missing.push(row);
@@ -134,7 +143,7 @@ impl Arguments<'_> {
         let values = BooleanBuffer::collect_bool(self.rows, |row| {
             failure.is_none()
                 && self.is_valid(row)
-                && test(row).unwrap_or_else(|error| {
+                && self.begin_row().and_then(|()| test(row)).unwrap_or_else(|error| {
                     failure = Some(error);
                     false
                 })
@@ -189,14 +198,22 @@ fn without(nulls: Option<NullBuffer>, missing: &[usize], rows: usize) -> Option<
 }
 
 /// Texts that are written one after the other.
-struct Texts {
+struct Texts<'a> {
+    call: &'a Arguments<'a>,
+    /// Bytes of the finished buffers that this call has written.
+    written: usize,
     views: Vec<u128>,
     buffers: Vec<Buffer>,
     open: String,
 }
 
-impl Texts {
+impl<'a> Texts<'a> {
+    fn new(call: &'a Arguments<'a>, buffers: Vec<Buffer>) -> Texts<'a> {
+        Texts { call, written: 0, views: Vec::with_capacity(call.rows), buffers, open: String::new() }
+    }
+
     fn append(&mut self, write: impl FnOnce(&mut String) -> Result<bool>) -> Result<bool> {
+        self.call.begin_row()?;
         let start = self.open.len();
         let written = write(&mut self.open)?;
         self.close(start)?;
@@ -212,16 +229,22 @@ impl Texts {
         self.views.push(make_view(text, self.buffers.len() as u32, start as u32));
         if text.len() <= MAX_INLINE_VIEW_LEN as usize {
             self.open.truncate(start);
-        } else if self.open.len() > BUFFER {
-            self.buffers.push(std::mem::take(&mut self.open).into_bytes().into());
+        } else if self.open.len() / ACCOUNTING_STEP != start / ACCOUNTING_STEP {
+            self.call.account(self.written + self.open.len())?;
+            if self.open.len() >= BUFFER {
+                self.written += self.open.len();
+                self.open.shrink_to_fit();
+                self.buffers.push(std::mem::take(&mut self.open).into_bytes().into());
+            }
         }
         Ok(())
     }
 
-    fn finish(mut self, nulls: Option<NullBuffer>) -> ArrayRef {
+    fn finish(mut self, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+        self.call.account(self.written + self.open.len())?;
         if !self.open.is_empty() {
             self.buffers.push(self.open.into_bytes().into());
         }
-        text_array(self.views, self.buffers, nulls)
+        Ok(text_array(self.views, self.buffers, nulls))
     }
 }

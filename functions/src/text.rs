@@ -8,6 +8,7 @@ mod format;
 mod join;
 mod parts;
 mod picture;
+pub(crate) mod printf;
 mod replace;
 
 use std::sync::Arc;
@@ -65,7 +66,7 @@ pub(crate) fn evaluate(function: TextFunction, arguments: &Arguments<'_>) -> Res
         TextFunction::Normalize => accents::composed(arguments),
         TextFunction::RegexpEscape => replace::regexp_escape(arguments),
         TextFunction::Levenshtein => distance::edits(arguments, strsim::levenshtein),
-        TextFunction::DamerauLevenshtein => distance::edits(arguments, strsim::damerau_levenshtein),
+        TextFunction::DamerauLevenshtein => distance::damerau_levenshtein(arguments),
         TextFunction::Hamming => distance::hamming(arguments),
         TextFunction::Jaro => distance::similarity(arguments, strsim::jaro),
         TextFunction::JaroWinkler => distance::similarity(arguments, strsim::jaro_winkler),

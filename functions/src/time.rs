@@ -1,14 +1,16 @@
 //! Functions of dates and times. TIMESTAMPs are microseconds, so that all years work.
 
 mod fields;
+pub(crate) mod intervals;
 mod months;
+pub(crate) mod zoned;
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use arrow::array::{
-    Array, ArrayRef, ArrowPrimitiveType, AsArray, Date32Array, Float64Array, Int64Array, IntervalMonthDayNanoArray,
-    StringViewBuilder, TimestampMicrosecondArray, UInt32Array, new_null_array,
+    Array, ArrayRef, ArrowPrimitiveType, AsArray, Date32Array, Float64Array, Int64Array, TimestampMicrosecondArray, UInt32Array,
+    new_null_array,
 };
 use arrow::compute::take;
 use arrow::datatypes::{
@@ -51,8 +53,8 @@ pub(crate) fn evaluate(function: TimeFunction, arguments: &Arguments<'_>) -> Res
             let times = arguments.values::<Time64MicrosecondType>(0);
             arguments.compute::<Int64Type>(|row| times.at(row) / 1_000_000)
         }
-        TimeFunction::ToChar => written(args, Dialect::Postgres),
-        TimeFunction::DateFormat => written(args, Dialect::Mysql),
+        TimeFunction::ToChar => written(arguments, Dialect::Postgres),
+        TimeFunction::DateFormat => written(arguments, Dialect::Mysql),
         TimeFunction::ToDate => to_date(args),
         TimeFunction::StrToDate => read(args, Dialect::Mysql, false),
         TimeFunction::ToTimestamp | TimeFunction::FromUnixtime => to_timestamp(args, SECOND),
@@ -79,7 +81,7 @@ pub(crate) fn evaluate(function: TimeFunction, arguments: &Arguments<'_>) -> Res
         TimeFunction::AddMonths => months::add_months(arguments),
         TimeFunction::MonthsBetween => months::months_between(arguments),
         TimeFunction::Age => months::age(arguments),
-        TimeFunction::Strftime => written(args, Dialect::Strftime),
+        TimeFunction::Strftime => written(arguments, Dialect::Strftime),
         TimeFunction::Strptime => read(args, Dialect::Strftime, false),
         TimeFunction::TryStrptime => read(args, Dialect::Strftime, true),
     }
@@ -111,6 +113,9 @@ impl Patterns {
     fn get(&mut self, text: &str) -> Result<&Pattern> {
         let last = match self.last.take() {
             Some(last) if last.0 == text => last,
+            _ if self.dialect == Dialect::Postgres && zoned::has_zone_field(text) => {
+                return refused(format!("the time zone fields of the pattern '{text}' are only supported in to_char"));
+            }
             _ => (text.to_owned(), Pattern::new(text, self.dialect)?),
         };
         Ok(&self.last.insert(last).1)
@@ -120,16 +125,12 @@ impl Patterns {
 /// Texts of times that were written last, by the number of the unit that all of them are the same in.
 const KNOWN: usize = 1024;
 
-fn written(args: &[ArrayRef], dialect: Dialect) -> Result<ArrayRef> {
-    let (times, patterns) = (args[0].as_primitive::<TimestampMicrosecondType>(), args[1].as_string_view());
-    let mut out = StringViewBuilder::with_capacity(times.len());
+fn written(arguments: &Arguments<'_>, dialect: Dialect) -> Result<ArrayRef> {
+    let (times, patterns) = (arguments.values::<TimestampMicrosecondType>(0), arguments.texts(1));
     let mut known: Vec<(i64, String)> = vec![];
     let (mut last, mut pattern, mut unit) = (None, Pattern::new("", dialect)?, 1);
-    for (time, text) in times.iter().zip(patterns) {
-        let (Some(time), Some(text)) = (time, text) else {
-            out.append_null();
-            continue;
-        };
+    arguments.write_texts(|row, out| {
+        let (time, text) = (times.at(row), patterns.at(row));
         if last != Some(text) {
             (last, pattern) = (Some(text), Pattern::new(text, dialect)?);
             unit = pattern.unit();
@@ -142,9 +143,9 @@ fn written(args: &[ArrayRef], dialect: Dialect) -> Result<ArrayRef> {
             pattern.write(time, text)?;
             *of = number;
         }
-        out.append_value(text);
-    }
-    Ok(Arc::new(out.finish()))
+        out.push_str(text);
+        Ok(())
+    })
 }
 
 /// The times that texts have by patterns, the first that one fits. With `safe`, a text that fits none has none.
@@ -403,38 +404,4 @@ pub(crate) fn round(args: &[ArrayRef]) -> Result<ArrayRef> {
     let rounded = |micros: i64| micros.saturating_add(unit / 2).div_euclid(unit) * unit;
     let timestamps: TimestampMicrosecondArray = args[0].as_primitive::<TimestampMicrosecondType>().unary(rounded);
     Ok(Arc::new(timestamps))
-}
-
-/// What is left of a month becomes days, what is left of a day a time.
-pub(crate) fn interval_times(args: &[ArrayRef]) -> Result<ArrayRef> {
-    let spans = args[0].as_primitive::<IntervalMonthDayNanoType>();
-    let mut out = Vec::with_capacity(spans.len());
-    for (span, factor) in spans.iter().zip(args[1].as_primitive::<Float64Type>()) {
-        let (Some(span), Some(factor)) = (span, factor) else {
-            out.push(None);
-            continue;
-        };
-        let Some(product) = times(span, factor) else { return overflow("overflow of an interval") };
-        out.push(Some(product));
-    }
-    Ok(Arc::new(IntervalMonthDayNanoArray::from(out)))
-}
-
-fn times(span: IntervalMonthDayNano, factor: f64) -> Option<IntervalMonthDayNano> {
-    // A whole number multiplies exactly: a DOUBLE has too few digits for the nanoseconds of years.
-    let whole = factor as i64;
-    if whole as f64 == factor && whole != i64::MAX {
-        let small = |part: i32| i32::try_from(i64::from(part).checked_mul(whole)?).ok();
-        return Some(IntervalMonthDayNano::new(small(span.months)?, small(span.days)?, span.nanoseconds.checked_mul(whole)?));
-    }
-    // Without the noise of binary fractions.
-    let tidy = |value: f64| (value * 1e6).round() / 1e6;
-    let small = |value: f64| (value.abs() < f64::from(i32::MAX)).then_some(value as i32);
-    let months = tidy(f64::from(span.months) * factor);
-    let days_of_months = tidy(months.fract() * 30.0);
-    let days = tidy(f64::from(span.days) * factor);
-    let rest = tidy(days.fract() + days_of_months.fract());
-    let nanos = (span.nanoseconds as f64 * factor + rest * 86_400e9).round();
-    (nanos.abs() < i64::MAX as f64).then_some(())?;
-    Some(IntervalMonthDayNano::new(small(months.trunc())?, small(days.trunc() + days_of_months.trunc())?, nanos as i64))
 }

@@ -82,10 +82,16 @@ fn write_digits(value: u64, width: usize, out: &mut String) {
 
 /// Parses a date or timestamp: the day number, and the microseconds since midnight.
 pub(crate) fn read(text: &str) -> Option<(i64, i64)> {
+    read_parts(text).map(|(days, time, _)| (days, time))
+}
+
+/// As [`read`], with the time zone, which may be empty.
+#[inline]
+fn read_parts(text: &str) -> Option<(i64, i64, &[u8])> {
     let mut reader = Reader { rest: text.trim().as_bytes() };
     let days = reader.date()?;
     if reader.rest.is_empty() {
-        return Some((days, 0));
+        return Some((days, 0, &[]));
     }
     let mark = reader.takes(b'T') || reader.takes(b't');
     let blank = reader.blanks();
@@ -94,7 +100,7 @@ pub(crate) fn read(text: &str) -> Option<(i64, i64)> {
     }
     let time = reader.time()?;
     let zone = reader.rest;
-    (zone.is_empty() || is_zone(zone)).then_some((days + time / DAY, time % DAY))
+    (zone.is_empty() || is_zone(zone)).then_some((days + time / DAY, time % DAY, zone))
 }
 
 /// The microseconds since 1970 that a text names.
@@ -105,15 +111,8 @@ pub(crate) fn read_micros(text: &str) -> Option<i64> {
 
 /// What a clock shows by a text, and the zone that stands behind it, if one does.
 pub(crate) fn read_zoned(text: &str) -> Option<(i64, &str)> {
-    let micros = read_micros(text)?;
-    // A zone stands behind the time: it begins where no digit, colon or point can be part of that any more.
-    let text = text.trim();
-    let time = text.find([' ', 'T', 't']).map_or(text.len(), |at| at + 1);
-    let rest = &text[time..];
-    let end = rest.find(|c: char| !c.is_ascii_digit() && !matches!(c, ':' | '.')).unwrap_or(rest.len());
-    let behind = rest[end..].trim_start();
-    let half = behind.get(..2).is_some_and(|half| half.eq_ignore_ascii_case("AM") || half.eq_ignore_ascii_case("PM"));
-    Some((micros, if half { behind[2..].trim_start() } else { behind }))
+    let (days, time, zone) = read_parts(text)?;
+    Some((days.checked_mul(DAY)?.checked_add(time)?, std::str::from_utf8(zone).ok()?))
 }
 
 /// The microseconds since midnight that a text names: `10:20`, `10:20:30.5`, or the time of a TIMESTAMP.
@@ -226,7 +225,10 @@ fn is_zone(text: &[u8]) -> bool {
         let all_digits = offset.len() == 4 && offset.iter().all(u8::is_ascii_digit);
         return all_digits || offset.split(|byte| *byte == b':').all(plain);
     }
-    let letters = |part: &[u8]| !part.is_empty() && part.iter().all(|byte| byte.is_ascii_alphabetic() || b"_-+".contains(byte));
+    let letters = |part: &[u8]| {
+        part.first().is_some_and(u8::is_ascii_alphabetic)
+            && part.iter().all(|byte| byte.is_ascii_alphanumeric() || b"_-+".contains(byte))
+    };
     let name = text.contains(&b'/') && text.split(|byte| *byte == b'/').all(letters);
     let short = (3..=5).contains(&text.len()) && text.iter().all(u8::is_ascii_uppercase);
     name || short || text.eq_ignore_ascii_case(b"Z") || text.eq_ignore_ascii_case(b"UTC")

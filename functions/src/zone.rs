@@ -91,6 +91,14 @@ impl Zone {
         }
     }
 
+    /// Its abbreviation at an instant, such as `CEST`.
+    pub(crate) fn abbreviation(self, instant: i64) -> String {
+        match (self, date_time(instant)) {
+            (Zone::Named(zone), Some(instant)) => zone.offset_from_utc_datetime(&instant).to_string(),
+            _ => self.name(),
+        }
+    }
+
     /// What its clocks show at a point in time; both are microseconds, as clocks of UTC count them.
     #[must_use]
     pub fn clock(self, instant: i64) -> i64 {

@@ -27,6 +27,7 @@ mod windows;
 
 use std::mem::discriminant;
 
+use crate::functions::Function;
 use crate::{Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey};
 use aggregates::{Reader, place_aggregate};
 
@@ -207,7 +208,7 @@ fn gather_tables(plan: &mut Plan) {
         Node::Scan(_) => tables = true,
         _ => {}
     });
-    match (exchanges, tables) {
+    match (exchanges || plan.uses_sequences(), tables) {
         (false, true) => *plan = exchange(plan.take(), ExchangeKind::Gather),
         (false, false) => {}
         (true, _) => plan.inputs_mut().into_iter().for_each(gather_tables),
@@ -261,7 +262,19 @@ fn exchange(input: Plan, kind: ExchangeKind) -> Plan {
     Plan { id: input.id, rows: input.rows, node: Node::Exchange { input: Box::new(input), kind } }
 }
 
+/// Places a node that needs the session in the merging fragment, with all of its input.
+fn place_in_session(mut plan: Plan, net: Placing<'_>) -> (Plan, Place) {
+    for input in plan.inputs_mut() {
+        let (placed, at) = place(input.take(), net);
+        *input = merged(placed, &at);
+    }
+    (plan, Place::Merged)
+}
+
 fn place(plan: Plan, net: Placing<'_>) -> (Plan, Place) {
+    if plan.calls(Function::uses_sequence) {
+        return place_in_session(plan, net);
+    }
     let Plan { id, rows, node } = plan;
     let again = |node| Plan { id, rows, node };
     match node {
@@ -387,6 +400,9 @@ pub fn sorted_below<'a>(input: &'a Plan, keys: &[SortKey]) -> Option<&'a Plan> {
 
 /// As [`place`], of the input of a reader on which it depends by which keys groups and windows are best shuffled.
 fn place_for(plan: Plan, reader: Reader<'_>, net: Placing<'_>) -> (Plan, Place) {
+    if plan.calls(Function::uses_sequence) {
+        return place_in_session(plan, net);
+    }
     let Plan { id, rows, node } = plan;
     let again = |node| Plan { id, rows, node };
     match node {

@@ -19,6 +19,7 @@ pub mod names;
 pub mod optimizer;
 #[cfg(test)]
 mod sample;
+mod sequences;
 pub mod statistics;
 mod traverse;
 pub mod types;

@@ -18,6 +18,11 @@ use crate::{Batch, Error, Layout, Result};
 
 /// The rows of `column` at `indices`; a NULL index gives NULL. Indices must be in range.
 pub(crate) fn gather(column: &ArrayRef, indices: &UInt32Array) -> Result<ArrayRef> {
+    if let Some(values) = column.as_binary_opt::<i32>() {
+        // Each repeated index copies its value.
+        let bytes: usize = indices.iter().flatten().map(|row| values.value(row as usize).len()).sum();
+        stoa_functions::budget::check_available(bytes.saturating_sub(values.value_data().len()))?;
+    }
     Ok(take(column, indices, None)?)
 }
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
+use stoa_functions::budget::{Budget, MemoryPool};
 
 use crate::context::disk::{TemporaryFile, TemporarySpace};
 use crate::context::profile::{Progress, Recorder};
@@ -200,6 +201,17 @@ impl MemoryBudget {
     }
 }
 
+impl MemoryPool for MemoryBudget {
+    fn acquire(&self, bytes: usize) -> std::result::Result<(), usize> {
+        // A hopeless request must not make those of other threads fail while it is counted.
+        if bytes > self.limit { Err(self.limit) } else { self.take(bytes) }
+    }
+
+    fn release(&self, bytes: usize) {
+        self.give_back(bytes);
+    }
+}
+
 /// Memory held by one operator; given back on drop.
 #[derive(Debug)]
 pub struct Reservation {
@@ -274,6 +286,11 @@ pub(crate) struct OperatorContext<'a> {
 }
 
 impl QueryContext {
+    /// The budget of the query's expressions.
+    pub(crate) fn budget(&self) -> Budget {
+        Budget::Query(self.memory.clone(), self.cancel.flag().clone())
+    }
+
     /// Has a reservation hold this many bytes, unless they should wait on disk: then it is unchanged, and this is false.
     ///
     /// # Errors

@@ -1,5 +1,6 @@
 //! From plan expressions to physical nodes.
 
+use stoa_functions::budget::{self, Mark};
 use stoa_functions::unit::Unit;
 use stoa_plan::functions::{Function, NumberFunction, TextFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
@@ -45,8 +46,11 @@ impl Compiler<'_> {
         if depth > MAX_DEPTH {
             return Err(Error::Unsupported("an expression nested this deep".into()));
         }
-        let compiled = self.node(expr, depth)?;
-        Ok(fold(compiled))
+        let mark = Mark::here();
+        let compiled = fold(self.node(expr, depth)?);
+        let bytes = mark.bytes();
+        mark.retain(|| compiled.constant().map_or(bytes, arrow::array::Array::get_buffer_memory_size));
+        Ok(compiled)
     }
 
     fn node(&self, expr: &Expr, depth: usize) -> Result<Compiled> {
@@ -63,6 +67,7 @@ impl Compiler<'_> {
             Expr::Literal(value) => constant(value),
             Expr::Parameter(id, ty) => {
                 let value = self.parameters.get(id).ok_or_else(|| Error::Internal(format!("parameter {} has no value", id.0)))?;
+                budget::reserve(super::value::heap_bytes(&value.value))?;
                 coerced(constant(value)?, *ty)
             }
             Expr::Binary { op, left, right, ty } => {

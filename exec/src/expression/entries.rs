@@ -8,6 +8,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, UInt
 use arrow::compute::{concat, is_null, take};
 use arrow::datatypes::{DataType as Arrow, UInt32Type};
 use parking_lot::Mutex;
+use stoa_functions::budget::{Mark, WORKING_MEMORY};
 use stoa_functions::masks::{bits_of, or_else, replaced, words_of};
 use stoa_kernels::elementwise;
 use stoa_plan::DataType;
@@ -136,12 +137,11 @@ impl PerEntry {
         }
         drop(cache);
         let for_null = self.over(new_null_array(&self.domain.data_type().to_arrow(), 1));
-        let mut known = Known {
-            entries: entries.clone(),
-            results: self.over(entries.clone()).ok().filter(|_| for_null.is_ok()),
-            for_null: for_null.ok().filter(|v| v.is_valid(0)),
-            with_null: false,
-        };
+        let mark = Mark::here();
+        // The cache is not charged to the query, so it keeps no large results.
+        let results = self.over(entries.clone()).ok().filter(|_| for_null.is_ok() && mark.bytes() <= WORKING_MEMORY);
+        let mut known =
+            Known { entries: entries.clone(), results, for_null: for_null.ok().filter(|v| v.is_valid(0)), with_null: false };
         if let (Some(results), Some(for_null)) = (&known.results, &known.for_null)
             && *results.data_type() == Arrow::Utf8View
             && results.null_count() == 0

@@ -51,6 +51,9 @@ impl Call {
             let array = cast_array(value.array(), ty, false)?;
             arguments.push(if value.is_scalar() { Argument::Constant(array) } else { Argument::Column(array) });
         }
+        if self.function.uses_sequence() {
+            return super::sequences::evaluate(self.function, &arguments, batch.rows).map(Evaluated::Array);
+        }
         let constant = !arguments.is_empty() && arguments.iter().all(|a| matches!(a, Argument::Constant(_)));
         let rows = if constant { 1 } else { batch.rows };
         let result = stoa_functions::evaluate(self.function, &arguments, rows)?;

@@ -22,6 +22,7 @@ mod monotonic;
 mod node;
 mod pattern;
 mod predicate;
+pub(crate) mod sequences;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -30,6 +31,7 @@ mod value;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, new_empty_array};
+use stoa_functions::budget::{self, Budget, Lease, Mark};
 use stoa_plan::{DataType, Expr, Literal, ParameterId};
 
 pub(crate) use compare::compare;
@@ -37,18 +39,25 @@ pub(crate) use entries::same;
 pub(crate) use predicate::{datum, intersect};
 pub use predicate::{native_predicate, scan_predicate};
 pub use value::literal;
-pub(crate) use value::{Evaluated, Ints, from_i64, from_i128, int_at, integer, total_order};
+pub(crate) use value::{Evaluated, Ints, from_i64, from_i128, heap_bytes, int_at, integer, total_order};
 
 use crate::{Batch, Bounds, Layout, Result, Settings};
 
 /// The values of scalar subplans that ran before.
 pub type Parameters = hashbrown::HashMap<ParameterId, Literal>;
 
+/// Folded constants of fewer bytes are not charged to the query.
+const LARGE_CONSTANTS: usize = 16 << 10;
+
 /// A compiled expression; shared by the workers of a stage.
 #[derive(Clone, Debug)]
 pub struct Expression {
     root: Arc<node::Compiled>,
     text: String,
+    /// The budget under which it was compiled, and under which it runs on any thread.
+    budget: Budget,
+    /// The memory of large folded constants.
+    _constants: Option<Arc<Lease>>,
 }
 
 impl Expression {
@@ -57,8 +66,12 @@ impl Expression {
     /// # Errors
     /// If the plan is malformed or uses what cannot run.
     pub fn compile(expr: &Expr, layout: &Layout, parameters: &Parameters, settings: &Settings) -> Result<Expression> {
+        let (budget, mark) = (Budget::current(), Mark::here());
         let root = compile::Compiler { layout, parameters, settings }.root(expr)?;
-        Ok(Expression { root: Arc::new(root), text: describe::describe(expr, layout) })
+        let bytes = mark.bytes();
+        drop(mark);
+        let constants = if bytes < LARGE_CONSTANTS { None } else { budget.lease(bytes)?.map(Arc::new) };
+        Ok(Expression { root: Arc::new(root), text: describe::describe(expr, layout), budget, _constants: constants })
     }
 
     /// The value for every row of the batch, `batch.rows` long, canonical or in an encoded form of [`crate::batch`].
@@ -69,7 +82,13 @@ impl Expression {
         if batch.rows == 0 {
             return Ok(new_empty_array(&self.root.ty.to_arrow()));
         }
-        self.root.evaluate(batch)?.into_array(batch.rows)
+        let _budget = self.budget.enter();
+        let values = self.root.evaluate(batch)?.into_array(batch.rows)?;
+        if self.column().is_none() {
+            // Operators copy a broadcast string once per row.
+            budget::reserve(stoa_functions::shared_bytes(&values))?;
+        }
+        Ok(values)
     }
 
     /// The value for the rows of a mask, which has no NULLs.
@@ -85,6 +104,8 @@ impl Expression {
         if batch.rows == 0 {
             return Ok(BooleanArray::from(Vec::<bool>::new()));
         }
+        let _budget = self.budget.enter();
+        let _mark = Mark::here();
         let value = self.root.boolean(batch)?;
         Ok(BooleanArray::new(logic::truths(&value), None))
     }

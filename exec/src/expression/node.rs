@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, BooleanArray};
+use stoa_functions::budget::Mark;
 use stoa_plan::DataType;
 
 use super::arithmetic::{Arithmetic, FloatArithmetic};
@@ -66,6 +67,14 @@ pub(crate) enum Node {
 impl Compiled {
     /// Evaluates for every row of the batch.
     pub(crate) fn evaluate(&self, batch: &Batch) -> Result<Evaluated> {
+        let mark = Mark::here();
+        let value = self.evaluate_node(batch)?;
+        mark.retain(|| value.array().get_buffer_memory_size());
+        Ok(value)
+    }
+
+    #[inline]
+    fn evaluate_node(&self, batch: &Batch) -> Result<Evaluated> {
         match &self.node {
             Node::Column(position) => Ok(Evaluated::Array(batch.columns[*position].clone())),
             Node::Constant(array) => Ok(Evaluated::Scalar(array.clone())),

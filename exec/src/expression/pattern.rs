@@ -10,6 +10,7 @@ use hashbrown::hash_map::Entry;
 use memchr::memmem::Finder;
 use parking_lot::Mutex;
 use regex::{Regex, RegexBuilder};
+use stoa_functions::budget;
 use stoa_plan::DataType;
 
 use super::node::Compiled;
@@ -60,6 +61,7 @@ pub(crate) enum Matcher {
 
 impl Matcher {
     pub(crate) fn new(pattern: &str, language: Language) -> Result<Matcher> {
+        budget::check_pattern(pattern)?;
         match language {
             Language::Regex { case_insensitive } => regex(pattern, case_insensitive).map(Matcher::Regex),
             Language::Like { escape, case_insensitive } => Matcher::like(pattern, escape.unwrap_or(ESCAPE), case_insensitive),
@@ -244,6 +246,8 @@ impl Pattern {
                 known.clear();
             }
         }
+        // An interrupted match has stopped early without an error.
+        budget::spend(0)?;
         Ok(Evaluated::Array(Arc::new(BooleanArray::new(hits.into(), nulls))))
     }
 
@@ -280,7 +284,7 @@ fn like(text: &str, pattern: &str, escape: char) -> bool {
             continue;
         }
         let Some((from, rest)) = &mut retry else { return false };
-        if from.next().is_none() {
+        if from.next().is_none() || budget::is_interrupted(rest.as_str().len()) {
             return false;
         }
         // A letter of ASCII is no part of another character, so that its byte can be searched.

@@ -7,6 +7,7 @@ use arrow::datatypes::{Float32Type, Float64Type};
 use stoa_columnstore::predicate::ValueFunction;
 use stoa_columnstore::{Datum, Predicate};
 use stoa_error::FailureKind;
+use stoa_functions::budget::Exhausted;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, ScanColumn, UnaryOp};
 
 use super::compile::Compiler;
@@ -40,6 +41,8 @@ pub fn scan_predicate(
         let batch = Batch { columns: vec![array.clone()], rows: array.len() };
         compiled.filter(&batch).map_err(|error| match error {
             crate::Error::Storage(error) => error,
+            crate::Error::Memory { limit, .. } => stoa_columnstore::Error::Arrow(Exhausted::Memory(limit).into()),
+            crate::Error::Cancelled => stoa_columnstore::Error::Arrow(Exhausted::Cancelled.into()),
             error if error.kind() == FailureKind::User => stoa_columnstore::Error::Function(error.cause(), error.to_string()),
             other => stoa_columnstore::Error::Invalid(other.to_string()),
         })

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, StringViewArray, make_view};
 use arrow::buffer::{Buffer, NullBuffer};
+use stoa_functions::budget;
 use stoa_kernels::views::{INLINE, view};
 use stoa_plan::DataType;
 
@@ -80,6 +81,7 @@ impl Concat {
         let (l, r) = (text(&left)?, text(&right)?);
         let (l, r) = (l.as_string_view_opt(), r.as_string_view_opt());
         let Some((l, r)) = l.zip(r) else { return Err(Error::Internal("|| of no strings".into())) };
+        budget::reserve(l.total_buffer_bytes_used() + r.total_buffer_bytes_used())?;
         let array: ArrayRef = Arc::new(concatenated(l, r)?);
         Ok(if scalar { Evaluated::Scalar(array) } else { Evaluated::Array(array) })
     }

@@ -14,6 +14,7 @@ use arrow::datatypes::{
     IntervalMonthDayNanoType, Time64MicrosecondType, TimeUnit, TimestampMicrosecondType, UInt8Type, UInt16Type, UInt32Type,
     UInt64Type,
 };
+use stoa_functions::budget;
 use stoa_functions::masks::flags_of;
 use stoa_kernels::elementwise;
 use stoa_plan::{DataType, Literal, Value};
@@ -49,7 +50,11 @@ impl Evaluated {
             Evaluated::Scalar(array) if array.is_null(0) || *array.data_type() == Arrow::Null => {
                 Ok(new_null_array(array.data_type(), rows))
             }
-            Evaluated::Scalar(array) => Ok(take(&array, &UInt32Array::from(vec![0; rows]), None)?),
+            Evaluated::Scalar(array) => {
+                // Strings share their bytes, but binary values are copied.
+                budget::reserve(array.as_binary_opt::<i32>().map_or(0, |bytes| bytes.value(0).len() * rows))?;
+                Ok(take(&array, &UInt32Array::from(vec![0; rows]), None)?)
+            }
         }
     }
 
@@ -289,6 +294,15 @@ pub fn literal(literal: &Literal) -> Result<ArrayRef> {
         }
         _ => return Err(mismatch()),
     })
+}
+
+/// The length of a string or binary value; 0 for other types.
+pub(crate) fn heap_bytes(value: &Value) -> usize {
+    match value {
+        Value::Str(text) => text.len(),
+        Value::Bytes(bytes) => bytes.len(),
+        _ => 0,
+    }
 }
 
 /// The integer that a value holds.

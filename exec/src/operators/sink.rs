@@ -19,6 +19,9 @@ pub(crate) trait Sink: Sync {
     /// Whether the order of the source's rows shows in what it makes of them.
     const KEEPS_ORDER: bool = true;
 
+    /// Whether it stores the rows that it consumes.
+    const KEEPS_ROWS: bool = true;
+
     /// An empty local state.
     fn local(&self) -> Result<Self::Local>;
 
@@ -109,6 +112,7 @@ pub(crate) struct AggregateSink<'a> {
 impl Sink for AggregateSink<'_> {
     type Local = AggregateState;
     const KEEPS_ORDER: bool = false;
+    const KEEPS_ROWS: bool = false;
 
     fn local(&self) -> Result<AggregateState> {
         let left = self.left.lock().pop();

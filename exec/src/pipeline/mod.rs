@@ -59,6 +59,8 @@ pub(crate) enum Operator {
     Generate(Box<Generator>),
     /// Computes columns.
     Project(Vec<Output>),
+    /// Passes rows on one at a time.
+    SingleRows,
     /// Merges small batches into fuller ones, of columns of these types.
     Coalesce(Vec<DataType>),
     /// Probes a join table.
@@ -96,7 +98,7 @@ impl Pipeline {
     /// Whether it scans a table, and each morsel gives at most its own number of rows, whatever the others have.
     pub fn can_run_by_morsel(&self) -> bool {
         let is_bounded = |stage: &Stage| match &stage.operator {
-            Operator::Filter { .. } | Operator::Project(_) | Operator::Coalesce(_) => true,
+            Operator::Filter { .. } | Operator::SingleRows | Operator::Project(_) | Operator::Coalesce(_) => true,
             Operator::Probe(probe) => probe.is_bounded(),
             Operator::Repeat { .. } | Operator::Generate(_) | Operator::PreAggregate(_) => false,
         };
@@ -151,6 +153,7 @@ impl Operator {
             Operator::PreAggregate(_) => None,
             Operator::Repeat { keep, .. } | Operator::Filter { keep, .. } => Some(keep[at]),
             Operator::Generate(generator) => generator.keep.get(at).copied(),
+            Operator::SingleRows => None,
             Operator::Project(outputs) => match &outputs[at] {
                 Output::Column(input) => Some(*input),
                 Output::Computed(expression) => expression.column(),

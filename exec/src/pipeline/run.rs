@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
+use stoa_functions::budget::{self, Budget, Mark};
 use stoa_plan::NodeId;
 
 use super::source::Input;
@@ -47,6 +48,7 @@ impl Pipeline {
 pub(crate) struct PipelineRun<'a, S: Sink> {
     context: OperatorContext<'a>,
     pipeline: &'a Pipeline,
+    budget: Budget,
     sink: &'a S,
     state: &'a RunState<S::Local>,
     /// What workers hold back is flushed at the end of all input, not when a worker finds no more morsels.
@@ -100,7 +102,7 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
         sink: &'a S,
         state: &'a RunState<S::Local>,
     ) -> PipelineRun<'a, S> {
-        PipelineRun { context, pipeline, sink, state, flush_late: false, over: None }
+        PipelineRun { context, pipeline, budget: context.query.budget(), sink, state, flush_late: false, over: None }
     }
 
     /// Drives all morsels of an input through the stages from `first` on.
@@ -192,9 +194,11 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
             Operator::Coalesce(_) => OperatorState::Coalesce(Coalescer::default()),
             Operator::Probe(probe) => OperatorState::Probe(Box::new(probe.state())),
             Operator::PreAggregate(_) => OperatorState::PreAggregate(Box::new(PreGroups::new(self.context.query))),
-            Operator::Filter { .. } | Operator::Repeat { .. } | Operator::Generate(_) | Operator::Project(_) => {
-                OperatorState::None
-            }
+            Operator::Filter { .. }
+            | Operator::Repeat { .. }
+            | Operator::Generate(_)
+            | Operator::Project(_)
+            | Operator::SingleRows => OperatorState::None,
         });
         Ok(Worker {
             states: states.collect(),
@@ -262,6 +266,9 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
 
     /// Pushes a batch through the stages from `k` on and into the sink. False if no more rows are wanted.
     fn push(&self, worker: &mut Worker<S::Local>, k: usize, batch: Batch, order: usize) -> Result<bool> {
+        // Computed columns stay reserved until the batch has passed the later stages.
+        let _budget = self.budget.enter();
+        let _mark = Mark::here();
         let Some(stage) = self.pipeline.stages.get(k) else { return self.consume(worker, batch, order) };
         let started = Instant::now();
         match &stage.operator {
@@ -278,6 +285,7 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
             Operator::Generate(generator) => {
                 self.push_all(worker, k, generator.batches(&batch, self.context.query.settings.vector_size)?, order)
             }
+            Operator::SingleRows => self.push_all(worker, k, (0..batch.rows).map(|row| Ok(batch.slice(row, 1))), order),
             Operator::Project(outputs) => {
                 let batch = project(outputs, &batch)?;
                 count(&mut worker.counts[k], &batch, started);
@@ -342,6 +350,11 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
     fn consume(&self, worker: &mut Worker<S::Local>, batch: Batch, order: usize) -> Result<bool> {
         self.context.query.cancel.check()?;
         let started = Instant::now();
+        if S::KEEPS_ROWS {
+            // Strings that a join has repeated are copied when the rows are spilled or sent.
+            let copied: usize = batch.columns.iter().map(stoa_functions::shared_bytes).sum();
+            budget::reserve(copied.saturating_sub(budget::reserved()))?;
+        }
         let more = self.sink.consume(&mut worker.local, batch, order)?;
         worker.sink.nanos += started.elapsed().as_nanos() as u64;
         if !more {

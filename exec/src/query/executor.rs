@@ -11,7 +11,7 @@ use crate::batch::columns::distinct_bytes;
 use crate::context::OperatorContext;
 use crate::context::held::{Held, Rows, cut, rows};
 use crate::context::profile::{LocalCounts, Progress, Recorder};
-use crate::expression::{Expression, Parameters};
+use crate::expression::{Expression, Parameters, sequences};
 use crate::operators::aggregate::{AggregateState, GroupedAggregation, Merged, RadixPartitions};
 use crate::operators::first_groups::GroupFilter;
 use crate::operators::join::runtime_filter::FilterKeys;
@@ -28,8 +28,8 @@ use crate::query::passing::{Passing, read_by};
 use crate::query::pre_aggregation;
 use crate::query::remote::Leaves;
 use crate::query::required::Required;
-use crate::query::small::Lookups;
-use crate::{Batch, Bounds, Error, Layout, LayoutColumn, QueryContext, Result};
+use crate::query::small::{Lookups, SMALL_BUDGET};
+use crate::{Batch, Error, Layout, LayoutColumn, QueryContext, Reservation, Result};
 
 /// Rows of a morsel of a source in memory.
 const MORSEL_ROWS: usize = 16 * 1024;
@@ -50,6 +50,8 @@ pub(crate) struct Executor<'a> {
     pub required: Required,
     /// Values of the scalar subplans that have run.
     pub parameters: Parameters,
+    /// Their memory.
+    pub parameter_memory: Vec<Reservation>,
     /// Rows of the shared subplans that have run.
     pub shared: HashMap<u32, Arc<Rows>>,
     /// What is the same in every fragment.
@@ -102,6 +104,7 @@ impl<'a> Executor<'a> {
             progress,
             required: Required::default(),
             parameters: Parameters::default(),
+            parameter_memory: vec![],
             shared: HashMap::new(),
             once: Scope::default(),
             aggregations: Mutex::default(),
@@ -149,6 +152,9 @@ impl<'a> Executor<'a> {
 
     /// Compiles an expression.
     pub fn compile(&self, expr: &Expr, layout: &Layout) -> Result<Expression> {
+        // A small query cannot be cancelled, so it keeps its fixed budget.
+        let budget = if self.lookups.is_some() { SMALL_BUDGET } else { self.ctx.budget() };
+        let _budget = budget.enter();
         Expression::compile(expr, layout, &self.parameters, &self.ctx.settings)
     }
 
@@ -224,6 +230,7 @@ impl<'a> Executor<'a> {
             parameters: &self.parameters,
             settings: &self.ctx.settings,
         };
+        let _budget = self.ctx.budget().enter();
         let (source, layout) = ScanSource::new(plan.id, scan, input)?;
         let mut pipeline = Pipeline { source: Source::Scan(Box::new(source)), stages: vec![], layout, ordered: false };
         if !scan.filters.is_empty() || !scan.runtime_filters.is_empty() {
@@ -260,6 +267,9 @@ impl<'a> Executor<'a> {
 
     fn project(&self, plan: &Plan, input: &Plan, exprs: &[(Field, Expr)], scope: &Scope) -> Result<Pipeline> {
         let mut pipeline = self.open(input, scope)?;
+        if plan.calls(sequences::needs_row_order) {
+            pipeline.stages.push(Stage { node: plan.id, operator: Operator::SingleRows, counted: false });
+        }
         let mut outputs = Vec::with_capacity(exprs.len());
         let mut columns = Vec::with_capacity(exprs.len());
         for (field, expr) in exprs.iter().filter(|(field, _)| self.required.wants(plan, field.id)) {
@@ -280,24 +290,6 @@ impl<'a> Executor<'a> {
         pipeline.layout = Layout { columns };
         pipeline.stages.push(Stage { node: plan.id, operator: Operator::Project(outputs), counted: true });
         Ok(pipeline)
-    }
-
-    fn values(&self, plan: &Plan, values: &stoa_plan::Values) -> Result<Pipeline> {
-        let empty = Layout::default();
-        let one = Batch { columns: vec![], rows: 1 };
-        let mut columns = Vec::with_capacity(values.fields.len());
-        for (i, field) in values.fields.iter().enumerate() {
-            let mut arrays = Vec::with_capacity(values.rows.len());
-            for row in &values.rows {
-                let expr = row.get(i).ok_or_else(|| Error::Internal("a row of VALUES is too short".into()))?;
-                arrays.push(crate::batch::canonical(&self.compile(expr, &empty)?.evaluate(&one)?, field.ty)?);
-            }
-            columns.push(crate::batch::columns::concat_arrays(&arrays, field.ty)?);
-        }
-        let layout = Layout::of(&values.fields, &columns.iter().map(|column| Bounds::of([column])).collect::<Vec<_>>());
-        let batches = vec![Batch { columns, rows: values.rows.len() }.into()];
-        self.recorder.add(plan.id, &LocalCounts { rows: values.rows.len() as u64, batches: 1, nanos: 0 });
-        Ok(self.rows(Rows { layout, batches, reservations: vec![] }, true))
     }
 
     fn subplan_scan(&self, plan: &Plan, scan: &stoa_plan::SubplanScan) -> Result<Pipeline> {

@@ -16,6 +16,7 @@ use stoa_plan::{ColumnId, ExchangeKind, Field, Node, Plan, Query};
 use crate::batch::columns::distinct_bytes;
 use crate::context::held::{Held, Rows, cut, rows as count};
 use crate::context::profile::{Profile, Progress};
+use crate::expression::sequences::SerialPool;
 use crate::pipeline::Pipeline;
 use crate::query::executor::Executor;
 use crate::query::merge_stream::merge_leaves;
@@ -59,6 +60,8 @@ pub fn stream_query(
             Tables::Local(storage, pool) => (storage, pool, None),
             Tables::OnLeaves(leaves, here) => (here, None, Some(Leaves::new(leaves, query))),
         };
+        let serial = SerialPool::for_query(query)?;
+        let pool = serial.as_ref().map(|serial| &serial.0).or(pool);
         let mut exec = Executor::new(storage, ctx, progress.clone()).reading(reads);
         exec.leaves = leaves;
         on(pool.filter(|_| !query.subplans.is_empty()), || run_subplans(query, &mut exec))?;

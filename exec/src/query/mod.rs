@@ -25,6 +25,7 @@ pub(crate) mod small;
 pub(crate) mod sort;
 pub(crate) mod stream;
 mod union;
+mod values;
 pub(crate) mod window;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -132,6 +133,9 @@ pub(crate) fn run_subplans(query: &Query, exec: &mut Executor<'_>) -> Result<()>
         match subplan.kind {
             SubplanKind::Scalar(id) => {
                 let value = scalar(&subplan.plan, &exec.collect(&subplan.plan, &exec.once, "a subquery")?)?;
+                let mut memory = exec.ctx.memory.reserve("a subquery");
+                memory.grow(crate::expression::heap_bytes(&value.value))?;
+                exec.parameter_memory.push(memory);
                 exec.parameters.insert(id, value);
             }
             SubplanKind::Shared(number) if exec.leaves.is_some() && keeps(&subplan.plan).is_some() => {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use stoa_columnstore::{Reads, Table};
+use stoa_functions::budget::Budget;
 use stoa_plan::{Expr, Literal, Node, NodeId, ParameterId, Plan, Query, Scan};
 
 use super::lookup::{Answer, Found, FoundResult, Lookup, MOST_ROWS, ScanLookup};
@@ -25,6 +26,8 @@ const REFUSALS: u32 = 4;
 const AGAIN: u32 = 64;
 /// Bytes that a small query may hold.
 const MEMORY: usize = 16 << 20;
+/// The budget of its expressions.
+pub(crate) const SMALL_BUDGET: Budget = Budget::Fixed(MEMORY);
 
 /// A query that may read no more than a few rows. It is made of a plan once, and runs with other values each time.
 ///
@@ -104,6 +107,7 @@ impl SmallQuery {
     }
 
     fn search<T>(&self, settings: &Settings, run: impl FnOnce(&Reads) -> Result<Found<T>>) -> Option<T> {
+        let _budget = SMALL_BUDGET.enter();
         self.attempt(settings, || guarded(run).unwrap_or(Found::Declined))
     }
 

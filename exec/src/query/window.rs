@@ -87,6 +87,7 @@ fn compile(exec: &Executor<'_>, plan: &Plan, window: &Window, pipeline: &mut Pip
 fn call(columns: &mut Columns<'_>, frames: &mut Vec<Frame>, field: &Field, call: &WindowCall) -> Result<Call> {
     let (mut args, mut constant) = (call.args.clone(), None);
     if let WindowFunction::Aggregate(function) = call.function {
+        let _budget = columns.exec.ctx.budget().enter();
         constant = constant_argument(function, &call.args, &columns.exec.parameters, &columns.exec.ctx.settings)?;
         args.truncate(if constant.is_some() { 1 } else { args.len() });
         args.iter_mut().for_each(|arg| *arg = for_function(function, arg));

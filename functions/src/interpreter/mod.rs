@@ -9,7 +9,7 @@ mod pattern;
 use stoa_plan::functions::{ConditionFunction, Function, Volatility};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
-use crate::{Argument, Result, array_of, evaluate, overflow, refused, value_at, wide_type};
+use crate::{Argument, Result, array_of, budget, evaluate, overflow, refused, value_at, wide_type};
 
 pub use compare::compare;
 pub use pattern::like_expression;
@@ -46,6 +46,29 @@ pub fn interpret(expr: &Expr, lookup: Lookup<'_>) -> Result<Value> {
         }
         Expr::Function { function, args, ty } => call(*function, args, *ty, lookup),
     }
+}
+
+/// Folds an operation on literals. `None` leaves it to the executor, which has a memory limit and can be cancelled: the operation
+/// fails, is expensive, or would make the plan much larger than the statement.
+#[must_use]
+pub fn fold(expr: &Expr) -> Option<Value> {
+    /// Memory for folding one operation.
+    const MEMORY: usize = 4 << 20;
+    /// Bytes by which a result may exceed its operands.
+    const GROWTH: usize = 4 << 10;
+    let size = |value: &Value| match value {
+        Value::Str(text) => text.len(),
+        Value::Bytes(bytes) => bytes.len(),
+        _ => 0,
+    };
+    let mut operands = 0;
+    expr.walk(&mut |part| {
+        if let Expr::Literal(literal) = part {
+            operands += size_of::<Value>() + size(&literal.value);
+        }
+    });
+    let _budget = budget::Budget::Fixed(MEMORY.min(16 * (GROWTH + operands))).enter();
+    interpret(expr, &|_| None).ok().filter(|value| size(value) <= operands + GROWTH)
 }
 
 fn negated_if(value: Value, negated: bool) -> Value {
@@ -118,8 +141,8 @@ fn binary(op: BinaryOp, left: &Expr, right: &Expr, ty: DataType, lookup: Lookup<
             }))
         }
         B::Concat => match (a, b) {
-            (Value::Str(a), Value::Str(b)) => Ok(Value::Str(a + &b)),
-            (Value::Bytes(a), Value::Bytes(b)) => Ok(Value::Bytes([a, b].concat())),
+            (Value::Str(a), Value::Str(b)) => budget::reserve(a.len() + b.len()).map(|()| Value::Str(a + &b)),
+            (Value::Bytes(a), Value::Bytes(b)) => budget::reserve(a.len() + b.len()).map(|()| Value::Bytes([a, b].concat())),
             _ => refused("|| is for texts"),
         },
         B::RegexMatch | B::RegexIMatch | B::RegexNotMatch | B::RegexNotIMatch => {

@@ -2,6 +2,7 @@
 
 use super::path::{Last, Path};
 use super::scan::{Kind, Value, quote};
+use crate::{Result, budget};
 
 /// What is written at a place.
 #[derive(Clone, Copy, Debug)]
@@ -125,31 +126,31 @@ pub(super) fn concat(first: Value<'_>, second: Value<'_>, out: &mut String) {
 }
 
 /// Writes a document in lines.
-pub(super) fn pretty(value: Value<'_>, depth: usize, out: &mut String) {
+pub(super) fn pretty(value: Value<'_>, depth: usize, out: &mut String) -> Result<()> {
     let line = |depth: usize, out: &mut String| {
-        out.push('\n');
-        out.extend(std::iter::repeat_n("  ", depth));
+        budget::push(out, "\n")?;
+        (0..depth).try_for_each(|_| budget::push(out, "  "))
     };
     let (open, close) = match value.kind() {
-        Kind::Object if value.members().next().is_some() => ('{', '}'),
-        Kind::Array if value.elements().next().is_some() => ('[', ']'),
-        Kind::Object => return out.push_str("{}"),
-        Kind::Array => return out.push_str("[]"),
-        _ => return out.push_str(value.text()),
+        Kind::Object if value.members().next().is_some() => ("{", "}"),
+        Kind::Array if value.elements().next().is_some() => ("[", "]"),
+        Kind::Object => return budget::push(out, "{}"),
+        Kind::Array => return budget::push(out, "[]"),
+        _ => return budget::push(out, value.text()),
     };
-    out.push(open);
+    budget::push(out, open)?;
     let members = value.members().map(|(key, value)| (Some(key), value));
     for (at, (key, value)) in members.chain(value.elements().map(|value| (None, value))).enumerate() {
-        out.push_str(if at > 0 { "," } else { "" });
-        line(depth + 1, out);
+        budget::push(out, if at > 0 { "," } else { "" })?;
+        line(depth + 1, out)?;
         if let Some(key) = key {
-            out.push_str(key.text());
-            out.push_str(": ");
+            budget::push(out, key.text())?;
+            budget::push(out, ": ")?;
         }
-        pretty(value, depth + 1, out);
+        pretty(value, depth + 1, out)?;
     }
-    line(depth, out);
-    out.push(close);
+    line(depth, out)?;
+    budget::push(out, close)
 }
 
 /// A document without the keys whose value is null, also within it; elements of arrays stay.

@@ -163,7 +163,6 @@ pub(super) fn most_frequent(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let Ok(wanted) = usize::try_from(wanted.at(row)) else { return refused("the number of most frequent values is below 0") };
         let entries = counts.of(arrays.at(row))?;
         entries.sort_by_key(|(.., count)| std::cmp::Reverse(*count));
-        lists::write(entries.iter().take(wanted).map(|(_, text, _)| *text), out);
-        Ok(())
+        lists::write(entries.iter().take(wanted).map(|(_, text, _)| *text), out)
     })
 }

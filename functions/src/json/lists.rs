@@ -13,10 +13,12 @@ use super::valid::special;
 use super::{elements_of, json_at, order};
 use crate::arguments::Arguments;
 use crate::digits::Number;
-use crate::{Result, refused};
+use crate::{Result, budget, refused};
 
 /// The most numbers of a series that becomes an array.
 const LONGEST_SERIES: i128 = 10_000_000;
+/// Room for an integer and the punctuation around it.
+const NUMBER_BYTES: usize = 32;
 
 /// Appends an array of texts, of which some may be null.
 pub(crate) fn write_array<'a>(elements: impl Iterator<Item = Option<&'a str>>, out: &mut String) {
@@ -66,12 +68,12 @@ pub(super) fn join(arguments: &Arguments<'_>) -> Result<ArrayRef> {
             if is_null && nulls.is_none() {
                 continue;
             }
-            out.push_str(if is_first { "" } else { separators.at(row) });
+            budget::push(out, if is_first { "" } else { separators.at(row) })?;
             is_first = false;
             match (nulls.filter(|_| is_null), element.string()) {
-                (Some(nulls), _) => out.push_str(nulls.at(row)),
-                (None, Some(text)) => out.push_str(&text),
-                (None, None) => out.push_str(element.text()),
+                (Some(nulls), _) => budget::push(out, nulls.at(row))?,
+                (None, Some(text)) => budget::push(out, &text)?,
+                (None, None) => budget::push(out, element.text())?,
             }
         }
         Ok(())
@@ -114,13 +116,13 @@ pub(crate) fn has_element(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 /// Writes an array of documents.
-pub(super) fn write<'a>(elements: impl IntoIterator<Item = &'a str>, out: &mut String) {
-    out.push('[');
+pub(super) fn write<'a>(elements: impl IntoIterator<Item = &'a str>, out: &mut String) -> Result<()> {
+    budget::push(out, "[")?;
     for (at, element) in elements.into_iter().enumerate() {
-        out.push_str(if at > 0 { "," } else { "" });
-        out.push_str(element);
+        budget::push(out, if at > 0 { "," } else { "" })?;
+        budget::push(out, element)?;
     }
-    out.push(']');
+    budget::push(out, "]")
 }
 
 /// An array with its elements in another order, or each of them once.
@@ -136,8 +138,7 @@ pub(super) fn arranged(function: JsonFunction, arguments: &Arguments<'_>) -> Res
         if function == JsonFunction::Reversed {
             let mut elements: Vec<&str> = elements.map(Value::text).collect();
             elements.reverse();
-            write(elements, out);
-            return Ok(());
+            return write(elements, out);
         }
         let mut elements: Vec<(Vec<u8>, &str)> = elements.map(|element| (key(element), element.text())).collect();
         if function == JsonFunction::Sorted {
@@ -146,8 +147,7 @@ pub(super) fn arranged(function: JsonFunction, arguments: &Arguments<'_>) -> Res
             let mut seen = std::collections::HashSet::new();
             elements.retain(|(key, _)| seen.insert(key.clone()));
         }
-        write(elements.into_iter().map(|(_, text)| text), out);
-        Ok(())
+        write(elements.into_iter().map(|(_, text)| text), out)
     })
 }
 
@@ -161,8 +161,7 @@ pub(super) fn slice(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let place = |place: i64| if place < 0 { count.saturating_add(place).saturating_add(1) } else { place };
         let from = place(first.at(row)).clamp(1, count + 1);
         let to = last.map_or(count, |last| place(last.at(row))).clamp(from - 1, count);
-        write(elements[from as usize - 1..to as usize].iter().copied(), out);
-        Ok(())
+        write(elements[from as usize - 1..to as usize].iter().copied(), out)
     })
 }
 
@@ -175,8 +174,7 @@ pub(super) fn exchange(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let kept = Value::of(arrays.at(row))
             .elements()
             .filter_map(|element| if is_wanted(element) { new.map(|new| new.at(row)) } else { Some(element.text()) });
-        write(kept, out);
-        Ok(())
+        write(kept, out)
     })
 }
 
@@ -195,13 +193,14 @@ pub(crate) fn zipped(arguments: &Arguments<'_>, objects: bool) -> Result<ArrayRe
             if elements.iter().all(Option::is_none) {
                 break;
             }
-            out.push_str(if place > 0 { "," } else { "" });
+            budget::push(out, if place > 0 { "," } else { "" })?;
             if !objects {
-                write(elements.iter().map(|element| element.unwrap_or("null")), out);
+                write(elements.iter().map(|element| element.unwrap_or("null")), out)?;
                 continue;
             }
             let present = elements.iter().enumerate().filter_map(|(key, element)| Some((key, (*element)?)));
             for (at, (key, element)) in present.enumerate() {
+                budget::grow(out, element.len() + NUMBER_BYTES)?;
                 // Writing to a text does not fail.
                 let _ = write!(out, "{}\"{key}\":{element}", if at > 0 { ',' } else { '{' });
             }
@@ -226,6 +225,7 @@ pub(crate) fn series(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         }
         out.push('[');
         for at in 0..count {
+            budget::grow(out, NUMBER_BYTES)?;
             // Writing to a text does not fail.
             let _ = write!(out, "{}{}", if at > 0 { "," } else { "" }, first + at * step);
         }

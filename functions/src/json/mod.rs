@@ -1,5 +1,6 @@
 //! Functions of JSON, which is a text that is known to be valid.
 
+mod depth;
 mod edit;
 mod folds;
 mod keys;
@@ -19,6 +20,7 @@ use crate::arguments::{Argument, Arguments};
 use crate::digits::Number;
 use crate::results::Made;
 use crate::{Result, cast, overflow, refused, refused_for};
+pub(crate) use depth::check_depth;
 use edit::Put;
 pub(crate) use folds::extreme_element;
 pub(crate) use lists::{has_element, series, write_array, zipped};
@@ -82,7 +84,7 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
             arguments.test(|row| Ok(lists::has_key(Value::of(documents.at(row)), keys.at(row))))
         }
         JsonFunction::WithoutNulls => rewritten(arguments, edit::without_nulls),
-        JsonFunction::Pretty => rewritten(arguments, |value, out| edit::pretty(value, 0, out)),
+        JsonFunction::Pretty => arguments.write_texts(|row, out| edit::pretty(Value::of(arguments.texts(0).at(row)), 0, out)),
         JsonFunction::Normal => {
             let mut number = Number::default();
             rewritten(arguments, |value, out| order::normal(value, &mut number, out))
@@ -186,7 +188,7 @@ impl<'a, 'b> Places<'a, 'b> {
     /// The only value at the places of a row.
     fn value<'d>(&mut self, row: usize, document: &'d str) -> Result<Option<Value<'d>>> {
         Ok(match self.at(row)? {
-            [path, ..] if path.is_plural() => path.find_all(Value::of(document)).first().copied(),
+            [path, ..] if path.is_plural() => path.find_all(Value::of(document)).next(),
             [path, ..] => path.find(Value::of(document)),
             [] => Some(Value::of(document)),
         })
@@ -200,13 +202,11 @@ fn extract(function: JsonFunction, arguments: &Arguments<'_>) -> Result<ArrayRef
             [path] if !path.is_plural() => path.find(Value::of(document)),
             [] => Some(Value::of(document)),
             paths => {
-                let all: Vec<&str> = paths.iter().flat_map(|path| path.find_all(Value::of(document))).map(Value::text).collect();
-                if all.is_empty() {
+                let mut all = paths.iter().flat_map(|path| path.find_all(Value::of(document))).map(Value::text).peekable();
+                if all.peek().is_none() {
                     return Ok(Made::Nothing);
                 }
-                out.push('[');
-                out.push_str(&all.join(","));
-                out.push(']');
+                lists::write(all, out)?;
                 return Ok(Made::Written);
             }
         };
@@ -284,7 +284,7 @@ fn exists(arguments: &Arguments<'_>, with_mode: bool) -> Result<ArrayRef> {
     let (mut places, texts) = (Places::new(arguments, if with_mode { 2 } else { 1 })?, arguments.texts(0));
     arguments.test(|row| {
         let document = Value::of(texts.at(row));
-        let mut found = places.at(row)?.iter().map(|path| !path.find_all(document).is_empty());
+        let mut found = places.at(row)?.iter().map(|path| path.find_all(document).next().is_some());
         let mode = if with_mode { arguments.texts(1).at(row) } else { "all" };
         match mode {
             mode if mode.eq_ignore_ascii_case("one") => Ok(found.any(|found| found)),

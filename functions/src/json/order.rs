@@ -1,6 +1,7 @@
 //! Equality, order and containment of documents: by value, whatever blanks, the order of keys and the form of numbers are.
 
 use super::scan::{Kind, Value, quote};
+use crate::budget;
 use crate::digits::Number;
 
 /// The members of an object in the order of their keys; of several with one key the last.
@@ -91,7 +92,9 @@ pub(super) fn contains(value: Value<'_>, part: Value<'_>) -> bool {
             let own = key.string().and_then(|key| value.member(&key));
             own.is_some_and(|own| contains(own, part))
         }),
-        (Kind::Array, Kind::Array) => part.elements().all(|part| value.elements().any(|own| contains(own, part))),
+        (Kind::Array, Kind::Array) => part
+            .elements()
+            .all(|part| !budget::is_interrupted(value.range().len()) && value.elements().any(|own| contains(own, part))),
         (Kind::Array, _) => value.elements().any(|own| contains(own, part)),
         _ => equals(part)(value),
     }
@@ -136,8 +139,9 @@ pub(super) fn overlaps(value: Value<'_>, other: Value<'_>) -> bool {
         };
         return sorted(other).into_iter().any(is_there);
     }
-    let own = parts(value);
-    parts(other).iter().any(|part| own.contains(part))
+    let mut own: Vec<String> = parts(value);
+    own.sort_unstable();
+    parts(other).iter().any(|part| own.binary_search(part).is_ok())
 }
 
 #[cfg(test)]

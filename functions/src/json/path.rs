@@ -3,7 +3,7 @@
 use arrow::error::ArrowError;
 
 use super::scan::{Kind, Value};
-use crate::Result;
+use crate::{Result, budget};
 
 /// A place in a document, or several.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -31,6 +31,7 @@ fn begins_at_root(text: &str) -> bool {
 impl Path {
     /// Reads a path or a key.
     pub(crate) fn parse(text: &str) -> Result<Path> {
+        budget::check_pattern(text)?;
         if begins_at_root(text) {
             let steps = steps(text[1..].trim()).ok_or_else(|| wrong(text))?;
             return Ok(Path { steps });
@@ -62,17 +63,28 @@ impl Path {
     }
 
     /// The values at all places.
-    pub(crate) fn find_all<'a>(&self, document: Value<'a>) -> Vec<Value<'a>> {
-        let mut found = vec![document];
-        for wanted in &self.steps {
-            let next = found.into_iter().flat_map(|value| match wanted {
-                Step::Each(Kind::Object) => value.members().map(|(_, value)| value).collect(),
-                Step::Each(_) => value.elements().collect(),
-                wanted => Vec::from_iter(step(value, wanted)),
-            });
-            found = next.collect();
-        }
-        found
+    pub(crate) fn find_all<'a>(&self, document: Value<'a>) -> impl Iterator<Item = Value<'a>> {
+        // A depth-first search needs memory per wildcard, not per match.
+        let mut wildcards: Vec<(usize, Box<dyn Iterator<Item = Value<'a>> + 'a>)> = vec![];
+        let mut pending = Some((0, document));
+        std::iter::from_fn(move || {
+            loop {
+                let Some((at, value)) = pending.take() else {
+                    let (at, children) = wildcards.last_mut()?;
+                    pending = children.next().map(|child| (*at + 1, child));
+                    if pending.is_none() {
+                        wildcards.pop();
+                    }
+                    continue;
+                };
+                match self.steps.get(at) {
+                    None => return Some(value),
+                    Some(Step::Each(Kind::Object)) => wildcards.push((at, Box::new(value.members().map(|(_, value)| value)))),
+                    Some(Step::Each(_)) => wildcards.push((at, Box::new(value.elements()))),
+                    Some(wanted) => pending = step(value, wanted).map(|child| (at + 1, child)),
+                }
+            }
+        })
     }
 
     /// What contains the place, and the last step to it; `None` for the whole document.
@@ -112,6 +124,9 @@ fn step<'a>(value: Value<'a>, step: &Step) -> Option<Value<'a>> {
 }
 
 fn element(value: Value<'_>, index: i64) -> Option<Value<'_>> {
+    if budget::is_interrupted(value.range().len()) {
+        return None;
+    }
     // As in MySQL, any other value is an array of itself.
     if index == 0 && value.kind() != Kind::Array {
         return Some(value);
@@ -193,7 +208,7 @@ mod tests {
     fn found(document: &str, path: &str) -> Option<String> {
         let path = Path::parse(path).unwrap();
         if path.is_plural() {
-            let all: Vec<&str> = path.find_all(Value::of(document)).into_iter().map(Value::text).collect();
+            let all: Vec<&str> = path.find_all(Value::of(document)).map(Value::text).collect();
             return Some(all.join(" "));
         }
         path.find(Value::of(document)).map(|value| value.text().to_owned())

@@ -89,7 +89,8 @@ impl<'a> Value<'a> {
     /// The value of a key. Of several with one key the last counts.
     pub(crate) fn member(self, key: &str) -> Option<Value<'a>> {
         let bytes = self.document.as_bytes();
-        if self.kind() != Kind::Object {
+        // Callers that look up every key of another object are quadratic.
+        if self.kind() != Kind::Object || crate::budget::is_interrupted(self.range().len()) {
             return None;
         }
         match colon_behind(&bytes[self.range()], key.as_bytes()) {

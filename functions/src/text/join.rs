@@ -2,12 +2,10 @@
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::Int64Type;
-use stoa_error::Cause;
 
 use super::place;
 use crate::arguments::{Arguments, Texts};
-use crate::results::LONGEST_TEXT;
-use crate::{Result, refused_for};
+use crate::{Result, budget};
 
 /// A text filled up to a length, or cut to it; a length below 0 is 0.
 pub(super) fn pad(arguments: &Arguments<'_>, at_start: bool) -> Result<ArrayRef> {
@@ -18,16 +16,15 @@ pub(super) fn pad(arguments: &Arguments<'_>, at_start: bool) -> Result<ArrayRef>
         let length = usize::try_from(lengths.at(row).max(0)).unwrap_or(usize::MAX);
         let missing = length.saturating_sub(text.chars().count());
         if missing == 0 || fill.is_empty() {
-            out.push_str(&text[..place(text, length)]);
-            return Ok(());
+            return budget::push(out, &text[..place(text, length)]);
         }
-        check(text.len().saturating_add(missing.saturating_mul(fill.len()) / fill.chars().count()))?;
+        let (whole, rest) = (missing / fill.chars().count(), &fill[..place(fill, missing % fill.chars().count())]);
+        budget::grow(out, whole.saturating_mul(fill.len()).saturating_add(text.len() + rest.len()))?;
         if !at_start {
             out.push_str(text);
         }
-        let (whole, rest) = (missing / fill.chars().count(), missing % fill.chars().count());
-        (0..whole).for_each(|_| out.push_str(fill));
-        out.push_str(&fill[..place(fill, rest)]);
+        repeated(fill, whole as i64, out)?;
+        out.push_str(rest);
         if at_start {
             out.push_str(text);
         }
@@ -45,19 +42,14 @@ pub(super) fn space(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     arguments.write_texts(|row, out| repeated(" ", counts.at(row), out))
 }
 
-fn repeated(text: &str, count: i64, out: &mut String) -> Result<()> {
-    let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
-    if !text.is_empty() {
-        check(text.len().saturating_mul(count))?;
-        (0..count).for_each(|_| out.push_str(text));
-    }
-    Ok(())
-}
-
-/// Refuses a text that would be too long before it is made.
-fn check(length: usize) -> Result<()> {
-    if length > LONGEST_TEXT {
-        return refused_for(Cause::TooLong, format!("a text would have {length} bytes; at most {LONGEST_TEXT} are possible"));
+pub(super) fn repeated(text: &str, count: i64, out: &mut String) -> Result<()> {
+    let bytes = text.len().saturating_mul(usize::try_from(count.max(0)).unwrap_or(usize::MAX));
+    budget::grow(out, bytes)?;
+    let start = out.len();
+    out.push_str(if bytes > 0 { text } else { "" });
+    while out.len() < start + bytes {
+        let written = out.len() - start;
+        out.extend_from_within(start..start + written.min(bytes - written));
     }
     Ok(())
 }
@@ -81,8 +73,8 @@ pub(super) fn concat_with_separator(arguments: &Arguments<'_>) -> Result<ArrayRe
     arguments.write_some_texts(|row, out| {
         let Some(separator) = separators.get(row) else { return Ok(false) };
         for (number, value) in parts.iter().filter_map(|part| part.get(row)).enumerate() {
-            out.push_str(if number > 0 { separator } else { "" });
-            out.push_str(value);
+            budget::push(out, if number > 0 { separator } else { "" })?;
+            budget::push(out, value)?;
         }
         Ok(true)
     })

@@ -12,7 +12,7 @@ pub(super) fn trim(arguments: &Arguments<'_>, start: bool, end: bool) -> Result<
     let characters = (arguments.len() > 1).then(|| arguments.texts(1));
     arguments.cut_texts(|row, text| {
         let set = characters.map_or(" ", |characters| characters.at(row));
-        let is_cut = |character: char| set.contains(character);
+        let is_cut = |character: char| !crate::budget::is_interrupted(set.len()) && set.contains(character);
         let from = if start { text.len() - text.trim_start_matches(is_cut).len() } else { 0 };
         let to = if end { text[from..].trim_end_matches(is_cut).len() } else { text.len() - from };
         Ok((from, from + to))

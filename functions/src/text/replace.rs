@@ -6,7 +6,10 @@ use memchr::memmem::Finder;
 
 use super::place;
 use crate::arguments::{Arguments, Last};
-use crate::{Result, refused};
+use crate::{Result, budget, refused};
+
+/// If a result may grow by more than this, the matches are counted first.
+const UNCOUNTED_GROWTH: usize = 64 << 10;
 
 pub(super) fn replace(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (texts, parts, replacements) = (arguments.texts(0), arguments.texts(1), arguments.texts(2));
@@ -18,6 +21,10 @@ pub(super) fn replace(arguments: &Arguments<'_>) -> Result<ArrayRef> {
             return Ok(());
         }
         let finder: &Finder<'_> = finders.get(part, |part| Ok(Finder::new(part)))?;
+        let growth = replacement.len().saturating_sub(part.len());
+        if growth * text.len() > UNCOUNTED_GROWTH {
+            budget::grow(out, text.len() + growth * finder.find_iter(text.as_bytes()).count())?;
+        }
         let mut copied = 0;
         for at in finder.find_iter(text.as_bytes()) {
             out.push_str(&text[copied..at]);
@@ -45,7 +52,7 @@ pub(super) fn reverse(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     })
 }
 
-/// What becomes of characters: those of ASCII by their number, others in a list.
+/// What becomes of characters: those of ASCII by their number, others in a sorted list.
 struct Translation {
     ascii: [Option<char>; 128],
     others: Vec<(char, Option<char>)>,
@@ -55,12 +62,11 @@ impl Translation {
     fn new(from: &str, to: &str) -> Translation {
         let mut translation = Translation { ascii: std::array::from_fn(|code| Some(char::from(code as u8))), others: vec![] };
         let mut replacements = to.chars();
-        for (at, character) in from.char_indices() {
-            let replacement = replacements.next();
-            // The first of several counts.
-            if from[..at].contains(character) {
-                continue;
-            }
+        let mut pairs: Vec<_> = from.chars().map(|character| (character, replacements.next())).collect();
+        // The first of several counts.
+        pairs.sort_by_key(|(character, _)| *character);
+        pairs.dedup_by_key(|(character, _)| *character);
+        for (character, replacement) in pairs {
             match translation.ascii.get_mut(character as usize) {
                 Some(place) => *place = replacement,
                 None => translation.others.push((character, replacement)),
@@ -72,7 +78,9 @@ impl Translation {
     fn of(&self, character: char) -> Option<char> {
         match self.ascii.get(character as usize) {
             Some(replacement) => *replacement,
-            None => self.others.iter().find(|(from, _)| *from == character).map_or(Some(character), |(_, to)| *to),
+            None => {
+                self.others.binary_search_by_key(&character, |(from, _)| *from).map_or(Some(character), |at| self.others[at].1)
+            }
         }
     }
 }

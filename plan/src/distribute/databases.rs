@@ -9,7 +9,7 @@ use crate::{ExchangeKind, Node, Plan};
 pub(super) fn gather(plan: &mut Plan, net: Net) {
     match Reads::of(plan) {
         Reads::Nothing | Reads::One(None) => {}
-        Reads::One(Some(_)) => {
+        Reads::One(Some(_)) if !plan.uses_sequences() => {
             let (part, at) = place(plan.take(), net.into());
             *plan = merged(part, &at);
             let mut gathered = false;
@@ -19,6 +19,6 @@ pub(super) fn gather(plan: &mut Plan, net: Net) {
                 *plan = exchange(plan.take(), ExchangeKind::Gather);
             }
         }
-        Reads::Several => plan.inputs_mut().into_iter().for_each(|input| gather(input, net)),
+        Reads::One(Some(_)) | Reads::Several => plan.inputs_mut().into_iter().for_each(|input| gather(input, net)),
     }
 }

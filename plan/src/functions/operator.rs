@@ -1,4 +1,5 @@
 //! Functions that stand for operators and casts. Their names have a blank, so that statements do not call them; the front end does.
+//! The sequence functions are the exception: statements call them, and the executor evaluates them through the session.
 
 use super::{Gives, family};
 
@@ -43,6 +44,30 @@ family! {
             "The numbers of a series as an array; with `closed` the last one is among them.";
         KeyHash "key hash" (key: Any, place: Integer) -> Gives::INT, [own_nulls],
             "A hash of a group key, another one for each place among the keys. All nodes give the same.";
+        TruncateInterval "truncate interval" (unit: Text, interval: Interval) -> Gives::INTERVAL, [fallible],
+            "`date_trunc` of an INTERVAL.";
+        TruncateInZone "truncate in zone" (unit: Text, instant: Time, zone: Text) -> Gives::TIMESTAMP, [fallible],
+            "`date_trunc` of an instant in a time zone.";
+        IntervalToChar "interval to char" (interval: Interval, pattern: Text) -> Gives::TEXT, [fallible],
+            "`to_char` of an INTERVAL.";
+        InstantToChar "instant to char" (instant: Time, pattern: Text, zone: Text) -> Gives::TEXT, [fallible],
+            "`to_char` of an instant in a time zone.";
+        UtcOffset "utc offset" (instant: Time, zone: Text) -> Gives::INT, [fallible],
+            "The UTC offset of a time zone at an instant, in seconds.";
+        ScientificField "scientific notation" (value: Double, precision: Integer) -> Gives::TEXT, [fallible],
+            "The `%e` conversion of `printf`.";
+        GeneralField "general notation" (value: Double, precision: Integer) -> Gives::TEXT, [fallible],
+            "The `%g` conversion of `printf`.";
+        PadField "pad field" (text: Text, width: Integer, fill: Text, alignment: Text, sign: Text) -> Gives::TEXT, [fallible],
+            "A field of `format`, aligned by `<`, `>`, `^`, `=` (after the sign) or `.` (the same, not counting the sign).";
+        NextValue "nextval" (sequence: Text) -> Gives::BIGINT, [fallible, volatile],
+            "Advances a sequence and returns its new value.";
+        SetValue "setval" (sequence: Text, value: Integer; called: Integer) -> Gives::BIGINT, [fallible, volatile],
+            "Sets the value of a sequence.";
+        CurrentValue "currval" (sequence: Text) -> Gives::BIGINT, [fallible, volatile],
+            "The session's latest value of a sequence.";
+        LastValue "lastval" () -> Gives::BIGINT, [fallible, volatile],
+            "The session's latest value of any sequence.";
         SingleRow "single_row" (value: Any, rows: Integer) -> Gives::First, [fallible, own_nulls],
             "The value of a scalar subquery that was made a join: an error where the join found several rows for one.";
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, StringViewBuilder, UInt32Array};
 use arrow::compute::take;
+use stoa_functions::budget;
 use stoa_plan::{AggregateFunction as F, Value};
 
 use super::calls::CallPlan;
@@ -77,6 +78,10 @@ impl ByGroup {
         let (values, mut text) = (values.as_string_view(), String::new());
         for [start, end] in self.starts.array_windows() {
             text.clear();
+            let bytes = values.views()[*start..*end].iter().map(|view| *view as u32 as usize + separator.len()).sum();
+            budget::check_length(bytes)?;
+            budget::reserve(bytes)?;
+            text.reserve(bytes);
             let mut is_there = false;
             for piece in cancel.pieces(end - start) {
                 for row in piece?.map(|row| start + row).filter(|row| values.is_valid(*row)) {

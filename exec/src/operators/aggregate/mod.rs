@@ -51,6 +51,7 @@ mod wide;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt32Array, new_null_array};
+use stoa_functions::budget::Budget;
 use stoa_plan::{Aggregate, AggregateFunction, DataType, Expr, Phase};
 
 pub(crate) use by_group::{grouped, longest_run, place_of};
@@ -93,6 +94,7 @@ pub struct GroupedAggregation {
     phase: Phase,
     vector_size: usize,
     serialize_states: bool,
+    budget: Budget,
 }
 
 /// One grouping set.
@@ -117,6 +119,7 @@ impl GroupedAggregation {
     /// # Errors
     /// If the plan is malformed or uses what cannot run.
     pub fn new(aggregate: &Aggregate, input: &Layout, parameters: &Parameters, ctx: &QueryContext) -> Result<Arc<Self>> {
+        let _budget = ctx.budget().enter();
         let calls = Builder::build(aggregate, input, parameters, &ctx.settings)?;
         let mut keys = Vec::new();
         for (at, (field, _)) in aggregate.keys.iter().enumerate() {
@@ -162,6 +165,7 @@ impl GroupedAggregation {
             phase: aggregate.phase,
             vector_size,
             serialize_states: ctx.settings.serialize_states,
+            budget: ctx.budget(),
         });
         AggregateState::new(&plan, &plan.choice)?;
         Ok(plan)
@@ -182,6 +186,7 @@ impl GroupedAggregation {
             phase: Phase::Single,
             vector_size,
             serialize_states: false,
+            budget: Budget::current(),
         })
     }
 

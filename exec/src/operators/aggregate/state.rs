@@ -337,6 +337,8 @@ impl AggregateState {
         self.grand_totals()?;
         let rows = self.groups.len();
         let mut columns = self.key_columns()?;
+        let _budget = self.plan.budget.enter();
+        let _mark = stoa_functions::budget::Mark::here();
         for call in &self.plan.calls.calls {
             let slots: Vec<&Slot> = call.slots.iter().map(|s| &self.slots[*s]).collect();
             columns.push(finish(call, &slots, rows, &self.plan.choice.cancel)?);

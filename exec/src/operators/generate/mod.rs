@@ -107,6 +107,10 @@ impl Args {
             Args::Json { documents, entries } => {
                 let (documents, mut values) = (documents.as_string_view(), vec![]);
                 if documents.is_valid(row) {
+                    // Each element becomes a string of its own.
+                    let document = documents.value(row).as_bytes();
+                    let elements = memchr::memchr_iter(b',', document).count();
+                    stoa_functions::budget::check_available(document.len() + elements * 2 * size_of::<String>())?;
                     let each = &mut |value: &str| values.push(value.to_owned());
                     let parts = if *entries { stoa_functions::json::entries } else { stoa_functions::json::elements };
                     parts(documents.value(row), each)?;

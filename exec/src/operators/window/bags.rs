@@ -259,6 +259,7 @@ pub(super) fn joined(call: &Call, sorted: &Sorted<'_>, frames: &Frames, valid: O
     let texts = column.as_string_view();
     let is_valid = |row: &usize| valid.is_none_or(|valid| valid.is_valid(*row));
     let mut reservation = sorted.ctx.memory.reserve("string_agg over a window");
+    let mut scratch = sorted.ctx.memory.reserve("string_agg over a window");
     let (mut made, mut picked) = (StringViewBuilder::new(), Vec::with_capacity(texts.len()));
     let mut text: Option<String> = None;
     let mut known = [0..0, 0..0, 0..0];
@@ -276,6 +277,11 @@ pub(super) fn joined(call: &Call, sorted: &Sorted<'_>, frames: &Frames, valid: O
             let more = if grows { [known[0].end..parts[0].end, 0..0, 0..0] } else { parts.clone() };
             for row in more.into_iter().flatten().filter(is_valid).filter(|row| !call.distinct || seen.insert(texts.value(*row)))
             {
+                let length = text.as_ref().map_or(0, String::len) + separator.len() + texts.value(row).len();
+                if length > scratch.bytes() {
+                    stoa_functions::budget::check_length(length)?;
+                    scratch.resize(length + length / 4)?;
+                }
                 match &mut text {
                     Some(text) => *text = std::mem::take(text) + separator + texts.value(row),
                     None => text = Some(texts.value(row).to_owned()),

@@ -1,0 +1,49 @@
+//! The nesting limit of the JSON functions that recurse into documents.
+
+use arrow::array::AsArray;
+use stoa_plan::functions::{Function, JsonFunction as J, OperatorFunction as O};
+
+use crate::footprint::longest;
+use crate::{Argument, Result, refused};
+
+/// This many levels fit the stack of any thread.
+const MAX_DEPTH: usize = 1000;
+
+/// Rejects documents that are nested too deeply for the function.
+pub(crate) fn check_depth(function: Function, arguments: &[Argument]) -> Result<()> {
+    let recurses = matches!(
+        function,
+        Function::Json(J::Contains | J::Overlaps | J::Merge | J::WithoutNulls | J::Pretty | J::Normal | J::Key | J::Position)
+            | Function::Operator(O::HasElement | O::ExtremeElement)
+    );
+    let compares_elements = matches!(
+        function,
+        Function::Json(J::Sorted | J::Distinct | J::Without | J::Exchange | J::Histogram | J::Entropy | J::MostFrequent)
+    );
+    if !recurses && !compares_elements {
+        return Ok(());
+    }
+    let long = arguments.iter().map(Argument::array).filter(|array| longest(array) > 2 * MAX_DEPTH);
+    if long.filter_map(AsArray::as_string_view_opt).flatten().flatten().any(is_too_deep) {
+        return refused(format!("a JSON document is nested more than {MAX_DEPTH} levels deep"));
+    }
+    Ok(())
+}
+
+fn is_too_deep(document: &str) -> bool {
+    if memchr::memchr2_iter(b'[', b'{', document.as_bytes()).nth(MAX_DEPTH).is_none() {
+        return false;
+    }
+    let (mut depth, mut quoted, mut escaped) = (0usize, false, false);
+    document.bytes().any(|byte| {
+        match byte {
+            _ if escaped => escaped = false,
+            b'\\' => escaped = true,
+            b'"' => quoted = !quoted,
+            b'[' | b'{' if !quoted => depth += 1,
+            b']' | b'}' if !quoted => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        depth > MAX_DEPTH
+    })
+}
