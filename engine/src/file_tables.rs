@@ -217,6 +217,10 @@ impl Catalog for WithFiles<'_> {
         self.session.texts(query).map_err(failed)
     }
 
+    fn has_sequences(&self) -> bool {
+        true
+    }
+
     fn names(&self) -> Vec<String> {
         let given = self.files.given.iter().map(|table| table.name.clone());
         self.view.names().into_iter().chain(given).collect()

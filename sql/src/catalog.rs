@@ -28,6 +28,10 @@ pub trait Catalog: Send + Sync {
     }
     /// The names of all tables and views, for suggestions.
     fn names(&self) -> Vec<String>;
+    /// Whether the statement runs in a session that can evaluate sequence functions.
+    fn has_sequences(&self) -> bool {
+        false
+    }
     /// Whether the statement may read a table or view that it names itself; what stands behind a view is the view's business.
     ///
     /// # Errors

@@ -1,6 +1,7 @@
 //! Calls about sequences, which give numbers of the session: `nextval('s')`, `currval('s')`, `lastval()`, `last_insert_id()`.
 //!
-//! They are computed before a statement is bound, and stand in it as literals.
+//! Calls that are evaluated exactly once are replaced by their values before binding, so that a plain INSERT needs no plan. The binder
+//! turns the others into functions that the executor evaluates for each row.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -41,42 +42,93 @@ impl QueryText {
 }
 
 impl Statement {
+    /// Whether it may call a sequence function.
+    #[must_use]
+    pub fn may_use_sequences(&self) -> bool {
+        self.query_text().is_some_and(QueryText::calls_numbers)
+    }
+
     /// The same statement with numbers in the place of calls about sequences; `None` if it has none.
     ///
     /// # Errors
-    /// Those of `number`, or that a call would have to give another number for each row of a table.
+    /// Those of `number`.
     pub fn with_numbers<E: From<SqlError>>(
         &self,
         number: &mut dyn FnMut(&NumberCall) -> Result<i64, E>,
     ) -> Result<Option<Statement>, E> {
-        // DESCRIBE takes no numbers.
-        let runs = !matches!(self, Statement::DescribeQuery(_));
-        let Some(text) = self.query_text().filter(|text| runs && text.calls_numbers()) else { return Ok(None) };
-        let tokens = replaced(text.tokens(), matches!(self, Statement::Query(_)), number)?;
+        let Some(text) = self.query_text().filter(|text| text.calls_numbers()) else { return Ok(None) };
+        let tokens = text.tokens();
+        let writes: Vec<usize> = (0..tokens.len()).filter(|at| is_write(&tokens[*at..])).collect();
+        let runs_once = match self {
+            Statement::Query(_) => is_list_of_calls(tokens),
+            Statement::Insert(_) => are_plain_values(tokens, &writes),
+            _ => false,
+        };
+        let advances_other = |at: &usize, name: &str| matches!(call_at(&tokens[*at..]), Some((NumberCall::Next(other), _)) if !other.eq_ignore_ascii_case(name));
+        let runs = !matches!(self, Statement::DescribeQuery(_) | Statement::Explain { analyze: false, .. });
+        let is_constant = |call: &NumberCall| match call {
+            NumberCall::LastInsertId => true,
+            NumberCall::Next(_) | NumberCall::Set { .. } => runs_once,
+            NumberCall::Current(name) => runs_once || runs && writes.iter().all(|at| advances_other(at, name)),
+            NumberCall::Last => runs_once || runs && writes.is_empty(),
+        };
+        let tokens = replaced(tokens, matches!(self, Statement::Query(_)), is_constant, number)?;
         Ok(tokens.map(|tokens| self.with_query_text(text.with_tokens(tokens))))
     }
+}
+
+/// Whether the tokens start with a call that changes a sequence.
+fn is_write(tokens: &[TokenWithSpan]) -> bool {
+    matches!(tokens, [name, open, ..] if open.token == Token::LParen && is_one_of(&name.token, &["NEXTVAL", "SETVAL"]))
+        || matches!(call_at(tokens), Some((NumberCall::Next(_), _)))
+}
+
+/// Whether the tokens are `SELECT call [AS name], ...`.
+fn is_list_of_calls(mut tokens: &[TokenWithSpan]) -> bool {
+    while let [separator, item @ ..] = tokens {
+        let is_item = separator.token == Token::Comma || is_one_of(&separator.token, &["SELECT"]);
+        let Some((_, length)) = call_at(item).filter(|_| is_item) else { return false };
+        tokens = match &item[length..] {
+            [word, _, rest @ ..] if is_one_of(&word.token, &["AS"]) => rest,
+            rest => rest,
+        };
+    }
+    true
+}
+
+/// Whether each call at these ascending positions starts a value in the VALUES of an INSERT.
+fn are_plain_values(tokens: &[TokenWithSpan], calls: &[usize]) -> bool {
+    let (mut depth, mut in_values, mut found) = (0usize, false, 0);
+    for (at, token) in tokens.iter().enumerate() {
+        match &token.token {
+            Token::LParen | Token::LBracket => depth += 1,
+            Token::RParen | Token::RBracket => depth = depth.saturating_sub(1),
+            word @ Token::Word(_) if depth == 0 => in_values = is_one_of(word, &["VALUES"]),
+            _ if in_values && depth == 1 && calls.get(found) == Some(&at) => {
+                let starts_value = matches!(tokens[at - 1].token, Token::LParen | Token::Comma);
+                found += usize::from(starts_value && call_at(&tokens[at..]).is_some());
+            }
+            _ => {}
+        }
+    }
+    found == calls.len()
 }
 
 /// The tokens with numbers in the place of calls; `named`: a call that is a column of the result keeps its name.
 fn replaced<E: From<SqlError>>(
     tokens: &[TokenWithSpan],
     named: bool,
+    is_constant: impl Fn(&NumberCall) -> bool,
     number: &mut dyn FnMut(&NumberCall) -> Result<i64, E>,
 ) -> Result<Option<Vec<TokenWithSpan>>, E> {
-    let reads = tokens.iter().any(|token| is_one_of(&token.token, &["FROM", "UPDATE", "MERGE", "TABLE"]));
     let (mut all, mut at, mut found) = (Vec::with_capacity(tokens.len()), 0, false);
     while at < tokens.len() {
-        let Some((call, length)) = call_at(&tokens[at..]) else {
+        let Some((call, length)) = call_at(&tokens[at..]).filter(|(call, _)| is_constant(call)) else {
             all.push(tokens[at].clone());
             at += 1;
             continue;
         };
         let span = tokens[at].span;
-        if let (NumberCall::Next(sequence), true) = (&call, reads) {
-            let way_out = format!("let a column have DEFAULT nextval('{sequence}')");
-            let what = "nextval() stands in VALUES and in a SELECT without tables, not where it would be called for each row";
-            return Err(SqlError::at(format!("{what}: {way_out}"), span.start).into());
-        }
         let value = number(&call)?;
         let digits = Token::Number(value.unsigned_abs().to_string(), false);
         let literal = if value < 0 { vec![Token::LParen, Token::Minus, digits, Token::RParen] } else { vec![digits] };
@@ -160,7 +212,7 @@ pub(crate) fn call_at(tokens: &[TokenWithSpan]) -> Option<(NumberCall, usize)> {
     if word(0, "SETVAL") {
         let (Some(Token::Comma), Some(Token::Number(value, _))) = (token(3 + typed), token(4 + typed)) else { return None };
         let (called, length) = match token(5 + typed) {
-            Some(Token::Comma) => (!word(6 + typed, "FALSE"), 8 + typed),
+            Some(Token::Comma) if word(6 + typed, "TRUE") || word(6 + typed, "FALSE") => (!word(6 + typed, "FALSE"), 8 + typed),
             _ => (true, 6 + typed),
         };
         let call = NumberCall::Set { name: sequence(name), value: value.parse().ok()?, called };
@@ -170,7 +222,7 @@ pub(crate) fn call_at(tokens: &[TokenWithSpan]) -> Option<(NumberCall, usize)> {
 }
 
 /// The sequence that a text names, as PostgreSQL writes it: `s`, `public.s`, `"S"`.
-fn sequence(text: &str) -> String {
+pub(crate) fn sequence(text: &str) -> String {
     let name = text.strip_prefix("public.").unwrap_or(text);
     match name.strip_prefix('"').and_then(|name| name.strip_suffix('"')) {
         Some(quoted) => quoted.replace("\"\"", "\""),
@@ -201,15 +253,15 @@ mod tests {
     fn calls_become_numbers() {
         assert_eq!(numbered("SELECT 1").unwrap(), None);
         assert_eq!(numbered("SELECT nextval FROM t").unwrap(), None);
-        let select = numbered("SELECT nextval('s'), lastval() + 1").unwrap().unwrap();
-        assert_eq!(select, "SELECT 1 AS \"nextval('s')\" , ( - 1 ) + 1");
+        let select = numbered("SELECT nextval('s'), lastval() AS n").unwrap().unwrap();
+        assert_eq!(select, "SELECT 1 AS \"nextval('s')\" , ( - 1 ) AS n");
         let insert = numbered("INSERT INTO t VALUES (NEXT VALUE FOR s, NEXTVAL('public.s'::regclass))").unwrap().unwrap();
         assert_eq!(insert, "INSERT INTO t VALUES ( 1 , 2 )");
         assert_eq!(
             numbered("SELECT setval('s'::regclass, 42, true), setval('s', 7)").unwrap().unwrap(),
             "SELECT 1 AS \"setval('s'::regclass,42,true)\" , 2 AS \"setval('s',7)\""
         );
-        assert!(numbered("SELECT nextval('s') FROM t").unwrap_err().message.contains("DEFAULT nextval('s')"));
+        assert_eq!(numbered("SELECT nextval('s'), currval('s') FROM t").unwrap(), None);
         assert!(numbered("SELECT * FROM t WHERE a = last_insert_id()").unwrap().unwrap().ends_with("a = 1"));
     }
 

@@ -16,7 +16,7 @@ const LITERAL: char = '\u{1}';
 const MAX_TEXT: usize = 1 << 14;
 
 /// See the module.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shape {
     key: String,
     /// The literals, in their order. Those of parameters are NULL until they are given.
@@ -25,6 +25,12 @@ pub struct Shape {
     places: Vec<usize>,
     /// Which of them are parameters.
     parameters: Vec<usize>,
+    /// Whether the parameters still lack their values.
+    unbound: bool,
+    /// The text of the numbers that their value does not determine, such as `1e3` and `007`, by their index.
+    pub(crate) spellings: Vec<(usize, String)>,
+    /// Whether it comes from [`Shape::under`].
+    internal: bool,
 }
 
 impl Shape {
@@ -43,20 +49,28 @@ impl Shape {
     /// The same for another use of the text.
     #[must_use]
     pub fn under(&self, name: &str) -> Shape {
-        Shape { key: format!("{name} {}", self.key), ..self.clone() }
+        Shape { key: format!("{name} {}", self.key), internal: true, ..self.clone() }
+    }
+
+    /// Whether it comes from [`Shape::under`]. A statement whose text equals such a key must not find its plans.
+    #[must_use]
+    pub fn is_internal(&self) -> bool {
+        self.internal
+    }
+
+    /// Whether it has parameters without values.
+    #[must_use]
+    pub fn is_unbound(&self) -> bool {
+        self.unbound
     }
 
     fn beginning(text: &str, words: [&str; 2]) -> Shape {
         let (dialect, rest) = Dialect::of(text);
-        let whole = || Shape { key: text.to_owned(), literals: vec![], places: vec![], parameters: vec![] };
+        let whole = || Shape { key: text.to_owned(), ..Shape::default() };
         if text.len() > MAX_TEXT || !begins(rest, words) {
             return whole();
         }
-        let mut reader = Reader {
-            text: rest,
-            at: 0,
-            shape: Shape { key: dialect.mark(), literals: vec![], places: vec![], parameters: vec![] },
-        };
+        let mut reader = Reader { text: rest, at: 0, shape: Shape { key: dialect.mark(), ..Shape::default() } };
         if reader.read().is_some() { reader.shape } else { whole() }
     }
 
@@ -69,8 +83,12 @@ impl Shape {
     /// The shape of a prepared statement with values for its parameters; `None` if it has another number of them.
     #[must_use]
     pub fn with_values(&self, values: &[Literal]) -> Option<Shape> {
+        // The key of a text that was not taken apart would not have the values of its parameters.
+        if self.literals.is_empty() && self.key.contains('?') {
+            return None;
+        }
         let literals = self.literals_with(values)?.into_owned();
-        Some(Shape { key: self.key.clone(), literals, places: self.places.clone(), parameters: self.parameters.clone() })
+        Some(Shape { literals, unbound: false, ..self.clone() })
     }
 
     /// Its literals, in their order.
@@ -138,6 +156,7 @@ impl Reader<'_> {
                 b'.' if next.is_ascii_digit() => return None,
                 b'?' => {
                     self.at += 1;
+                    self.shape.unbound = true;
                     self.shape.parameters.push(self.shape.literals.len());
                     Some(Literal { ty: DataType::Null, value: Value::Null })
                 }
@@ -202,6 +221,9 @@ impl Reader<'_> {
         }
         let digits = &self.text[self.at..self.at + length];
         self.at += length;
+        if matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..] | [.., b'.']) || digits.contains(['e', 'E']) {
+            self.shape.spellings.push((self.shape.literals.len(), digits.to_owned()));
+        }
         crate::bind::number(digits)
     }
 }

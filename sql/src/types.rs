@@ -115,6 +115,8 @@ pub(crate) fn limit(ty: &Sql) -> Option<Limit> {
         {
             Some(Limit::Seconds(*digits))
         }
+        Sql::Custom(name, _) if name.to_string().eq_ignore_ascii_case("timestamp_s") => Some(Limit::Seconds(0)),
+        Sql::Custom(name, _) if name.to_string().eq_ignore_ascii_case("timestamp_ms") => Some(Limit::Seconds(3)),
         _ => None,
     }
 }

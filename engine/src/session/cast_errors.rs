@@ -38,7 +38,7 @@ impl CastQuery {
     /// bound.
     pub fn kept(session: &Session, text: &str, bind: impl FnOnce() -> Result<(Query, bool)>) -> Result<CastQuery> {
         let (basis, plans) = (session.plan_basis(), session.store.plans());
-        let [planned, bound] = ["PLANNED", "BOUND"].map(|form| Shape::of(&format!("{form} {text}")));
+        let [planned, bound] = ["PLANNED", "BOUND"].map(|form| Shape::of(text).under(form));
         let get = |shape, basis| plans.get(shape, basis);
         if let Some(basis) = &basis
             && let (Some(plan), Some(bound)) = (get(&planned, basis), get(&bound, basis))

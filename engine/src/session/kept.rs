@@ -18,6 +18,9 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Option<Result<()>> {
+        if shape.is_unbound() {
+            return None;
+        }
         if cancel.check().is_ok()
             && let Some((schema, batches)) = self.found(shape)
         {
@@ -45,12 +48,12 @@ impl Session {
 
     /// The plan of a query that is all of a text: kept for the next time if it will be right then.
     fn plan_to_keep(&self, query: &QueryText, shape: &Shape, sql: &str) -> Result<Arc<Query>> {
-        let basis = self.plan_basis();
+        let Some(basis) = self.plan_basis() else { return self.plan(query).map(Arc::new) };
         let (bound, timeless, sharing) = stoa_sql::bind_shared(query, &self.view(), shape, sql)?;
         let plan = Arc::new(sharing.undefine(self.physical(sharing.define(bound, shape))?));
         let values = sharing.values(shape.literals()).unwrap_or_default();
         let own = if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
-        if let (true, Some(basis)) = (timeless, basis) {
+        if timeless {
             self.store.plans().put(shape, sharing, basis, plan);
         }
         Ok(own)

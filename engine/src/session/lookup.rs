@@ -23,7 +23,7 @@ impl Session {
     /// The same for a text.
     pub fn look_up_text<T>(&self, sql: &str, take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
         let shape = Shape::of(sql);
-        self.found_at_once(&shape, shape.literals(), sql, &mut None, take)
+        self.found_at_once(&shape, (!shape.is_unbound()).then(|| shape.literals())?, sql, &mut None, take)
     }
 
     /// What a query finds in the database that USE chose last. `last` is the plan that it ran by before.

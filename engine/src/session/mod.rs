@@ -29,6 +29,7 @@ mod recorded;
 mod replay_safety;
 mod returning;
 mod rules;
+mod sequence_source;
 mod sequences;
 mod show;
 mod streamed;
@@ -374,6 +375,7 @@ impl Session {
         let done = |message: String| Ok(Outcome::Done(message));
         let numbered = statement.with_numbers(&mut |call| self.number(call, cancel))?;
         let statement = numbered.as_ref().unwrap_or(statement);
+        let _sequences = self.sequence_scope(statement, cancel);
         let outcome = match statement {
             Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, out),
             Statement::Explain { query, analyze, json } => explain::run(self, query, (*analyze, *json), cancel),

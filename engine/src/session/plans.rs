@@ -3,6 +3,9 @@
 //! A plan is used as long as its basis in the store is the same: definitions, statistics, and what users may
 //! read. Plans with functions of time are not kept.
 
+#[cfg(test)]
+mod differential_tests;
+
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
@@ -43,6 +46,8 @@ pub struct Plans(Mutex<LruCache<String, Vec<Arc<Kept>>>>);
 pub(super) struct Kept {
     basis: PlanBasis,
     sharing: Sharing,
+    /// Whether it is the plan of a part of a statement.
+    internal: bool,
     plan: Arc<Query>,
     /// The same, if it may read no more than a few rows.
     pub small: Option<SmallQuery>,
@@ -70,7 +75,13 @@ impl Plans {
 
     /// The plan for a text of this shape with these literals, and the values of its parameters.
     pub(super) fn find(&self, shape: &Shape, literals: &[Literal], basis: &PlanBasis) -> Option<(Arc<Kept>, Values)> {
-        self.0.lock().get(shape.key())?.iter().find_map(|kept| kept.values(literals, basis).map(|values| (kept.clone(), values)))
+        let is_for_shape = |kept: &&Arc<Kept>| kept.internal == shape.is_internal() && kept.sharing.has_spellings_of(shape);
+        self.0
+            .lock()
+            .get(shape.key())?
+            .iter()
+            .filter(is_for_shape)
+            .find_map(|kept| kept.values(literals, basis).map(|values| (kept.clone(), values)))
     }
 
     /// Keeps a plan for the texts of a shape that it is right for.
@@ -85,7 +96,7 @@ impl Plans {
         if kept.len() == PLANS {
             kept.remove(0);
         }
-        kept.push(Arc::new(Kept { basis, sharing, small: SmallQuery::new(&plan), plan }));
+        kept.push(Arc::new(Kept { basis, sharing, internal: shape.is_internal(), small: SmallQuery::new(&plan), plan }));
     }
 }
 
@@ -93,7 +104,7 @@ impl Session {
     /// The plan of a part of a statement, kept under a text that has all that it depends on. `bind` also gives whether it is the same whenever
     /// it is bound.
     pub(super) fn kept_plan(&self, text: &str, bind: impl FnOnce() -> Result<(Query, bool)>) -> Result<Arc<Query>> {
-        let (basis, shape) = (self.plan_basis(), Shape::of(text));
+        let (basis, shape) = (self.plan_basis(), Shape::of(text).under("PART"));
         if let Some(plan) = basis.as_ref().and_then(|basis| self.store.plans().get(&shape, basis)) {
             return Ok(plan);
         }
@@ -244,8 +255,8 @@ mod tests {
             ("SELECT count(*) FROM t WHERE 1 = 2", 0, 2),
             ("SELECT count(*) FROM t x JOIN t y ON y.a = x.a + 1 WHERE x.a = 5", 1, 1),
             ("SELECT count(*) FROM t x JOIN t y ON y.a = x.a + 1 WHERE x.a = 50", 0, 1),
-            ("SELECT count(*) + (SELECT count(*) FROM t WHERE a = 3) FROM t WHERE a = 3", 2, 1),
-            ("SELECT count(*) + (SELECT count(*) FROM t WHERE a = 3) FROM t WHERE a = 99", 1, 1),
+            ("SELECT count(*) + (SELECT count(*) FROM t WHERE a = 3) AS n FROM t WHERE a = 3", 2, 1),
+            ("SELECT count(*) + (SELECT count(*) FROM t WHERE a = 3) AS n FROM t WHERE a = 99", 1, 1),
             ("SELECT (SELECT count(*) FROM t WHERE a = 3) + (SELECT count(*) FROM t WHERE a = 3)", 2, 1),
             ("SELECT (SELECT count(*) FROM t WHERE a = 3) + (SELECT count(*) FROM t WHERE a = 99)", 1, 2),
             ("SELECT count(*) FROM t WHERE (a, s) > (48, 'a')", 3, 1),

@@ -154,6 +154,9 @@ impl Binder<'_> {
     /// A field of a time, as `extract` has it: seconds with their fraction.
     pub(super) fn time_part(&mut self, field: &str, time: Expr) -> Result<Expr, SqlError> {
         let field = field.to_ascii_lowercase();
+        if matches!(field.as_str(), "timezone" | "timezone_hour" | "timezone_minute") {
+            return self.zone_part(&field, time);
+        }
         if let Some((first, last)) = field.split_once('_') {
             return self.time_parts(&field, first, last, &time);
         }
@@ -224,8 +227,14 @@ impl Binder<'_> {
         if let Some(aggregate) = aggregates::named(&name) {
             return self.aggregate(&name, aggregate, call);
         }
+        if let Some(text) = self.formatted(&name, call)? {
+            return Ok(text);
+        }
         if let Some(function) = Function::named(&name) {
             refuse_clauses(&name, call)?;
+            if function.uses_sequence() {
+                return self.sequence_call(function, &plain_arguments(&name, call)?);
+            }
             let args = self.arguments(&name, call)?;
             return self.call(function, args);
         }
@@ -270,6 +279,9 @@ impl Binder<'_> {
         if let Function::Time(time) = function
             && let Some(value) = self.present(time, &args)?
         {
+            return Ok(value);
+        }
+        if let Some(value) = self.time_overload(function, &args)? {
             return Ok(value);
         }
         if let Some(of_array) = self.of_array(function, &mut args)? {

@@ -1,141 +1,130 @@
-//! `format` and `printf` with a pattern that is written out: a text for each part of it, put together.
+//! `format` and `printf` with a constant format string, bound as a concatenation of formatted fields.
 
-use sqlparser::ast::{BinaryOperator, DataType as SqlType, ExactNumberInfo, Expr as Ast};
+mod syntax;
 
-use super::shorthand::{as_type, number, text};
-use super::spelling::{binary, call, case};
+use sqlparser::ast::{Expr as Ast, Function as Call};
+use stoa_plan::functions::{Function, HashFunction, OperatorFunction, TextFunction};
+use stoa_plan::{DataType, Expr, Literal, Value};
 
-/// How a value is written: `-08.2f`.
-#[derive(Debug, PartialEq, Eq)]
-struct Form {
-    left: bool,
-    zeros: bool,
-    thousands: bool,
-    width: usize,
-    precision: Option<usize>,
-    kind: char,
-}
+use super::expression::constant_text;
+use super::literals::{cast, literal, string};
+use super::{Binder, integer, spelling};
+use crate::SqlError;
+use syntax::{Count, Part, Specifier};
 
-/// Splits digits off a text.
-fn digits(text: &str) -> (Option<usize>, &str) {
-    let end = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
-    (text[..end].parse().ok(), &text[end..])
-}
+/// The precision of `%f`, `%e` and `%g` if none is given.
+const DEFAULT_PRECISION: i64 = 6;
 
-impl Form {
-    /// The form at the beginning of a text, and what follows it.
-    fn of(text: &str) -> Option<(Form, &str)> {
-        let rest = text.trim_start_matches(['-', '<', '>', '0', ',', '\'']);
-        let flags = &text[..text.len() - rest.len()];
-        let (width, rest) = digits(rest);
-        let (precision, rest) = match rest.strip_prefix('.') {
-            Some(rest) => digits(rest),
-            None => (None, rest),
+impl Binder<'_> {
+    /// Binds the call if it is `format` or `printf` with a format string.
+    pub(super) fn formatted(&mut self, name: &str, call: &Call) -> Result<Option<Expr>, SqlError> {
+        let args = matches!(name, "format" | "printf").then(|| spelling::plain_args(call)).flatten().unwrap_or_default();
+        let Some((first, args)) = args.split_first() else { return Ok(None) };
+        let format = match first {
+            _ if name == "printf" => self.expr(first)?,
+            Ast::Value(value) => literal(value)?,
+            _ => return Ok(None),
         };
-        let kind = rest.chars().next().filter(char::is_ascii_alphabetic).unwrap_or('s');
-        let form = Form {
-            left: flags.contains(['-', '<']),
-            zeros: flags.contains('0'),
-            thousands: flags.contains([',', '\'']),
-            width: width.unwrap_or_default(),
-            precision,
-            kind,
+        let parts = match constant_text(&format) {
+            Some(format) if name == "printf" => syntax::parse(format, false)?,
+            Some(format) if args.len() != 1 || stoa_functions::exact(format).is_none() => parse_either(format)?,
+            _ if format.data_type() == DataType::Null => return cast(format, DataType::Utf8).map(Some),
+            _ if name == "printf" => return Err(SqlError::unsupported("printf with a format string that is not a constant")),
+            // MySQL's `format(number, digits)`.
+            _ => return Ok(None),
         };
-        Some((form, rest.strip_prefix(kind).unwrap_or(rest)))
+        let bind = |part: &Part<'_>| match part {
+            Part::Text(text) => Ok(string(text)),
+            Part::Field(specifier, text) => self.format_field(specifier, text, args),
+        };
+        let parts = parts.iter().map(bind).collect::<Result<_, _>>()?;
+        self.call(Function::Text(TextFunction::Concat), parts).map(Some)
     }
 
-    fn written(&self, value: Ast) -> Option<Ast> {
-        let plain = match (self.kind, self.precision) {
-            ('d' | 'i' | 'u' | 's', None) if self.thousands => call("format", vec![value, number(0)]),
-            ('f' | 'F', digits) if self.thousands => call("format", vec![value, number(digits.unwrap_or(6))]),
-            ('d' | 'i' | 'u', _) | ('s', None) => value,
-            ('s', Some(length)) => call("left", vec![value, number(length)]),
-            ('f' | 'F', digits) => {
-                let scale = i64::try_from(digits.unwrap_or(6)).ok().filter(|scale| *scale <= 30)?;
-                as_type(value, SqlType::Decimal(ExactNumberInfo::PrecisionAndScale(38, scale)))
+    fn format_field(&mut self, specifier: &Specifier, text: &str, args: &[Ast]) -> Result<Expr, SqlError> {
+        let argument =
+            |at: usize| args.get(at).ok_or_else(|| SqlError::new(format!("too few arguments for the format specifier '{text}'")));
+        let mut count = |count: Count| match count {
+            Count::Constant(count) => Ok(integer(count)),
+            Count::Argument(at) => self.expr(argument(at)?),
+        };
+        let (width, precision) = (specifier.width.map(&mut count).transpose()?, specifier.precision.map(count).transpose()?);
+        let value = match specifier.conversion {
+            Some('I') => self.expr(&spelling::call("quote_ident", vec![argument(specifier.argument)?.clone()]))?,
+            _ => self.expr(argument(specifier.argument)?)?,
+        };
+        let ty = value.data_type();
+        let is_number =
+            specifier.conversion.map_or(ty.is_numeric() || ty == DataType::Null, |conversion| !"scIL".contains(conversion));
+        let field = self.format_value(specifier, value, precision)?.filter(|_| is_number || specifier.sign.is_none());
+        let mut field = field.ok_or_else(|| SqlError::unsupported(format!("the format specifier '{text}' for {}", ty.name())))?;
+        if matches!(specifier.conversion, Some('X' | 'E' | 'G')) {
+            field = self.call(Function::Text(TextFunction::Upper), vec![field])?;
+        }
+        if width.is_none() && specifier.sign.is_none() {
+            return Ok(field);
+        }
+        let (fill, alignment) = match specifier.alignment {
+            None | Some('>') if specifier.zeros => ('0', '='),
+            Some(alignment) => (specifier.fill.unwrap_or(' '), alignment),
+            None => (' ', if specifier.in_braces && !is_number { '<' } else { '>' }),
+        };
+        self.padded(field, width.unwrap_or_else(|| integer(0)), [Some(fill), Some(alignment), specifier.sign])
+    }
+
+    /// `style`: the fill character, the alignment and the sign.
+    fn padded(&mut self, field: Expr, width: Expr, style: [Option<char>; 3]) -> Result<Expr, SqlError> {
+        let style = style.map(|character| string(&String::from_iter(character)));
+        self.call(Function::Operator(OperatorFunction::PadField), [field, width].into_iter().chain(style).collect())
+    }
+
+    /// Applies the conversion and the precision. `None` if the combination is not supported.
+    fn format_value(&mut self, specifier: &Specifier, value: Expr, precision: Option<Expr>) -> Result<Option<Expr>, SqlError> {
+        let ty = value.data_type();
+        let conversion = specifier.conversion.unwrap_or(if ty.is_numeric() && precision.is_some() { 'g' } else { 's' });
+        let digits = precision.clone().unwrap_or_else(|| integer(DEFAULT_PRECISION));
+        let scale =
+            if let Expr::Literal(Literal { value: Value::Int(scale @ 0..=30), .. }) = digits { Some(scale as i8) } else { None };
+        let (function, args) = match (conversion, precision) {
+            ('d' | 'i' | 'u' | 's', None) if specifier.thousands => match ty {
+                DataType::Float32 | DataType::Float64 if conversion == 's' => return Ok(None),
+                DataType::Decimal { scale, .. } if conversion == 's' => {
+                    (Function::Text(TextFunction::Format), vec![value, integer(scale.into())])
+                }
+                _ => (Function::Text(TextFunction::Format), vec![value, integer(0)]),
+            },
+            ('f' | 'F', _) if specifier.thousands && scale.is_some() => {
+                (Function::Text(TextFunction::Format), vec![value, digits])
             }
-            ('x', _) => call("to_hex", vec![value]),
-            ('X', _) => call("upper", vec![call("to_hex", vec![value])]),
-            ('I', _) => call("quote_ident", vec![value]),
-            ('L', _) => call("coalesce", vec![call("quote_literal", vec![value]), text("NULL")]),
-            _ => return None,
+            _ if specifier.thousands => return Ok(None),
+            ('d' | 'i' | 'u' | 's' | 'I', None) => return Ok(Some(value)),
+            ('d' | 'i' | 'u', Some(digits)) if ty.is_integer() && !specifier.zeros => {
+                return self.padded(value, digits, [Some('0'), Some('.'), None]).map(Some);
+            }
+            ('s', Some(length)) => (Function::Text(TextFunction::Left), vec![value, length]),
+            ('f' | 'F', _) => return scale.map(|scale| cast(value, DataType::Decimal { precision: 38, scale })).transpose(),
+            ('e' | 'E', _) => (Function::Operator(OperatorFunction::ScientificField), vec![value, digits]),
+            ('g' | 'G', _) => (Function::Operator(OperatorFunction::GeneralField), vec![value, digits]),
+            ('x' | 'X', None) => (Function::Hash(HashFunction::ToHex), vec![value]),
+            ('b', None) => (Function::Hash(HashFunction::Bin), vec![value]),
+            ('o', None) if ty.is_integer() => (Function::Hash(HashFunction::Convert), vec![value, integer(10), integer(8)]),
+            ('c', None) => (Function::Text(TextFunction::Chr), vec![value]),
+            ('L', None) => {
+                (Function::COALESCE, vec![self.call(Function::Text(TextFunction::QuoteLiteral), vec![value])?, string("NULL")])
+            }
+            _ => return Ok(None),
         };
-        Some(if self.width == 0 { plain } else { self.filled(as_type(plain, SqlType::Text)) })
-    }
-
-    /// A text filled up to the width; a longer one stays as it is.
-    fn filled(&self, value: Ast) -> Ast {
-        let up_to = |name: &str, value: Ast, width: usize, with: &str| {
-            let length = call("greatest", vec![call("char_length", vec![value.clone()]), number(width)]);
-            call(name, vec![value, length, text(with)])
-        };
-        if self.left || !self.zeros {
-            return up_to(if self.left { "rpad" } else { "lpad" }, value, self.width, " ");
-        }
-        let behind_sign = up_to("lpad", call("substr", vec![value.clone(), number(2)]), self.width - 1, "0");
-        let below_zero = binary(Box::new(text("-")), BinaryOperator::StringConcat, Box::new(behind_sign));
-        let is_below = call("starts_with", vec![value.clone(), text("-")]);
-        case(None, vec![(is_below, below_zero)], Some(up_to("lpad", value, self.width, "0")))
+        self.call(function, args).map(Some)
     }
 }
 
-/// PostgreSQL's `format('%s of %2$s', a, b)` and C's `printf('%05.1f', a)`.
-fn with_percents(pattern: &str, args: &[Ast]) -> Option<Vec<Ast>> {
-    let (mut parts, mut rest, mut next) = (vec![], pattern, 0);
-    while let Some((before, behind)) = rest.split_once('%') {
-        parts.push(text(before));
-        if let Some(behind) = behind.strip_prefix('%') {
-            parts.push(text("%"));
-            rest = behind;
-            continue;
-        }
-        let (at, form) = match digits(behind) {
-            (Some(place), form) if form.starts_with('$') => (place.checked_sub(1)?, &form[1..]),
-            _ => (next, behind),
-        };
-        let (form, behind) = Form::of(form)?;
-        parts.push(form.written(args.get(at)?.clone())?);
-        (rest, next) = (behind, at + 1);
+/// `format` takes both syntaxes. Braces are text if the string has valid `%` specifiers.
+fn parse_either(format: &str) -> Result<Vec<Part<'_>>, SqlError> {
+    let percents = syntax::parse(format, false);
+    // The `% d` in `{}% done` is not meant as a specifier.
+    let is_field = |part: &Part<'_>| matches!(part, Part::Field(specifier, _) if specifier.sign != Some(' '));
+    if !format.contains('{') || percents.as_ref().is_ok_and(|parts| parts.iter().any(is_field)) {
+        return percents;
     }
-    parts.push(text(rest));
-    Some(parts)
-}
-
-/// DuckDB's `format('{} of {1}, {:.2f}', a, b, c)`.
-fn with_braces(pattern: &str, args: &[Ast]) -> Option<Vec<Ast>> {
-    let (mut parts, mut rest, mut next) = (vec![], pattern, 0);
-    while let Some((before, behind)) = rest.split_once('{') {
-        parts.push(text(before));
-        let (place, behind) = digits(behind);
-        let at = place.unwrap_or(next);
-        let (form, behind) = Form::of(behind.strip_prefix(':').unwrap_or(behind))?;
-        parts.push(form.written(args.get(at)?.clone())?);
-        (rest, next) = (behind.strip_prefix('}')?, at + 1);
-    }
-    parts.push(text(rest));
-    Some(parts)
-}
-
-/// The text that a pattern makes of values.
-pub(super) fn formatted(pattern: &str, args: &[Ast]) -> Option<Ast> {
-    let parts = if pattern.contains('%') || !pattern.contains('{') { with_percents } else { with_braces };
-    Some(call("concat", parts(pattern, args)?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn forms_have_flags_width_and_precision() {
-        let form = |left, zeros, width, precision, kind| Form { left, zeros, thousands: false, width, precision, kind };
-        for (text, wanted, rest) in [
-            ("d|", form(false, false, 0, None, 'd'), "|"),
-            ("05d", form(false, true, 5, None, 'd'), ""),
-            ("-8.2f kg", form(true, false, 8, Some(2), 'f'), " kg"),
-            ("}", form(false, false, 0, None, 's'), "}"),
-        ] {
-            assert_eq!(Form::of(text), Some((wanted, rest)), "{text}");
-        }
-    }
+    syntax::parse(format, true)
 }

@@ -18,7 +18,6 @@ const NANOS_PER_DAY: i64 = 86_400_000_000_000;
 
 /// A constant of a statement.
 pub(super) fn literal(written: &ValueWithSpan) -> Result<Expr, SqlError> {
-    let text = |text: &str| Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(text.to_owned()) });
     Ok(match &written.value {
         Written::Number(digits, _) => {
             number(digits).map_err(|message| SqlError::at(message, written.span.start).because(Cause::OutOfRange))?
@@ -34,13 +33,18 @@ pub(super) fn literal(written: &ValueWithSpan) -> Result<Expr, SqlError> {
             let message = format!("the statement has a placeholder '{name}' without a value");
             return Err(SqlError::at(message, written.span.start));
         }
-        Written::DollarQuotedString(value) => text(&value.value),
-        Written::QuoteDelimitedStringLiteral(value) | Written::NationalQuoteDelimitedStringLiteral(value) => text(&value.value),
+        Written::DollarQuotedString(value) => string(&value.value),
+        Written::QuoteDelimitedStringLiteral(value) | Written::NationalQuoteDelimitedStringLiteral(value) => string(&value.value),
         other => match other.clone().into_string() {
-            Some(value) => text(&value),
+            Some(value) => string(&value),
             None => return Err(SqlError::unsupported(format!("the constant {other}")).placed(written.span.start)),
         },
     })
+}
+
+/// A string constant.
+pub(super) fn string(text: &str) -> Expr {
+    Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(text.to_owned()) })
 }
 
 /// Integers are BIGINTs if they fit, numbers with an exponent DOUBLEs, all others DECIMALs.
@@ -79,10 +83,10 @@ pub(super) fn folded(expr: Expr) -> Expr {
     if matches!(expr, Expr::Literal(_)) || !expr.children().iter().all(|part| matches!(part, Expr::Literal(_))) {
         return expr;
     }
-    match interpret(&expr, &|_| None) {
-        Ok(value) => Expr::Literal(Literal { ty: expr.data_type(), value: kept(value) }),
+    match stoa_functions::fold(&expr) {
+        Some(value) => Expr::Literal(Literal { ty: expr.data_type(), value: kept(value) }),
         // The executor knows whether it is ever computed.
-        Err(_) => expr,
+        None => expr,
     }
 }
 

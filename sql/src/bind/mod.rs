@@ -13,6 +13,7 @@ mod changes;
 pub(crate) mod clauses;
 mod collations;
 mod common_type;
+mod conversion;
 mod defined;
 mod definitions;
 mod expression;
@@ -29,6 +30,7 @@ mod mysql;
 mod numbers;
 mod operators;
 mod order;
+mod overloads;
 mod pivot;
 mod query;
 mod recursion;
@@ -36,6 +38,7 @@ mod reshaped;
 pub(crate) mod rows;
 mod scope;
 mod select;
+mod sequences;
 mod set_operations;
 mod sharing;
 mod shorthand;
@@ -149,7 +152,7 @@ pub fn bind_shared(
         let (lifting, scans) = (binder.lifting.take(), binder.stored.len());
         let (query, timeless) = binder.finish(relation)?;
         let (query, sharing) = match lifting {
-            Some(lifting) => lifting.finish(query, scans, shape),
+            Some(lifting) => lifting.without_column_names(&*tree).finish(query, scans, shape),
             None => (query, Sharing::only(shape)),
         };
         Ok((query, timeless, sharing))

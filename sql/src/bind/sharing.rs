@@ -1,16 +1,18 @@
 //! One plan for all values of a literal.
 //!
-//! A literal that a stored column is compared with becomes a parameter of the plan, in the type of the column. All others are part of the plan:
-//! it is used where they are the same. So whatever the binder makes of a constant is right for each text that finds the plan.
+//! A literal that is compared with a stored column, or assigned by UPDATE, becomes a parameter of the plan with a [`Conversion`]. Every
+//! other literal is part of the cache key, with its spelling.
 
-use sqlparser::ast::{Expr as Ast, UnaryOperator};
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{Expr as Ast, Select, SelectItem, TableFactor, Visit, Visitor, visit_expressions};
 use sqlparser::tokenizer::Location;
 use stoa_plan::{BinaryOp, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Value, Values};
 
-use super::common_type::converted;
+use super::Binder;
+use super::conversion::{Conversion, is_identical, prefixed_literal};
 use super::scope::Clause;
-use super::{Binder, numbers};
-use crate::Shape;
+use crate::{Shape, Zone};
 
 /// The ids of parameters that stand for literals begin here; below are those of subqueries.
 const FIRST: u32 = 1 << 31;
@@ -23,6 +25,8 @@ pub struct Sharing {
     lifted: Vec<Lifted>,
     /// Literals that must be the same, by their number.
     fixed: Vec<(usize, Literal)>,
+    /// The unusual spellings among them.
+    spellings: Vec<(usize, String)>,
 }
 
 /// A literal that is a parameter of the plan.
@@ -30,9 +34,7 @@ pub struct Sharing {
 struct Lifted {
     id: ParameterId,
     literal: usize,
-    /// Whether a minus stands before it.
-    negative: bool,
-    ty: DataType,
+    conversion: Conversion,
     /// Whether estimates depend on its value.
     in_range: bool,
 }
@@ -41,18 +43,32 @@ impl Sharing {
     /// For one text.
     #[must_use]
     pub fn only(shape: &Shape) -> Sharing {
-        Sharing { lifted: vec![], fixed: shape.literals.iter().cloned().enumerate().collect() }
+        Sharing::new(shape, vec![])
+    }
+
+    fn new(shape: &Shape, lifted: Vec<Lifted>) -> Sharing {
+        let is_fixed = |at: &usize| lifted.iter().all(|own| own.literal != *at);
+        let fixed = shape.literals.iter().cloned().enumerate().filter(|(at, _)| is_fixed(at)).collect();
+        let spellings = shape.spellings.iter().filter(|(at, _)| is_fixed(at)).cloned().collect();
+        Sharing { lifted, fixed, spellings }
+    }
+
+    /// Whether a text of the same shape spells the fixed literals alike. `1e3` and `10e2` are equal, but name a column differently.
+    #[must_use]
+    pub fn has_spellings_of(&self, shape: &Shape) -> bool {
+        shape.spellings.iter().filter(|(at, _)| self.lifted.iter().all(|own| own.literal != *at)).eq(&self.spellings)
     }
 
     /// The values of the parameters for the literals of a text of the same shape; `None` if it needs another plan.
     #[must_use]
     pub fn values(&self, literals: &[Literal]) -> Option<Vec<(ParameterId, Literal)>> {
-        if !self.fixed.iter().all(|(at, literal)| literals.get(*at) == Some(literal)) {
+        let is_same = |a: &Literal, b: &Literal| a.ty == b.ty && is_identical(&a.value, &b.value);
+        if !self.fixed.iter().all(|(at, fixed)| literals.get(*at).is_some_and(|literal| is_same(literal, fixed))) {
             return None;
         }
         let mut values = Vec::with_capacity(self.lifted.len());
         for lifted in &self.lifted {
-            values.push((lifted.id, lifted.value(literals.get(lifted.literal)?)?));
+            values.push((lifted.id, lifted.conversion.apply(literals.get(lifted.literal)?)?));
         }
         Some(values)
     }
@@ -78,24 +94,6 @@ impl Sharing {
     }
 }
 
-impl Lifted {
-    /// The value for a literal, if that is exactly one of the type.
-    fn value(&self, literal: &Literal) -> Option<Literal> {
-        let literal = if self.negative { &negated(literal)? } else { literal };
-        if literal.value == Value::Null || literal.ty == self.ty {
-            return (literal.value != Value::Null).then(|| literal.clone());
-        }
-        converted(literal, self.ty)
-    }
-}
-
-fn negated(literal: &Literal) -> Option<Literal> {
-    match numbers::negated(Expr::Literal(literal.clone())) {
-        Ok(Expr::Literal(literal)) => Some(literal),
-        _ => None,
-    }
-}
-
 /// What the binder knows of the literals of a text.
 pub(super) struct Lifting {
     locations: Vec<Location>,
@@ -115,6 +113,15 @@ impl Lifting {
         (lifting.literals.len() <= MAX_LITERALS && lifting.locations.len() == lifting.literals.len()).then_some(lifting)
     }
 
+    /// Excludes the literals that are part of the query's column names.
+    pub(super) fn without_column_names(mut self, query: &impl Visit) -> Lifting {
+        if !self.lifted.is_empty() {
+            // The visit never breaks.
+            let _ = query.visit(&mut ColumnNames(&mut self));
+        }
+        self
+    }
+
     fn find(&self, place: Location) -> Option<usize> {
         self.locations.binary_search_by_key(&(place.line, place.column), |other| (other.line, other.column)).ok()
     }
@@ -129,21 +136,39 @@ impl Lifting {
             !self.none && bound == taken && !(scans > 1 && in_range(lifted.literal))
         };
         let (lifted, not): (Vec<Lifted>, Vec<Lifted>) = self.lifted.iter().cloned().partition(is_shared);
-        let values: Vec<_> = not.iter().filter_map(|own| Some((own.id, own.value(&self.literals[own.literal])?))).collect();
+        let values: Vec<_> =
+            not.iter().filter_map(|own| Some((own.id, own.conversion.apply(&self.literals[own.literal])?))).collect();
         let query = if values.is_empty() { query } else { query.with_values(&values) };
-        let fixed = shape.literals.iter().cloned().enumerate();
-        let fixed = fixed.filter(|(at, _)| !lifted.iter().any(|own| own.literal == *at)).collect();
-        (query, Sharing { lifted, fixed })
+        (query, Sharing::new(shape, lifted))
     }
 }
 
-/// The place of the literal that a written value is.
-fn place(written: &Ast) -> Option<Location> {
-    match written {
-        Ast::Value(value) => Some(value.span.start),
-        Ast::TypedString(typed) => Some(typed.value.span.start),
-        Ast::Nested(inner) | Ast::UnaryOp { op: UnaryOperator::Minus, expr: inner } => place(inner),
-        _ => None,
+/// Keeps literals in the cache key if they appear in a column name, as in `SELECT (SELECT n FROM t WHERE id = 1)`.
+struct ColumnNames<'a>(&'a mut Lifting);
+
+impl ColumnNames<'_> {
+    fn fix(&mut self, named: &impl Visit) -> ControlFlow<()> {
+        visit_expressions(named, |expr| {
+            if let Some(at) = prefixed_literal(expr).and_then(|(place, _)| self.0.find(place)) {
+                self.0.uses[at].0 += 1;
+            }
+            ControlFlow::Continue(())
+        })
+    }
+}
+
+impl Visitor for ColumnNames<'_> {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
+        select.projection.iter().filter(|item| matches!(item, SelectItem::UnnamedExpr(_))).try_for_each(|item| self.fix(item))
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
+        match factor {
+            TableFactor::Pivot { aggregate_functions, .. } => self.fix(aggregate_functions),
+            _ => ControlFlow::Continue(()),
+        }
     }
 }
 
@@ -168,17 +193,17 @@ impl Binder<'_> {
     /// A comparison of a stored column and a literal, with a parameter in the place of the literal.
     pub(super) fn lifted(&mut self, comparison: Expr, written: [&Ast; 2]) -> Expr {
         let in_rows = matches!(self.scopes.last().map(|scope| scope.clause), Some(Clause::Rows("WHERE" | "ON")));
-        let Expr::Binary { op, left, right, ty } = comparison else { return comparison };
+        let Expr::Binary { op, left, mut right, ty } = comparison else { return comparison };
         let in_range = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
-        let (mut left, mut right) = (left, right);
-        if in_rows && self.views == 0 && (in_range || op == BinaryOp::Eq) {
-            let stored = |expr: &Expr| expr.as_column().is_some_and(|id| self.stored.iter().any(|ids| ids.contains(&id.0)));
-            let (is_left, is_right) = (stored(&left), stored(&right));
-            if is_left && let Some(parameter) = self.parameter_for(&right, written, in_range) {
-                *right = parameter;
-            } else if is_right && let Some(parameter) = self.parameter_for(&left, written, in_range) {
-                *left = parameter;
-            }
+        // The binder has moved a literal to the right.
+        let is_stored = left.as_column().is_some_and(|id| self.stored.iter().any(|ids| ids.contains(&id.0)));
+        if in_rows
+            && self.views == 0
+            && is_stored
+            && (in_range || op == BinaryOp::Eq)
+            && let Some(parameter) = self.parameter_for(&right, written, Some((left.data_type(), op)))
+        {
+            *right = parameter;
         }
         Expr::Binary { op, left, right, ty }
     }
@@ -186,7 +211,7 @@ impl Binder<'_> {
     /// A literal that UPDATE assigns to a column, as a parameter.
     pub(super) fn lifted_value(&mut self, value: Expr, written: &Ast) -> Expr {
         let assigned = self.changes && self.views == 0 && self.scopes.len() == 1;
-        let parameter = if assigned { self.parameter_for(&value, [written; 2], false) } else { None };
+        let parameter = if assigned { self.parameter_for(&value, [written; 2], None) } else { None };
         parameter.unwrap_or(value)
     }
 
@@ -201,22 +226,20 @@ impl Binder<'_> {
         (self.lifted_value(left, written[0]), self.lifted_value(right, written[1]))
     }
 
-    fn parameter_for(&mut self, value: &Expr, written: [&Ast; 2], in_range: bool) -> Option<Expr> {
+    fn parameter_for(&mut self, value: &Expr, written: [&Ast; 2], comparison: Option<(DataType, BinaryOp)>) -> Option<Expr> {
         let Expr::Literal(value) = value else { return None };
-        let lifting = self.lifting.as_mut()?;
-        let literal = written.into_iter().find_map(|written| lifting.find(place(written)?))?;
-        let id = ParameterId(FIRST + lifting.lifted.len() as u32);
-        let lifted = |negative| Lifted { id, literal, negative, ty: value.ty, in_range };
-        let is_value = |lifted: &Lifted| lifted.value(&lifting.literals[literal]).as_ref() == Some(value);
-        let found = [lifted(false), lifted(true)].into_iter().find(is_value)?;
+        let lifting = self.lifting.as_mut().filter(|_| self.catalog.session().zone == Zone::UTC)?;
+        let (place, prefixes) = written.into_iter().find_map(prefixed_literal)?;
+        let literal = lifting.find(place)?;
+        let conversion = Conversion::record(self.dialect, (&lifting.literals[literal], &prefixes), comparison, value)?;
         lifting.uses[literal].1 += 1;
-        let is_same = |own: &&mut Lifted| (own.literal, own.negative, own.ty) == (literal, found.negative, found.ty);
-        if let Some(known) = lifting.lifted.iter_mut().find(is_same) {
+        if let Some(known) = lifting.lifted.iter().find(|own| own.literal == literal && own.conversion == conversion) {
             // A common table expression is bound where it is read: its copies stay equal, so that it can run once.
-            known.in_range |= in_range;
             return Some(Expr::Parameter(known.id, value.ty));
         }
-        lifting.lifted.push(found);
+        let id = ParameterId(FIRST + lifting.lifted.len() as u32);
+        let in_range = comparison.is_some_and(|(_, op)| op != BinaryOp::Eq);
+        lifting.lifted.push(Lifted { id, literal, conversion, in_range });
         Some(Expr::Parameter(id, value.ty))
     }
 }

@@ -10,7 +10,7 @@ use stoa_plan::{DataType, Expr};
 use super::expression::constant_text;
 use super::literals::{cast, folded};
 use super::spelling::{binary, call, plain_args};
-use super::{Binder, arrays, formats};
+use super::{Binder, arrays};
 use crate::{SqlError, types};
 
 pub(super) fn text(value: &str) -> Ast {
@@ -235,9 +235,6 @@ fn of_times(name: &str, args: &[Ast]) -> Option<Ast> {
 /// What takes the place of a function of texts, numbers or arrays.
 fn of_other_values(name: &str, args: &[Ast]) -> Option<Ast> {
     match (name, args) {
-        ("format" | "printf", [pattern, values @ ..]) if string(pattern).is_some() => {
-            formats::formatted(string(pattern)?, values)
-        }
         ("glob", [pattern, value]) => {
             Some(binary(Box::new(value.clone()), BinaryOperator::PGRegexMatch, Box::new(text(&glob(string(pattern)?)))))
         }

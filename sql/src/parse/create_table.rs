@@ -277,6 +277,9 @@ pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, dialect: Diale
         SqlType::Array(_) => "JSON[]".to_owned(),
         SqlType::Struct(..) | SqlType::Map(..) => "JSON".to_owned(),
         SqlType::Interval { .. } => ty.name(),
+        SqlType::Custom(..) if let Some(types::Limit::Seconds(digits)) = types::limit(&declared) => {
+            format!("TIMESTAMP({digits})")
+        }
         declared => declared.to_string(),
     };
     Ok(ColumnDef { ty, sql_type, ..untyped_column(name) })
