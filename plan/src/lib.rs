@@ -20,6 +20,7 @@ pub mod names;
 pub mod optimizer;
 #[cfg(test)]
 mod sample;
+mod sequences;
 pub mod stack;
 pub mod statistics;
 mod traverse;

@@ -17,6 +17,7 @@ mod column_tables;
 mod common_type;
 mod composite_aggregates;
 mod conditional_subqueries;
+mod conversion;
 mod defined;
 mod definitions;
 mod expression;
@@ -34,6 +35,7 @@ mod mysql;
 mod numbers;
 mod operators;
 mod order;
+mod overloads;
 mod pivot;
 mod query;
 mod recursion;
@@ -44,6 +46,7 @@ pub(crate) mod rows;
 mod scope;
 pub(crate) mod search_path;
 mod select;
+mod sequences;
 mod session;
 mod set_operations;
 mod sharing;
@@ -164,7 +167,7 @@ pub fn bind_shared(
         let (lifting, scans) = (binder.lifting.take(), binder.stored.len());
         let (query, timeless) = binder.finish(relation)?;
         let (query, sharing) = match lifting {
-            Some(lifting) => lifting.finish(query, scans, shape),
+            Some(lifting) => lifting.without_column_names(&*tree).finish(query, scans, shape),
             None => (query, Sharing::only(shape)),
         };
         Ok((query, timeless, sharing))

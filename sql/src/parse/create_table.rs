@@ -275,6 +275,9 @@ pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<
     let sql_type = match declared {
         SqlType::Array(_) | SqlType::Struct(..) | SqlType::Map(..) => written(cursor),
         SqlType::Interval { .. } => ty.name(),
+        SqlType::Custom(..) if let Some(types::Limit::Seconds(digits)) = types::limit(&declared) => {
+            format!("TIMESTAMP({digits})")
+        }
         declared => declared.to_string(),
     };
     Ok(ColumnDef { ty, sql_type, ..untyped_column(name) })
