@@ -1,7 +1,7 @@
 //! What programs ask of a text before they run it: which tables it may read, which values it takes, and one INSERT for many rows.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
@@ -72,7 +72,7 @@ pub fn parameters(sql: &str) -> Result<(Cow<'_, str>, Vec<Parameter>), SqlError>
         return Ok((Cow::Borrowed(sql), vec![]));
     }
     let tokens = token::tokenize(sql)?;
-    let (lines, mut places, mut found) = (Lines::new(sql), BTreeSet::new(), Vec::new());
+    let (lines, mut places, mut found) = (Lines::new(sql), BTreeSet::new(), BTreeMap::new());
     let statements = tokens.split(|token| token.token == Token::SemiColon);
     for tokens in statements.filter(|tokens| token::keyword(tokens.first()) != Keyword::PREPARE) {
         for at in 0..tokens.len() {
@@ -80,10 +80,11 @@ pub fn parameters(sql: &str) -> Result<(Cow<'_, str>, Vec<Parameter>), SqlError>
             if parameter != Parameter::Next {
                 places.insert((lines.offset(tokens[at].span.start), lines.offset(last.span.end)));
             }
-            found.push(parameter);
+            found.insert(tokens[at].span.start, parameter);
         }
     }
-    // The tokens of `FROM ... SELECT ...` are not in the order of the text; `places` is.
+    // The tokens of `FROM ... SELECT ...` are not in the order of the text; `places` and `found` are.
+    let found = found.into_values().collect();
     let (mut text, mut end) = (String::new(), 0);
     for (from, to) in places {
         text.push_str(sql.get(end..from).unwrap_or_default());

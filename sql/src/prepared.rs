@@ -95,12 +95,16 @@ fn assigned(assignments: &[Assignment], mut values: &[Literal]) -> Result<Vec<As
 
 fn substitute(text: &QueryText, values: &[Literal]) -> Result<QueryText, SqlError> {
     let mut tokens = Vec::with_capacity(text.tokens().len() + values.len());
-    let mut left = (1..).zip(values);
+    // Values are in the order of the text, which the tokens of `FROM ... SELECT ...` are not.
+    let placeholders = text.tokens().iter().filter(|token| matches!(token.token, Token::Placeholder(_)));
+    let mut places: Vec<_> = placeholders.map(|token| token.span.start).collect();
+    places.sort_unstable();
     for token in text.tokens() {
         if !matches!(token.token, Token::Placeholder(_)) {
             tokens.push(token.clone());
-        } else if let Some((number, value)) = left.next() {
-            let missing = || SqlError::at(format!("the value of parameter {number} has no literal"), token.span.start);
+        } else if let Ok(at) = places.binary_search(&token.span.start)
+ && let Some(value) = values.get(at) {
+            let missing = || SqlError::at(format!("the value of parameter {} has no literal", at + 1), token.span.start);
             let literal = literal(value).ok_or_else(missing)?;
             tokens.extend(literal.into_iter().map(|part| TokenWithSpan::new(part, token.span)));
         }

@@ -46,11 +46,6 @@ impl Session {
         Ok(Session { store, used: Default::default(), ..self.clone() })
     }
 
-    /// A text without the schemas of other systems that are no databases here.
-    pub(super) fn without_schemas<'s>(&self, sql: &'s str) -> Cow<'s, str> {
-        Cow::Borrowed(sql)
-    }
-
     /// A statement whose names of tables are those of this session.
     pub(super) fn own_names(&self, mut statement: Statement) -> Statement {
         for name in statement.names_mut() {

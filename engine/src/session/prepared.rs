@@ -71,7 +71,6 @@ impl Session {
     /// # Errors
     /// If the text cannot be parsed, is not one statement, or has parameters but is no query, EXPLAIN, INSERT, UPDATE or DELETE.
     pub fn prepare(&self, sql: &str) -> Result<Prepared> {
-        let sql = &*self.without_schemas(sql);
         let statement = stoa_sql::prepare(sql)?;
         let named = self.executed_by(statement.statement());
         let runs = named.as_ref().map_or(statement.statement(), |named| &named.statement);
@@ -104,7 +103,7 @@ impl Session {
 
     /// Binds a query without running it. `None` for other statements, and for a query whose CTEs have to run first.
     fn describe<T>(&self, sql: &str, bind: impl Fn(&stoa_sql::QueryText, &Session) -> Result<T>) -> Result<Option<T>> {
-        let (session, prepared) = (self.here(), stoa_sql::prepare(&self.without_schemas(sql))?);
+        let (session, prepared) = (self.here(), stoa_sql::prepare(sql)?);
         if prepared.statement().access() != Access::Read {
             return Ok(None);
         }

@@ -41,7 +41,6 @@ impl Session {
     }
 
     pub(super) fn run_all(&self, sql: &str, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
-        let sql = &*self.without_schemas(sql);
         let shape = Shape::of(sql);
         if let Some(done) = self.run_kept(&shape, cancel, progress, out) {
             return done;

@@ -250,8 +250,6 @@ fn is_utf8(charset: &str) -> bool {
     ["utf8mb4", "utf8mb3", "utf8"].iter().any(|known| charset.eq_ignore_ascii_case(known))
 }
 
-}
-
 /// The text of a constant.
 pub(super) fn constant_text(expr: &Expr) -> Option<&str> {
     match expr {

@@ -53,6 +53,8 @@ impl Statement {
             | Statement::DropSequence { .. }
             | Statement::Truncate { .. }
             | Statement::Alter(_)
+            | Statement::RenameTables(_)
+            | Statement::DropTemporaryTable { .. }
             | Statement::Optimize { .. } => Access::Ddl,
             Statement::Admin(command) => match command.effect() {
                 Effect::None => Access::Read,
