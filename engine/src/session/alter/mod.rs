@@ -38,6 +38,10 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
     }
     if draft.def != *table {
         expressions::check(session, &draft.def)?;
+        if let Some(cluster) = session.store.cluster().filter(|_| draft.reads_rows()) {
+            // Errors show values of rows.
+            cluster.check_read(&table.name)?;
+        }
         let table = if draft.reads_rows() { transaction.lock(&table, TableState::Locked)? } else { table };
         prepare(&mut transaction, &Scan { session, table: &table, cancel }, draft)?;
         transaction.commit()?;
