@@ -1,0 +1,99 @@
+//! Data that a released binary wrote, frozen by `compatibility/freeze.sh`: it opens, gives the same output and accepts writes.
+
+use std::fs;
+use std::process::{Child, Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+use crate::binary::stoa;
+use crate::nodes::text;
+
+const COORDINATOR: [&str; 2] = ["--connect", "127.0.0.1:17420"];
+
+struct Fixture {
+    nodes: Vec<Child>,
+    folder: tempfile::TempDir,
+}
+
+impl Fixture {
+    fn unpack() -> Fixture {
+        let (archive, folder) = (concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compatibility/74246764.tar.gz"), tempfile::tempdir().unwrap());
+        assert!(Command::new("tar").args(["-xzf", archive]).current_dir(folder.path()).status().unwrap().success());
+        Fixture { nodes: vec![], folder }
+    }
+
+    fn command(&self, args: &[&str]) -> Command {
+        let mut command = stoa(args);
+        command.current_dir(self.folder.path()).env("STOA_SECRET", "compatibility-fixture").env("STOA_PARTITIONS", "3");
+        command
+    }
+
+    fn run(&self, target: [&str; 2], format: &str, sql: &str) -> Output {
+        self.command(&["sql", "--format", format, "-c", sql]).args(target).output().unwrap()
+    }
+
+    fn output(&self, target: [&str; 2], format: &str, sql: &str) -> String {
+        let output = self.run(target, format, sql);
+        assert!(output.status.success(), "{target:?}, {sql}: {}", text(&output));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn check(&self, target: [&str; 2], formats: &[&str]) {
+        let read = |name: &str| fs::read_to_string(self.folder.path().join(name)).unwrap();
+        for format in formats {
+            assert_eq!(self.output(target, format, &read("queries.sql")), read(&format!("output.{format}")), "{target:?}");
+        }
+        // Each key is found only in the partition that the release chose for it.
+        let writes = "INSERT IGNORE INTO typed (id, n) SELECT id, n FROM typed; ALTER TABLE typed ALTER n TYPE BIGINT;
+            INSERT INTO orders (note) VALUES ('new'); INSERT INTO shop.items (name) VALUES ('ink'); CREATE TABLE unused.t (a INT);
+            SELECT count(DISTINCT ticket) AS tickets, sum(added) AS added, (SELECT count(*) FROM typed) AS typed FROM orders";
+        assert_eq!(self.output(target, "csv", writes), "tickets,added,typed\n3,21,12\n");
+        assert!(text(&self.run(target, "csv", "UPDATE typed SET n = 0")).contains("CHECK"));
+    }
+}
+
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        for node in &mut self.nodes {
+            let _ = node.kill().and_then(|()| node.wait());
+        }
+    }
+}
+
+#[test]
+fn directories_and_backups_open() {
+    let fixture = Fixture::unpack();
+    fixture.check(["--data", "flushed"], &["table", "csv", "json", "tsv"]);
+    fixture.check(["--data", "logged"], &["csv"]);
+    fixture.output(["--data", "restored"], "csv", "RESTORE DATABASE FROM 'backup'");
+    fixture.check(["--data", "restored"], &["csv"]);
+}
+
+#[test]
+fn interrupted_ddl_is_repaired() {
+    let fixture = Fixture::unpack();
+    let sql = "INSERT INTO t (a) VALUES (1); SELECT * EXCLUDE (id) FROM t ORDER BY id;
+        SELECT table_name AS name FROM information_schema.tables WHERE table_schema = 'stoa'";
+    for entry in fs::read_dir(fixture.folder.path().join("interrupted")).unwrap() {
+        let path = entry.unwrap().path();
+        let output = fixture.output(["--data", path.to_str().unwrap()], "csv", sql);
+        assert_eq!(output.split_whitespace().collect::<Vec<_>>(), ["a", "42", "1", "name", "t"], "{path:?}");
+    }
+}
+
+#[test]
+fn a_cluster_starts() {
+    let mut fixture = Fixture::unpack();
+    for (number, kind) in [(1, "leaf"), (2, "leaf"), (0, "coordinator")] {
+        let mut node = fixture.command(&[kind, "--data", &format!("cluster/{number}"), "--listen", &format!("127.0.0.1:1742{number}")]);
+        fixture.nodes.push(node.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    }
+    let began = Instant::now();
+    while fixture.run(COORDINATOR, "csv", "SELECT a FROM t").stdout != b"a\n42\n" {
+        assert!(began.elapsed() < Duration::from_secs(60), "the half-swapped table was not restored");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    fixture.check(COORDINATOR, &["csv"]);
+    let backup = fixture.folder.path().join("cluster-backup");
+    let restore = format!("RESTORE DATABASE stoa AS copy FROM '{}'; SELECT count(*) AS n FROM copy.typed", backup.display());
+    assert_eq!(fixture.output(COORDINATOR, "csv", &restore), "n\n12\n");
+}
