@@ -88,6 +88,9 @@ pub trait ClusterStore {
     /// Those of the statement, or that there is no leader.
     fn forward(&self, sql: &str, cancel: &CancelToken) -> Result<Option<(Outcome, Option<u64>)>>;
 
+    /// Whether this coordinator is the leader, and so runs DDL itself.
+    fn is_leader(&self) -> bool;
+
     /// The version of the catalog on this coordinator.
     fn version(&self) -> u64;
 

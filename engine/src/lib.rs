@@ -44,8 +44,8 @@ pub use information_schema::{ClientProcess, Clients, Granted};
 pub use memory::available_memory;
 pub use retry::{RetryLimit, wait};
 pub use session::{
-    ClientFiles, Outcome, PlanBasis, Plans, Prepared, ReplaySafety, Sequences, Session, definition, is_sequence, is_temporary,
-    sql_type_name, text_table,
+    ClientFiles, IfExists, Ingest, Outcome, PlanBasis, Plans, Prepared, ReplaySafety, Sequences, Session, definition,
+    is_sequence, is_temporary, sql_type_name, text_table,
 };
 pub use stoa_error::count;
 pub use store::{NodeRows, Rows, Store, Transaction, existing};

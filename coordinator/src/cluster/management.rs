@@ -75,6 +75,10 @@ impl ClusterStore for Cluster {
         self.shared.admin.forward(&statement, cancel)
     }
 
+    fn is_leader(&self) -> bool {
+        self.shared.admin.leads() && self.shared.admin.confirm().is_ok()
+    }
+
     fn version(&self) -> u64 {
         self.shared.admin.catalog().version
     }

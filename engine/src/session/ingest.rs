@@ -14,7 +14,7 @@ use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement};
 
 use super::rules::quoted;
 use super::temporary::{Temporary, is_temporary};
-use super::{Out, Session, databases, ddl, open, sql_type_name};
+use super::{Out, Session, create, databases, open, sql_type_name};
 use crate::{Error, Result, Rows, existing};
 
 /// The target of [`Session::ingest`].
@@ -51,7 +51,12 @@ impl Session {
     ///
     /// # Errors
     /// Those of the equivalent statement, or of `batches`. The table is unchanged then.
-    pub fn ingest(&self, ingest: &Ingest, batches: &mut dyn Iterator<Item = Result<RecordBatch>>, cancel: &CancelToken) -> Result<u64> {
+    pub fn ingest(
+        &self,
+        ingest: &Ingest,
+        batches: &mut dyn Iterator<Item = Result<RecordBatch>>,
+        cancel: &CancelToken,
+    ) -> Result<u64> {
         let mut fill = |target: &mut dyn Rows| {
             let sources = ingest.sources(target.table())?;
             for batch in &mut *batches {
@@ -77,14 +82,15 @@ impl Session {
         let session = if ingest.temporary || has_temporary { self } else { &without_temporary };
         match (is_stored || has_temporary, ingest.if_exists) {
             (false, _) if ingest.create => session.create_ingested(&ingest.definition(false), fill, cancel),
-            (false, _) => {
-                Err(Error::Known(Cause::NoTable, format!("there is no table '{table}' to append to: the mode 'create' makes one")))
-            }
+            (false, _) => Err(Error::Known(
+                Cause::NoTable,
+                format!("there is no table '{table}' to append to: the mode 'create' makes one"),
+            )),
             (true, IfExists::Append) => session.append(table, fill),
             (true, IfExists::Replace) => session.create_ingested(&ingest.definition(true), fill, cancel),
-            (true, IfExists::Fail) => {
-                Err(Error::Invalid(format!("table '{table}' already exists: the mode 'append' adds rows to it, 'replace' makes it anew")))
-            }
+            (true, IfExists::Fail) => Err(Error::Invalid(format!(
+                "table '{table}' already exists: the mode 'append' adds rows to it, 'replace' makes it anew"
+            ))),
         }
     }
 
@@ -99,7 +105,11 @@ impl Session {
         let own = self.with_own_transaction();
         own.set_autocommit(true, cancel)?;
         if create.temporary {
-            return if create.or_replace { own.create_staged(create, fill, cancel) } else { own.create_temporary(create, fill, cancel) };
+            return if create.or_replace {
+                own.create_staged(create, fill, cancel)
+            } else {
+                own.create_temporary(create, fill, cancel)
+            };
         }
         let statement = Statement::CreateTable(create.clone());
         self.check_privileges(&statement)?;
@@ -107,7 +117,7 @@ impl Session {
         let mut rows = 0;
         let mut run = || {
             let is_leader = self.store.cluster().is_none_or(|cluster| cluster.is_leader());
-            rows = if is_leader { ddl::create_filled(&own, create, fill)? } else { own.create_staged(create, fill, cancel)? };
+            rows = if is_leader { create::create_filled(&own, create, fill)? } else { own.create_staged(create, fill, cancel)? };
             Ok(())
         };
         if self.in_transaction() { open::between(self, &statement, cancel, run) } else { run() }?;
@@ -116,7 +126,8 @@ impl Session {
 
     /// Creates and fills a temporary table, which no other session sees meanwhile.
     fn create_temporary(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
-        let columns: Vec<_> = create.columns.iter().map(|column| format!("{} {}", quoted(&column.name), column.sql_type)).collect();
+        let columns: Vec<_> =
+            create.columns.iter().map(|column| format!("{} {}", quoted(&column.name), column.sql_type)).collect();
         self.run_ddl(&format!("CREATE TEMPORARY TABLE {} ({})", quoted(&create.name), columns.join(", ")), cancel)?;
         self.append(&create.name, fill).inspect_err(|_| self.discard_temporary(&create.name))
     }
@@ -128,7 +139,8 @@ impl Session {
         let rows = self.create_temporary(&staged, fill, cancel)?;
         let or_replace = if create.or_replace { " OR REPLACE" } else { "" };
         let temporary = if create.temporary { " TEMPORARY" } else { "" };
-        let sql = format!("CREATE{or_replace}{temporary} TABLE {} AS SELECT * FROM {}", quoted(&create.name), quoted(&staged.name));
+        let sql =
+            format!("CREATE{or_replace}{temporary} TABLE {} AS SELECT * FROM {}", quoted(&create.name), quoted(&staged.name));
         let created = self.run_ddl(&sql, cancel);
         self.discard_temporary(&staged.name);
         created.map(|()| rows)
