@@ -44,7 +44,8 @@ mod with_changes;
 pub use bind::{
     CHANGED, DEFINED, DUPLICATES, Defined, Listing, MergeStep, ON_UPDATE, SPELLINGS, Sharing, Spelling, bind_delete,
     bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_shared, bind_shared_delete,
-    bind_shared_update, bind_table_query, bind_update, bind_view, check_stored_view, column_tables, temporary_view_text, view_text,
+    bind_shared_update, bind_table_query, bind_update, bind_view, check_stored_view, column_tables, temporary_view_text,
+    view_text,
 };
 pub use bind::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue, column_references};
 pub use catalog::{Catalog, CatalogEntry, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};

@@ -103,7 +103,8 @@ fn substitute(text: &QueryText, values: &[Literal]) -> Result<QueryText, SqlErro
         if !matches!(token.token, Token::Placeholder(_)) {
             tokens.push(token.clone());
         } else if let Ok(at) = places.binary_search(&token.span.start)
- && let Some(value) = values.get(at) {
+            && let Some(value) = values.get(at)
+        {
             let missing = || SqlError::at(format!("the value of parameter {} has no literal", at + 1), token.span.start);
             let literal = literal(value).ok_or_else(missing)?;
             tokens.extend(literal.into_iter().map(|part| TokenWithSpan::new(part, token.span)));

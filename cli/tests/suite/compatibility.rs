@@ -16,7 +16,8 @@ struct Fixture {
 
 impl Fixture {
     fn unpack() -> Fixture {
-        let (archive, folder) = (concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compatibility/74246764.tar.gz"), tempfile::tempdir().unwrap());
+        let (archive, folder) =
+            (concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compatibility/74246764.tar.gz"), tempfile::tempdir().unwrap());
         assert!(Command::new("tar").args(["-xzf", archive]).current_dir(folder.path()).status().unwrap().success());
         Fixture { nodes: vec![], folder }
     }
@@ -84,7 +85,8 @@ fn interrupted_ddl_is_repaired() {
 fn a_cluster_starts() {
     let mut fixture = Fixture::unpack();
     for (number, kind) in [(1, "leaf"), (2, "leaf"), (0, "coordinator")] {
-        let mut node = fixture.command(&[kind, "--data", &format!("cluster/{number}"), "--listen", &format!("127.0.0.1:1742{number}")]);
+        let mut node =
+            fixture.command(&[kind, "--data", &format!("cluster/{number}"), "--listen", &format!("127.0.0.1:1742{number}")]);
         fixture.nodes.push(node.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     }
     let began = Instant::now();

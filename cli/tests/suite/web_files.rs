@@ -105,7 +105,9 @@ fn cancellation_ends_the_wait_for_a_silent_server() {
             response(file.as_bytes(), range, "ETag: \"1\"")
         });
         let sql = format!("SELECT count(*) FROM '{url}/a.csv'");
-        let error: Error = engine.session().run(&sql, &cancel, &Progress::default(), &mut |_| Ok(())).unwrap_err();
+        let error: Error = stoa_engine::Session::new(engine.store().clone())
+            .run(&sql, &cancel, &Progress::default(), &mut |_| Ok(()))
+            .unwrap_err();
         assert_eq!(error.kind(), stoa_error::FailureKind::Cancelled, "{error}");
     }
 }

@@ -233,7 +233,8 @@ impl Binder<'_> {
         if let Some(function) = Function::named(&name) {
             refuse_clauses(&name, call)?;
             if function.uses_sequence() {
-                return self.sequence_call(function, &plain_arguments(&name, call)?);
+                let value = self.sequence_call(function, &plain_arguments(&name, call)?)?;
+                return Ok(self.identified(value, call.name.span().start));
             }
             let args = self.arguments(&name, call)?;
             let value = self.call(function, args)?;

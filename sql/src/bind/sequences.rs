@@ -12,7 +12,7 @@ use crate::SqlError;
 impl Binder<'_> {
     /// Binds `nextval`, `setval`, `currval` or `lastval`.
     pub(super) fn sequence_call(&mut self, function: Function, written: &[&Ast]) -> Result<Expr, SqlError> {
-        let in_view = self.views > 0 || self.stars.is_some();
+        let in_view = self.views > 0 || self.definition.is_some();
         if in_view || !self.catalog.has_sequences() {
             let place = if in_view { "a view" } else { "a stored expression" };
             return Err(SqlError::unsupported(format!("{}() in {place}", function.name())));

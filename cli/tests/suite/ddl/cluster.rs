@@ -24,7 +24,10 @@ fn temporary_tables_and_grants_through_a_follower() {
         ALTER TABLE "table" ADD "table" INT, RENAME TO "q""x"; CREATE UNIQUE INDEX local ON "q""x" (a); SELECT * FROM "q""x""#;
     assert_eq!(run("root", sql), "s 3 n 0 a,table");
     run("root", "CREATE USER root IDENTIFIED BY 'secret'");
-    run("root", "CREATE USER ada IDENTIFIED BY 'secret'; GRANT SELECT, ALTER ON t TO ada; CREATE OR REPLACE TABLE t AS SELECT 7 AS a");
+    run(
+        "root",
+        "CREATE USER ada IDENTIFIED BY 'secret'; GRANT SELECT, ALTER ON t TO ada; CREATE OR REPLACE TABLE t AS SELECT 7 AS a",
+    );
     assert_eq!(run("ada", "ALTER TABLE t ADD PRIMARY KEY (a), ADD s SERIAL, RENAME TO u; SELECT * FROM u"), "a,s 7,1");
 }
 

@@ -68,7 +68,10 @@ fn rebuilds_keep_every_acknowledged_write() {
 #[test]
 fn readers_see_both_sides_of_a_swap_or_neither() {
     embedded_and_on_leaves(|session| {
-        ok(session, "CREATE TABLE a AS SELECT 1 AS x; CREATE TABLE b AS SELECT 'pad' AS p, 2 AS x; CREATE REFERENCE TABLE c AS SELECT 4 AS x");
+        ok(
+            session,
+            "CREATE TABLE a AS SELECT 1 AS x; CREATE TABLE b AS SELECT 'pad' AS p, 2 AS x; CREATE REFERENCE TABLE c AS SELECT 4 AS x",
+        );
         let read = |session: &Session| assert_eq!(ok(session, "SELECT a.x + b.x + c.x FROM a, b, c"), ["7"]);
         alongside(session, &["RENAME TABLE a TO z, b TO a, c TO b, z TO c"; 15], &[&read]);
     });

@@ -39,7 +39,8 @@ fn run(session: &Session, sql: &str) -> Result<Vec<String>, Error> {
     session.run(sql, &CancelToken::default(), &Progress::default(), &mut |outcome| {
         if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
             for batch in batches {
-                let row = |row| batch.columns().iter().map(|column| array_value_to_string(column, row).unwrap()).collect::<Vec<_>>();
+                let row =
+                    |row| batch.columns().iter().map(|column| array_value_to_string(column, row).unwrap()).collect::<Vec<_>>();
                 rows.extend((0..batch.num_rows()).map(|at| row(at).join(",")));
             }
         }

@@ -27,7 +27,9 @@ struct Model {
 
 impl Model {
     fn is_valid(&self) -> bool {
-        let fits = |column: &Column, value: &Option<i32>| value.map_or(!column.not_null, |value| column.bound.is_none_or(|bound| value < bound));
+        let fits = |column: &Column, value: &Option<i32>| {
+            value.map_or(!column.not_null, |value| column.bound.is_none_or(|bound| value < bound))
+        };
         self.columns.iter().all(|column| column.values.iter().all(|value| fits(column, value)))
     }
 
@@ -93,7 +95,9 @@ impl Model {
                 }
                 format!("DELETE FROM t WHERE id = {}", self.ids.remove(row))
             }
-            _ => format!("ALTER TABLE t {}", (0..rng.random_range(1..5)).map(|_| self.clause(rng)).collect::<Vec<_>>().join(", ")),
+            _ => {
+                format!("ALTER TABLE t {}", (0..rng.random_range(1..5)).map(|_| self.clause(rng)).collect::<Vec<_>>().join(", "))
+            }
         }
     }
 }
