@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stoa_catalog::{Privilege, Scope};
-use stoa_engine::{ClusterStore, Error, Outcome, Result, SequenceAccess, count, is_temporary};
+use stoa_engine::{ClusterStore, Error, Outcome, Result, SequenceAccess, Store, count, is_temporary};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_rpc::peer::ForLeader;

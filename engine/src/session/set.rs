@@ -161,7 +161,7 @@ impl Session {
             (Variable::User(name), _) => self.state.lock().variables.user(name).cloned().unwrap_or(null),
             (Variable::System(name), _) => {
                 let value = self.setting(name).and_then(|value| variables::typed(name, value));
-                value.map_err(|error| SqlError::new(error.to_string()).because(error.cause()))?
+                value.map_err(|error| SqlError { cause: error.cause(), ..SqlError::new(error.to_string()) })?
             }
             (Variable::ConnectionId, connection) => connection.as_ref().map_or(null, |connection| integer(connection.id.into())),
             (Variable::Account, Some(connection)) => string(connection.account.clone()),
