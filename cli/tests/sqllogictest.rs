@@ -20,7 +20,9 @@ struct Shape {
 }
 
 fn plain() -> Setup {
-    Setup { memory_limit: 1 << 30, threads: 2, settings: Settings::default(), storage: stoa_columnstore::Options::default() }
+    // No node crashes in these tests.
+    let storage = stoa_columnstore::Options { fsync: false, ..stoa_columnstore::Options::default() };
+    Setup { memory_limit: 1 << 30, threads: 2, settings: Settings::default(), storage }
 }
 
 const SHAPES: &[Shape] = &[

@@ -12,7 +12,7 @@ fn the_test_command_is_the_same_everywhere() {
     let root = xtask::repository();
     for path in [".ci/run", "README.md", "CONTRIBUTING.md"] {
         let text = std::fs::read_to_string(root.join(path)).unwrap();
-        let stated = text.lines().any(|line| line.split(" 2>&1").next() == Some("cargo test --workspace"));
+        let stated = text.lines().any(|line| line.trim_start().split(" 2>&1").next() == Some("cargo test --workspace"));
         assert!(stated, "{path} does not have `cargo test --workspace` on a line of its own");
     }
 }
