@@ -95,6 +95,22 @@ fn check(client: &Client, done: &[i64]) {
 }
 
 #[test]
+fn session_settings_survive_a_failover() {
+    let cluster = Cluster::with(3, 1);
+    cluster.ok("CREATE TABLE t AS SELECT 1 AS a");
+    let [manual, read_only] = [0; 2].map(|_| cluster.client_at(from(&cluster, 1)));
+    run(&manual, "SET autocommit = 0, @a = 1").unwrap();
+    run(&read_only, "SET SESSION TRANSACTION READ ONLY").unwrap();
+    assert_eq!([manual.address(), read_only.address()], [1, 1].map(|node| cluster.address(node)));
+    cluster.signal(1, "KILL");
+    run(&manual, "DELETE FROM t").unwrap();
+    run(&manual, "ROLLBACK").unwrap();
+    assert!(run(&read_only, "DELETE FROM t").unwrap_err().message.contains("READ ONLY"));
+    assert!(run(&manual, "SELECT @a").unwrap_err().message.contains("user variables"));
+    assert_eq!(ask(&manual, "SELECT a FROM t"), [1]);
+}
+
+#[test]
 fn no_statement_fails_and_none_is_done_twice_when_coordinators_are_killed() {
     let cluster = Cluster::with(3, 2);
     cluster.wait_for_replicas(2);

@@ -65,7 +65,7 @@ fn transaction_modes_apply_to_every_write() {
         let lines = format!(
             "SET autocommit = 0; {write}; ROLLBACK; SET autocommit = 1; SELECT count(*) FROM t => 3
             SET SESSION TRANSACTION READ ONLY; {write} => error 1792
-            SET SESSION TRANSACTION READ WRITE; START TRANSACTION READ ONLY; {write} => error 1792
+            SET SESSION TRANSACTION READ WRITE; START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT; {write} => error 1792
             ROLLBACK; SELECT count(*) FROM t => 3"
         );
         script(&mut client, &lines);

@@ -58,8 +58,9 @@ fn characteristics(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
             let read = cursor.take_two("READ", "COMMITTED") || cursor.take_two("READ", "UNCOMMITTED");
             read || cursor.take_two("REPEATABLE", "READ") || cursor.take("SNAPSHOT")
         } else {
-            read_only = cursor.take_two("READ", "ONLY");
-            read_only || cursor.take_two("READ", "WRITE") || (cursor.take_two("WITH", "CONSISTENT") && cursor.take("SNAPSHOT"))
+            let only = cursor.take_two("READ", "ONLY");
+            read_only |= only;
+            only || cursor.take_two("READ", "WRITE") || (cursor.take_two("WITH", "CONSISTENT") && cursor.take("SNAPSHOT"))
         };
         if !known {
             let levels = "expected REPEATABLE READ or less: transactions have snapshot isolation";
