@@ -130,7 +130,7 @@ impl Sessions {
             *self.database.lock() = name;
         }
         if has_statement(sql, "set") {
-            if sql.contains('@') {
+            if has_variable(sql) {
                 *self.with_variables.lock() = Some(Arc::downgrade(&session));
             }
             match Settings::of(&session) {
@@ -142,11 +142,15 @@ impl Sessions {
         Ok(())
     }
 
-    /// Fails once if a text may read user variables that were lost with their session: they would be NULL.
+    /// Fails if a text reads user variables that were lost with their session, until it sets some again: they would be NULL.
     fn check_variables(&self, sql: &str, session: &Arc<SessionClient>) -> Result<()> {
-        let lost = self.with_variables.lock().take_if(|owner| owner.as_ptr() != Arc::as_ptr(session) && sql.contains('@'));
+        let is_lost = self.with_variables.lock().as_ref().is_some_and(|owner| owner.as_ptr() != Arc::as_ptr(session));
         let what = "the coordinator was lost, and the user variables with it: set them again";
-        lost.map_or(Ok(()), |_| Err(Failure::new(FailureKind::User, what)))
+        if is_lost && has_variable(sql) && !has_statement(sql, "set") {
+            Err(Failure::new(FailureKind::User, what))
+        } else {
+            Ok(())
+        }
     }
 
     fn run_again(&self, sql: Option<&str>, taker: &mut dyn Taker, cancelled: &Cancelled, run: &Run<'_>) -> Result<()> {
@@ -234,6 +238,12 @@ fn has_statement(sql: &str, keyword: &str) -> bool {
         }
         rest.split(|c: char| !c.is_alphanumeric()).next().is_some_and(|word| word.eq_ignore_ascii_case(keyword))
     })
+}
+
+/// Whether a text has a user variable outside its strings.
+fn has_variable(sql: &str) -> bool {
+    let begins = |three: &[u8]| three[0] != b'@' && three[1] == b'@' && !b"@> ".contains(&three[2]);
+    sql.split('\'').step_by(2).any(|code| code.as_bytes().windows(3).any(begins))
 }
 
 /// When a session was found broken, by a clock that stands while the machine sleeps and one that does not.

@@ -29,6 +29,15 @@ fn not_preparable() -> Error {
     Error::Invalid("PREPARE takes one statement about tables or variables".into())
 }
 
+/// Whether a value has the same type as a parameter, which is typed like a literal.
+fn keeps_type(value: &Literal) -> bool {
+    use DataType::{Binary, Bool, Date, Decimal, Float64, Int64, Interval, Null, Time, Utf8};
+    match value.value {
+        Value::Null => value.ty == Null,
+        _ => matches!(value.ty, Bool | Int64 | Float64 | Decimal { scale: 1.., .. } | Utf8 | Binary | Date | Time | Interval),
+    }
+}
+
 impl Session {
     pub(super) fn prepare_named(&self, name: &str, text: &str) -> Result<String> {
         let (dialect, rest) = Dialect::of(text);
@@ -88,15 +97,15 @@ impl Session {
             let message = format!("the prepared statement takes {takes} values, but got {}", values.len());
             return Err(Error::Known(Cause::ParameterCount, message));
         }
-        // A value does not distinguish an array from JSON, or TIMESTAMPTZ from TIMESTAMP; the expression as written does.
-        let is_exact = |value: &Literal| !matches!(value.ty, DataType::Json | DataType::Timestamp);
-        if let Some(prepared) = named.prepared.as_ref().filter(|_| values.iter().all(is_exact)) {
+        if let Some(prepared) = named.prepared.as_ref().filter(|_| values.iter().all(keeps_type)) {
             let values: Vec<Literal> = named.arguments.iter().map(|at| values[*at].clone()).collect();
             return self.run_with_values(prepared, &values, cancel, progress, out);
         }
-        let constants = values.iter().zip(written).map(|(value, written)| match is_exact(value) {
-            true => Ok(stoa_sql::constant_sql(value)?),
-            false => Ok(written.clone()),
+        let constants = values.iter().zip(written).map(|(value, written)| match value.ty {
+            _ if keeps_type(value) => Ok(stoa_sql::constant_sql(value)?),
+            // A value does not distinguish an array from JSON, or TIMESTAMPTZ from TIMESTAMP; the expression as written does.
+            DataType::Json | DataType::Timestamp => Ok(written.clone()),
+            ty => Ok(format!("CAST({} AS {})", stoa_sql::constant_sql(value)?, super::sql_type_name(ty))),
         });
         let text = stoa_sql::with_arguments(&named.text, &constants.collect::<Result<Vec<_>>>()?)?;
         self.in_pinned(named.database.as_deref())?.run_all(&text, cancel, progress, out)

@@ -49,6 +49,7 @@ pub(super) fn keep_written_ids(session: &Session, def: &TableDef, written: &[Rec
 }
 
 fn numbered(session: &Session, (sequence, zero): (&str, bool), column: &ArrayRef, cancel: &CancelToken) -> Result<ArrayRef> {
+    session.check_writable(sequence)?;
     // What is too large for the numbers of a sequence becomes NULL, and is above all of them.
     let given = cast(column, &DataType::Int64).map_err(stoa_exec::Error::from)?;
     let given = given.as_primitive::<Int64Type>();

@@ -116,14 +116,14 @@ impl Open {
 pub(super) fn statement(session: &Session, statement: &Statement, cancel: &CancelToken) -> Result<String> {
     let mut open = session.open.lock();
     if !matches!(statement, Statement::Begin { .. }) {
-        session.mode.lock().read_only = None;
+        let mut mode = session.mode.lock();
+        (mode.explicit, mode.read_only) = (false, None);
     }
     match (statement, open.take()) {
         (Statement::Begin { read_only }, None) => {
             *open = Some(Open::begin(&*session.store)?);
-            if *read_only {
-                session.mode.lock().read_only = Some(true);
-            }
+            let mut mode = session.mode.lock();
+            (mode.explicit, mode.read_only) = (true, read_only.then_some(true).or(mode.read_only));
             Ok("transaction begun".into())
         }
         (Statement::Begin { .. }, Some(other)) => {
@@ -174,10 +174,10 @@ pub(super) fn between(
         let way_out = "COMMIT or ROLLBACK first";
         return Err(Error::Invalid(format!("a transaction is open, and this statement cannot be part of one: {way_out}")));
     }
-    let mode = *session.mode.lock();
+    let (mode, continues) = (*session.mode.lock(), !session.ddl_commits());
     statement(session, &Statement::Commit, cancel)?;
     let done = run();
-    if !session.ddl_commits() {
+    if continues {
         *session.open.lock() = Some(Open::begin(&*session.store)?);
         *session.mode.lock() = mode;
     }

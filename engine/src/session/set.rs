@@ -60,12 +60,7 @@ impl Session {
     fn assign(&self, assignment: &Assignment, cancel: &CancelToken) -> Result<()> {
         match assignment {
             Assignment::User(name, query) => {
-                let value = match self.evaluate(query, cancel)?.swap_remove(0) {
-                    // MySQL's variables hold neither of these types.
-                    Literal { value: Value::Bool(value), .. } if self.mysql => integer(value.into()),
-                    Literal { value: Value::Str(value), .. } if self.mysql => string(value),
-                    value => value,
-                };
+                let value = self.user_value(self.evaluate(query, cancel)?.swap_remove(0))?;
                 self.state.lock().variables.set_user(name, value)
             }
             Assignment::System(name, Setting::Default) => self.set_variable(name, None, cancel),
@@ -81,6 +76,22 @@ impl Session {
             }
             Assignment::TransactionReadOnly(read_only) => self.set_transaction_read_only(*read_only),
         }
+    }
+
+    /// A value as a user variable holds it. Integers are BIGINT like literals, and MySQL's variables have only numbers and strings.
+    fn user_value(&self, Literal { ty, value }: Literal) -> Result<Literal> {
+        Ok(match value {
+            Value::Null => Literal { ty: DataType::Null, value },
+            Value::Int(value) if ty.is_numeric() => integer(value),
+            Value::UInt(value) => variables::unsigned(value),
+            Value::Bool(value) if self.mysql => integer(value.into()),
+            Value::Str(value) if self.mysql => string(value),
+            Value::Int(_) if self.mysql => {
+                let value = stoa_sql::cast_value(value, ty, DataType::Utf8, false).map_err(stoa_exec::Error::from)?;
+                Literal { ty: DataType::Utf8, value }
+            }
+            _ => Literal { ty, value },
+        })
     }
 
     fn set_variable(&self, name: &str, value: Option<&str>, cancel: &CancelToken) -> Result<()> {
@@ -116,13 +127,8 @@ impl Session {
             let ty = DataType::from_arrow(field.data_type()).unwrap_or(DataType::Utf8);
             let column = arrow::compute::cast(column, &ty.to_arrow());
             let value = column.and_then(|column| stoa_sql::value_at(&column, 0)).map_err(stoa_exec::Error::from)?;
-            Ok(match value {
-                Value::Null => Literal { ty: DataType::Null, value },
-                Value::Int(value) if ty.is_numeric() => integer(value),
-                Value::UInt(value) => variables::unsigned(value),
-                _ if field.metadata() == &stoa_plan::json_metadata() => Literal { ty: DataType::Json, value },
-                _ => Literal { ty, value },
-            })
+            let ty = if field.metadata() == &stoa_plan::json_metadata() { DataType::Json } else { ty };
+            Ok(Literal { ty, value })
         });
         values.collect()
     }

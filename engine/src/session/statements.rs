@@ -45,13 +45,10 @@ impl Session {
         if let Some(done) = self.run_kept(&shape, cancel, progress, out) {
             return done;
         }
-        // Clauses that take only constants accept variables too: `SHOW GRANTS FOR current_user()`.
-        let inlined = || {
-            stoa_sql::split(&self.inlined(sql).ok()??)
-                .ok()
-                .filter(|all| matches!(&all[..], [(one, _)] if !matches!(one, Statement::Query(_))))
+        let statements = match stoa_sql::split(sql) {
+            Ok(statements) => statements,
+            Err(error) => return self.run_all(&self.with_constants(sql).ok_or(error)?, cancel, progress, out),
         };
-        let statements = stoa_sql::split(sql).or_else(|error| inlined().ok_or(error))?;
         if let [(statement, _)] = &statements[..]
             && let Some(query) = self.cacheable(statement)?
         {
@@ -81,6 +78,12 @@ impl Session {
         let mode = *self.mode.lock();
         let is_pending = mode.read_only.is_some() && !mode.manual_commit && !self.may_be_in_transaction();
         !is_pending && self.state.lock().variables.effective.select_limit.is_none()
+    }
+
+    /// A statement that parses only with its variables inlined, since a clause takes constants: `SHOW GRANTS FOR current_user()`.
+    fn with_constants(&self, sql: &str) -> Option<String> {
+        let inlined = self.inlined(sql).ok()??;
+        matches!(&stoa_sql::parse(&inlined).ok()?[..], [one] if one.access() != Access::Session).then_some(inlined)
     }
 
     fn inlined(&self, text: &str) -> Result<Option<String>> {

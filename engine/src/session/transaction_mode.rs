@@ -15,6 +15,8 @@ use crate::{Error, Result};
 pub(super) struct TransactionMode {
     /// Autocommit is off: the first write begins a transaction.
     pub manual_commit: bool,
+    /// BEGIN opened the current transaction.
+    pub explicit: bool,
     /// Overrides the session's `transaction_read_only` until the current or next transaction ends.
     pub read_only: Option<bool>,
 }
@@ -72,7 +74,8 @@ impl Session {
 
     /// Whether DDL commits the open transaction and begins no other, as in MySQL.
     pub(super) fn ddl_commits(&self) -> bool {
-        self.mysql || !self.autocommit()
+        let mode = *self.mode.lock();
+        self.mysql || mode.manual_commit && !mode.explicit
     }
 
     /// Applies the transaction mode to a statement that is about to run. DDL has the stored names of temporary tables by now.
@@ -124,8 +127,8 @@ impl Session {
 
     /// `SET TRANSACTION READ ONLY` and `READ WRITE`.
     pub(super) fn set_transaction_read_only(&self, read_only: bool) -> Result<()> {
-        if !read_only && matches!(&*self.open.lock(), Some(Open::Going { used: true, .. })) && self.check_read_write().is_err() {
-            return Err(Error::Invalid("transaction read-write mode must be set before any query".into()));
+        if !read_only && self.in_transaction() && self.check_read_write().is_err() {
+            return Err(Error::Invalid("a READ ONLY transaction cannot become READ WRITE: COMMIT or ROLLBACK first".into()));
         }
         self.mode.lock().read_only = Some(read_only);
         Ok(())

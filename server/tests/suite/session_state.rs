@@ -49,6 +49,9 @@ fn variables_are_typed_values() {
         PREPARE p FROM 'SET @a = ?, @b = ?'; EXECUTE p USING @n, @d; DROP PREPARE p; SELECT @a, @b => 3 -1
         BEGIN; DELETE FROM t; SET @rows = (SELECT count(*) FROM t); ROLLBACK; SELECT @rows => 0
         SHOW GRANTS FOR CURRENT_USER() => GRANT ALL PRIVILEGES ON *.* TO `root`@`%`
+        SET @u = user(); select DATABASE(), USER(), current_user() = @u, length(@w) limit 1 => stoa root@127.0.0.1 1 19
+        SET @s = '-'; SELECT group_concat(id ORDER BY id SEPARATOR @s) FROM t => 1-2
+        SET @s = '+'; SELECT group_concat(id ORDER BY id SEPARATOR @s) FROM t => 1+2
         SET GLOBAL autocommit = 0 => error 1238
         SET time_zone = 'Mars' => error 1298
         SET NAMES latin1 => error 1115
@@ -73,6 +76,7 @@ fn transaction_modes_apply_to_every_write() {
     let lines = "
         BEGIN; DELETE FROM t; SET autocommit = 1; ROLLBACK; SELECT count(*) FROM t => 3
         SET TRANSACTION READ ONLY; BEGIN; DROP TABLE t => error 1792
+        SET TRANSACTION READ WRITE => error 1105
         WITH c AS (SELECT 'a' AS s) SELECT replace(s, 'a', 'b') FROM c => b
         COMMIT; DELETE FROM t WHERE id = 1
         SET autocommit = 0; DELETE FROM t WHERE id = 2; SET autocommit = 1; ROLLBACK; SELECT id FROM t => 3";

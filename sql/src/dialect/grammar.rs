@@ -265,6 +265,13 @@ impl Dialect for StoaGrammar {
                 return Some(interval(parser));
             }
             Token::Word(word) if word.keyword == Keyword::INTERVAL => return fuel::interval(parser),
+            // The parser knows these only without parentheses.
+            Token::Word(word)
+                if matches!(word.keyword, Keyword::USER | Keyword::CURRENT_USER | Keyword::SESSION_USER)
+                    && parser.peek_nth_token_ref(1).token == Token::LParen =>
+            {
+                return Some(parser.parse_object_name(false).and_then(|name| parser.parse_function(name)));
+            }
             _ => return plain(parser),
         };
         parser.next_token();
