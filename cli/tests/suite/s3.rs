@@ -290,7 +290,7 @@ fn listings_keep_keys_and_detect_lake_tables() {
     for key in ["h/*/*.csv", "h/t=10%253A00/a%231.csv"] {
         assert_eq!(text(&run(key)), "a,t\n1,10:00\n", "{key}");
     }
-    for key in ["d", "d/p/*.parquet", "**/*.parquet"] {
+    for key in ["d", "d/p/*.parquet", "d/**/*.parquet"] {
         crate::binary::fails(&run(key), "Delta Lake");
     }
 }
