@@ -105,6 +105,8 @@ fn text_cells_stay_text() {
     assert_eq!(place.csv("SELECT * FROM 'x.xlsx'"), "a,b,c\n1.10,TRUE,a_x0041_b\n1.1,FALSE,\u{1f388}_x\n");
     place.csv("CREATE TABLE t (a DECIMAL(4,2), b BOOLEAN); COPY t FROM 'x.xlsx'");
     assert_eq!(place.csv("SELECT sum(a) AS s FROM t"), "s\n2.20\n");
+    let place = with_sheet(&[text_row(&["a"]), "<row><c><v>1</v></c></row>".into(), text_row(&["2"])].concat());
+    assert_eq!(place.csv("SELECT sum(a) AS s FROM 'x.xlsx'"), "s\n3\n");
     // The only text cell of the column comes after the rows that are sampled.
     let number = format!("<row><c><v>1.5</v></c><c t=\"str\"><v>{}</v></c></row>", "x".repeat(1000));
     let place = with_sheet(&[text_row(&["a", "b"]), number.repeat(1100), text_row(&["1.10", "y"])].concat());

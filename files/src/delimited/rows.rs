@@ -8,6 +8,7 @@ use stoa_error::Cause;
 
 use super::dialect::Dialect;
 use super::records::{Flaw, Kind, MAX_FIELDS, Records, Splitter, is_blank};
+use super::types::is_canonical_number;
 use crate::json::{Keys, Objects};
 use crate::values::{Column, Texts, TypeMismatch, is_null_word};
 use crate::{BadRow, Place, Table};
@@ -27,7 +28,7 @@ pub(crate) struct Layout {
     pub tolerant: bool,
     /// Fields in quotes are unusual, since the header has none.
     pub bare_header: bool,
-    /// Quoted fields are the text cells of a workbook, which do not fit an inferred numeric or boolean column.
+    /// Quoted fields are the text cells of a workbook, which an inferred numeric or boolean type must not change.
     pub typed_cells: bool,
     /// The text has objects with these keys in place of delimited fields.
     pub keys: Option<Arc<Keys>>,
@@ -236,12 +237,14 @@ impl Layout {
         self.table.columns.iter().zip(&self.columns).map(array).collect()
     }
 
-    /// Fails at a text cell that an inferred type would turn into a number or a boolean.
+    /// Fails at a text cell that an inferred type would change.
     fn check_cells(&self, fields: Fields<'_>, column: &crate::Column) -> Result<(), TypeMismatch> {
         if !(self.typed_cells && self.table.inferred && (column.ty.is_numeric() || column.ty == DataType::Boolean)) {
             return Ok(());
         }
-        let is_text = |row: &usize| matches!(fields.records.field(row * self.width + fields.at), (text, Kind::Quoted) if !is_null_word(text.trim_ascii()));
+        let fits = |text: &[u8]| is_null_word(text.trim_ascii()) || (column.ty.is_numeric() && is_canonical_number(text));
+        let is_text =
+            |row: &usize| matches!(fields.records.field(row * self.width + fields.at), (text, Kind::Quoted) if !fits(text));
         let Some(row) = (0..fields.rows()).find(is_text) else { return Ok(()) };
         let what = format!("a text cell does not fit {}, the type that the first rows have", column.sql_type);
         Err(TypeMismatch { row, what, cause: Cause::Other })

@@ -73,7 +73,7 @@ pub(crate) struct Sample<'a> {
     pub texts: &'a [bool],
     /// What is in quotes is no number, whatever it looks like, as in JSON.
     pub typed: bool,
-    /// Quoted fields are the text cells of a workbook. They can be dates or NULL markers, but not numbers or booleans.
+    /// Quoted fields are the text cells of a workbook. They can be dates, NULL markers, or canonical numbers among numeric cells.
     pub typed_cells: bool,
     /// Semicolons are between the fields, as programs write them where numbers have decimal commas.
     pub semicolons: bool,
@@ -172,12 +172,15 @@ impl<'a> Sample<'a> {
     fn column(&self, at: usize, options: &Options) -> Column {
         let mut column = Column { numbers: (1 << FORMS.len()) - 1, dates: DateOrder::READ.to_vec(), ..Column::default() };
         let is_null = |text: &[u8]| options.nulls.is_empty() && !self.typed && is_null_word(text.trim_ascii());
+        let is_plain = |row: usize| self.records.field(row * self.width + at).1 == Kind::Plain;
+        let has_numeric_cells = self.typed_cells && self.fields(at).any(|(row, text)| is_plain(row) && !is_null(text));
         for (row, text) in self.fields(at) {
             if is_null(text) {
                 column.escaped_null |= text == b"\\N";
                 continue;
             }
-            let class = if self.typed || self.typed_cells { self.typed_class(row, at, text) } else { class(text) };
+            let keeps_type = self.typed || (self.typed_cells && !(has_numeric_cells && is_canonical_number(text)));
+            let class = if keeps_type { self.typed_class(row, at, text) } else { class(text) };
             column.classes |= class as u16;
             column.fields += 1;
             if class == Class::Text {
@@ -396,6 +399,11 @@ pub(super) fn is_typed(text: &[u8]) -> bool {
     !matches!(class(text), Class::Text | Class::LetterT | Class::LetterF)
         || FORMS.iter().any(|form| is_number(text, *form))
         || !values::orders(text).orders.is_empty()
+}
+
+/// Whether a text is exactly how its number is printed, so that converting it loses nothing: `1.1`, but not `1.10`.
+pub(super) fn is_canonical_number(text: &[u8]) -> bool {
+    values::float::<f64>(text, |value| value.is_infinite()).is_some_and(|value| value.to_string().as_bytes() == text)
 }
 
 /// Whether a text is a year of our times, which may be the name of a column too.
