@@ -56,6 +56,10 @@ fn spreadsheet_padding_is_skipped_and_exported_nulls_are_kept() {
         assert!(place.csv("DESCRIBE 'a.csv'").contains("are skipped"));
     }
     assert_eq!(place.csv("SELECT count(*) AS n FROM read_csv('a.csv', nullstr = '')"), "n\n200005\n");
+    for (text, rows) in [("a,b\n1,x\n,\n,\n", "n\n1\n"), ("a,b\n1,x\n,\n", "n\n2\n")] {
+        place.file("plain.csv", text);
+        assert_eq!(place.csv("SELECT count(*) AS n FROM 'plain.csv'"), rows, "{text}");
+    }
     place.csv("COPY (SELECT * FROM (VALUES (1, 'x'), (NULL, NULL), (NULL, NULL)) v(a, b)) TO 'own.csv'");
     assert_eq!(place.csv("SELECT * FROM 'own.csv'"), "a,b\n1,x\n,\n,\n");
 }

@@ -1,7 +1,7 @@
 //! Drops the rows of bare delimiters that spreadsheets save after the last row of data.
 //!
 //! Databases write a row of NULLs in the same way. Such rows are therefore dropped only from files with a trait of a spreadsheet
-//! export, none of which Stoa's own exports have.
+//! export, none of which the files of `COPY ... TO` have.
 
 use std::io::{self, Cursor, Read};
 
@@ -12,14 +12,21 @@ use crate::input::Text;
 /// Bytes that are held back until it is known whether data follows. A longer run is read as rows.
 const MAX_HELD: usize = 64 << 20;
 
-/// Whether a text has a byte order mark, a legacy encoding, title lines, or a carriage return at the end of its first record.
+/// Whether a text has a byte order mark, a legacy encoding, title lines, a carriage return at the end of its first record, or
+/// several terminated rows of bare delimiters at its end. One such row is common in query results, where NULLs sort last.
 pub(super) fn is_from_spreadsheet(text: &Text, dialect: &Dialect, has_titles: bool) -> bool {
     let mut quoted = false;
     let first_break = text.head.iter().find(|byte| {
         quoted ^= Some(**byte) == dialect.syntax.quote;
         !quoted && matches!(byte, b'\r' | b'\n')
     });
-    text.has_bom || text.encoding.is_some() || has_titles || first_break == Some(&b'\r')
+    let is_run =
+        |rows: &[u8]| rows.ends_with(b"\n") && rows.split(|byte| *byte == b'\n').filter(|row| !row.is_empty()).count() > 1;
+    is_run(after_data(text, dialect.syntax.delimiter))
+        || text.has_bom
+        || text.encoding.is_some()
+        || has_titles
+        || first_break == Some(&b'\r')
 }
 
 /// Where the final run of delimiters and line breaks starts.
@@ -33,10 +40,15 @@ fn data_end(text: &[u8], delimiter: u8) -> usize {
     start + line_end(&text[start..], true).unwrap_or(0)
 }
 
+/// What follows the last line with data, if the end of the text is known.
+fn after_data(text: &Text, delimiter: u8) -> &[u8] {
+    let tail = if text.whole { Some(&text.head) } else { text.samples.last() };
+    tail.map_or(&[], |tail| &tail[data_end(tail, delimiter)..])
+}
+
 /// Removes the padding from a text whose rows start at `from`. Returns whether any was seen; the end of a long stream is not.
 pub(super) fn remove(text: &mut Text, from: usize, delimiter: u8) -> bool {
-    let tail = if text.whole { Some(&text.head) } else { text.samples.last() };
-    let is_padded = tail.is_some_and(|tail| tail[data_end(tail, delimiter)..].contains(&delimiter));
+    let is_padded = after_data(text, delimiter).contains(&delimiter);
     if text.whole {
         text.head.truncate(data_end(&text.head, delimiter).max(from));
     } else {

@@ -142,7 +142,7 @@ impl CopyWriter {
         let path = if self.is_folder() { self.next_name(folder)? } else { self.path.clone() };
         let mut file =
             OutputFile::compressed(&path, if self.format == Format::Parquet { None } else { self.options.compression })?;
-        let writer = RowWriter::begin(&mut file, self.format, &self.options, schema).map_err(Error::file(&path))?;
+        let writer = RowWriter::begin(&mut file, self.format, &self.options, schema).map_err(Error::file(&path))?.for_file();
         self.open.push(Open { folder: folder.to_owned(), file, writer, used: self.clock });
         Ok(self.open.len() - 1)
     }

@@ -20,6 +20,9 @@ pub(super) struct Delimited {
     /// Encloses fields that would be misread; none: they have escapes.
     quote: Option<u8>,
     header: bool,
+    /// For a file: how many rows of bare delimiters were written last. From the second on, the line break is written only if
+    /// another row follows, which distinguishes rows of NULLs from the padding of a spreadsheet.
+    pub null_rows: Option<usize>,
 }
 
 impl Delimited {
@@ -32,6 +35,7 @@ impl Delimited {
             null: null.to_owned(),
             quote: options.quote.unwrap_or((!tabs).then_some(b'"')),
             header: options.header.unwrap_or(true),
+            null_rows: None,
         }
     }
 
@@ -50,10 +54,14 @@ impl Delimited {
     }
 
     /// Writes a line a row.
-    pub fn rows(&self, out: &mut dyn Write, batch: &RecordBatch) -> io::Result<()> {
+    pub fn rows(&mut self, out: &mut dyn Write, batch: &RecordBatch) -> io::Result<()> {
         let texts = Texts::new(batch)?;
         let (mut lines, mut text) = (Vec::with_capacity(BUFFER), String::new());
         for row in 0..batch.num_rows() {
+            if self.null_rows > Some(1) {
+                lines.push(b'\n');
+            }
+            let start = lines.len();
             for column in 0..batch.num_columns() {
                 text.clear();
                 if texts.write(row, column, &mut text)? {
@@ -64,6 +72,11 @@ impl Delimited {
                 lines.push(self.delimiter);
             }
             end(&mut lines);
+            let is_bare = batch.num_columns() > 1 && lines.len() - start == batch.num_columns();
+            self.null_rows = self.null_rows.map(|rows| if is_bare { rows + 1 } else { 0 });
+            if self.null_rows > Some(1) {
+                lines.pop();
+            }
             if lines.len() >= BUFFER {
                 out.write_all(&lines)?;
                 lines.clear();

@@ -116,6 +116,15 @@ impl RowWriter {
         Ok(RowWriter { open })
     }
 
+    /// The same for an output that is a whole file, so that its last line needs no line break.
+    #[must_use]
+    pub fn for_file(mut self) -> RowWriter {
+        if let Open::Delimited(delimited) = &mut self.open {
+            delimited.null_rows = Some(0);
+        }
+        self
+    }
+
     /// Writes rows.
     ///
     /// # Errors
