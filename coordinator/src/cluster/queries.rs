@@ -66,7 +66,7 @@ impl Shared {
 
     /// A leaf lacks a table while a rename is on its way to the leaf or to this coordinator. The query is planned again then.
     fn or_altered(&self, error: Error, home: &Database, query: &Query) -> Error {
-        let Error::Node(failure @ Failure { kind: FailureKind::User, cause: Cause::NoTable, .. }) = error else { return error };
+        let Error::Node(failure @ Failure { cause: Cause::NoTable, .. }) = error else { return error };
         self.admin.catch_up(0);
         let may_have_moved = |scan: &Scan| {
             let (database, table) = parted(&scan.table);

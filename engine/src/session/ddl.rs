@@ -275,7 +275,7 @@ pub(super) fn truncate(session: &Session, table: &str, cancel: &CancelToken) -> 
 }
 
 pub(super) fn optimize(session: &Session, table: &str, how: Optimize) -> Result<String> {
-    session.store.optimize(table, how)?;
+    session.store.optimize(&session.described(table)?.name, how)?;
     Ok(format!("table {table} optimized"))
 }
 

@@ -19,6 +19,10 @@ pub(super) fn fill(session: &Session, def: &TableDef, rows: &RecordBatch, cancel
         if let Some(Computed::Numbered { sequence, zero }) = def.computed(ordinal) {
             let named = |what: String| format!("table '{}', column '{}': {what}", def.name, def.columns[ordinal].name);
             *column = numbered(session, (sequence, *zero), column, cancel).map_err(|error| match error {
+                // Concurrent DDL may have dropped the sequence with its column.
+                _ if session.store.table(&def.name).is_none_or(|now| now.version() != def.version()) => {
+                    stoa_columnstore::Error::Altered(def.name.clone()).into()
+                }
                 Error::Invalid(what) => Error::Invalid(named(what)),
                 Error::Known(cause, what) => Error::Known(cause, named(what)),
                 other => other,

@@ -54,7 +54,8 @@ fn restore_name(store: &dyn Store, table: &TableDef, all: &[Arc<TableDef>]) -> R
     }
     tracing::warn!(table = name, "restoring a table whose replacement was interrupted");
     transaction.alter(table, TableDef { name: name.to_owned(), ..table.clone() });
-    if let Some(replacement) = replacement {
+    // `t$new` is dropped later, and only if it has no rows of its own.
+    if let Some(replacement) = replacement.filter(|replacement| is_temporary(&replacement.name)) {
         transaction.drop_table(&replacement);
     }
     transaction.commit()
@@ -158,7 +159,7 @@ fn repair_definition(store: &Arc<dyn Store>, table: &Arc<TableDef>) -> Result<()
             // An earlier startup took it for a temporary table.
             let scan = Scan { session: &Session::new(store.clone()), table, cancel };
             let largest = scan.largest(&RowQuery::new(table.columns.len()), &RowValue::Slot(ordinal))?;
-            let start = largest.map(|largest| largest.saturating_add(1));
+            let start = largest.map(|largest| largest.saturating_add(1).max(1));
             transaction.stage_sequence(
                 &def,
                 ordinal,

@@ -81,7 +81,14 @@ impl Temporary {
 
     /// The name by which the store of a database knows a table.
     pub fn name(&self, database: &str, name: &str) -> Option<String> {
-        find(&self.tables.lock(), database, name)
+        let tables = self.tables.lock();
+        if tables.is_empty() {
+            return None;
+        }
+        match parted(name) {
+            (Some(other), name) if other != database => find(&tables, other, name).map(|hidden| qualified(other, &hidden)),
+            (_, name) => find(&tables, database, name),
+        }
     }
 
     /// The text of a view.
@@ -308,11 +315,12 @@ impl Session {
         cancel: &CancelToken,
     ) -> Result<Option<(Outcome, Option<u64>)>> {
         let Some(cluster) = self.store.cluster() else { return Ok(None) };
-        let Statement::CreateTableAs { table, query } = statement else { return cluster.forward(text, cancel) };
-        let Some((before, after)) = text.rsplit_once(query.sql()) else { return cluster.forward(text, cancel) };
+        let forward = |text: &str| cluster.forward(&self.in_own_zone(statement, text), cancel);
+        let Statement::CreateTableAs { table, query } = statement else { return forward(text) };
+        let Some((before, after)) = text.rsplit_once(query.sql()) else { return forward(text) };
         let fills_here = self.open.lock().is_some() && self.store.table(&table.name).is_none();
         let after = if fills_here { " WITH NO DATA" } else { after };
-        let forwarded = cluster.forward(&format!("{before}{}{after}", self.self_contained(query.sql(), &mut vec![])), cancel)?;
+        let forwarded = forward(&format!("{before}{}{after}", self.self_contained(query.sql(), &mut vec![])))?;
         if forwarded.is_none() || !fills_here {
             return Ok(forwarded);
         }
@@ -324,6 +332,15 @@ impl Session {
         });
         let message = filled.inspect_err(|_| discard(&*self.store, table.name.clone()))?;
         Ok(Some((Outcome::Done(databases::visible(&message)), self.affected_rows())))
+    }
+
+    /// A request to the leader has only text, so DDL that computes values is preceded by the session's time zone.
+    fn in_own_zone(&self, statement: &Statement, text: &str) -> String {
+        if self.zone() == stoa_sql::Zone::UTC || !matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_)) {
+            return text.to_owned();
+        }
+        let (dialect, text) = Dialect::of(text);
+        format!("{}SET TIME ZONE '{}'; {text}", dialect.mark(), self.zone().name())
     }
 
     /// A query with such a WITH. `around`: the views that it is a part of, which may name themselves.
@@ -344,9 +361,10 @@ impl Session {
     /// Remembers which temporary tables there are.
     pub(super) fn note_temporary(&self, renamed: Renamed) {
         for (name, hidden) in renamed.names {
-            let (mut tables, key) = (self.temporary.tables.lock(), (self.store.database_name().to_owned(), name));
+            let (mut tables, (database, name)) = (self.temporary.tables.lock(), parted(&name));
+            let key = (database.unwrap_or(self.store.database_name()).to_owned(), name.to_owned());
             match hidden {
-                Some(hidden) => tables.insert(key, hidden),
+                Some(hidden) => tables.insert(key, parted(&hidden).1.to_owned()),
                 None => tables.remove(&key),
             };
         }

@@ -23,6 +23,8 @@ fn temporary_tables_and_grants_through_a_follower() {
         CREATE TEMPORARY TABLE "table" LIKE temp; DROP TEMPORARY TABLE temp; ROLLBACK; SELECT count(*) AS n FROM t;
         ALTER TABLE "table" ADD "table" INT, RENAME TO "q""x"; CREATE UNIQUE INDEX local ON "q""x" (a); SELECT * FROM "q""x""#;
     assert_eq!(run("root", sql), "s 3 n 0 a,table");
+    let sql = "SET TIME ZONE '+02:00'; CREATE TABLE z AS SELECT hour(from_unixtime(0)) AS h; SELECT * FROM z";
+    assert_eq!(run("root", sql), "h 2");
     run("root", "CREATE USER root IDENTIFIED BY 'secret'");
     run(
         "root",

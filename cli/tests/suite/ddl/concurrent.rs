@@ -96,6 +96,6 @@ fn a_transaction_that_a_rebuild_overtakes_is_rolled_back() {
     embedded_and_on_leaves(|session| {
         ok(session, "CREATE TABLE t (a INT); BEGIN; INSERT INTO t VALUES (1)");
         ok(&Session::new(session.store()), "ALTER TABLE t ADD PRIMARY KEY (a)");
-        assert!(run(session, "COMMIT").unwrap_err().is_retryable());
+        assert!(run(session, "COMMIT").unwrap_err().is_conflict());
     });
 }

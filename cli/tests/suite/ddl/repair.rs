@@ -33,6 +33,14 @@ fn tables_of_users_with_similar_names_are_left_alone() {
 }
 
 #[test]
+fn a_replacement_with_rows_of_its_own_is_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let sql = r#"CREATE TABLE u (x INT); CREATE TABLE "u$new" (x INT PRIMARY KEY); INSERT INTO "u$new" VALUES (1); RENAME TABLE u TO "u$old""#;
+    ok(&open(folder.path()), sql);
+    assert_eq!(ok(&open(folder.path()), r#"SELECT x FROM "u$new""#), ["1"]);
+}
+
+#[test]
 fn declared_nested_types_are_recorded() {
     let folder = tempfile::tempdir().unwrap();
     let sql = "CREATE TABLE t (a INT[], s STRUCT(x INT, y TEXT)[], j JSON, c TEXT);

@@ -40,11 +40,13 @@ pub(super) struct Source {
     pub nullable: bool,
     /// The sequence that is to be created for it.
     pub sequence: Option<CreateSequence>,
+    /// Its new name, which another column still has.
+    awaited_name: Option<String>,
 }
 
 impl Source {
     fn new(slot: usize, nullable: bool) -> Source {
-        Source { slot, value: RowValue::Slot(slot), computed: false, nullable, sequence: None }
+        Source { slot, value: RowValue::Slot(slot), computed: false, nullable, sequence: None, awaited_name: None }
     }
 
     pub fn is_converted(&self) -> bool {
@@ -69,6 +71,11 @@ impl<'s> Draft<'s> {
             }
         }
         deferred.into_iter().try_for_each(|clause| draft.apply(clause))?;
+        for ordinal in 0..draft.columns.len() {
+            if let Some(name) = draft.columns[ordinal].awaited_name.take() {
+                draft.def = expressions::rename_column(session, &draft.def, ordinal, &name)?;
+            }
+        }
         Ok(draft)
     }
 
@@ -192,8 +199,13 @@ impl<'s> Draft<'s> {
         self.check_references()
     }
 
+    /// As in MySQL, columns can exchange names: one whose new name is taken gets it after the last clause.
     fn rename_column(&mut self, ordinal: usize, to: &str) -> Result<()> {
-        if self.def.columns[ordinal].name != to {
+        if self.def.ordinal(to).is_some_and(|other| other != ordinal) {
+            self.columns[ordinal].awaited_name = Some(to.to_owned());
+            let placeholder = format!("{to}{HIDDEN_MARK}{}", self.columns[ordinal].slot);
+            self.def = expressions::rename_column(self.session, &self.def, ordinal, &placeholder)?;
+        } else if self.def.columns[ordinal].name != to {
             self.def = expressions::rename_column(self.session, &self.def, ordinal, to)?;
         }
         Ok(())

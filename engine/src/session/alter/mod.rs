@@ -61,7 +61,7 @@ fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: 
             continue;
         };
         let largest = if column.computed { None } else { scan.largest(&draft.query, &column.value)? };
-        let start = largest.map(|largest| largest.saturating_add(options.increment)).max(options.start);
+        let start = largest.map(|largest| largest.saturating_add(options.increment)).max(options.start.or(Some(1)));
         let sequence = transaction.stage_sequence(&draft.def, ordinal, &CreateSequence { start, ..options.clone() })?;
         draft.def = draft.def.with_computed(ordinal, Some(Computed::Numbered { sequence, zero }));
     }
