@@ -16,7 +16,7 @@ use crate::token::{is_operator, keyword};
 const MAX_BRACKETS: usize = 128;
 /// Operators of an expression, together with those of the expressions around it.
 const MAX_DEPTH: usize = 32_000;
-/// Pairs of `[]` in a row.
+/// Subscripts, fields and method calls in a row.
 const MAX_DIMENSIONS: usize = 400;
 /// Values of an IN list.
 const MAX_IN_VALUES: usize = 1_000_000;
@@ -100,19 +100,24 @@ impl Level {
         match &token.token {
             Token::Comma if self.angles == 0 => {
                 self.earlier = self.earlier.max(self.operators + self.inner);
-                (self.operators, self.inner) = (0, 0);
+                (self.operators, self.inner, self.dimensions) = (0, 0, 0);
                 return;
             }
             Token::SemiColon => return *self = Level { earlier: self.depth() - 1, ..Level::default() },
             Token::Lt if matches!(keyword(before), ARRAY | STRUCT) => self.angles += 1,
             Token::Gt => self.angles = self.angles.saturating_sub(1),
             Token::ShiftRight => self.angles = self.angles.saturating_sub(2),
-            Token::LBracket if before.is_some_and(|before| before.token == Token::RBracket) => self.dimensions += 1,
-            Token::LBracket => self.dimensions = 1,
             Token::Word(word) if matches!(word.keyword, UNION | EXCEPT | INTERSECT | MINUS) => self.set_operations += 1,
             _ => {}
         }
-        self.operators += usize::from(adds_level(&token.token));
+        match token.token {
+            Token::LBracket | Token::Period => self.dimensions += 1,
+            Token::LParen => {}
+            _ if before.is_some_and(|before| before.token == Token::Period) => {}
+            _ => self.dimensions = 0,
+        }
+        // `database.table.column` is one node.
+        self.operators += usize::from(adds_level(&token.token) || token.token == Token::Period && self.dimensions > 2);
     }
 }
 
@@ -152,7 +157,9 @@ pub(crate) fn depth(tokens: &[TokenWithSpan]) -> Result<usize, SqlError> {
         }
         let message = match level {
             _ if open + level.angles > MAX_BRACKETS => "the statement is nested too deeply".to_owned(),
-            _ if level.dimensions > MAX_DIMENSIONS => format!("more than {MAX_DIMENSIONS} subscripts or array dimensions"),
+            _ if level.dimensions > MAX_DIMENSIONS => {
+                format!("more than {MAX_DIMENSIONS} fields, subscripts or array dimensions")
+            }
             _ if level.depth() > MAX_DEPTH => too_deep(),
             _ => continue,
         };

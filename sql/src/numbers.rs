@@ -152,7 +152,7 @@ fn replaced<E: From<SqlError>>(
 /// `NEXT VALUE FOR s`, which the parser does not take everywhere, as `nextval('s')`.
 pub(crate) fn as_calls(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let is_next = |at: usize| is_one_of(&tokens[at].token, &["NEXT"]);
-    if !(0..tokens.len()).any(|at| is_next(at) && matches!(call_at(&tokens[at..]), Some((NumberCall::Next(_), 4)))) {
+    if !(0..tokens.len()).any(|at| is_next(at) && matches!(call_at(&tokens[at..]), Some((NumberCall::Next(_), _)))) {
         return tokens;
     }
     let (mut all, mut at) = (Vec::with_capacity(tokens.len() + 1), 0);
@@ -194,9 +194,11 @@ pub(crate) fn call_at(tokens: &[TokenWithSpan]) -> Option<(NumberCall, usize)> {
     let token = |at: usize| tokens.get(at).map(|token| &token.token);
     let word = |at: usize, word: &str| token(at).is_some_and(|token| is_one_of(token, &[word]));
     if word(0, "NEXT") && word(1, "VALUE") && word(2, "FOR") {
-        let Some(Token::Word(name)) = token(3) else { return None };
+        let in_schema = crate::DEFAULT_SCHEMAS.iter().any(|schema| word(3, schema)) && token(4) == Some(&Token::Period);
+        let last = if in_schema { 5 } else { 3 };
+        let Some(Token::Word(name)) = token(last) else { return None };
         let name = if name.quote_style.is_some() { name.value.clone() } else { name.value.to_lowercase() };
-        return Some((NumberCall::Next(name), 4));
+        return Some((NumberCall::Next(name), last + 1));
     }
     if token(1) != Some(&Token::LParen) {
         return None;

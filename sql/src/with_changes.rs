@@ -85,12 +85,14 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
     let lines = start.line.saturating_sub(1).min(1 << 20) as usize;
     let padded = "\n".repeat(lines) + &" ".repeat(start.column.saturating_sub(1).min(1 << 20) as usize) + text.sql();
     let lines = Lines::new(&padded).of(text.dialect());
+    let recursive = keyword(tokens.get(1)) == Keyword::RECURSIVE;
+    let first = 1 + usize::from(recursive);
     let behind = |plain: &[TokenWithSpan], rest: &[TokenWithSpan]| {
-        let with = if plain.is_empty() { &[][..] } else { &tokens[..1] };
+        let with = if plain.is_empty() { &[][..] } else { &tokens[..first] };
         let part = [with, plain, rest].concat();
         on_deep_stack(&part, || statement(&part, &lines))
     };
-    let (mut found, mut plain, mut at): (Vec<Changing>, Vec<TokenWithSpan>, usize) = (vec![], vec![], 1);
+    let (mut found, mut plain, mut at): (Vec<Changing>, Vec<TokenWithSpan>, usize) = (vec![], vec![], first);
     loop {
         let end = || SqlError::at("expected a query of WITH", tokens[at.min(tokens.len() - 1)].span.start);
         let Some(Token::Word(name)) = tokens.get(at).map(|token| &token.token) else { return Err(end()) };
@@ -101,7 +103,7 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
         let open = behind_names + usize::from(keyword(tokens.get(behind_names)) == Keyword::AS);
         let close = closing(tokens, open).ok_or_else(end)?;
         let body = tokens.get(open + 1..close).ok_or_else(end)?;
-        if changes(body.first()) || is_computed_once(body) {
+        if changes(body.first()) || !recursive && is_computed_once(body) {
             let names = tokens[at + 1..behind_names].iter().filter_map(|token| match &token.token {
                 Token::Word(word) => Some(fold(&word.value, word.quote_style)),
                 _ => None,
@@ -119,6 +121,9 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
             break;
         }
         at += 1;
+    }
+    if found.is_empty() {
+        return Err(SqlError::unsupported("a data-modifying CTE below the top level").placed(start));
     }
     Ok(Some((found, behind(&plain, &tokens[at..])?)))
 }

@@ -31,7 +31,10 @@ pub(super) fn run(
     };
     let times = (planned, start.elapsed() - planned);
     Ok(Outcome::Plan(if as_json {
-        serde_json::to_string_pretty(&of_json(&query, profile.as_ref(), &reads, times)).unwrap_or_default()
+        stoa_plan::stack::with_depth(query.depth(), || {
+            serde_json::to_string_pretty(&of_json(&query, profile.as_ref(), &reads, times))
+        })
+        .unwrap_or_default()
     } else {
         text(&query, profile.as_ref(), &reads, times)
     }))
@@ -69,7 +72,7 @@ fn of_json(query: &Query, profile: Option<&Profile>, reads: &str, (planned, exec
 
 /// The profile of a query that has run.
 pub(crate) fn profile_json(query: &Query, profile: &Profile) -> String {
-    of_json(query, Some(profile), "", (Duration::ZERO, profile.wall)).to_string()
+    stoa_plan::stack::with_depth(query.depth(), || of_json(query, Some(profile), "", (Duration::ZERO, profile.wall)).to_string())
 }
 
 fn node(plan: &Explained, profile: Option<&Profile>) -> Value {
@@ -78,8 +81,9 @@ fn node(plan: &Explained, profile: Option<&Profile>) -> Value {
         "title": plan.title,
         "details": plan.details,
         "expected_rows": plan.rows.round(),
-        "inputs": plan.inputs.iter().map(|input| node(input, profile)).collect::<Vec<_>>(),
     });
+    // Within `json!` each level would be copied once for every level above it.
+    all["inputs"] = plan.inputs.iter().map(|input| node(input, profile)).collect();
     if let Some(profile) = profile {
         let done = profile.nodes.get(&plan.id.0).cloned().unwrap_or_default();
         all["rows"] = json!(done.rows);

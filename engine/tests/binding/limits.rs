@@ -42,6 +42,10 @@ fn deeper_and_larger_statements_are_refused() {
     let aliases: String = (0..30).map(|at| format!(", a{at} + a{at} AS a{}", at + 1)).collect();
     for (sql, message) in [
         (chain(2500, "SELECT a FROM @"), "nested too deeply"),
+        (select(3000, "", ".abs()"), "subscripts"),
+        (format!("SELECT (a{0}) < (a{0}) FROM t", ", a".repeat(5000)), "compared for equality"),
+        (format!("FROM t{}", " UNPIVOT (a FOR n IN (a))".repeat(100)), "clauses on one table"),
+        ("WITH x AS (WITH y AS (DELETE FROM t RETURNING a) FROM y) FROM x".to_owned(), "below the top level"),
         (select(1000, "INTERVAL ", ""), "nested too deeply"),
         (select(40_000, "", " XOR a"), "nested too deeply"),
         (select(40, "", " BETWEEN SYMMETRIC 1 AND 2"), "nested too deeply"),

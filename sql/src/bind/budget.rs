@@ -17,7 +17,7 @@ use crate::nesting::{Extent, STRING_UNIT};
 /// Queries and expressions that are being bound inside each other.
 const MAX_RECURSION: usize = 2000;
 /// How deep the expressions of a plan may nest; AND and OR chains are balanced and do not count much.
-const MAX_EXPRESSION_DEPTH: usize = 400;
+pub(super) const MAX_EXPRESSION_DEPTH: usize = 400;
 /// The size that any statement may expand to, in expressions, and what each token of its text adds.
 const BASE_SIZE: usize = 500_000;
 const SIZE_PER_TOKEN: usize = 8;

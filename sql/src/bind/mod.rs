@@ -382,14 +382,19 @@ impl<'a> Binder<'a> {
     }
 
     /// The plan of the statement.
-    pub(crate) fn finish(mut self, mut relation: Relation) -> Result<(Query, bool), SqlError> {
+    pub(crate) fn finish(self, relation: Relation) -> Result<(Query, bool), SqlError> {
+        let depth = self.subplans.iter().map(|subplan| subplan.plan.depth()).fold(relation.plan.depth(), usize::max);
+        stoa_plan::stack::with_depth(depth, || self.run_passes(relation))
+    }
+
+    fn run_passes(mut self, mut relation: Relation) -> Result<(Query, bool), SqlError> {
         self.charge(0)?;
         self.evaluate_calls_once(&mut relation.plan);
         self.defer_row_checks(&mut relation.plan);
         let mut query = Query { subplans: self.subplans, root: relation.plan, output: relation.columns };
         stoa_plan::barrier::remove_unneeded(&mut query);
         let place = self.outer_column.unwrap_or_else(Location::empty);
-        let query = stoa_plan::stack::with_depth(query.depth(), || stoa_plan::unnest::unnest(query));
+        let query = stoa_plan::unnest::unnest(query);
         let query = query.map_err(|error| SqlError::at(error.to_string(), place).because(Cause::NotSupported))?;
         Ok((stored::stored(query), self.timeless))
     }

@@ -14,6 +14,9 @@ use super::{Binder, pivot};
 use crate::SqlError;
 use crate::token::folded;
 
+/// Each of these clauses is a subquery with a copy of all earlier ones.
+const MAX_PIVOTS: usize = 49;
+
 /// Functions that give a row for each object, or one for the only object.
 const RECORDS: [(&str, bool); 4] =
     [("json_to_recordset", true), ("jsonb_to_recordset", true), ("json_to_record", false), ("jsonb_to_record", false)];
@@ -50,6 +53,13 @@ impl Binder<'_> {
 
     fn of_factor(&mut self, factor: TableFactor) -> Result<TableFactor, SqlError> {
         let place = factor.span().start;
+        let pivots = std::iter::successors(Some(&factor), |factor| match factor {
+            TableFactor::Pivot { table, .. } | TableFactor::Unpivot { table, .. } => Some(table),
+            _ => None,
+        });
+        if pivots.skip(1).count() > MAX_PIVOTS {
+            return Err(SqlError::at(format!("more than {MAX_PIVOTS} PIVOT and UNPIVOT clauses on one table"), place));
+        }
         let (query, alias) = match &factor {
             TableFactor::Pivot { alias, .. } => {
                 (self.pivoted(&factor), alias.clone().filter(|alias| !pivot::names_groups(alias)))

@@ -101,6 +101,11 @@ impl Binder<'_> {
             _ => {
                 let (strict, loose) = if matches!(op, Lt | LtEq) { (Lt, LtEq) } else { (Gt, GtEq) };
                 let last = left.len().saturating_sub(1);
+                // Each value adds two levels.
+                let most = super::budget::MAX_EXPRESSION_DEPTH / 2;
+                if last >= most {
+                    return Err(SqlError::new(format!("rows of more than {most} values can only be compared for equality")));
+                }
                 let mut condition = self.values_compared(op, left, right, last)?;
                 for at in (0..last).rev() {
                     let equal = self.values_compared(Eq, left, right, at)?;

@@ -11,6 +11,8 @@ use crate::summaries::SUMMARY;
 
 /// Each column becomes a branch of a UNION ALL.
 const MAX_COLUMNS: usize = 1000;
+/// What the templates of a column count as in the size of a statement.
+const COLUMN_SIZE: usize = 200;
 
 /// Whether a query in FROM stands for its summary.
 pub(super) fn is_summary(alias: Option<&TableAlias>) -> bool {
@@ -67,6 +69,7 @@ impl Binder<'_> {
         if columns.len() > MAX_COLUMNS {
             return Err(SqlError::new(format!("SUMMARIZE takes at most {MAX_COLUMNS} columns")));
         }
+        self.charge(columns.len() * COLUMN_SIZE)?;
         self.query(&summary(query, &columns)?)
     }
 }

@@ -108,9 +108,14 @@ impl Binder<'_> {
         // A single reference in a subquery or a recursive step may still run many times.
         let repeated = named.reused || self.scopes.len() > named.depth || self.rounds.len() > named.rounds;
         let plans = || self.subplans.iter().skip(subplans).map(|subplan| &subplan.plan).chain([&relation.plan]);
-        let once = is_marked(&named.query.query) || repeated && plans().any(is_volatile);
-        if !once || named.rounds > 0 || !stoa_plan::unnest::free_columns(&relation.plan).is_empty() {
+        let volatile = repeated && plans().any(is_volatile);
+        if !volatile && !is_marked(&named.query.query) {
             return Ok(relation);
+        }
+        if named.rounds > 0 || !stoa_plan::unnest::free_columns(&relation.plan).is_empty() {
+            let unshared =
+                || SqlError::unsupported(format!("reading the volatile correlated CTE '{}' more than once", named.name));
+            return if volatile && named.reused { Err(unshared()) } else { Ok(relation) };
         }
         let number = self.shared;
         self.shared += 1;

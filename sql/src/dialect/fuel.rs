@@ -13,6 +13,8 @@ use sqlparser::parser::{Parser, ParserError};
 const BASE: usize = 20_000;
 const PER_TOKEN: usize = 16;
 const MAX_INTERVALS: usize = 50;
+/// Nodes of a left operand whose cloning counts as much as reading one operand.
+const CLONES: usize = 64;
 
 thread_local! {
     static FUEL: Cell<usize> = const { Cell::new(0) };
@@ -38,6 +40,16 @@ pub(super) fn copy(expr: &Expr) -> Result<Expr, ParserError> {
         ControlFlow::Continue(()) => Ok(expr.clone()),
         ControlFlow::Break(error) => Err(error),
     }
+}
+
+/// Accounts for the clone that a hook makes of its left operand, which it only borrows. A chain of these takes quadratic time.
+pub(super) fn cloned(left: &Expr) -> Result<(), ParserError> {
+    let mut nodes = 0;
+    let flow = visit_expressions(left, |_| {
+        nodes = (nodes + 1) % CLONES;
+        if nodes == 0 { burn().map_or_else(ControlFlow::Break, ControlFlow::Continue) } else { ControlFlow::Continue(()) }
+    });
+    flow.break_value().map_or(Ok(()), Err)
 }
 
 /// Lets the parser read the INTERVAL that is next. `None` when it calls the hook again for the same one.

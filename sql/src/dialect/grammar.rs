@@ -31,6 +31,40 @@ const COMPARISON: u8 = 18;
 const XOR: u8 = 7;
 
 impl StoaGrammar {
+    /// Operators that the generic dialect lacks. The parser would take everything behind `IS DISTINCT FROM` for its right side, a following
+    /// `AND` and `OR` too.
+    fn own_infix(&self, parser: &mut Parser<'_>, expr: &Expr, precedence: u8) -> Option<Result<Expr, ParserError>> {
+        let op = match parser.peek_token_ref().token {
+            Token::Overlap if is_overlap(parser) => Some(BinaryOperator::PGOverlap),
+            Token::Overlap => Some(BinaryOperator::And),
+            Token::Word(_) if is_mod(parser) => Some(BinaryOperator::Modulo),
+            Token::Word(ref word) if word.keyword == Keyword::DIV => Some(BinaryOperator::MyIntegerDivide),
+            _ => None,
+        };
+        if let Some(op) = op {
+            parser.next_token();
+            let left = Box::new(expr.clone());
+            return Some(parser.parse_subexpr(precedence).map(|right| Expr::BinaryOp { left, op, right: Box::new(right) }));
+        }
+        if let Some(call) = as_call(parser, expr, precedence) {
+            return Some(call);
+        }
+        if let Some(test) = is_json(parser, expr) {
+            return Some(Ok(test));
+        }
+        let outside = parser.parse_keywords(&[Keyword::NOT, Keyword::BETWEEN, Keyword::SYMMETRIC]);
+        if outside || parser.parse_keywords(&[Keyword::BETWEEN, Keyword::SYMMETRIC]) {
+            return Some(self.between_symmetric(parser, expr, outside));
+        }
+        let negated = parser.parse_keywords(&[Keyword::IS, Keyword::NOT, Keyword::DISTINCT, Keyword::FROM]);
+        if !negated && !parser.parse_keywords(&[Keyword::IS, Keyword::DISTINCT, Keyword::FROM]) {
+            return None;
+        }
+        let left = Box::new(expr.clone());
+        let right = parser.parse_subexpr(precedence.max(self.prec_value(Precedence::Is))).map(Box::new);
+        Some(right.map(|right| if negated { Expr::IsNotDistinctFrom(left, right) } else { Expr::IsDistinctFrom(left, right) }))
+    }
+
     /// `x BETWEEN SYMMETRIC a AND b`, whichever of the bounds is the lower one.
     fn between_symmetric(&self, parser: &mut Parser<'_>, expr: &Expr, negated: bool) -> Result<Expr, ParserError> {
         let precedence = self.prec_value(Precedence::Between);
@@ -271,38 +305,8 @@ impl Dialect for StoaGrammar {
         Some(parser.parse_subexpr(precedence).map(|expr| Expr::UnaryOp { op, expr: Box::new(expr) }))
     }
 
-    /// Operators that the generic dialect lacks. The parser would take everything behind `IS DISTINCT FROM` for its right side, a following
-    /// `AND` and `OR` too.
     fn parse_infix(&self, parser: &mut Parser<'_>, expr: &Expr, precedence: u8) -> Option<Result<Expr, ParserError>> {
-        let op = match parser.peek_token_ref().token {
-            Token::Overlap if is_overlap(parser) => Some(BinaryOperator::PGOverlap),
-            Token::Overlap => Some(BinaryOperator::And),
-            Token::Word(_) if is_mod(parser) => Some(BinaryOperator::Modulo),
-            Token::Word(ref word) if word.keyword == Keyword::DIV => Some(BinaryOperator::MyIntegerDivide),
-            _ => None,
-        };
-        if let Some(op) = op {
-            parser.next_token();
-            let left = Box::new(expr.clone());
-            return Some(parser.parse_subexpr(precedence).map(|right| Expr::BinaryOp { left, op, right: Box::new(right) }));
-        }
-        if let Some(call) = as_call(parser, expr, precedence) {
-            return Some(call);
-        }
-        if let Some(test) = is_json(parser, expr) {
-            return Some(Ok(test));
-        }
-        let outside = parser.parse_keywords(&[Keyword::NOT, Keyword::BETWEEN, Keyword::SYMMETRIC]);
-        if outside || parser.parse_keywords(&[Keyword::BETWEEN, Keyword::SYMMETRIC]) {
-            return Some(self.between_symmetric(parser, expr, outside));
-        }
-        let negated = parser.parse_keywords(&[Keyword::IS, Keyword::NOT, Keyword::DISTINCT, Keyword::FROM]);
-        if !negated && !parser.parse_keywords(&[Keyword::IS, Keyword::DISTINCT, Keyword::FROM]) {
-            return None;
-        }
-        let left = Box::new(expr.clone());
-        let right = parser.parse_subexpr(precedence.max(self.prec_value(Precedence::Is))).map(Box::new);
-        Some(right.map(|right| if negated { Expr::IsNotDistinctFrom(left, right) } else { Expr::IsDistinctFrom(left, right) }))
+        self.own_infix(parser, expr, precedence).map(|parsed| fuel::cloned(expr).and(parsed))
     }
 
     fn supports_insert_set(&self) -> bool {

@@ -104,7 +104,7 @@ fn like(cursor: &mut Cursor<'_>) -> Result<Option<Like>, SqlError> {
         return Ok(Some(Like { table: cursor.table()?, all: true }));
     }
     // A column may have the name, before its type.
-    let closes = matches!(cursor.peek_at(3), Some(Token::RParen)) || is_word(cursor.peek_at(3), "INCLUDING");
+    let closes = matches!(cursor.peek_at(3), Some(Token::RParen | Token::Period)) || is_word(cursor.peek_at(3), "INCLUDING");
     if cursor.peek() != Some(&Token::LParen) || !is_word(cursor.peek_at(1), "LIKE") || !closes {
         return Ok(None);
     }

@@ -127,15 +127,18 @@ pub(super) fn respelled(tokens: &[TokenWithSpan]) -> Result<Cow<'_, [TokenWithSp
 fn using(tokens: &[TokenWithSpan]) -> Result<Option<Vec<TokenWithSpan>>, SqlError> {
     let Some(from) = position(tokens, "FROM") else { return Ok(None) };
     let name = match &tokens[1..from] {
-        [name] => name,
-        [name, period, star] if period.token == Token::Period && star.token == Token::Mul => name,
+        name @ [_] => name,
+        [name @ .., period, star] if matches!(name.len(), 1 | 3) && period.token == Token::Period && star.token == Token::Mul => {
+            name
+        }
+        name @ [_, period, _] if period.token == Token::Period => name,
         named => match named.iter().find(|t| t.token == Token::Comma) {
             Some(comma) => return Err(several_tables("DELETE", comma.span.start)),
             None => return Ok(None),
         },
     };
     let keyword = |word| TokenWithSpan::new(Token::make_keyword(word), tokens[from].span);
-    let mut all = vec![tokens[0].clone(), keyword("FROM"), name.clone(), keyword("USING")];
+    let mut all = [&[tokens[0].clone(), keyword("FROM")], name, &[keyword("USING")]].concat();
     all.extend_from_slice(&tokens[from + 1..]);
     Ok(Some(all))
 }
