@@ -5,7 +5,7 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{BinaryOperator, Expr as Ast, visit_expressions};
+use sqlparser::ast::{BinaryOperator, Expr as Ast, Function, FunctionArguments, Visit, visit_expressions};
 use stoa_error::FailureKind;
 use stoa_plan::stack::{self, MAX_PLAN_DEPTH};
 use stoa_plan::{Expr, Literal, Plan, Value};
@@ -56,6 +56,12 @@ impl Binder<'_> {
         }
         budget.polled = budget.size;
         Ok(())
+    }
+
+    /// A further copy of a bound expression.
+    pub(super) fn copied(&mut self, expr: &Expr) -> Result<Expr, SqlError> {
+        self.charge(measure(expr).0)?;
+        Ok(expr.clone())
     }
 
     fn descend<T>(&mut self, size: usize, bind: impl FnOnce(&mut Self) -> Result<T, SqlError>) -> Result<T, SqlError> {
@@ -110,19 +116,26 @@ fn plan_too_deep() -> SqlError {
     SqlError::new(format!("the statement is nested too deeply: its plan has more than {MAX_PLAN_DEPTH} levels"))
 }
 
+/// The expressions in a syntax tree.
+pub(super) fn syntax_size<T: Visit>(tree: &T) -> usize {
+    let mut size = 0;
+    // Visits never break off.
+    let _ = visit_expressions(tree, |_| {
+        size += 1;
+        ControlFlow::<()>::Continue(())
+    });
+    size
+}
+
 /// The size of the copies that a construct makes of its operand, one for each item of a list. It is charged before they are made.
 fn copies(written: &Ast) -> usize {
-    let size = |expr: &Ast| {
-        let mut size = 0;
-        // Visits never break off.
-        let _ = visit_expressions(expr, |_| {
-            size += 1;
-            ControlFlow::<()>::Continue(())
-        });
-        size
-    };
+    let size = syntax_size::<Ast>;
     match written {
-        Ast::Case { operand: Some(operand), conditions, .. } => size(operand) * conditions.len(),
+        Ast::Function(Function { name, args: FunctionArguments::List(list), .. })
+            if list.args.len() > 4 && name.to_string().eq_ignore_ascii_case("decode") =>
+        {
+            syntax_size(&list.args[0]) * list.args.len() / 2
+        }
         Ast::AnyOp { compare_op: BinaryOperator::Eq, .. } => 0,
         Ast::AllOp { compare_op: BinaryOperator::NotEq, .. } => 0,
         Ast::AnyOp { left, right, .. } | Ast::AllOp { left, right, .. } => size(left) * size(right),
@@ -141,6 +154,11 @@ fn measure(expr: &Expr) -> (usize, usize) {
         Expr::Literal(Literal { value: Value::Str(text), .. }) => (1 + text.len() / STRING_UNIT, 1),
         Expr::Literal(_) | Expr::Column(..) => (1, 1),
         Expr::Binary { left, right, .. } => stack::recurse(|| add(add((1, 1), left), right)),
+        // Unless the list is constant, it runs as one comparison per item.
+        Expr::InList { input, list, .. } if list.iter().any(|item| !matches!(item, Expr::Literal(_))) => {
+            let (size, depth) = add((0, 1), input);
+            list.iter().fold((size * list.len(), depth), add)
+        }
         other => stack::recurse(|| other.children().into_iter().fold((1, 1), add)),
     }
 }

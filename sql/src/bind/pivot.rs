@@ -51,6 +51,7 @@ impl Binder<'_> {
                 if let Some(other) = default_on_null {
                     filtered = self::call("coalesce", vec![filtered, other.clone()]);
                 }
+                self.charge(super::budget::syntax_size(&filtered))?;
                 items.push(item(filtered, ident(name)));
             }
         }

@@ -220,14 +220,16 @@ impl Binder<'_> {
     /// A key that may be an item by its position or name.
     pub(super) fn listed(&mut self, key: &Ast, items: &[Item], clause: &str) -> Result<Expr, SqlError> {
         if let Some(digits) = position(key) {
-            return order::at(digits, items, clause).map(|item| item.value.clone()).map_err(|error| placed(error, key));
+            return order::at(digits, items, clause)
+                .and_then(|item| self.copied(&item.value))
+                .map_err(|error| placed(error, key));
         }
         if let Some(item) = items.iter().find(|item| item.text.as_deref() == Some(key)) {
-            return Ok(item.value.clone());
+            return self.copied(&item.value);
         }
         let output = if let Ast::Identifier(name) = key { self.output_column(name, items) } else { None };
         match output {
-            Some(output) if clause != "GROUP BY" => Ok(output),
+            Some(output) if clause != "GROUP BY" => self.copied(&output),
             Some(output) if self.dialect.is_mysql() => {
                 self.value(key).or_else(|error| if error.cause == Cause::AmbiguousColumn { Ok(output) } else { Err(error) })
             }
