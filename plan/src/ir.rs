@@ -68,7 +68,7 @@ pub enum SubplanKind {
 }
 
 /// A node of the plan with its estimate.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug, PartialEq)]
 pub struct Plan {
     /// Unique within the query once the optimizer has numbered it; 0 before.
     pub id: NodeId,
@@ -76,6 +76,12 @@ pub struct Plan {
     pub rows: f64,
     /// What it does.
     pub node: Node,
+}
+
+impl Clone for Plan {
+    fn clone(&self) -> Plan {
+        Plan { id: self.id, rows: self.rows, node: crate::stack::recurse(|| self.node.clone()) }
+    }
 }
 
 /// What a plan node does.

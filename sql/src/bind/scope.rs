@@ -19,6 +19,8 @@ use crate::token::folded;
 
 /// More columns than this are found by a map.
 const FEW: usize = 32;
+/// What each expansion of an alias adds to the size of a statement.
+const ALIAS_SIZE: usize = 16;
 
 /// A column that a FROM yields.
 #[derive(Clone, Debug)]
@@ -209,6 +211,7 @@ impl Binder<'_> {
         let written = scope.items[at].1.take();
         let value = written.as_ref().map(|written| self.expr(written)).transpose();
         self.scope()?.items[at].1 = written;
+        self.charge(ALIAS_SIZE)?;
         Ok(value?.filter(|value| !is_volatile(value)))
     }
 

@@ -1,5 +1,6 @@
 //! A SELECT: its clauses in the order in which they mean something.
 
+use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
@@ -286,9 +287,14 @@ impl Binder<'_> {
                         value => items.push(Item { value: value?, name, alias: true, text: self.text_if_volatile(expr) }),
                     }
                 }
-                SelectItem::Wildcard(options) => items.extend(self.wildcard(None, Some(options))?),
+                SelectItem::Wildcard(options) => {
+                    let all = self.wildcard(None, Some(options))?;
+                    self.charge(all.len())?;
+                    items.extend(all);
+                }
                 SelectItem::QualifiedWildcard(kind, options) => {
                     let own = self.wildcard(Some(kind), Some(options)).map_err(|error| placed(error, item))?;
+                    self.charge(own.len())?;
                     items.extend(own);
                 }
                 SelectItem::ExprWithAliases { .. } => return Err(SqlError::unsupported("an item with several names")),
@@ -334,18 +340,17 @@ impl Binder<'_> {
 
     /// The items as columns.
     pub(super) fn projected(&mut self, plan: Plan, items: Vec<Item>) -> Relation {
-        let fields = plan.fields();
+        let mut fields: HashMap<ColumnId, Field> = plan.fields().into_iter().map(|field| (field.id, field)).collect();
         let mut columns = Vec::with_capacity(items.len());
         let mut exprs: Vec<(Field, Expr)> = vec![];
         let mut computed = false;
         for Item { name, value, .. } in items {
             let value = self.as_shown(value);
-            let kept = value.as_column().and_then(|id| fields.iter().find(|field| field.id == id));
             // A repeated column gets an id of its own: grouping sets may set one of the two to NULL.
-            let field = match kept.filter(|field| exprs.iter().all(|(known, _)| known.id != field.id)) {
+            let field = match value.as_column().and_then(|id| fields.remove(&id)) {
                 Some(field) => {
                     let nullable = self.columns[field.id.0 as usize].1;
-                    Field { name, nullable, ..field.clone() }
+                    Field { name, nullable, ..field }
                 }
                 None => {
                     computed = true;
