@@ -42,10 +42,17 @@ fn deeper_and_larger_statements_are_refused() {
     let aliases: String = (0..30).map(|at| format!(", a{at} + a{at} AS a{}", at + 1)).collect();
     for (sql, message) in [
         (chain(2500, "SELECT a FROM @"), "nested too deeply"),
+        (select(3000, "", ".abs()"), "subscripts"),
+        (format!("SELECT (a{0}) < (a{0}) FROM t", ", a".repeat(5000)), "compared for equality"),
+        (format!("FROM t{}", " UNPIVOT (a FOR n IN (a))".repeat(100)), "clauses on one table"),
+        ("WITH x AS (WITH y AS (DELETE FROM t RETURNING a) FROM y) FROM x".to_owned(), "below the top level"),
+        (format!("SELECT greatest(a{0}) IN (a{0}) FROM t", ", a".repeat(1000)), "too large"),
+        (format!("SELECT greatest(a{}) FROM t ORDER BY 1{}", ", a".repeat(1000), ", 1".repeat(1000)), "too large"),
+        (chain(2, &format!("SELECT *{} FROM @", ", *".repeat(1000))), "too large"),
         (select(1000, "INTERVAL ", ""), "nested too deeply"),
         (select(40_000, "", " XOR a"), "nested too deeply"),
         (select(40, "", " BETWEEN SYMMETRIC 1 AND 2"), "nested too deeply"),
-        (format!("SELECT {}", "CAST(".repeat(60)), "nested too deeply"),
+        (format!("SELECT {}", "CAST(".repeat(60)), "expected an expression"),
         (format!("SELECT NULL::{}", nested(1000, "STRUCT<a INT, b ", "INT", "")), "nested too deeply"),
         (format!("SELECT NULL::INT{}", "[]".repeat(10_000)), "array dimensions"),
         (format!("SELECT 1 IN (1{})", ",1".repeat(1_000_000)), "IN list"),

@@ -1,5 +1,6 @@
 //! A SELECT: its clauses in the order in which they mean something.
 
+use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
@@ -220,14 +221,16 @@ impl Binder<'_> {
     /// A key that may be an item by its position or name.
     pub(super) fn listed(&mut self, key: &Ast, items: &[Item], clause: &str) -> Result<Expr, SqlError> {
         if let Some(digits) = position(key) {
-            return order::at(digits, items, clause).map(|item| item.value.clone()).map_err(|error| placed(error, key));
+            return order::at(digits, items, clause)
+                .and_then(|item| self.copied(&item.value))
+                .map_err(|error| placed(error, key));
         }
         if let Some(item) = items.iter().find(|item| item.text.as_deref() == Some(key)) {
-            return Ok(item.value.clone());
+            return self.copied(&item.value);
         }
         let output = if let Ast::Identifier(name) = key { self.output_column(name, items) } else { None };
         match output {
-            Some(output) if clause != "GROUP BY" => Ok(output),
+            Some(output) if clause != "GROUP BY" => self.copied(&output),
             Some(output) if self.dialect.is_mysql() => {
                 self.value(key).or_else(|error| if error.cause == Cause::AmbiguousColumn { Ok(output) } else { Err(error) })
             }
@@ -284,9 +287,14 @@ impl Binder<'_> {
                         value => items.push(Item { value: value?, name, alias: true, text: self.text_if_volatile(expr) }),
                     }
                 }
-                SelectItem::Wildcard(options) => items.extend(self.wildcard(None, Some(options))?),
+                SelectItem::Wildcard(options) => {
+                    let all = self.wildcard(None, Some(options))?;
+                    self.charge(all.len())?;
+                    items.extend(all);
+                }
                 SelectItem::QualifiedWildcard(kind, options) => {
                     let own = self.wildcard(Some(kind), Some(options)).map_err(|error| placed(error, item))?;
+                    self.charge(own.len())?;
                     items.extend(own);
                 }
                 SelectItem::ExprWithAliases { .. } => return Err(SqlError::unsupported("an item with several names")),
@@ -332,18 +340,17 @@ impl Binder<'_> {
 
     /// The items as columns.
     pub(super) fn projected(&mut self, plan: Plan, items: Vec<Item>) -> Relation {
-        let fields = plan.fields();
+        let mut fields: HashMap<ColumnId, Field> = plan.fields().into_iter().map(|field| (field.id, field)).collect();
         let mut columns = Vec::with_capacity(items.len());
         let mut exprs: Vec<(Field, Expr)> = vec![];
         let mut computed = false;
         for Item { name, value, .. } in items {
             let value = self.as_shown(value);
-            let kept = value.as_column().and_then(|id| fields.iter().find(|field| field.id == id));
             // A repeated column gets an id of its own: grouping sets may set one of the two to NULL.
-            let field = match kept.filter(|field| exprs.iter().all(|(known, _)| known.id != field.id)) {
+            let field = match value.as_column().and_then(|id| fields.remove(&id)) {
                 Some(field) => {
                     let nullable = self.columns[field.id.0 as usize].1;
-                    Field { name, nullable, ..field.clone() }
+                    Field { name, nullable, ..field }
                 }
                 None => {
                     computed = true;
