@@ -53,9 +53,9 @@ impl Login {
             return Ok(fetched_by(ticket));
         }
         // Some administrative commands report what they did as rows.
-        let has_result = work.returns_rows || work.access == Some(Access::Admin);
-        let (affected, result) = self.complete(work, has_result, cancelled)?;
-        if !has_result {
+        let wants_rows = work.returns_rows || work.access == Some(Access::Admin);
+        let (affected, result) = self.complete(work, wants_rows, cancelled)?;
+        if !work.returns_rows && !result.has_columns() {
             return Ok(FlightInfo::new().with_total_records(affected).try_with_schema(&Schema::empty()).map_err(internal)?);
         }
         let handle = rand::random::<[u8; NUMBER]>().to_vec();

@@ -109,6 +109,10 @@ impl Collected {
         })
     }
 
+    pub fn has_columns(&self) -> bool {
+        self.columns.is_some()
+    }
+
     pub fn send(&self, reply: &mut FlightReply) -> Result<()> {
         let schema = self.columns.clone().unwrap_or_else(|| Arc::new(Schema::empty()));
         reply.columns(&schema)?;
