@@ -200,8 +200,6 @@ def ingest_privileges(address: str, password: str) -> None:
     """Ingestion needs the privileges of the equivalent statement."""
     seven = pyarrow.table({"id": [7]})
     with connect(address, password) as root:
-        rows_of(root, f"CREATE USER IF NOT EXISTS root IDENTIFIED BY '{password}'")
-    with connect(address, password) as root:
         rows_of(root, "CREATE USER maker IDENTIFIED BY 'word'; GRANT CREATE ON stoa.* TO maker")
         with connect(address, "word", user="maker") as maker, maker.cursor() as cursor:
             expect(cursor.adbc_ingest("granted", seven, mode="create"), 1)
@@ -371,9 +369,11 @@ def main() -> int:
             everything(address, secret)
             # The second coordinator forwards DDL to the leader.
             with open(f"{folder}/cluster/cluster.json", encoding="utf-8") as record:
-                follower = json.load(record)["nodes"][1]["flight"]
-            ingest_rules(follower, secret)
-            for coordinator in (follower, address):
+                follower = json.load(record)["nodes"][1]
+            ingest_rules(follower["flight"], secret)
+            create_root = f"CREATE USER root IDENTIFIED BY '{secret}'"
+            subprocess.run([stoa, "sql", "--connect", follower["address"], "--secret", secret, "-c", create_root], check=True)
+            for coordinator in (follower["flight"], address):
                 ingest_privileges(coordinator, secret)
     finally:
         shutil.rmtree(folder, ignore_errors=True)

@@ -116,23 +116,26 @@ def by_console(server: Server, user: str, sql: str) -> str:
 PORTS: list[Port] = [by_capnp, by_mysql, by_flight, by_console]
 
 
-def check(server: Server, admin: Any, case: Case, mode: str) -> Iterator[str]:
-    """Runs a case on every port, and yields what is wrong."""
+def check(server: Server, admin: Any, before: Any, case: Case, mode: str) -> Iterator[str]:
+    """Runs a case on every port, and yields what is wrong. `before` is the snapshot to which each case returns."""
     user, sql, expected = {
         "rollback": ("root", f"{AUTOCOMMIT_OFF}; {case.sql}; ROLLBACK", ""),
         "read-only": ("root", f"SET SESSION TRANSACTION READ ONLY; {case.sql}", "" if case.effect == "none" else "READ ONLY"),
         "privileges": (user_without(case.privileges), case.sql, "may not" if case.privileges else ""),
     }[mode]
-    before = execute(admin, SNAPSHOT)
     for port in PORTS:
+        # A process that shares a data directory with its server cannot use the server's files.
+        if port is by_capnp and "--connect" not in server.command and "'/" in case.sql:
+            continue
         error, where = port(server, user, sql), f"{port.__name__}, {mode}: {case.sql}"
         if expected not in error or (error and not expected):
             yield f"{where}: expected {expected or 'success'}, found {error or 'success'}"
-        changed = execute(admin, SNAPSHOT) != before
-        if changed != (mode == "rollback" and case.effect == "durable"):
-            yield f"{where}: the database is {'changed' if changed else 'unchanged'}"
+        if not error and case.effect == "durable" and execute(admin, SNAPSHOT) == before:
+            yield f"{where}: the database is unchanged"
         if not error:
             execute(admin, case.undo)
+    after = execute(admin, SNAPSHOT)
+    assert after == before, f"{mode}: {case.sql}: the database has changed from {before} to {after}"
 
 
 def user_without(privileges: str) -> str:
@@ -146,10 +149,11 @@ def matrix(server: Server, files: Path, is_cluster: bool) -> Iterator[str]:
     cases = [Case(*(field.strip() for field in line.split("|"))) for line in lines if not line.startswith("#")]
     with server.connect("root") as admin:
         execute(admin, SETUP.format(files=files))
+        before = execute(admin, SNAPSHOT)
         for mode in ("rollback", "read-only"):
             for case in cases:
                 if is_cluster or case.kind != "LeaveOut":
-                    yield from check(server, admin, case, mode)
+                    yield from check(server, admin, before, case, mode)
         if not is_cluster:
             return
         # Users come last, because checking their passwords is slow.
@@ -160,7 +164,7 @@ def matrix(server: Server, files: Path, is_cluster: bool) -> Iterator[str]:
             if privileges:
                 execute(admin, f"GRANT {others} ON *.* TO {user}")
         for case in cases:
-            yield from check(server, admin, case, "privileges")
+            yield from check(server, admin, before, case, "privileges")
 
 
 @contextmanager

@@ -9,8 +9,7 @@ import stoa
 
 CASES = Path(__file__).parents[2] / "ci/statements.txt"
 SETUP = """CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10), (2, 20); CREATE TABLE spare (a INT);
-CREATE VIEW v AS SELECT 1 AS a; CREATE SEQUENCE s; SELECT setval('s', 1); CREATE SEQUENCE unused;
-COPY (SELECT 9 AS id, 9 AS n) TO '{files}/in.parquet'"""
+CREATE VIEW v AS SELECT 1 AS a; CREATE SEQUENCE s; SELECT setval('s', 1); CREATE SEQUENCE unused"""
 COLUMNS = "SELECT table_name, column_name FROM information_schema.COLUMNS WHERE table_schema = 'stoa'"
 
 
@@ -23,8 +22,11 @@ def test_every_kind_of_statement(directory: Path, remote: bool, request: pytest.
     if remote:
         request.getfixturevalue("served")
     lines = [line for line in CASES.read_text().format(files=directory.parent).splitlines() if not line.startswith(("#", "LeaveOut"))]
+    # A connection through another process cannot use files.
+    lines = [line for line in lines if not (remote and "'/" in line)]
+    stoa.execute(f"COPY (SELECT 9 AS id, 9 AS n) TO '{directory.parent}/in.parquet'")
     with stoa.connect(directory) as admin:
-        admin.execute(SETUP.format(files=directory.parent))
+        admin.execute(SETUP)
         before = snapshot(admin)
         for _, effect, _, sql, *undo in ([field.strip() for field in line.split("|")] for line in lines):
             with stoa.connect(directory) as con:
