@@ -252,7 +252,7 @@ pub fn check_length(length: usize) -> Result<()> {
     Ok(())
 }
 
-/// Checks that there is memory to parse a regular expression, a JSON path or a date pattern.
+/// Checks that there is memory to parse a regular expression, a JSON path, a date pattern or an interval.
 ///
 /// # Errors
 /// If the budget does not have it.
@@ -285,6 +285,8 @@ fn reallocate(out: &mut String, more: usize) -> Result<()> {
     let step = if out.len() < BUFFER { out.len() } else { out.len() / 4 };
     let more = more.max(step);
     reserve(out.len() + more - out.capacity())?;
+    // The old buffer exists until it has been copied.
+    check_available(out.len())?;
     out.reserve_exact(more);
     Ok(())
 }

@@ -55,6 +55,7 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         (text, DataType::Timestamp(..)) if is_text(text) => by_arrow(&(Arc::new(timestamps(array, safe)?) as ArrayRef), to, safe),
         (text, DataType::Float32 | DataType::Float64) if is_text(text) => floats(array, to, safe),
         (text, DataType::Interval(_)) if is_text(text) => {
+            texts(array)?.as_string_view().iter().flatten().try_for_each(crate::budget::check_pattern)?;
             let words: StringViewArray = texts(array)?.as_string_view().iter().map(|text| text.map(in_words)).collect();
             by_arrow(&(Arc::new(words) as ArrayRef), to, safe)
         }

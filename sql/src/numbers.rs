@@ -37,7 +37,9 @@ impl QueryText {
     #[must_use]
     pub fn calls_numbers(&self) -> bool {
         let text = self.sql().to_ascii_lowercase();
+        // The words of NEXT VALUE may be separated by any white space.
         WORDS.iter().any(|word| text.contains(word))
+            || self.has_tokens() && self.tokens().iter().any(|token| is_one_of(&token.token, &["NEXTVAL"]))
     }
 }
 
@@ -161,7 +163,9 @@ pub(crate) fn as_calls(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             Some((NumberCall::Next(name), length)) => {
                 let name = Token::SingleQuotedString(format!("\"{}\"", name.replace('"', "\"\"")));
                 let call = [Token::make_word("nextval", None), Token::LParen, name, Token::RParen];
-                all.extend(call.into_iter().map(|token| TokenWithSpan::new(token, tokens[at].span)));
+                // The span reaches to the name, where the text of the statement may end.
+                let span = tokens[at].span.union(&tokens[at + length - 1].span);
+                all.extend(call.into_iter().map(|token| TokenWithSpan::new(token, span)));
                 at += length;
             }
             _ => {

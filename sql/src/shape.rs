@@ -216,12 +216,13 @@ impl Reader<'_> {
                 || matches!((byte, bytes[at - 1]), (b'-' | b'+', b'e' | b'E'))
         };
         let length = 1 + bytes.iter().enumerate().skip(1).take_while(is_part).count();
-        if bytes.get(length).is_some_and(|byte| in_word(*byte)) {
+        // `2.` is a DECIMAL, but a parameter of the same type and value is bound as an integer.
+        if bytes.get(length).is_some_and(|byte| in_word(*byte)) || bytes[length - 1] == b'.' {
             return None;
         }
         let digits = &self.text[self.at..self.at + length];
         self.at += length;
-        if matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..] | [.., b'.']) || digits.contains(['e', 'E']) {
+        if matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..]) || digits.contains(['e', 'E']) {
             self.shape.spellings.push((self.shape.literals.len(), digits.to_owned()));
         }
         crate::bind::number(digits)

@@ -12,6 +12,8 @@ mod databases;
 mod ddl;
 mod diagnostics;
 mod explain;
+#[cfg(test)]
+mod expression_limit_tests;
 mod expressions;
 mod files;
 mod ingest;

@@ -6,7 +6,7 @@ use stoa_exec::{CancelToken, SequenceScope, SequenceSource};
 use stoa_sql::{NumberCall, Statement};
 
 use super::Session;
-use crate::Error;
+use crate::{Error, SequenceAccess};
 
 struct SessionSequences {
     session: Session,
@@ -29,17 +29,12 @@ impl SessionSequences {
 
 impl SequenceSource for SessionSequences {
     fn next_values(&self, sequence: &str, count: usize) -> stoa_exec::Result<Vec<i64>> {
-        // The first and the last value are ordinary calls, which check the access and set `currval`. The others are one range.
-        let next = NumberCall::Next(sequence.to_owned());
-        let mut values = vec![self.call(&next)?];
-        if let between @ 1.. = count as i64 - 2 {
-            let range = self.session.take_numbers(sequence, between, None, &self.cancel).map_err(Error::into_failure)?;
-            values.extend((0..between).map(|at| range.first + at * range.increment));
-        }
-        if count > 1 {
-            values.push(self.call(&next)?);
-        }
-        Ok(values)
+        let Self { session, cancel } = self;
+        session.check_sequence(sequence, SequenceAccess::Advance).map_err(Error::into_failure)?;
+        let range = session.take_numbers(sequence, count as i64, None, cancel).map_err(Error::into_failure)?;
+        let value = |at: usize| range.first + at as i64 * range.increment;
+        session.note_numbers(sequence, value(count - 1));
+        Ok((0..count).map(value).collect())
     }
 
     fn current_value(&self, sequence: Option<&str>) -> stoa_exec::Result<i64> {

@@ -122,6 +122,9 @@ fn is_bound_unchanged(literal: &Literal) -> bool {
         (DataType::Int64, Value::Int(_)) | (DataType::Utf8, Value::Str(_)) => true,
         (DataType::Bool, Value::Bool(_)) | (DataType::Binary, Value::Bytes(_)) => true,
         (DataType::Float64, Value::Float(value)) => value.is_finite(),
+        (DataType::Decimal { precision, scale: scale @ 1.. }, Value::Decimal(value @ 1..)) => {
+            u32::from(precision) == (value.ilog10() + 1).max(scale.unsigned_abs().into())
+        }
         (DataType::Date, Value::Int(days)) => DAYS.contains(days),
         (DataType::Timestamp, Value::Int(micros)) => DAYS.contains(&micros.div_euclid(stoa_functions::calendar::DAY)),
         _ => false,

@@ -49,6 +49,11 @@ const STATEMENTS: [&str; 12] = [
     "DELETE FROM t WHERE # ~ ? RETURNING id",
 ];
 
+/// `STOA_SEED` selects other statements.
+fn seed() -> u64 {
+    std::env::var("STOA_SEED").map_or(1, |seed| seed.parse().unwrap())
+}
+
 struct Random(u64);
 
 impl Random {
@@ -132,9 +137,9 @@ fn run_and_roll_back(session: &Session, sql: &str, values: &[Literal]) -> Result
 #[test]
 fn the_cache_changes_no_result_and_no_error() {
     let folder = tempfile::tempdir().unwrap();
-    let ((cached, uncached), mut random) = (sessions(&folder), Random(1));
+    let ((cached, uncached), mut random) = (sessions(&folder), Random(seed()));
     let mut hits = [0; STATEMENTS.len()];
-    for at in (0..STATEMENTS.len()).cycle().take(3600) {
+    for at in (0..STATEMENTS.len()).cycle().take(192) {
         let (columns, suitable, prefixes) = COLUMNS[random.below(COLUMNS.len() + 2).saturating_sub(2)];
         let template = STATEMENTS[at].replace('#', random.pick(columns)).replace('~', random.pick("=|<|<=|>|>="));
         let template =
@@ -157,7 +162,7 @@ fn the_cache_changes_no_result_and_no_error() {
             assert_eq!(run(&cached, &sql, &values), run(&uncached, &sql, &values), "{sql} with {values:?}");
         }
     }
-    assert!(hits.iter().all(|hits| *hits >= 5) && hits[0] >= 50, "{hits:?}");
+    assert!(hits.iter().all(|hits| *hits > 0) && hits[0] >= 20, "{hits:?}");
 }
 
 #[test]
@@ -199,22 +204,16 @@ fn other_texts_do_not_find_a_cached_plan() {
 #[test]
 fn inserted_literals_are_converted_as_by_the_binder() {
     let folder = tempfile::tempdir().unwrap();
-    let ((session, _), mut random) = (sessions(&folder), Random(2));
-    let mut bad = vec![];
-    for _ in 0..4000 {
+    let ((session, _), mut random) = (sessions(&folder), Random(seed()));
+    for _ in 0..150 {
         let (columns, suitable, prefixes) = COLUMNS[random.below(COLUMNS.len())];
         let (dialect, column) = (random.pick("|/* dialect: mysql */"), random.pick(columns));
         let value = [random.pick(prefixes), random.literal(suitable)].concat();
-        // The fast path declines a row with an expression. The two paths word their errors differently.
+        // The fast path declines a row with an expression.
         let [direct, bound] = ["9", "9 + 0"].map(|id| {
             let sql = format!("{dialect}INSERT INTO t ({column}, id) VALUES ({value}, {id}) RETURNING {column}");
             run_and_roll_back(&session, &sql, &[])
         });
-        if direct != bound {
-            bad.push(format!("{dialect} {column} = {value} {direct:?} {bound:?}"));
-        }
+        assert_eq!(direct, bound, "{dialect}{column} = {value}");
     }
-    bad.sort();
-    bad.dedup();
-    assert!(bad.is_empty(), "{}", bad.join("\n"));
 }

@@ -58,6 +58,13 @@ impl Inputs {
                 Some(filter) => expression.evaluate_where(batch, &masks[*filter])?,
                 None => expression.evaluate(&all)?,
             };
+            if expression.column().is_some()
+                && !plan.keys.is_empty()
+                && plan.input_types.get(computed.len()) == Some(&DataType::Utf8)
+            {
+                // Each group may copy a string that a join has repeated.
+                stoa_functions::budget::reserve(stoa_functions::shared_bytes(&array))?;
+            }
             if filter.is_none() {
                 all.columns.push(array.clone());
             }
