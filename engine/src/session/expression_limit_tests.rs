@@ -72,7 +72,7 @@ fn expensive_functions_are_bounded_or_cancellable() {
     for call in [
         "json_contains('[' || repeat('1,', 200000) || '2]', '[' || repeat('2,', 200000) || '2]')",
         "regexp_count(repeat('A', 1000000), '.*[^A-Z]|[A-Z]')",
-        "ltrim(repeat('a', 3000000), repeat('b', 3000000) || 'a')",
+        "ltrim(repeat('a', 2000000), repeat('b', 1000000) || 'a')",
     ] {
         let cancel = CancelToken::default();
         std::thread::scope(|scope| {

@@ -45,3 +45,30 @@ impl SequenceSource for SessionSequences {
         self.call(&NumberCall::Set { name: sequence.to_owned(), value, called })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use stoa_columnstore::Options;
+    use stoa_exec::{Progress, Settings};
+
+    use super::*;
+    use crate::Embedded;
+
+    #[test]
+    fn only_statements_that_run_and_may_write_advance_a_sequence() {
+        let (folder, cancel) = (tempfile::tempdir().unwrap(), CancelToken::default());
+        let session =
+            Session::new(Arc::new(Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap()));
+        let run = |sql: &str| session.run(sql, &cancel, &Progress::default(), &mut |_| Ok::<(), Error>(()));
+        run("CREATE SEQUENCE s; CREATE TABLE t AS SELECT i FROM generate_series(1, 5) g(i)").unwrap();
+        run("SET SESSION TRANSACTION READ ONLY").unwrap();
+        for sql in ["SELECT nextval('s')", "SELECT nextval('s') FROM t", "SELECT setval('s', max(i)) FROM t"] {
+            assert!(session.columns(sql).unwrap().is_some());
+            assert_eq!(run(sql).unwrap_err().cause(), stoa_error::Cause::ReadOnly, "{sql}");
+        }
+        run("SET SESSION TRANSACTION READ WRITE").unwrap();
+        run("BEGIN; UPDATE t SET i = NEXT VALUE FOR s").unwrap();
+        run("SELECT NEXT  VALUE FOR s FROM t; ROLLBACK").unwrap();
+        assert_eq!(session.number(&NumberCall::Last, &cancel).unwrap(), 10);
+    }
+}

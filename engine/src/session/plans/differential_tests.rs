@@ -91,7 +91,7 @@ impl Random {
         ];
         match typed.get(self.below(2 * typed.len())).cloned() {
             Some((ty, value)) => Literal { ty, value },
-            None => Shape::of(&format!("SELECT {}", self.literal(suitable))).literals()[0].clone(),
+            None => Shape::of(&format!("SELECT {}", self.literal(suitable).trim_end_matches('.'))).literals()[0].clone(),
         }
     }
 }
