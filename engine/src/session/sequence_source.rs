@@ -6,7 +6,7 @@ use stoa_exec::{CancelToken, SequenceScope, SequenceSource};
 use stoa_sql::{NumberCall, Statement};
 
 use super::Session;
-use crate::Error;
+use crate::{Error, SequenceAccess};
 
 struct SessionSequences {
     session: Session,
@@ -29,17 +29,12 @@ impl SessionSequences {
 
 impl SequenceSource for SessionSequences {
     fn next_values(&self, sequence: &str, count: usize) -> stoa_exec::Result<Vec<i64>> {
-        // The first and the last value are ordinary calls, which check the access and set `currval`. The others are one range.
-        let next = NumberCall::Next(sequence.to_owned());
-        let mut values = vec![self.call(&next)?];
-        if let between @ 1.. = count as i64 - 2 {
-            let range = self.session.take_numbers(sequence, between, None, &self.cancel).map_err(Error::into_failure)?;
-            values.extend((0..between).map(|at| range.first + at * range.increment));
-        }
-        if count > 1 {
-            values.push(self.call(&next)?);
-        }
-        Ok(values)
+        let Self { session, cancel } = self;
+        session.check_sequence(sequence, SequenceAccess::Advance).map_err(Error::into_failure)?;
+        let range = session.take_numbers(sequence, count as i64, None, cancel).map_err(Error::into_failure)?;
+        let value = |at: usize| range.first + at as i64 * range.increment;
+        session.note_numbers(sequence, value(count - 1));
+        Ok((0..count).map(value).collect())
     }
 
     fn current_value(&self, sequence: Option<&str>) -> stoa_exec::Result<i64> {
@@ -48,5 +43,32 @@ impl SequenceSource for SessionSequences {
 
     fn set_value(&self, sequence: &str, value: i64, called: bool) -> stoa_exec::Result<i64> {
         self.call(&NumberCall::Set { name: sequence.to_owned(), value, called })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stoa_columnstore::Options;
+    use stoa_exec::{Progress, Settings};
+
+    use super::*;
+    use crate::Embedded;
+
+    #[test]
+    fn only_statements_that_run_and_may_write_advance_a_sequence() {
+        let (folder, cancel) = (tempfile::tempdir().unwrap(), CancelToken::default());
+        let session =
+            Session::new(Arc::new(Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap()));
+        let run = |sql: &str| session.run(sql, &cancel, &Progress::default(), &mut |_| Ok::<(), Error>(()));
+        run("CREATE SEQUENCE s; CREATE TABLE t AS SELECT i FROM generate_series(1, 5) g(i)").unwrap();
+        run("SET SESSION TRANSACTION READ ONLY").unwrap();
+        for sql in ["SELECT nextval('s')", "SELECT nextval('s') FROM t", "SELECT setval('s', max(i)) FROM t"] {
+            assert!(session.columns(sql).unwrap().is_some());
+            assert_eq!(run(sql).unwrap_err().cause(), stoa_error::Cause::ReadOnly, "{sql}");
+        }
+        run("SET SESSION TRANSACTION READ WRITE").unwrap();
+        run("BEGIN; UPDATE t SET i = NEXT VALUE FOR s").unwrap();
+        run("SELECT NEXT  VALUE FOR s FROM t; ROLLBACK").unwrap();
+        assert_eq!(session.number(&NumberCall::Last, &cancel).unwrap(), 10);
     }
 }
