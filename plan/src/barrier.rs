@@ -8,8 +8,10 @@
 
 use hashbrown::HashSet;
 
+use crate::functions::Function;
 use crate::optimizer::fallible::operator_may_fail;
-use crate::{ColumnId, Expr, JoinKind, Node, Plan, Query};
+use crate::unnest::free_columns;
+use crate::{BinaryOp, ColumnId, Expr, JoinKind, Node, Plan, Query};
 
 /// Whether an expression may raise an error for some rows and not for others.
 #[must_use]
@@ -19,7 +21,20 @@ pub fn may_fail(expr: &Expr) -> bool {
 
 /// The columns whose values can make an expression fail.
 fn fallible_columns(expr: &Expr) -> Vec<ColumnId> {
-    if operator_may_fail(expr) { expr.columns() } else { expr.children().into_iter().flat_map(fallible_columns).collect() }
+    // A branch fails depending on the conditions that select it, even if it is constant.
+    let is_conditional = matches!(
+        expr,
+        Expr::Case { .. } | Expr::Function { function: Function::COALESCE, .. } | Expr::Binary { op: BinaryOp::Or, .. }
+    );
+    let mut fails = operator_may_fail(expr);
+    if is_conditional {
+        expr.walk(&mut |part| fails |= operator_may_fail(part));
+    }
+    match (fails, is_conditional) {
+        (true, _) => expr.columns(),
+        (false, true) => vec![],
+        (false, false) => expr.children().into_iter().flat_map(fallible_columns).collect(),
+    }
 }
 
 /// Puts a barrier above a plan whose root may filter out rows.
@@ -88,12 +103,20 @@ impl Predicates {
             Node::Filter { .. } | Node::Join(_) => plan.expressions().into_iter().for_each(|predicate| self.add(predicate)),
             Node::Project { exprs, .. } => exprs.iter().for_each(|(field, value)| self.inline(field.id, value)),
             Node::Aggregate(aggregate) => aggregate.keys.iter().for_each(|(field, key)| self.inline(field.id, key)),
+            Node::Generate(generate) => self.fallible.extend(generate.args.iter().flat_map(Expr::columns)),
             Node::Union { inputs, fields } => {
                 for (field, id) in inputs.iter().flat_map(|(_, ids)| fields.iter().zip(ids)) {
                     self.inline(field.id, &Expr::Column(*id, field.ty));
                 }
             }
             _ => {}
+        }
+        // The result of a correlated subquery can contain the values of the outer row.
+        if let Node::Join(join) = &plan.node
+            && !self.fallible.is_empty()
+            && join.right.fields().iter().any(|field| self.fallible.contains(&field.id))
+        {
+            self.fallible.extend(free_columns(&join.right));
         }
         // The right side of a join may have correlated predicates on the left side.
         plan.inputs_mut().into_iter().rev().for_each(|input| self.visit(input));

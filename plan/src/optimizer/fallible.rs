@@ -47,7 +47,7 @@ pub(crate) fn operator_may_fail(expr: &Expr) -> bool {
 }
 
 fn function_may_fail(function: Function, args: &[Expr]) -> bool {
-    // These accept any value in one argument; only the others (a unit, a pattern, a length) can be invalid.
+    // These accept any value in one argument; only the others (a unit, a pattern, a path) can be invalid.
     let unchecked = match function {
         Function::Condition(_) => return false,
         Function::Number(NumberFunction::Abs | NumberFunction::Round)
@@ -58,6 +58,7 @@ fn function_may_fail(function: Function, args: &[Expr]) -> bool {
         Function::Pattern(_) | Function::Text(TextFunction::Substring | TextFunction::SplitPart) => 0,
         Function::Time(TimeFunction::Date) | Function::Operator(OperatorFunction::ClockOf) => 0,
         Function::Time(TimeFunction::DatePart | TimeFunction::DateTrunc) => 1,
+        Function::Json(_) if !function.signature().fallible => 0,
         _ => return function.signature().fallible,
     };
     args.iter().enumerate().any(|(at, arg)| at != unchecked && !matches!(arg, Expr::Literal(_)))

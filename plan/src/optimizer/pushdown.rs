@@ -8,7 +8,7 @@ use super::predicates::{
 };
 use super::{outer, region};
 use crate::barrier::may_fail;
-use crate::{Aggregate, ColumnId, DataType, Expr, Field, Generate, JoinKind, Node, Plan, Window};
+use crate::{Aggregate, BinaryOp, ColumnId, DataType, Expr, Field, Generate, JoinKind, Node, Plan, Window};
 
 /// Rewrites plans of one query.
 pub struct Rewriter<'a> {
@@ -85,8 +85,33 @@ impl Rewriter<'_> {
 
     /// Predicates that may fail stay above a [barrier](crate::barrier), which has then served its purpose.
     fn barrier(&self, input: Plan, predicates: Vec<Expr>, groups: &[(ColumnId, DataType)]) -> Plan {
-        let (above, below) = predicates.into_iter().partition(may_fail);
-        filtered(self.rewrite(input, below, groups), above)
+        let (mut above, below) = predicates.into_iter().partition(may_fail);
+        let mut plan = self.rewrite(input, below, groups);
+        self.key_products(&mut plan, &mut above);
+        filtered(plan, above)
+    }
+
+    /// Makes equalities the keys of the cross products at the top of a plan. A product filters out no rows unless a side is empty, so one
+    /// with a small side, which is cheap anyway, stays as it is.
+    fn key_products(&self, plan: &mut Plan, predicates: &mut Vec<Expr>) {
+        const SMALL: f64 = 100.0;
+        let Node::Join(join) = &mut plan.node else { return };
+        if join.kind != JoinKind::Inner || !join.on.is_empty() || join.residual.is_some() || join.null_equals_null {
+            return;
+        }
+        self.key_products(&mut join.left, predicates);
+        self.key_products(&mut join.right, predicates);
+        if [&join.left, &join.right].iter().any(|side| self.estimator.plan(side).rows <= SMALL) {
+            return;
+        }
+        let (ours, theirs) = (join.left.fields(), join.right.fields());
+        predicates.retain(|predicate| {
+            let Expr::Binary { op: BinaryOp::Eq, left, right, .. } = predicate else { return true };
+            let is_key = |(a, b): &(&Expr, &Expr)| a.data_type() == b.data_type() && a.reads_only(&ours) && b.reads_only(&theirs);
+            let key = [(&**left, &**right), (&**right, &**left)].into_iter().find(is_key);
+            join.on.extend(key.map(|(a, b)| (a.clone(), b.clone())));
+            key.is_none()
+        });
     }
 
     /// Predicates go to every input. Those that they rule out by a constant, as in `SELECT 'web' AS channel`, are not read.

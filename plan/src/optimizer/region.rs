@@ -12,6 +12,7 @@ use super::fallible::is_total;
 use super::predicates::{binary, factor, implied, is_volatile, split_conjuncts};
 use super::pushdown::{Rewriter, filtered};
 use super::{order, outer};
+use crate::barrier::may_fail;
 use crate::{BinaryOp, ColumnId, DataType, Expr, Join, JoinKind, Node, Plan};
 
 /// A set of items.
@@ -78,8 +79,11 @@ struct JoinInputs {
 
 /// Orders the joins of the region at `plan`, with `predicates` above it; its rows will be grouped by `groups`.
 pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, groups: &[(ColumnId, DataType)]) -> Plan {
-    let mut parts = JoinInputs { conjuncts: predicates, ..JoinInputs::default() };
+    // Predicates that may fail come after the join conditions, which may guard them.
+    let (fallible, conjuncts): (Vec<Expr>, Vec<Expr>) = predicates.into_iter().partition(may_fail);
+    let mut parts = JoinInputs { conjuncts, ..JoinInputs::default() };
     flatten(plan, &mut parts);
+    parts.conjuncts.extend(fallible);
     let JoinInputs { mut items, conjuncts, .. } = parts;
     let mut conjuncts = factor(conjuncts);
     compare_with_constants(&items, &mut conjuncts);

@@ -1,33 +1,34 @@
 //! Volatile functions: each call in the statement is evaluated once per row.
 //!
 //! The binder copies expressions (`x BETWEEN a AND b`, `ORDER BY alias`) and merges equal ones (GROUP BY keys, aggregates). While a
-//! statement is bound, a call of `random()` or `uuid()` therefore has an id as its only argument: copies are equal, separate calls are
+//! statement is bound, a call of `random()` or `nextval('s')` therefore has an id as a last argument: copies are equal, separate calls are
 //! not. Afterwards a call with several copies is computed in a projection below them, and the ids are removed.
 
 use std::collections::HashMap;
 
 use sqlparser::tokenizer::Location;
-use stoa_plan::functions::{Function, Volatility};
-use stoa_plan::{Expr, Field, Join, JoinKind, Literal, Node, Plan, Side, Value};
+use stoa_plan::functions::Volatility;
+use stoa_plan::{BinaryOp, DataType, Expr, Field, Join, JoinKind, Literal, Node, Plan, Side, Value};
 
-use super::{Binder, column, extended, filter, integer, project, single_row};
+use super::operators::balanced;
+use super::{Binder, column, extended, filter, project, single_row};
 
-type CallId = i64;
+type CallId = u64;
 
-fn takes_id(function: Function) -> bool {
-    function.signature().volatility == Volatility::Volatile && function.signature().parameters.is_empty()
-}
+/// The type of an id. No volatile function has a parameter of this type.
+const ID_TYPE: DataType = DataType::UInt32;
 
 fn id_of(expr: &Expr) -> Option<CallId> {
     let Expr::Function { function, args, .. } = expr else { return None };
-    let [Expr::Literal(Literal { value: Value::Int(id), .. })] = &args[..] else { return None };
-    takes_id(*function).then_some(*id)
+    let Expr::Literal(Literal { ty: ID_TYPE, value: Value::UInt(id) }) = args.last()? else { return None };
+    (function.signature().volatility == Volatility::Volatile).then_some(*id)
 }
 
 fn remove_ids(expr: &mut Expr) {
-    expr.walk_mut(&mut |part| match part {
-        Expr::Function { function, args, .. } if takes_id(*function) => args.clear(),
-        _ => {}
+    expr.walk_mut(&mut |part| {
+        if let (Some(_), Expr::Function { args, .. }) = (id_of(part), part) {
+            args.pop();
+        }
     });
 }
 
@@ -84,11 +85,34 @@ fn expose(plan: &mut Plan, field: &Field) -> bool {
     outputs(plan)
 }
 
+/// Moves the condition of an outer, semi or anti join into a correlated filter on its inner side, where a projection can compute a value
+/// for each pair of rows. Not if that side is volatile itself, as it would then be evaluated for each outer row.
+fn correlate(join: &mut Join) {
+    let (kind, inner) = match &join.kind {
+        JoinKind::Left | JoinKind::LeftSemi | JoinKind::LeftAnti => (join.kind.clone(), Side::Right),
+        JoinKind::Right => (JoinKind::Left, Side::Left),
+        _ => return,
+    };
+    if !stoa_plan::is_repeatable(join.side(inner)) {
+        return;
+    }
+    if inner == Side::Left {
+        std::mem::swap(&mut join.left, &mut join.right);
+    }
+    join.kind = kind;
+    let equal =
+        |(left, right)| Expr::Binary { op: BinaryOp::Eq, left: Box::new(left), right: Box::new(right), ty: DataType::Bool };
+    if let Some(condition) = balanced(BinaryOp::And, join.on.drain(..).map(equal).chain(join.residual.take()).collect()) {
+        join.right = filter(join.right.take(), condition);
+    }
+}
+
 impl Binder<'_> {
     /// Gives a call of a volatile function its id. Calls at the same place are copies that a macro made of its argument.
     pub(super) fn identified(&mut self, call: Expr, place: Location) -> Expr {
-        let Expr::Function { function, ty, .. } = call else { return call };
-        if !takes_id(function) || id_of(&call).is_some() {
+        let Expr::Function { function, ref args, ty } = call else { return call };
+        // Only a call with constant arguments can be moved anywhere.
+        if function.signature().volatility != Volatility::Volatile || !args.iter().all(|arg| matches!(arg, Expr::Literal(_))) {
             return call;
         }
         let mut known = self.scopes.last().into_iter().flat_map(|scope| &scope.volatile_calls);
@@ -96,8 +120,8 @@ impl Binder<'_> {
             return known.clone();
         }
         // Column ids are unique within the statement.
-        let id = integer(self.field(function.name(), ty, false).id.0.into());
-        let call = Expr::Function { function, args: vec![id], ty };
+        let id = Literal { ty: ID_TYPE, value: Value::UInt(self.field(function.name(), ty, false).id.0.into()) };
+        let call = Expr::Function { function, args: [args.clone(), vec![Expr::Literal(id)]].concat(), ty };
         if let Some(scope) = self.scopes.last_mut() {
             scope.volatile_calls.push((place, call.clone()));
         }
@@ -147,11 +171,13 @@ struct Hoister<'b, 'a> {
 impl Hoister<'_, '_> {
     fn visit(&mut self, plan: &mut Plan) {
         if let Node::Join(join) = &mut plan.node
-            && join.kind == JoinKind::Inner
-            && let Some(residual) =
-                join.residual.take_if(|residual| calls_in([&*residual]).iter().any(|(id, _)| self.counts[id].0 > 1))
+            && calls_in(&join.residual).iter().any(|(id, _)| self.counts[id].0 > 1)
         {
-            *plan = filter(plan.take(), residual);
+            if join.kind != JoinKind::Inner {
+                correlate(join);
+            } else if let Some(residual) = join.residual.take() {
+                *plan = filter(plan.take(), residual);
+            }
         }
         match &mut plan.node {
             Node::Join(join) => self.visit_sides(join),

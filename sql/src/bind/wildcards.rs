@@ -75,16 +75,17 @@ impl Binder<'_> {
         let mut items: Vec<Item> = columns.into_iter().map(item).collect();
         for replacement in options.opt_replace.iter().flat_map(|replace| &replace.items) {
             let value = self.value(&replacement.expr)?;
-            find(&mut items, &replacement.column_name)?.value = value;
+            let at = find(&items, &replacement.column_name)?;
+            items[at].value = value;
         }
         let renamed = match &options.opt_rename {
             Some(RenameSelectItem::Single(one)) => std::slice::from_ref(one),
             Some(RenameSelectItem::Multiple(all)) => &all[..],
             None => &[],
         };
-        for rename in renamed {
-            find(&mut items, &rename.ident)?.name = folded(&rename.alias);
-        }
+        // All names refer to the columns before any renaming, so two can be swapped.
+        let places = renamed.iter().map(|rename| find(&items, &rename.ident)).collect::<Result<Vec<_>, _>>()?;
+        places.into_iter().zip(renamed).for_each(|(at, rename)| items[at].name = folded(&rename.alias));
         Ok(items)
     }
 }
@@ -187,9 +188,9 @@ fn item(column: Visible) -> Item {
     Item::of_column(column.name, column.value)
 }
 
-fn find<'i>(items: &'i mut [Item], name: &Ident) -> Result<&'i mut Item, SqlError> {
+fn find(items: &[Item], name: &Ident) -> Result<usize, SqlError> {
     match items.iter().position(|item| matches(name, &item.name)) {
-        Some(at) => Ok(&mut items[at]),
+        Some(at) => Ok(at),
         None => {
             let near = did_you_mean(&name.value, items.iter().map(|item| item.name.as_str()));
             let message = format!("there is no column '{}' behind *{near}", folded(name));

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Scanned, Table};
+use stoa_plan::barrier::may_fail;
 use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::{Recorder, ScanCounters};
@@ -100,12 +101,14 @@ impl ScanSource {
         if let Some(bad) = every.iter().find(|c| c.ordinal != ROW_ADDRESS && c.ordinal as usize >= table.def.columns.len()) {
             return Err(Error::Internal(format!("table '{}' has no column {}", scan.table, bad.ordinal)));
         }
+        let segments = segments_of(&table, partition.filter(|_| !scan.reference))?;
+        let has_deleted = segments.iter().any(|source| source.scanned.deleted.is_some());
         let mut predicates = Vec::new();
         let mut rest = Vec::new();
         for (at, filter) in scan.filters.iter().enumerate() {
             match crate::expression::scan_predicate(filter, &every, parameters, settings)? {
-                // Predicates are reordered by cost. The residual runs after them and in order, so that earlier filters guard this one.
-                Some((_, stoa_columnstore::Predicate::Function(_))) if at > 0 && stoa_plan::barrier::may_fail(filter) => {
+                // Predicates are reordered and see whole dictionaries. The residual runs in order, on the remaining rows only.
+                Some((_, stoa_columnstore::Predicate::Function(_))) if (at > 0 || has_deleted) && may_fail(filter) => {
                     rest.push(filter)
                 }
                 Some((id, predicate)) if ordinal(&every, id)? != ROW_ADDRESS as usize => {
@@ -125,7 +128,6 @@ impl ScanSource {
             }
         }
         predicates.sort_by_key(ScanPredicate::guess);
-        let segments = segments_of(&table, partition.filter(|_| !scan.reference))?;
         let mut outputs = Vec::new();
         let mut layout = Layout::default();
         for column in columns {
