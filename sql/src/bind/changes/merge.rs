@@ -5,7 +5,8 @@ use sqlparser::ast::{
     MergeClauseKind, MergeInsertExpr, MergeInsertKind, SelectItem, Spanned, Statement as Ast, TableFactor, TableWithJoins, With,
 };
 use stoa_error::Cause;
-use stoa_plan::Query;
+use stoa_plan::optimizer::is_volatile;
+use stoa_plan::{ColumnId, Node, Plan, Query};
 
 use super::{Change, First, ROW_COLUMN, TARGET, changed_table, column_item, defaults, quoted, select, statement};
 use crate::bind::with::volatile;
@@ -41,8 +42,33 @@ pub fn bind_merge(merge: &Merge, catalog: &dyn Catalog) -> Result<Vec<MergeStep>
         let change =
             Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first: First::default(), shape: None };
         let clauses = Clauses { ast: &ast, target: target.replaced_by(&quoted(TARGET)), change };
-        (0..ast.clauses.len()).filter_map(|at| clauses.step(at).transpose()).collect()
+        let steps = (0..ast.clauses.len()).filter_map(|at| clauses.step(at).transpose());
+        let steps = steps.collect::<Result<Vec<MergeStep>, SqlError>>()?;
+        // The calls in views and samples are not in the text.
+        if steps.len() > 1 && volatile(&ast).is_none() && steps.iter().any(has_volatile_rows) {
+            let message = "a volatile view or a sample in MERGE would give each WHEN other rows: store its rows in a table first";
+            return Err(SqlError::at(message, ast.source.span().start));
+        }
+        Ok(steps)
     })
+}
+
+/// Whether volatile values decide which rows a step changes, and not just what it writes.
+fn has_volatile_rows(step: &MergeStep) -> bool {
+    let (MergeStep::Update(query) | MergeStep::Delete(query) | MergeStep::Insert(query)) = step;
+    query.plans().into_iter().any(|plan| selects_by_volatile(plan, &mut vec![]))
+}
+
+/// Whether a node other than a projection reads a volatile value. `columns` collects the columns that hold such values.
+fn selects_by_volatile(plan: &Plan, columns: &mut Vec<ColumnId>) -> bool {
+    if plan.inputs().into_iter().any(|input| selects_by_volatile(input, columns)) {
+        return true;
+    }
+    let varies = |expr: &stoa_plan::Expr| is_volatile(expr) || expr.columns().iter().any(|id| columns.contains(id));
+    let Node::Project { exprs, .. } = &plan.node else { return plan.expressions().into_iter().any(varies) };
+    let found: Vec<ColumnId> = exprs.iter().filter(|(_, value)| varies(value)).map(|(field, _)| field.id).collect();
+    columns.extend(found);
+    false
 }
 
 /// Source and conditions are computed for each clause: they must give the same each time.
