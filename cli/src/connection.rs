@@ -16,6 +16,7 @@ use crate::engine::Engine;
 pub use cluster::ClusterConnection;
 
 /// A place that runs SQL.
+#[allow(clippy::large_enum_variant, reason = "a process has one, and the variants are public")]
 pub enum Connection {
     /// A data directory.
     Embedded(Engine),

@@ -38,7 +38,7 @@ impl Principal {
         match catalog.user(&account.name) {
             // A snapshot from an older coordinator lacks `created`. Hashes are salted, so an equal one also identifies the account.
             Some(user) => user.created != account.created && user.password_hash != account.password_hash,
-            // An administrator who drops the last user keeps the session.
+            // The session that drops the last user stays usable.
             None => !(catalog.users.is_empty() && account.grants.allow(Privilege::Cluster, &Scope::Everywhere)),
         }
     }

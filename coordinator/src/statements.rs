@@ -65,7 +65,7 @@ impl Statements {
         metrics::histogram!("stoa_statement_seconds").record(took.as_secs_f64());
         match &outcome {
             Err(failure) if failure.kind == FailureKind::Denied => {
-                tracing::info!(sql = line(sql), ?took, error = %failure, "{word}")
+                tracing::info!(sql = line(sql), ?took, error = %failure, "{word}");
             }
             Err(failure) => {
                 let error = error_without_password(sql, failure.to_string());

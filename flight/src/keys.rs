@@ -10,7 +10,7 @@ use stoa_rpc::FlightResult;
 use stoa_rpc::session::Cancelled;
 
 use crate::logins::Login;
-use crate::metadata::{CATALOG, literal};
+use crate::metadata::CATALOG;
 use crate::statements::internal;
 
 fn schema(fields: &[(&str, DataType, bool)]) -> Schema {
@@ -42,14 +42,10 @@ impl Login {
     pub fn primary_keys(&self, command: &CommandGetPrimaryKeys, cancelled: &Cancelled) -> FlightResult<RecordBatch> {
         use DataType::{Int32, Utf8};
         let database = command.db_schema.clone().unwrap_or_else(|| self.inner.session().database());
-        let sql = format!(
-            "SELECT '{CATALOG}', TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, ORDINAL_POSITION, CONSTRAINT_NAME \
-             FROM information_schema.KEY_COLUMN_USAGE WHERE CONSTRAINT_NAME = 'PRIMARY' AND TABLE_SCHEMA = {} AND TABLE_NAME = {} \
-             ORDER BY ORDINAL_POSITION",
-            literal(&database),
-            literal(&command.table)
-        );
-        let rows = self.query(&sql, cancelled)?;
+        let sql = "SELECT ?, TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, ORDINAL_POSITION, CONSTRAINT_NAME \
+             FROM information_schema.KEY_COLUMN_USAGE WHERE CONSTRAINT_NAME = 'PRIMARY' AND TABLE_SCHEMA = ? AND TABLE_NAME = ? \
+             ORDER BY ORDINAL_POSITION";
+        let rows = self.query(sql, &[CATALOG, &database, &command.table], cancelled)?;
         let types = [Utf8, Utf8, Utf8, Utf8, Int32, Utf8];
         let columns = rows.columns().iter().zip(&types).map(|(column, ty)| cast(column, ty));
         let mut columns: Vec<ArrayRef> = columns.collect::<Result<_, _>>().map_err(internal)?;

@@ -24,11 +24,6 @@ pub(crate) const CATALOG: &str = "def";
 /// Types of tables in `information_schema`, and as programs know them.
 const TYPES: [(&str, &str); 3] = [("BASE TABLE", "TABLE"), ("SYSTEM VIEW", "SYSTEM TABLE"), ("VIEW", "VIEW")];
 
-/// A text as SQL writes it.
-pub(crate) fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
-}
-
 /// A name as SQL writes it.
 pub(crate) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
@@ -46,9 +41,10 @@ pub(crate) fn refused(error: Refused) -> Failure {
 }
 
 impl Login {
-    /// The rows of a query about tables.
-    pub fn query(&self, sql: &str, cancelled: &Cancelled) -> FlightResult<RecordBatch> {
-        let found = self.inner.session().query(sql, &CancelToken::from(cancelled.clone())).map_err(Error::into_failure)?;
+    /// The rows of a query about tables, with strings as its parameters.
+    pub fn query(&self, sql: &'static str, values: &[&str], cancelled: &Cancelled) -> FlightResult<RecordBatch> {
+        let (session, cancel) = (self.inner.session(), CancelToken::from(cancelled.clone()));
+        let found = session.query_with(sql, values, &cancel).map_err(Error::into_failure)?;
         Ok(concat_batches(&found.schema, &found.batches).map_err(internal)?)
     }
 
@@ -60,7 +56,7 @@ impl Login {
 
     pub fn databases(&self, command: CommandGetDbSchemas, cancelled: &Cancelled) -> FlightResult<RecordBatch> {
         let mut databases = command.into_builder();
-        let found = self.query("SELECT SCHEMA_NAME FROM information_schema.SCHEMATA", cancelled)?;
+        let found = self.query("SELECT SCHEMA_NAME FROM information_schema.SCHEMATA", &[], cancelled)?;
         let names = found.column(0).as_string_view();
         names.iter().flatten().for_each(|name| databases.append(CATALOG, name));
         Ok(databases.build().map_err(refused)?)
@@ -73,13 +69,9 @@ impl Login {
     }
 
     pub fn tables(&self, command: &CommandGetTables, cancelled: &Cancelled) -> FlightResult<RecordBatch> {
-        let like = |column: &str, pattern: &Option<String>| {
-            pattern.as_ref().map(|pattern| format!(" AND {column} LIKE {}", literal(pattern))).unwrap_or_default()
-        };
-        let filters =
-            like("TABLE_SCHEMA", &command.db_schema_filter_pattern) + &like("TABLE_NAME", &command.table_name_filter_pattern);
-        let sql = format!("SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES WHERE 1 = 1{filters}");
-        let found = self.query(&sql, cancelled)?;
+        let sql = "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES WHERE TABLE_SCHEMA LIKE ? AND TABLE_NAME LIKE ?";
+        let patterns = [&command.db_schema_filter_pattern, &command.table_name_filter_pattern];
+        let found = self.query(sql, &patterns.map(|pattern| pattern.as_deref().unwrap_or("%")), cancelled)?;
         let session = self.inner.session();
         let mut tables = command.clone().into_builder();
         let column = |at: usize| found.column(at).as_string_view();

@@ -58,7 +58,7 @@ pub use mysql::{MySqlPart, MySqlStatement, MySqlToken, Quoting, mysql_statements
 pub use numbers::{NumberCall, sequence_of};
 pub use over::{bind_over, in_backquotes, rename_column};
 pub use parse::{parse, rename_tables, split, with_arguments};
-pub use prepared::{PreparedStatement, prepare};
+pub use prepared::{PreparedStatement, internal_statement, prepare};
 pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
 pub use shape::Shape;
 pub use statement::{Access, Assignment, SessionList, Setting};

@@ -48,6 +48,23 @@ pub fn prepare(sql: &str) -> Result<PreparedStatement, SqlError> {
     Ok(PreparedStatement { statement, parameters })
 }
 
+/// A statement of the engine's own: a fixed template, with a table in place of `$table` and integers in place of each `?`.
+///
+/// # Errors
+/// If the template cannot be parsed.
+pub fn internal_statement(template: &'static str, table: &str, values: &[i64]) -> Result<Statement, SqlError> {
+    let ((database, table), mut values) = (stoa_plan::names::parted(table), values.iter());
+    let name = |name: &str| Token::make_word(name, Some('"'));
+    let filled = token::fixed(template)?.into_iter().flat_map(|token| match token.token {
+        Token::Placeholder(written) if written == "$table" => {
+            database.into_iter().flat_map(|database| [name(database), Token::Period]).chain([name(table)]).collect()
+        }
+        Token::Placeholder(_) if let Some(value) = values.next() => number(*value < 0, value.unsigned_abs().to_string()),
+        other => vec![other],
+    });
+    crate::parse::statement(&filled.map(TokenWithSpan::wrap).collect::<Vec<_>>(), &token::Lines::new(""))
+}
+
 impl PreparedStatement {
     /// The statement, with its parameters unbound.
     #[must_use]

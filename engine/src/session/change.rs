@@ -10,7 +10,6 @@ use arrow::datatypes::{DataType, UInt64Type};
 use stoa_columnstore::{Computed, RowNames, TableDef};
 use stoa_exec::{CancelToken, QueryResult};
 use stoa_plan::Query;
-use stoa_plan::names::parted;
 use stoa_sql::{Delete, Insert, OnDuplicate, Statement, Update};
 
 use super::cast_errors::CastQuery;
@@ -114,10 +113,8 @@ pub(super) fn delete(session: &Session, delete: &Delete, cancel: &CancelToken) -
 
 /// Deletes all rows of a table.
 pub(super) fn delete_all(session: &Session, table: &str, cancel: &CancelToken) -> Result<Outcome> {
-    let (database, name) = parted(table);
-    let name: Vec<String> = database.into_iter().chain([name]).map(rules::quoted).collect();
-    match &stoa_sql::parse(&format!("DELETE FROM {}", name.join(".")))?[..] {
-        [Statement::Delete(all)] => delete(session, all, cancel).map(|_| Outcome::Done(format!("table {table} is empty"))),
+    match &stoa_sql::internal_statement("DELETE FROM $table", table, &[])? {
+        Statement::Delete(all) => delete(session, all, cancel).map(|_| Outcome::Done(format!("table {table} is empty"))),
         _ => Err(Error::Invalid(format!("table '{table}' cannot be emptied"))),
     }
 }

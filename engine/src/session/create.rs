@@ -46,7 +46,9 @@ pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &Qu
             transaction.lock(&replaced, TableState::Locked)?;
             (bound, arrays) = bind()?;
         }
-        let table = CreateTable { columns: columns(table, &bound.output, &arrays, session.mysql)?, ..table.clone() };
+        // The leader runs every forwarded statement in a MySQL session.
+        let mysql = session.mysql && query.dialect() != stoa_sql::Dialect::Stoa;
+        let table = CreateTable { columns: columns(table, &bound.output, &arrays, mysql)?, ..table.clone() };
         let plan = session.physical(bound)?;
         let fill = &mut |rows: &mut dyn Rows| write_query(session, &plan, rows, cancel);
         let rows = publish(session, transaction, &ddl::with_common_key(session, &table), Some(fill))?;

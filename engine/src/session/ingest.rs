@@ -116,7 +116,7 @@ impl Session {
         self.admit(&statement, cancel)?;
         let mut rows = 0;
         let mut run = || {
-            let is_leader = self.store.cluster().is_none_or(|cluster| cluster.is_leader());
+            let is_leader = self.store.cluster().is_none_or(crate::ClusterStore::is_leader);
             rows = if is_leader { create::create_filled(&own, create, fill)? } else { own.create_staged(create, fill, cancel)? };
             Ok(())
         };

@@ -210,8 +210,21 @@ impl Session {
     /// # Errors
     /// If the text is not exactly one query, or it fails.
     pub fn query(&self, sql: &str, cancel: &CancelToken) -> Result<QueryResult> {
+        self.collect_query(&stoa_sql::parse(sql)?, cancel)
+    }
+
+    /// Runs one query with strings as its parameters.
+    ///
+    /// # Errors
+    /// As [`Session::query`], or if the number of values is wrong.
+    pub fn query_with(&self, sql: &str, values: &[&str], cancel: &CancelToken) -> Result<QueryResult> {
+        let values: Vec<_> = values.iter().map(|value| variables::string((*value).to_owned())).collect();
+        self.collect_query(&[stoa_sql::prepare(sql)?.bind(&values)?], cancel)
+    }
+
+    fn collect_query(&self, statements: &[Statement], cancel: &CancelToken) -> Result<QueryResult> {
         let here = self.here();
-        let found = match stoa_sql::parse(sql)?.as_slice() {
+        let found = match statements {
             [statement @ Statement::Query(query)] => match here.with_file_tables(statement)? {
                 Some((session, Statement::Query(query))) => session.collect_committed(&session.plan(&query)?, cancel),
                 _ => here.with_replan(cancel, || here.store.execute(&here.plan(query)?, cancel)),

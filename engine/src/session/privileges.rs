@@ -11,7 +11,7 @@ impl Session {
     /// # Errors
     /// If it was dropped, even if another user has its name now.
     pub fn check_login(&self) -> Result<()> {
-        self.store.cluster().map_or(Ok(()), |cluster| cluster.check_login())
+        self.store.cluster().map_or(Ok(()), crate::ClusterStore::check_login)
     }
 
     /// Checks a statement as the client wrote it, before temporary tables get their internal names.

@@ -203,27 +203,33 @@ impl Session {
         let scope = self.store.plan_basis().map(|basis| basis.scope).unwrap_or_default();
         let taken = self.store.sequences().of(&scope, sequence);
         let mut taken = taken.lock();
-        let back = if called { "" } else { " - increment_by" };
-        self.update_sequence(sequence, &format!("({value}){back}"), cancel)?;
+        let set = "UPDATE $table SET last_value = ? - ? * increment_by RETURNING *";
+        self.update_sequence(sequence, set, [value, (!called).into()], cancel)?;
         *taken = Taken::default();
         Ok(value)
     }
 
     /// Takes a range from the sequence: its first number, their distance, how many they are.
     fn take_range(&self, sequence: &str, count: i64, above: Option<i64>, cancel: &CancelToken) -> Result<(i64, i64, i64)> {
-        let from = above.map_or("last_value".to_owned(), |above| format!("greatest(last_value, ({above}))"));
-        let [last, increment, max] = self.update_sequence(sequence, &format!("{from} + {count} * increment_by"), cancel)?;
+        let advance = "UPDATE $table SET last_value = greatest(last_value, ?) + ? * increment_by RETURNING *";
+        let [last, increment, max] = self.update_sequence(sequence, advance, [above.unwrap_or(i64::MIN), count], cancel)?;
         let first = last - (count - 1) * increment;
         let left = if last <= max { count } else { ((max - first).div_euclid(increment) + 1).clamp(0, count) };
         Ok((first, increment, left))
     }
 
     /// Sets the last number of a sequence: that number, the increment and the largest one.
-    fn update_sequence(&self, sequence: &str, last: &str, cancel: &CancelToken) -> Result<[i64; 3]> {
+    fn update_sequence(
+        &self,
+        sequence: &str,
+        template: &'static str,
+        values: [i64; 2],
+        cancel: &CancelToken,
+    ) -> Result<[i64; 3]> {
         let def = self.store.table(sequence).filter(|def| is_sequence(def)).ok_or_else(|| no_sequence(sequence))?;
-        let name = def.name.replace('"', "\"\"");
-        let sql = format!("UPDATE \"{name}\" SET last_value = {last} RETURNING last_value, increment_by, max_value");
-        let [Statement::Update(update)] = &stoa_sql::parse(&sql)?[..] else { return Err(no_sequence(sequence)) };
+        let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, &values)? else {
+            return Err(no_sequence(sequence));
+        };
         // It is no part of an open transaction: numbers that are rolled back are gaps.
         let beside = Session::new(self.store.separate()?.unwrap_or_else(|| self.store.clone()));
         let outcome = beside.with_replan(cancel, || change::update(&beside, update, cancel))?;

@@ -19,7 +19,7 @@ impl Binder<'_> {
         let mut conditional = HashSet::new();
         for plan in self.subplans.iter().map(|subplan| &subplan.plan).chain([&*root]) {
             plan.walk(&mut |node| {
-                node.expressions().into_iter().for_each(|expr| find_conditional(expr, false, &mut conditional))
+                node.expressions().into_iter().for_each(|expr| find_conditional(expr, false, &mut conditional));
             });
         }
         if conditional.is_empty() {

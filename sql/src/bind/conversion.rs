@@ -8,8 +8,8 @@ use sqlparser::tokenizer::{Location, TokenWithSpan};
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Value};
 
 use super::common_type::converted;
-use super::{Binder, NoTables, numbers};
-use crate::{Dialect, prepared, token};
+use super::{Binder, NoTables, numbers, template};
+use crate::{Dialect, prepared};
 
 /// An operation that is written as part of a literal.
 #[derive(Clone, Debug, PartialEq)]
@@ -111,7 +111,7 @@ impl Conversion {
 /// The expression that stands for a value in a prepared statement.
 fn syntax(literal: &Literal) -> Option<Ast> {
     let tokens: Vec<TokenWithSpan> = prepared::literal(literal)?.into_iter().map(TokenWithSpan::wrap).collect();
-    token::parser(&tokens).parse_expr().ok()
+    template::expr_of_tokens(&tokens).ok()
 }
 
 /// Whether binding [`syntax`] is known to return the same type and value.

@@ -10,7 +10,7 @@ use stoa_error::Cause;
 use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, SortKey, UnaryOp};
 
 use super::scope::{Clause, Scope, Visible};
-use super::{Binder, Relation, column, extended, filter, project};
+use super::{Binder, Relation, column, extended, filter, project, template};
 use crate::over::OneTable;
 use crate::token::{self, Lines};
 use crate::{Dialect, SessionNames, SqlError, TableInfo, types};
@@ -103,7 +103,7 @@ impl RowQuery {
         selection: RowSelection,
         output: &[usize],
     ) -> Result<(Query, bool), SqlError> {
-        let tokens = self.values.iter().map(|value| value.text().map_or(Ok(vec![]), token::tokenize));
+        let tokens = self.values.iter().map(|value| value.text().map_or(Ok(vec![]), template::definition_tokens));
         let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
         let deepest = tokens.iter().find(|tokens| !token::is_shallow(tokens));
         over_table(table, session, deepest.map_or(&[], Vec::as_slice), |mut binder, Relation { mut plan, columns: mut slots }| {
@@ -151,7 +151,7 @@ pub fn column_references(
     table: &TableInfo,
     session: &SessionNames,
 ) -> Result<Vec<ColumnReference>, SqlError> {
-    let tokens = token::tokenize(expression)?;
+    let tokens = template::definition_tokens(expression)?;
     let names =
         over_table(table, session, &tokens, |mut binder, rows| Ok(binder.row_expression(&tokens, scope, &rows.columns)?.1))?;
     let (lines, mut references) = (Lines::new(expression), vec![]);
@@ -234,9 +234,7 @@ impl Binder<'_> {
         names: &RowScope,
         slots: &[Field],
     ) -> Result<(Expr, Vec<(usize, Ident)>), SqlError> {
-        let mut parser = token::parser(tokens);
-        let written = parser.parse_expr().map_err(SqlError::from_parser)?;
-        token::expect_end(&parser)?;
+        let written = template::expr_of_tokens(tokens)?;
         let visible = |(name, at): &(String, usize)| {
             let (table, name, value) = (Some(names.table.clone()), name.clone(), slot(slots, *at)?);
             Ok(Visible { database: None, table, name, value, starred: true, bare: true })

@@ -160,7 +160,7 @@ impl Binder<'_> {
             return Err(SqlError::new("a subquery that is used as a value must have one column"));
         };
         if self.is_apart(&plan) {
-            let repeatable = super::with::volatile(query).is_none();
+            let repeatable = super::with::volatile(query).is_none() && !super::with::is_volatile(&plan);
             let parameter = self.parameter(plan, value);
             if repeatable && self.views == 0 {
                 self.values.push((query.clone(), outside, parameter.clone()));

@@ -57,6 +57,11 @@ pub(super) fn stored_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlE
     Ok(tokens)
 }
 
+/// As [`stored_tokens`], with their positions in the definition.
+pub(super) fn definition_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
+    token::tokenize(definition)
+}
+
 /// The expression that tokens are.
 pub(super) fn expr_of_tokens(tokens: &[TokenWithSpan]) -> Result<Expr, SqlError> {
     token::on_deep_stack(tokens, || {

@@ -57,7 +57,7 @@ fn calls_in<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Vec<(CallId, Expr)
 fn count_calls(plan: &Plan) -> HashMap<CallId, (usize, Expr)> {
     let mut counts = HashMap::new();
     plan.walk(&mut |node| {
-        calls_in(node.expressions()).into_iter().for_each(|(id, call)| counts.entry(id).or_insert((0, call)).0 += 1)
+        calls_in(node.expressions()).into_iter().for_each(|(id, call)| counts.entry(id).or_insert((0, call)).0 += 1);
     });
     counts
 }

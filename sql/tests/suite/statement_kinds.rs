@@ -1,4 +1,4 @@
-//! Ties `ci/statements.txt` to [`Statement`]: a new kind does not compile until it is named here, and fails until that table says how it
+//! Ties `ci/statements.txt` to [`Statement`]: a new kind does not compile until it is named here, and fails until that table states how it
 //! behaves under ROLLBACK, in a read-only session and without privileges.
 
 use std::collections::BTreeSet;

@@ -17,8 +17,11 @@ const PARSING: [&str; 9] = [
     "Tokenizer::",
 ];
 /// The functions that take the text of a stored definition, and the files that have one.
-const STORED: [(&str, [&str; 2]); 2] =
-    [("view_tokens(", ["search_path.rs", "view_text.rs"]), ("stored_tokens(", ["changes/defaults.rs", "listing.rs"])];
+const STORED: [(&str, &[&str]); 3] = [
+    ("view_tokens", &["search_path.rs", "view_text.rs"]),
+    ("stored_tokens", &["changes/defaults.rs", "listing.rs"]),
+    ("definition_tokens", &["row_query.rs"]),
+];
 
 /// Calls of the tokenizer and the parser in the binder.
 #[must_use]

@@ -25,6 +25,7 @@ fn temporary_tables_and_grants_through_a_follower() {
     assert_eq!(run("root", sql), "s 3 n 0 a,table");
     let sql = "SET TIME ZONE '+02:00'; CREATE TABLE z AS SELECT hour(from_unixtime(0)) AS h; SELECT * FROM z";
     assert_eq!(run("root", sql), "h 2");
+    assert_eq!(run("root", "CREATE TABLE n AS SELECT 1 AS a; INSERT INTO n VALUES (NULL); SELECT count(*) AS n FROM n"), "n 2");
     run("root", "CREATE USER root IDENTIFIED BY 'secret'");
     run(
         "root",

@@ -109,7 +109,7 @@ impl ScanSource {
             match crate::expression::scan_predicate(filter, &every, parameters, settings)? {
                 // Predicates are reordered and see whole dictionaries. The residual runs in order, on the remaining rows only.
                 Some((_, stoa_columnstore::Predicate::Function(_))) if (at > 0 || has_deleted) && may_fail(filter) => {
-                    rest.push(filter)
+                    rest.push(filter);
                 }
                 Some((id, predicate)) if ordinal(&every, id)? != ROW_ADDRESS as usize => {
                     ScanPredicate::add(&mut predicates, ordinal(&every, id)?, predicate);
