@@ -18,8 +18,8 @@ const MAX_BRACKETS: usize = 128;
 const MAX_DEPTH: usize = 32_000;
 /// Subscripts, fields and method calls in a row.
 const MAX_DIMENSIONS: usize = 400;
-/// Values of an IN list.
-const MAX_IN_VALUES: usize = 1_000_000;
+/// Values of one list.
+const MAX_LIST_VALUES: usize = 1_000_000;
 /// Trees up to this depth can be dropped on any stack.
 const SHALLOW: usize = 300;
 
@@ -169,26 +169,30 @@ pub(crate) fn depth(tokens: &[TokenWithSpan]) -> Result<usize, SqlError> {
     if depth > MAX_DEPTH { Err(SqlError::new(too_deep())) } else { Ok(depth) }
 }
 
-/// Refuses a huge IN list before it is tokenized, as its tokens and its tree would take a hundred times the memory of its text.
-pub(crate) fn check_in_lists(sql: &str) -> Result<(), SqlError> {
+/// Refuses a huge list of values before it is tokenized, as its tokens and its tree would take a hundred times the memory of its text.
+pub(crate) fn check_lists(sql: &str) -> Result<(), SqlError> {
     let (text, mut at) = (sql.as_bytes(), 0);
-    // For each open parenthesis, the commas so far if it is that of an IN.
-    let mut lists: Vec<Option<usize>> = vec![];
-    while text.len() > 2 * MAX_IN_VALUES && at < text.len() && lists.len() <= MAX_BRACKETS {
+    // For the statement and each open bracket: whether it is that of an IN, and the commas so far.
+    let mut lists = vec![(false, 0)];
+    while text.len() > 2 * MAX_LIST_VALUES && at < text.len() && lists.len() <= MAX_BRACKETS {
         let until = |end: &[u8]| memchr::memmem::find(&text[at + 1..], end).map_or(text.len(), |found| at + found + end.len());
         match text[at..] {
             [quote @ (b'\'' | b'"' | b'`'), ..] => at = memchr::memchr(quote, &text[at + 1..]).map_or(text.len(), |n| at + 1 + n),
             [b'-', b'-', ..] => at = until(b"\n"),
             [b'/', b'*', ..] => at = until(b"*/"),
-            [b'(', ..] => {
+            [b'(' | b'[' | b'{', ..] => {
                 let word = text[..at].trim_ascii_end().rsplit(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_').next();
-                lists.push(word.filter(|word| word.eq_ignore_ascii_case(b"IN")).map(|_| 0));
+                lists.push((word.is_some_and(|word| word.eq_ignore_ascii_case(b"IN")), 0));
             }
-            [b')', ..] => lists.truncate(lists.len().saturating_sub(1)),
-            [b',', ..] if let Some(Some(commas)) = lists.last_mut() => {
-                *commas += 1;
-                if *commas >= MAX_IN_VALUES {
-                    return Err(SqlError::new(format!("more than {MAX_IN_VALUES} values in an IN list; use a table")));
+            [b')' | b']' | b'}', ..] => lists.truncate(lists.len().max(2) - 1),
+            [b';', ..] => lists = vec![(false, 0)],
+            [b',', ..] if let Some((is_in, commas)) = lists.last_mut() => {
+                // The rows of VALUES are not limited.
+                *commas += usize::from(*is_in || !text[at + 1..].trim_ascii_start().starts_with(b"("));
+                if *commas >= MAX_LIST_VALUES {
+                    return Err(SqlError::new(format!(
+                        "more than {MAX_LIST_VALUES} values in an IN list or another list; use a table"
+                    )));
                 }
             }
             _ => {}

@@ -49,7 +49,7 @@ pub(crate) fn tokenize_as(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSp
 
 /// The tokens as they are written.
 pub(crate) fn lex(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
-    nesting::check_in_lists(sql)?;
+    nesting::check_lists(sql)?;
     let tokens = Tokenizer::new(&GRAMMAR, sql).tokenize_with_location().map_err(|e| SqlError::at(e.message, e.location))?;
     Ok(dialect.read(tokens))
 }

@@ -56,6 +56,7 @@ fn deeper_and_larger_statements_are_refused() {
         (format!("SELECT NULL::{}", nested(1000, "STRUCT<a INT, b ", "INT", "")), "nested too deeply"),
         (format!("SELECT NULL::INT{}", "[]".repeat(10_000)), "array dimensions"),
         (format!("SELECT 1 IN (1{})", ",1".repeat(1_000_000)), "IN list"),
+        (format!("SELECT [1{}]", ",1".repeat(1_000_000)), "another list"),
         (format!("SELECT a AS a0{aliases} FROM t"), "too large"),
         (chain(30, "SELECT a FROM @ UNION ALL SELECT a FROM @"), "too large"),
     ] {
