@@ -33,8 +33,12 @@ impl Binder<'_> {
             self.share_no_literals();
             return Ok(value);
         }
+        let (subplans, waiting) = (self.subplans.len(), scope.waiting.len());
         let value = self.subquery_value(written)?;
-        if super::with::volatile(written).is_none() {
+        // Calls in views and CTEs appear only in the plan.
+        let is_volatile = self.subplans.iter().skip(subplans).any(|subplan| super::with::is_volatile(&subplan.plan))
+            || self.scope()?.waiting.iter().skip(waiting).any(|join| super::with::is_volatile(&join.plan));
+        if !is_volatile && super::with::volatile(written).is_none() {
             self.scope()?.listed.push((written.clone(), value.clone()));
         }
         Ok(value)
