@@ -92,7 +92,10 @@ fn publish(
 ) -> Result<u64> {
     let store = &*session.store;
     let mut def = match &create.like {
-        Some(like) => copied(create, like, &expressions::unqualified(session, &*session.described(&like.table)?)?)?,
+        Some(like) => {
+            let source = session.clone().with_temporary_targets().described(&like.table)?;
+            copied(create, like, &expressions::unqualified(session, &source)?)?
+        }
         None => ddl::table_def(create)?,
     };
     expressions::check(session, &def)?;

@@ -30,7 +30,7 @@ impl Session {
         cluster.set_temporary_tables(self.temporary.names(database).into_iter().map(|(_, internal)| internal).collect());
         let mut resolved = statement.clone();
         if let Some(name) = resolved_at_execution(&mut resolved)
-            && let Some(internal) = self.temporary.name(database, name)
+            && let Some(internal) = self.sources().name(database, name)
         {
             *name = internal;
         }

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use stoa_admin::{AdminCommand, UserCommand};
-use stoa_plan::names::{parted, qualified};
-use stoa_sql::{Catalog, CatalogEntry, Delete, Insert, Statement, Update};
+use stoa_plan::names::parted;
+use stoa_sql::{Catalog, CatalogEntry, CreateTable, Delete, Insert, Statement, Update};
 
 use super::temporary::Temporary;
 use super::{Session, View};
@@ -16,7 +16,12 @@ use crate::{Error, Result};
 impl Session {
     /// The temporary table or view that a query finds under a name.
     pub(crate) fn temporary_relation(&self, view: &View<'_>, name: &str) -> Option<CatalogEntry> {
-        View { temporary: self.temporary_sources.as_ref().unwrap_or(&self.temporary), ..*view }.temporary_entry(name)
+        View { temporary: self.sources(), ..*view }.temporary_entry(name)
+    }
+
+    /// The temporary relations that the statement can read, in a query or with LIKE.
+    pub(super) fn sources(&self) -> &Temporary {
+        self.temporary_sources.as_ref().unwrap_or(&self.temporary)
     }
 
     /// The statement without default schemas in its targets, and the session to run it in; `None` if neither changes.
@@ -42,20 +47,16 @@ impl Session {
         if stored.is_empty() {
             return Ok(None);
         }
-        let session = match &mut resolved {
+        let session = match statement {
             _ if !stored.iter().any(|name| is_temporary(name)) => self.clone(),
             // CREATE itself determines whether the new object is temporary.
-            Statement::CreateTable(table) => {
-                if let Some(like) =
-                    table.like.as_mut().filter(|like| stored.contains(&like.table) && !others.contains(&like.table))
-                {
-                    like.table = qualified(self.store.database_name(), &like.table);
-                }
-                self.clone()
+            Statement::CreateTable(CreateTable { like: Some(like), .. }) if !others.contains(&like.table) => {
+                Session { temporary_sources: Some(Arc::new(Temporary::new(&self.store))), ..self.clone() }
             }
-            Statement::CreateTableAs { .. } | Statement::CreateView { .. } | Statement::CreateTemporaryView { .. } => {
-                self.clone()
-            }
+            Statement::CreateTable(_)
+            | Statement::CreateTableAs { .. }
+            | Statement::CreateView { .. }
+            | Statement::CreateTemporaryView { .. } => self.clone(),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
                 Session { temporary_sources: Some(self.temporary.clone()), ..self.without_temporary() }
             }
@@ -95,7 +96,7 @@ impl Session {
         Session { temporary: Arc::new(Temporary::new(&self.store)), ..self.clone() }
     }
 
-    /// The session for a data-modifying CTE, which has a target of its own.
+    /// The session for a data-modifying CTE or a LIKE clause, whose table is resolved as a source of the statement.
     pub(super) fn with_temporary_targets(mut self) -> Session {
         if let Some(temporary) = self.temporary_sources.take() {
             self.temporary = temporary;

@@ -201,7 +201,12 @@ impl Resolver<'_> {
     fn statement(&mut self, statement: &mut Statement) -> Result<()> {
         match statement {
             Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => {
-                table.like.as_mut().map(|like| self.resolve(&mut like.table)).transpose()?;
+                table
+                    .like
+                    .as_mut()
+                    .filter(|_| self.session.sources().is_used())
+                    .map(|like| self.resolve(&mut like.table))
+                    .transpose()?;
                 if !std::mem::take(&mut table.temporary) {
                     return Ok(());
                 }
