@@ -76,6 +76,7 @@ pub const VARIABLES: [Variable; 32] = [
     test("STOA_SIMULATION_SEEDS", Takes::Number, "50", "Number of seeds of the simulation"),
     test("STOA_MODEL_SEED", Takes::Number, "1", "First seed of the model test of the storage"),
     test("STOA_MODEL_STEPS", Takes::Number, "12000", "Steps of the model test of the storage"),
+    test("STOA_PLAN_CACHE_SEED", Takes::Number, "1", "Seed of the differential test of the plan cache"),
     test("STOA_CORRELATED_SEED", Takes::Number, "1", "Queries of the test of correlated subqueries"),
     test("STOA_FUZZ_CASES", Takes::Number, "400", "Changed messages that are sent to nodes"),
     test("STOA_WRITER_DIRECTORY", Takes::Path, "", "Set by the durability test for its own process: the data directory"),

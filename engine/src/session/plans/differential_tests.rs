@@ -49,9 +49,9 @@ const STATEMENTS: [&str; 12] = [
     "DELETE FROM t WHERE # ~ ? RETURNING id",
 ];
 
-/// `STOA_SEED` selects other statements.
+/// `STOA_PLAN_CACHE_SEED` selects other statements.
 fn seed() -> u64 {
-    std::env::var("STOA_SEED").map_or(1, |seed| seed.parse().unwrap())
+    std::env::var("STOA_PLAN_CACHE_SEED").map_or(1, |seed| seed.parse().unwrap())
 }
 
 struct Random(u64);
