@@ -46,7 +46,7 @@ pub enum Takes {
 }
 
 /// All variables that are no options, those of tests included. docs/configuration.md has them from here.
-pub const VARIABLES: [Variable; 32] = [
+pub const VARIABLES: [Variable; 33] = [
     production("STOA_ISA", Takes::Level, "the processor's", "Highest instruction set that kernels use"),
     production(
         "STOA_DURABILITY",
