@@ -175,7 +175,8 @@ pub(super) fn between(
         let way_out = "COMMIT or ROLLBACK first";
         return Err(Error::Invalid(format!("a transaction is open, and this statement cannot be part of one: {way_out}")));
     }
-    let (mode, continues) = (*session.mode.lock(), !session.ddl_commits());
+    let continues = !session.ddl_commits();
+    let mode = *session.mode.lock();
     statement(session, &Statement::Commit, cancel)?;
     let done = run();
     if continues {
