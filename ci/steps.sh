@@ -1,0 +1,79 @@
+# The steps of .ci/run. Those from `mysql` on use the binary of `build`; `python` and `packages` also use the result of `wheel`.
+
+# The files that match the patterns, including uncommitted ones, except those in ci/unchecked.txt.
+checked() {
+    git ls-files --cached --others --exclude-standard -- "$@" | grep -vxFf ci/unchecked.txt
+}
+
+step_format() { cargo fmt --all --check; }
+step_generated() { ci/generate.sh --check; }
+step_build() { cargo test --workspace --no-run --locked; }
+
+step_lints() {
+    cargo clippy --workspace --all-targets --locked -- -D warnings
+    # The engine alone, without clusters.
+    cargo clippy --package stoa --no-default-features --locked -- -D warnings
+}
+
+step_python_lints() (
+    PATH="$tools/lints/bin:$PATH"
+    checked '*.py' ':!python' | xargs ruff check --isolated --no-cache --config 'src = ["benches"]' --select B,E,F,I,UP,RUF100 --line-length 150
+    checked '*.py' ':!python' ':!*/tests/*' | xargs mypy --strict --ignore-missing-imports --cache-dir /dev/null
+    cd python
+    ruff check --no-cache .
+    mypy --cache-dir /dev/null stoa examples
+)
+
+step_js_lints() {
+    checked '*.js' '*.mjs' '*.cjs' | NODE_PATH="$tools/eslint/node_modules" xargs "$tools/eslint/node_modules/.bin/eslint" --config ci/eslint.config.cjs
+}
+
+step_tests() {
+    local status=0 log="$work/tests.log"
+    # The test command of README.md, letter for letter.
+    cargo test --workspace 2>&1 | tee "$log" || status=$?
+    grep -E '^(     Running|   Doc-tests|test result:|error:)' "$log" || true
+    awk '/^test result:/ { passed += $4; failed += $6; ignored += $8 }
+         END { printf "total: %d passed, %d failed, %d ignored\n", passed, failed, ignored; exit passed == 0 || failed > 0 }' \
+        "$log" || status=1
+    return "$status"
+}
+
+step_wheel() {
+    rm -rf "$tools/wheels"
+    "$tools/main/bin/maturin" build --manifest-path python/Cargo.toml --profile dev --features after-tests --out "$tools/wheels"
+}
+
+step_mysql() {
+    PATH="$PATH:$tools/dbt/bin" CLASSPATH="$tools/libmariadb-java/usr/share/java/mariadb-java-client.jar" NODE_PATH="$tools/js/node_modules" \
+        "$python" ci/clients.py --stoa "$stoa"
+}
+
+step_flight() { "$python" ci/flight.py --stoa "$stoa"; }
+step_statements() { "$python" ci/statements.py --stoa "$stoa"; }
+step_console() { "$python" ci/console.py --stoa "$stoa"; }
+step_dashboard() { "$python" ci/dashboard.py --stoa "$stoa" --prometheus "$tools/prometheus/usr/bin/prometheus"; }
+
+step_python() {
+    pip_install "$tools/user" --force-reinstall "$tools"/wheels/*.whl
+    "$tools/user/bin/pytest" --quiet -p no:cacheprovider python/tests
+    (cd "$work" && MPLBACKEND=agg "$tools/user/bin/python" "$OLDPWD/python/examples/weather.py")
+}
+
+step_packages() {
+    local program out="$work/packages"
+    PATH="$tools/main/bin:$PATH" ci/packages/build.sh "$out" "$stoa" "$tools"/wheels/*.whl
+    (cd "$out" && sha256sum --check SHA256SUMS && dpkg-deb -x stoa_*.deb root && tar --extract --gzip --file stoa-*-linux-*.tar.gz)
+    for program in "$out/root/usr/bin/stoa" "$out"/stoa-*-linux-*/stoa; do
+        "$program" sql --data "$out/data" -c "SELECT 6 * 7 AS answer" --format csv | grep -x 42
+    done
+    # The files of a source distribution are older than what was compiled of them: only one that lacks a file is compiled again, and fails.
+    CARGO_TARGET_DIR="$target" MATURIN_PEP517_ARGS="--profile dev --features after-tests" pip_install "$work/source" "$out"/stoa-+([0-9.]).tar.gz
+    (cd "$work/source" && bin/python -c "import stoa; assert stoa.connect().execute('SELECT 6 * 7').fetchall() == [(42,)]")
+    "$python" ci/packages/containers.py --stoa "$out/root/usr/bin/stoa"
+}
+
+step_plans() {
+    mkdir "$work/plans"
+    "$python" benches/plans.py --work "$work/plans" --stoa "$stoa"
+}
