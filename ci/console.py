@@ -276,7 +276,7 @@ def cluster(browser: Browser, url: str, secret: str, leaf: int, shots: Path | No
         page.screenshot(path=shots / "cluster-lost-leaf.png")
     page.context.clear_cookies()
     page.click("nav >> text=Storage")
-    page.wait_for_selector("dialog[open] >> text=/session has ended/")
+    page.wait_for_selector("dialog[open] >> text=/session has expired/")
     page.fill("input[name=password]", secret)
     page.keyboard.press("Enter")
     page.wait_for_selector("[aria-label=Tables] >> text=stoa")

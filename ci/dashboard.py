@@ -58,7 +58,7 @@ def main() -> None:
         try:
             record = json.loads(Path(f"{folder}/c/cluster.json").read_text())
             logs = "\n".join(log.read_text() for log in Path(f"{folder}/c").glob("*.log"))
-            targets = re.findall(r"metrics and health are served address=(\S+)", logs)
+            targets = re.findall(r"serving metrics and health checks address=(\S+)", logs)
             assert len(targets) == len(record["nodes"]), logs
             Path(f"{folder}/prometheus.yml").write_text(CONFIGURATION.format(targets=json.dumps(targets)))
             command = [str(arguments.prometheus.resolve()), f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/data"]

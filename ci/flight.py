@@ -85,7 +85,7 @@ def queries(connection: Any) -> None:
         expect(cursor.fetchone(), (1001, "O'Brien\\", "y"))
         cursor.execute("DELETE FROM t WHERE i > 1 RETURNING i")
         expect(len(cursor.fetchall()), 1000)
-        refused("there is no table", cursor.execute, "SELECT * FROM nothing")
+        refused("table 'nothing' does not exist", cursor.execute, "SELECT * FROM nothing")
         refused("line 1", cursor.execute, "SELEC 1")
         refused("division by zero", lambda: cursor.execute("SELECT 1 / (i - 1) FROM t").fetchall())
         # Other calls go on while the rows of one are read.
@@ -135,7 +135,7 @@ def ingests(connection: Any) -> None:
     })
     with connection.cursor() as cursor:
         cursor.execute("DROP TABLE IF EXISTS made")
-        refused("no table 'made'", cursor.adbc_ingest, "made", rows, mode="append")
+        refused("table 'made' does not exist", cursor.adbc_ingest, "made", rows, mode="append")
         expect(cursor.adbc_ingest("made", rows, mode="create"), 200_000)
         refused("already exists", cursor.adbc_ingest, "made", rows, mode="create")
         expect(cursor.adbc_ingest("made", rows.select(["c", "a"]).slice(0, 10), mode="append"), 10)
@@ -152,7 +152,7 @@ def ingests(connection: Any) -> None:
         cursor.execute("DROP TABLE IF EXISTS strict")
         cursor.execute("CREATE TABLE strict (a INT NOT NULL)")
         refused("row 4", cursor.adbc_ingest, "strict", pyarrow.concat_tables(wrong), mode="append")
-        refused("no column 'z'", cursor.adbc_ingest, "strict", pyarrow.table({"z": [1]}), mode="append")
+        refused("column 'z' does not exist", cursor.adbc_ingest, "strict", pyarrow.table({"z": [1]}), mode="append")
         cursor.execute("SELECT count(*) FROM strict")
         expect(cursor.fetchone(), (0,))
         expect(cursor.adbc_ingest("made", pyarrow.table({"z": [1, 2]}), mode="replace"), 2)
@@ -173,7 +173,7 @@ def ingest_rules(address: str, password: str) -> None:
     seven, everything = pyarrow.table({"id": [7]}), "SELECT * FROM ruled ORDER BY id"
     with connect(address, password) as own, connect(address, password) as other, own.cursor() as cursor:
         cursor.execute("CREATE OR REPLACE TABLE ruled (id INT PRIMARY KEY, n INT DEFAULT 5, m INT DEFAULT (abs(-6)))")
-        refused("no table 'ruled'", cursor.adbc_ingest, "ruled", seven, mode="append", temporary=True)
+        refused("table 'ruled' does not exist", cursor.adbc_ingest, "ruled", seven, mode="append", temporary=True)
         for mode in ("replace", "replace", "create_append"):
             cursor.adbc_ingest("ruled", seven, mode=mode, temporary=True)
         expect((rows_of(own, everything), rows_of(other, everything)), ([(7,), (7,)], []))
@@ -203,8 +203,8 @@ def ingest_privileges(address: str, password: str) -> None:
         rows_of(root, "CREATE USER maker IDENTIFIED BY 'word'; GRANT CREATE ON stoa.* TO maker")
         with connect(address, "word", user="maker") as maker, maker.cursor() as cursor:
             expect(cursor.adbc_ingest("granted", seven, mode="create"), 1)
-            refused("may not INSERT", cursor.adbc_ingest, "granted", seven, mode="append")
-            refused("may not DROP", cursor.adbc_ingest, "granted", seven, mode="replace")
+            refused("lacks INSERT", cursor.adbc_ingest, "granted", seven, mode="append")
+            refused("lacks DROP", cursor.adbc_ingest, "granted", seven, mode="replace")
             for mode in ("create", "append", "replace"):
                 cursor.adbc_ingest("granted", seven, mode=mode, temporary=True)
         expect(rows_of(root, "SELECT * FROM granted"), [(7,)])

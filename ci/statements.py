@@ -121,7 +121,7 @@ def check(server: Server, admin: Any, before: Any, case: Case, mode: str) -> Ite
     user, sql, expected = {
         "rollback": ("root", f"{AUTOCOMMIT_OFF}; {case.sql}; ROLLBACK", ""),
         "read-only": ("root", f"SET SESSION TRANSACTION READ ONLY; {case.sql}", "" if case.effect == "none" else "READ ONLY"),
-        "privileges": (user_without(case.privileges), case.sql, "may not" if case.privileges else ""),
+        "privileges": (user_without(case.privileges), case.sql, "permission denied" if case.privileges else ""),
     }[mode]
     for port in PORTS:
         # A process that shares a data directory with its server cannot use the server's files.

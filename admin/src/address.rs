@@ -9,7 +9,7 @@ use crate::{AdminCommand, BackupsCommand};
 pub fn parse_address(text: &str) -> Result<String, String> {
     let address = text.rsplit('@').next().unwrap_or(text);
     let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty()).and_then(|(_, port)| port.parse::<u16>().ok());
-    port.map(|_| address.to_owned()).ok_or_else(|| format!("'{address}' is not an address: expected HOST:PORT"))
+    port.map(|_| address.to_owned()).ok_or_else(|| format!("invalid address '{address}': expected HOST:PORT"))
 }
 
 /// A value that SQL has no default for.
@@ -24,7 +24,7 @@ impl AdminCommand {
     /// What is missing, or which address is none.
     pub fn checked(mut self) -> Result<AdminCommand, String> {
         const DATABASE: &str = "a database";
-        const PLACE: &str = "a place for backups";
+        const PLACE: &str = "a backup location";
         match &mut self {
             AdminCommand::AttachLeaf { address } if address.is_empty() => {}
             AdminCommand::AddLeaf { address, .. }
@@ -86,11 +86,11 @@ mod tests {
         assert!(backup("d", "/b").checked().is_ok());
         for (command, what) in [
             (backup("", "/b"), "a database"),
-            (backup("d", ""), "a place"),
+            (backup("d", ""), "a backup location"),
             (AdminCommand::RestoreRedundancy { database: String::new() }, "a database"),
             (AdminCommand::Recover { leaves: vec![] }, "a leaf"),
-            (AdminCommand::Recover { leaves: vec!["a:1".into(), "b".into()] }, "'b' is not an address"),
-            (AdminCommand::DetachLeaf { address: "a".into(), force: true }, "'a' is not an address"),
+            (AdminCommand::Recover { leaves: vec!["a:1".into(), "b".into()] }, "invalid address 'b'"),
+            (AdminCommand::DetachLeaf { address: "a".into(), force: true }, "invalid address 'a'"),
         ] {
             let error = command.clone().checked().unwrap_err();
             assert!(error.contains(what), "{command:?}: {error}");

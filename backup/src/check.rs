@@ -23,7 +23,7 @@ impl Place<'_> {
     /// # Errors
     /// If the place cannot be read, or there is no room; [`Error::Cancelled`]. Damage is no error.
     pub fn check(&self, backup: &str, files: &[String], seen: &mut HashMap<String, Option<String>>) -> Result<Vec<Damage>> {
-        let scratch = tempfile::tempdir().map_err(|e| self.failed(format!("no folder for temporary files: {e}")))?;
+        let scratch = tempfile::tempdir().map_err(|e| self.failed(format!("cannot create a temporary directory: {e}")))?;
         let (there, mut damages) = (self.segments()?, Vec::new());
         for file in files {
             let mut damaged = |what: String| damages.push(Damage { file: format!("backups/{backup}/{file}"), what });

@@ -77,8 +77,8 @@ fn credentials(
     }
     match (set("AWS_ACCESS_KEY_ID"), set("AWS_SECRET_ACCESS_KEY")) {
         (true, true) => return Ok(None),
-        (true, false) => return Err("AWS_ACCESS_KEY_ID is set, and AWS_SECRET_ACCESS_KEY is not".into()),
-        (false, true) => return Err("AWS_SECRET_ACCESS_KEY is set, and AWS_ACCESS_KEY_ID is not".into()),
+        (true, false) => return Err("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not".into()),
+        (false, true) => return Err("AWS_SECRET_ACCESS_KEY is set, but AWS_ACCESS_KEY_ID is not".into()),
         (false, false) => {}
     }
     let named = set("AWS_PROFILE") || set("AWS_SHARED_CREDENTIALS_FILE");
@@ -122,11 +122,11 @@ fn profile_keys(text: &str, profile: &str) -> Result<Keys, String> {
         }
     }
     if !known {
-        return Err(format!("it has no profile '{profile}'"));
+        return Err(format!("profile '{profile}' does not exist"));
     }
     let mut take = |name: &str| found.remove(name).filter(|value| !value.is_empty());
     let (id, secret, token) = (take("aws_access_key_id"), take("aws_secret_access_key"), take("aws_session_token"));
-    let missing = "has no aws_access_key_id and aws_secret_access_key (what other ways to log in need is not read)";
+    let missing = "has no aws_access_key_id and aws_secret_access_key (other authentication methods are not supported)";
     let (Some(id), Some(secret)) = (id, secret) else { return Err(format!("profile '{profile}' {missing}")) };
     Ok(Keys { id, secret, token })
 }
@@ -209,7 +209,7 @@ mod tests {
     fn the_shared_credentials_file() {
         assert_eq!(ask(&[], Some(FILE)), Ok(Some(keys("a", "b=c", None))));
         assert_eq!(ask(&[("AWS_PROFILE", "other")], Some(FILE)), Ok(Some(keys("d", "e", Some("f")))));
-        for (profile, message) in [("none", "it has no profile 'none'"), ("sso", "profile 'sso' has no aws_access_key_id")] {
+        for (profile, message) in [("none", "profile 'none' does not exist"), ("sso", "profile 'sso' has no aws_access_key_id")] {
             let error = ask(&[("AWS_PROFILE", profile)], Some(FILE)).unwrap_err();
             assert!(error.contains(message), "{error}");
         }

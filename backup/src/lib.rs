@@ -51,7 +51,7 @@ const SHOW: Duration = Duration::from_secs(600);
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The place, or what is in it, is the reason.
-    #[error("backup place '{place}': {why}")]
+    #[error("backup location '{place}': {why}")]
     Place {
         /// As it was named.
         place: String,
@@ -234,7 +234,7 @@ impl<'a> Place<'a> {
 
     /// What a backup was begun with.
     fn still_begun(&self, backup: &str) -> Result<Vec<u8>> {
-        let gone = || self.failed(format!("backup {backup} was removed while it was made"));
+        let gone = || self.failed(format!("backup {backup} was removed while it was in progress"));
         self.read(backup, BEGUN)?.ok_or_else(gone)
     }
 
@@ -284,7 +284,7 @@ impl<'a> Place<'a> {
     /// # Errors
     /// If it is not empty, or the backup cannot be read: nothing has changed then; [`Error::Cancelled`].
     pub fn restore(&self, database: &Arc<Database>, (backup, file): (&str, &str)) -> Result<usize> {
-        let missing = || self.failed(format!("backup {backup} has no file '{file}' in it, as far as this node sees"));
+        let missing = || self.failed(format!("backup {backup}: file '{file}' was not found by this node"));
         let manifest = self.read(backup, file)?.ok_or_else(missing)?;
         let restored = self.fetching(|fetch| database.restore(&manifest, fetch))?;
         restored.map_err(|error| self.in_place(error, (backup, file)))

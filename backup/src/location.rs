@@ -52,15 +52,15 @@ fn locate(place: &str) -> Result<Location, String> {
     }
     let url = Url::parse(place).map_err(|e| e.to_string())?;
     if url.query().is_some() || url.fragment().is_some() {
-        return Err("write ? and # in an address as %3F and %23".into());
+        return Err("escape ? and # in a URL as %3F and %23".into());
     }
     match url.scheme() {
         "s3" | "s3a" if url.host_str().is_some_and(|bucket| !bucket.is_empty()) => Ok(Location::Bucket(url)),
-        "s3" | "s3a" => Err("it names no bucket: s3://BUCKET/PREFIX".into()),
+        "s3" | "s3a" => Err("missing bucket name: expected s3://BUCKET/PREFIX".into()),
         "file" => {
-            url.to_file_path().map(Location::Folder).map_err(|()| "it names no folder of this machine: file:///FOLDER".into())
+            url.to_file_path().map(Location::Folder).map_err(|()| "not a local directory: expected file:///DIRECTORY".into())
         }
-        other => Err(format!("backups cannot be kept at {other}: name a folder, or s3://BUCKET/PREFIX")),
+        other => Err(format!("backups to {other} are not supported: use a directory or s3://BUCKET/PREFIX")),
     }
 }
 
@@ -104,12 +104,12 @@ mod tests {
             assert_eq!(locate(place), found, "{place}");
         }
         for (place, message) in [
-            ("memory:///x", "cannot be kept at memory"),
-            ("gs://bucket/x", "cannot be kept at gs"),
-            ("https://bucket.s3.amazonaws.com/x", "cannot be kept at https"),
-            ("s3:/bucket/x", "it names no bucket"),
-            ("s3:///x", "it names no bucket"),
-            ("file://host/x", "no folder of this machine"),
+            ("memory:///x", "backups to memory are not supported"),
+            ("gs://bucket/x", "backups to gs are not supported"),
+            ("https://bucket.s3.amazonaws.com/x", "backups to https are not supported"),
+            ("s3:/bucket/x", "missing bucket name"),
+            ("s3:///x", "missing bucket name"),
+            ("file://host/x", "not a local directory"),
             ("file:///x#1", "%23"),
         ] {
             let error = locate(place).unwrap_err();

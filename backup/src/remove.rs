@@ -103,13 +103,13 @@ impl Place<'_> {
     fn remove_within(&self, removal: &mut Removal, names: &BTreeSet<String>, force: bool) -> Result<Removed> {
         let (time, all) = (self.time(&removal.path)?, self.backups()?);
         if let Some(unknown) = names.iter().find(|name| !all.iter().any(|backup| backup.name == **name)) {
-            return Err(self.failed(format!("there is no backup {unknown}")));
+            return Err(self.failed(format!("backup {unknown} does not exist")));
         }
         let (gone, rest): (Vec<Backup>, Vec<Backup>) =
             all.into_iter().partition(|backup| names.contains(&backup.name) || !backup.is_whole() && !backup.is_being_made(time));
         if let Some(backup) = gone.iter().find(|backup| !force && backup.is_being_made(time)) {
-            let what = "is being made, or was cut off less than a day ago";
-            return Err(self.failed(format!("backup {} {what}: FORCE removes it all the same", backup.name)));
+            let what = "is in progress, or was interrupted less than a day ago";
+            return Err(self.failed(format!("backup {} {what}: use FORCE to remove it anyway", backup.name)));
         }
         for backup in &gone {
             self.remove_backup(removal, backup)?;
@@ -178,7 +178,7 @@ impl Place<'_> {
     /// Goes on with a removal: backups wait for it as long as its file is young.
     fn renew(&self, removal: &mut Removal) -> Result<()> {
         if removal.renewed.elapsed() > LEASE / 2 {
-            return Err(self.failed("the removal was held up for too long, and backups may have begun: run it again"));
+            return Err(self.failed("the removal timed out and new backups may have started: run it again"));
         }
         if removal.renewed.elapsed() > LEASE / 20 {
             let renewed = Instant::now();

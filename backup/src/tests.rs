@@ -41,7 +41,7 @@ fn the_newest_backup_comes_first() {
 fn what_is_no_place_is_named() {
     for place in ["/nowhere/at/all", "memory:///x", "gopher://a/b"] {
         let error = Place::open(place, false, GO_ON).err().map(|e| e.to_string()).unwrap_or_default();
-        assert!(error.starts_with(&format!("backup place '{place}': ")), "{error}");
+        assert!(error.starts_with(&format!("backup location '{place}': ")), "{error}");
     }
 }
 
@@ -107,14 +107,14 @@ fn backups_and_removals_wait_for_each_other() {
     place.put(&segment, b"123").unwrap();
     place.write("0-1", MANIFEST, b"").unwrap();
     let refused = place.remove(&names(&["1-1"]), false).unwrap_err().to_string();
-    assert!(refused.contains("backup 1-1 is being made") && refused.contains("FORCE"), "{refused}");
+    assert!(refused.contains("backup 1-1 is in progress") && refused.contains("FORCE"), "{refused}");
     let removed = place.remove(&names(&["0-1"]), false).unwrap();
     assert_eq!(removed, Removed { backups: 1, kept_for: Some("1-1".into()), ..Removed::default() });
     assert!(place.get(&segment).unwrap().is_some());
     let removed = place.remove(&names(&["1-1"]), true).unwrap();
     assert_eq!(removed, Removed { backups: 1, files: 1, bytes: 3, kept_for: None });
     let finished = place.finish("1-1", CLUSTER, b"").unwrap_err().to_string();
-    assert!(finished.contains("1-1 was removed while it was made"), "{finished}");
-    assert!(place.remove(&names(&["1-1"]), true).unwrap_err().to_string().contains("there is no backup 1-1"));
+    assert!(finished.contains("1-1 was removed while it was in progress"), "{finished}");
+    assert!(place.remove(&names(&["1-1"]), true).unwrap_err().to_string().contains("backup 1-1 does not exist"));
     assert_eq!((place.backups().unwrap(), place.list("removing").unwrap().len()), (vec![], 0));
 }

@@ -201,7 +201,7 @@ pub enum Command {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogError {
     /// What is to be made is there.
-    #[error("{kind} '{name}' is there already")]
+    #[error("{kind} '{name}' already exists")]
     Exists {
         /// What it is.
         kind: &'static str,
@@ -209,7 +209,7 @@ pub enum CatalogError {
         name: String,
     },
     /// What is to be changed is not there.
-    #[error("there is no {kind} '{name}'")]
+    #[error("{kind} '{name}' does not exist")]
     Missing {
         /// What it is.
         kind: &'static str,
@@ -217,7 +217,7 @@ pub enum CatalogError {
         name: String,
     },
     /// A leaf that is to go has partitions.
-    #[error("leaf {address} has {}: move them away first, or use FORCE to give them up", count(.partitions, "partition"))]
+    #[error("leaf {address} has {}: move them first, or use FORCE to discard them", count(.partitions, "partition"))]
     InUse {
         /// The leaf.
         address: String,
@@ -225,10 +225,10 @@ pub enum CatalogError {
         partitions: usize,
     },
     /// There is no group of this number.
-    #[error("there is no availability group {0}: it is 1 or 2")]
+    #[error("invalid availability group {0}: must be 1 or 2")]
     Group(u8),
     /// A number of partitions that cannot be.
-    #[error("a database has 1 to {most} partitions, not {0}", most = stoa_columnstore::MAX_PARTITIONS)]
+    #[error("a database must have 1 to {most} partitions, not {0}", most = stoa_columnstore::MAX_PARTITIONS)]
     Partitions(u32),
     /// No placement.
     #[error(transparent)]

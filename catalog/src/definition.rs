@@ -38,7 +38,7 @@ impl<'de> Deserialize<'de> for Definition {
         let digits = String::deserialize(deserializer)?;
         let byte = |pair: &[u8]| std::str::from_utf8(pair).ok().and_then(|pair| u8::from_str_radix(pair, 16).ok());
         let bytes: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte).collect();
-        let bytes = bytes.ok_or_else(|| de::Error::custom("a table's definition is not in hexadecimal digits"))?;
+        let bytes = bytes.ok_or_else(|| de::Error::custom("a table definition is not valid hexadecimal"))?;
         decode_definition(&bytes).map(Definition::new).map_err(de::Error::custom)
     }
 }

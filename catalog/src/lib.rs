@@ -348,7 +348,7 @@ impl Catalog {
     /// The coordinators, and the users that only this one knows, stay.
     fn recover(&mut self, catalog: &Catalog) -> Applied {
         if !self.leaves.is_empty() || !self.databases.is_empty() {
-            return Err(CatalogError::Refused("the catalog has leaves or databases already".to_owned()));
+            return Err(CatalogError::Refused("the catalog already has leaves or databases".to_owned()));
         }
         let mut users = catalog.users.clone();
         for (name, user) in &self.users {
@@ -370,7 +370,7 @@ impl Catalog {
             partition.copies.master.is_some_and(online) && partition.copies.all().all(|id| self.leaves.contains_key(&id))
         };
         if !database.partitions.iter().all(served) {
-            return Err(CatalogError::Stale(format!("leaves went away while database '{name}' was made: make it again")));
+            return Err(CatalogError::Stale(format!("leaves went offline while database '{name}' was being created: try again")));
         }
         self.databases.insert(name.to_lowercase(), database.clone());
         self.outdo_definitions();

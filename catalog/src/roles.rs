@@ -52,7 +52,7 @@ impl Catalog {
     pub(super) fn take_out(&mut self, address: &str, state: LeafState) -> Result<(), CatalogError> {
         let (id, _) = self.leaf(address).ok_or_else(|| missing("leaf", address))?;
         if state == LeafState::Online {
-            return Err(CatalogError::Refused("a leaf that is online is not taken out".to_owned()));
+            return Err(CatalogError::Refused("cannot exclude a leaf that is online".to_owned()));
         }
         let others: BTreeSet<NodeId> = self
             .leaves
@@ -87,7 +87,7 @@ impl Catalog {
     pub(super) fn receive(&mut self, address: &str) -> Result<(), CatalogError> {
         let (id, leaf) = self.leaf(address).ok_or_else(|| missing("leaf", address))?;
         if leaf.state == LeafState::Online || !leaf.behind {
-            return Err(CatalogError::Stale(format!("leaf {address} has the REFERENCE tables already")));
+            return Err(CatalogError::Stale(format!("leaf {address} already has the REFERENCE tables")));
         }
         self.leaves.entry(id).and_modify(|leaf| leaf.receives = true);
         let version = self.version + 1;
@@ -103,7 +103,7 @@ impl Catalog {
         let (id, leaf) = self.leaf(address).ok_or_else(|| missing("leaf", address))?;
         let online = state == LeafState::Online;
         if online && leaf.behind && !leaf.receives {
-            return Err(CatalogError::Stale(format!("leaf {address} was not given the REFERENCE tables")));
+            return Err(CatalogError::Stale(format!("leaf {address} has not received the REFERENCE tables")));
         }
         self.leaves.entry(id).and_modify(|leaf| {
             (leaf.state, leaf.behind, leaf.receives) = (state, leaf.behind && !online, leaf.receives && !online);
@@ -130,8 +130,8 @@ impl Catalog {
         if let (Some(running), Some(wanted)) = (database.job, job)
             && running != wanted
         {
-            let way_out = format!("wait for it, or say CANCEL REBALANCE ON {}", database.name);
-            let what = format!("the copies of database '{}' are being moved already: {way_out}", database.name);
+            let way_out = format!("wait for it, or run CANCEL REBALANCE ON {}", database.name);
+            let what = format!("a rebalance of database '{}' is already running: {way_out}", database.name);
             return Err(CatalogError::Refused(what));
         }
         database.job = job;
@@ -148,7 +148,7 @@ impl Catalog {
                 return Err(missing("partition", &format!("{} of database {}", change.partition, database.name)));
             };
             if partition.term != change.term {
-                let what = format!("{what} is in term {}, and this was decided in term {}", partition.term, change.term);
+                let what = format!("{what} is in term {}, but the request is for term {}", partition.term, change.term);
                 return Err(CatalogError::Stale(what));
             }
             if let Some(master) = change.copies.master
@@ -172,17 +172,17 @@ impl Catalog {
         let roles = change.copies.roles().count();
         for (index, copy) in change.copies.all().enumerate() {
             let Some(leaf) = self.leaves.get(&copy) else {
-                return refused(format!("node {} is no leaf of this cluster", copy.0));
+                return refused(format!("node {} is not a leaf of this cluster", copy.0));
             };
             if !seen.insert(copy) {
-                return refused(format!("leaf {} is named twice", leaf.address));
+                return refused(format!("leaf {} is specified more than once", leaf.address));
             }
             if index < roles && !groups.insert(leaf.group) {
                 return refused(format!("two copies would be in availability group {}", leaf.group));
             }
         }
         if change.copies.master.is_none() && !change.copies.replicas.is_empty() {
-            return refused("there are replicas and no master".to_owned());
+            return refused("it has replicas but no master".to_owned());
         }
         Ok(())
     }

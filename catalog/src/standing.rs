@@ -30,7 +30,7 @@ impl Catalog {
         if leaves.is_empty() {
             return "no leaf has a copy: DROP DATABASE, and RESTORE DATABASE from a backup".to_owned();
         }
-        format!("their copies are on {}, which must be back", leaves.join(", "))
+        format!("their copies are on {}, which must be brought online", leaves.join(", "))
     }
 
     /// The partitions of a database that are there and lack the replica that it is to have.

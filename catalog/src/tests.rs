@@ -145,7 +145,7 @@ fn errors_name_the_way_out() {
     let add = Command::AddLeaf { address: "a:1".into(), group: None };
     assert!(catalog.apply(&create(4, 1)).unwrap_err().to_string().contains("ADD LEAF"));
     catalog.apply(&add).unwrap();
-    assert!(catalog.apply(&add).unwrap_err().to_string().contains("is there already"));
+    assert!(catalog.apply(&add).unwrap_err().to_string().contains("already exists"));
     assert!(catalog.apply(&create(0, 1)).unwrap_err().to_string().contains("1 to"));
     assert!(catalog.apply(&create(4, 2)).unwrap_err().to_string().contains("REDUNDANCY 1"));
     catalog.apply(&create(4, 1)).unwrap();
@@ -190,8 +190,8 @@ fn terms_fence_decisions() {
     assert_eq!(catalog.database("d").unwrap().partitions[0], Partition { term: 2, copies: promoted.clone() });
     assert!(refused(&mut catalog, &change(1, &with_replica)).contains("term 2"));
     assert!(refused(&mut catalog, &change(2, &Copies { master: Some(third), ..Copies::default() })).contains("no copy"));
-    assert!(refused(&mut catalog, &change(2, &Copies { spares: vec![NodeId(9)], ..promoted.clone() })).contains("no leaf"));
-    assert!(refused(&mut catalog, &change(2, &Copies { replicas: vec![second], ..promoted.clone() })).contains("twice"));
+    assert!(refused(&mut catalog, &change(2, &Copies { spares: vec![NodeId(9)], ..promoted.clone() })).contains("not a leaf"));
+    assert!(refused(&mut catalog, &change(2, &Copies { replicas: vec![second], ..promoted.clone() })).contains("more than once"));
     let in_one_group = Copies { master: Some(first), replicas: vec![third], spares: vec![] };
     assert!(refused(&mut catalog, &change(2, &in_one_group)).contains("group 1"));
     // Of two changes the second is wrong: neither is made.
@@ -254,13 +254,13 @@ fn grants_go_down_and_not_up() {
     catalog.apply(&revoke(&table)).unwrap();
     assert!(catalog.allows("ann", Privilege::Select, &table));
     assert!(refused(&mut catalog, &revoke(&table)).contains("wider scope"));
-    assert!(refused(&mut catalog, &grant(&Scope::Database("e".into()))).contains("no database"));
+    assert!(refused(&mut catalog, &grant(&Scope::Database("e".into()))).contains("database 'e' does not exist"));
     let cluster = Command::Grant { user: "ann".into(), privileges: [Privilege::Cluster].into(), scope: database.clone() };
     assert!(refused(&mut catalog, &cluster).contains("*.*"));
     assert_eq!(catalog.user("ANN").unwrap().grants.list(), [(Scope::Database("d".into()), select.clone())]);
     catalog.apply(&Command::DropDatabase("d".into())).unwrap();
     assert!(!catalog.allows("ann", Privilege::Select, &database));
-    assert!(refused(&mut catalog, &Command::DropUser("admin".into())).contains("last who may administer"));
+    assert!(refused(&mut catalog, &Command::DropUser("admin".into())).contains("last cluster administrator"));
     assert!(!format!("{:?}", catalog.user("ann")).contains("password"));
 }
 
@@ -282,7 +282,7 @@ fn a_renamed_table_keeps_its_grants_and_frees_its_name() {
         before: before.version(),
         definition: Definition::new(later.clone()),
     };
-    assert!(refused(&mut catalog, &rename("x")).contains("no table 'x'"));
+    assert!(refused(&mut catalog, &rename("x")).contains("table 'x' does not exist"));
     catalog.apply(&rename("T")).unwrap();
     assert!(catalog.allows("ann", Privilege::Select, &scope("u")) && !catalog.allows("ann", Privilege::Select, &scope("t")));
     let was_called_t = |catalog: &Catalog| catalog.database("d").unwrap().tables["u"].table().was_called("t");

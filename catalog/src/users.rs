@@ -219,7 +219,7 @@ impl Catalog {
     pub(super) fn create_user(&mut self, name: &str, password_hash: &str) -> Result {
         if name.trim().is_empty() || name.len() > MAX_NAME || name.contains(char::is_control) {
             let shown: String = name.chars().take(40).collect();
-            return Err(CatalogError::Refused(format!("{shown:?} cannot be the name of a user")));
+            return Err(CatalogError::Refused(format!("invalid user name {shown:?}")));
         }
         if self.user(name).is_some() {
             return Err(CatalogError::Exists { kind: "user", name: name.to_owned() });
@@ -326,7 +326,7 @@ impl Catalog {
         if !needed || self.users.iter().any(administers) {
             return Ok(());
         }
-        let what = format!("user '{last}' is the last who may administer the cluster: GRANT CLUSTER ON *.* to another first");
+        let what = format!("user '{last}' is the last cluster administrator: GRANT CLUSTER ON *.* to another user first");
         Err(CatalogError::Refused(what))
     }
 }

@@ -47,7 +47,7 @@ pub fn apply(command: Command, path: &Path) -> Result<Command> {
             let Some(one) = command.find_subcommand(key).cloned() else {
                 let commands: Vec<String> = command.get_subcommands().map(|c| c.get_name().to_owned()).collect();
                 let known = commands.join(", ");
-                return Err(invalid(path, format!("{}: there is no command '{key}': there are {known}", place(key))));
+                return Err(invalid(path, format!("{}: unknown command '{key}': valid commands are {known}", place(key))));
             };
             let mut changed = one;
             for (key, value) in options {
@@ -75,7 +75,7 @@ fn invalid(path: &Path, why: impl std::fmt::Display) -> Error {
 
 /// Sets the default of an option in a command and in all below it; whether any has it.
 fn set(command: Command, key: &str, value: &Value) -> std::result::Result<(Command, bool), String> {
-    let values = texts(value).ok_or_else(|| format!("'{key}' takes a text, a number, true or false, or a list of those"))?;
+    let values = texts(value).ok_or_else(|| format!("'{key}' must be a string, a number, a boolean or a list of these"))?;
     let id = command.get_arguments().find(|arg| arg.get_long() == Some(key)).map(|arg| arg.get_id().clone());
     let mut found = id.is_some();
     let mut command = command;
@@ -120,8 +120,8 @@ fn unknown(command: &Command, key: &str) -> String {
     options(command, &mut all);
     let near = all.iter().max_by(|a, b| strsim::jaro(a, key).total_cmp(&strsim::jaro(b, key)));
     match near {
-        Some(near) if strsim::jaro(near, key) > 0.75 => format!("there is no option '{key}': did you mean '{near}'?"),
-        _ => format!("there is no option '{key}': --help lists them"),
+        Some(near) if strsim::jaro(near, key) > 0.75 => format!("unknown option '{key}': did you mean '{near}'?"),
+        _ => format!("unknown option '{key}': see --help"),
     }
 }
 
@@ -157,10 +157,10 @@ mod tests {
     #[test]
     fn errors_of_a_file_have_the_line() {
         for (file, what) in [
-            ("user = \"a\"\nmemry-limit = 1\n", "line 2: there is no option 'memry-limit': did you mean 'memory-limit'?"),
-            ("[leef]\nqueries = 1\n", "line 1: there is no command 'leef'"),
-            ("[leaf]\nbootstrap = true\n", "line 2: there is no option 'bootstrap'"),
-            ("queries = 1979-05-27\n", "line 1: 'queries' takes a text"),
+            ("user = \"a\"\nmemry-limit = 1\n", "line 2: unknown option 'memry-limit': did you mean 'memory-limit'?"),
+            ("[leef]\nqueries = 1\n", "line 1: unknown command 'leef'"),
+            ("[leaf]\nbootstrap = true\n", "line 2: unknown option 'bootstrap'"),
+            ("queries = 1979-05-27\n", "line 1: 'queries' must be a string"),
             ("queries = \n", "stoa.toml"),
         ] {
             let error = parse(file, &["stoa", "leaf", "--data", "x"]).unwrap_err().to_string();

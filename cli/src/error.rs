@@ -37,7 +37,7 @@ pub enum Error {
     #[error("{0}")]
     Invalid(String),
     /// A TPC-H answer is wrong or a query failed.
-    #[error("{0} of the queries failed or gave a wrong answer")]
+    #[error("{0} of the queries failed or returned a wrong answer")]
     WrongAnswers(usize),
     /// A data directory is damaged.
     #[error("{} of damage found", count(.0, "case"))]

@@ -27,8 +27,8 @@ pub fn renew_certificates(tls: &Tls) -> Result<()> {
 
 fn renew(tls: &Tls) {
     match tls.reload() {
-        Ok(()) if tls.is_used() => tracing::info!("SIGHUP: the certificates were read again; new connections use them"),
-        Ok(()) => tracing::info!("SIGHUP: there are no certificates to read again, and nothing else changes without a restart"),
-        Err(error) => tracing::error!(%error, "SIGHUP: the certificates cannot be read; those that were read before stay in use"),
+        Ok(()) if tls.is_used() => tracing::info!("SIGHUP: certificates reloaded; new connections use them"),
+        Ok(()) => tracing::info!("SIGHUP: no certificates to reload; other settings require a restart"),
+        Err(error) => tracing::error!(%error, "SIGHUP: cannot reload certificates; the previous ones stay in use"),
     }
 }

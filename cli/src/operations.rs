@@ -47,7 +47,7 @@ pub fn log(node: &NodeArgs) -> Result<()> {
         LogFormat::Text => registry.with(lines.with_filter(targets)).try_init(),
         LogFormat::Json => registry.with(lines.json().with_filter(targets)).try_init(),
     };
-    begun.map_err(|e| Error::Invalid(format!("the log cannot be opened: {e}")))
+    begun.map_err(|e| Error::Invalid(format!("cannot open the log: {e}")))
 }
 
 /// A node, as monitoring sees it.
@@ -69,7 +69,7 @@ pub trait Watched: Send + Sync {
 pub fn recorder() -> Result<PrometheusHandle> {
     let recorder = PrometheusBuilder::new().set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS);
     let handle = recorder.and_then(PrometheusBuilder::install_recorder);
-    let handle = handle.map_err(|e| Error::Invalid(format!("metrics cannot be kept: {e}")))?;
+    let handle = handle.map_err(|e| Error::Invalid(format!("cannot initialize metrics: {e}")))?;
     measures::describe();
     metrics::gauge!("stoa_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
     let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -101,11 +101,11 @@ impl Pages {
         let pages = Arc::new(move |path: &str| match path {
             "/metrics" => Page { status: 200, text: own.render() },
             "/health" => own.health(),
-            _ => Page { status: 404, text: "there are /metrics and /health\n".to_owned() },
+            _ => Page { status: 404, text: "not found: use /metrics or /health\n".to_owned() },
         });
         let limits = Limits { connections: READERS, insecure: node.insecure || node.insecure_metrics };
         let listener = serve_pages(io, address, limits, pages)?;
-        tracing::info!(address = %listener.address(), "metrics and health are served");
+        tracing::info!(address = %listener.address(), "serving metrics and health checks");
         Ok((served, Some(listener)))
     }
 
@@ -161,7 +161,7 @@ pub fn wind_down(listener: &Listener, limit: Duration, running: &dyn Fn() -> usi
         std::thread::sleep(Duration::from_millis(10));
     }
     if running() > 0 {
-        tracing::warn!(running = running(), "what still runs is cancelled");
+        tracing::warn!(running = running(), "cancelling the remaining statements");
         cancel();
         while running() > 0 && began.elapsed() < limit + Duration::from_secs(5) {
             std::thread::sleep(Duration::from_millis(10));

@@ -235,5 +235,5 @@ fn rows_of(what: &str, run: impl FnOnce(&mut dyn FnMut(Output) -> Result<()>) ->
         }
         Ok(())
     })?;
-    rows.ok_or_else(|| Failure::new(FailureKind::User, format!("the {what} gives no rows")))
+    rows.ok_or_else(|| Failure::new(FailureKind::User, format!("the {what} does not return rows")))
 }

@@ -64,7 +64,7 @@ impl Loader {
         match self.sessions.find_out("", &[self.number], &self.session, &since, &never) {
             StatementOutcome::Committed => Ok(self.rows),
             StatementOutcome::Never => {
-                let what = "the coordinator was lost before the load was committed: none of its rows is there, load them again";
+                let what = "the coordinator was lost before the load was committed: no rows were loaded, run the load again";
                 Err(Failure::new(FailureKind::Retryable, what))
             }
             StatementOutcome::Unknown(why) => Err(not_known(&why, &failure)),

@@ -92,7 +92,7 @@ impl Sessions {
             self.settings.lock().iter().try_for_each(|settings| settings.apply(&session))?;
             *now = Arc::new(session);
             if login.lost && !now.finds_out() {
-                let what = "the coordinator was lost, and the transaction that was open with it: run the transaction again";
+                let what = "the coordinator was lost and the open transaction was rolled back: run the transaction again";
                 return Err(Failure::new(FailureKind::Retryable, what));
             }
         }
@@ -145,7 +145,7 @@ impl Sessions {
     /// Fails if a text reads user variables that were lost with their session, until it sets some again: they would be NULL.
     fn check_variables(&self, sql: &str, session: &Arc<SessionClient>) -> Result<()> {
         let is_lost = self.with_variables.lock().as_ref().is_some_and(|owner| owner.as_ptr() != Arc::as_ptr(session));
-        let what = "the coordinator was lost, and the user variables with it: set them again";
+        let what = "the coordinator was lost and the user variables were reset: set them again";
         if is_lost && has_variable(sql) && !has_statement(sql, "set") {
             Err(Failure::new(FailureKind::User, what))
         } else {
@@ -201,7 +201,7 @@ impl Sessions {
             let why = match asked {
                 // It may have been known once.
                 Ok((Ok(StatementOutcome::Never), _)) if lost.suspended() || since.over() => {
-                    "it was asked for too late".to_owned()
+                    "the outcome is no longer retained".to_owned()
                 }
                 Ok((Ok(outcome), _)) => return outcome,
                 Ok((Err(failure), session)) if broke(&session, &failure) => failure.message,
@@ -276,18 +276,17 @@ pub(crate) fn leave_if_lost<T>(session: &SessionClient, outcome: Result<T>) -> R
 /// What came of a statement cannot be found out.
 pub(crate) fn not_known(why: &str, failure: &Failure) -> Failure {
     let why = if why.is_empty() { String::new() } else { format!("{why}; ") };
-    let what = "the connection to the coordinator broke while a statement ran: whether it was done is not known";
+    let what = "lost connection to the coordinator during a statement: its outcome is unknown";
     Failure::new(FailureKind::Retryable, format!("{what} ({why}{})", failure.message))
 }
 
 fn after_parts(failure: &Failure) -> Failure {
-    let what = "the connection to the coordinator broke after parts of the result had come, and another run may give others: run the \
-                statement again";
+    let what = "lost connection to the coordinator after part of the result was delivered: run the statement again";
     Failure::new(FailureKind::Retryable, format!("{what} ({})", failure.message))
 }
 
 fn lost_again(failure: &Failure) -> Failure {
-    let what = format!("{RUNS} times a coordinator was lost while the statement ran, and nothing of it was done");
+    let what = format!("a coordinator was lost {RUNS} times during the statement: nothing was changed");
     Failure::new(FailureKind::Retryable, format!("{what} ({})", failure.message))
 }
 

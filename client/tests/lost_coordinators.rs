@@ -280,7 +280,7 @@ fn an_unknown_outcome_is_an_error() {
     let unknown = StatementOutcome::Unknown("it is several statements".into());
     let (_fakes, client) = start([Dies, Ends("fine")], [unknown]);
     let failed = messages(&client, "INSERT; INSERT").unwrap_err();
-    assert!(failed.contains("whether it was done is not known (it is several statements; "), "{failed}");
+    assert!(failed.contains("its outcome is unknown (it is several statements; "), "{failed}");
     assert_eq!(messages(&client, "next"), Ok(vec!["fine".to_owned()]));
 }
 
@@ -302,7 +302,7 @@ fn others_are_asked_when_those_that_are_asked_are_lost_too() {
 fn a_statement_that_ends_every_coordinator_has_an_end() {
     let (_fakes, client) = start((0..10).map(|_| Dies), (0..10).map(|_| NEVER));
     let failed = messages(&client, "INSERT").unwrap_err();
-    assert!(failed.contains("10 times a coordinator was lost while the statement ran, and nothing of it was done"), "{failed}");
+    assert!(failed.contains("a coordinator was lost 10 times during the statement: nothing was changed"), "{failed}");
 }
 
 #[test]
@@ -389,7 +389,7 @@ fn the_end_of_a_load_is_found_out() {
     };
     assert_eq!(finish(COMMITTED), Ok(3));
     let never = finish(NEVER).unwrap_err();
-    assert!(never.contains("none of its rows is there, load them again"), "{never}");
+    assert!(never.contains("no rows were loaded, run the load again"), "{never}");
     let unknown = finish(StatementOutcome::Unknown("partition 2 does not answer".into())).unwrap_err();
-    assert!(unknown.contains("is not known (partition 2 does not answer; "), "{unknown}");
+    assert!(unknown.contains("is unknown (partition 2 does not answer; "), "{unknown}");
 }

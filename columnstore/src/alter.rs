@@ -181,7 +181,7 @@ impl TableDef {
             before.iter().position(|n| n == number).is_none_or(|at| self.columns[at].ty == column.ty)
         };
         if self.reference != def.reference || !after.iter().zip(&def.columns).all(same) {
-            return Err(self.invalid("it cannot become a table of other types"));
+            return Err(self.invalid("the new definition has incompatible column types"));
         }
         Ok(def)
     }
@@ -192,7 +192,7 @@ impl TableDef {
     /// [`Error::Invalid`] if it does not fit the column.
     pub fn with_default(mut self, ordinal: usize, value: &ArrayRef) -> Result<TableDef> {
         let Some(column) = self.columns.get(ordinal) else {
-            return Err(self.invalid(&format!("there is no column {ordinal}")));
+            return Err(self.invalid(&format!("column {ordinal} does not exist")));
         };
         let value = self.checked_default(column, value)?;
         if value.is_valid(0) {
@@ -282,7 +282,7 @@ impl TableDef {
             column.number < *next && columns[..i].iter().all(|before| before.number != column.number)
         };
         if columns.len() != self.columns.len() || !columns.iter().enumerate().all(fits) {
-            return Err("the numbers of its columns are wrong".into());
+            return Err("invalid column IDs".into());
         }
         for (stored, column) in columns.iter().zip(&self.columns) {
             let Some(blob) = &stored.initial else { continue };
@@ -340,7 +340,7 @@ impl TableDef {
             }
         }
         if self.columns.len() == 1 {
-            return Err(self.invalid(&format!("column '{name}' cannot be dropped: it is the last one")));
+            return Err(self.invalid(&format!("column '{name}' cannot be dropped: it is the only column")));
         }
         self.number_columns();
         self.columns.remove(ordinal);
@@ -363,7 +363,7 @@ impl TableDef {
     }
 
     fn existing(&self, column: &str) -> Result<usize> {
-        self.ordinal(column).ok_or_else(|| self.refused(Cause::NoColumn, &format!("there is no column '{column}'")))
+        self.ordinal(column).ok_or_else(|| self.refused(Cause::NoColumn, &format!("column '{column}' does not exist")))
     }
 
     fn invalid(&self, what: &str) -> Error {
@@ -378,7 +378,7 @@ impl TableDef {
 /// The blob of a column that has the value of this one row everywhere.
 fn constant_blob(value: &ArrayRef) -> Result<Vec<u8>> {
     let encoded = encode_as(Encoding::Constant, value)?;
-    Ok(encoded.ok_or_else(|| Error::Invalid("internal error: one row is no constant".into()))?.bytes)
+    Ok(encoded.ok_or_else(|| Error::Invalid("internal error: a single row was not encoded as a constant".into()))?.bytes)
 }
 
 fn read_constant(ty: &DataType, rows: usize, blob: Buffer) -> std::result::Result<ArrayRef, String> {

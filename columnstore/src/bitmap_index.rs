@@ -119,7 +119,7 @@ pub(crate) struct PassingValues(Vec<usize>);
 impl ValueIndex {
     /// Checks the bytes of an index over `column_rows` rows of type `ty`.
     pub(crate) fn open(bytes: Buffer, ty: &DataType, column_rows: usize) -> std::result::Result<ValueIndex, String> {
-        let damaged = || "bitmap index is cut short".to_string();
+        let damaged = || "bitmap index is truncated".to_string();
         let number = |at: usize| -> Option<usize> {
             let bytes = bytes.get(at..at.checked_add(4)?)?;
             Some(u32::from_le_bytes(bytes.try_into().ok()?) as usize)

@@ -259,7 +259,7 @@ impl TableDef {
                 return invalid(format!("column '{}' has type {}, which cannot be stored", column.name, column.ty));
             }
             if self.columns[..i].iter().any(|c| c.name.eq_ignore_ascii_case(&column.name)) {
-                let what = format!("table '{}': column '{}' is there twice", self.name, column.name);
+                let what = format!("table '{}': column '{}' is specified more than once", self.name, column.name);
                 return Err(Error::Known(Cause::ColumnExists, what));
             }
         }
@@ -267,7 +267,7 @@ impl TableDef {
         for (what, key) in [("SHARD KEY", &self.shard_key), ("SORT KEY", &self.sort_key)].into_iter().chain(unique) {
             for (i, &ordinal) in key.iter().enumerate() {
                 if ordinal as usize >= self.columns.len() || key[..i].contains(&ordinal) {
-                    return invalid(format!("{what} names a column that is not there, or one twice"));
+                    return invalid(format!("{what} references an unknown or duplicate column"));
                 }
             }
         }
@@ -280,7 +280,7 @@ impl TableDef {
             return invalid(what);
         }
         if self.partitions > MAX_PARTITIONS {
-            return invalid(format!("{} partitions are more than the most, {MAX_PARTITIONS}", self.partitions));
+            return invalid(format!("{} partitions exceed the maximum of {MAX_PARTITIONS}", self.partitions));
         }
         Ok(())
     }

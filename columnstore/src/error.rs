@@ -25,7 +25,7 @@ pub enum Error {
     },
     /// The data directory was written by another version of the format.
     #[error(
-        "{path} has format version {found}, this program reads version {expected}: use the program that wrote it, or load the data anew"
+        "{path} has format version {found}, but this release reads version {expected}: use the release that wrote it, or reload the data"
     )]
     Version {
         /// The data directory.
@@ -44,7 +44,7 @@ pub enum Error {
         pid: Option<u32>,
     },
     /// No table of this name.
-    #[error("there is no table '{0}'")]
+    #[error("table '{0}' does not exist")]
     NoSuchTable(String),
     /// A table or view of this name exists.
     #[error("'{0}' already exists")]
@@ -62,7 +62,7 @@ pub enum Error {
     #[error("{0} by another transaction that committed first: nothing was changed, run the transaction again")]
     Conflict(String),
     /// The request was made for another definition of the table. It may succeed when it is planned again.
-    #[error("table '{0}' was altered meanwhile: run the statement again")]
+    #[error("table '{0}' was altered concurrently: run the statement again")]
     Altered(String),
     /// Another copy of the partition is its master. The same request may succeed there.
     #[error("this copy of the partition is not its master: {0}; try again")]
@@ -71,7 +71,7 @@ pub enum Error {
     #[error("{0}; try again")]
     InDoubt(String),
     /// A read at a timestamp before the oldest retained snapshot. A later timestamp may succeed.
-    #[error("what there was at an earlier moment is not kept any more; try again")]
+    #[error("snapshot too old; try again")]
     SnapshotExpired {
         /// The timestamp of the oldest retained snapshot.
         oldest: u64,

@@ -149,8 +149,8 @@ impl StorageListing {
 
     fn push(&mut self, line: Line) -> Result<()> {
         if self.lines.len() >= MOST_ROWS {
-            let way_out = "ask for less, by WHERE table_name = '...', column_name = '...' or partition = ...";
-            return Err(Error::Invalid(format!("the list of what is stored has more than {MOST_ROWS} rows: {way_out}")));
+            let way_out = "filter with WHERE table_name = '...', column_name = '...' or partition = ...";
+            return Err(Error::Invalid(format!("the storage listing has more than {MOST_ROWS} rows: {way_out}")));
         }
         self.lines.push(line);
         Ok(())

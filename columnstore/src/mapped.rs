@@ -87,8 +87,8 @@ impl FileBytes {
     pub(crate) fn check(&self, path: &Path, bytes: &Range<u64>, since: u64) -> Result<()> {
         let Some(map) = self.map.as_ref().filter(|_| failed() > since) else { return Ok(()) };
         map.slot.unreadable(bytes, since).map_or(Ok(()), |byte| {
-            let why = "; a copy of the partition or a backup may have it, and a start of this process tries it again";
-            Err(io_error(path)(io::Error::other(format!("the disk cannot read byte {byte}{why}"))))
+            let why = "; restart to retry the read, or recover from a replica or a backup";
+            Err(io_error(path)(io::Error::other(format!("disk read error at byte {byte}{why}"))))
         })
     }
 }
@@ -138,7 +138,7 @@ fn check_maps(there: usize, most: usize) -> io::Result<()> {
     if there < most - most / 8 {
         return Ok(());
     }
-    let what = format!("{there} files are mapped, and the system lets a process have {most} maps");
+    let what = format!("{there} files are mapped, and the system limit is {most} mappings per process");
     let way_out = format!("raise the limit, with `sysctl -w vm.max_map_count={}` for example", most.saturating_mul(4));
     Err(io::Error::other(format!("{what}: {way_out}")))
 }

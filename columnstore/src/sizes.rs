@@ -73,7 +73,7 @@ pub(crate) fn slices(columns: &[ArrayRef], rows: &Range<usize>) -> Vec<ArrayRef>
 pub(crate) fn joined(parts: &[&dyn Array]) -> Result<ArrayRef> {
     concat(parts).map_err(|error| match error {
         ArrowError::OffsetOverflowError(bytes) => {
-            let what = format!("{bytes} bytes of a BINARY column come together, of which 2 GiB can");
+            let what = format!("a batch of {bytes} bytes in a BINARY column exceeds the limit of 2 GiB");
             Error::Invalid(format!("{what}: change fewer rows at once, or load them from a file"))
         }
         other => other.into(),

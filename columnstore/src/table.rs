@@ -104,7 +104,7 @@ impl Table {
     /// [`Error::Invalid`] if the columns are not those of the definition.
     pub fn of_rows(def: Arc<TableDef>, columns: Vec<ArrayRef>) -> Result<Table> {
         if !columns.iter().map(|c| c.data_type()).eq(def.columns.iter().map(|c| &c.ty)) {
-            return Err(Error::Invalid(format!("rows of table '{}' are of other types", def.name)));
+            return Err(Error::Invalid(format!("rows do not match the column types of table '{}'", def.name)));
         }
         let mut partition = Partition::default();
         partition.memory.push(columns.into())?;
@@ -270,7 +270,7 @@ impl Partition {
         self.memory.delete(memory);
         for (id, rows) in segments {
             let stored = self.segments.iter_mut().find(|s| s.segment.id() == id);
-            let stored = stored.ok_or_else(|| Error::Invalid(format!("there is no segment {id} to delete rows from")))?;
+            let stored = stored.ok_or_else(|| Error::Invalid(format!("cannot delete rows: segment {id} does not exist")))?;
             *Arc::make_mut(stored.deleted.get_or_insert_default()) |= rows;
         }
         Ok(())

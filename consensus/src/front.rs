@@ -238,8 +238,7 @@ impl Consensus {
     /// As [`Consensus::propose`].
     pub fn add_follower(&self, id: NodeId, address: &str) -> Result<()> {
         if let Some(member) = self.members().into_iter().find(|member| member.id == id && member.address != address) {
-            let what =
-                format!("coordinator {} is at {} already: a coordinator that is new needs a new number", id.0, member.address);
+            let what = format!("coordinator {} already exists at {}: a new coordinator needs a new ID", id.0, member.address);
             return Err(ConsensusError::Membership(what));
         }
         self.after_other_changes(|| {

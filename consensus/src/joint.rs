@@ -25,9 +25,11 @@ pub(super) async fn end_joint(raft: Raft, changing: Arc<Mutex<()>>, limit: Durat
             if let Some(members) = left_behind(&raft) {
                 let change = raft.change_membership(ChangeMembers::ReplaceAllVoters(members), false);
                 match tokio::time::timeout(limit, change).await {
-                    Ok(Ok(_)) => tracing::info!("ended a change of the coordinators that had been interrupted"),
-                    Ok(Err(error)) => tracing::debug!(%error, "an interrupted change of the coordinators cannot be ended yet"),
-                    Err(_) => tracing::debug!("a majority of the coordinators is needed to end an interrupted change of them"),
+                    Ok(Ok(_)) => tracing::info!("completed an interrupted coordinator membership change"),
+                    Ok(Err(error)) => tracing::debug!(%error, "cannot complete an interrupted coordinator membership change yet"),
+                    Err(_) => {
+                        tracing::debug!("a majority of the coordinators is needed to complete an interrupted membership change");
+                    }
                 }
             }
             drop(changing);

@@ -109,7 +109,7 @@ pub enum ConsensusError {
     #[error("{0}")]
     Refused(String),
     /// Another coordinator leads: ask that one. Nothing has changed.
-    #[error("this coordinator does not lead the cluster: {}", match .leader {
+    #[error("this coordinator is not the leader: {}", match .leader {
         Some(leader) => format!("{} does", leader.address),
         None => "no leader is known at the moment, try again in a few seconds".to_owned(),
     })]
@@ -118,16 +118,13 @@ pub enum ConsensusError {
         leader: Option<Member>,
     },
     /// No majority answered in time. The change may still come about: look before it is made again.
-    #[error(
-        "a majority of the coordinators did not answer within {0:?}: whether the change was made is not known, look before it is made \
-         again"
-    )]
+    #[error("a majority of the coordinators did not respond within {0:?}: the outcome is unknown, check it before retrying")]
     Unknown(Duration),
     /// The members cannot be changed so.
     #[error("{0}")]
     Membership(String),
     /// The disk failed, or what is on it cannot be read. This node takes no part until it is started again.
-    #[error("the log of the catalog failed: {0}")]
+    #[error("catalog log failure: {0}")]
     Storage(String),
     /// This node takes no part any more: it was stopped.
     #[error("this coordinator has stopped")]

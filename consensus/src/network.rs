@@ -56,7 +56,7 @@ pub(super) async fn answer(raft: &Raft, id: u64, message: &[u8]) -> Vec<u8> {
         Err(error) => return refuse(format!("the message cannot be read: {error}")),
     };
     if envelope.to != id {
-        return refuse(format!("the message is for node {}, and this is node {id}", envelope.to));
+        return refuse(format!("the message is for node {}, but this is node {id}", envelope.to));
     }
     match envelope.message {
         Message::Append(request) => reply(raft.append_entries(request).await),

@@ -328,7 +328,7 @@ fn members_leave_and_others_come() {
     assert!(node.members().contains(&Member { id: NodeId(4), address: address(4), voter: false }));
     node.add_voter(NodeId(4), &address(4)).unwrap();
     let wrong = node.add_voter(NodeId(4), &address(5)).unwrap_err();
-    assert!(wrong.to_string().contains("new number"), "{wrong}");
+    assert!(wrong.to_string().contains("new ID"), "{wrong}");
     let voters: BTreeSet<u64> = node.members().iter().filter(|member| member.voter).map(|member| member.id.0).collect();
     assert_eq!(voters, cluster.nodes.keys().copied().collect());
     // The leader leaves by itself, and the two that stay go on.

@@ -21,7 +21,7 @@ async function post(path, body) {
     const headers = { "content-type": "application/json", "x-stoa": "console" };
     response = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) });
   } catch {
-    throw new Refused(0, "The server does not answer.");
+    throw new Refused(0, "The server is not responding.");
   }
   const answer = await response.json().catch(() => ({ error: `The server answered with status ${response.status}.` }));
   if (response.ok) return answer;

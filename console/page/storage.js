@@ -26,7 +26,7 @@ function tables() {
   const sql = `SELECT table_schema AS db, table_name AS "table", table_rows AS "rows", data_length AS bytes, create_options AS kind
 FROM information_schema.TABLES WHERE table_type = 'BASE TABLE' ORDER BY data_length DESC, table_schema, table_name`;
   const make = (rows) => {
-    if (!rows.length) return element("p", { class: "dim" }, "There are no tables yet: CREATE TABLE makes one.");
+    if (!rows.length) return element("p", { class: "dim" }, "There are no tables yet. Create one with CREATE TABLE.");
     const columns = [
       ["Table", (row) => link(row.table, row.db, row.table), "wide"],
       ["Database", (row) => row.db],
@@ -108,7 +108,7 @@ function segment(db, table, partition, id) {
 FROM information_schema.COLUMNAR_SEGMENTS WHERE ${of(db, table)} AND partition = ${Number(partition)} AND segment_id = ${Number(id)}
 ORDER BY column_id`;
   const make = (rows) => {
-    if (!rows.length) return element("p", { class: "dim" }, "This segment is not there any more: it was merged with others.");
+    if (!rows.length) return element("p", { class: "dim" }, "This segment no longer exists: it was merged during compaction.");
     const [{ file, host, port }] = rows;
     const columns = [
       ["Column", (row) => row.column, "wide"],

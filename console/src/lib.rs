@@ -79,7 +79,7 @@ impl Console {
     fn post(&self, request: &WebRequest, cancelled: &Cancelled) -> WebResponse {
         let asked: Asked = match serde_json::from_slice(&request.body) {
             Ok(asked) => asked,
-            Err(error) => return refused(400, &format!("the request is no JSON of this page: {error}")),
+            Err(error) => return refused(400, &format!("invalid JSON request: {error}")),
         };
         let login = self.logins.find(&cookie_name(request), &request.cookies);
         match (request.path.as_str(), login) {
@@ -91,8 +91,8 @@ impl Console {
             }
             ("/api/run", Some(login)) => self.run(&login, &asked, cancelled),
             ("/api/cancel", Some(login)) => json_response(200, &json!({ "cancelled": login.cancel(&asked.id) })),
-            ("/api/run" | "/api/cancel", None) => refused(401, "log in first: the session has ended"),
-            _ => refused(404, "there is nothing at this address"),
+            ("/api/run" | "/api/cancel", None) => refused(401, "the session has expired: log in again"),
+            _ => refused(404, "not found"),
         }
     }
 
@@ -122,7 +122,7 @@ impl Console {
         };
         let _running = login.running(&asked.id, cancelled);
         let Some(session) = session.try_lock() else {
-            return refused(409, "the last statement of this tab still runs: wait for it, or cancel it");
+            return refused(409, "a statement is still running in this tab: wait for it, or cancel it");
         };
         if asked.watches {
             session.session().activity().only_watches();
@@ -136,10 +136,11 @@ impl Console {
         let name = host_name(&request.host);
         let is_here = name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok();
         if !self.guarded && !is_here {
-            let what = format!("this server has no password, and answers only to localhost and to addresses, not to '{name}'");
+            let what =
+                format!("host '{name}' is not allowed: a server without a password accepts only localhost and IP addresses");
             return Some(refused(403, &what));
         }
-        (request.is_post && request.mark != "console").then(|| refused(403, "only the console's own page sends requests"))
+        (request.is_post && request.mark != "console").then(|| refused(403, "cross-origin requests are not allowed"))
     }
 }
 
@@ -155,7 +156,7 @@ impl WebService for Console {
             Some((_, content_type, text)) => {
                 WebResponse { status: 200, content_type, cookie: None, body: text.as_bytes().to_vec() }
             }
-            None => refused(404, "there is nothing at this address"),
+            None => refused(404, "not found"),
         }
     }
 }

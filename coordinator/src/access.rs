@@ -58,12 +58,16 @@ fn fits(password: &str, hash: &str) -> bool {
 /// Checks a login. Neither the error nor the time that it takes depends on whether there is a user of that name.
 pub(crate) fn enter(catalog: &Catalog, user: &str, password: &str, knows_secret: bool) -> Result<()> {
     if catalog.users.is_empty() {
-        let what = "the cluster has no users yet: whoever enters needs its secret";
+        let what = "the cluster has no users yet: connect with the cluster secret";
         return if knows_secret { Ok(()) } else { Err(Error::Denied(what.into())) };
     }
     let known = catalog.user(user);
     let right = fits(password, known.map_or(NO_USER, |user| &user.password_hash));
-    if right && known.is_some() { Ok(()) } else { Err(Error::Denied(format!("user '{user}' or the password is wrong"))) }
+    if right && known.is_some() {
+        Ok(())
+    } else {
+        Err(Error::Denied(format!("password authentication failed for user '{user}'")))
+    }
 }
 
 /// The user and the database of a session, with the catalog that decides what they may do.
@@ -110,11 +114,11 @@ impl AuthContext<'_> {
             return Ok(());
         }
         if self.catalog.user(self.user).is_none() {
-            return Err(Error::Denied(format!("there is no user '{}' any more: log in as another one", self.user)));
+            return Err(Error::Denied(format!("user '{}' no longer exists: log in as another user", self.user)));
         }
         self.check_login()?;
         let way_out = format!("GRANT {privilege} ON {scope} TO '{}'", self.user);
-        Err(Error::Denied(format!("user '{}' may not {privilege} on {scope}: {way_out} allows it", self.user)))
+        Err(Error::Denied(format!("permission denied: user '{}' lacks {privilege} on {scope}; use {way_out}", self.user)))
     }
 
     /// The user may do something with a table or view of the database.
@@ -340,7 +344,7 @@ mod tests {
         let mut catalog = Catalog::default();
         enter(&catalog, "anybody", "", true).unwrap();
         let refused = enter(&catalog, "anybody", "", false).unwrap_err().into_failure();
-        assert!(refused.kind == FailureKind::Denied && refused.message.contains("needs its secret"), "{refused}");
+        assert!(refused.kind == FailureKind::Denied && refused.message.contains("connect with the cluster secret"), "{refused}");
         let password_hash = hash("right", false).unwrap();
         assert!(password_hash.starts_with("$argon2id$") && password_hash != hash("right", false).unwrap());
         assert_eq!(native_digest(&password_hash), None);

@@ -64,7 +64,7 @@ impl Membership {
     pub fn open(folder: &Path, peers: Arc<PeerPool>, options: Options) -> Result<Membership> {
         fs::create_dir_all(folder).map_err(|e| failed(folder, &e))?;
         let lock = lock_file(&folder.join("LOCK"))?
-            .ok_or_else(|| Error::Invalid(format!("another process has the data directory {} open", folder.display())))?;
+            .ok_or_else(|| Error::Invalid(format!("data directory {} is in use by another process", folder.display())))?;
         let (folder, address, consensus) = (folder.to_path_buf(), OnceLock::new(), RwLock::default());
         Ok(Membership { folder, address, peers, options, consensus, _lock: lock })
     }
@@ -86,7 +86,7 @@ impl Membership {
             && known.address != *address
         {
             return Err(Error::Invalid(format!(
-                "the cluster knows this coordinator as {0}, not as {address}: start it with --advertise {0}",
+                "this coordinator is registered as {0}, not {address}: start it with --advertise {0}",
                 known.address
             )));
         }
@@ -128,8 +128,10 @@ impl Membership {
                 return Ok(());
             }
             if consensus.is_member().map_err(consensus_error)? {
-                let what =
-                    format!("{} is coordinator {own} of a cluster: only one with an empty folder can be added", self.address());
+                let what = format!(
+                    "{} is already coordinator {own} of a cluster: a new coordinator must have an empty data directory",
+                    self.address()
+                );
                 return Err(Error::Invalid(what));
             }
             // It was promised a part under that number and never got it.
@@ -157,7 +159,7 @@ impl Membership {
                 Err(failure) if failure.kind != FailureKind::Retryable => return Err(failure.into()),
                 Err(failure) if began.elapsed() > JOIN => return Err(failure.into()),
                 Ok(Decided::NotLeader) if began.elapsed() > JOIN => {
-                    return Err(Error::retryable(format!("no leader of the cluster of {through} was found")));
+                    return Err(Error::retryable(format!("could not find the cluster leader through {through}")));
                 }
                 _ => std::thread::sleep(Duration::from_millis(100)),
             }
@@ -187,7 +189,7 @@ impl Membership {
         let failed = failed.or_else(|| {
             let now = self.consensus().ok()?;
             let why = now.failure()?;
-            tracing::error!(%why, "takes no part in the cluster while its disk fails");
+            tracing::error!(%why, "suspended cluster participation after a disk failure");
             // Its catalog is read until another is there.
             now.stop();
             Some(now)
@@ -197,7 +199,7 @@ impl Membership {
         // Another leader may have adopted this coordinator meanwhile.
         if slot.as_ref().is_some_and(|now| Arc::ptr_eq(now, &failed)) {
             *slot = Some(consensus);
-            tracing::warn!("takes part in the cluster again after its disk had failed");
+            tracing::warn!("rejoined the cluster after a disk failure");
         }
         None
     }
@@ -263,8 +265,8 @@ impl Membership {
     pub fn consensus(&self) -> Result<Arc<Consensus>> {
         let consensus = self.consensus.read().clone();
         consensus.ok_or_else(|| {
-            let way_out = "ADD AGGREGATOR on a coordinator that has adds it";
-            Error::retryable(format!("the coordinator {} has no part in a cluster yet: {way_out}", self.address()))
+            let way_out = "run ADD AGGREGATOR on a cluster member";
+            Error::retryable(format!("coordinator {} has not joined a cluster yet: {way_out}", self.address()))
         })
     }
 

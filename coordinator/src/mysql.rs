@@ -38,7 +38,7 @@ impl MySqlBackend {
             _ if catalog.users.is_empty() => {
                 let right = client.password.as_ref().is_none_or(|password| *password == self.secret);
                 if !right || !client.from.is_loopback() {
-                    let why = "the cluster has no users yet: on its machines its secret is the password";
+                    let why = "the cluster has no users yet: connect locally with the cluster secret as the password";
                     return Err(access_denied(client, why));
                 }
             }

@@ -90,7 +90,7 @@ impl Coordinator {
         if consensus.catalog().coordinators.contains_key(&consensus.id()) {
             return Ok(());
         }
-        let what = format!("the coordinator {} is only joining its cluster, or was removed from it", self.membership.address());
+        let what = format!("coordinator {} is still joining its cluster, or was removed from it", self.membership.address());
         Err(Failure::new(FailureKind::Retryable, what))
     }
 }
@@ -262,7 +262,7 @@ impl SessionService for ClientSession {
 
     fn outcome(&self, sql: &str, transactions: &[u64], cancelled: &Cancelled) -> Result<StatementOutcome> {
         if transactions.len() > MAX_TRANSACTIONS || transactions.iter().any(|transaction| transaction & RANDOM == 0) {
-            let what = format!("a client may ask for its own random numbers only, {MAX_TRANSACTIONS} of them at most");
+            let what = format!("a client may request the outcomes of at most {MAX_TRANSACTIONS} of its own transaction IDs");
             return Err(Failure::new(FailureKind::User, what));
         }
         let safety = if sql.is_empty() { ReplaySafety::OneTransaction } else { self.session.replay_safety(sql) };

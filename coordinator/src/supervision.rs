@@ -234,10 +234,12 @@ impl Watch {
                         tracing::warn!(
                             leaf = leaf.address,
                             ?silent,
-                            "a leaf does not answer: it takes no part, and replicas take over"
+                            "leaf is not responding: marked offline, failing over to replicas"
                         );
                     }
-                    Err(error) => tracing::warn!(leaf = leaf.address, %error, "a leaf does not answer, and cannot be taken out"),
+                    Err(error) => {
+                        tracing::warn!(leaf = leaf.address, %error, "leaf is not responding and cannot be marked offline");
+                    }
                 }
             }
         }
@@ -259,7 +261,7 @@ impl Watch {
                 match self.leaves.leaf(&leaf.address).and_then(|leaf| leaf.heartbeat(&orders)) {
                     Ok(report) => self.hear(id, &leaf.address, &report),
                     Err(failure) => {
-                        tracing::debug!(leaf = leaf.address, %failure, "no answer to a heartbeat");
+                        tracing::debug!(leaf = leaf.address, %failure, "heartbeat failed");
                         let mut known = self.supervision().known.lock();
                         let known = known.entry(id).or_insert_with(Known::new);
                         if began.elapsed() < AT_ONCE {
@@ -301,13 +303,13 @@ impl Watch {
             && state == Some(LeafState::Online)
             && let Err(error) = self.look_through(id, address, report.incarnation)
         {
-            tracing::warn!(leaf = address, %error, "it is not known whether a leaf that began anew has its databases");
+            tracing::warn!(leaf = address, %error, "cannot verify the databases of a restarted leaf");
             return;
         }
         let _deciding = self.supervision().deciding.lock();
         if let Err(error) = self.deal_with(id, report, renewed) {
             // A lost majority is logged once.
-            tracing::info!(leaf = address, %error, "what a leaf reports cannot be taken into the catalog");
+            tracing::info!(leaf = address, %error, "cannot apply a leaf report to the catalog");
         }
     }
 
@@ -320,7 +322,7 @@ impl Watch {
         let error = self.shared.admin.rejoin(&self.shared, address, Duration::ZERO).err().map(|error| error.to_string());
         // Once, as long as it is the same one.
         if let Some(error) = error.as_ref().filter(|error| kept_out.is_none_or(|(_, before)| before != **error)) {
-            tracing::warn!(leaf = address, error, "a leaf is back, and cannot take part yet");
+            tracing::warn!(leaf = address, error, "leaf is reachable but cannot rejoin yet");
         }
         if let Some(known) = self.supervision().known.lock().get_mut(&id) {
             known.kept_out = error.map(|error| (Instant::now(), error));
@@ -334,7 +336,7 @@ impl Watch {
             let _deciding = self.supervision().deciding.lock();
             admin.decide(&Command::TakeOut { address: address.to_owned(), state: LeafState::Offline })?;
             admin.decide(&Command::FallBehind { address: address.to_owned() })?;
-            tracing::warn!(leaf = address, "a leaf is back without its data: it gets what other leaves have");
+            tracing::warn!(leaf = address, "leaf restarted without its data: copying it from other leaves");
         } else if let Some(known) = self.supervision().known.lock().get_mut(&id) {
             known.whole = incarnation;
         }
@@ -356,7 +358,7 @@ impl Watch {
                     Ok(()) => lines.iter().for_each(log),
                     // Whether it was taken is not known: the report counts as not dealt with.
                     Err(error) if error.is_retryable() => return Err(error),
-                    Err(error) => tracing::warn!(%error, "what follows from the report of a leaf was refused"),
+                    Err(error) => tracing::warn!(%error, "a catalog change based on a leaf report was rejected"),
                 }
                 if new_term && let Some(known) = self.supervision().known.lock().get_mut(&id) {
                     known.new_term = Some(Instant::now());
@@ -410,7 +412,7 @@ impl Watch {
                 .and_then(|()| Ok(watch.leaves.leaf(&leaf)?.drop_partition(&database, ordinal)?));
             if let Err(error) = dropped {
                 // CLEAR ORPHAN DATABASES lists and removes it.
-                tracing::info!(leaf, database, ordinal, %error, "a copy that is not needed any more stays as an orphan");
+                tracing::info!(leaf, database, ordinal, %error, "could not remove an unused copy: it remains as an orphan");
             }
         };
         let _ = thread("stoa-drop", drop);
@@ -425,7 +427,7 @@ impl Watch {
                 continue;
             }
             if let Err(error) = left {
-                tracing::warn!(database = name, %error, "a rebalance cannot go on");
+                tracing::warn!(database = name, %error, "a rebalance cannot continue");
             }
             let _deciding = self.supervision().deciding.lock();
             let _ = self.shared.admin.decide(&Command::SetJob { database: name.clone(), job: None });

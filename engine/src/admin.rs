@@ -8,8 +8,8 @@ use stoa_exec::CancelToken;
 
 use crate::{Error, Outcome, Result, databases, text_table};
 
-const NO_CLUSTER: &str = "this is a data directory and the statement manages a cluster: connect to one with --connect HOST:PORT";
-const NO_USERS: &str = "this is a data directory, which belongs to whoever can read it, and has no users: connect to a cluster with --connect HOST:PORT";
+const NO_CLUSTER: &str = "this statement requires a cluster, not a data directory: use --connect HOST:PORT";
+const NO_USERS: &str = "users are not supported on a data directory: connect to a cluster with --connect HOST:PORT";
 
 /// Runs a command on a data directory.
 pub(crate) fn administer(database: &Arc<Database>, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
@@ -35,7 +35,7 @@ fn backups(database: &Arc<Database>, command: &AdminCommand, cancel: &CancelToke
     use crate::{Origin, backup, backups};
 
     let unnamed = |name: &str| {
-        let what = || Error::Invalid(format!("a data directory is one database without a name: leave '{name}' out"));
+        let what = || Error::Invalid(format!("a data directory is backed up and restored as a whole: omit '{name}'"));
         if name.is_empty() { Ok(()) } else { Err(what()) }
     };
     let restore = |name: &str, _: &str, from: Origin<'_>| {
@@ -57,5 +57,5 @@ fn backups(database: &Arc<Database>, command: &AdminCommand, cancel: &CancelToke
 
 #[cfg(not(feature = "backup"))]
 fn backups(_: &Arc<Database>, _: &AdminCommand, _: &CancelToken) -> Result<Outcome> {
-    Err(Error::Invalid("this program was built without backups".into()))
+    Err(Error::Invalid("this build has no backup support".into()))
 }

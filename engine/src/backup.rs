@@ -40,7 +40,7 @@ pub fn summary(name: &str, copied: stoa_backup::Copied) -> String {
 
 impl Origin<'_> {
     fn failed(&self, what: &str) -> Error {
-        Error::Invalid(format!("backup place '{}': {what}", self.place))
+        Error::Invalid(format!("backup location '{}': {what}", self.place))
     }
 
     /// The backups that it may be, the newest first: whole ones.
@@ -50,11 +50,9 @@ impl Origin<'_> {
             all.retain(|backup| backup.name == name);
             match &all[..] {
                 [] => {
-                    return Err(
-                        self.failed(&format!("there is no backup '{name}' in it: SHOW BACKUPS lists those that there are"))
-                    );
+                    return Err(self.failed(&format!("backup '{name}' does not exist: see SHOW BACKUPS")));
                 }
-                [backup] if !backup.is_whole() => return Err(self.failed(&format!("backup {name} is not whole"))),
+                [backup] if !backup.is_whole() => return Err(self.failed(&format!("backup {name} is incomplete"))),
                 _ => {}
             }
         }
@@ -69,8 +67,8 @@ pub fn restore(database: &Arc<Database>, from: Origin<'_>, cancel: &CancelToken)
     let place = Place::open(from.place, false, &cancelled)?;
     let all = from.candidates(&place)?;
     let Some(Backup { name, .. }) = all.iter().find(|backup| backup.has(MANIFEST)) else {
-        let of_clusters = "its backups are of clusters: RESTORE on a cluster";
-        return Err(from.failed(if all.is_empty() { "there is no backup in it" } else { of_clusters }));
+        let of_clusters = "it contains only cluster backups: run RESTORE on a cluster";
+        return Err(from.failed(if all.is_empty() { "no backup found" } else { of_clusters }));
     };
     let tables = place.restore(database, (name, MANIFEST))?;
     Ok(format!("backup {name}: {} restored", count(tables, "table")))
@@ -130,7 +128,7 @@ impl Definitions {
     /// # Errors
     /// If they cannot be written.
     pub fn encode(&self) -> Result<Vec<u8>> {
-        serde_json::to_vec_pretty(self).map_err(|e| Error::Invalid(format!("a backup's definitions cannot be written: {e}")))
+        serde_json::to_vec_pretty(self).map_err(|e| Error::Invalid(format!("cannot write the backup metadata: {e}")))
     }
 
     /// From the file of a backup.
@@ -140,7 +138,7 @@ impl Definitions {
     pub fn decode(bytes: &[u8]) -> std::result::Result<Definitions, String> {
         let definitions: Definitions = serde_json::from_slice(bytes).map_err(|e| e.to_string())?;
         if definitions.version > VERSION {
-            return Err(format!("it is of version {}, and this program reads {VERSION}", definitions.version));
+            return Err(format!("it has version {}, but this release reads version {VERSION}", definitions.version));
         }
         Ok(definitions)
     }
@@ -163,9 +161,9 @@ impl Definitions {
         }
         let others: Vec<String> = others.into_iter().collect();
         Err(from.failed(&match (others.is_empty(), all.is_empty()) {
-            (false, _) => format!("there is no backup of '{database}' in it, but of {}", others.join(", ")),
-            (true, false) => "its backups are of data directories: RESTORE with --data".to_owned(),
-            (true, true) => "there is no backup in it".to_owned(),
+            (false, _) => format!("no backup of '{database}' found, only of {}", others.join(", ")),
+            (true, false) => "it contains only data directory backups: run RESTORE with --data".to_owned(),
+            (true, true) => "no backup found".to_owned(),
         }))
     }
 }

@@ -36,7 +36,7 @@ pub fn manage_backups(command: &BackupsCommand, cancel: &CancelToken, restore: &
             Ok(Outcome::Done(done(&removed)))
         }
         BackupsCommand::DropOld { keep: 0, days: false, .. } => {
-            Err(Error::Invalid("KEEP 0 would leave no backup: DROP BACKUP drops one by its name".into()))
+            Err(Error::Invalid("KEEP 0 would leave no backup: use DROP BACKUP to drop one by name".into()))
         }
         BackupsCommand::DropOld { place, keep, days } => {
             let place = open(place)?;
@@ -123,7 +123,7 @@ fn check(place: &Place<'_>, only: Option<&str>) -> Result<Outcome> {
     let (mut rows, mut seen) = (Vec::new(), HashMap::new());
     let all = place.backups()?;
     if let Some(name) = only.filter(|name| !all.iter().any(|backup| backup.name == **name)) {
-        return Err(Error::Invalid(format!("there is no backup '{name}' in this place: SHOW BACKUPS lists them")));
+        return Err(Error::Invalid(format!("backup '{name}' does not exist in this location: see SHOW BACKUPS")));
     }
     for backup in all.iter().filter(|backup| only.is_none_or(|name| backup.name == name)) {
         let mut row = |database: &str, state: &str, file: &str, what: &str| {

@@ -114,17 +114,19 @@ pub(crate) fn check(database: &Database, kept: &str) -> Result<()> {
 }
 
 pub(crate) fn missing(name: &str) -> Error {
-    Error::Known(Cause::NoDatabase, format!("there is no database '{name}': CREATE DATABASE makes one"))
+    Error::Known(Cause::NoDatabase, format!("database '{name}' does not exist: create it with CREATE DATABASE"))
 }
 
 /// CREATE DATABASE.
 pub(crate) fn create(database: &Arc<Database>, name: &str, if_not_exists: bool) -> Result<String> {
     if all(database).contains(&name.to_lowercase()) {
-        let is_there = format!("database {name} is there already");
-        return if if_not_exists { Ok(is_there) } else { Err(Error::Known(Cause::DatabaseExists, is_there)) };
+        if if_not_exists {
+            return Ok(format!("database {name} is there already"));
+        }
+        return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists")));
     }
     if name.trim().is_empty() || name.contains(char::is_control) || name.eq_ignore_ascii_case("information_schema") {
-        return Err(Error::Invalid(format!("{name:?} cannot be the name of a database")));
+        return Err(Error::Invalid(format!("invalid database name {name:?}")));
     }
     database.create_view(&qualified(name, ""), "SELECT 1", true)?;
     Ok(format!("database {name} created"))
@@ -137,7 +139,9 @@ pub(crate) fn drop(database: &Arc<Database>, name: &str, if_exists: bool) -> Res
         return if if_exists { Ok(format!("there is no database {name}")) } else { Err(missing(name)) };
     }
     if key == FIRST {
-        return Err(Error::Invalid(format!("the database '{FIRST}' is that of the data directory: DROP its tables instead")));
+        return Err(Error::Invalid(format!(
+            "cannot drop the default database '{FIRST}' of a data directory: DROP its tables instead"
+        )));
     }
     let is_of = |kept: &str| parted(kept).0 == Some(&key);
     let tables = database.tables().into_iter().map(|table| SchemaChange::Drop(table.def.table_version()));

@@ -25,7 +25,7 @@ pub enum Error {
     #[error("{0}")]
     Unknown(String),
     /// Nodes failed after rows of the result were delivered, which cannot be made again: only the client can run the statement again.
-    #[error("{0}; some rows of the result were delivered before, and another run may give others: run the statement again")]
+    #[error("{0}; part of the result was already delivered: run the statement again")]
     Delivered(Box<Error>),
     /// A file cannot be read or written, or its rows do not fit.
     #[error(transparent)]

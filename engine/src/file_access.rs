@@ -21,8 +21,8 @@ pub enum FileAccess {
 }
 
 /// Why a server gives no files.
-const NO_FOLDERS: &str = "files of a server are for its clients only below folders that it was started with (--files DIR): `stoa load` \
-                          reads files where it runs, and `stoa sql --format` writes them";
+const NO_FOLDERS: &str = "server file access is disabled: start the server with --files DIR, or use `stoa load` and `stoa sql \
+                          --format` to read and write client files";
 
 impl FileAccess {
     /// The folders that files are confined to, if they are.
@@ -70,8 +70,8 @@ impl FileAccess {
             Some(folders) => below(folders, name)?,
         };
         if stoa_files::is_address(&path) {
-            let way_out = "write a file here, and copy it there with a program like curl or aws";
-            return Err(Error::Invalid(format!("'{name}' is an address, which is only read: {way_out}")));
+            let way_out = "write a local file and upload it with a tool such as curl or aws";
+            return Err(Error::Invalid(format!("cannot write to URL '{name}': {way_out}")));
         }
         let FileAccess::Below(folders) = self else { return Ok(path) };
         // What is there already may be a link, and the first folder that is there too.
@@ -85,7 +85,7 @@ impl FileAccess {
         if let (FileAccess::Below(folders), Some(place)) = (self, backup_place(&mut command)) {
             *place = self.resolve_backup_place(folders, place).ok_or_else(|| {
                 let advice = "start the server with --files for it, or run the statement there with `stoa sql --data DIR`";
-                Error::Invalid(format!("backup place '{place}' is not below a folder that clients may use: {advice}"))
+                Error::Invalid(format!("backup location '{place}' is outside the allowed directories: {advice}"))
             })?;
         }
         Ok(command)
@@ -121,7 +121,7 @@ fn backup_place(command: &mut AdminCommand) -> Option<&mut String> {
 }
 
 fn elsewhere(name: &str) -> Error {
-    Error::Invalid(format!("'{name}' is not below a folder whose files this server's statements may use"))
+    Error::Invalid(format!("'{name}' is outside the allowed directories of this server (--files)"))
 }
 
 /// A name as a path below one of the folders, by its text.
@@ -166,7 +166,7 @@ mod tests {
     fn addresses_are_not_written() {
         for name in ["s3://bucket/x.csv", "https://127.0.0.1/x.csv"] {
             let error = FileAccess::All.target(name).unwrap_err().to_string();
-            assert!(error.contains("is an address, which is only read"), "{error}");
+            assert!(error.contains("cannot write to URL"), "{error}");
         }
         assert_eq!(FileAccess::All.target("x.csv").unwrap(), Path::new("x.csv"));
     }
@@ -205,7 +205,7 @@ mod tests {
         let access = FileAccess::Below(["s3://bucket/open/".into(), "https://127.0.0.1/data".into()].into());
         for name in ["s3://bucket/open/a.csv", "https://127.0.0.1/data/x/b.parquet"] {
             assert_eq!(access.files(name).unwrap(), [PathBuf::from(name)]);
-            assert!(access.target(name).unwrap_err().to_string().contains("only read"), "{name}");
+            assert!(access.target(name).unwrap_err().to_string().contains("cannot write to URL"), "{name}");
         }
         assert_eq!(access.files("a.csv").unwrap(), [PathBuf::from("s3://bucket/open/a.csv")]);
         for name in [

@@ -184,7 +184,7 @@ impl History {
         if sessions.iter().any(|session| session.kill(number)) {
             return Ok(Outcome::Done(format!("query {number} is being stopped")));
         }
-        Err(Error::Known(Cause::NoQuery, format!("no query {number} runs: SHOW PROCESSLIST lists those that do")))
+        Err(Error::Known(Cause::NoQuery, format!("query {number} is not running: see SHOW PROCESSLIST")))
     }
 
     /// The statements that ended last of users that `sees` lets pass, in columns with the names that `information_schema` has for them.

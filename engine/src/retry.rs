@@ -76,7 +76,7 @@ impl Tries {
         if began.elapsed() + next > self.limit {
             return Err(given_up(error, self.limit));
         }
-        tracing::debug!(%error, pause = ?next, "a node failed under a statement: it is run again");
+        tracing::debug!(%error, pause = ?next, "retrying a statement after a node failure");
         self.losses += 1;
         wait(next, cancel)
     }
@@ -129,11 +129,13 @@ pub fn wait(time: Duration, cancel: &CancelToken) -> Result<()> {
 /// The error for a client whose statement was retried for too long.
 fn given_up(error: Error, limit: Duration) -> Error {
     let Error::Node(failure) = error else { return error };
-    let why = if failure.kind == FailureKind::Cancelled { "a node ended what it ran".to_owned() } else { failure.message };
+    let why = if failure.kind == FailureKind::Cancelled { "a node cancelled the statement".to_owned() } else { failure.message };
     if limit.is_zero() {
         return Error::retryable(why);
     }
-    Error::retryable(format!("{why}. It was tried for {limit:?}: SHOW LEAVES tells who does not answer; try again when all do"))
+    Error::retryable(format!(
+        "{why}. Retries timed out after {limit:?}: check SHOW LEAVES and try again when all leaves are online"
+    ))
 }
 
 #[cfg(test)]
@@ -180,7 +182,7 @@ mod tests {
         let (limit, cancel) = (RetryLimit(Duration::from_millis(200)), CancelToken::default());
         let (count, error) = tried(limit, FailureKind::Retryable, &cancel);
         // Less often, if it pauses for longer than it means to.
-        assert!((2..=3).contains(&count) && error.contains("leaf a is gone. It was tried for 200ms"), "{count}: {error}");
+        assert!((2..=3).contains(&count) && error.contains("leaf a is gone. Retries timed out after 200ms"), "{count}: {error}");
         assert_eq!(tried(RetryLimit::NEVER, FailureKind::Retryable, &cancel), (1, "leaf a is gone".to_owned()));
         assert_eq!(tried(RetryLimit::NEVER, FailureKind::Conflict, &cancel).0, CONFLICTS + 1);
         assert_eq!(tried(limit, FailureKind::User, &cancel).0, 1);

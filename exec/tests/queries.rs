@@ -456,7 +456,7 @@ fn what_the_disk_cannot_read_is_an_error_and_no_result() {
     std::fs::File::options().write(true).open(&file).and_then(|file| file.set_len(0)).expect("cut");
     for _ in 0..2 {
         let error = run("t").expect_err("nothing can be read").to_string();
-        assert!(error.contains(&file.display().to_string()) && error.contains("cannot read byte"), "{error}");
+        assert!(error.contains(&file.display().to_string()) && error.contains("read error at byte"), "{error}");
     }
     // Neither a result that was there nor another table depends on it.
     assert!(ints(&before, 3) == want && ints(&run("u").expect("readable"), 3) == want);

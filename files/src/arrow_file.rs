@@ -47,7 +47,7 @@ impl File {
         let (all, arranged) = ((0..names.len()).collect::<Vec<_>>(), Arranged { table, stored: &stored, columns: &columns });
         let mut first = 1;
         while let Some(batch) = catch_panic(&path, || Ok(reader.next()))? {
-            let batch = batch.map_err(|error| Error::content(&path, format!("from row {first} on: {error}")))?;
+            let batch = batch.map_err(|error| Error::content(&path, format!("starting at row {first}: {error}")))?;
             let rows = catch_panic(&path, || arranged.rows(&batch, &all, first).map_err(|what| Error::content(&path, what)))?;
             if rows.num_rows() > 0 {
                 sink.rows(&rows, Place { line: None, row: first })?;

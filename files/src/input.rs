@@ -55,21 +55,18 @@ pub(crate) struct Text {
 
 /// What files begin with that hold neither Parquet nor text, and what can be done about them.
 const OTHERS: &[(&[u8], &str)] = &[
-    (
-        b"\xd0\xcf\x11\xe0",
-        "a document of an old Office, or one with a password: save it as .xlsx without one, or the sheet as CSV",
-    ),
-    (b"\xff\xfe\0\0", "text in UTF-32: save it in UTF-8"),
-    (b"\0\0\xfe\xff", "text in UTF-32: save it in UTF-8"),
-    (b"BZh91AY&SY", "compressed with bzip2: `bzip2 -dc FILE | stoa load TABLE -` loads it"),
-    (b"\xfd7zXZ", "compressed with xz: `xz -dc FILE | stoa load TABLE -` loads it"),
-    (b"ORC", "an ORC file: write it as Parquet"),
-    (b"Obj\x01", "an Avro file: write it as Parquet"),
-    (b"SQLite format 3", "a database of SQLite: `sqlite3 -csv FILE 'SELECT ...' | stoa load TABLE -` loads a table of it"),
+    (b"\xd0\xcf\x11\xe0", "a legacy or password-protected Office document: save it as unprotected .xlsx or as CSV"),
+    (b"\xff\xfe\0\0", "UTF-32 text: convert it to UTF-8"),
+    (b"\0\0\xfe\xff", "UTF-32 text: convert it to UTF-8"),
+    (b"BZh91AY&SY", "compressed with bzip2: use `bzip2 -dc FILE | stoa load TABLE -`"),
+    (b"\xfd7zXZ", "compressed with xz: use `xz -dc FILE | stoa load TABLE -`"),
+    (b"ORC", "an ORC file: convert it to Parquet"),
+    (b"Obj\x01", "an Avro file: convert it to Parquet"),
+    (b"SQLite format 3", "a SQLite database: use `sqlite3 -csv FILE 'SELECT ...' | stoa load TABLE -`"),
     (b"%PDF", "a PDF document"),
-    (b"<?xml", "XML: write it as CSV or Parquet"),
-    (b"<html", "a page of HTML: write it as CSV or Parquet"),
-    (b"<!DOCTYPE", "a page of HTML: write it as CSV or Parquet"),
+    (b"<?xml", "XML: convert it to CSV or Parquet"),
+    (b"<html", "an HTML page: convert it to CSV or Parquet"),
+    (b"<!DOCTYPE", "an HTML page: convert it to CSV or Parquet"),
 ];
 
 /// Standard input has something else than files.
@@ -84,7 +81,7 @@ pub fn reserve_standard_input() {
 pub(crate) fn open(path: &Path, options: &Options, progress: &Progress) -> Result<Input> {
     if path.as_os_str() == "-" {
         if RESERVED.load(Ordering::Relaxed) {
-            let what = "standard input has the statements: give them with --command or --file to read rows from it";
+            let what = "standard input is already used for statements: pass them with --command or --file instead";
             return Err(Error::content(path, what));
         }
         return content(Box::new(io::stdin()), path, options, None);
@@ -130,7 +127,7 @@ fn content(input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: 
     if magic.starts_with(b"PAR1") {
         return match stored {
             Some(_) => Ok(Input::Parquet),
-            None => is("a Parquet file, which cannot be read from a pipe or when it is compressed: give its name"),
+            None => is("a Parquet file, which cannot be read from a pipe or a compressed stream: specify the file name"),
         };
     }
     let is_arrow = [arrow_file::MAGIC, b"\xff\xff\xff\xff"].map(&begins);
@@ -206,7 +203,7 @@ pub(crate) fn not_utf8(text: &[u8]) -> String {
         text.iter().copied().take(20).take_while(|byte| !byte.is_ascii_whitespace() && !b",;|\"'".contains(byte)).collect();
     let (read, ..) = WINDOWS_1252.decode(&word);
     format!(
-        "the text is not UTF-8: if this is '{read}', give --encoding windows-1252; other names are iso-8859-2, shift_jis, gbk..."
+        "the text is not UTF-8: if this is '{read}', use --encoding windows-1252; other encodings include iso-8859-2, shift_jis and gbk"
     )
 }
 

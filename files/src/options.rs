@@ -215,20 +215,20 @@ impl Options {
     /// If there is none of this name, or the value is none of its.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         let name = name.to_ascii_lowercase().replace('-', "_");
-        let wrong = |expected: &str| format!("'{value}' is no {name}: give {expected}");
+        let wrong = |expected: &str| format!("invalid value '{value}' for {name}: expected {expected}");
         match name.as_str() {
             "format" => self.format = Some(Format::named(value).ok_or_else(|| wrong("csv, tsv, json, jsonl, parquet or arrow"))?),
             "delimiter" | "delim" | "sep" | "separator" => {
                 let read = if value == "none" { Some(NO_DELIMITER) } else { character(value).filter(|byte| *byte != b'"') };
                 self.delimiter =
-                    Some(read.ok_or_else(|| format!("'{value}' is not a delimiter: give one character of ASCII, or \\t"))?);
+                    Some(read.ok_or_else(|| format!("invalid delimiter '{value}': expected one ASCII character or \\t"))?);
             }
             "quote" => {
-                let what = || format!("'{value}' encloses no fields: give one punctuation character of ASCII, or none");
+                let what = || format!("invalid quote character '{value}': expected one ASCII punctuation character, or none");
                 self.quote = Some(punctuation(value).ok_or_else(what)?);
             }
             "escape" => {
-                let what = || format!("'{value}' is no escape character: give one punctuation character of ASCII");
+                let what = || format!("invalid escape character '{value}': expected one ASCII punctuation character");
                 self.escape = Some(punctuation(value).ok_or_else(what)?);
             }
             "null" | "nullstr" => self.nulls.push(value.to_owned()),
@@ -237,7 +237,7 @@ impl Options {
             "trim" => self.trim = Some(truth(value).ok_or_else(|| wrong("true or false"))?),
             "skip" => self.skip = Some(value.parse().map_err(|_| wrong("a number of lines"))?),
             "comment" => {
-                self.comment = Some(punctuation(value).ok_or_else(|| wrong("one punctuation character of ASCII, or none"))?);
+                self.comment = Some(punctuation(value).ok_or_else(|| wrong("one ASCII punctuation character, or none"))?);
             }
             "encoding" => {
                 let known = Encoding::for_label(value.as_bytes());
@@ -268,7 +268,7 @@ impl Options {
 
     /// Options about several files, and files that are written.
     fn set_of_files(&mut self, name: &str, value: &str) -> Result<(), String> {
-        let wrong = |expected: &str| format!("'{value}' is no {name}: give {expected}");
+        let wrong = |expected: &str| format!("invalid value '{value}' for {name}: expected {expected}");
         let yes = || truth(value).ok_or_else(|| wrong("true or false"));
         match name {
             "sheet" => self.sheet = Some(value.to_owned()),
@@ -289,7 +289,7 @@ impl Options {
                     _ => return Err(wrong("none, gzip, zstd or snappy")),
                 });
             }
-            _ => return Err(format!("there is no option '{name}': there are {}", Self::NAMES.join(", "))),
+            _ => return Err(format!("unknown option '{name}': valid options are {}", Self::NAMES.join(", "))),
         }
         Ok(())
     }
@@ -306,7 +306,7 @@ impl Options {
         ];
         match written.iter().find(|(_, given)| *given) {
             Some(("compression", _)) | None => Ok(self),
-            Some((name, _)) => Err(format!("{name} is an option of COPY ... TO")),
+            Some((name, _)) => Err(format!("option {name} is only valid for COPY ... TO")),
         }
     }
 
@@ -399,8 +399,8 @@ mod tests {
     fn a_wrong_option_is_named() {
         let mut options = Options::default();
         for (name, value, part) in [
-            ("delimeter", ",", "there is no option 'delimeter'"),
-            ("delimiter", ",,", "',,' is not a delimiter"),
+            ("delimeter", ",", "unknown option 'delimeter'"),
+            ("delimiter", ",,", "invalid delimiter ',,'"),
             ("header", "maybe", "true or false"),
             ("encoding", "latin-99", "windows-1252"),
             ("skip", "-1", "a number of lines"),

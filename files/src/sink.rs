@@ -86,8 +86,7 @@ impl Rejected {
     /// If it is one too many, or cannot be written.
     pub fn keep(&mut self, path: &Path, bad: &BadRow) -> Result<()> {
         if self.count == self.limit {
-            let more =
-                if self.limit > 0 { format!(" (and {} rows before it do not fit either)", self.limit) } else { String::new() };
+            let more = if self.limit > 0 { format!(" ({} earlier rows were also rejected)", self.limit) } else { String::new() };
             return Err(Error::content(path, bad.message(&self.table) + &more).because(bad.cause));
         }
         let name = if path.as_os_str() == "-" { PathBuf::from("stdin.rejected") } else { with_end(path, ".rejected") };

@@ -62,14 +62,11 @@ impl Table {
             let why = match other {
                 _ if column.default.is_some() => continue,
                 _ if !column.nullable => ", and it is NOT NULL".to_owned(),
-                Some(other) => format!(", but there is '{other}', which the table does not have"),
+                Some(other) => format!("; the file has '{other}', which the table does not"),
                 None => continue,
             };
             let (column, table) = (&column.name, &self.name);
-            return Err(Error::content(
-                path,
-                format!("there is no column '{column}' in the file, as table '{table}' has it{why}"),
-            ));
+            return Err(Error::content(path, format!("column '{column}' of table '{table}' is missing from the file{why}")));
         }
         Ok(found)
     }

@@ -13,12 +13,12 @@ use crate::logins::Login;
 use crate::options::{CloseSessionResult, SetSessionOptionsRequest};
 
 fn wrong(error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(FailureKind::User, format!("the message of this action cannot be read: {error}"))
+    Failure::new(FailureKind::User, format!("invalid action message: {error}"))
 }
 
 fn packed<M: ProstMessageExt>(body: &[u8]) -> FlightResult<M> {
     let message = Any::decode(body).map_err(|error| wrong(&error))?.unpack().map_err(|error| wrong(&error))?;
-    Ok(message.ok_or_else(|| wrong(&"it is one of another action"))?)
+    Ok(message.ok_or_else(|| wrong(&"it belongs to another action"))?)
 }
 
 fn plain<M: Message + Default>(body: &[u8]) -> FlightResult<M> {

@@ -18,7 +18,7 @@ use crate::statements::{Work, internal};
 const NUMBER: usize = 16;
 
 fn read(bytes: &[u8]) -> FlightResult<Command> {
-    let wrong = |why: String| Failure::new(FailureKind::User, format!("this is no command of Flight SQL: {why}"));
+    let wrong = |why: String| Failure::new(FailureKind::User, format!("invalid Flight SQL command: {why}"));
     let any = Any::decode(bytes).map_err(|error| wrong(error.to_string()))?;
     Ok(Command::try_from(any).map_err(|error| wrong(error.to_string()))?)
 }

@@ -79,7 +79,7 @@ pub(crate) fn sql_types(schema: &Schema) -> Vec<DataType> {
 pub(crate) fn literals(batch: &RecordBatch, row: usize) -> Result<Vec<Literal>> {
     let types = sql_types(batch.schema_ref());
     let literal = |(array, ty): (&ArrayRef, DataType)| {
-        let failed = |error: ArrowError| Failure::new(FailureKind::User, format!("the value of a parameter: {error}"));
+        let failed = |error: ArrowError| Failure::new(FailureKind::User, format!("invalid parameter value: {error}"));
         let array = stoa_functions::cast(&taken(&array.slice(row, 1)).map_err(failed)?, &ty.to_arrow(), false).map_err(failed)?;
         let value = stoa_functions::value_at(&array, 0).map_err(failed)?;
         Ok(Literal { ty, value })

@@ -36,7 +36,7 @@ pub(crate) struct Bound(VecDeque<(Vec<u8>, Vec<RecordBatch>, usize)>);
 impl Login {
     /// The statement of a handle, with the values that were bound to it.
     pub fn prepared(&self, handle: &[u8]) -> FlightResult<Work> {
-        let wrong = || Failure::new(FailureKind::User, "this handle is of no prepared statement here: prepare it again");
+        let wrong = || Failure::new(FailureKind::User, "unknown prepared statement handle: prepare it again");
         let request = handle.get(NUMBER..).and_then(|request| ActionCreatePreparedStatementRequest::decode(request).ok());
         let request = request.ok_or_else(wrong)?;
         let bound = self.bound.lock().0.iter().find(|(known, ..)| known == handle).map(|(_, rows, _)| rows.clone());
@@ -108,7 +108,7 @@ impl Work {
                 Parameter::Number(number) => number.checked_sub(1),
                 Parameter::Name(name) => rows.schema_ref().index_of(name).ok(),
             };
-            let missing = || Failure::new(FailureKind::User, format!("there is no value for the parameter {parameter:?}"));
+            let missing = || Failure::new(FailureKind::User, format!("no value supplied for parameter {parameter:?}"));
             at.and_then(|at| given.get(at)).cloned().ok_or_else(missing)
         };
         let values = self.parameters.iter().map(&mut value).collect::<Result<Vec<_>>>()?;
@@ -136,8 +136,7 @@ fn all(rows: &mut FlightRows) -> Result<Vec<RecordBatch>> {
     while let Some(batch) = rows.next_batch()? {
         bytes += stoa_exec::row_bytes(&batch);
         if bytes > BYTES {
-            let what =
-                format!("the rows of one call have more than {} MiB: ingest them into a table, which has no limit", BYTES >> 20);
+            let what = format!("the rows of one call exceed {} MiB: use bulk ingestion instead", BYTES >> 20);
             return Err(Failure::new(FailureKind::User, what));
         }
         if batch.num_rows() > 0 && batch.num_columns() > 0 {

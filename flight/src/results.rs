@@ -123,8 +123,7 @@ impl Collected {
 
 /// Columns that hold the results of two rows of parameters. A parameter has the type of its value, which may be NULL.
 fn common_schema(a: &Schema, b: &Schema) -> Result<SchemaRef> {
-    let differ =
-        || Failure::new(FailureKind::User, "the rows of parameters give results with different columns: CAST the parameters");
+    let differ = || Failure::new(FailureKind::User, "parameter rows produce different result schemas: CAST the parameters");
     if a.fields().len() != b.fields().len() {
         return Err(differ());
     }

@@ -35,7 +35,7 @@ impl Work {
             [one] => (Some(one.access()), one.returns_rows()),
             several if several.iter().any(Statement::returns_rows) => {
                 return Err(Error::Invalid(
-                    "the text has several statements, of which one gives rows: send them one by one".into(),
+                    "a multi-statement request cannot return rows: send the statements one by one".into(),
                 ));
             }
             _ => (None, false),

@@ -18,7 +18,7 @@ impl Login {
         let name = rand::random::<[u8; 16]>().to_vec();
         let mut transactions = self.transactions.lock();
         if transactions.len() >= MOST {
-            let what = format!("this session has {MOST} transactions open, the most that it may have: end some of them");
+            let what = format!("too many open transactions in this session (limit {MOST}): commit or roll back some");
             return Err(Failure::new(FailureKind::User, what).into());
         }
         let session = self.inner.session().with_own_transaction();
@@ -69,5 +69,5 @@ fn finish(session: &Session, commit: bool, cancelled: &Cancelled) -> Result<()> 
 }
 
 fn over() -> Failure {
-    Failure::new(FailureKind::User, "this transaction is over: it has ended, or was rolled back when its client had disconnected")
+    Failure::new(FailureKind::User, "this transaction has ended, or was rolled back when its client disconnected")
 }

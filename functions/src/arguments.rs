@@ -217,7 +217,7 @@ impl<K: Copy + PartialEq, V> Last<K, V> {
         if self.0.as_ref().is_none_or(|(known, _)| *known != key) {
             self.0 = Some((key, make(key)?));
         }
-        let (_, value) = self.0.as_mut().ok_or_else(|| ArrowError::ComputeError("a pattern is lost".to_owned()))?;
+        let (_, value) = self.0.as_mut().ok_or_else(|| ArrowError::ComputeError("a compiled pattern is missing".to_owned()))?;
         Ok(value)
     }
 }

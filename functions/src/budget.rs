@@ -247,7 +247,7 @@ pub fn is_interrupted(bytes: usize) -> bool {
 /// If no string can be that long.
 pub fn check_length(length: usize) -> Result<()> {
     if length > LONGEST_TEXT {
-        return refused_for(Cause::TooLong, format!("a text would have {length} bytes; at most {LONGEST_TEXT} are possible"));
+        return refused_for(Cause::TooLong, format!("a string of {length} bytes exceeds the limit of {LONGEST_TEXT}"));
     }
     Ok(())
 }

@@ -248,7 +248,7 @@ fn floats(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arrow
     if let Some(row) = (0..wide.len()).find(|row| beyond(*row))
         && !safe
     {
-        return overflow(format!("'{}' is beyond the range of a DOUBLE", texts.value(row)));
+        return overflow(format!("'{}' is out of range for DOUBLE", texts.value(row)));
     }
     arrow::compute::nullif(&floats, &(0..wide.len()).map(|row| Some(beyond(row))).collect::<BooleanArray>())
 }

@@ -48,7 +48,7 @@ pub fn array_of(literal: &Literal) -> Result<ArrayRef> {
             DataType::Decimal { precision, scale } => {
                 Arc::new(Decimal128Array::from(vec![*value]).with_precision_and_scale(precision, scale)?)
             }
-            other => return refused(format!("a DECIMAL is no {other:?}")),
+            other => return refused(format!("cannot convert a DECIMAL to {other:?}")),
         },
         Value::Str(value) => Arc::new(StringViewArray::from(vec![value.as_str()])),
         Value::Bytes(value) => Arc::new(BinaryArray::from(vec![value.as_slice()])),
@@ -56,7 +56,11 @@ pub fn array_of(literal: &Literal) -> Result<ArrayRef> {
             Arc::new(IntervalMonthDayNanoArray::from(vec![IntervalMonthDayNanoType::make_value(*months, *days, *nanos)]))
         }
     };
-    if *array.data_type() == ty { Ok(array) } else { refused(format!("the constant {:?} is no {:?}", literal.value, literal.ty)) }
+    if *array.data_type() == ty {
+        Ok(array)
+    } else {
+        refused(format!("constant {:?} is not of type {:?}", literal.value, literal.ty))
+    }
 }
 
 /// An element of an array of a canonical type.
@@ -89,7 +93,7 @@ pub fn value_at(array: &ArrayRef, at: usize) -> Result<Value> {
         _ if ty.is_signed_integer() => {
             Value::Int(arrow::compute::cast(&array.slice(at, 1), &Arrow::Int64)?.as_primitive::<Int64Type>().value(0))
         }
-        other => return refused(format!("there is no constant of type {other}")),
+        other => return refused(format!("constants of type {other} are not supported")),
     })
 }
 

@@ -9,7 +9,7 @@ use crate::arguments::Arguments;
 use crate::{Result, Zone, digits, hash, json, refused_for, text, time, zone};
 
 /// The error of a scalar subquery with more than one row.
-pub const SEVERAL_ROWS: &str = "a subquery that is used as a value returned more than one row";
+pub const SEVERAL_ROWS: &str = "more than one row returned by a subquery used as an expression";
 
 pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let expanded = || arguments.expanded();

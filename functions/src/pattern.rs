@@ -204,7 +204,7 @@ fn postgres(text: &str) -> Result<Vec<Item>> {
             }
             None => {
                 return refused(format!(
-                    "'{next}' in the pattern '{text}' stands for nothing: write text in double quotes, as in '\"{next}\"'"
+                    "unrecognized '{next}' in pattern '{text}': put literal text in double quotes, as in '\"{next}\"'"
                 ));
             }
         };
@@ -255,7 +255,7 @@ fn mysql(text: &str) -> Result<Vec<Item>> {
             'T' => items.extend(mysql("%H:%i:%s")?),
             letter => match mysql_item(letter) {
                 Some(item) => items.push(item),
-                None => return refused(format!("'%{letter}' in the pattern '{text}' stands for nothing that is supported")),
+                None => return refused(format!("format specifier '%{letter}' in pattern '{text}' is not supported")),
             },
         }
     }
@@ -379,7 +379,7 @@ impl Pattern {
                     .map(|timestamp| write!(out, "{}", timestamp.naive_utc().format(format)));
                 return match written {
                     Some(Ok(())) => Ok(()),
-                    _ => refused(format!("the pattern '{format}' cannot be used")),
+                    _ => refused(format!("invalid pattern '{format}'")),
                 };
             }
         };

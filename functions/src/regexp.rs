@@ -58,7 +58,7 @@ fn compile(pattern: &str, flags: &str) -> Result<Expression> {
             'w' => (dot_is_all, lines) = (true, true),
             'x' => blanks = true,
             'q' => {}
-            other => return refused(format!("there is no flag '{other}' of regular expressions")),
+            other => return refused(format!("invalid regular expression flag '{other}'")),
         }
     }
     let literal = flags.contains('q').then(|| regex::escape(pattern));
@@ -82,7 +82,7 @@ fn compile(pattern: &str, flags: &str) -> Result<Expression> {
             // The last line is the message, the others show the position.
             let text = error.to_string();
             let what = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
-            refused(format!("bad regular expression '{pattern}': {what}"))
+            refused(format!("invalid regular expression '{pattern}': {what}"))
         }
     }
 }

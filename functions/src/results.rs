@@ -224,7 +224,7 @@ impl<'a> Texts<'a> {
     fn close(&mut self, start: usize) -> Result<()> {
         let text = &self.open.as_bytes()[start..];
         if text.len() > LONGEST_TEXT {
-            return refused_for(Cause::TooLong, format!("a text of {} bytes is too long", text.len()));
+            return refused_for(Cause::TooLong, format!("a string of {} bytes is too long", text.len()));
         }
         self.views.push(make_view(text, self.buffers.len() as u32, start as u32));
         if text.len() <= MAX_INLINE_VIEW_LEN as usize {

@@ -109,7 +109,7 @@ fn bytes(arguments: &Arguments<'_>, unit: i64) -> Result<ArrayRef> {
     let texts = arguments.bytes(0);
     arguments.try_compute::<Int32Type>(|row| match i32::try_from(texts.at(row).len() as i64 * unit) {
         Ok(length) => Ok(length),
-        Err(_) => refused("bit_length: the text is too long"),
+        Err(_) => refused("bit_length: the string is too long"),
     })
 }
 
@@ -124,7 +124,7 @@ fn chr(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let number = numbers.at(row);
         match u32::try_from(number).ok().and_then(char::from_u32) {
             Some(character) => out.push(character),
-            None => return refused(format!("chr: {number} is not the number of a character")),
+            None => return refused(format!("chr: {number} is not a valid code point")),
         }
         Ok(())
     })

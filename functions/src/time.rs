@@ -168,7 +168,7 @@ fn read(args: &[ArrayRef], dialect: Dialect, safe: bool) -> Result<ArrayRef> {
         if timestamp.is_none() && !safe {
             return refused_for(
                 Cause::WrongValue,
-                format!("'{text}' is no date of the form '{}'", args[1].as_string_view().value(row)),
+                format!("'{text}' does not match date format '{}'", args[1].as_string_view().value(row)),
             );
         }
         out.push(timestamp);
@@ -195,7 +195,7 @@ fn to_timestamp(args: &[ArrayRef], unit: i64) -> Result<ArrayRef> {
     if args.len() > 1 && *first.data_type() == DataType::Utf8View {
         return read(args, Dialect::Postgres, false);
     }
-    let out_of_range = |value: String| overflow(format!("{value} is beyond the range of a TIMESTAMP"));
+    let out_of_range = |value: String| overflow(format!("{value} is out of range for TIMESTAMP"));
     match first.data_type() {
         ty if ty.is_floating() => {
             let numbers = cast(first, &DataType::Float64, false)?;
@@ -228,7 +228,7 @@ fn to_timestamp(args: &[ArrayRef], unit: i64) -> Result<ArrayRef> {
 
 fn to_date(args: &[ArrayRef]) -> Result<ArrayRef> {
     if args[0].data_type().is_numeric() {
-        return refused("to_date takes a text: a number of days can be added to a DATE, one of seconds is for to_timestamp");
+        return refused("to_date requires a string: add a number of days to a DATE, or use to_timestamp for seconds");
     }
     if args.len() == 1 {
         return cast(&args[0], &DataType::Date32, false);
@@ -313,7 +313,7 @@ fn bin(span: IntervalMonthDayNano, timestamp: i64, origin: i64) -> Result<Option
     let (year, month, day) = civil(origin.div_euclid(DAY));
     if span.months <= 0 || length != 0 || day != 1 {
         return refused(
-            "date_bin takes an INTERVAL above 0 of days and a time, or one of months with an origin on the first of a month",
+            "date_bin requires a positive INTERVAL of days and time, or of months with an origin on the first of a month",
         );
     }
     let (first, months) = (year * 12 + month - 1, i64::from(span.months));
@@ -331,7 +331,7 @@ fn make_date(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         if exists {
             Ok(days_of(year, month, day) as i32)
         } else {
-            refused(format!("make_date: there is no day {year}-{month}-{day}"))
+            refused(format!("make_date: invalid date {year}-{month}-{day}"))
         }
     })
 }
@@ -342,7 +342,7 @@ fn of_seconds(seconds: f64) -> Result<i64> {
     if (0.0..DAY as f64).contains(&micros) {
         return Ok(micros as i64);
     }
-    refused(format!("{seconds} seconds after midnight is no time of the day"))
+    refused(format!("{seconds} seconds after midnight is out of range for TIME"))
 }
 
 fn make_time(arguments: &Arguments<'_>) -> Result<ArrayRef> {
@@ -351,7 +351,7 @@ fn make_time(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     arguments.try_compute::<Time64MicrosecondType>(|row| {
         let (hour, minute, second) = (hours.at(row), minutes.at(row), seconds.at(row));
         if !(0..24).contains(&hour) || !(0..60).contains(&minute) || !(0.0..60.0).contains(&second) {
-            return refused(format!("make_time: there is no time {hour}:{minute}:{second}"));
+            return refused(format!("make_time: invalid time {hour}:{minute}:{second}"));
         }
         of_seconds((hour * 3600 + minute * 60) as f64 + second)
     })
@@ -398,7 +398,7 @@ pub(crate) fn years_part(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 pub(crate) fn round(args: &[ArrayRef]) -> Result<ArrayRef> {
     let digits = args[1].as_primitive::<Int64Type>();
     let Some(digits) = digits.iter().flatten().next().and_then(|digits| u32::try_from(digits).ok()) else {
-        return refused("a precision is from 0 to 6");
+        return refused("precision must be from 0 to 6");
     };
     let unit = 10i64.pow(6u32.saturating_sub(digits));
     let rounded = |micros: i64| micros.saturating_add(unit / 2).div_euclid(unit) * unit;

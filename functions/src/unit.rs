@@ -41,7 +41,7 @@ impl Unit {
             "millennium" | "millennia" => Unit::Months(12_000, 12),
             _ => {
                 return refused(format!(
-                    "there is no unit of time '{name}': write year, quarter, month, week, day, hour, minute or second"
+                    "unknown time unit '{name}': use year, quarter, month, week, day, hour, minute or second"
                 ));
             }
         })

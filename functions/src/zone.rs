@@ -73,7 +73,7 @@ impl Zone {
         let offset = name.strip_prefix("utc").or_else(|| name.strip_prefix("gmt")).unwrap_or(&name);
         match offset_of(offset).map(Zone::Offset).or_else(|| NAMES.get(&name).copied().map(Zone::Named)) {
             Some(zone) => Ok(zone),
-            None => refused(format!("there is no time zone '{text}': write a name such as 'Europe/Berlin', or '+02:00'")),
+            None => refused(format!("unknown time zone '{text}': use a name such as 'Europe/Berlin', or '+02:00'")),
         }
     }
 

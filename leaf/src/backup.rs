@@ -67,7 +67,7 @@ impl Backup {
                 .definition(&table.name)
                 .is_none_or(|found| found.version() != table.version() || found.columns != table.columns)
             {
-                let what = format!("table '{}' of {} is being made or changed", table.name, self.name(ordinal));
+                let what = format!("table '{}' of {} is being created or altered", table.name, self.name(ordinal));
                 return Err(Failure::new(FailureKind::Retryable, what));
             }
         }
@@ -114,9 +114,9 @@ impl LeafBackup for Backup {
         let cancelled = || self.cancelled.load(Ordering::Relaxed);
         let place = Place::open(&to.place, false, &cancelled)?;
         if place.read(&to.name, BEGUN)?.is_none() {
-            let what = "this leaf does not see what the coordinator has written there";
-            let way_out = "a folder for backups is one that all nodes share";
-            return Err(Failure::new(FailureKind::User, format!("backup place '{}': {what}; {way_out}", to.place)));
+            let what = "this leaf cannot see the files written by the coordinator";
+            let way_out = "a backup directory must be shared by all nodes";
+            return Err(Failure::new(FailureKind::User, format!("backup location '{}': {what}; {way_out}", to.place)));
         }
         let copied = place.copy(&source, (&to.name, &file(ordinal)), full)?;
         Ok(Copied { files: copied.files, bytes: copied.bytes, kept: copied.kept, kept_bytes: copied.kept_bytes })

@@ -63,7 +63,7 @@ impl CatalogBackup {
             state.writing = false;
             match written {
                 Ok(()) => state.version = version,
-                Err(error) => tracing::warn!(path = %kept.path.display(), %error, "the catalog cannot be kept"),
+                Err(error) => tracing::warn!(path = %kept.path.display(), %error, "cannot save the catalog copy"),
             }
         };
         if std::thread::Builder::new().name("stoa-keep".into()).spawn(write).is_err() {

@@ -105,7 +105,7 @@ impl Databases {
             }
         }
         for ((database, why), partitions) in news {
-            tracing::warn!(database, partitions = partitions.join(", "), why, "copies that are to be here are not yet");
+            tracing::warn!(database, partitions = partitions.join(", "), why, "could not create all assigned partition copies");
         }
         (*self.lost.lock(), *self.unmade.lock()) = (lost, unmade);
         for (name, parts) in &*self.open.read() {
@@ -120,7 +120,8 @@ impl Databases {
     /// A copy of a partition, which was not there.
     fn made(&self, name: &str, ordinal: u32) -> Result<Arc<Partition>> {
         self.create(name, &[ordinal])?;
-        let missing = || Failure::new(FailureKind::Retryable, format!("there is no partition {ordinal} of '{name}' here"));
+        let missing =
+            || Failure::new(FailureKind::Retryable, format!("partition {ordinal} of '{name}' does not exist on this leaf"));
         self.parts(name)?.partitions.get(&ordinal).cloned().ok_or_else(missing)
     }
 
@@ -157,7 +158,8 @@ impl Databases {
     pub fn copy(&self, name: &str, ordinal: u32) -> Result<Arc<Partition>> {
         let missing = || {
             let why = self.unmade.lock().get(&(name.to_owned(), ordinal)).cloned();
-            let why = why.map_or_else(|| "is not here yet".to_owned(), |why| format!("could not be made here: {why}"));
+            let why = why
+                .map_or_else(|| "is not on this leaf yet".to_owned(), |why| format!("could not be created on this leaf: {why}"));
             Failure::new(FailureKind::Retryable, format!("the copy of partition {ordinal} of '{name}' {why}"))
         };
         self.parts(name)?.partitions.get(&ordinal).cloned().ok_or_else(missing)
@@ -341,7 +343,7 @@ impl Databases {
     /// The parts of a database.
     pub fn parts(&self, name: &str) -> Result<Parts> {
         let found = self.open.read().get(name).cloned();
-        found.ok_or_else(|| Failure::new(FailureKind::Retryable, format!("there is no database '{name}' on this leaf")))
+        found.ok_or_else(|| Failure::new(FailureKind::Retryable, format!("database '{name}' does not exist on this leaf")))
     }
 }
 
@@ -374,7 +376,7 @@ fn check_name(name: &str) -> Result<()> {
         return Ok(());
     }
     let rule = "lower-case letters, digits and underscores, at most 64";
-    Err(Failure::new(FailureKind::User, format!("'{name}' cannot be the name of a database: {rule}")))
+    Err(Failure::new(FailureKind::User, format!("invalid database name '{name}': use {rule}")))
 }
 
 /// A copy that acts for a term, with its tables.

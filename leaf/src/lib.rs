@@ -149,7 +149,7 @@ fn lock(directory: &Path) -> Result<File> {
     let made = std::fs::create_dir_all(directory);
     made.map_err(|e| Failure::new(FailureKind::Fatal, format!("{}: {e}", directory.display())))?;
     lock_file(&directory.join("LOCK"))?.ok_or_else(|| {
-        Failure::new(FailureKind::User, format!("another process has the data directory {} open", directory.display()))
+        Failure::new(FailureKind::User, format!("data directory {} is in use by another process", directory.display()))
     })
 }
 

@@ -142,7 +142,7 @@ impl Partition {
     pub fn without_role(&self) -> Result<Arc<Database>> {
         match self.state.lock().role {
             Role::None { .. } => Ok(self.database()),
-            _ => Err(Failure::new(FailureKind::User, format!("{} has a role on this leaf", self.name()))),
+            _ => Err(Failure::new(FailureKind::User, format!("{} is in use on this leaf", self.name()))),
         }
     }
 
@@ -159,7 +159,7 @@ impl Partition {
     }
 
     fn elsewhere(&self) -> Failure {
-        Failure::new(FailureKind::Retryable, format!("{} does not have its master on this leaf yet, or any more", self.name()))
+        Failure::new(FailureKind::Retryable, format!("this leaf is not the master of {}", self.name()))
     }
 
     /// Applies the order for the copy; `processed` is the number of the last report that was dealt with.
@@ -208,7 +208,7 @@ impl Partition {
     /// The catalog has no such copy here.
     pub fn give_up(&self) {
         let mut state = self.state.lock();
-        self.become_replica(&mut state, "the catalog does not have this copy any more");
+        self.become_replica(&mut state, "this copy is no longer in the catalog");
         state.role = Role::None { given_up: true };
     }
 
@@ -219,7 +219,7 @@ impl Partition {
             if let Err(error) = self.database().become_replica() {
                 state.failure = error.to_string();
             }
-            tracing::info!(database = self.home.database, ordinal = self.ordinal, why, "not the master any more");
+            tracing::info!(database = self.home.database, ordinal = self.ordinal, why, "no longer the master");
         }
     }
 
@@ -249,9 +249,9 @@ impl Partition {
         let mut state = self.state.lock();
         let refused = |what: String| Err(Failure::new(FailureKind::Retryable, what));
         match &state.role {
-            Role::None { .. } => return refused(format!("{} waits for orders on this leaf", self.name())),
+            Role::None { .. } => return refused(format!("{} is waiting for a role assignment on this leaf", self.name())),
             Role::Master(shipping) if shipping.term() >= term => {
-                return refused(format!("{} has its master for term {} here", self.name(), shipping.term()));
+                return refused(format!("this leaf is the master of {} in term {}", self.name(), shipping.term()));
             }
             _ if term < state.term => {
                 return refused(format!("{} has a master of term {}, not {term}", self.name(), state.term));
@@ -314,7 +314,7 @@ impl Partition {
     pub fn remove(&self) -> Result<()> {
         let state = self.state.lock();
         if !matches!(state.role, Role::None { given_up: true }) {
-            return Err(Failure::new(FailureKind::User, format!("{} has a role on this leaf", self.name())));
+            return Err(Failure::new(FailureKind::User, format!("{} is in use on this leaf", self.name())));
         }
         let folder = folder(&self.home, self.ordinal, state.generation);
         match fs::remove_dir_all(&folder) {

@@ -22,7 +22,7 @@ impl Routes {
     pub fn new(keys: &[u32], owners: &[u32], leaves: usize) -> Result<Routes> {
         let (keys, leaves): (Vec<usize>, u32) = (keys.iter().map(|key| *key as usize).collect(), leaves as u32);
         if keys.is_empty() || owners.is_empty() || owners.iter().any(|owner| *owner >= leaves) {
-            return Err(malformed("it has no keys, or leads to a leaf that is not there"));
+            return Err(malformed("it has no keys, or targets an unknown leaf"));
         }
         Ok(Routes { keys, owners: owners.to_vec(), leaves, hasher: ShardHasher::default() })
     }
@@ -30,9 +30,8 @@ impl Routes {
     /// The rows of some batches for each leaf.
     pub fn split(&self, batches: &[RecordBatch]) -> Result<Vec<RecordBatch>> {
         let all = in_one_batch(batches)?;
-        let key = |key: &usize| {
-            all.columns().get(*key).map(with_one_nan).ok_or_else(|| malformed("it is by a column that is not there"))
-        };
+        let key =
+            |key: &usize| all.columns().get(*key).map(with_one_nan).ok_or_else(|| malformed("its key column does not exist"));
         let keys: Vec<ArrayRef> = self.keys.iter().map(key).collect::<Result<_>>()?;
         let owners = &self.owners[..];
         let leaves: Vec<u32> = self.hasher.hashes(&keys).iter().map(|hash| owners[partition_of(*hash, owners.len())]).collect();

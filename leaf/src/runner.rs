@@ -58,7 +58,7 @@ impl Runner {
         let mut queries = self.queries.lock();
         queries.retain(|_, query| query.strong_count() > 0);
         if queries.insert(id, Arc::downgrade(&query)).is_some() {
-            return Err(Failure::new(FailureKind::Fatal, format!("query {id} has begun here already")));
+            return Err(Failure::new(FailureKind::Fatal, format!("query {id} has already started on this leaf")));
         }
         Ok(Arc::new(Handle(query)))
     }
@@ -75,7 +75,7 @@ impl Runner {
     /// A query that has begun here.
     pub fn query(&self, query: u64) -> Result<Arc<Query>> {
         let found = self.queries.lock().get(&query).and_then(Weak::upgrade);
-        found.ok_or_else(|| Failure::new(FailureKind::Retryable, format!("query {query} is not here any more")))
+        found.ok_or_else(|| Failure::new(FailureKind::Retryable, format!("query {query} is no longer running on this leaf")))
     }
 
     /// The memory of one query or transaction.
@@ -106,7 +106,7 @@ impl Runner {
     pub fn enter_transaction(self: &Arc<Self>) -> Result<Entered> {
         let mut open = self.transactions.lock();
         if open.len() >= MOST_TRANSACTIONS {
-            let what = format!("{MOST_TRANSACTIONS} transactions are open on this leaf, which is the most: try again later");
+            let what = format!("too many open transactions on this leaf (limit {MOST_TRANSACTIONS}): try again later");
             return Err(Failure::new(FailureKind::Retryable, what));
         }
         let number = open.last_key_value().map_or(0, |(last, _)| last + 1);

@@ -158,7 +158,7 @@ impl Transaction {
     fn batch(&self, chunk: Vec<u8>, numbers: &[u32]) -> Result<RecordBatch> {
         let batch = one_batch(chunk)?;
         if batch.num_rows() != numbers.len() {
-            let what = format!("{} rows came with {} numbers", batch.num_rows(), numbers.len());
+            let what = format!("received {} rows with {} row numbers", batch.num_rows(), numbers.len());
             return Err(Failure::new(FailureKind::User, what));
         }
         Ok(batch)
@@ -169,7 +169,7 @@ fn one_batch(chunk: Vec<u8>) -> Result<RecordBatch> {
     let (_, mut batches) = read_chunk(chunk)?;
     match (batches.pop(), batches.is_empty()) {
         (Some(batch), true) => Ok(batch),
-        _ => Err(Failure::new(FailureKind::User, "rows of a transaction come one batch at a time")),
+        _ => Err(Failure::new(FailureKind::User, "a transaction must send one batch at a time")),
     }
 }
 
@@ -177,9 +177,7 @@ fn one_batch(chunk: Vec<u8>) -> Result<RecordBatch> {
 fn own_addresses(ordinal: u32, addresses: &[u64]) -> Result<Vec<u64>> {
     let expected = if ordinal == REFERENCE { 0 } else { ordinal };
     match addresses.iter().find(|address| partition_of_address(**address) != expected) {
-        Some(address) => {
-            Err(Failure::new(FailureKind::User, format!("row {address:#x} is not in the partition that was named with it")))
-        }
+        Some(address) => Err(Failure::new(FailureKind::User, format!("row {address:#x} is not in the specified partition"))),
         None => Ok(addresses.iter().map(|address| address_in_partition(*address, 0)).collect()),
     }
 }
@@ -291,7 +289,7 @@ impl LeafTransaction for Transaction {
 
     fn prepare(&self, ordinals: &[u32], decider: u32) -> Result<u64> {
         if decider >= MAX_PARTITIONS {
-            return Err(Failure::new(FailureKind::Fatal, format!("partition {decider} cannot decide")));
+            return Err(Failure::new(FailureKind::Fatal, format!("partition {decider} cannot decide the transaction")));
         }
         let parts: Vec<_> = ordinals.iter().map(|ordinal| self.part(*ordinal)?.take()).collect::<Result<_>>()?;
         let prepare = |part: State| part.commit(&self.runner.pool, |part| part.prepare(self.setup.transaction, decider));
@@ -299,7 +297,7 @@ impl LeafTransaction for Transaction {
         // Each waits for its own disk writes.
         std::thread::scope(|scope| {
             let threads: Vec<_> = parts.into_iter().map(|part| scope.spawn(move || prepare(part))).collect();
-            let defect = |_| Err(Failure::new(FailureKind::Fatal, "a defect stopped a commit").because(Cause::Defect));
+            let defect = |_| Err(Failure::new(FailureKind::Fatal, "internal error during a commit").because(Cause::Defect));
             let results: Vec<Result<u64>> = threads.into_iter().map(|t| t.join().unwrap_or_else(defect)).collect();
             Ok(results.into_iter().collect::<Result<Vec<u64>>>()?.into_iter().max().unwrap_or(0))
         })

@@ -76,9 +76,9 @@ impl<'a> Command<'a> {
         let mut from = Reader(payload);
         Ok(match from.u8()? {
             0x01 => Command::Quit,
-            0x02 => Command::InitDb(text(from.rest(), "name of the database")?),
+            0x02 => Command::InitDb(text(from.rest(), "database name")?),
             0x03 => Command::Query(from.rest()),
-            0x04 => Command::FieldList { table: text(from.terminated(), "name of the table")? },
+            0x04 => Command::FieldList { table: text(from.terminated(), "table name")? },
             0x09 => Command::Statistics,
             0x0c => Command::Kill(from.u32()?),
             0x0e => Command::Ping,
@@ -87,7 +87,7 @@ impl<'a> Command<'a> {
             0x17 => {
                 let (statement, flags) = (from.u32()?, from.u8()?);
                 if from.u32()? != 1 {
-                    return Err(Error::Malformed("a statement runs once for each of its packets"));
+                    return Err(Error::Malformed("the iteration count must be 1"));
                 }
                 Command::Execute { statement, cursor: flags & READ_ONLY != 0, values: from.rest() }
             }
@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(Command::read(b"\x17\x07\0\0\0\x01\x01\0\0\0rest"), Ok(execute));
         assert_eq!(Command::read(b"\x1c\x07\0\0\0\x02\0\0\0"), Ok(Command::Fetch { statement: 7, rows: 2 }));
         assert_eq!(Command::read(b"\x15"), Ok(Command::Unknown(0x15)));
-        assert_eq!(Command::read(b"\x02\xff"), Err(Error::NotUtf8("name of the database")));
+        assert_eq!(Command::read(b"\x02\xff"), Err(Error::NotUtf8("database name")));
         assert!(Command::read(b"").is_err() && Command::read(b"\x17\x07\0").is_err());
     }
 

@@ -9,7 +9,7 @@ pub enum Error {
     #[error("malformed packet: {0}")]
     Malformed(&'static str),
     /// A payload is longer than the limit.
-    #[error("a packet is larger than {limit} bytes, the most that is taken (max_allowed_packet)")]
+    #[error("Got a packet bigger than 'max_allowed_packet' bytes ({limit})")]
     TooLarge {
         /// The limit.
         limit: usize,
@@ -34,7 +34,7 @@ pub enum Error {
         ty: u8,
     },
     /// A value has no form in the protocol.
-    #[error("column '{column}' has {what}, which the MySQL protocol cannot carry")]
+    #[error("column '{column}' has {what}, which the MySQL protocol cannot represent")]
     Value {
         /// The column.
         column: String,

@@ -72,11 +72,11 @@ impl Response {
         let mut from = Reader(payload);
         let capabilities = Capabilities(from.u32()?) & offered;
         if !capabilities.has(Capabilities::PROTOCOL_41) {
-            return Err(Error::Malformed("the client speaks the protocol from before MySQL 4.1"));
+            return Err(Error::Malformed("client protocols older than MySQL 4.1 are not supported"));
         }
         // The largest packet that the client takes, its character set, and a reserve.
         from.take(4 + 1 + 23)?;
-        let user = text(from.terminated(), "name of the user")?.to_owned();
+        let user = text(from.terminated(), "user name")?.to_owned();
         let proof = if capabilities.has(Capabilities::PLUGIN_AUTH_LENENC) {
             from.bytes()?
         } else {
@@ -85,7 +85,7 @@ impl Response {
         };
         let proof = proof.to_vec();
         let with_database = capabilities.has(Capabilities::CONNECT_WITH_DB);
-        let database = if with_database { text(from.terminated(), "name of the database")?.to_owned() } else { String::new() };
+        let database = if with_database { text(from.terminated(), "database name")?.to_owned() } else { String::new() };
         let (method, attributes) = ending(&mut from, capabilities)?;
         Ok(Response { capabilities, user, database, attributes, proof, method })
     }
@@ -93,10 +93,10 @@ impl Response {
     /// Reads the wish of a client to be another user.
     pub(crate) fn change(payload: &[u8], capabilities: Capabilities) -> Result<Response> {
         let mut from = Reader(payload);
-        let user = text(from.terminated(), "name of the user")?.to_owned();
+        let user = text(from.terminated(), "user name")?.to_owned();
         let length = from.u8()?;
         let proof = from.take(length.into())?.to_vec();
-        let database = text(from.terminated(), "name of the database")?.to_owned();
+        let database = text(from.terminated(), "database name")?.to_owned();
         if !from.is_empty() {
             // The character set.
             from.take(2)?;
@@ -109,7 +109,7 @@ impl Response {
 /// Method and attributes, with which both packets end.
 fn ending(from: &mut Reader<'_>, capabilities: Capabilities) -> Result<(String, Vec<(String, String)>)> {
     let with_method = capabilities.has(Capabilities::PLUGIN_AUTH) && !from.is_empty();
-    let method = if with_method { text(from.terminated(), "name of the login method")?.to_owned() } else { String::new() };
+    let method = if with_method { text(from.terminated(), "authentication plugin name")?.to_owned() } else { String::new() };
     let mut attributes = Vec::new();
     if capabilities.has(Capabilities::CONNECT_ATTRS) && !from.is_empty() {
         let mut all = Reader(from.bytes()?);

@@ -122,7 +122,7 @@ impl Login {
                 Ok(self.judge(digest, out))
             }
             State::Asked => Ok(self.password(payload, out)),
-            State::Named | State::Over => Err(Error::Malformed("a packet that was not asked for")),
+            State::Named | State::Over => Err(Error::Malformed("unexpected packet")),
         }
     }
 

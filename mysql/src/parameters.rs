@@ -55,7 +55,7 @@ impl Parameters {
     /// If there is no such parameter, or the values are longer.
     pub fn add(&mut self, parameter: u16, bytes: &[u8], limit: usize) -> Result<()> {
         if usize::from(parameter) >= self.count {
-            let error = Error::Malformed("a part of a value is for a parameter that the statement does not have");
+            let error = Error::Malformed("long data was sent for an unknown parameter");
             return Err(self.refused.insert(error).clone());
         }
         if self.long.values().map(Vec::len).sum::<usize>() + bytes.len() > limit {
@@ -99,7 +99,7 @@ impl Parameters {
             self.types = types.chunks_exact(2).map(|ty| (ty[0], ty[1] & 0x80 != 0)).collect();
         }
         if self.types.len() != self.count {
-            return Err(Error::Malformed("the types of the parameters never came"));
+            return Err(Error::Malformed("parameter types were not sent"));
         }
         let value = |(at, (ty, unsigned)): (usize, &(u8, bool))| {
             if let Some(bytes) = u16::try_from(at).ok().and_then(|at| long.get(&at)) {
@@ -166,7 +166,7 @@ fn date_time(from: &mut Reader<'_>) -> Result<Option<(i32, i64)>> {
     if (year, month, day) == (0, 0, 0) {
         return Ok(None);
     }
-    let date = days(year.into(), month.into(), day.into()).ok_or(Error::Malformed("a parameter has a date that there is not"))?;
+    let date = days(year.into(), month.into(), day.into()).ok_or(Error::Malformed("a parameter has an invalid date"))?;
     Ok(Some((date, time_of_day(&mut from)?)))
 }
 
@@ -177,7 +177,7 @@ fn time_of_day(from: &mut Reader<'_>) -> Result<i64> {
     let [hour, minute, second] = [from.u8()?, from.u8()?, from.u8()?];
     let micros = if from.is_empty() { 0 } else { from.u32()? };
     if hour > 23 || minute > 59 || second > 59 || micros > 999_999 {
-        return Err(Error::Malformed("a parameter has a time that there is not"));
+        return Err(Error::Malformed("a parameter has an invalid time"));
     }
     Ok((i64::from(hour) * 3600 + i64::from(minute) * 60 + i64::from(second)) * 1_000_000 + i64::from(micros))
 }
@@ -190,7 +190,7 @@ fn time(from: &mut Reader<'_>) -> Result<i64> {
     let (negative, days) = (from.u8()? != 0, i64::from(from.u32()?));
     let rest = time_of_day(&mut from)?;
     let micros = days.checked_mul(86_400_000_000).and_then(|micros| micros.checked_add(rest));
-    let micros = micros.ok_or(Error::Malformed("a parameter has a time of too many days"))?;
+    let micros = micros.ok_or(Error::Malformed("a time parameter is out of range"))?;
     Ok(if negative { -micros } else { micros })
 }
 
@@ -237,7 +237,7 @@ mod tests {
     fn a_time_of_more_days_than_microseconds_can_count_is_refused() {
         let time = |days: u32| Parameters::new(1).read(&[&[0, 1, 11, 0, 8, 1][..], &days.to_le_bytes(), &[1, 0, 0]].concat());
         assert_eq!(time(2), Ok(vec![Value::Time(-49 * 3_600_000_000)]));
-        assert_eq!(time(u32::MAX), Err(Error::Malformed("a parameter has a time of too many days")));
+        assert_eq!(time(u32::MAX), Err(Error::Malformed("a time parameter is out of range")));
     }
 
     proptest! {

@@ -42,7 +42,7 @@ pub(crate) struct Reader<'a>(pub &'a [u8]);
 impl<'a> Reader<'a> {
     /// So many bytes.
     pub fn take(&mut self, count: usize) -> Result<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(count).ok_or(Error::Malformed("it ends too early"))?;
+        let (taken, rest) = self.0.split_at_checked(count).ok_or(Error::Malformed("it is truncated"))?;
         self.0 = rest;
         Ok(taken)
     }
@@ -87,14 +87,14 @@ impl<'a> Reader<'a> {
                 Ok(u32::from_le_bytes([a, b, c, 0]).into())
             }
             0xfe => self.u64(),
-            0xfb | 0xff => Err(Error::Malformed("a length begins with a byte that begins none")),
+            0xfb | 0xff => Err(Error::Malformed("invalid length prefix")),
             short => Ok(short.into()),
         }
     }
 
     /// Bytes behind their length.
     pub fn bytes(&mut self) -> Result<&'a [u8]> {
-        let length = usize::try_from(self.length()?).map_err(|_| Error::Malformed("a length is beyond its end"))?;
+        let length = usize::try_from(self.length()?).map_err(|_| Error::Malformed("a length exceeds the packet size"))?;
         self.take(length)
     }
 

@@ -98,7 +98,7 @@ fn define(kind: &SubplanKind, columns: Columns, context: &mut Context) -> Check 
         },
         SubplanKind::Shared(number) | SubplanKind::Received(number) => context.shared.insert(*number, columns).is_none(),
     };
-    if fresh { Ok(()) } else { Err("two subplans have one number".into()) }
+    if fresh { Ok(()) } else { Err("duplicate subplan ID".into()) }
 }
 
 fn find(columns: &Columns, id: ColumnId) -> Check<DataType> {

@@ -49,7 +49,7 @@ pub fn column(values: &[Value]) -> Result<ArrayRef, String> {
         _ if kinds.bytes && only(Kinds { bytes: true, ..none }) => {
             Arc::new(values.iter().map(|v| if let Value::Bytes(v) = v { Some(v) } else { None }).collect::<BinaryArray>())
         }
-        _ if kinds.bytes => return Err("bytes and other values do not go into one column".to_owned()),
+        _ if kinds.bytes => return Err("cannot mix bytes and other values in one column".to_owned()),
         _ if kinds.bools && only(Kinds { bools: true, ..none }) => {
             Arc::new(values.iter().map(|v| if let Value::Bool(v) = v { Some(*v) } else { None }).collect::<BooleanArray>())
         }

@@ -98,7 +98,7 @@ impl Flow {
         let flow = Arc::new(Flow { state: Mutex::new(State { unlimited, ..State::default() }), ..Flow::default() });
         let there = flow.clone();
         let work = move || {
-            let what = "a defect stopped this statement; please report it with its text";
+            let what = "internal error in this statement; please report it with the statement text";
             let defect = |_| Err(Failure::new(FailureKind::Fatal, what).because(Cause::Defect));
             let end = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(&there))).unwrap_or_else(defect);
             there.state.lock().end = Some(end);

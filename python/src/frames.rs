@@ -59,10 +59,10 @@ pub fn reader(object: &Bound<'_, PyAny>) -> PyResult<Reader> {
     };
     let data = data.map_err(|error| arrow_error(object, &error))?;
     if !matches!(data.data_type(), Arrow::Struct(_)) {
-        return Err(interface_error(object.py(), "an array is no table: give it a column name, in a DataFrame for example"));
+        return Err(interface_error(object.py(), "an array is not a table: wrap it in a DataFrame with a column name"));
     }
     if data.null_count() > 0 {
-        return Err(interface_error(object.py(), "a table has no rows that are NULL as a whole"));
+        return Err(interface_error(object.py(), "a table cannot contain top-level NULL rows"));
     }
     Ok(of_one(RecordBatch::from(StructArray::from(data))))
 }
@@ -99,9 +99,9 @@ impl ExternalTable for Frame {
                 Python::attach(|py| reader(object.bind(py))).map_err(|error| Error::User(format!("'{}': {error}", self.name)))?
             }
             (None, Again::Never) => {
-                let way_out = "make a table of it first, with read_all() for example";
+                let way_out = "materialize it first, for example with read_all()";
                 return Err(Error::User(format!(
-                    "'{}' has its rows only once, and this query reads them again: {way_out}",
+                    "'{}' can be read only once, but this query reads it again: {way_out}",
                     self.name
                 )));
             }

@@ -178,7 +178,7 @@ fn import_values(object: &Bound<'_, PyAny>) -> PyResult<ArrayRef> {
         return Err(interface_error(py, &format!("a column must be one-dimensional, but the array has the shape {shape:?}")));
     };
     if !interface.get_item("strides")?.is_none() {
-        return Err(interface_error(py, "the values of an array do not follow each other in memory"));
+        return Err(interface_error(py, "the array is not contiguous in memory"));
     }
     macro_rules! copied {
         ($type:ty) => {{

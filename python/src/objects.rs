@@ -65,7 +65,7 @@ pub fn objects<'py>(py: Python<'py>, array: &ArrayRef) -> PyResult<Vec<Bound<'py
         DataType::Timestamp(TimeUnit::Microsecond, zone) => timestamps(py, array, zone.as_deref()),
         DataType::Time64(TimeUnit::Microsecond) => times(py, array),
         DataType::Interval(IntervalUnit::MonthDayNano) => intervals(py, array),
-        other => Err(PyTypeError::new_err(format!("values of the type {other} have no form in Python"))),
+        other => Err(PyTypeError::new_err(format!("cannot convert values of type {other} to Python"))),
     }
 }
 
@@ -110,8 +110,7 @@ fn dates<'py>(py: Python<'py>, array: &ArrayRef) -> PyResult<Vec<Bound<'py, PyAn
             return Ok(Bound::clone(date));
         }
         let date = days[row].checked_add(EPOCH).and_then(NaiveDate::from_num_days_from_ce_opt);
-        let date =
-            date.filter(in_python).ok_or_else(|| data_error(py, "a DATE is outside of the years 1 to 9999 that Python has"))?;
+        let date = date.filter(in_python).ok_or_else(|| data_error(py, "DATE is out of range for Python (years 1 to 9999)"))?;
         let date = PyDate::new(py, date.year(), date.month() as u8, date.day() as u8)?.into_any();
         known.insert(days[row], date.clone());
         Ok(date)
@@ -128,7 +127,7 @@ fn timestamps<'py>(py: Python<'py>, array: &ArrayRef, zone: Option<&str>) -> PyR
     let utc = zone.map(|_| PyTzInfo::utc(py)).transpose()?;
     let zone = zone.filter(|zone| !matches!(*zone, "UTC" | "+00:00" | "Z")).map(|zone| time_zone(py, zone)).transpose()?;
     each(py, array, |row| {
-        let out_of_range = || data_error(py, "a TIMESTAMP is outside of the years 1 to 9999 that Python has");
+        let out_of_range = || data_error(py, "TIMESTAMP is out of range for Python (years 1 to 9999)");
         let time = DateTime::from_timestamp_micros(micros[row]).map(|time| time.naive_utc()).ok_or_else(out_of_range)?;
         let (date, time) = (time.date(), time.time());
         if !in_python(&date) {
@@ -159,7 +158,7 @@ fn times<'py>(py: Python<'py>, array: &ArrayRef) -> PyResult<Vec<Bound<'py, PyAn
         let (seconds, micro) = (micros[row].div_euclid(1_000_000), micros[row].rem_euclid(1_000_000));
         let time =
             u32::try_from(seconds).ok().and_then(|s| NaiveTime::from_num_seconds_from_midnight_opt(s, micro as u32 * 1000));
-        let time = time.ok_or_else(|| data_error(py, "a TIME is no time of a day"))?;
+        let time = time.ok_or_else(|| data_error(py, "TIME is out of range for Python"))?;
         let (hour, minute, second, micro) = parts(time);
         Ok(PyTime::new(py, hour, minute, second, micro, None)?.into_any())
     })
@@ -172,7 +171,7 @@ fn intervals<'py>(py: Python<'py>, array: &ArrayRef) -> PyResult<Vec<Bound<'py, 
         let micros = value.nanoseconds / 1000;
         let days = i64::from(value.months) * DAYS_A_MONTH + i64::from(value.days) + micros.div_euclid(MICROS_A_DAY);
         let rest = micros.rem_euclid(MICROS_A_DAY);
-        let days = i32::try_from(days).map_err(|_| data_error(py, "an INTERVAL is too long for Python"))?;
+        let days = i32::try_from(days).map_err(|_| data_error(py, "INTERVAL is out of range for Python"))?;
         Ok(PyDelta::new(py, days, (rest / 1_000_000) as i32, (rest % 1_000_000) as i32, true)?.into_any())
     })
 }

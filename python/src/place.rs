@@ -150,7 +150,8 @@ impl Registry {
 impl Target {
     /// A database in memory. What does not fit there waits on disk, in a folder of its own.
     pub fn memory(mut setup: Setup) -> Result<Target, Failure> {
-        let failed = |error: std::io::Error| Failure::new(FailureKind::Fatal, format!("cannot make a temporary folder: {error}"));
+        let failed =
+            |error: std::io::Error| Failure::new(FailureKind::Fatal, format!("cannot create a temporary directory: {error}"));
         clear_folders(&std::env::temp_dir());
         let folder = tempfile::Builder::new().prefix(MEMORY).tempdir().map_err(failed)?;
         (setup.storage.fsync, setup.storage.durability) = (false, Durability::Async);

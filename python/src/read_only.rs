@@ -28,5 +28,5 @@ pub fn check(place: &Place, sql: &str) -> Result<(), Failure> {
     if matches!(place, Place::Here { .. }) || stoa_sql::parse(sql).iter().flatten().all(reads) {
         return Ok(());
     }
-    Err(Failure::new(FailureKind::Denied, "this connection is read-only: connect without read_only to change something"))
+    Err(Failure::new(FailureKind::Denied, "this connection is read-only: connect without read_only to write"))
 }

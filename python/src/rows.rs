@@ -69,7 +69,7 @@ impl Rows {
     }
 
     fn schema(&self, py: Python<'_>) -> PyResult<&SchemaRef> {
-        self.schema.as_ref().ok_or_else(|| interface_error(py, "the statement gave no rows"))
+        self.schema.as_ref().ok_or_else(|| interface_error(py, "the statement returned no result set"))
     }
 
     /// The flow with all rows that were not fetched.

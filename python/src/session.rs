@@ -46,7 +46,7 @@ impl Session {
     ) -> PyResult<Session> {
         let setup = Setup::new(threads, memory_limit);
         if let Some(path) = path.as_ref().filter(|path| read_only && !path.exists()) {
-            let what = format!("there is no data directory {}: to make it, connect without read_only", path.display());
+            let what = format!("data directory {} does not exist: connect without read_only to create it", path.display());
             return Err(exception(py, &Failure::new(FailureKind::Retryable, what), ""));
         }
         let target = match path {
@@ -198,7 +198,7 @@ impl Session {
         if forked {
             std::mem::forget(place);
         } else if place.in_transaction() {
-            let what = "the process that had the data directory open has ended, and the open transaction with it: run it again";
+            let what = "the process serving the data directory exited and the open transaction was rolled back: run it again";
             *self.place.lock() = Some((std::process::id(), open(py, &self.target, self.read_only)?));
             return Err(exception(py, &Failure::new(FailureKind::Retryable, what), ""));
         }
@@ -259,18 +259,18 @@ fn bind(py: Python<'_>, sql: &str, given: Option<&Bound<'_, PyAny>>) -> PyResult
         let value_of = |parameter: &Parameter| match parameter {
             Parameter::Name(name) => match named.get_item(name) {
                 Ok(object) => value(&object),
-                Err(_) => Err(wrong(format!("there is no value for the parameter ${name}"))),
+                Err(_) => Err(wrong(format!("no value supplied for parameter ${name}"))),
             },
             Parameter::Number(number) => match named.get_item(number.to_string()) {
                 Ok(object) => value(&object),
-                Err(_) => Err(wrong(format!("there is no value for the parameter ${number}"))),
+                Err(_) => Err(wrong(format!("no value supplied for parameter ${number}"))),
             },
-            Parameter::Next => Err(wrong("values with names are for parameters with names, $name: this one is ?".to_owned())),
+            Parameter::Next => Err(wrong("named values require named parameters ($name), not ?".to_owned())),
         };
         return Ok((text.into_owned(), found.iter().map(value_of).collect::<PyResult<_>>()?));
     }
     if given.is_instance_of::<pyo3::types::PyString>() {
-        return Err(wrong("the values of parameters are a list or a tuple, not a text: write [value]".to_owned()));
+        return Err(wrong("parameters must be a list or a tuple, not a string: use [value]".to_owned()));
     }
     let values = given.try_iter()?.map(|object| value(&object?)).collect::<PyResult<Vec<_>>>()?;
     let (mut next, mut bound, mut most) = (0, Vec::with_capacity(found.len()), 0);
@@ -282,7 +282,7 @@ fn bind(py: Python<'_>, sql: &str, given: Option<&Bound<'_, PyAny>>) -> PyResult
             }
             Parameter::Number(number) => *number,
             Parameter::Name(name) => {
-                return Err(wrong(format!("the value of the parameter ${name} comes by its name: write {{\"{name}\": value}}")));
+                return Err(wrong(format!("parameter ${name} must be passed by name: use {{\"{name}\": value}}")));
             }
         };
         most = most.max(number);

@@ -65,14 +65,14 @@ impl Table {
         let schema = self.schema.project(&[column]);
         match (schema, batches) {
             (Ok(schema), Ok(batches)) => Ok(Table::new(schema.into(), batches)),
-            _ => Err(pyo3::exceptions::PyIndexError::new_err("there is no such column")),
+            _ => Err(pyo3::exceptions::PyIndexError::new_err("column does not exist")),
         }
     }
 
     /// A column as numpy takes it, and which of its values are NULL; or as a list of objects.
     fn numpy<'py>(&self, py: Python<'py>, column: usize) -> PyResult<(Bound<'py, PyAny>, Option<Buffer>)> {
         let ty = self.schema.fields().get(column).map(|field| field.data_type());
-        let ty = ty.ok_or_else(|| pyo3::exceptions::PyIndexError::new_err("there is no such column"))?;
+        let ty = ty.ok_or_else(|| pyo3::exceptions::PyIndexError::new_err("column does not exist"))?;
         numpy::column(py, &self.batches, column, ty)
     }
 

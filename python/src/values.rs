@@ -47,7 +47,7 @@ pub fn value(object: &Bound<'_, PyAny>) -> PyResult<Value> {
     }
     if object.is_instance_of::<PyInt>() {
         let number = object.extract::<i64>().map(i128::from).or_else(|_| object.extract::<i128>());
-        return number.map(Value::Int).map_err(|_| data_error(py, "a whole number has more than 38 digits"));
+        return number.map(Value::Int).map_err(|_| data_error(py, "an integer has more than 38 digits"));
     }
     if let Ok(value) = object.cast::<PyFloat>() {
         return Ok(Value::Float(value.value()));
@@ -129,8 +129,8 @@ fn other_value(object: &Bound<'_, PyAny>) -> PyResult<Value> {
         return decimal(object);
     }
     let what = match name.as_str() {
-        "list" | "tuple" | "set" | "dict" => format!("a {name} is no value of SQL: write a ? for each of its values"),
-        _ => format!("an object of the class {name} is no value of SQL"),
+        "list" | "tuple" | "set" | "dict" => format!("cannot bind a {name} as a SQL value: use one ? for each element"),
+        _ => format!("cannot bind an object of type {name} as a SQL value"),
     };
     Err(interface_error(py, &what))
 }

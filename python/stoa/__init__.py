@@ -73,7 +73,7 @@ def _cluster(
     named, _, secret_word = login.partition(":")
     options = dict(parse_qsl(parts.query))
     if unknown := set(options) - {"secret", "tls_ca"}:
-        raise InterfaceError(f"{url.partition('?')[0]} has no option {min(unknown)!r}: there are secret and tls_ca")
+        raise InterfaceError(f"{url.partition('?')[0]} has no option {min(unknown)!r}: valid options are secret and tls_ca")
     environment = os.environ.get
     return Session.cluster(
         hosts.split(","),

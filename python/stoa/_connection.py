@@ -43,7 +43,7 @@ class Cursor(Fetching):
 
     def _given(self) -> Rows:
         if self._last is None:
-            raise InterfaceError("the cursor is closed" if self._closed else "nothing was executed: there are no rows")
+            raise InterfaceError("the cursor is closed" if self._closed else "no result set: no statement has been executed")
         return self._last
 
     @property
@@ -171,8 +171,8 @@ class Connection(Fetching):
         """Makes a DataFrame, or a dict of columns, a table for the statements of this connection."""
         rows = _frames.of_columns(table) if isinstance(table, dict) else _frames.as_table(table)
         if rows is None:
-            what = f"an object of the class {type(table).__name__} is no table"
-            raise InterfaceError(f"{what}: it has no rows by the Arrow PyCapsule interface")
+            what = f"an object of type {type(table).__name__} is not a table"
+            raise InterfaceError(f"{what}: it does not implement the Arrow PyCapsule interface")
         self._registered[name.lower()] = table if not isinstance(table, dict) else rows
         return self
 
@@ -267,5 +267,5 @@ class Connection(Fetching):
 def _with_names(error: ProgrammingError) -> ProgrammingError:
     """An error about a missing table with the DataFrames that are in sight."""
     if error._no_table and (names := _frames.names_in_sight(_frames.caller())):
-        error.args = (f"{error}\nDataFrames in sight: {', '.join(names)}",)
+        error.args = (f"{error}\nDataFrames in scope: {', '.join(names)}",)
     return error

@@ -49,7 +49,7 @@ class Fetching:
     def _rows(self) -> Rows:
         rows = self._given()
         if rows.columns is None:
-            raise InterfaceError(f"the statement gave no rows to fetch: {rows.message}")
+            raise InterfaceError(f"the statement returned no rows to fetch: {rows.message}")
         return rows
 
     def fetchone(self) -> Row | None:

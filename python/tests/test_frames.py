@@ -36,7 +36,7 @@ def test_variables_are_tables_as_python_finds_them(con: stoa.Connection) -> None
     def inner() -> Any:
         return con.execute("SELECT * FROM local").fetchall()
 
-    with pytest.raises(stoa.ProgrammingError, match="DataFrames in sight: GLOBAL"):
+    with pytest.raises(stoa.ProgrammingError, match="DataFrames in scope: GLOBAL"):
         inner()
     con.execute("CREATE TABLE global (a INT)")
     assert con.execute("SELECT * FROM global").fetchall() == []

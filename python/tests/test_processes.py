@@ -159,7 +159,7 @@ def test_threads_have_their_own_counts(con: stoa.Connection) -> None:
 
 
 def test_read_only(directory: Path) -> None:
-    with pytest.raises(stoa.OperationalError, match="no data directory"):
+    with pytest.raises(stoa.OperationalError, match="data directory .* does not exist"):
         stoa.connect(directory, read_only=True)
     with stoa.connect(directory) as con:
         con.execute("CREATE TABLE t (a INT)")

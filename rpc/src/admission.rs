@@ -65,7 +65,8 @@ impl Handshake {
     /// Checks the version of a client, and returns whether it has the secret. Without one it has to log in as a user.
     pub fn check_client(&self, hello: &Hello) -> Result<bool> {
         if hello.major != MAJOR {
-            let what = format!("this node speaks version {MAJOR}.{MINOR}, the caller {}.{}", hello.major, hello.minor);
+            let what =
+                format!("protocol mismatch: this node uses version {MAJOR}.{MINOR}, the caller {}.{}", hello.major, hello.minor);
             return Err(Failure::new(FailureKind::Denied, what));
         }
         if self.security.is(&hello.secret) {
@@ -73,7 +74,7 @@ impl Handshake {
             return Ok(true);
         }
         if !hello.secret.is_empty() {
-            tracing::warn!("a connection was refused: its cluster secret is another one");
+            tracing::warn!("connection refused: incorrect cluster secret");
             return Err(another_secret());
         }
         self.slot.use_try().map(|()| false)
@@ -91,7 +92,7 @@ impl Handshake {
 }
 
 fn another_secret() -> Failure {
-    Failure::new(FailureKind::Denied, "the cluster secret is another one")
+    Failure::new(FailureKind::Denied, "incorrect cluster secret")
 }
 
 /// The connections of a port.
@@ -123,7 +124,7 @@ impl ConnectionLimits {
             let oldest = (0..waiting.len()).rev().max_by_key(|at| of(*at));
             if let Some(other) = oldest.and_then(|at| waiting.remove(at)) {
                 metrics::counter!("stoa_connections_refused_total").increment(1);
-                tracing::warn!(from = %other.from, "connection closed: there are too many that did not enter");
+                tracing::warn!(from = %other.from, "connection closed: too many unauthenticated connections");
                 other.evicted.notify_one();
             }
         }
@@ -188,7 +189,7 @@ impl ConnectionSlot {
     /// Uses the one try that a connection without the secret has: guessing passwords costs a connection each.
     pub fn use_try(&self) -> Result<()> {
         if self.tried.replace(true) && !self.is_admitted() {
-            return Err(Failure::new(FailureKind::Denied, "this connection has tried to enter before: make another one"));
+            return Err(Failure::new(FailureKind::Denied, "this connection has already attempted authentication: reconnect"));
         }
         Ok(())
     }
@@ -200,11 +201,8 @@ impl ConnectionSlot {
         let ConnectionLimits { most, admitted, .. } = &*self.limits;
         if role != Role::Peer && admitted.get() >= *most {
             metrics::counter!("stoa_connections_refused_total").increment(1);
-            tracing::warn!(limit = most, "connection refused: there are too many");
-            let what = format!(
-                "this node has {}, the most that it takes (--connections): close some of them",
-                count(most, "connection")
-            );
+            tracing::warn!(limit = most, "connection refused: too many connections");
+            let what = format!("too many connections: this node allows {} (--connections)", count(most, "connection"));
             return Err(Failure::new(FailureKind::Retryable, what));
         }
         self.authenticated();
@@ -309,7 +307,7 @@ mod tests {
         let (hello, handshake) = (Hello::new(b""), handshake());
         assert_eq!(handshake.check_client(&hello), Ok(false));
         let again = handshake.check_client(&hello).unwrap_err();
-        assert!(again.kind == FailureKind::Denied && again.message.contains("has tried to enter before"), "{again}");
+        assert!(again.kind == FailureKind::Denied && again.message.contains("has already attempted authentication"), "{again}");
     }
 
     /// Whether the slot was taken for another connection.
@@ -346,7 +344,10 @@ mod tests {
         slots[0].admit(Role::Client).unwrap();
         slots[1].admit(Role::Client).unwrap();
         let refused = slots[2].admit(Role::Client).unwrap_err();
-        assert!(refused.kind == FailureKind::Retryable && refused.message.contains("2 connections, the most"), "{refused}");
+        assert!(
+            refused.kind == FailureKind::Retryable && refused.message.contains("this node allows 2 connections"),
+            "{refused}"
+        );
         slots[3].admit(Role::Peer).unwrap();
         slots.drain(..2);
         slots[0].admit(Role::Client).unwrap();

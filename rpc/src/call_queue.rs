@@ -25,7 +25,7 @@ impl<T> CallQueue<T> {
         self.waiting.borrow_mut().push_back(item);
         let room = self.queue.reserve().await;
         let oldest = self.waiting.borrow_mut().pop_front();
-        let (room, oldest) = room.ok().zip(oldest).ok_or_else(|| capnp::Error::failed("no more is wanted".into()))?;
+        let (room, oldest) = room.ok().zip(oldest).ok_or_else(|| capnp::Error::failed("the receiver is closed".into()))?;
         room.send(oldest);
         Ok(())
     }

@@ -23,8 +23,8 @@ pub(crate) fn note(path: &Path, certs: &[CertificateDer<'_>]) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs() as i64);
     let (path, days) = (path.display(), (end - now) / DAY);
     match end - now {
-        ..=0 => tracing::error!(%path, "the certificate of this node has ended: other nodes and clients refuse it"),
-        1..=SOON => tracing::warn!(%path, days, "the certificate of this node ends soon"),
+        ..=0 => tracing::error!(%path, "the certificate of this node has expired: other nodes and clients will reject it"),
+        1..=SOON => tracing::warn!(%path, days, "the certificate of this node expires soon"),
         _ => {}
     }
 }

@@ -80,7 +80,7 @@ impl LinkState {
 
     /// Ends the connection because a reply did not come within `limit`: all calls that wait fail with that reason.
     pub fn unanswered(&self, limit: Duration) {
-        self.hang_up(format!("gave no answer within {limit:?}"));
+        self.hang_up(format!("did not respond within {limit:?}"));
     }
 
     /// The failure of a call, with the reason if this side gave the connection up. `does` is what the node did for the call. Only the
@@ -204,7 +204,7 @@ impl<C: Clone + 'static> Remote<C> {
         self.start(move |object| async move {
             let result = tokio::time::timeout(limit, call(object)).await;
             let Some(link) = link else {
-                let late = |_| Err(Failure::new(FailureKind::Retryable, format!("no answer within {limit:?}")));
+                let late = |_| Err(Failure::new(FailureKind::Retryable, format!("no response within {limit:?}")));
                 return result.unwrap_or_else(late);
             };
             let result = result.unwrap_or_else(|_| {
@@ -238,7 +238,7 @@ pub(crate) async fn connect<C: capnp::capability::FromClientHook>(
     if keep_alive {
         probe(&stream);
     }
-    let late = |_| Err(Failure::unreachable(address, "no answer to the TLS handshake"));
+    let late = |_| Err(Failure::unreachable(address, "the TLS handshake timed out"));
     let stream = tokio::time::timeout(CONNECT, security.tls.to_server(stream, address)).await.unwrap_or_else(late)?;
     let (reader, writer) = transport::split(stream);
     let mut network = twoparty::VatNetwork::new(reader.compat(), writer.compat_write(), Side::Client, reader_options());
@@ -289,10 +289,10 @@ pub(crate) async fn first_reply<T>(
     reply.map_err(|error| match (error.kind, kind) {
         // Both kinds have this call, with different interface numbers.
         (capnp::ErrorKind::Unimplemented, NodeKind::Coordinator) => {
-            Failure::new(FailureKind::User, format!("{address} is a leaf: name a coordinator here"))
+            Failure::new(FailureKind::User, format!("{address} is a leaf: specify a coordinator"))
         }
         (capnp::ErrorKind::Unimplemented, NodeKind::Leaf) => {
-            Failure::new(FailureKind::User, format!("{address} is a coordinator: name a leaf here"))
+            Failure::new(FailureKind::User, format!("{address} is a coordinator: specify a leaf"))
         }
         _ => Failure::unreachable(address, format!("{}{}", error.extra, security.tls.hint())),
     })

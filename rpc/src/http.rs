@@ -37,7 +37,7 @@ pub type Pages = Arc<dyn Fn(&str) -> Page + Send + Sync>;
 /// If the address cannot be listened on, or others than this machine could reach it and `limits` does not allow that.
 pub fn serve_pages(io: &Io, address: &str, limits: Limits, pages: Pages) -> Result<Listener> {
     let readers = limits.connections;
-    let lacks = Some(("TLS and a secret, which it never has,", "--insecure-metrics"));
+    let lacks = Some(("TLS and authentication", "--insecure-metrics"));
     accept_on(io, address, (limits, readers), lacks, move |stream, _| {
         let pages = pages.clone();
         let service = service_fn(move |request| answer(request, pages.clone()));

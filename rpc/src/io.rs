@@ -55,7 +55,7 @@ impl Allowance {
     pub fn take(&self, owner: &str) -> Result<OwnedSemaphorePermit> {
         self.free.clone().try_acquire_owned().map_err(|_| {
             let most = self.most.load(Ordering::Relaxed);
-            let what = format!("{owner} has {} under way, the most that it may have: wait for answers", count(most, "call"));
+            let what = format!("{owner} has reached its limit of {} in progress: wait for responses", count(most, "call"));
             Failure::new(FailureKind::Retryable, what)
         })
     }
@@ -147,7 +147,7 @@ pub(crate) async fn blocking<T: Send + 'static>(call: impl FnOnce() -> Result<T>
 /// As [`blocking`], for the calls that keep a cluster going: consensus, supervision, replication. They always find a thread.
 pub(crate) async fn urgent<T: Send + 'static>(call: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     call_threads::run(call).await.unwrap_or_else(|| {
-        Err(Failure::new(FailureKind::Fatal, "a defect stopped this call; please report it").because(Cause::Defect))
+        Err(Failure::new(FailureKind::Fatal, "internal error in this call; please report it").because(Cause::Defect))
     })
 }
 
@@ -175,8 +175,8 @@ mod tests {
         }
         // The second of the first connection, and the one for which no thread is left.
         let refused: Vec<String> = (0..2).map(|_| outcomes.recv().unwrap().unwrap_err().message).collect();
-        assert!(refused[0].starts_with("this connection has 1 call under way, the most"), "{refused:?}");
-        assert!(refused[1].starts_with("this node has 3 calls under way, the most"), "{refused:?}");
+        assert!(refused[0].starts_with("this connection has reached its limit of 1 call in progress"), "{refused:?}");
+        assert!(refused[1].starts_with("this node has reached its limit of 3 calls in progress"), "{refused:?}");
         assert_eq!(io.call(|| urgent(|| Ok(1))), Ok(1));
         assert!(io.call(|| blocking(|| Ok(1))).is_err());
         (0..3).for_each(|_| release.send(()).unwrap());

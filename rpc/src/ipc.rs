@@ -156,7 +156,7 @@ pub fn bytes_when_read(chunk: &[u8]) -> usize {
 const DAMAGED: &str = "they are damaged";
 
 fn unreadable(why: &str) -> Failure {
-    Failure::new(FailureKind::User, format!("rows that came from another process cannot be read: {why}"))
+    Failure::new(FailureKind::User, format!("rows received from another process cannot be read: {why}"))
 }
 
 /// Reads a stream that comes in pieces.
@@ -168,7 +168,7 @@ pub(crate) fn decode(pieces: impl IntoIterator<Item = Buffer>) -> std::result::R
         }
     }
     decoder.finish()?;
-    Ok((decoder.schema().ok_or_else(|| ArrowError::IpcError("it names no columns".into()))?, batches))
+    Ok((decoder.schema().ok_or_else(|| ArrowError::IpcError("the schema is missing".into()))?, batches))
 }
 
 /// About how many bytes the rows of a batch take, without what their buffers have besides.
@@ -277,7 +277,7 @@ mod tests {
         check_length("a row", 255 << 20).unwrap();
         let refused = check_length("a row", 256 << 20).unwrap_err();
         assert_eq!(refused.kind, FailureKind::User);
-        assert!(refused.message.starts_with("a row of 268435456 bytes cannot be sent"), "{refused}");
+        assert!(refused.message.starts_with("a row of 268435456 bytes exceeds the message size limit"), "{refused}");
     }
 
     #[test]

@@ -75,7 +75,7 @@ pub(crate) fn check_length(what: &str, bytes: usize) -> Result<()> {
     if bytes <= MAX_MESSAGE_BYTES - BESIDE {
         return Ok(());
     }
-    let limit = format!("{what} of {bytes} bytes cannot be sent, as a message has at most {MAX_MESSAGE_BYTES}");
+    let limit = format!("{what} of {bytes} bytes exceeds the message size limit of {MAX_MESSAGE_BYTES}");
     Err(Failure::new(FailureKind::User, limit))
 }
 

@@ -114,7 +114,7 @@ pub(crate) fn lacks_for_clients(guarded: bool, security: &Security) -> Option<(&
         (true, true) => return None,
         (false, true) => "a login",
         (true, false) => "TLS",
-        (false, false) => "a login and TLS",
+        (false, false) => "authentication and TLS",
     };
     Some((lacks, "--insecure"))
 }
@@ -135,7 +135,7 @@ pub(crate) fn accept_on<F: Future<Output = ()> + 'static>(
         && !limits.insecure
         && let Some((lacks, option)) = lacks
     {
-        let why = format!("{address} is reachable from other machines and {lacks} would be missing; {option} allows it");
+        let why = format!("{address} is reachable from other machines without {lacks}; use {option} to allow this");
         return Err(Failure::new(FailureKind::Denied, why));
     }
     let (closed, watching) = watch::channel(false);

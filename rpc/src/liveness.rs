@@ -47,7 +47,7 @@ impl Liveness {
         progress: &RemoteProgress,
         call: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let does = "it runs a part of the query";
+        let does = "it is running a query fragment";
         tokio::select! {
             result = call => result.map_err(|failure| self.explain(does, failure)),
             () = self.hangs_in_query(query, progress) => Err(self.give_up(does)),

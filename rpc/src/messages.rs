@@ -59,7 +59,7 @@ pub(crate) fn write_origin(origin: &RowOrigin, mut to: row_origin::Builder<'_>) 
 pub(crate) fn read_origin(from: row_origin::Reader<'_>) -> capnp::Result<RowOrigin> {
     let file = from.get_file()?;
     if file.len() > MAX_FILE {
-        return Err(capnp::Error::failed(format!("the name of a file of {} bytes: {MAX_FILE} are the most", file.len())));
+        return Err(capnp::Error::failed(format!("a file name of {} bytes exceeds the limit of {MAX_FILE}", file.len())));
     }
     let numbers = from.get_numbers()?.iter().collect();
     Ok(RowOrigin { file: file.to_string()?, lines: from.get_lines(), first: from.get_first(), numbers })
@@ -111,7 +111,7 @@ pub(crate) fn read_listing(from: listing::Reader<'_>) -> Result<Vec<u8>> {
 pub(crate) fn newer_call(error: capnp::Error) -> Failure {
     match error.kind {
         capnp::ErrorKind::Unimplemented => {
-            Failure::new(FailureKind::Fatal, "its version cannot answer this: upgrade it, or ask again when that is done")
+            Failure::new(FailureKind::Fatal, "its version does not support this request: upgrade it and try again")
         }
         _ => error.into(),
     }

@@ -153,7 +153,7 @@ pub(crate) fn drain<T, Part>(
             Some(Next::Part(Some(part))) => take(Some(part))?,
             Some(Next::Part(None)) => open = false,
             Some(Next::Outcome(result)) => {
-                let value = result.unwrap_or_else(|_| Err(Failure::new(FailureKind::Retryable, "the connection broke")))?;
+                let value = result.unwrap_or_else(|_| Err(Failure::new(FailureKind::Retryable, "the connection was lost")))?;
                 while let Ok(part) = queue.try_recv() {
                     take(Some(part))?;
                 }

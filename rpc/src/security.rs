@@ -163,7 +163,7 @@ impl Tls {
 
     /// A hint for callers whose connection was closed at once.
     pub(crate) fn hint(&self) -> &'static str {
-        if self.connect().is_none() { " (a node that uses TLS closes connections without it: --tls-ca FILE)" } else { "" }
+        if self.connect().is_none() { " (if the node uses TLS, specify --tls-ca FILE)" } else { "" }
     }
 }
 
@@ -172,7 +172,7 @@ async fn accepted(config: Option<Arc<ServerConfig>>, stream: TcpStream) -> Optio
     match TlsAcceptor::from(config).accept(stream).await {
         Ok(stream) => Some(Box::pin(stream)),
         Err(error) => {
-            tracing::warn!(%error, "a connection was refused: its TLS handshake failed");
+            tracing::warn!(%error, "connection refused: TLS handshake failed");
             None
         }
     }
@@ -181,15 +181,15 @@ async fn accepted(config: Option<Arc<ServerConfig>>, stream: TcpStream) -> Optio
 /// A connection that breaks is no certificate error: its node may be ending, or a balancer has no node behind it.
 fn no_tls(address: &str, error: &io::Error) -> Failure {
     let kind = if error.kind() == io::ErrorKind::InvalidData { FailureKind::Denied } else { FailureKind::Retryable };
-    let hint = "does the node use TLS, with a certificate of the authority in --tls-ca and for this host?";
-    Failure::new(kind, format!("no TLS with {address}: {error}; {hint}"))
+    let hint = "check that the node uses TLS, with a certificate for this host signed by the CA in --tls-ca";
+    Failure::new(kind, format!("TLS handshake with {address} failed: {error}; {hint}"))
 }
 
 fn read(files: &TlsFiles) -> Result<Configs> {
     let accept = match (&files.cert, &files.key) {
         (Some(cert), Some(key)) => Some(server(cert, key)?),
         (None, None) => None,
-        _ => return Err(user("a certificate and its key belong together: --tls-cert and --tls-key")),
+        _ => return Err(user("--tls-cert and --tls-key must be specified together")),
     };
     Ok(Configs { accept, connect: files.ca.as_deref().map(client).transpose()? })
 }
@@ -216,7 +216,7 @@ fn authorities(pem: &[u8]) -> Result<RootCertStore> {
     for cert in CertificateDer::pem_slice_iter(pem) {
         roots.add(cert.map_err(user)?).map_err(user)?;
     }
-    if roots.is_empty() { Err(user("it holds no certificate")) } else { Ok(roots) }
+    if roots.is_empty() { Err(user("it contains no certificate")) } else { Ok(roots) }
 }
 
 /// Checks that clients with these authorities accept a node's certificate for a host; both in PEM.

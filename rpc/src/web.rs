@@ -131,12 +131,12 @@ async fn answer(
         from,
     };
     if !asked.is_post && head.method != Method::GET {
-        return Ok(response(text(405, "only GET and POST\n")));
+        return Ok(response(text(405, "only GET and POST are supported\n")));
     }
     match tokio::time::timeout(IDLE, Limited::new(body, BODY_BYTES).collect()).await {
         Ok(Ok(body)) => asked.body = body.to_bytes().to_vec(),
-        Ok(Err(_)) => return Ok(response(text(413, &format!("a request has at most {BODY_BYTES} bytes\n")))),
-        Err(_) => return Ok(response(text(408, "the request did not come in time\n"))),
+        Ok(Err(_)) => return Ok(response(text(413, &format!("the request exceeds {BODY_BYTES} bytes\n")))),
+        Err(_) => return Ok(response(text(408, "the request timed out\n"))),
     }
     let cancelled = Cancelled::default();
     let _gone = CancelOnDrop(cancelled.clone());

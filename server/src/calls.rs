@@ -135,7 +135,7 @@ fn literal(number: usize, value: &Parameter) -> Result<Literal> {
         Parameter::Int(v) => (DataType::Int64, Value::Int(*v)),
         Parameter::Float(v) => (DataType::Float64, Value::Float(*v)),
         Parameter::Decimal(text) => {
-            let wrong = || Failure::new(FailureKind::User, format!("the value of parameter {number} is no decimal: '{text}'"));
+            let wrong = || Failure::new(FailureKind::User, format!("parameter {number} is not a valid decimal: '{text}'"));
             decimal(text).ok_or_else(wrong)?
         }
         Parameter::String(v) => (DataType::Utf8, Value::Str(v.clone())),

@@ -52,7 +52,7 @@ impl Backend for Directory {
         let session = Session::new(self.store.clone()).with_files_below(self.files.clone());
         if !client.database.is_empty() {
             let unknown = |_| {
-                let what = format!("Unknown database '{}': CREATE DATABASE makes one", client.database);
+                let what = format!("Unknown database '{}'", client.database);
                 MySqlError::new(ErrorCode::UnknownDatabase, what)
             };
             session.use_database(&client.database).map_err(unknown)?;

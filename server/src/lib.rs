@@ -17,6 +17,7 @@ mod cursor;
 mod directory;
 mod local;
 mod parameters;
+mod phrases;
 mod results;
 mod session;
 mod statements;

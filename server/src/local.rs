@@ -21,7 +21,7 @@ pub struct Local(pub Arc<dyn Store>);
 impl CoordinatorService for Local {
     fn enter(&self, _login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
         if !knows_secret {
-            return Err(Failure::new(FailureKind::Denied, "this port is for programs that can read the data directory"));
+            return Err(Failure::new(FailureKind::Denied, "access denied: this port requires read access to the data directory"));
         }
         Ok(Arc::new(LocalSession(Session::new(self.0.clone()).with_backups_only())))
     }
@@ -51,7 +51,7 @@ impl SessionService for LocalSession {
     }
 
     fn outcome(&self, _sql: &str, _transactions: &[u64], _cancelled: &Cancelled) -> Result<StatementOutcome> {
-        Ok(StatementOutcome::Unknown("the server of the data directory does not keep outcomes".to_owned()))
+        Ok(StatementOutcome::Unknown("a standalone server does not retain transaction outcomes".to_owned()))
     }
 
     fn in_transaction(&self) -> bool {
@@ -88,7 +88,7 @@ impl PreparedService for LocalStatement {
 struct NoPeer;
 
 fn no_cluster<T>() -> Result<T> {
-    Err(Failure::new(FailureKind::User, "this is the server of a data directory, which has no cluster"))
+    Err(Failure::new(FailureKind::User, "this request requires a cluster, not a standalone server"))
 }
 
 impl PeerService for NoPeer {

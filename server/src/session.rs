@@ -16,6 +16,7 @@ use stoa_sql::MySqlToken;
 use crate::connections::Listed;
 use crate::cursor::{CURSORS, Cursor};
 use crate::parameters::literal;
+use crate::phrases::mysql_message;
 use crate::results::{Manner, Stop};
 use crate::statements::{Work, is_kill};
 use crate::{BackendSession, Connections};
@@ -161,7 +162,7 @@ impl ClientSession {
     fn prepare(&mut self, text: &[u8], reply: &mut MySqlReply) -> Result<(), Stop> {
         let held: usize = self.prepared.values().map(|statement| statement.text.len() + statement.parameters.held()).sum();
         if self.prepared.len() >= STATEMENTS || held + text.len() > BYTES {
-            let what = format!("Can't create more than {STATEMENTS} prepared statements, of {BYTES} bytes together: close some");
+            let what = format!("Can't create more than {STATEMENTS} prepared statements or {BYTES} bytes in total: close some");
             return Err(MySqlError::new(ErrorCode::TooManyStatements, what).into());
         }
         let statements = self.read(text)?;
@@ -182,7 +183,8 @@ impl ClientSession {
             Some(prepared) if prepared.returns_rows() => self.columns(prepared),
             _ => Arc::new(Schema::empty()),
         };
-        let many = |_| MySqlError::new(ErrorCode::TooManyStatements, "a statement has 65535 parameters at most");
+        let many =
+            |_| MySqlError::new(ErrorCode::TooManyStatements, "Prepared statement contains too many placeholders (limit 65535)");
         let parameters = u16::try_from(count).map_err(many)?;
         self.last_prepared = self.last_prepared.wrapping_add(1).max(1);
         let header = LastHeader::default();
@@ -211,7 +213,7 @@ impl ClientSession {
         (self.cursor, statement.cursor) = (None, None);
         let full = cursor && self.prepared.values().filter(|other| other.cursor.is_some()).count() >= CURSORS;
         let ran = if full {
-            let what = format!("a connection has {CURSORS} open cursors at most: close some statements");
+            let what = format!("too many open cursors (limit {CURSORS}): close some statements");
             Err(MySqlError::new(ErrorCode::TooManyStatements, what).into())
         } else {
             self.execute_prepared(&mut statement, cursor, values, reply, cancelled)
@@ -277,8 +279,9 @@ impl MySqlSession for ClientSession {
         match done {
             Err(Stop::Gone(failure)) => Err(failure),
             Err(Stop::Error(stopped)) if !silent => {
-                self.inner.session().record_error(stopped.code.number(), &stopped.message);
-                error(reply.out(), stopped.code, &stopped.message);
+                let message = mysql_message(stopped.code, &stopped.message, &self.inner.session().database());
+                self.inner.session().record_error(stopped.code.number(), &message);
+                error(reply.out(), stopped.code, &message);
                 Ok(())
             }
             _ => Ok(()),

@@ -41,7 +41,7 @@ impl ClientSession {
             return Ok(());
         }
         if statements.len() > 1 && !self.multi_statements {
-            let what = "the text has several statements: send them one by one, or connect with multi statements";
+            let what = "multiple statements are not enabled: send them one by one, or connect with the multi-statements option";
             return Err(MySqlError::new(ErrorCode::Syntax, what).into());
         }
         let last = statements.len() - 1;
@@ -66,7 +66,7 @@ impl ClientSession {
             return self.work(&Work::Text(&sql), manner, reply, cancelled);
         }
         if !self.client.capabilities.has(Capabilities::LOCAL_FILES) {
-            let what = "the client does not send files: connect with its option local_infile";
+            let what = "Loading local data is disabled: enable local_infile in the client";
             return Err(MySqlError::new(ErrorCode::NotAllowed, what).into());
         }
         let file = reply.client_file().map_err(Stop::Gone)?;
@@ -95,7 +95,7 @@ impl ClientSession {
             }
             // Of another coordinator, or that of a statement.
             Some(Some(number)) => self.work(&Work::Text(&format!("KILL QUERY {number}")), manner, reply, cancelled),
-            _ => Err(MySqlError::new(ErrorCode::Syntax, "expected the number of a connection behind KILL").into()),
+            _ => Err(MySqlError::new(ErrorCode::Syntax, "expected a connection ID after KILL").into()),
         }
     }
 

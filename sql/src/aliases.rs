@@ -45,8 +45,7 @@ pub(crate) fn check(tokens: &[TokenWithSpan], parsed: &impl Visit) -> Result<(),
     };
     for (text, place) in strings {
         if aliases.0.iter().filter(|alias| *alias == text).count() > behind_as(text) {
-            let message =
-                format!("the string '{text}' stands where a name is expected: write AS before an alias, || between strings");
+            let message = format!("expected an identifier, found string '{text}': use AS before an alias, or || between strings");
             return Err(SqlError::at(message, place));
         }
     }

@@ -49,7 +49,7 @@ pub trait Catalog: Send + Sync {
     /// Those of the query, or that none can run here.
     fn texts(&self, query: Query) -> Result<Vec<String>, SqlError> {
         drop(query);
-        Err(SqlError::new("PIVOT takes values that are written out here: FOR column IN (1, 2)"))
+        Err(SqlError::new("PIVOT requires an explicit value list here: FOR column IN (1, 2)"))
     }
     /// The names of all tables and views, for suggestions.
     fn names(&self) -> Vec<String>;
@@ -79,7 +79,7 @@ pub trait Catalog: Send + Sync {
     /// If it does not exist, or there is no session.
     fn variable(&self, variable: &crate::Variable) -> Result<stoa_plan::Literal, SqlError> {
         let _ = variable;
-        Err(SqlError::unsupported("a session variable in this place"))
+        Err(SqlError::unsupported("a session variable in this context"))
     }
     /// User and database of the session, as far as there are several.
     fn session(&self) -> SessionNames {

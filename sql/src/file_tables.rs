@@ -279,10 +279,10 @@ pub(crate) fn table(tokens: &[TokenWithSpan]) -> Result<Option<(FileTable, usize
     options.extend(format.map(|format| ("format".to_owned(), format.to_owned())));
     let mut at = 2;
     loop {
-        let Some(token) = tokens.get(at) else { return Err(SqlError::new("a parenthesis is not closed")) };
+        let Some(token) = tokens.get(at) else { return Err(SqlError::new("missing closing parenthesis")) };
         let wrong = || {
             SqlError::at(
-                format!("expected the name of a file in quotes, or an option as in header = true, found {token}"),
+                format!("expected a quoted file name or an option such as header = true, found {token}"),
                 token.span.start,
             )
         };
@@ -308,7 +308,7 @@ pub(crate) fn table(tokens: &[TokenWithSpan]) -> Result<Option<(FileTable, usize
         }
     }
     if paths.is_empty() {
-        return Err(SqlError::at(format!("{name} needs the name of a file"), first.span.start));
+        return Err(SqlError::at(format!("{name} requires a file name"), first.span.start));
     }
     Ok(Some((named(paths, options), at + 1)))
 }

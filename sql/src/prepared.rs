@@ -40,8 +40,8 @@ pub fn prepare(sql: &str) -> Result<PreparedStatement, SqlError> {
                 parameters += 1;
                 continue;
             }
-            "?" => "only queries, EXPLAIN, INSERT, UPDATE, DELETE and MERGE have parameters".to_owned(),
-            other => format!("a parameter is written as ?, found {other}"),
+            "?" => "only queries, EXPLAIN, INSERT, UPDATE, DELETE and MERGE can have parameters".to_owned(),
+            other => format!("parameters must be written as ?, found {other}"),
         };
         return Err(SqlError::at(message, token.span.start));
     }
@@ -122,7 +122,8 @@ fn substitute(text: &QueryText, values: &[Literal]) -> Result<QueryText, SqlErro
         } else if let Ok(at) = places.binary_search(&token.span.start)
             && let Some(value) = values.get(at)
         {
-            let missing = || SqlError::at(format!("the value of parameter {} has no literal", at + 1), token.span.start);
+            let missing =
+                || SqlError::at(format!("the value of parameter {} cannot be written as a literal", at + 1), token.span.start);
             let literal = literal(value).ok_or_else(missing)?;
             tokens.extend(literal.into_iter().map(|part| TokenWithSpan::new(part, token.span)));
         }

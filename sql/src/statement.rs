@@ -431,7 +431,7 @@ impl CreateTable {
     /// If there is no such column, with the name of the key.
     pub fn ordinals(&self, key: &str, names: &[String]) -> Result<Vec<u32>, SqlError> {
         let missing = |name: &str| {
-            let message = format!("{key} of table '{}' names column '{name}', which it does not have", self.name);
+            let message = format!("{key} of table '{}': column '{name}' does not exist", self.name);
             SqlError::new(message).because(Cause::NoColumn)
         };
         let find = |name: &String| self.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name));

@@ -168,7 +168,7 @@ fn decimal(info: ExactNumberInfo) -> Result<DataType, SqlError> {
     };
     if !(1..=MAX_PRECISION).contains(&precision) || scale < 0 || scale.unsigned_abs() > precision {
         return Err(SqlError::new(format!(
-            "DECIMAL({precision},{scale}) is not a type: precision is 1 to {MAX_PRECISION}, scale 0 to the precision"
+            "invalid type DECIMAL({precision},{scale}): precision must be 1 to {MAX_PRECISION}, and scale 0 to the precision"
         )));
     }
     // Both are at most 38 here.

@@ -94,7 +94,7 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
     };
     let (mut found, mut plain, mut at): (Vec<Changing>, Vec<TokenWithSpan>, usize) = (vec![], vec![], first);
     loop {
-        let end = || SqlError::at("expected a query of WITH", tokens[at.min(tokens.len() - 1)].span.start);
+        let end = || SqlError::at("expected a CTE", tokens[at.min(tokens.len() - 1)].span.start);
         let Some(Token::Word(name)) = tokens.get(at).map(|token| &token.token) else { return Err(end()) };
         let behind_names = match tokens.get(at + 1).map(|token| &token.token) {
             Some(Token::LParen) => closing(tokens, at + 1).ok_or_else(end)? + 1,

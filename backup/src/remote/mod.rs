@@ -121,7 +121,7 @@ fn with_reason(error: &dyn std::error::Error) -> io::Error {
         next = source.source();
     }
     if untrusted {
-        text += " (SSL_CERT_FILE names a file with certificates to trust)";
+        text += " (set SSL_CERT_FILE to a file of trusted certificates)";
     }
     io::Error::other(text)
 }
@@ -142,11 +142,11 @@ fn parse(address: &str) -> io::Result<Url> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let url = Url::parse(address).map_err(io::Error::other)?;
     if url.fragment().is_some() || (url.query().is_some() && !is_web(&url)) {
-        return Err(io::Error::other("? and # are written as %3F and %23 in the names of files at addresses"));
+        return Err(io::Error::other("escape ? and # in a URL as %3F and %23"));
     }
     match url.scheme() {
         "s3" | "s3a" | "http" | "https" => Ok(url),
-        other => Err(io::Error::other(format!("files at {other}:// are not read: give https:// or s3://"))),
+        other => Err(io::Error::other(format!("URL scheme {other}:// is not supported: use https:// or s3://"))),
     }
 }
 
@@ -237,7 +237,7 @@ pub fn list(address: &str) -> io::Result<Vec<String>> {
 pub fn list_cancellable(address: &str, limit: usize, cancelled: &AtomicBool) -> io::Result<Vec<String>> {
     let url = parse(address)?;
     if is_web(&url) {
-        return Err(io::Error::other("web servers do not list their files: name each of them"));
+        return Err(io::Error::other("cannot list files over HTTP: specify each URL"));
     }
     let prefix = s3::Object::new(address, &url)?;
     let keys = wait(cancelled, async move { prefix.list(limit).await })?;

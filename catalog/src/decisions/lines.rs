@@ -24,7 +24,7 @@ pub fn of_command(before: &Catalog, command: &Command) -> Vec<Line> {
     match command {
         Command::SetPartitions(changes) => of_changes(before, changes),
         Command::FallBehind { address } => {
-            let what = "it gets them anew before it takes part again";
+            let what = "they will be copied to it again before it rejoins";
             vec![line(false, format!("REFERENCE tables can be changed without leaf {address}: {what}"))]
         }
         // A log that fails begins new terms until it works: the failure is logged once. The others are statements, which are answered.
@@ -55,19 +55,19 @@ fn of_copies(catalog: &Catalog, old: &Copies, new: &Copies) -> Vec<Line> {
     let had = |copies: &Copies, id: NodeId| copies.all().any(|copy| copy == id);
     let mut all = Vec::new();
     if let Some(master) = new.master.filter(|_| new.master != old.master) {
-        all.push(line(false, format!("led by leaf {} from now on", on(master))));
+        all.push(line(false, format!("now led by leaf {}", on(master))));
     }
     for copy in new.replicas.iter().filter(|copy| !old.roles().any(|role| role == **copy)) {
-        all.push(line(false, format!("complete on leaf {}, a replica from now on", on(*copy))));
+        all.push(line(false, format!("synchronized on leaf {}, now a replica", on(*copy))));
     }
     for copy in old.replicas.iter().filter(|copy| new.spares.contains(copy)) {
-        all.push(line(true, format!("written without the replica on leaf {} from now on", on(*copy))));
+        all.push(line(true, format!("now written without the replica on leaf {}", on(*copy))));
     }
     for copy in new.spares.iter().filter(|copy| !had(old, **copy)) {
         all.push(line(false, format!("being copied to leaf {}", on(*copy))));
     }
     for copy in old.all().filter(|copy| !had(new, *copy)) {
-        all.push(line(false, format!("not needed on leaf {} any more", on(copy))));
+        all.push(line(false, format!("no longer needed on leaf {}", on(copy))));
     }
     all
 }
@@ -101,16 +101,10 @@ mod tests {
         };
         let all = "partitions 0-39 of 'shop' are";
         let whole = copies(a, &[b], &[]);
-        assert_eq!(
-            lines(&whole, &copies(a, &[], &[b])),
-            [format!("true {all} written without the replica on leaf b:1 from now on")]
-        );
-        assert_eq!(lines(&whole, &copies(b, &[a], &[])), [format!("false {all} led by leaf b:1 from now on")]);
-        assert_eq!(lines(&copies(a, &[], &[b]), &whole), [format!("false {all} complete on leaf b:1, a replica from now on")]);
+        assert_eq!(lines(&whole, &copies(a, &[], &[b])), [format!("true {all} now written without the replica on leaf b:1")]);
+        assert_eq!(lines(&whole, &copies(b, &[a], &[])), [format!("false {all} now led by leaf b:1")]);
+        assert_eq!(lines(&copies(a, &[], &[b]), &whole), [format!("false {all} synchronized on leaf b:1, now a replica")]);
         assert_eq!(lines(&whole, &copies(a, &[b], &[c])), [format!("false {all} being copied to leaf c:1")]);
-        assert_eq!(
-            lines(&copies(a, &[c], &[b]), &copies(a, &[c], &[])),
-            [format!("false {all} not needed on leaf b:1 any more")]
-        );
+        assert_eq!(lines(&copies(a, &[c], &[b]), &copies(a, &[c], &[])), [format!("false {all} no longer needed on leaf b:1")]);
     }
 }

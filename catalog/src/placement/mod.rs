@@ -135,17 +135,15 @@ pub enum PlacementError {
     NoLeaves,
     /// Redundancy 2 with an empty group.
     #[error(
-        "redundancy 2 needs a leaf online in availability group {0} as well: add one with ADD LEAF 'HOST:PORT' INTO GROUP {0}, or say \
-         REDUNDANCY 1"
+        "redundancy 2 requires an online leaf in availability group {0}: add one with ADD LEAF 'HOST:PORT' INTO \
+         GROUP {0}, or use REDUNDANCY 1"
     )]
     EmptyGroup(u8),
     /// Paired placement without a pair.
-    #[error(
-        "paired placement needs a pair of leaves that are both online: use load balanced placement, or bring a leaf's pair back"
-    )]
+    #[error("paired placement requires a pair of online leaves: use load balanced placement, or restart the paired leaf")]
     NoPairs,
     /// Neither 1 nor 2.
-    #[error("redundancy {0} is not possible: it is 1 or 2")]
+    #[error("invalid redundancy {0}: must be 1 or 2")]
     Redundancy(u8),
 }
 

@@ -15,7 +15,7 @@ use crate::{Error, Result, output, progress};
 /// # Errors
 /// If no cluster is named or can be reached, or the command fails.
 pub fn run(args: &AdminArgs) -> Result<()> {
-    let nowhere = || Error::Invalid("which cluster? Say --connect HOST:PORT".into());
+    let nowhere = || Error::Invalid("no cluster specified: use --connect HOST:PORT".into());
     if args.engine.connect.is_empty() {
         return Err(nowhere());
     }
@@ -48,7 +48,7 @@ fn print(args: &AdminArgs, outcome: &Outcome) -> Result<()> {
 /// Asks for a confirmation at the terminal.
 fn agrees() -> Result<bool> {
     if !std::io::stdin().is_terminal() {
-        return Err(Error::Invalid("nothing was done: say --yes if that is to be done".into()));
+        return Err(Error::Invalid("nothing was done: use --yes to confirm".into()));
     }
     std::io::Write::write_all(&mut std::io::stderr(), b"Make this the catalog of the cluster? [y/N] ")?;
     let mut answer = String::new();

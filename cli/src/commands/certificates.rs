@@ -88,7 +88,7 @@ impl Authority {
         let host = "localhost".to_owned();
         let signed = authority.sign(std::slice::from_ref(&host), &KeyPair::generate().map_err(|e| failed(&e))?, Some(1))?;
         check_certificate(&signed, &authority.certificate, &host).map_err(|why| {
-            let way_out = "an authority that was made otherwise signs where it was made";
+            let way_out = "for an external CA, sign the certificate with that CA's own tools";
             Error::Invalid(format!("{}: cannot sign with {}: {why}; {way_out}", ca.display(), ca_key.display()))
         })?;
         Ok(authority)
@@ -130,7 +130,7 @@ fn hosts(node: &str) -> Result<Vec<String>> {
         if host.parse::<IpAddr>().is_ok() || is_name(host) {
             return Ok(host.to_owned());
         }
-        Err(Error::Invalid(format!("'{host}' is neither a host name nor an IP address: say it without port and brackets")))
+        Err(Error::Invalid(format!("'{host}' is neither a host name nor an IP address: omit the port and brackets")))
     };
     node.split(',').map(check).collect()
 }
@@ -141,7 +141,7 @@ fn read_key(path: &Path) -> Result<KeyPair> {
 }
 
 fn failed(error: &rcgen::Error) -> Error {
-    Error::Invalid(format!("certificates cannot be made: {error}"))
+    Error::Invalid(format!("cannot create certificates: {error}"))
 }
 
 fn unfit(path: &Path, error: &rcgen::Error) -> Error {

@@ -66,13 +66,13 @@ fn directories(root: &Path) -> Result<Found> {
     }
     let databases = root.join(DATABASES);
     if !databases.is_dir() {
-        let what = "is neither a data directory nor that of a leaf: it has no stoa.version and no folder 'databases'";
+        let what = "is not a data directory or a leaf directory: it has no stoa.version and no 'databases' subdirectory";
         return Err(Error::Invalid(format!("{} {what}", root.display())));
     }
     #[cfg(feature = "cluster")]
     return leaf::directories(root, &databases);
     #[cfg(not(feature = "cluster"))]
-    Err(Error::Invalid(format!("{} is the directory of a leaf: this program was built without clusters", root.display())))
+    Err(Error::Invalid(format!("{} is a leaf directory, but this build has no cluster support", root.display())))
 }
 
 fn check(directory: &Path, part: Option<(u32, u32)>) -> Result<CheckReport> {

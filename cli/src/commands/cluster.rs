@@ -261,11 +261,11 @@ fn wait_for_address(child: &mut Child, log: &Path, name: &str) -> Result<String>
             return Ok(address.to_owned());
         }
         if let Some(status) = child.try_wait()? {
-            return Err(Error::Invalid(format!("{name} ended with {status}: {}", text.trim())));
+            return Err(Error::Invalid(format!("{name} exited with {status}: {}", text.trim())));
         }
         if began.elapsed() > START_LIMIT {
             let _ = child.kill();
-            return Err(Error::Invalid(format!("{name} does not listen after {START_LIMIT:?}: see {}", log.display())));
+            return Err(Error::Invalid(format!("{name} did not start listening within {START_LIMIT:?}: see {}", log.display())));
         }
         std::thread::sleep(Duration::from_millis(10));
     }
@@ -289,19 +289,19 @@ fn stop(dir: &Path) -> Result<()> {
     let record = Record::load(dir)?;
     let nodes: Vec<&Node> = record.nodes.iter().filter(|node| running(dir, node)).collect();
     if nodes.is_empty() {
-        crate::errln!("no node of the cluster in {} runs", dir.display());
+        crate::errln!("the cluster in {} is not running", dir.display());
     }
     // The coordinators first, so that they see no leaf go.
     for node in nodes {
         let pid = node.pid.unwrap_or_default();
         let signalled = Command::new("kill").arg("-TERM").arg(pid.to_string()).status()?;
         if !signalled.success() {
-            return Err(Error::Invalid(format!("cannot tell {} (process {pid}) to end", node.name)));
+            return Err(Error::Invalid(format!("cannot signal {} (process {pid}) to stop", node.name)));
         }
         let began = Instant::now();
         while running(dir, node) {
             if began.elapsed() > START_LIMIT {
-                return Err(Error::Invalid(format!("{} (process {pid}) does not end", node.name)));
+                return Err(Error::Invalid(format!("{} (process {pid}) did not stop", node.name)));
             }
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -327,7 +327,7 @@ fn status(dir: &Path) -> Result<()> {
     writeln!(out, "{table}")?;
     if let Ok(client) = record.client_unless_users(dir) {
         let Some(client) = client else {
-            crate::errln!("the cluster has users: `stoa admin leaves --user NAME` says more");
+            crate::errln!("the cluster has users: run `stoa admin leaves --user NAME` for details");
             return Ok(());
         };
         for show in ["SHOW AGGREGATORS", "SHOW LEAVES"] {

@@ -75,7 +75,9 @@ pub(super) fn serve(
     _backend: Arc<dyn Backend>,
 ) -> Result<Option<Flight>> {
     match address {
-        Some(_) => Err(crate::Error::Invalid("this build of stoa has no Arrow Flight SQL: its feature 'flight' adds it".into())),
+        Some(_) => {
+            Err(crate::Error::Invalid("this build of stoa has no Arrow Flight SQL support: enable the 'flight' feature".into()))
+        }
         None => Ok(None),
     }
 }

@@ -18,8 +18,8 @@ use crate::output::{right, text_table};
 pub fn run(args: &InspectArgs) -> Result<()> {
     #[cfg(feature = "cluster")]
     if !args.engine.connect.is_empty() {
-        let way_out = "leave out --connect and STOA_CONNECT, and name a directory with --data";
-        return Err(crate::Error::Invalid(format!("inspect looks into a data directory, not at a cluster: {way_out}")));
+        let way_out = "omit --connect, unset STOA_CONNECT and specify a directory with --data";
+        return Err(crate::Error::Invalid(format!("inspect requires a data directory, not a cluster: {way_out}")));
     }
     let engine = Engine::open(&args.engine)?;
     match &args.table {

@@ -110,8 +110,8 @@ impl Shown {
 /// Takes rows for a table that must be there.
 fn writer(connection: &Connection, table: &str) -> Result<Box<dyn Rows>> {
     if !connection.has_table(table)? {
-        let what = "create it first, or give --create to infer it from the file";
-        return Err(Error::Invalid(format!("there is no table '{table}': {what}")));
+        let what = "create it first, or use --create to infer it from the file";
+        return Err(Error::Invalid(format!("table '{table}' does not exist: {what}")));
     }
     connection.rows(table)
 }

@@ -32,7 +32,7 @@ const CUT_OFF: Duration = Duration::from_secs(10);
 impl Watched for Leaf {
     fn health(&self) -> std::result::Result<Vec<String>, String> {
         let silent = self.silence().filter(|silent| *silent >= CUT_OFF);
-        let what = |silent: Duration| format!("no coordinator has asked this leaf for {} s", silent.as_secs());
+        let what = |silent: Duration| format!("no coordinator has contacted this leaf for {} s", silent.as_secs());
         Ok(silent.map(what).into_iter().collect())
     }
 
@@ -185,9 +185,8 @@ pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
     let flight = serve_flight(args, &security, &service)?;
     announce("coordinator", &listener)?;
     if membership.number().is_none() {
-        let way_out =
-            format!("ADD AGGREGATOR '{address}' on a coordinator that has, or --join or --bootstrap here, gives it one");
-        tracing::warn!("this coordinator has no part in a cluster yet: {way_out}");
+        let way_out = format!("run ADD AGGREGATOR '{address}' on a cluster member, or restart with --join or --bootstrap");
+        tracing::warn!("this coordinator has not joined a cluster yet: {way_out}");
     }
     let _ = signal.recv();
     drop(signal);
@@ -243,7 +242,7 @@ fn serve_clients(
     let listener = serve_mysql(&io, address, security, args.node.limits(), !secret.is_empty(), Arc::new(server))?;
     let address = listener.address();
     writeln!(std::io::stdout(), "{MYSQL_LINE}{address}")?;
-    tracing::info!(%address, "clients of the MySQL protocol are served");
+    tracing::info!(%address, "accepting MySQL connections");
     Ok((io, listener))
 }
 

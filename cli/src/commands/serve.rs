@@ -22,7 +22,7 @@ use crate::{Error, Result};
 /// If the data directory cannot be opened or the address not be listened on.
 pub fn run(args: &ServeArgs) -> Result<()> {
     if !args.engine.connect.is_empty() {
-        let what = "stoa serve is for a data directory: the coordinators of a cluster serve clients themselves";
+        let what = "stoa serve requires a data directory: in a cluster, clients connect to the coordinators";
         return Err(Error::Invalid(what.into()));
     }
     let files = TlsFiles { cert: args.tls_cert.clone(), key: args.tls_key.clone(), ca: None };
@@ -65,5 +65,5 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         flight.iter().for_each(flight::Flight::cancel_all);
     };
     wind_down(&listener, Duration::from_secs_f64(args.shutdown_timeout), &running, &cancel);
-    writeln!(out, "the server ends").map_err(Error::from)
+    writeln!(out, "the server is shutting down").map_err(Error::from)
 }

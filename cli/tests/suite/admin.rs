@@ -31,28 +31,28 @@ fn every_command() {
     let (leader, leaf) = (cluster.address(0), cluster.address(2));
 
     ok(&["create-database", "sales_2026", "--partitions", "3"]);
-    fails(&["create-database", "sales_2026"], "is there already");
+    fails(&["create-database", "sales_2026"], "already exists");
     ok(&["create-database", "sales_2026", "--if-not-exists"]);
-    fails(&["create-database", "a\"; DROP TABLE t; --"], "cannot be the name of a database");
+    fails(&["create-database", "a\"; DROP TABLE t; --"], "invalid database name");
     fails(&["create-database", "two", "--redundancy", "2"], "availability group 2");
     assert_eq!(ok(&["partitions", "sales_2026"]).lines().count(), 4);
     assert!(ok(&["databases"]).lines().next().unwrap().starts_with("Database,Partitions"));
     ok(&["drop-database", "sales_2026"]);
-    fails(&["drop-database", "sales_2026"], "there is no database");
+    fails(&["drop-database", "sales_2026"], "database 'sales_2026' does not exist");
     ok(&["drop-database", "sales_2026", "--if-exists"]);
     assert_eq!(ok(&["databases"]).lines().count(), 2);
 
     assert!(ok(&["leaves"]).contains(leaf.rsplit(':').next().unwrap()));
-    fails(&["add-leaf", &leaf], "is there already");
+    fails(&["add-leaf", &leaf], "already exists");
     fails(&["add-leaf", "127.0.0.1:1", "--group", "2"], "127.0.0.1:1");
     fails(&["remove-leaf", &leaf], "partitions");
     assert!(ok(&["status"]).contains("Master"));
     assert!(ok(&["clear-orphans"]).starts_with("Host,Port,Database_Name,Bytes,Status\n"));
-    fails(&["kill", "123456"], "no query 123456");
+    fails(&["kill", "123456"], "query 123456 is not running");
     assert!(ok(&["processes"]).contains("SHOW PROCESSLIST"));
 
     assert_eq!(ok(&["coordinators"]).lines().count(), 3);
-    fails(&["add-coordinator", &leader], "is there already");
+    fails(&["add-coordinator", &leader], "already exists");
     // The leader itself goes: the other one leads then.
     ok(&["remove-coordinator", &leader]);
     let began = Instant::now();
@@ -78,7 +78,7 @@ fn commands_about_users() {
     };
     assert_eq!(succeeds(&cluster, &coordinator, &["users"]), "User\n");
     succeeds(&cluster, &coordinator, &["create-user", "boss", "--identified-by", "it's me"]);
-    refuses(&cluster, &coordinator, &["users"], "user 'root' or the password is wrong");
+    refuses(&cluster, &coordinator, &["users"], "password authentication failed for user 'root'");
     let boss = |args: &[&str]| as_user("boss", "it's me", &[&["admin"], args].concat());
     let ok = |args: &[&str]| {
         let (success, reply) = boss(args);
@@ -105,7 +105,7 @@ fn commands_about_users() {
     // Users may see their own privileges and set their own password, but not those of others.
     assert!(as_user("ada", "of ada", &["admin", "grants"]).0);
     let denied = as_user("ada", "of ada", &["admin", "set-password", "boss", "--identified-by", "x"]);
-    assert!(!denied.0 && denied.1.contains("may not CLUSTER"), "{}", denied.1);
+    assert!(!denied.0 && denied.1.contains("lacks CLUSTER"), "{}", denied.1);
     assert!(as_user("ada", "of ada", &["admin", "set-password", "ada", "--identified-by", "y"]).0);
     assert!(!as_user("ada", "of ada", &["admin", "grants"]).0);
     assert_eq!(ok(&["users"]).lines().count(), 3);
@@ -133,10 +133,10 @@ fn commands_that_move_copies() {
     assert_eq!(masters(port), 0);
     // It answers, and reports its copies.
     assert_eq!(ok(&["status"]).matches(",Slave,detached,").count(), 2, "{}", ok(&["status"]));
-    fails(&["detach-leaf", &cluster.address(1)], "would be off line");
-    fails(&["detach-leaf", "127.0.0.1:1", "--force"], "no leaf");
+    fails(&["detach-leaf", &cluster.address(1)], "would go offline");
+    fails(&["detach-leaf", "127.0.0.1:1", "--force"], "leaf 127.0.0.1:1 does not exist");
     ok(&["attach-leaf"]);
-    fails(&["attach-leaf", "127.0.0.1:1"], "no leaf");
+    fails(&["attach-leaf", "127.0.0.1:1"], "leaf 127.0.0.1:1 does not exist");
     let began = Instant::now();
     while !ok(&["rebalance", "--explain"]).contains("PROMOTE PARTITION") {
         assert!(began.elapsed() < Duration::from_secs(60), "{}", ok(&["rebalance", "stoa", "--explain"]));

@@ -128,13 +128,12 @@ fn another_cluster_takes_it() {
         let second = backup(&cluster, place.path());
         assert!(second.contains(": 0 segments copied"), "{second}");
         assert_eq!(cluster.ok(rows), "n,a,b\n3991,8010945,3990\n");
-        cluster
-            .fails(&format!("RESTORE DATABASE stoa FROM '{}'", place.path().display()), "is there already: DROP DATABASE stoa");
+        cluster.fails(&format!("RESTORE DATABASE stoa FROM '{}'", place.path().display()), "already exists: DROP DATABASE stoa");
     }
     for leaves in [1, 3] {
         let cluster = Cluster::start(leaves);
         let restore = |name: &str| format!("RESTORE DATABASE {name} FROM '{}'", place.path().display());
-        cluster.fails(&restore("other"), "there is no backup of 'other' in it, but of stoa");
+        cluster.fails(&restore("other"), "no backup of 'other' found, only of stoa");
         // The cluster's own first database is in the way.
         cluster.ok("DROP DATABASE stoa");
         let done = admin(&cluster, &["restore", "stoa", "--from", place.path().to_str().unwrap()]);
@@ -151,10 +150,10 @@ fn what_cannot_be_restored_leaves_nothing() {
     let (cluster, folder) = (Cluster::start(1), tempfile::tempdir().unwrap());
     let place = folder.path().join("place");
     let restore = format!("RESTORE DATABASE stoa AS copy FROM '{}'", place.display());
-    cluster.fails(&restore, "backup place");
+    cluster.fails(&restore, "backup location");
     let rows = (1..=1000).map(|a| format!("({a})")).collect::<Vec<_>>().join(", ");
     cluster.ok(&format!("CREATE TABLE t (a BIGINT); INSERT INTO t VALUES {rows}; OPTIMIZE TABLE t FLUSH"));
-    cluster.fails("BEGIN; INSERT INTO t VALUES (1); BACKUP TO '/tmp/never'", "a transaction is open");
+    cluster.fails("BEGIN; INSERT INTO t VALUES (1); BACKUP TO '/tmp/never'", "cannot run inside a transaction");
     backup(&cluster, &place);
     let segment = std::fs::read_dir(place.join("segments")).unwrap().next().unwrap().unwrap().path();
     let whole = std::fs::read(&segment).unwrap();

@@ -109,7 +109,7 @@ fn an_older_backup_can_be_chosen() {
     assert_eq!(fixture.restored(&format!("'{first}' IN 'PLACE'")).unwrap(), "1|100\n");
     assert_eq!(fixture.restored(&format!("'{second}' IN 'file://PLACE'")).unwrap(), "1|100\n2|100\n");
     let missing = fixture.restored("'1-2' IN 'PLACE'").unwrap_err();
-    assert!(missing.contains("there is no backup '1-2'") && missing.contains("SHOW BACKUPS"), "{missing}");
+    assert!(missing.contains("backup '1-2' does not exist") && missing.contains("SHOW BACKUPS"), "{missing}");
     let listed = fixture.ok("SHOW BACKUPS IN 'PLACE'");
     let lines: Vec<Vec<&str>> = listed.lines().map(|line| line.split('|').collect()).collect();
     assert_eq!(lines.iter().map(|line| line[0]).collect::<Vec<_>>(), [second.as_str(), first.as_str()]);
@@ -128,7 +128,7 @@ fn damage_is_named_by_the_file_in_the_place() {
     let whole = fs::read(&segment).unwrap();
     damage(&segment, true);
     let error = fixture.restored("'PLACE'").unwrap_err();
-    assert!(error.contains(&format!("backup place '{}': {file} is damaged", fixture.place)), "{error}");
+    assert!(error.contains(&format!("backup location '{}': {file} is damaged", fixture.place)), "{error}");
     let checked = fixture.ok("CHECK BACKUPS IN 'PLACE'");
     assert!(checked.starts_with(&format!("{name}||damaged|{file}|")) && checked.contains("checksum"), "{checked}");
     let output = stoa(&["check", "--data", &fixture.place]).output().unwrap();
@@ -179,8 +179,8 @@ fn dropped_backups_take_only_their_own_segments() {
     let (_, last) = fixture.again();
     assert_eq!(fixture.files("segments").len(), 4);
     fixture.fails("DROP BACKUPS IN 'PLACE'", &["expected KEEP"]);
-    fixture.fails("DROP BACKUPS IN 'PLACE' KEEP 0", &["DROP BACKUP drops one"]);
-    fixture.fails("DROP BACKUP '1-2' IN 'PLACE'", &["there is no backup 1-2"]);
+    fixture.fails("DROP BACKUPS IN 'PLACE' KEEP 0", &["use DROP BACKUP to drop one"]);
+    fixture.fails("DROP BACKUP '1-2' IN 'PLACE'", &["backup 1-2 does not exist"]);
     // All are of today.
     assert!(fixture.ok("DROP BACKUPS IN 'PLACE' KEEP 1 DAY").starts_with("0 backups dropped, 0 segments"));
     assert!(fixture.ok(&format!("DROP BACKUP '{}' IN 'PLACE'", names[2])).starts_with("1 backup dropped, 1 segment"));
@@ -207,6 +207,6 @@ fn dropped_backups_take_only_their_own_segments() {
 fn what_keeps_nothing_is_no_place() {
     let fixture = Fixture::new();
     for place in ["memory:///x", "gs://bucket/x", "s3:/bucket"] {
-        fixture.fails(&format!("BACKUP DATABASE TO '{place}'"), &[&format!("backup place '{place}': ")]);
+        fixture.fails(&format!("BACKUP DATABASE TO '{place}'"), &[&format!("backup location '{place}': ")]);
     }
 }

@@ -102,14 +102,14 @@ fn a_duplicate_key_of_a_load_is_named_with_its_file_and_line() {
         cluster.ok(&format!("CREATE {kind}TABLE {table} (k BIGINT NOT NULL, v TEXT, PRIMARY KEY (k), SORT KEY (v))"));
         cluster.ok(&format!("INSERT INTO {table} VALUES (4711, 'there')"));
         let output = load(table, &[&good, &bad]);
-        let named = format!("bad.csv: table '{table}', line 87656: there is a row with PRIMARY (4711) already");
+        let named = format!("bad.csv: table '{table}', line 87656: duplicate key PRIMARY (4711) already exists");
         assert!(!output.status.success() && text(&output).contains(&named), "{}", text(&output));
         assert_eq!(cluster.ok(&format!("SELECT count(*) AS n FROM {table}")), "n\n1\n");
         assert!(load(table, &[&good]).status.success());
     }
     // Rows that a query gives have numbers too, if they are many enough to be loaded.
     let query = "INSERT INTO t SELECT CASE WHEN k = 149999 THEN 4711 ELSE k + 1000000 END, v FROM r";
-    cluster.fails(query, "there is a row with PRIMARY (4711) already");
+    cluster.fails(query, "duplicate key PRIMARY (4711) already exists");
     cluster.fails(query, "table 't', row ");
 }
 

@@ -91,20 +91,20 @@ fn certificates_are_renewed_without_a_restart() {
     let hangup = || cluster.signal_all(&[0, 1, 2], "HUP");
     fs::write(tls.join("ca.pem"), format!("{old_ca}{new_ca}")).unwrap();
     hangup();
-    all_log(&cluster, "the certificates were read again", 1);
+    all_log(&cluster, "certificates reloaded", 1);
     assert_eq!(ok(&old_ca, "SELECT count(*) AS n FROM t"), "n\n3\n");
     for file in ["cert.pem", "key.pem"] {
         fs::copy(new.join("127.0.0.1").join(file), tls.join(file)).unwrap();
     }
     hangup();
-    all_log(&cluster, "the certificates were read again", 2);
-    assert!(text(&sql(&old_ca, "SELECT 1")).contains("no TLS with"));
+    all_log(&cluster, "certificates reloaded", 2);
+    assert!(text(&sql(&old_ca, "SELECT 1")).contains("TLS handshake with"));
     assert_eq!(ok(&new_ca, "SELECT count(*) AS n FROM t"), "n\n3\n");
 
     // What cannot be read changes nothing.
     fs::write(tls.join("cert.pem"), "no certificate").unwrap();
     hangup();
-    all_log(&cluster, "those that were read before stay in use", 1);
+    all_log(&cluster, "the previous ones stay in use", 1);
     assert_eq!(ok(&new_ca, "SELECT count(*) AS n FROM t"), "n\n3\n");
     fs::copy(new.join("127.0.0.1/cert.pem"), tls.join("cert.pem")).unwrap();
 
@@ -141,5 +141,5 @@ fn a_client_goes_on_when_a_handshake_breaks() {
     }
     // Alone it is an error with the possible reason.
     let output = cluster.command_at(&dying, &["sql", "-c", "SELECT 1"]).env("STOA_TLS_CA", &ca).output().unwrap();
-    fails(&output, &format!("no TLS with {dying}"));
+    fails(&output, &format!("TLS handshake with {dying} failed"));
 }

@@ -97,7 +97,7 @@ fn tables_are_altered_without_their_rows_being_rewritten() {
     assert_eq!(run(&session, "SELECT count(*), sum(x) FROM t WHERE v = 'new'").unwrap(), "2,21");
     run(&session, "ALTER TABLE t RENAME TO u").unwrap();
     for (sql, what) in [
-        ("SELECT * FROM t", "there is no table 't'"),
+        ("SELECT * FROM t", "table 't' does not exist"),
         ("ALTER TABLE u DROP COLUMN id", "id"),
         ("ALTER TABLE u ADD COLUMN n INT", "n"),
         ("ALTER TABLE u ADD COLUMN z INT NOT NULL", "z"),
@@ -146,25 +146,25 @@ fn what_does_not_fit_is_named_and_changes_nothing() {
     run(&session, T).unwrap();
     let before = all(&session);
     for (sql, what) in [
-        ("INSERT INTO t VALUES (7, 'x', 1), (2, 'y', 1)", "row 2: there is a row with PRIMARY (2) already"),
-        ("INSERT INTO t VALUES (7, 'x', 1), (7, 'y', 1)", "row 2: there is a row with PRIMARY (7) already"),
+        ("INSERT INTO t VALUES (7, 'x', 1), (2, 'y', 1)", "row 2: duplicate key PRIMARY (2) already exists"),
+        ("INSERT INTO t VALUES (7, 'x', 1), (7, 'y', 1)", "row 2: duplicate key PRIMARY (7) already exists"),
         ("INSERT INTO t VALUES (7, 'x', 1), (NULL, 'y', 1)", "column 'id', row 2: NULL in a NOT NULL column"),
-        ("INSERT INTO t VALUES (7, 'much too long', 1)", "column 'v', row 1: a value of length 13 does not fit VARCHAR(10)"),
-        ("INSERT INTO t VALUES (7, 'x', 1), (8, 'y', 99999999)", "column 'n', row 2: '99999999' does not fit DECIMAL(9,2)"),
-        ("INSERT INTO t (n, id) VALUES ('x', 7)", "column 'n', row 1: 'x' does not fit DECIMAL(9,2)"),
-        ("UPDATE t SET n = 99999999 WHERE id = 2", "column 'n', row 1: '99999999' does not fit DECIMAL(9,2)"),
-        ("INSERT INTO t VALUES (1, 'x', 1) ON DUPLICATE KEY UPDATE n = 99999999", "column 'n', row 1: '99999999' does not fit"),
-        ("UPDATE t SET n = n * 4000000 WHERE id = 2", "column 'n', row 1: '10000000.00' does not fit DECIMAL(9,2)"),
-        ("UPDATE t SET n = v WHERE id = 3", "column 'n', row 1: 'c' does not fit DECIMAL(9,2)"),
-        ("INSERT INTO t SELECT id + 20, v, concat(v, '?') FROM t WHERE id = 2", "column 'n', row 1: 'b?' does not fit"),
-        ("REPLACE INTO t SELECT id, v, n * 10000000 FROM t WHERE id = 1", "column 'n', row 1: '15000000.00' does not fit"),
+        ("INSERT INTO t VALUES (7, 'much too long', 1)", "column 'v', row 1: a value of length 13 is too long for VARCHAR(10)"),
+        ("INSERT INTO t VALUES (7, 'x', 1), (8, 'y', 99999999)", "column 'n', row 2: '99999999' is not a valid DECIMAL(9,2)"),
+        ("INSERT INTO t (n, id) VALUES ('x', 7)", "column 'n', row 1: 'x' is not a valid DECIMAL(9,2)"),
+        ("UPDATE t SET n = 99999999 WHERE id = 2", "column 'n', row 1: '99999999' is not a valid DECIMAL(9,2)"),
+        ("INSERT INTO t VALUES (1, 'x', 1) ON DUPLICATE KEY UPDATE n = 99999999", "column 'n', row 1: '99999999' is not a valid"),
+        ("UPDATE t SET n = n * 4000000 WHERE id = 2", "column 'n', row 1: '10000000.00' is not a valid DECIMAL(9,2)"),
+        ("UPDATE t SET n = v WHERE id = 3", "column 'n', row 1: 'c' is not a valid DECIMAL(9,2)"),
+        ("INSERT INTO t SELECT id + 20, v, concat(v, '?') FROM t WHERE id = 2", "column 'n', row 1: 'b?' is not a valid"),
+        ("REPLACE INTO t SELECT id, v, n * 10000000 FROM t WHERE id = 1", "column 'n', row 1: '15000000.00' is not a valid"),
         (
             "INSERT INTO t VALUES (9, 'x', 0), (1, 'x', 1) ON DUPLICATE KEY UPDATE n = id * 99999999",
             "column 'n', row 1: '99999999'",
         ),
         ("UPDATE t SET n = 1 / 0", "division by zero"),
-        ("UPDATE t SET v = 'much too long'", "does not fit VARCHAR(10)"),
-        ("UPDATE t SET id = 2 WHERE id = 1", "there is a row with PRIMARY"),
+        ("UPDATE t SET v = 'much too long'", "is too long for VARCHAR(10)"),
+        ("UPDATE t SET id = 2 WHERE id = 1", "duplicate key PRIMARY"),
         ("BEGIN; DROP TABLE t", "COMMIT or ROLLBACK first"),
     ] {
         let error = run(&session, sql).unwrap_err().to_string();

@@ -115,7 +115,7 @@ fn what_is_in_use_or_no_data_directory_is_an_error() {
     drop(engine);
     let other = tempfile::tempdir().unwrap();
     fs::write(other.path().join("letter"), "dear").unwrap();
-    fails(&check(other.path()), "neither a data directory nor that of a leaf");
+    fails(&check(other.path()), "not a data directory or a leaf directory");
     assert_eq!(fs::read_dir(other.path()).unwrap().count(), 1);
     fails(&check(&other.path().join("nowhere")), "nowhere");
 }

@@ -94,7 +94,7 @@ fn its_folder_may_be_written_in_any_way() {
         assert!(stopped.contains("coordinator1 stopped") && stopped.contains("leaf1 stopped"), "{other:?}: {stopped}");
         cluster.reserve_ports();
     }
-    assert!(run(&["stop"], ways[0]).contains("no node of the cluster"));
+    assert!(run(&["stop"], ways[0]).contains("is not running"));
 }
 
 #[test]
@@ -133,23 +133,23 @@ fn the_cluster_is_managed_by_statements() {
     assert_eq!(cluster.ok("SHOW PARTITIONS ON d").matches("Master").count(), 5);
     assert!(cluster.ok("SHOW DATABASES").contains("d,5,2"));
     let first = cluster.address(1);
-    cluster.fails(&format!("ADD LEAF '{first}'"), "is there already");
+    cluster.fails(&format!("ADD LEAF '{first}'"), "already exists");
     cluster.fails(&format!("REMOVE LEAF '{first}'"), "partitions");
     cluster.fails("ADD LEAF '127.0.0.1:1'", "cannot reach 127.0.0.1:1");
     // Nodes of the other kind are called what they are; a client goes on to the next address.
     let coordinator = cluster.address(0);
     cluster.fails(&format!("ADD LEAF '{coordinator}'"), &format!("{coordinator} is a coordinator"));
-    cluster.fails(&format!("ADD AGGREGATOR '{first}'"), &format!("{first} is a leaf: name a coordinator here"));
+    cluster.fails(&format!("ADD AGGREGATOR '{first}'"), &format!("{first} is a leaf: specify a coordinator"));
     let at = |addresses: &str| cluster.command_at(addresses, &["sql", "-c", "SELECT 1"]).output().unwrap();
     assert!(text(&at(&first)).contains(&format!("error: {first} is a leaf")), "{}", text(&at(&first)));
     assert!(at(&format!("{first},{coordinator}")).status.success());
     cluster.fails("CREATE DATABASE e REDUNDANCY 3", "redundancy 3");
-    cluster.fails("CREATE DATABASE d", "is there already");
-    cluster.fails("SHOW PARTITIONS ON nowhere", "there is no database 'nowhere'");
+    cluster.fails("CREATE DATABASE d", "already exists");
+    cluster.fails("SHOW PARTITIONS ON nowhere", "database 'nowhere' does not exist");
     cluster.fails("KILL QUERY 123456", "SHOW PROCESSLIST");
     assert!(cluster.ok("SHOW PROCESSLIST").contains("SHOW PROCESSLIST"));
     let elsewhere = cluster.command(&["sql", "-c", "SHOW TABLES", "--database", "nowhere"]).output().unwrap();
-    assert!(text(&elsewhere).contains("there is no database 'nowhere'"), "{}", text(&elsewhere));
+    assert!(text(&elsewhere).contains("database 'nowhere' does not exist"), "{}", text(&elsewhere));
     // A third leaf joins with the REFERENCE tables, and leaves.
     let data = cluster.path().join("more");
     let mut leaf = stoa(&["leaf", "--data", data.to_str().unwrap()]);
@@ -181,7 +181,7 @@ fn other_secrets_and_noise_are_refused() {
     let mut silent = TcpStream::connect(cluster.address(0)).unwrap();
     let refused = cluster.command(&["sql", "-c", "SELECT 1"]).env("STOA_SECRET", "another").output().unwrap();
     assert_eq!(refused.status.code(), Some(1));
-    assert!(text(&refused).contains("the cluster secret is another one"), "{}", text(&refused));
+    assert!(text(&refused).contains("incorrect cluster secret"), "{}", text(&refused));
     // Bytes that are no message, and beginnings of messages, at every port.
     let mut state = 1u64;
     let mut random = move || {
@@ -265,7 +265,7 @@ fn a_leaf_that_hangs_is_named_in_time_and_others_go_on() {
     let again = cluster.sql("SELECT sum(a) FROM t");
     signal("-CONT", &pid);
     assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output).contains(&address) && text(&output).contains("gave no answer within 3s"), "{}", text(&output));
+    assert!(text(&output).contains(&address) && text(&output).contains("did not respond within 3s"), "{}", text(&output));
     assert!(took < Duration::from_secs(10), "{took:?}");
     assert!(text(&again).contains(&address), "{}", text(&again));
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM t"), "n\n22500\n");
@@ -336,7 +336,7 @@ fn two_processes_cannot_have_one_directory() {
     for (kind, folder) in [("leaf", "leaf1"), ("coordinator", "coordinator1")] {
         let data: PathBuf = cluster.path().join(folder);
         let output = stoa(&[kind, "--data", data.to_str().unwrap()]).output().unwrap();
-        assert!(!output.status.success() && text(&output).contains("another process has"), "{}", text(&output));
+        assert!(!output.status.success() && text(&output).contains("is in use by another process"), "{}", text(&output));
     }
 }
 

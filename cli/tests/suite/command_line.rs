@@ -91,7 +91,10 @@ fn wrong_usage_is_2_and_wrong_sql_is_1_with_its_place() {
     let misspelt = binary::stoa(&["sql", "-c", "SELECT 1"]).env("STOA_ISA", "avx1").output().unwrap();
     assert_eq!(misspelt.status.code(), Some(2));
     let reply = String::from_utf8_lossy(&misspelt.stderr);
-    assert!(reply.contains("STOA_ISA is 'avx1'") && reply.contains("scalar, avx2 or avx512"), "{reply}");
+    assert!(
+        reply.contains("invalid value 'avx1' for environment variable STOA_ISA") && reply.contains("scalar, avx2 or avx512"),
+        "{reply}"
+    );
     fails(&sql(folder.path(), "SELECT\n  nothing FROM nowhere"), "nowhere");
     fails(&sql(folder.path(), "SELEC 1"), "line 1");
     fails(&sql(folder.path(), "CREATE TABLE t (a INT); SELECT b FROM t"), "line 1, column 32");
@@ -131,7 +134,7 @@ fn the_closest_place_of_data_counts() {
     ];
     for (output, place) in both {
         assert_eq!(output.status.code(), Some(2));
-        assert!(stderr(&output).contains(&format!("--data and --connect are both {place}")), "{}", stderr(&output));
+        assert!(stderr(&output).contains(&format!("--data and --connect cannot both be set {place}")), "{}", stderr(&output));
     }
     // The same of how a coordinator begins; it fails over its data directory, which is a file.
     let coordinator = |arguments: &[&str]| {
@@ -175,7 +178,7 @@ fn a_duplicate_key_of_a_load_is_named_with_its_file_and_line() {
     ok(&stoa(&["load", "--data", data, "t", good.to_str().unwrap(), "--header"]));
     fs::write(&good, "k,v\n5,b\n6,a\n").unwrap();
     let failed = stoa(&["load", "--data", data, "t", good.to_str().unwrap(), bad.to_str().unwrap(), "--header"]);
-    fails(&failed, "bad.csv: table 't', line 3: there is a row with PRIMARY (1) already");
+    fails(&failed, "bad.csv: table 't', line 3: duplicate key PRIMARY (1) already exists");
     assert_eq!(ok(&sql(Path::new(data), "SELECT count(*) AS n FROM t")), "n\n2\n");
 }
 

@@ -88,9 +88,9 @@ fn any_coordinator_serves_and_a_minority_may_go() {
     let started = stoa(&["cluster", "start", "--dir", cluster.dir(), "--threads", "1"]).output().unwrap();
     assert!(started.status.success(), "{}", text(&started));
     leader(&cluster, &address[2]);
-    fails(&cluster, &address[1], "SELECT 1", "has no part in a cluster yet");
+    fails(&cluster, &address[1], "SELECT 1", "has not joined a cluster yet");
     ok(&cluster, &address[2], &format!("ADD AGGREGATOR '{}'", address[1]));
-    fails(&cluster, &address[2], &format!("ADD COORDINATOR '{}'", address[1]), "is there already");
+    fails(&cluster, &address[2], &format!("ADD COORDINATOR '{}'", address[1]), "already exists");
     assert_eq!(ok(&cluster, &address[1], "SELECT sum(b) AS s FROM u"), "s\n9\n");
     ok(&cluster, &address[1], &format!("REMOVE AGGREGATOR '{}'", address[0]));
     fails(&cluster, &address[0], "SELECT 1", "was removed from it");

@@ -40,11 +40,11 @@ fn all_connections_are_encrypted() {
         let mut command = cluster.command(&["sql", "--user", "ada", "--format", "csv", "-c", "SELECT count(*) AS n FROM t"]);
         text(&command.env("STOA_TLS_CA", &ca).env("STOA_PASSWORD", password).env_remove("STOA_SECRET").output().unwrap())
     };
-    assert!(user("").contains("needs its secret"), "{}", user(""));
+    assert!(user("").contains("connect with the cluster secret"), "{}", user(""));
     let make = ["sql", "-c", "CREATE USER ada IDENTIFIED BY 'of ada'"];
     assert!(cluster.command(&make).env("STOA_TLS_CA", &ca).output().unwrap().status.success());
     assert_eq!(user("of ada"), "n\n3\n");
-    assert!(user("of eve").contains("or the password is wrong"), "{}", user("of eve"));
+    assert!(user("of eve").contains("password authentication failed"), "{}", user("of eve"));
 
     // Without TLS, and with another authority: an error with the way out.
     let plain = sql(&cluster, None);
@@ -54,7 +54,7 @@ fn all_connections_are_encrypted() {
     assert!(another.status.success(), "{}", text(&another));
     let another = Cluster::of(other);
     let refused = sql(&cluster, Some(&another.path().join("tls/ca.pem")));
-    assert!(!refused.status.success() && text(&refused).contains("no TLS with"), "{}", text(&refused));
+    assert!(!refused.status.success() && text(&refused).contains("TLS handshake with"), "{}", text(&refused));
     let key = cluster.path().join("tls/key.pem");
     let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&key).unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600);
@@ -63,7 +63,7 @@ fn all_connections_are_encrypted() {
     // TLS towards a node that does not use it.
     let unencrypted = Cluster::start(1);
     let eager = sql(&unencrypted, Some(&ca));
-    assert!(!eager.status.success() && text(&eager).contains("does the node use TLS"), "{}", text(&eager));
+    assert!(!eager.status.success() && text(&eager).contains("check that the node uses TLS"), "{}", text(&eager));
 
     // Half of it, or files that are none.
     let data = cluster.path().join("data");
@@ -83,8 +83,8 @@ fn a_port_that_others_reach_needs_tls_and_a_secret() {
         assert!(!output.status.success());
         text(&output)
     };
-    assert!(refused(&[]).contains("a cluster secret and TLS would be missing"));
-    assert!(refused(&["--secret", "s"]).contains("TLS would be missing"));
+    assert!(refused(&[]).contains("without a cluster secret and TLS"));
+    assert!(refused(&["--secret", "s"]).contains("without TLS"));
 }
 
 #[test]
@@ -102,5 +102,5 @@ fn a_certificate_that_has_ended_is_an_error_of_the_log() {
     std::io::BufRead::read_line(&mut std::io::BufReader::new(node.stdout.take().unwrap()), &mut String::new()).unwrap();
     node.kill().unwrap();
     let reply = text(&node.wait_with_output().unwrap());
-    assert!(reply.contains("ERROR the certificate of this node has ended"), "{reply}");
+    assert!(reply.contains("ERROR the certificate of this node has expired"), "{reply}");
 }

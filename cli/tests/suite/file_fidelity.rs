@@ -44,7 +44,7 @@ fn amounts_with_currency_symbols_load_into_numeric_columns() {
     assert!(place.csv("DESCRIBE 'us.csv'").contains("column 'price' is TEXT because of '$12.50'"));
     place.csv("CREATE TABLE t (id INT, price DECIMAL(9,2)); COPY t FROM 'us.csv'; COPY t FROM 'de.csv'");
     assert_eq!(place.csv("SELECT sum(price) AS s FROM t"), "s\n2216.75\n");
-    fails(&place.run("COPY t FROM 'bad.csv'"), "'1$2' does not fit");
+    fails(&place.run("COPY t FROM 'bad.csv'"), "'1$2' is not a valid");
 }
 
 #[test]

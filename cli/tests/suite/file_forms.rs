@@ -93,7 +93,10 @@ fn texts_are_read_as_they_are_meant() {
 fn what_may_mean_another_thing_is_asked() {
     let place = Place::new();
     place.file("x.csv", "a;b\nx;1.234\ny;2.345\n");
-    fails(&place.run("SELECT * FROM 'x.csv'"), "'1.234' may have a decimal point or thousands: --decimal . or --thousands .");
+    fails(
+        &place.run("SELECT * FROM 'x.csv'"),
+        "'1.234' is ambiguous (decimal point or thousands separator): specify --decimal . or --thousands .",
+    );
     assert_eq!(place.csv("SELECT * FROM read_csv('x.csv', decimal = '.')"), "a,b\nx,1.234\ny,2.345\n");
     assert_eq!(place.csv("SELECT * FROM read_csv('x.csv', thousands = '.')"), "a,b\nx,1234\ny,2345\n");
     // Where a column has fractions they are no question, and where it has none they are.

@@ -101,7 +101,7 @@ fn views_read_files_as_they_are_then() {
     assert_eq!(place.csv("CREATE TEMP VIEW t AS FROM named, 'b.csv'; SELECT sum(n) AS n FROM t").lines().last(), Some("60"));
     fs::remove_file(place.folder.path().join("a.csv")).unwrap();
     fails(&place.run("SELECT * FROM named"), "a.csv");
-    fails(&place.run("SELECT * FROM t"), "no table 't'");
+    fails(&place.run("SELECT * FROM t"), "table 't' does not exist");
     place.csv("DROP VIEW named, a");
 }
 
@@ -137,7 +137,7 @@ fn rows_are_written_to_a_table_while_their_query_runs() {
     run("INSERT INTO b SELECT * FROM a").unwrap();
     let error =
         run("INSERT INTO b SELECT n, m, CASE WHEN n = 1400000 THEN 3000000000 ELSE k END FROM a").unwrap_err().to_string();
-    assert!(error.contains("column 'k', row") && error.contains("'3000000000' does not fit INT"), "{error}");
+    assert!(error.contains("column 'k', row") && error.contains("'3000000000' is not a valid INT"), "{error}");
     run("CREATE TABLE c AS SELECT n / (1400000 - n) AS d FROM a").unwrap_err();
     let rows = engine.query("SELECT count(*) AS n FROM b JOIN a ON a.n = b.n AND a.k = b.k", &CancelToken::default()).unwrap();
     assert_eq!(rows.batches[0].column(0).as_primitive::<Int64Type>().value(0), 1_500_000);
@@ -153,7 +153,7 @@ fn load_data_is_that_of_mysql() {
     place.csv(load);
     assert_eq!(place.csv("SELECT * FROM t ORDER BY a"), "a,b,c\n1,\"x, y\",7\n2,,7\n");
     fails(&place.run("LOAD DATA INFILE 'x.txt' INTO TABLE nowhere"), "nowhere");
-    fails(&place.run("COPY t (a, z) FROM 'x.txt'"), "no column 'z'");
+    fails(&place.run("COPY t (a, z) FROM 'x.txt'"), "column 'z' does not exist");
 }
 
 #[test]

@@ -27,8 +27,8 @@ fn partitions_are_written_and_read_back() {
         ));
         assert_eq!(place.csv(&format!("SELECT id, city, day, v FROM u_{format} ORDER BY id")), rows, "{format}");
     }
-    fails(&place.run("COPY t TO 'out_csv' (PARTITION_BY (day))"), "has files already");
-    fails(&place.run("COPY t TO 'none' (PARTITION_BY (nothing))"), "no column 'nothing'");
+    fails(&place.run("COPY t TO 'out_csv' (PARTITION_BY (day))"), "the directory is not empty");
+    fails(&place.run("COPY t TO 'none' (PARTITION_BY (nothing))"), "column 'nothing' does not exist");
     assert!(!place.folder.path().join("none").exists());
     // A file for each so many bytes.
     place.csv("COPY (SELECT * FROM generate_series(1, 100000) s(a)) TO 'parts' (FORMAT csv, FILE_SIZE '100KB')");
@@ -110,7 +110,7 @@ fn standard_input_is_a_table_once() {
     assert_eq!(String::from_utf8(sum.stdout).unwrap(), "s\n4\n");
     let twice = run(&[&sql[..], &["SELECT count(*) FROM '-' a, '-' b"]].concat(), "a\n1\n");
     fails(&twice, "read once");
-    fails(&run(&["sql", "--data", "data"], "SELECT * FROM '-';\n"), "standard input has the statements");
+    fails(&run(&["sql", "--data", "data"], "SELECT * FROM '-';\n"), "standard input is already used for statements");
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn files_take_part_in_transactions() {
         (place.csv(sums), fs::read_to_string(place.folder.path().join("y.csv")).unwrap().len()),
         ("n,s\n2,3\n".into(), 12)
     );
-    fails(&place.run("BEGIN; COPY t FROM 'bad.csv'; COMMIT"), "'q' does not fit");
+    fails(&place.run("BEGIN; COPY t FROM 'bad.csv'; COMMIT"), "'q' is not a valid");
     assert_eq!(place.csv(sums), "n,s\n2,3\n");
 }
 
@@ -150,9 +150,9 @@ fn a_cluster_reads_files_below_its_folders_for_users_with_the_privilege() {
     assert!(cluster.ok("SELECT count(*) AS n FROM w JOIN u ON w.city = u.city").contains('9'));
     cluster.ok("COPY (SELECT * FROM t ORDER BY id) TO 't.csv'");
     assert_eq!(fs::read_to_string(folder.path().join("t.csv")).unwrap(), "id,v\n1,10\n2,20\n9,90\n");
-    cluster.fails("SELECT * FROM '/etc/hostname'", "is not below a folder");
-    cluster.fails("COPY t TO '../t.csv'", "is not below a folder");
-    cluster.fails("SELECT * FROM '-'", "is not below a folder");
+    cluster.fails("SELECT * FROM '/etc/hostname'", "is outside the allowed directories");
+    cluster.fails("COPY t TO '../t.csv'", "is outside the allowed directories");
+    cluster.fails("SELECT * FROM '-'", "is outside the allowed directories");
     let without = Cluster::start(1);
     without.fails("SELECT * FROM 'x.csv'", "--files");
 }
@@ -202,5 +202,5 @@ fn exports_of_other_programs_are_understood() {
     place.file("path.tsv", &format!("id\tpath\n{}2\tC:\\Users\n", "1\tx\n".repeat(200_000)));
     fails(&place.run("SELECT count(path) FROM 'path.tsv'"), "--escape none");
     place.file("wrong.json", "[\n {\"a\": 1,},\n {\"a\": 2}\n]\n");
-    fails(&place.run("SELECT * FROM 'wrong.json'"), "this is not JSON");
+    fails(&place.run("SELECT * FROM 'wrong.json'"), "invalid JSON");
 }

@@ -220,7 +220,7 @@ fn rows_of_one_column_may_be_null() {
     assert_eq!(place.created("x.csv", "c\na\n\nb\n", &["--header"]).unwrap(), "c\na\n\nb\n");
     // With more columns an empty line is none, and lines are those of the file all the same.
     place.run("CREATE TABLE t (a INT, b TEXT)");
-    place.refused("t", "x.csv", "1,x\n\n\n2,\"y\nz\"\nthree,x\n", &[], &["line 6", "'a'", "'three' does not fit INT"]);
+    place.refused("t", "x.csv", "1,x\n\n\n2,\"y\nz\"\nthree,x\n", &[], &["line 6", "'a'", "'three' is not a valid INT"]);
     place.run("CREATE TABLE u (a INT PRIMARY KEY, b TEXT)");
     place.refused("u", "x.csv", "1,x\n\n1,x\n", &[], &["row 2", "PRIMARY"]);
 }
@@ -290,7 +290,7 @@ fn files_that_are_no_text_are_named() {
     for (name, bytes, what) in [
         ("x.csv", &b"PK\x03\x04...."[..], "Excel"),
         ("x.json", b"{\"a\": 1}\n{\"a\": oops}\n", "line 2"),
-        ("x.csv", b"1,caf\xe9\n", "'caf\u{e9}', give --encoding windows-1252"),
+        ("x.csv", b"1,caf\xe9\n", "'caf\u{e9}', use --encoding windows-1252"),
     ] {
         place.refused("t", name, bytes, &[], &[what]);
         place.refused("new", name, bytes, &["--create"], &[what]);
@@ -312,9 +312,9 @@ fn values_are_cast_as_by_cast() {
                 true,-20.00,3,2024-01-31 00:00:00,\nfalse,,,,\"\"\n";
     assert_eq!(place.csv("SELECT * FROM t"), rows);
     for (text, parts) in [
-        ("x,,,,\n", ["'b'", "'x' does not fit BOOL"]),
-        (",,1.5,,\n", ["'i'", "'1.5' does not fit INT"]),
-        (",,,10:00,\n", ["'t'", "'10:00' does not fit TIMESTAMP"]),
+        ("x,,,,\n", ["'b'", "'x' is not a valid BOOL"]),
+        (",,1.5,,\n", ["'i'", "'1.5' is not a valid INT"]),
+        (",,,10:00,\n", ["'t'", "'10:00' is not a valid TIMESTAMP"]),
         (",,,,word\n", ["'x'", "hexadecimal"]),
     ] {
         place.refused("t", "x.csv", text, &[], &parts);
@@ -328,8 +328,8 @@ fn columns_that_a_file_does_not_have_get_their_defaults() {
     place.load("t", &place.file("x.csv", "a\n1\n"), &["--header"]).unwrap();
     place.load("t", &place.file("x.csv", "b,more,a\nx,y,2\n"), &["--header"]).unwrap();
     assert_eq!(place.csv("SELECT * FROM t ORDER BY a"), "a,b,colour\n1,,red\n2,x,red\n");
-    place.refused("t", "x.csv", "b\nx\n", &["--header"], &["no column 'a'", "NOT NULL"]);
-    place.refused("t", "x.csv", "a,bb\n1,x\n", &["--header"], &["no column 'b'", "'bb'"]);
+    place.refused("t", "x.csv", "b\nx\n", &["--header"], &["column 'a' of table 't' is missing", "NOT NULL"]);
+    place.refused("t", "x.csv", "a,bb\n1,x\n", &["--header"], &["column 'b' of table 't' is missing", "'bb'"]);
     // One more delimiter at the end of each line, or of some.
     place.load("t", &place.file("x.csv", "3,x,y,\n4,x,y\n"), &[]).unwrap();
     place.load("t", &place.file("x.csv", "a,b,\n5,x,\n"), &["--header"]).unwrap();
@@ -421,7 +421,7 @@ fn rows_that_do_not_fit_are_kept_beside_the_file() {
     let place = Place::new();
     place.run("CREATE TABLE t (a INT, b TEXT NOT NULL)");
     let text = "1,x\ntwo,y\n3,\n4,\"z\n\"\n5,x,y\n6,x\n";
-    place.refused("t", "x.csv", text, &["--skip-bad-rows", "2"], &["line 6", "2 fields expected, found 3", "2 rows before it"]);
+    place.refused("t", "x.csv", text, &["--skip-bad-rows", "2"], &["line 6", "2 fields expected, found 3", "2 earlier rows"]);
     assert_eq!(place.csv("SELECT count(*) AS n FROM t"), "n\n0\n");
     place.load("t", &place.file("x.csv", text), &["--skip-bad-rows", "3"]).unwrap();
     assert_eq!(place.csv("SELECT a FROM t ORDER BY a"), "a\n1\n4\n6\n");
@@ -429,7 +429,7 @@ fn rows_that_do_not_fit_are_kept_beside_the_file() {
     let mut lines: Vec<&str> = kept.lines().skip(1).collect();
     lines.sort_unstable();
     assert_eq!(lines.len(), 3, "{kept}");
-    assert!(lines[0].starts_with("2,\"a\",\"'two' does not fit INT\",\"two,y\"") && lines[2].starts_with("6,\"\""), "{kept}");
+    assert!(lines[0].starts_with("2,\"a\",\"'two' is not a valid INT\",\"two,y\"") && lines[2].starts_with("6,\"\""), "{kept}");
 }
 
 #[test]
@@ -445,5 +445,5 @@ fn objects_of_json_are_rows() {
     place.run("CREATE TABLE t (NAME TEXT, id INT, extra INT DEFAULT 7)");
     place.load("t", &place.file("x.json", "[{\"id\":1,\"other\":2,\"name\":\"x\"},{\"id\":null}]"), &[]).unwrap();
     assert_eq!(place.csv("SELECT * FROM t"), "name,id,extra\nx,1,7\n,,7\n");
-    place.refused("t", "x.json", "{\"id\":1}\n{\"id\":\"x\"}\n", &[], &["line 2", "'id'", "'x' does not fit INT"]);
+    place.refused("t", "x.json", "{\"id\":1}\n{\"id\":\"x\"}\n", &[], &["line 2", "'id'", "'x' is not a valid INT"]);
 }

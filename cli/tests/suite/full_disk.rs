@@ -135,7 +135,7 @@ fn a_rebalance_onto_a_full_disk_is_refused_before_anything_moves() {
     leaf.disk.fill();
     let before = cluster.ok("SHOW PARTITIONS");
     let reply = text(&cluster.sql("REBALANCE PARTITIONS ON stoa"));
-    assert!(reply.contains(leaf.address()) && reply.contains("Nothing of 'stoa' was moved"), "{reply}");
+    assert!(reply.contains(leaf.address()) && reply.contains("No partitions of 'stoa' were moved"), "{reply}");
     assert_eq!(cluster.ok("SHOW PARTITIONS"), before);
     assert_eq!(cluster.ok("SHOW REBALANCE STATUS").lines().count(), 1);
     leaf.disk.make_room();
@@ -189,7 +189,7 @@ fn a_coordinator_without_room_takes_part_again_when_there_is_some() {
         number += 1;
         assert!(number < 500, "a disk without room took {number} views");
     };
-    assert!(reply.contains("a majority of the coordinators did not answer"), "{reply}");
+    assert!(reply.contains("a majority of the coordinators did not respond"), "{reply}");
     assert!(cluster.ok("SELECT n FROM v").starts_with("n\n"));
     coordinator.disk.make_room();
     let began = Instant::now();

@@ -73,7 +73,9 @@ fn write(client: &Client, which: usize, ended: &AtomicBool) -> i64 {
             Ok(()) => done += 1,
             Err(failure) if AGAIN.contains(&which) => {
                 let kinds = [FailureKind::Retryable, FailureKind::Conflict];
-                let wrong = ["not known", "after parts"].iter().any(|what| failure.message.contains(what));
+                let wrong = ["not known", "outcome is unknown", "after part of the result"]
+                    .iter()
+                    .any(|what| failure.message.contains(what));
                 assert!(kinds.contains(&failure.kind) && !wrong, "{which}: {failure:?}");
                 // Ends what is left of it for the client.
                 run(client, "ROLLBACK").unwrap();

@@ -65,9 +65,9 @@ fn a_lost_majority_is_seen_and_queries_go_on() {
     wait("nobody leads", || if leaders(&ask("SHOW AGGREGATORS")) == 0 { Ok(()) } else { Err(ask("SHOW AGGREGATORS")) });
     let listing = ask("SHOW AGGREGATORS");
     assert!(line_of(&listing, &cluster.address(leader)).contains("no majority of the coordinators"), "{listing}");
-    assert_eq!(listing.matches("it does not answer").count(), 2, "{listing}");
+    assert_eq!(listing.matches("it is not responding").count(), 2, "{listing}");
     // A balancer has nowhere better to send queries.
-    wait("health", || contains(page(&here, "GET /health").1, "1 of 3 coordinators answer, and 2 must"));
+    wait("health", || contains(page(&here, "GET /health").1, "1 of 3 are reachable, 2 required"));
     let (status, body) = page(&here, "GET /health");
     assert!(status.contains("200") && body.starts_with("ok\nwarning: "), "{status} {body}");
     assert_eq!(ask("SELECT a FROM t"), "a\n1\n");
@@ -96,15 +96,15 @@ fn partitions_without_any_copy_are_off_line_at_once_and_no_statement_succeeds_ov
 
     for command in [&["rebalance", "single"][..], &["restore-redundancy", "single"]] {
         let (success, reply) = admin(&cluster, command);
-        let what = format!("partitions 1, 3 of 'single' are off line: their copies are on {lost}, which must be back");
+        let what = format!("partitions 1, 3 of 'single' are offline: their copies are on {lost}, which must be brought online");
         assert!(!success && reply.contains(&what), "{command:?}: {reply}");
     }
     let planned = cluster.ok("EXPLAIN REBALANCE PARTITIONS ON single");
-    assert!(planned.contains("WARNING,") && planned.contains("are off line"), "{planned}");
+    assert!(planned.contains("WARNING,") && planned.contains("are offline"), "{planned}");
 
     let here = pages(&cluster, "coordinator1");
     let health = page(&here, "GET /health").1;
-    for what in [format!("leaf {lost} is off line: it does not answer"), "partitions 1, 3 of 'single' are off line".to_owned()] {
+    for what in [format!("leaf {lost} is offline: it is not responding"), "partitions 1, 3 of 'single' are offline".to_owned()] {
         assert!(health.contains(&format!("warning: {what}")), "{health}");
     }
     let metrics = page(&here, "GET /metrics").1;
@@ -113,7 +113,7 @@ fn partitions_without_any_copy_are_off_line_at_once_and_no_statement_succeeds_ov
     assert!(value(&metrics, "stoa_partitions_without_replica") >= 2.0);
 
     let (success, reply) = admin(&cluster, &["remove-leaf", &lost, "--force"]);
-    assert!(success && reply.contains("partitions 1, 3 of 'single' are off line: no leaf has a copy"), "{reply}");
+    assert!(success && reply.contains("partitions 1, 3 of 'single' are offline: no leaf has a copy"), "{reply}");
     assert_eq!(cluster.ok("SHOW PARTITIONS ON single").matches(",Offline,").count(), 2);
 }
 

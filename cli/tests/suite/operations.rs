@@ -27,7 +27,7 @@ pub fn log(cluster: &Cluster, node: &str) -> String {
 /// The address of the pages of a node, from its log.
 pub fn pages(cluster: &Cluster, node: &str) -> String {
     let log = log(cluster, node);
-    let line = log.lines().find(|line| line.contains("metrics and health are served")).unwrap_or_else(|| panic!("{log}"));
+    let line = log.lines().find(|line| line.contains("serving metrics and health checks")).unwrap_or_else(|| panic!("{log}"));
     line.split_once("address=").unwrap().1.trim().to_owned()
 }
 
@@ -123,8 +123,9 @@ fn a_coordinator_without_a_part_is_not_healthy() {
     let address = loop {
         let lines = fs::read_to_string(&errors).unwrap();
         let objects = lines.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-        let served =
-            objects.map(|object| object["fields"].clone()).find(|fields| fields["message"].as_str().unwrap().contains("served"));
+        let served = objects
+            .map(|object| object["fields"].clone())
+            .find(|fields| fields["message"].as_str().unwrap().contains("serving metrics"));
         if let Some(fields) = served {
             break fields["address"].as_str().unwrap().to_owned();
         }
@@ -132,7 +133,7 @@ fn a_coordinator_without_a_part_is_not_healthy() {
         std::thread::sleep(Duration::from_millis(20));
     };
     let (status, why) = page(&address, "GET /health");
-    assert!(status.contains("503") && why.contains("has no part in a cluster yet"), "{status} {why}");
+    assert!(status.contains("503") && why.contains("has not joined a cluster yet"), "{status} {why}");
     node.kill().unwrap();
     node.wait().unwrap();
 }
@@ -149,9 +150,9 @@ fn metrics_beyond_loopback_leave_the_rest_guarded() {
         command
     };
     let refused = text(&leaf(&[]).output().unwrap());
-    assert!(refused.contains("--insecure-metrics allows it"), "{refused}");
+    assert!(refused.contains("use --insecure-metrics to allow this"), "{refused}");
     let refused = text(&leaf(&["--insecure-metrics", "--listen", "0.0.0.0:0"]).output().unwrap());
-    assert!(refused.contains("a cluster secret and TLS would be missing; --insecure allows it"), "{refused}");
+    assert!(refused.contains("without a cluster secret and TLS; use --insecure to allow this"), "{refused}");
     let mut node = leaf(&["--insecure-metrics"]).spawn().unwrap();
     let mut line = String::new();
     std::io::BufRead::read_line(&mut std::io::BufReader::new(node.stdout.take().unwrap()), &mut line).unwrap();

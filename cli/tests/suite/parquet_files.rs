@@ -212,5 +212,5 @@ fn columns_are_cast_to_those_of_the_table() {
         column::<ByteArrayType>(group, &["7".into(), "x".into()]);
     });
     place.csv("CREATE TABLE t (d DECIMAL(9,2), s INT)");
-    fails(&place.load("t", "x.parquet", &[]), "column 's', row 2: 'x' does not fit INT");
+    fails(&place.load("t", "x.parquet", &[]), "column 's', row 2: 'x' is not a valid INT");
 }

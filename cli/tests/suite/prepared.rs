@@ -65,7 +65,7 @@ fn values_reach_the_leaves_and_wrong_ones_are_refused() {
     refused(&[], "the statement has 1 parameter, but got 0 values");
     refused(&[P::Int(1), P::Int(2)], "got 2 values");
     refused(&[P::String("many".into())], "many");
-    refused(&[P::Decimal("1e5".into())], "the value of parameter 1 is no decimal: '1e5'");
+    refused(&[P::Decimal("1e5".into())], "parameter 1 is not a valid decimal: '1e5'");
     assert_eq!(shown(&one, &[P::Int(3)]), expected);
     let text = client.prepare("SHOW TABLES").unwrap();
     assert_eq!(shown(&text, &[]).split(',').next(), Some("t"));
@@ -90,13 +90,13 @@ fn a_connection_holds_so_many_statements_and_takes_them_along() {
         let failure = client.prepare(sql).err().unwrap();
         assert!(failure.kind == FailureKind::User && failure.message.contains(what), "{what}: {failure:?}");
     };
-    refused("SELECT 1", "has 128 prepared statements, the most that one may have");
+    refused("SELECT 1", "has reached its limit of 128 prepared statements");
     assert_eq!(shown(&held[100], &[Parameter::Int(11)]), "111");
     held.truncate(1);
     // The coordinator hears of dropped statements before it hears of the next one.
     let next = client.prepare("SELECT 1").unwrap();
     refused("SELECT 1; SELECT 2", "expected exactly one statement");
-    refused(&format!("SELECT '{}'", "x".repeat(1 << 16)), "65536 are the most");
+    refused(&format!("SELECT '{}'", "x".repeat(1 << 16)), "the limit is 65536");
     assert_eq!(shown(&next, &[]), "1");
 
     let at = addresses.iter().position(|address| *address == client.address()).unwrap();

@@ -121,7 +121,7 @@ fn any_coordinator_lists_and_ends_what_runs_on_the_others() {
     is_cancelled(second);
     c.gone("second");
     for number in ["4211", "4221", "4291", "0", "18446744073709551615"] {
-        c.fails(&format!("KILL {number}"), &format!("no query {number} runs: SHOW PROCESSLIST lists"));
+        c.fails(&format!("KILL {number}"), &format!("query {number} is not running: see SHOW PROCESSLIST"));
     }
 }
 
@@ -137,7 +137,7 @@ fn users_see_and_end_their_own_on_all_coordinators() {
         let ada = through(coordinator, "ada");
         ada.line("mine");
         assert!(!ada.ok("SHOW PROCESSLIST").contains(",boss,"), "{}", ada.ok("SHOW PROCESSLIST"));
-        ada.fails(&format!("KILL QUERY {number}"), &format!("no query {number} runs"));
+        ada.fails(&format!("KILL QUERY {number}"), &format!("query {number} is not running"));
     }
     through(2, "boss").line("private");
     through(0, "ada").ok(&format!("KILL QUERY {own}"));
@@ -163,19 +163,19 @@ fn a_coordinator_that_does_not_answer_delays_no_other() {
             let listed = b.ok("SHOW PROCESSLIST");
             assert!(began.elapsed() < Duration::from_secs(6), "{signal}: {:?}", began.elapsed());
             let line =
-                listed.lines().find(|line| line.contains("does not answer")).unwrap_or_else(|| panic!("{signal}: {listed}"));
+                listed.lines().find(|line| line.contains("is not responding")).unwrap_or_else(|| panic!("{signal}: {listed}"));
             assert!(line.starts_with("\"\",\"\",") && line.contains(&format!(",{port},")), "{line}");
             assert!(listed.contains("SHOW PROCESSLIST") && listed.lines().count() == 3, "{listed}");
         }
         let began = Instant::now();
-        b.fails(&format!("KILL QUERY {number}"), "does not answer");
+        b.fails(&format!("KILL QUERY {number}"), "is not responding");
         assert!(began.elapsed() < Duration::from_secs(6), "{signal}: {:?}", began.elapsed());
     }
     lost.wait().unwrap();
     // It is back, without what it ran.
     cluster.start_again();
     let began = Instant::now();
-    while b.ok("SHOW PROCESSLIST").contains("does not answer") {
+    while b.ok("SHOW PROCESSLIST").contains("is not responding") {
         assert!(began.elapsed() < Duration::from_secs(60), "{}", b.ok("SHOW PROCESSLIST"));
         std::thread::sleep(Duration::from_millis(50));
     }

@@ -241,7 +241,7 @@ fn the_placement_in_a_submitted_plan_is_ignored() {
     }
     let gathered = Node::Exchange { input: Box::new(scan("t", 0, false, vec![])), kind: ExchangeKind::Gather };
     let error = submit(session, Plan::new(gathered)).unwrap_err().to_string();
-    assert!(error.contains("a plan that is submitted has no exchanges"), "{error}");
+    assert!(error.contains("a submitted plan cannot contain exchanges"), "{error}");
     let missing = submit(session, scan("nowhere", 0, false, vec![])).unwrap_err().to_string();
     assert!(missing.contains("nowhere"), "{missing}");
     // It sees the transaction that is open.

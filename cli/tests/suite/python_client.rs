@@ -71,7 +71,7 @@ fn python_submits_sql_and_a_plan() {
         "by SQL  [{'kind': 'a', 'total': 4}, {'kind': 'b', 'total': 52}, {'kind': 'c', 'total': 4}]",
         "prepared [1, 2, 0]",
         "by plan [{'kind': 'a', 'n': 1, 'total': 3}, {'kind': 'b', 'n': 2, 'total': 52}, {'kind': 'c', 'n': 1, 'total': 4}]",
-        "user: there is no column 'nothing'",
+        "user: column 'nothing' does not exist",
     ] {
         assert!(shown.contains(line), "{line}: {shown}");
     }
@@ -79,5 +79,5 @@ fn python_submits_sql_and_a_plan() {
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM tour"), "n\n5\n");
     assert!(text(&run(&["EXPLAIN SELECT * FROM tour"], &secret)).contains("Scan tour"));
     let refused = run(&["SELECT 1"], "a guess");
-    assert!(!refused.status.success() && text(&refused).contains("secret is another one"), "{}", text(&refused));
+    assert!(!refused.status.success() && text(&refused).contains("incorrect cluster secret"), "{}", text(&refused));
 }

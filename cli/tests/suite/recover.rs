@@ -52,10 +52,10 @@ fn new_coordinators_take_over_the_leaves_of_lost_ones() {
     let new = start("new");
     // Leaves that hear a coordinator are not taken from it.
     let (success, reply) = admin(&new.address, &["--yes"]);
-    assert!(!success && reply.contains("its cluster has a coordinator that leads"), "{reply}");
+    assert!(!success && reply.contains("its cluster still has a leader"), "{reply}");
     std::thread::sleep(Duration::from_secs(6));
     let (success, reply) = admin(&new.address, &[]);
-    assert!(!success && reply.contains("say --yes") && reply.contains("MASTER,stoa,0,"), "{reply}");
+    assert!(!success && reply.contains("use --yes") && reply.contains("MASTER,stoa,0,"), "{reply}");
     let (success, reply) = admin(&new.address, &["--explain"]);
     assert!(success && !reply.contains("WARNING") && reply.matches("MASTER,").count() == 5, "{reply}");
     assert_eq!(reply.matches("REPLICA,stoa,").count(), 3, "{reply}");

@@ -174,7 +174,7 @@ fn a_leaf_is_not_added_under_another_name() {
     cluster.ok(&format!("REMOVE LEAF '{0}'; ADD LEAF '{0}'", network.address(2)));
     let name = network.address(2).replace("127.0.0.1", "localhost");
     let reply = network.sql(&cluster.all, &format!("ADD LEAF '{name}'")).unwrap_err();
-    assert!(reply.contains(&format!("{name} is leaf {} of this cluster", network.address(2))), "{reply}");
+    assert!(reply.contains(&format!("{name} already exists in this cluster as leaf {}", network.address(2))), "{reply}");
     cluster.ok("INSERT INTO r VALUES (2, 8)");
     assert_eq!(cluster.ok(COUNTS), "n,b\n5,7\n");
     assert_eq!(cluster.ok("SHOW LEAVES").lines().count(), 3);

@@ -192,7 +192,7 @@ fn backups_in_an_object_store() {
     let output =
         cluster.command(&["sql", "--database", "copy", "--format", "csv", "-c", "SELECT count(*) AS n, max(a) AS a FROM t"]);
     assert_eq!(text(&{ output }.output().unwrap()), "n,a\n1001,2000\n");
-    cluster.fails("RESTORE DATABASE stoa AS other FROM 's3://bucket/else/where'", "there is no backup in it");
+    cluster.fails("RESTORE DATABASE stoa AS other FROM 's3://bucket/else/where'", "no backup found");
     assert!(!cluster.ok("CHECK BACKUPS IN 's3://bucket/some/where'").contains("damaged"));
     cluster.ok("DROP BACKUPS IN 's3://bucket/some/where' KEEP 1");
     assert_eq!((cluster.ok("SHOW BACKUPS IN 's3://bucket/some/where'").lines().count(), segments()), (2, first));

@@ -52,11 +52,11 @@ fn other_programs_go_through_the_server_of_a_data_directory() {
     let loaded = stoa(&["load", "t"]).arg(&file).arg("--data").arg(&data).output().unwrap();
     assert!(loaded.status.success(), "{}", text(&loaded));
     let wrong = stoa(&["sql", "-c", "SELECT b FROM t", "--data"]).arg(&data).output().unwrap();
-    assert!(!wrong.status.success() && text(&wrong).contains("there is no column 'b'"), "{}", text(&wrong));
+    assert!(!wrong.status.success() && text(&wrong).contains("column 'b' does not exist"), "{}", text(&wrong));
     // A second server cannot have the directory too.
     let second = stoa(&["serve", "--mysql-listen", "127.0.0.1:0", "--data"]).arg(&data).output().unwrap();
     assert!(!second.status.success() && text(&second).contains("is in use by another process"), "{}", text(&second));
-    assert_eq!(server.stop(), "the server ends");
+    assert_eq!(server.stop(), "the server is shutting down");
     assert!(!data.join("server.json").exists());
     assert_eq!(sql(&data, "SELECT sum(a) AS s FROM t"), "s\n10\n");
 }
@@ -65,6 +65,6 @@ fn other_programs_go_through_the_server_of_a_data_directory() {
 fn a_port_for_other_machines_needs_tls_and_a_password() {
     let folder = tempfile::tempdir().unwrap();
     let refused = stoa(&["serve", "--mysql-listen", "0.0.0.0:0", "--data"]).arg(folder.path()).output().unwrap();
-    let why = "reachable from other machines and a login and TLS would be missing";
+    let why = "reachable from other machines without authentication and TLS";
     assert!(!refused.status.success() && text(&refused).contains(why), "{}", text(&refused));
 }

@@ -137,7 +137,7 @@ fn a_leaf_that_dies_after_rows_came_is_no_secret() {
         Ok(())
     });
     let why = ran.expect_err("a leaf is gone");
-    assert!(why.kind == FailureKind::Retryable && why.message.contains("were delivered"), "{rows} rows: {why}");
+    assert!(why.kind == FailureKind::Retryable && why.message.contains("was already delivered"), "{rows} rows: {why}");
     assert!(rows < LARGE_ROWS);
     // Run again it finds the replicas; a result that was held back is run again without a word.
     let (rows, ran) = read(&client, "SELECT a, a AS b FROM t WHERE a < 10000", &mut |_| Ok(()));

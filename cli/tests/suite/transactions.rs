@@ -119,7 +119,7 @@ fn the_first_to_commit_wins() {
         }
     });
     assert_eq!(cluster.ok("SELECT min(n) AS low, max(n) AS high FROM counters"), "low,high\n12,12\n");
-    cluster.fails("BEGIN; UPDATE counters SET n = 0; INSERT INTO counters VALUES (1, 1); COMMIT", "there is a row with PRIMARY");
+    cluster.fails("BEGIN; UPDATE counters SET n = 0; INSERT INTO counters VALUES (1, 1); COMMIT", "duplicate key PRIMARY");
     assert_eq!(cluster.ok("SELECT sum(n) AS n FROM counters"), "n\n60\n");
 }
 

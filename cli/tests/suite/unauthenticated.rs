@@ -26,7 +26,7 @@ fn users_need_no_secret_and_nodes_do() {
     let cluster = Cluster::start(1);
     cluster.ok("CREATE TABLE t (a BIGINT); CREATE TABLE s (a BIGINT); INSERT INTO t VALUES (1)");
     let first = denied(log_in(&cluster, "", ""));
-    assert!(first.contains("whoever enters needs its secret"), "{first}");
+    assert!(first.contains("connect with the cluster secret"), "{first}");
 
     cluster.ok("CREATE USER boss IDENTIFIED BY 'of boss'");
     let boss = log_in(&cluster, "boss", "of boss").unwrap();
@@ -34,20 +34,20 @@ fn users_need_no_secret_and_nodes_do() {
     run(&boss, "CREATE USER ada IDENTIFIED BY 'of ada'; GRANT SELECT ON t TO ada").unwrap();
     let ada = log_in(&cluster, "ada", "of ada").unwrap();
     assert_eq!(ada.query("SELECT * FROM t").unwrap().batches[0].num_rows(), 1);
-    assert!(denied(ada.query("SHOW LEAVES")).contains("may not CLUSTER"));
-    assert!(run(&ada, "SELECT * FROM s").unwrap_err().message.contains("may not SELECT on stoa.s"));
-    assert!(denied(run(&ada, "CREATE DATABASE other")).contains("may not CREATE"));
+    assert!(denied(ada.query("SHOW LEAVES")).contains("lacks CLUSTER"));
+    assert!(run(&ada, "SELECT * FROM s").unwrap_err().message.contains("lacks SELECT on stoa.s"));
+    assert!(denied(run(&ada, "CREATE DATABASE other")).contains("lacks CREATE"));
 
     for (user, password) in [("ada", ""), ("ada", "of boss"), ("nobody", ""), ("", ""), ("root", "")] {
-        assert!(denied(log_in(&cluster, user, password)).contains("or the password is wrong"), "{user}");
+        assert!(denied(log_in(&cluster, user, password)).contains("password authentication failed"), "{user}");
     }
     // The interfaces of nodes need the secret.
     let io = Io::start("test-io").unwrap();
     for secret in ["", "a guess"] {
         let peers = PeerPool::new(io.clone(), Security::new(secret));
-        assert!(denied(peers.peer(&cluster.address(0))).contains("the cluster secret is another one"));
+        assert!(denied(peers.peer(&cluster.address(0))).contains("incorrect cluster secret"));
         let leaves = LeafPool::new(io.clone(), Security::new(secret));
-        assert!(denied(leaves.leaf(&cluster.address(1))).contains("the cluster secret is another one"));
+        assert!(denied(leaves.leaf(&cluster.address(1))).contains("incorrect cluster secret"));
     }
 
     // The program: without the secret, with the right one, with a wrong one.
@@ -57,7 +57,7 @@ fn users_need_no_secret_and_nodes_do() {
         text(&command.envs(secret.map(|secret| ("STOA_SECRET", secret))).output().unwrap())
     };
     assert_eq!((ask(None), ask(Some(&cluster.secret()))), ("a\n1\n".to_owned(), "a\n1\n".to_owned()));
-    assert!(ask(Some("a guess")).contains("the cluster secret is another one"));
+    assert!(ask(Some("a guess")).contains("incorrect cluster secret"));
 }
 
 /// Waits until a client is let in.
@@ -79,7 +79,7 @@ fn one_client_too_many_is_refused_and_unauthenticated_ones_keep_none_out() {
     let cluster = Cluster::start_with(1, 1, &[("STOA_CONNECTIONS", "8")]);
     let mut clients: Vec<Client> = (0..8).map(|_| let_in(&cluster)).collect();
     let refused = text(&cluster.sql("SELECT 1"));
-    assert!(refused.contains("this node has 8 connections, the most that it takes (--connections)"), "{refused}");
+    assert!(refused.contains("too many connections: this node allows 8 connections (--connections)"), "{refused}");
 
     // Connections without a login, some of which send other bytes.
     clients.pop();

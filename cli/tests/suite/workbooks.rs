@@ -76,10 +76,10 @@ fn sheets_are_tables() {
     assert_eq!(place.csv("SELECT sum(sum) AS s, count(*) AS n FROM t WHERE open"), "s,n\n1234.50,2\n");
     fails(
         &place.run("SELECT * FROM read_xlsx('x.xlsx', sheet = 'x')"),
-        "there is no sheet 'x': there are 'Read me', 'Sales', 'Hours'",
+        "sheet 'x' does not exist: available sheets are 'Read me', 'Sales', 'Hours'",
     );
     fs::write(&path, archive(&[("a.txt".to_owned(), "a\n1\n".to_owned())])).unwrap();
-    fails(&place.run("SELECT * FROM 'x.xlsx'"), "no workbook of Excel");
+    fails(&place.run("SELECT * FROM 'x.xlsx'"), "not an Excel workbook");
 }
 
 /// A data directory beside `x.xlsx`, which has one sheet of these rows.

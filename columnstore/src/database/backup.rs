@@ -197,7 +197,7 @@ impl Database {
     pub fn restore(self: &Arc<Self>, manifest: &[u8], fetch: &mut FetchFile<'_>) -> Result<usize> {
         if !self.is_empty() {
             let way_out = "restore into an empty data directory";
-            return Err(Error::Invalid(format!("{} has tables or views already: {way_out}", self.root().display())));
+            return Err(Error::Invalid(format!("{} already has tables or views: {way_out}", self.root().display())));
         }
         let catalog = decode(manifest, self.files())?;
         for table in catalog.tables.values() {
@@ -218,7 +218,7 @@ impl Database {
         let changes = self.changes_of(&catalog)?;
         self.commit(|head| match head.catalog.tables.is_empty() && head.catalog.views.is_empty() {
             true => Ok((changes, ())),
-            false => Err(Error::Conflict("a table was made".into())),
+            false => Err(Error::Conflict("a table was created".into())),
         })?;
         Ok(catalog.tables.len())
     }

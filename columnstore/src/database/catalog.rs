@@ -221,7 +221,7 @@ impl Catalog {
     fn delete(&mut self, table: u64, partition: usize, rows: &RoaringTreemap) -> Result<()> {
         let places: Vec<RowLocation> = rows.iter().map(|address| RowLocation::of(address).1).collect();
         self.change(table, partition, |part| match places.iter().find(|place| !part.is_live(**place)) {
-            Some(gone) => Err(Error::Invalid(format!("row {gone:?} cannot be deleted: it is not there"))),
+            Some(gone) => Err(Error::Invalid(format!("cannot delete row {gone:?}: it does not exist"))),
             None => part.delete(&places),
         })
     }

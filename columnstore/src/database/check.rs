@@ -51,7 +51,7 @@ impl CheckReport {
     /// [`Error::Locked`], [`Error::Version`], [`Error::Io`]: the directory could not be verified. Damage is not an error.
     pub fn of(root: &Path, part: Option<(u32, u32)>, progress: &dyn Fn(u64, u64)) -> Result<CheckReport> {
         if !root.is_dir() {
-            return Err(Error::Invalid(format!("{} is not a folder", root.display())));
+            return Err(Error::Invalid(format!("{} is not a directory", root.display())));
         }
         directory::check_before_lock(&LocalDisk, root)?;
         let _lock = directory::take_lock(root)?;
@@ -193,7 +193,7 @@ fn look_at_shard(table: &Table, (ordinal, partitions): (u32, u32), stored: &Stor
     for (row, hash) in (0u32..).zip(crate::shard_hashes(&keys)) {
         let home = crate::partition_of(hash, partitions as usize);
         if home != ordinal as usize && !stored.is_deleted(row) {
-            let what = format!("row {row} belongs to partition {home} of {partitions}, and is in partition {ordinal}");
+            let what = format!("row {row} belongs to partition {home} of {partitions}, but is in partition {ordinal}");
             return Err(Error::Invalid(what));
         }
     }

@@ -64,7 +64,7 @@ impl CommitPause {
         };
         // Checked after the state was taken: commits after the deadline would be in it.
         if Instant::now() >= self.deadline {
-            let what = format!("commits to {} were held too long: they go on", database.root().display());
+            let what = format!("commits to {} were paused too long and have resumed", database.root().display());
             return Err(Error::Conflict(what));
         }
         if waits {

@@ -50,7 +50,7 @@ impl CommitMode {
             }
             CommitMode::Decide { transaction, .. } => {
                 if head.catalog.decided.contains_key(transaction) {
-                    return Err(Error::Conflict(format!("transaction {transaction} was given up")));
+                    return Err(Error::Conflict(format!("transaction {transaction} was aborted")));
                 }
                 changes.push(Change::Decide { transaction: *transaction, commit: true });
             }

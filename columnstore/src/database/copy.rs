@@ -95,7 +95,7 @@ pub struct FileReceiver {
 impl FileReceiver {
     fn begin(files: &Files, name: &str, fsync: bool) -> Result<FileReceiver> {
         let (table, partition, segment) =
-            parse(name).ok_or_else(|| Error::Invalid(format!("'{name}' is not the name of a segment's file")))?;
+            parse(name).ok_or_else(|| Error::Invalid(format!("invalid segment file name '{name}'")))?;
         let (path, folder) = (files.segment_path(table, partition, segment), files.partition_folder(table, partition));
         let temporary = path.with_extension("part");
         files.disk.create_folder(&folder).map_err(io_error(&folder))?;

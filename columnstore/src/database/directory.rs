@@ -99,7 +99,7 @@ fn version(disk: &dyn Disk, root: &Path) -> Result<Option<u32>> {
     match found {
         Some(found) if (OLDEST_VERSION..=FORMAT_VERSION).contains(&found) => Ok(Some(found)),
         Some(found) => Err(Error::Version { path: root.to_path_buf(), found, expected: FORMAT_VERSION }),
-        None => Err(corrupt(&path, "it does not hold a version number")),
+        None => Err(corrupt(&path, "it does not contain a version number")),
     }
 }
 
@@ -108,7 +108,7 @@ fn check_empty(disk: &dyn Disk, root: &Path) -> Result<()> {
     let known = [LOCK_FILE, MANIFEST, TEMPORARY, TABLES, VERSION_TEMPORARY];
     for (name, _) in disk.list(root).map_err(io_error(root))? {
         if !known.contains(&name.as_str()) {
-            let what = format!("{} is not a Stoa data directory, and not empty: it holds {name}", root.display());
+            let what = format!("{} is not a Stoa data directory and is not empty: it contains {name}", root.display());
             return Err(Error::Invalid(what));
         }
     }

@@ -373,8 +373,7 @@ impl Database {
     pub(super) fn commit_error(&self, failure: CommitFailure) -> Error {
         match failure {
             CommitFailure::NotSynced(why) => {
-                let source =
-                    std::io::Error::other(format!("the log could not be made to last, so nothing was committed ({why})"));
+                let source = std::io::Error::other(format!("could not sync the log, so nothing was committed ({why})"));
                 Error::Io { path: self.files.root.clone(), source }
             }
             CommitFailure::NotMaster(why) => Error::NotMaster(why),

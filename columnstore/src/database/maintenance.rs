@@ -153,8 +153,8 @@ impl Database {
         if self.maintenance.tasks.lock().end(task, error, Instant::now()) {
             let directory = self.root().display();
             match error {
-                Some(error) => tracing::warn!(%directory, %error, "{task} fails: it is tried again"),
-                None => tracing::info!(%directory, "{task} works again"),
+                Some(error) => tracing::warn!(%directory, %error, "{task} failed and will be retried"),
+                None => tracing::info!(%directory, "{task} recovered"),
             }
         }
         result

@@ -109,7 +109,7 @@ impl Catalog {
 
     pub(crate) fn decode(bytes: &[u8], files: &Arc<Files>) -> std::result::Result<(Catalog, u64), String> {
         let number = |at: usize| bytes.get(at..at + 8).and_then(|b| b.try_into().ok()).map_or(0, u64::from_le_bytes);
-        let end = bytes.len().checked_sub(8).filter(|end| *end >= HEADER).ok_or("it is cut short")?;
+        let end = bytes.len().checked_sub(8).filter(|end| *end >= HEADER).ok_or("it is truncated")?;
         if bytes[..8] != MAGIC {
             return Err("it is not a manifest".into());
         }
@@ -117,7 +117,7 @@ impl Catalog {
             return Err("it does not match its checksum".into());
         }
         if bytes[8..12] != VERSION.to_le_bytes() {
-            return Err("it has another version".into());
+            return Err("unsupported version".into());
         }
         let damaged = |e: capnp::Error| format!("it cannot be read ({e})");
         let mut options = ReaderOptions::new();
@@ -265,7 +265,7 @@ fn write_table(from: &Table, mut to: table::Builder<'_>, run_bytes: usize) -> Re
         for (j, run) in runs.iter().enumerate() {
             let rows = write_rows(run)?;
             if rows.len() > MAX_LIST_BYTES {
-                let what = format!("a row in memory has {} bytes, of which the manifest can hold {MAX_LIST_BYTES}", rows.len());
+                let what = format!("an in-memory row of {} bytes exceeds the manifest limit of {MAX_LIST_BYTES}", rows.len());
                 return Err(Error::Invalid(format!("table '{}': {what}; flush the table", from.def.name)));
             }
             out.reborrow().get(j as u32).set_rows(&rows);

@@ -432,7 +432,7 @@ fn recover(catalog: &mut Catalog, first_log: u64, cut: &mut dyn FnMut(&Path, u64
         // A file is removed only after the record that drops it is on disk. So this record was durable once: it is damaged, not
         // torn.
         if let Some(missing) = directory::missing_segment(catalog)? {
-            let what = format!("{what}, and {} is missing, so that it was whole once", missing.display());
+            let what = format!("{what}, and {} is missing, so this is not an interrupted write", missing.display());
             return Err(corrupt(&path, &what));
         }
         cut(&path, whole)?;

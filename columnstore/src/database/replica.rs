@@ -63,7 +63,7 @@ impl Database {
     pub fn replicate(self: &Arc<Self>, records: &[LogRecord]) -> Result<Position> {
         let mut head = self.head.lock();
         if !matches!(head.role, Role::Replica) {
-            return Err(Error::NotMaster("it is no replica".into()));
+            return Err(Error::NotMaster("it is not a replica".into()));
         }
         self.replace_failed_log(&mut head)?;
         let mut removed = Vec::new();

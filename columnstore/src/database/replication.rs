@@ -179,7 +179,7 @@ impl Database {
     pub fn become_master(&self, term: u64, replication: Arc<dyn Replication>) -> Result<()> {
         let mut head = self.head.lock();
         if term < head.catalog.term {
-            return Err(Error::NotMaster(format!("its log is of term {}, not {term}", head.catalog.term)));
+            return Err(Error::NotMaster(format!("its log is in term {}, not {term}", head.catalog.term)));
         }
         self.end_role(&mut head, "a new term began")?;
         let next = |counter: &std::sync::atomic::AtomicU64, at_least: u64| {

@@ -173,7 +173,7 @@ impl Database {
         let id = self.next_segment_id.fetch_add(1, Ordering::Relaxed);
         if id >= SEGMENTS {
             // Its row addresses would collide with others.
-            let what = format!("{} has had {SEGMENTS} segments, and has no numbers for more", self.root().display());
+            let what = format!("{} has exhausted its {SEGMENTS} segment IDs", self.root().display());
             return Err(Error::Invalid(format!("{what}: load its tables into a new data directory")));
         }
         let folder = self.files.partition_folder(table, partition);

@@ -112,7 +112,7 @@ impl SnapshotHistory {
     /// The state at a timestamp. Waits up to `timeout` for transactions that may commit at or before it.
     pub fn at(&self, timestamp: u64, timeout: Duration) -> Result<Arc<Catalog>> {
         if timestamp > MAX_TIMESTAMP {
-            return Err(Error::Invalid(format!("{timestamp} is no moment")));
+            return Err(Error::Invalid(format!("invalid timestamp {timestamp}")));
         }
         let deadline = Instant::now() + timeout;
         let mut versions = self.versions.lock();
@@ -120,7 +120,7 @@ impl SnapshotHistory {
         while let Some((transaction, _)) = versions.pending.iter().find(|(_, pending)| pending.earliest <= timestamp) {
             let transaction = *transaction;
             if self.changed.wait_until(&mut versions, deadline).timed_out() {
-                return Err(Error::InDoubt(format!("whether transaction {transaction} commits is not known yet")));
+                return Err(Error::InDoubt(format!("the outcome of transaction {transaction} is not known yet")));
             }
         }
         let found = versions.snapshots.iter().rev().find(|(committed, _)| *committed <= timestamp);
@@ -220,7 +220,7 @@ impl SnapshotHistory {
         while let Some(other) = versions.pending.iter().find_map(before) {
             let timed_out = self.changed.wait_until(versions, deadline).timed_out();
             if timed_out && versions.pending.iter().any(|pending| before(pending).is_some()) {
-                return Err(Error::InDoubt(format!("transaction {other}, which comes before {own}, is not settled yet")));
+                return Err(Error::InDoubt(format!("transaction {other}, which precedes {own}, is not resolved yet")));
             }
         }
         Ok(())

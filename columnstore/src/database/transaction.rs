@@ -151,7 +151,7 @@ impl Transaction {
     pub(super) fn existing(&self, name: &str) -> Result<Arc<Table>> {
         let table = self.table(name).ok_or_else(|| Error::NoSuchTable(name.into()))?;
         if self.loads.iter().any(|load| load.table() == table.id) {
-            return Err(Error::Invalid(format!("the transaction loads table '{name}' and does nothing else with it")));
+            return Err(Error::Invalid(format!("a transaction that bulk loads table '{name}' cannot otherwise access it")));
         }
         Ok(table)
     }
@@ -404,7 +404,7 @@ fn duplicate(def: &TableDef, key: usize, columns: &[ArrayRef], row: usize, numbe
     let (unit, number) = (numbers.names().unit, numbers.of(row));
     let key = &def.unique_keys[key];
     let text = SoughtKeys::new(key, columns).text(row);
-    Error::DuplicateKey(format!("table '{}', {unit} {number}: there is a row with {} {text} already", def.name, key.name))
+    Error::DuplicateKey(format!("table '{}', {unit} {number}: duplicate key {} {text} already exists", def.name, key.name))
 }
 
 /// The rows for each partition; `None`: all. Without a shard key they go to the smallest partition.

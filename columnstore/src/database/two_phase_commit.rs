@@ -124,7 +124,7 @@ impl Catalog {
     /// Registers a prepared transaction.
     pub(super) fn prepare(&mut self, transaction: u64, decider: u32, changes: &[Change]) -> Result<()> {
         if self.prepared.contains_key(&transaction) {
-            return Err(Error::Invalid(format!("transaction {transaction} is prepared already")));
+            return Err(Error::Invalid(format!("transaction {transaction} is already prepared")));
         }
         let mut prepared = Prepared { decider, changes: changes.to_vec(), added: vec![] };
         for change in &mut prepared.changes {

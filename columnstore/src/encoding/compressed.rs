@@ -53,7 +53,7 @@ pub(super) fn write(codec: Codec, values: &[&[u8]], out: &mut Vec<u8>) -> Result
     let (mut bytes, mut starts) = (Vec::new(), vec![0u32]);
     for values in values.chunks(PACKED) {
         bytes.extend(block(codec, values)?);
-        starts.push(u32::try_from(bytes.len()).map_err(|_| Error::Invalid("a column of more than 4 GiB a segment".into()))?);
+        starts.push(u32::try_from(bytes.len()).map_err(|_| Error::Invalid("a column exceeds 4 GiB in one segment".into()))?);
     }
     let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
     text::write(&lengths, PACKED, &starts, out);
@@ -68,7 +68,7 @@ impl Store for Codec {
         match self {
             Codec::Lz4 => {
                 if length / 256 > stored.len() {
-                    return Err("strings decode to another length".into());
+                    return Err("decoded string length mismatch".into());
                 }
                 out.resize(at + length, 0);
                 let decoded = lz4_flex::block::decompress_into(stored, &mut out[at..]).map_err(|e| e.to_string())?;

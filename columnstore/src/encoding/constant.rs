@@ -29,7 +29,7 @@ impl Constant {
     /// Reads and checks the payload.
     pub(super) fn open(reader: &mut Reader, ty: &DataType) -> std::result::Result<Self, String> {
         let (entries, _) = entries::open(reader, ty)?;
-        if entries.len() == 1 { Ok(Constant { entries }) } else { Err("not one value".into()) }
+        if entries.len() == 1 { Ok(Constant { entries }) } else { Err("expected exactly one value".into()) }
     }
 
     /// The value.

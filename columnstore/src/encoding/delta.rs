@@ -53,7 +53,7 @@ impl Delta {
         let frame = Frame::open(reader)?;
         let firsts = reader.u64s(rows.div_ceil(PACKED))?;
         if !firsts.is_sorted() {
-            return Err("ascending values descend".into());
+            return Err("sorted values are out of order".into());
         }
         Ok(Delta { frame, firsts, steps: PackedBlocks::open(reader, rows)? })
     }

@@ -104,14 +104,14 @@ impl Dictionary {
         let mut within = [0; WORDS];
         for block in 0..codes.blocks() {
             if codes.base(block) != 0 {
-                return Err("codes with a base".into());
+                return Err("unexpected base for dictionary codes".into());
             }
             let rows = (rows - block * PACKED).min(PACKED);
             let last = (entries.len() as u64).checked_sub(1).ok_or("no entries")?;
             codes.range(block, 0, last, &mut within);
             stoa_kernels::mask::clear_tail(&mut within[..rows.div_ceil(64)], rows);
             if !stoa_kernels::mask::all(&within[..rows.div_ceil(64)], rows) {
-                return Err("a code past the dictionary's end".into());
+                return Err("dictionary code out of range".into());
             }
         }
         Ok(Dictionary { entries, how, codes })

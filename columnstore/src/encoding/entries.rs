@@ -123,7 +123,7 @@ pub(super) fn fixed(
         Kind::Int { bytes: 4, .. } | Kind::Float32 => Buffer::from_vec(rows.values(data.buffer::<i32>(0))),
         Kind::Int { bytes: 8, .. } | Kind::Float64 => Buffer::from_vec(rows.values(data.buffer::<i64>(0))),
         Kind::Int { .. } => Buffer::from_vec(rows.values(data.buffer::<i128>(0))),
-        Kind::Binary | Kind::Utf8 | Kind::Bool => return Err(damaged("values without a width")),
+        Kind::Binary | Kind::Utf8 | Kind::Bool => return Err(damaged("missing value width")),
     };
     fixed_array(entries.data_type(), buffer, count, nulls)
 }

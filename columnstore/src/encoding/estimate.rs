@@ -46,7 +46,7 @@ fn blob(array: &ArrayRef, encoding: Encoding, write: impl FnOnce(&mut Vec<u8>) -
 fn kind_of(array: &ArrayRef) -> Result<Kind> {
     let rows = array.len();
     if rows == 0 || rows > 1 << 20 {
-        return Err(Error::Invalid(format!("a segment of {rows} rows")));
+        return Err(Error::Invalid(format!("invalid segment size of {rows} rows")));
     }
     Kind::of(array.data_type()).ok_or_else(|| Error::Invalid(format!("a column cannot be of type {}", array.data_type())))
 }

@@ -94,7 +94,7 @@ impl ScaledFloat {
     pub(super) fn open(reader: &mut Reader, rows: usize) -> Result<Self, String> {
         let exponent = reader.u8()?;
         if exponent > EXPONENTS {
-            return Err(format!("an exponent of {exponent}"));
+            return Err(format!("invalid exponent {exponent}"));
         }
         let count = reader.u32()? as usize;
         let (exceptions, values) = (reader.u32s(count)?, reader.u64s(count)?);

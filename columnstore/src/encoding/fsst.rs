@@ -50,7 +50,7 @@ pub(super) fn write(values: &[&[u8]], compressor: &Compressor, out: &mut Vec<u8>
     let (mut bytes, mut ends) = (Vec::new(), Vec::with_capacity(values.len()));
     compressor.compress_bulk_into::<{ Compressor::DEFAULT_BULK_LANES }>(values, &mut bytes, &mut ends);
     if u32::try_from(bytes.len()).is_err() {
-        return Err(Error::Invalid("a column of more than 4 GiB a segment".into()));
+        return Err(Error::Invalid("a column exceeds 4 GiB in one segment".into()));
     }
     let mut starts = vec![0u32];
     starts.extend(ends.chunks(GROUP).filter_map(|group| group.last()).map(|&end| end as u32));
@@ -68,10 +68,10 @@ impl Store for SymbolTable {
         // An escape must not be the last byte. A run of 255 begins at a code, so an odd run at the end is an escape without literal.
         let escapes = stored.iter().rev().take_while(|b| **b == fsst::ESCAPE_CODE).count();
         if escapes % 2 == 1 {
-            return Err("a compressed string is cut off".into());
+            return Err("a compressed string is truncated".into());
         }
         if length > stored.len() * 8 {
-            return Err("strings decode to another length".into());
+            return Err("decoded string length mismatch".into());
         }
         let decompressor = Decompressor::new(&self.symbols, &self.lengths);
         out.reserve(decompressor.max_decompression_capacity(stored));
@@ -98,7 +98,7 @@ impl Fsst {
         let mut table = SymbolTable { symbols: Box::new([Symbol::ZERO; 255]), lengths: Box::new([1; 255]) };
         table.lengths[..count].copy_from_slice(&reader.take(count)?);
         if let Some(length) = table.lengths.iter().find(|l| !(1..=8).contains(*l)) {
-            return Err(format!("a symbol of {length} bytes"));
+            return Err(format!("invalid symbol length {length}"));
         }
         for (symbol, value) in table.symbols.iter_mut().zip(reader.u64s(count)?) {
             *symbol = Symbol::from_slice(&value.to_le_bytes());

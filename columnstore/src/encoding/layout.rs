@@ -41,7 +41,7 @@ impl Reader {
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {
         let bytes = self.take(N)?;
-        bytes.as_slice().try_into().map_err(|_| "a number is cut off".to_string())
+        bytes.as_slice().try_into().map_err(|_| "a number is truncated".to_string())
     }
 
     /// A byte.
@@ -93,7 +93,7 @@ pub(super) fn align(out: &mut Vec<u8>, alignment: usize) {
 
 /// Writes a blob within the blob.
 pub(super) fn child(out: &mut Vec<u8>, encoding: Encoding, rows: usize, bytes: &[u8]) -> crate::Result<()> {
-    let length = u32::try_from(bytes.len()).map_err(|_| crate::Error::Invalid("a column of more than 4 GiB a segment".into()))?;
+    let length = u32::try_from(bytes.len()).map_err(|_| crate::Error::Invalid("a column exceeds 4 GiB in one segment".into()))?;
     out.push(encoding.tag());
     out.extend((rows as u32).to_le_bytes());
     out.extend(length.to_le_bytes());

@@ -331,7 +331,7 @@ impl EncodedColumn {
         self.check_range(first_row, rows)?;
         let ascends = |s: &[u32]| s.last().is_none_or(|&last| (last as usize) < rows) && kernels::ascends(s);
         if !selection.is_none_or(ascends) {
-            return Err(Error::Invalid(format!("a selection that does not ascend within {rows} rows")));
+            return Err(Error::Invalid(format!("the selection is unsorted or exceeds {rows} rows")));
         }
         let nulls = self.nulls.read(first_row, rows, selection);
         self.body.read(&self.ty, self.kind, first_row, rows, selection, nulls)

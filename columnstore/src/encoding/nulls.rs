@@ -60,7 +60,7 @@ impl Nulls {
                 let bytes = reader.take(length)?;
                 let nulls = RoaringBitmap::deserialize_from(bytes.as_slice()).map_err(|e| format!("NULL bitmap: {e}"))?;
                 if nulls.max().is_some_and(|row| row as usize >= rows) {
-                    return Err("NULL bitmap: a row past the end".into());
+                    return Err("NULL bitmap: row out of range".into());
                 }
                 let mut bits = MutableBuffer::from_len_zeroed(rows.div_ceil(8));
                 bits.as_slice_mut().fill(0xFF);
@@ -70,7 +70,7 @@ impl Nulls {
                 Ok(Nulls::Some(NullBuffer::new(BooleanBuffer::new(bits.into(), 0, rows))))
             }
             3 => Ok(Nulls::All),
-            form => Err(format!("unknown form {form} of NULLs")),
+            form => Err(format!("unknown NULL encoding {form}")),
         }
     }
 

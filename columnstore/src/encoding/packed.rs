@@ -54,7 +54,7 @@ impl PackedBlocks {
         let bases = reader.u64s(blocks)?;
         let widths = reader.take(blocks)?.to_vec();
         if let Some(width) = widths.iter().find(|w| **w > 64) {
-            return Err(format!("packed values of {width} bits"));
+            return Err(format!("invalid bit width {width}"));
         }
         let mut starts = Vec::with_capacity(blocks);
         let mut end = 0;

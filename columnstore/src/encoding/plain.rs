@@ -73,7 +73,7 @@ fn write_text(values: &[&[u8]], out: &mut Vec<u8>) -> Result<()> {
     let (mut starts, mut end) = (vec![0u32], 0usize);
     for group in values.chunks(GROUP) {
         end += group.iter().map(|v| v.len()).sum::<usize>();
-        starts.push(u32::try_from(end).map_err(|_| Error::Invalid("a column of more than 4 GiB a segment".into()))?);
+        starts.push(u32::try_from(end).map_err(|_| Error::Invalid("a column exceeds 4 GiB in one segment".into()))?);
     }
     let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
     text::write(&lengths, GROUP, &starts, out);

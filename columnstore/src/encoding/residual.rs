@@ -77,7 +77,7 @@ impl Frame {
     /// Reads it.
     pub(super) fn open(reader: &mut Reader) -> Result<Frame, String> {
         let frame = Frame { base: reader.i128()?, divisor: reader.u64()? };
-        if frame.divisor == 0 { Err("a divisor of 0".into()) } else { Ok(frame) }
+        if frame.divisor == 0 { Err("invalid divisor 0".into()) } else { Ok(frame) }
     }
 
     /// Its parameters, for EXPLAIN and `stoa inspect`.

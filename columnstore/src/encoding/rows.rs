@@ -44,7 +44,7 @@ fn write_others(column: &ArrayRef, out: &mut Vec<u8>) -> Result<()> {
         return Err(Error::Invalid(format!("a column cannot be of type {}", column.data_type())));
     };
     for value in &values {
-        let length = u32::try_from(value.len()).map_err(|_| Error::Invalid("a value of more than 4 GiB".into()))?;
+        let length = u32::try_from(value.len()).map_err(|_| Error::Invalid("a value exceeds 4 GiB".into()))?;
         out.extend(length.to_le_bytes());
     }
     values.iter().for_each(|value| out.extend_from_slice(value));
@@ -58,7 +58,7 @@ pub(crate) fn read_rows<'a>(types: impl Iterator<Item = &'a DataType>, bytes: &[
     let columns = types.map(|ty| read_column(ty, rows, &mut reader)).collect::<Result<_>>()?;
     match reader.rest().len() {
         0 => Ok(columns),
-        more => Err(damaged(format!("{more} bytes more than its rows take"))),
+        more => Err(damaged(format!("{more} trailing bytes after the rows"))),
     }
 }
 

@@ -85,7 +85,7 @@ impl RunLength {
         for block in 0..packed.blocks() {
             packed.decode(block, &mut block_ends);
             for &end in &block_ends[..(entries.len() - block * PACKED).min(PACKED)] {
-                ends.push(u32::try_from(end).map_err(|_| "a run past the end")?);
+                ends.push(u32::try_from(end).map_err(|_| "run out of bounds")?);
             }
         }
         if !ends.is_sorted_by(|a, b| a < b) || ends.last().map_or(0, |&end| end as usize) != rows {

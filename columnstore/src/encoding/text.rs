@@ -54,12 +54,12 @@ impl Framing {
     pub(super) fn open(reader: &mut Reader, rows: usize) -> Result<Self, String> {
         let group = reader.u32()? as usize;
         if !group.is_power_of_two() || group > PACKED {
-            return Err(format!("groups of {group} strings"));
+            return Err(format!("invalid string group size {group}"));
         }
         let lengths = PackedBlocks::open(reader, rows)?;
         let starts = reader.u32s(rows.div_ceil(group) + 1)?;
         if !starts.is_sorted() {
-            return Err("string offsets descend".into());
+            return Err("string offsets are out of order".into());
         }
         Ok(Framing { rows, group, lengths, starts })
     }
@@ -67,7 +67,7 @@ impl Framing {
     /// Checks that all groups lie within the stored bytes.
     pub(super) fn check(&self, stored: usize) -> Result<(), String> {
         if u32::try_from(stored).is_err() || self.starts.last().is_some_and(|&end| end as usize > stored) {
-            return Err("strings past the end".into());
+            return Err("strings out of bounds".into());
         }
         Ok(())
     }
@@ -115,7 +115,7 @@ impl Framing {
                 out.reserve((length * (rows / PACKED + 4)).min(MOST_RESERVED));
             }
             store.decode(&stored[from..to], length, &mut out)?;
-            if out.len() != at + length { Err("strings decode to another length".into()) } else { Ok(at) }
+            if out.len() != at + length { Err("decoded string length mismatch".into()) } else { Ok(at) }
         })?;
         Ok(Slices { buffer: Buffer::from_vec(out), places })
     }
@@ -131,7 +131,7 @@ impl Framing {
         let ((group, length, own), mut out) = (self.group_of(stored, row)?, Vec::new());
         store.decode(group, length, &mut out)?;
         if out.len() != length {
-            return Err("strings decode to another length".into());
+            return Err("decoded string length mismatch".into());
         }
         Ok(out[own].to_vec())
     }

@@ -28,7 +28,7 @@ pub(super) fn damaged(what: impl Into<String>) -> Error {
 pub(super) fn fixed_array(ty: &DataType, values: Buffer, rows: usize, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
     fn typed<T: ArrowPrimitiveType>(ty: &DataType, values: Buffer, rows: usize, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
         if values.len() / size_of::<T::Native>() < rows || !values.as_ptr().cast::<T::Native>().is_aligned() {
-            return Err(damaged("its values are too few or not aligned"));
+            return Err(damaged("its values are truncated or misaligned"));
         }
         let nulls = nulls.filter(|nulls| nulls.null_count() > 0);
         let array = PrimitiveArray::<T>::try_new(ScalarBuffer::new(values, 0, rows), nulls)?;
@@ -88,7 +88,7 @@ fn checked_views(bytes: &[u8], places: &[(u32, u32)]) -> Result<Vec<u128>> {
 
 fn slice(bytes: &[u8], at: u32, length: u32) -> Result<&[u8]> {
     let end = at as usize + length as usize;
-    bytes.get(at as usize..end).ok_or_else(|| damaged("a string past the end"))
+    bytes.get(at as usize..end).ok_or_else(|| damaged("string out of bounds"))
 }
 
 /// Checks that every string is in the buffer and UTF-8: all at once if what they span is not much more than they are, else one by one.
@@ -245,7 +245,7 @@ pub(super) fn call(function: &ValueFunction, values: &ArrayRef) -> Result<Boolea
     let passes = (function.function)(values)?;
     if passes.len() != values.len() {
         let (given, rows) = (passes.len(), values.len());
-        return Err(Error::Invalid(format!("{} answers {given} of {rows} rows", function.description)));
+        return Err(Error::Invalid(format!("{} returned {given} of {rows} rows", function.description)));
     }
     Ok(match passes.nulls() {
         Some(nulls) => passes.values() & nulls.inner(),

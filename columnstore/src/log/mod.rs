@@ -107,7 +107,7 @@ impl LogWriter {
     fn frame(&self, to: &mut Vec<u8>, numbers: [u64; 3], body: &[u8]) -> Result<u64> {
         self.check().map_err(io_error(&self.path))?;
         if body.len() > MAX_RECORD_BYTES {
-            return Err(Error::Invalid(format!("a commit of {} bytes is larger than the most, {MAX_RECORD_BYTES}", body.len())));
+            return Err(Error::Invalid(format!("a commit of {} bytes exceeds the limit of {MAX_RECORD_BYTES}", body.len())));
         }
         let (frame, of_body) = (to.len(), checksum(body));
         to.reserve(HEADER + body.len());
@@ -258,7 +258,7 @@ pub(crate) fn read_file(
             Err(_) if bytes[at..].iter().all(|byte| *byte == 0) => break,
             Err(what) => {
                 if let Some(later) = later_record(&bytes[at..], lsn) {
-                    let proof = format!("record {later} says that this one had been synced");
+                    let proof = format!("record {later} shows that it had been synced");
                     return Err(corrupt(path, &format!("the record at byte {at}, LSN {lsn}, {what}; {proof}")));
                 }
                 return Ok(ReadResult { whole: at as u64, torn: Some(format!("the record at byte {at}, LSN {lsn}, {what}")) });
@@ -284,13 +284,13 @@ struct Header {
 fn parse(bytes: &[u8]) -> std::result::Result<(Header, &[u8]), &'static str> {
     let number = |at: usize| bytes[at..at + 8].try_into().map_or(0, u64::from_le_bytes);
     if bytes.len() < HEADER {
-        return Err("is cut short");
+        return Err("is truncated");
     }
     if bytes[..4] != MAGIC || checksum(&bytes[..HEADER - 8]) != number(HEADER - 8) {
         return Err("does not match the checksum of its header");
     }
     let length = u32::from_le_bytes([bytes[4], bytes[5], bytes[6], bytes[7]]) as usize;
-    let body = bytes.get(HEADER..HEADER + length).ok_or("is cut short")?;
+    let body = bytes.get(HEADER..HEADER + length).ok_or("is truncated")?;
     if checksum(body) != number(32) {
         return Err("does not match its checksum");
     }

@@ -119,7 +119,7 @@ impl InsertedRows {
             StoredRows::Ipc { batch, body } => (batch, body),
         };
         let message = arrow::ipc::root_as_message(batch).map_err(|e| unreadable(&e))?;
-        let header = message.header_as_record_batch().ok_or("rows cannot be read: there are none")?;
+        let header = message.header_as_record_batch().ok_or("rows cannot be read: the batch is missing")?;
         let buffer = Buffer::from_slice_ref(&**body);
         let read = read_record_batch(&buffer, header, def.schema(), &Default::default(), None, &message.version());
         Ok(read.map_err(|e| unreadable(&e))?.columns().into())
@@ -140,14 +140,14 @@ impl InsertedRows {
 /// [`Error::Invalid`] if they have more.
 pub(crate) fn encode_changes(changes: &[Change], most: usize) -> Result<Vec<u8>> {
     let refused = |bytes: usize, most: usize, one: &str| {
-        let what = format!("the changes take {bytes} bytes in the log, where {one} can have {most}");
+        let what = format!("the changes take {bytes} bytes in the log, but the limit for {one} is {most}");
         Err(Error::Invalid(format!("{what}: nothing was changed; change or delete fewer rows at once")))
     };
     let (mut bytes, most) = (0, most.min(MAX_RECORD_BYTES));
     for change in changes {
         let more = bytes_of(change);
         if more > MAX_LIST_BYTES && !matches!(change, Change::Attach { .. } | Change::Rewrite { .. }) {
-            return refused(more, MAX_LIST_BYTES, "those of one partition");
+            return refused(more, MAX_LIST_BYTES, "one partition");
         }
         bytes += more;
     }
@@ -415,7 +415,7 @@ fn decode_prepare(from: prepared::Reader<'_>) -> capnp::Result<std::result::Resu
 fn decode_prepared(from: change::Reader<'_>) -> capnp::Result<std::result::Result<Change, String>> {
     match from.which()? {
         change::Prepare(_) | change::Resolve(_) | change::Decide(_) | change::Forget(_) => {
-            Ok(Err("a prepared transaction holds another one".into()))
+            Ok(Err("nested prepared transaction".into()))
         }
         _ => decode_change(from),
     }

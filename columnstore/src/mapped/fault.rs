@@ -87,7 +87,7 @@ pub(super) fn watch(start: usize, length: usize) -> io::Result<&'static Slot> {
         SLOTS_OF_ALL.next.store(std::ptr::from_ref(more).cast_mut(), Ordering::SeqCst);
         free.extend(more.slots.iter());
     }
-    let slot = free.pop().ok_or_else(|| io::Error::other("no place for a map"))?;
+    let slot = free.pop().ok_or_else(|| io::Error::other("too many memory mappings"))?;
     slot.set(start, start + length);
     Ok(slot)
 }

@@ -102,7 +102,7 @@ impl Column {
                 match &zone.min {
                     Some(crate::Datum::Bytes(min)) if min.len() >= length => *prefix = min[..length].to_vec(),
                     _ if length == 0 => prefix.clear(),
-                    _ => return Err("its block zones name a prefix that it does not have".into()),
+                    _ => return Err("its block zone maps reference a missing prefix".into()),
                 }
                 *exact = exact_keys;
             }

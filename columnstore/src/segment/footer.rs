@@ -104,7 +104,7 @@ fn read_column(from: column::Reader<'_>, rows: u64) -> capnp::Result<Result<Colu
         return Ok(Err(format!("unknown encoding {}", from.get_encoding())));
     };
     let Some(sketch) = Sketch::from_bytes(from.get_sketch()?) else {
-        return Ok(Err("its distinct-count sketch is wrong".into()));
+        return Ok(Err("its distinct-count sketch is invalid".into()));
     };
     let ty = match read_type(from.get_type()?) {
         Ok(ty) => ty,

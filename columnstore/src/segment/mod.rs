@@ -353,7 +353,7 @@ impl Segment {
     }
 
     fn no_column(&self, ordinal: usize) -> Error {
-        Error::Invalid(format!("there is no column {ordinal} in {}", self.path().display()))
+        Error::Invalid(format!("column {ordinal} does not exist in {}", self.path().display()))
     }
 
     /// All rows of some columns, as [`Segment::values`].

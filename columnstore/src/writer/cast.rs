@@ -39,12 +39,10 @@ pub(super) fn cast(array: &ArrayRef, ty: &DataType) -> Result<ArrayRef> {
             DataType::Timestamp(..) => "TIMESTAMP",
             _ => "TIME",
         };
-        return Err(format!(
-            "a number is no {name}, as it does not say what it counts: load it into a BIGINT column, and use to_timestamp(seconds)"
-        ));
+        return Err(format!("cannot convert a number to {name}: load it into a BIGINT column and use to_timestamp(seconds)"));
     }
     if from_time {
-        return Err("a date or a time is no number: load it into a DATE, TIME or TIMESTAMP column".into());
+        return Err("cannot convert a date or time to a number: load it into a DATE, TIME or TIMESTAMP column".into());
     }
     check_digits(array)?;
     let cast = by_arrow(array, ty)?;
@@ -119,7 +117,7 @@ fn check_digits(array: &ArrayRef) -> Result<()> {
 
 /// Rejects numbers that lost a fraction when they became integers.
 fn check_whole(array: &ArrayRef, integers: &ArrayRef) -> Result<()> {
-    const FRACTION: &str = "has a fraction, and the column only whole numbers";
+    const FRACTION: &str = "has a fraction, but the column has an integer type";
     macro_rules! floats {
         ($ty:ty, $value:expr) => {{
             let array = array.as_primitive::<$ty>();

@@ -195,7 +195,7 @@ impl TableWriter {
     /// [`Error::Io`], and [`Error::Invalid`] if a push failed before.
     pub fn prepare(&mut self) -> Result<()> {
         if self.failed {
-            return Err(Error::Invalid(format!("rows for table '{}' could not be written before", self.table.name())));
+            return Err(Error::Invalid(format!("an earlier write to table '{}' failed", self.table.name())));
         }
         for partition in 0..self.buffers.len() {
             while self.buffers[partition].rows() > 0 {

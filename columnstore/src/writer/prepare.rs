@@ -123,22 +123,27 @@ pub(crate) fn canonical_column(def: &TableDef, column: &ColumnDef, array: &Array
     if let Some(limit) = column.max_length()
         && let Some((row, length)) = too_long(&array, limit)
     {
-        return Err(refused(Cause::TooLong, row, &format_args!("a value of length {length} does not fit {}", column.sql_type)));
+        return Err(refused(
+            Cause::TooLong,
+            row,
+            &format_args!("a value of length {length} is too long for {}", column.sql_type),
+        ));
     }
     if let Some(choices) = column.choices()
         && let Some(strings) = array.as_string_view_opt()
         && let Some(row) =
             (0..strings.len()).find(|row| strings.is_valid(*row) && !choices.iter().any(|c| c == strings.value(*row)))
     {
-        return Err(refused(Cause::WrongValue, row, &format_args!("'{}' is none of {}", strings.value(row), column.sql_type)));
+        return Err(refused(Cause::WrongValue, row, &format_args!("'{}' is not one of {}", strings.value(row), column.sql_type)));
     }
     if column.is_uuid() {
-        return uuids(&array).map_err(|(row, text)| refused(Cause::WrongValue, row, &format_args!("'{text}' is no UUID")));
+        return uuids(&array)
+            .map_err(|(row, text)| refused(Cause::WrongValue, row, &format_args!("'{text}' is not a valid UUID")));
     }
     if column.is_json()
         && let Some((row, what)) = no_json(&array)
     {
-        return Err(refused(Cause::WrongValue, row, &format_args!("this is no JSON: {what}")));
+        return Err(refused(Cause::WrongValue, row, &format_args!("invalid JSON: {what}")));
     }
     Ok(array)
 }

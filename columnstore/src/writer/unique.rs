@@ -61,7 +61,7 @@ fn look(table: &Arc<Table>, segment: &Arc<Segment>, others: &[&Partition], origi
         if let Some(row) = row {
             let named = origins.get(&segment.id()).and_then(|origins| origins.name(&table.def, row));
             let named = named.unwrap_or_else(|| format!("table '{}': rows cannot be loaded", table.name()));
-            let what = format!("{named}: there is a row with {} {} already", key.name, sought.text(row));
+            let what = format!("{named}: duplicate key {} {} already exists", key.name, sought.text(row));
             return Err(Error::DuplicateKey(what));
         }
     }

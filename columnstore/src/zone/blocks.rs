@@ -72,11 +72,11 @@ pub(crate) fn encode_blocks(spans: &[KeySpan], space: &KeySpace) -> Vec<u8> {
 impl BlockZones {
     /// Checks the bytes.
     pub(crate) fn open(bytes: Buffer, rows: usize) -> Result<BlockZones, String> {
-        let header: &[u8; HEADER] = bytes.first_chunk().ok_or("block zones are cut short")?;
+        let header: &[u8; HEADER] = bytes.first_chunk().ok_or("block zones are truncated")?;
         let blocks = rows.div_ceil(BLOCK_ROWS);
         let word = |at: usize| [header[at], header[at + 1]];
         if header[..4] != (blocks as u32).to_le_bytes() {
-            return Err("block zones are of another number of blocks".into());
+            return Err("block zone maps do not match the block count".into());
         }
         let (width, has_nulls) = (usize::from(header[4]), header[5] == 1);
         let mut base = [0; 16];

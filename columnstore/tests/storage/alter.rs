@@ -292,7 +292,7 @@ fn what_cannot_be_changed_is_refused() {
     let strict = ColumnDef { nullable: false, ..column("n", DataType::Int64) };
     let two: ArrayRef = Arc::new(Int64Array::from(vec![1, 2]));
     let refused = [
-        (AlterTable::DropColumn("none".into()), "no column 'none'"),
+        (AlterTable::DropColumn("none".into()), "column 'none' does not exist"),
         (AlterTable::DropColumn("id".into()), "SHARD KEY"),
         (rename("small", "KIND"), "twice"),
         (add("Kind", DataType::Int64, None), "twice"),
@@ -318,7 +318,7 @@ fn what_cannot_be_changed_is_refused() {
         assert!(matches!(database.alter_table("wide", &AlterTable::RenameTable(name.into())), Err(Error::AlreadyExists(_))));
     }
     let last = database.alter_table("lone", &AlterTable::DropColumn("a".into())).unwrap_err().to_string();
-    assert!(last.contains("the last one"), "{last}");
+    assert!(last.contains("the only column"), "{last}");
     assert!(matches!(database.alter_table("none", &rename("a", "b")), Err(Error::NoSuchTable(_))));
     assert_eq!(*database.table("wide").unwrap().def, TableDef { partitions: 3, ..wide_table("wide") });
 }

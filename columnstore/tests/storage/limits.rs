@@ -67,7 +67,7 @@ fn a_commit_that_no_record_can_hold_is_refused_and_changes_nothing() {
     };
     let error = delete(2).unwrap_err();
     assert!(matches!(error, Error::Invalid(_)), "{error:?}");
-    assert!(error.to_string().contains("one commit can have 4000: nothing was changed"), "{error}");
+    assert!(error.to_string().contains("the limit for one commit is 4000: nothing was changed"), "{error}");
     assert_eq!(database.table("t").unwrap().rows(), 8000);
     delete(100).unwrap();
     drop(database);

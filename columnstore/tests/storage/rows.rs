@@ -238,7 +238,7 @@ fn a_duplicate_key_in_a_load_is_named() {
         writer.push(&rows(ids(2150))).unwrap();
         let error = writer.finish().unwrap_err();
         assert!(matches!(error, Error::DuplicateKey(_)), "{error:?}");
-        let expected = format!("b.csv: table 't', line {}: there is a row with PRIMARY (30) already", stray + 2);
+        let expected = format!("b.csv: table 't', line {}: duplicate key PRIMARY (30) already exists", stray + 2);
         assert_eq!(error.to_string(), expected);
     }
     // Of two rows of one load, one is named; and none if the numbers mean nothing.
@@ -303,10 +303,10 @@ fn values_that_do_not_fit_are_named_and_never_changed() {
         refused(&ty, decimals(vec![-long]), "row 1: -1");
         into(&ty, decimals(vec![10i128.pow(36) - 1])).unwrap();
     }
-    refused(&micros, Arc::new(Int64Array::from(vec![1_700_000_000])), "a number is no TIMESTAMP");
-    refused(&DataType::Date32, Arc::new(Int64Array::from(vec![20_240_101])), "a number is no DATE");
-    refused(&DataType::Int64, Arc::new(Date32Array::from(vec![19_000])), "a date or a time is no number");
-    refused(&DataType::Int64, Arc::new(TimestampMicrosecondArray::from(vec![1])), "a date or a time is no number");
+    refused(&micros, Arc::new(Int64Array::from(vec![1_700_000_000])), "cannot convert a number to TIMESTAMP");
+    refused(&DataType::Date32, Arc::new(Int64Array::from(vec![20_240_101])), "cannot convert a number to DATE");
+    refused(&DataType::Int64, Arc::new(Date32Array::from(vec![19_000])), "cannot convert a date or time to a number");
+    refused(&DataType::Int64, Arc::new(TimestampMicrosecondArray::from(vec![1])), "cannot convert a date or time to a number");
     assert_eq!(into(&micros, Arc::new(Int64Array::from(vec![None, None]))).unwrap().null_count(), 2);
     refused(&micros, Arc::new(TimestampSecondArray::from(vec![0, i64::MAX / 1000])), "row 2: ");
     let cut: ArrayRef = Arc::new(TimestampNanosecondArray::from(vec![1_234_567]));

@@ -41,7 +41,7 @@ fn a_read_error_is_an_error_of_that_column_and_not_the_end() {
     let names_it = |error: &Error| {
         let text = error.to_string();
         assert!(matches!(error, Error::Io { .. }), "{error:?}");
-        assert!(text.starts_with(&segment.path().display().to_string()) && text.contains("cannot read byte "), "{text}");
+        assert!(text.starts_with(&segment.path().display().to_string()) && text.contains("read error at byte "), "{text}");
     };
     // What was never read, and what was, and is dropped with the file's end.
     names_it(&values(2).unwrap_err());

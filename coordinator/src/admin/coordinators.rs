@@ -23,7 +23,7 @@ impl ClusterAdmin {
         let voter = |id| consensus.members().iter().any(|member| member.id == id && member.voter);
         match known {
             Some(id) if status.node == id.0 && voter(id) => {
-                return Err(Error::Invalid(format!("coordinator '{address}' is there already")));
+                return Err(Error::Invalid(format!("coordinator '{address}' already exists")));
             }
             Some(id) if status.node != 0 && status.node != id.0 => return Err(elsewhere(address, status.node)),
             Some(id) if status.node == 0 => {
@@ -37,7 +37,7 @@ impl ClusterAdmin {
             self.membership.change(&Command::AddCoordinator { address: address.to_owned() })?;
         }
         let id = self.catalog().coordinator(address).map(|(id, _)| id);
-        let id = id.ok_or_else(|| Error::retryable(format!("coordinator '{address}' was removed while it was added")))?;
+        let id = id.ok_or_else(|| Error::retryable(format!("coordinator '{address}' was removed while it was being added")))?;
         peer.adopt(id.0)?;
         consensus.add_voter(id, address).map_err(consensus_error)?;
         Ok(format!("coordinator {address} added"))
@@ -78,6 +78,6 @@ impl ClusterAdmin {
 
 fn elsewhere(address: &str, number: u64) -> Error {
     Error::Invalid(format!(
-        "{address} is coordinator {number} of another cluster, or was removed from this one: stop it, empty its folder and start it again"
+        "{address} is coordinator {number} of another cluster, or was removed from this one: stop it, empty its data directory and restart it"
     ))
 }

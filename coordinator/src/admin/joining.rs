@@ -44,8 +44,7 @@ impl ClusterAdmin {
         self.check_unused(address, &*leaf)?;
         let held = leaf.status()?;
         if let Some(database) = held.iter().find(|d| !d.ordinals.is_empty()) {
-            let what =
-                format!("leaf {address} has partitions of a database '{}': only an empty leaf can be added", database.name);
+            let what = format!("leaf {address} has partitions of database '{}': only an empty leaf can be added", database.name);
             return Err(Error::Invalid(what));
         }
         for database in self.catalog().databases.values() {
@@ -70,14 +69,14 @@ impl ClusterAdmin {
         let mut same =
             known.iter().filter(|(_, report)| report.incarnation == process).filter_map(|(id, _)| catalog.leaves.get(id));
         if let Some(Leaf { address: other, .. }) = same.next() {
-            return Err(Error::Invalid(format!("{address} is leaf {other} of this cluster: it is there already")));
+            return Err(Error::Invalid(format!("{address} already exists in this cluster as leaf {other}")));
         }
         if silent < ORDERED {
             // A leaf that was removed here shortly before gets no more orders.
             std::thread::sleep(ORDERED);
             if leaf.holdings()?.silent < ORDERED / 2 {
-                let what = format!("leaf {address} gets orders from the coordinators of another cluster");
-                return Err(Error::Invalid(format!("{what}: REMOVE LEAF there first")));
+                let what = format!("leaf {address} belongs to another cluster");
+                return Err(Error::Invalid(format!("{what}: run REMOVE LEAF there first")));
             }
         }
         Ok(())
@@ -89,7 +88,7 @@ impl ClusterAdmin {
             return Ok(());
         }
         let Some(_giving) = self.giving.try_lock_for(limit) else {
-            return Err(Error::retryable("another leaf is given the REFERENCE tables"));
+            return Err(Error::retryable("the REFERENCE tables are being copied to another leaf"));
         };
         if self.catalog().leaf(address).is_none_or(|(_, leaf)| is_online(leaf)) {
             return Ok(());
@@ -99,7 +98,9 @@ impl ClusterAdmin {
         // Databases and tables may have been made meanwhile.
         if !self.is_whole(address)? {
             self.decide(&Command::FallBehind { address: address.to_owned() })?;
-            return Err(Error::retryable(format!("databases or tables were made while leaf {address} was given the others")));
+            return Err(Error::retryable(format!(
+                "databases or tables were created while leaf {address} was being synchronized"
+            )));
         }
         self.let_in(address)
     }
@@ -145,7 +146,7 @@ impl ClusterAdmin {
             self.supervision.heard(id);
         }
         self.decide(&Command::SetLeafState { address: address.to_owned(), state: LeafState::Online })?;
-        tracing::info!(leaf = address, "a leaf takes part");
+        tracing::info!(leaf = address, "leaf joined");
         Ok(())
     }
 

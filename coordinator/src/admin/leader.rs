@@ -21,8 +21,7 @@ const CATCH_UP: Duration = Duration::from_millis(1500);
 /// How long a coordinator may be behind the leader before a session goes on without the change that it made.
 const BEHIND: Duration = Duration::from_secs(5);
 
-const NO_MAJORITY: &str =
-    "nothing was changed: a majority of the coordinators must be up and reach each other (SHOW AGGREGATORS tells which are)";
+const NO_MAJORITY: &str = "nothing was changed: a majority of the coordinators must be up and connected (see SHOW AGGREGATORS)";
 
 /// The outcome of a statement for the leader.
 enum Asked {
@@ -73,7 +72,7 @@ impl ClusterAdmin {
         };
         let peer = match self.membership.peers().peer(&leader.address) {
             Ok(peer) => peer,
-            Err(failure) => return Ok(Asked::NoLeader(format!("the leading coordinator does not answer: {failure}"))),
+            Err(failure) => return Ok(Asked::NoLeader(format!("the leader is not responding: {failure}"))),
         };
         let replaced = || consensus.leader().is_some_and(|other| other.id != leader.id);
         let end = Cancelled::default();
@@ -96,10 +95,10 @@ impl ClusterAdmin {
             Ok(Decided::Done { text, changed, rows, version }) => {
                 Ok(Asked::Done { outcome: given(text, rows)?, changed, version })
             }
-            Ok(Decided::NotLeader) => Ok(Asked::NoLeader(format!("{} does not lead the cluster any more", leader.address))),
-            Err(_) if end.load(Ordering::Relaxed) => Err(Error::retryable(
-                "another coordinator leads now: whether the statement was done is not known, look before it is repeated",
-            )),
+            Ok(Decided::NotLeader) => Ok(Asked::NoLeader(format!("{} is no longer the leader", leader.address))),
+            Err(_) if end.load(Ordering::Relaxed) => {
+                Err(Error::retryable("the leader changed during the statement: its outcome is unknown, check it before retrying"))
+            }
             Err(failure) => Err(failure.into()),
         }
     }

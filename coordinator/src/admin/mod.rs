@@ -128,14 +128,14 @@ impl ClusterAdmin {
     pub(crate) fn claim(&self, database: &str, table: &str) -> Result<Claim> {
         let name = (database.to_lowercase(), table.to_lowercase());
         if !self.making.lock().insert(name.clone()) {
-            return Err(Error::retryable(format!("table '{table}' is being made by another statement")));
+            return Err(Error::retryable(format!("table '{table}' is being created by another statement")));
         }
         Ok(Claim { making: self.making.clone(), name })
     }
 
     /// Claims the name of a database that is to be made, as [`ClusterAdmin::claim`] does that of a table.
     fn claim_database(&self, name: &str) -> Result<Claim> {
-        let free = |_| Error::retryable(format!("database '{name}' is being made by another statement"));
+        let free = |_| Error::retryable(format!("database '{name}' is being created by another statement"));
         self.claim(name, "").map_err(free)
     }
 

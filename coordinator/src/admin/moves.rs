@@ -112,8 +112,8 @@ impl ClusterAdmin {
                 self.decide(&Command::SetJob { database: name.to_owned(), job: Some(job) })?;
             }
             if cancel.check().is_err() {
-                let how = format!("SHOW REBALANCE STATUS ON {name} tells how far it is, CANCEL REBALANCE ON {name} ends it");
-                return Err(Error::Invalid(format!("the work goes on without this statement: {how}")));
+                let how = format!("monitor it with SHOW REBALANCE STATUS ON {name}, or stop it with CANCEL REBALANCE ON {name}");
+                return Err(Error::Invalid(format!("the operation continues in the background: {how}")));
             }
             std::thread::sleep(LOOK);
         }
@@ -134,13 +134,13 @@ impl ClusterAdmin {
     /// REMOVE LEAF: moves what it has to other leaves first, unless it is to go at once.
     pub(super) fn remove_leaf(&self, address: &str, force: bool, cancel: &CancelToken) -> Result<String> {
         let catalog = self.catalog();
-        let (id, leaf) = catalog.leaf(address).ok_or_else(|| Error::Invalid(format!("there is no leaf {address}")))?;
+        let (id, leaf) = catalog.leaf(address).ok_or_else(|| Error::Invalid(format!("leaf {address} does not exist")))?;
         if !force && leaf.state == LeafState::Online {
             for (name, database) in &catalog.databases {
                 if database.partitions.iter().any(|p| p.copies.all().any(|copy| copy == id)) {
                     self.run_job(name, Job::Drain(id), cancel).map_err(|error| {
-                        let what = format!("leaf {address} has partitions of database '{name}' that cannot be moved away");
-                        Error::Invalid(format!("{what}: {error}. Use FORCE to give them up"))
+                        let what = format!("leaf {address} has partitions of database '{name}' that cannot be moved");
+                        Error::Invalid(format!("{what}: {error}. Use FORCE to discard them"))
                     })?;
                 }
             }
@@ -186,13 +186,15 @@ impl ClusterAdmin {
     /// Refused if a partition would be off line.
     fn check_detach(&self, address: &str, force: bool) -> Result<()> {
         let catalog = self.catalog();
-        let (id, _) = catalog.leaf(address).ok_or_else(|| Error::Invalid(format!("there is no leaf {address}")))?;
+        let (id, _) = catalog.leaf(address).ok_or_else(|| Error::Invalid(format!("leaf {address} does not exist")))?;
         let online = |id: &NodeId| catalog.is_online(*id);
         for (name, database) in &catalog.databases {
             let alone = |p: &stoa_catalog::Partition| p.copies.master == Some(id) && !p.copies.replicas.iter().any(online);
             if let Some(partition) = database.partitions.iter().position(alone).filter(|_| !force) {
                 let way_out = format!("RESTORE REDUNDANCY ON {name} first, or use FORCE");
-                let what = format!("partition {partition} of '{name}' would be off line: no other leaf has all of it: {way_out}");
+                let what = format!(
+                    "partition {partition} of '{name}' would go offline because it has no synchronized replica: {way_out}"
+                );
                 return Err(Error::Invalid(what));
             }
         }
@@ -212,7 +214,7 @@ impl ClusterAdmin {
         let addresses: Vec<String> = match address {
             Some(address) => vec![catalog.leaf(address).map(|(_, leaf)| leaf.address.clone())]
                 .into_iter()
-                .map(|known| known.ok_or_else(|| Error::Invalid(format!("there is no leaf {address}"))))
+                .map(|known| known.ok_or_else(|| Error::Invalid(format!("leaf {address} does not exist"))))
                 .collect::<Result<_>>()?,
             None => detached.map(|leaf| leaf.address.clone()).collect(),
         };

@@ -16,7 +16,7 @@ use crate::processes::{Process, node_of, node_of_connection};
 /// The time that another coordinator has for its reply.
 pub(super) const REPLY_LIMIT: Duration = Duration::from_secs(2);
 
-const SILENT: &str = "(this coordinator does not answer: what runs on it is not known)";
+const SILENT: &str = "(this coordinator is not responding: its statements are unknown)";
 
 /// Whether a user may see and end what runs.
 fn may(auth: &AuthContext<'_>, process: &Process) -> bool {
@@ -95,8 +95,7 @@ impl ClusterAdmin {
         if self.kill_own(number, auth) {
             return done();
         }
-        let nothing =
-            || Err(Error::Known(Cause::NoQuery, format!("no query {number} runs: SHOW PROCESSLIST lists those that do")));
+        let nothing = || Err(Error::Known(Cause::NoQuery, format!("query {number} is not running: see SHOW PROCESSLIST")));
         let (catalog, user) = (self.catalog(), auth.user.to_owned());
         let owner = node_of(number).or_else(|| node_of_connection(number)).filter(|node| *node != self.node());
         let Some(owner) = owner.and_then(|node| catalog.coordinators.get(&NodeId(node))) else { return nothing() };
@@ -104,8 +103,8 @@ impl ClusterAdmin {
             Some((_, Some(true))) => done(),
             Some((_, Some(false))) => nothing(),
             _ => {
-                let what = format!("the coordinator {}, on which query {number} would run, does not answer", owner.address);
-                Err(Error::retryable(format!("{what}: whether it ends is not known")))
+                let what = format!("coordinator {}, which owns query {number}, is not responding", owner.address);
+                Err(Error::retryable(format!("{what}: the query may still be running")))
             }
         }
     }

@@ -38,8 +38,8 @@ impl ClusterAdmin {
         for address in addresses {
             let holdings = self.leaves.leaf(address)?.holdings()?;
             if holdings.silent < ORPHANED {
-                let what = format!("leaf {address} got orders {:.1} s ago", holdings.silent.as_secs_f64());
-                let way_out = "its cluster has a coordinator that leads: connect to that one, or stop it for good first";
+                let what = format!("leaf {address} received a heartbeat {:.1} s ago", holdings.silent.as_secs_f64());
+                let way_out = "its cluster still has a leader: connect to that coordinator, or shut it down permanently first";
                 return Err(Error::Invalid(format!("{what}: {way_out}")));
             }
             held.insert(address.clone(), holdings);
@@ -55,7 +55,7 @@ fn check_empty(catalog: &Catalog) -> Result<()> {
     }
     let (leaves, databases) = (count(catalog.leaves.len(), "leaf"), count(catalog.databases.len(), "database"));
     let what = format!("the catalog has {leaves} and {databases}");
-    let way_out = "RECOVER is for new coordinators in place of lost ones; ADD LEAF adds a leaf";
+    let way_out = "RECOVER only replaces lost coordinators; use ADD LEAF to add a leaf";
     Err(Error::Invalid(format!("{what}: {way_out}")))
 }
 

@@ -71,8 +71,8 @@ impl ClusterAdmin {
         }
         let wait = |other: &Leaf| {
             let what = format!("leaf {address} may lack rows of REFERENCE tables that leaf {} has", other.address);
-            let way_out = format!("REMOVE LEAF '{}' FORCE if it is lost for good", other.address);
-            Err(Error::retryable(format!("{what}: that one is to be online first; {way_out}")))
+            let way_out = format!("use REMOVE LEAF '{}' FORCE if it is permanently lost", other.address);
+            Err(Error::retryable(format!("{what}: bring that leaf online first; {way_out}")))
         };
         if let Some(whole) = catalog.leaves.values().find(|leaf| !leaf.behind) {
             return wait(whole);
@@ -168,7 +168,7 @@ fn copy(shared: &Shared, database: &str, def: &TableDef, (address, leaf): (&str,
     let all = session.query(&format!("SELECT * FROM \"{}\"", def.name.replace('"', "\"\"")), &CancelToken::default())?;
     let now = shared.admin.database(database)?.tables.get(&def.name.to_lowercase()).map(|now| now.version());
     if now != Some(def.version()) {
-        return Err(Error::retryable(format!("table '{}' was altered while it was copied: try again", def.name)));
+        return Err(Error::retryable(format!("table '{}' was altered while it was being copied: try again", def.name)));
     }
     // What is in doubt there would keep the table, and is in the rows that it gets if it was committed.
     for one in leaf.in_doubt()?.iter().filter(|one| (one.database.as_str(), one.ordinal) == (database, REFERENCE)) {

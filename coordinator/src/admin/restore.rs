@@ -23,7 +23,7 @@ impl ClusterAdmin {
         let (backup, definitions) = Definitions::find(&place, from, database)?;
         if self.catalog().database(name).is_ok() {
             let way_out = format!("DROP DATABASE {name}, or RESTORE DATABASE {database} AS another name");
-            return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' is there already: {way_out}")));
+            return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists: {way_out}")));
         }
         let _claim = self.claim_database(name)?;
         let planned = planned(&self.catalog(), name, &definitions)?;

@@ -13,7 +13,7 @@ use super::{ClusterAdmin, view_of};
 use crate::access::AuthContext;
 use crate::observer::{FAILED_DISK, clock, room};
 
-const NO_MAJORITY: &str = "no majority of the coordinators answers: nothing can be changed, and queries go on";
+const NO_MAJORITY: &str = "no majority of the coordinators is reachable: the catalog is read-only, but queries still run";
 
 /// Host and port of an address.
 pub(super) fn parts(address: &str) -> (String, String) {
@@ -44,12 +44,12 @@ fn details(leaf: &Leaf, reply: &stoa_rpc::Result<Probe<Report>>, kept_out: &BTre
     };
     if leaf.state == LeafState::Offline {
         let why = kept_out.get(&leaf.address).cloned();
-        return why.unwrap_or_else(|| "it answers, and takes part once a coordinator that leads has let it".to_owned());
+        return why.unwrap_or_else(|| "it is reachable and waiting for the leader to admit it".to_owned());
     }
     let apart = reply.ahead.and_then(|ahead| clock("this leaf", ahead));
     let failed = reply.answer.copies.iter().find(|copy| !copy.failure.is_empty());
     let failed =
-        failed.map(|copy| format!("the copy of partition {} of '{}' fails: {}", copy.ordinal, copy.database, copy.failure));
+        failed.map(|copy| format!("the copy of partition {} of '{}' is failing: {}", copy.ordinal, copy.database, copy.failure));
     let all: Vec<String> = reply.answer.free.and_then(room).into_iter().chain(failed).chain(apart).collect();
     all.join("; ")
 }
@@ -101,7 +101,7 @@ impl ClusterAdmin {
             let (master, role) = if leader == Some(id) { ("1", "leader") } else { ("0", "follower") };
             let (master, role, node) = (master.to_owned(), role.to_owned(), id.0.to_string());
             let details = match &reply {
-                None => Some("it does not answer".to_owned()),
+                None => Some("it is not responding".to_owned()),
                 Some(_) if id == own && majority == Majority::Lost => Some(NO_MAJORITY.to_owned()),
                 Some(_) if id == own && majority == Majority::Failed => Some(FAILED_DISK.to_owned()),
                 Some(reply) => reply.ahead.and_then(|ahead| clock("this coordinator", ahead)),

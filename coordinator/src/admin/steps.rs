@@ -164,9 +164,9 @@ pub(super) fn check_room(
         let Some(free) = reports.get(&leaf).and_then(|report| report.free) else { continue };
         if wanted > free - free / 10 {
             let address = catalog.leaves.get(&leaf).map_or("", |leaf| &leaf.address);
-            let what = format!("leaf {address} would get copies of {wanted} bytes, and its disk has {free} free");
+            let what = format!("leaf {address} needs {wanted} bytes for new copies, but its disk has {free} free");
             return Err(Error::Invalid(format!(
-                "{what}: make room there, or add a leaf. Nothing of '{}' was moved",
+                "{what}: free disk space, or add a leaf. No partitions of '{}' were moved",
                 database.name
             )));
         }

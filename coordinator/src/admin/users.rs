@@ -16,7 +16,7 @@ impl ClusterAdmin {
         let done = match command {
             UserCommand::Create { name, password, if_not_exists, method } => {
                 if *if_not_exists && catalog.user(name).is_some() {
-                    format!("user '{name}' is there already")
+                    format!("user '{name}' already exists")
                 } else {
                     let password_hash = access::hash(&password.0, method == access::NATIVE)?;
                     self.change(&Command::CreateUser { name: name.clone(), password_hash })?;
@@ -25,7 +25,7 @@ impl ClusterAdmin {
             }
             UserCommand::Drop { name, if_exists } => {
                 if *if_exists && catalog.user(name).is_none() {
-                    format!("there is no user '{name}'")
+                    format!("user '{name}' does not exist")
                 } else {
                     self.change(&Command::DropUser(name.clone()))?;
                     format!("user '{name}' dropped")
@@ -80,7 +80,7 @@ fn granted(grant: &Grant, database: &str) -> Result<(BTreeSet<Privilege>, Scope)
     let privilege = |name: &String| {
         Privilege::parse(name).ok_or_else(|| {
             let all: Vec<String> = Privilege::ALL.iter().map(ToString::to_string).collect();
-            Error::Invalid(format!("there is no privilege {name}: there are ALL, {}", all.join(", ")))
+            Error::Invalid(format!("unknown privilege {name}: valid privileges are ALL, {}", all.join(", ")))
         })
     };
     Ok((grant.privileges.iter().map(privilege).collect::<Result<_>>()?, scope))
@@ -89,9 +89,9 @@ fn granted(grant: &Grant, database: &str) -> Result<(BTreeSet<Privilege>, Scope)
 fn show_grants(catalog: &Catalog, name: &str) -> Result<Outcome> {
     let Some(user) = catalog.user(name) else {
         if catalog.users.is_empty() {
-            return Err(Error::Invalid("this cluster has no users: everybody may do everything".into()));
+            return Err(Error::Invalid("this cluster has no users: access is unrestricted".into()));
         }
-        return Err(Error::Invalid(format!("there is no user '{name}'")));
+        return Err(Error::Invalid(format!("user '{name}' does not exist")));
     };
     let row = |(scope, privileges): (Scope, BTreeSet<Privilege>)| {
         let names: Vec<String> = privileges.iter().map(ToString::to_string).collect();

@@ -9,7 +9,7 @@ use super::ClusterAdmin;
 /// Partitions of a database that are off line, and what brings them back.
 pub(super) fn offline(catalog: &Catalog, database: &Database) -> Option<String> {
     let offline = catalog.offline(database);
-    let what = || format!("{} off line: {}", partitions_are(&offline, &database.name), catalog.way_back(database, &offline));
+    let what = || format!("{} offline: {}", partitions_are(&offline, &database.name), catalog.way_back(database, &offline));
     (!offline.is_empty()).then(what)
 }
 

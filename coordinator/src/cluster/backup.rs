@@ -85,7 +85,7 @@ fn freeze(shared: &Shared, name: &str) -> Result<Frozen> {
     })?;
     shared.admin.confirm()?;
     if !is_same(database, &shared.admin.catalog()) {
-        let what = format!("partitions or tables of '{name}' changed while the backup began");
+        let what = format!("partitions or tables of '{name}' changed while the backup was starting");
         return Err(Error::retryable(what));
     }
     let committed = committed(&leaves)?;

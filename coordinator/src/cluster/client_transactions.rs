@@ -50,7 +50,7 @@ struct Call {
 impl Call {
     fn new(decisions: Arc<dyn Decisions>) -> Result<Call> {
         if decisions.number() & RANDOM == 0 {
-            let what = "a number for a statement is random, with the highest bit set";
+            let what = "a statement ID must be random, with the highest bit set";
             return Err(Failure::new(FailureKind::User, what).into());
         }
         Ok(Call { decisions, began: Instant::now(), taken: false })
@@ -106,7 +106,7 @@ impl ClientTransactions {
             _ => return Ok(()),
         };
         decisions.note(transaction).map_err(|failure| {
-            tracing::debug!(transaction, %failure, "a transaction is not decided: its client does not know it");
+            tracing::debug!(transaction, %failure, "transaction not committed: the client did not acknowledge its ID");
             stoa_exec::Error::Cancelled.into()
         })
     }

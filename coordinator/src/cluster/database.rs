@@ -92,7 +92,7 @@ impl Database {
     /// # Errors
     /// If no leaf is online.
     pub(super) fn home(&self) -> Result<&String> {
-        let none = || Error::retryable("no leaf is online: SHOW LEAVES tells which there are");
+        let none = || Error::retryable("no leaf is online: see SHOW LEAVES");
         self.serving().first().copied().or_else(|| self.leaves.first()).ok_or_else(none)
     }
 
@@ -112,7 +112,7 @@ impl Database {
         let leaves: BTreeSet<&String> = ordinals.iter().filter_map(|ordinal| self.away.get(ordinal)).flatten().collect();
         let way_out = match list(leaves.into_iter().cloned().collect()) {
             none if none.is_empty() => "no leaf has a copy: DROP DATABASE, and load it again".to_owned(),
-            leaves => format!("copies are on {leaves}: start what SHOW LEAVES does not call online"),
+            leaves => format!("copies are on {leaves}: start the offline leaves (see SHOW LEAVES)"),
         };
         Error::retryable(format!("{what} of database '{}' is offline; {way_out}", self.name))
     }

@@ -165,7 +165,7 @@ impl<'a> QueryOnDatabases<'a> {
         {
             self.sent.lock().insert(number, database.clone());
         }
-        let missing = || stoa_exec::Error::Internal("a fragment is of a database that the query does not read".into());
+        let missing = || stoa_exec::Error::Internal("a fragment references a database that the query does not read".into());
         let leaves = self.all.get(&database).ok_or_else(missing)?;
         let mut fragment = fragment.clone();
         for plan in fragment.query.plans_mut().into_iter().filter(|_| database.is_some()) {
@@ -212,6 +212,6 @@ impl Fragments for QueryOnDatabases<'_> {
 
 /// The error of a change of another database than that of the transaction.
 pub(super) fn one_database(name: &str) -> Error {
-    let way_out = "COMMIT it first, or USE the other one before BEGIN";
-    Error::Invalid(format!("table '{name}' is of another database than the transaction, which changes one: {way_out}"))
+    let way_out = "COMMIT first, or USE that database before BEGIN";
+    Error::Invalid(format!("table '{name}' is in another database, and a transaction can modify only one: {way_out}"))
 }

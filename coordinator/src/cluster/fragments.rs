@@ -94,7 +94,7 @@ impl<'a> QueryOnLeaves<'a> {
     fn lost(&self, leaves: &[String]) -> Result<(), Failure> {
         let Ok(now) = self.shared.admin.database(&self.database.name) else { return Ok(()) };
         match leaves.iter().find(|leaf| !now.leaves.contains(leaf) && !now.detached.contains(leaf)) {
-            Some(gone) => Err(Failure::new(FailureKind::Retryable, format!("leaf {gone} is not online any more"))),
+            Some(gone) => Err(Failure::new(FailureKind::Retryable, format!("leaf {gone} is no longer online"))),
             None => Ok(()),
         }
     }
@@ -360,7 +360,7 @@ pub(crate) fn in_parallel<T: Sync, R: Send>(
     let Some((first, others)) = items.split_first() else { return Ok(vec![]) };
     std::thread::scope(|scope| {
         let threads: Vec<_> = others.iter().map(|item| scope.spawn(|| each(item))).collect();
-        let defect = |_| Err(Failure::new(FailureKind::Fatal, "a defect stopped a call to a leaf").because(Cause::Defect));
+        let defect = |_| Err(Failure::new(FailureKind::Fatal, "internal error in a call to a leaf").because(Cause::Defect));
         let of_first = each(first);
         let of_others = threads.into_iter().map(|thread| thread.join().unwrap_or_else(defect));
         all_or_worst(std::iter::once(of_first).chain(of_others))

@@ -92,7 +92,7 @@ fn forget(shared: &Shared) {
             None => Ok(()),
         });
     if let Err(failure) = forgotten {
-        tracing::debug!(%failure, "a partition keeps outcomes that it may forget");
+        tracing::debug!(%failure, "could not purge transaction outcomes from a partition");
     }
 }
 
@@ -141,9 +141,9 @@ fn resolve_one(shared: &Shared, address: &str, one: &InDoubt, doubts: &Doubts) {
     match resolved {
         Ok(commit) => {
             let commit = commit.is_some();
-            tracing::info!(transaction, ordinal, commit, leaf = address, "a transaction was in doubt");
+            tracing::info!(transaction, ordinal, commit, leaf = address, "resolved an in-doubt transaction");
         }
-        Err(failure) => tracing::debug!(transaction, %failure, "a transaction stays in doubt"),
+        Err(failure) => tracing::debug!(transaction, %failure, "could not resolve an in-doubt transaction"),
     }
 }
 

@@ -76,7 +76,7 @@ impl PlaceLoad {
             drop(transaction);
             (load, sent.map_err(|failure| at(&address, failure)))
         };
-        let fail = |e| Failure::new(FailureKind::Retryable, format!("no thread for a load: {e}"));
+        let fail = |e| Failure::new(FailureKind::Retryable, format!("cannot start a load thread: {e}"));
         let thread = Builder::new().name("stoa-load".to_owned()).spawn(run).map_err(fail)?;
         Ok(PlaceLoad { place, parts, thread, used: false })
     }
@@ -166,7 +166,7 @@ impl ClusterRows {
         if self.failed.load(Ordering::Relaxed) || load.parts.send((part.rows, origin)).is_err() {
             self.end()?;
             // The thread that takes no more has returned its error.
-            return Err(Failure::new(FailureKind::Fatal, "a load ended without a reason").into());
+            return Err(Failure::new(FailureKind::Fatal, "a load ended unexpectedly").into());
         }
         Ok(())
     }
@@ -175,7 +175,7 @@ impl ClusterRows {
     fn end(&mut self) -> Result<Vec<(Place, Box<dyn Load>)>> {
         let wait = |PlaceLoad { place, parts, thread, used }| {
             drop(parts);
-            let defect = |_| Err(Failure::new(FailureKind::Fatal, "a defect stopped a load").because(Cause::Defect));
+            let defect = |_| Err(Failure::new(FailureKind::Fatal, "internal error during a load").because(Cause::Defect));
             let ended = thread.join().map_or_else(defect, |(load, sent)| sent.map(|()| load));
             ended.map(|load| (place, load, used))
         };
@@ -209,7 +209,7 @@ fn over() -> Error {
 fn given_up(failure: Failure) -> Failure {
     match failure.kind {
         FailureKind::Retryable | FailureKind::Cancelled => {
-            let what = format!("the load was given up, and none of its rows is visible: load them again ({failure})");
+            let what = format!("the load was aborted and no rows were loaded: run the load again ({failure})");
             Failure::new(FailureKind::Retryable, what)
         }
         _ => failure,
@@ -250,7 +250,7 @@ impl Rows for ClusterRows {
         in_parallel(&loads, |(place, load)| load.lock().prepare().map_err(|e| at(&place.0, e))).map_err(given_up)?;
         let ClusterRows { database, def, summaries, transaction, rows, creates, .. } = *self;
         // The threads that had it too have ended.
-        let lasts = || Error::Node(Failure::new(FailureKind::Fatal, "a load goes on after its end"));
+        let lasts = || Error::Node(Failure::new(FailureKind::Fatal, "the load has already finished"));
         let mut transaction = Arc::into_inner(transaction).ok_or_else(lasts)?;
         transaction.touch(loads.iter().map(|(place, _)| place.clone()));
         Box::new(transaction).commit(&CancelToken::default()).map_err(|error| match error {

@@ -95,7 +95,7 @@ impl ClusterStore for Cluster {
     fn send_definitions(&self) {
         for def in self.tables() {
             if let Err(error) = self.send_definition(&def) {
-                tracing::debug!(table = def.name, %error, "a leaf could not be told how a table is");
+                tracing::debug!(table = def.name, %error, "could not send a table definition to a leaf");
             }
         }
     }

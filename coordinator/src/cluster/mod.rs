@@ -199,10 +199,14 @@ impl Cluster {
         self.on_leaves(&database.leaves, &Change::CreateTable { database: self.database.clone(), definition })?;
         let now = self.view()?;
         if def.reference && now.reference != database.reference {
-            return Err(Error::retryable(format!("leaves joined or were lost while '{}' was made: try again", def.name)));
+            return Err(Error::retryable(format!(
+                "leaves joined or were lost while '{}' was being created: try again",
+                def.name
+            )));
         }
         if !def.reference && now.masters != database.masters {
-            let what = format!("partitions of '{}' got other masters while '{}' was made: try again", self.database, def.name);
+            let what =
+                format!("partitions of '{}' changed masters while '{}' was being created: try again", self.database, def.name);
             return Err(Error::retryable(what));
         }
         Ok(database)

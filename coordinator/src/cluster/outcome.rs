@@ -73,14 +73,14 @@ impl Shared {
                 StatementOutcome::Never
             }
             (None, Some(ordinal)) => {
-                StatementOutcome::Unknown(format!("partition {ordinal} of database '{database}' does not answer"))
+                StatementOutcome::Unknown(format!("partition {ordinal} of database '{database}' is not responding"))
             }
         };
         tracing::info!(
             database,
             ?transactions,
             ?outcome,
-            "the coordinator of a statement was lost: its client asks for the outcome"
+            "a client requested the outcome of a statement whose coordinator was lost"
         );
         Ok(outcome)
     }

@@ -17,10 +17,7 @@ impl Cluster {
         let (there, away): (Vec<_>, Vec<_>) = (0..database.masters.len()).partition(|at| database.masters[*at].is_some());
         let left_out = offline && !away.is_empty();
         if left_out && there.is_empty() {
-            return Err(Error::retryable(format!(
-                "all partitions of database '{}' are off line: nothing is left to read",
-                self.database
-            )));
+            return Err(Error::retryable(format!("all partitions of database '{}' are offline", self.database)));
         }
         *self.there.lock() = left_out.then(|| there.into_iter().collect());
         if !left_out {

@@ -26,8 +26,10 @@ impl Shared {
             database.check_held()?;
             let Some(away) = database.away_with_reference() else { return Ok(database) };
             if began.elapsed() > LIMIT {
-                let what = format!("REFERENCE tables of '{name}' cannot be changed: leaf {away} is away, and counts until");
-                return Err(Error::retryable(format!("{what} the coordinator that leads has heard of another one: try again")));
+                let what = format!(
+                    "REFERENCE tables of '{name}' cannot be changed: leaf {away} is offline and cannot be excluded until"
+                );
+                return Err(Error::retryable(format!("{what} the leader has reached another leaf: try again")));
             }
             if let Err(error) = self.announce(database.home()?, name) {
                 tracing::debug!(%error, "a leaf was not notified of a change of REFERENCE tables");

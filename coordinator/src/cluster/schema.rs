@@ -49,7 +49,10 @@ impl Cluster {
     fn place(&self, change: &SchemaChange) -> Result<Placed> {
         let database = parted(change.name()).0.unwrap_or(&self.database);
         if change.redefined().is_some_and(|(_, def)| parted(&def.name).0.unwrap_or(&self.database) != database) {
-            return Err(Error::Invalid(format!("table '{}': a table of a cluster stays in its database", change.name())));
+            return Err(Error::Invalid(format!(
+                "table '{}': moving a table to another database is not supported in a cluster",
+                change.name()
+            )));
         }
         let home = self.on(database);
         let change =

@@ -230,12 +230,12 @@ impl ClusterTransaction {
             batches.extend(read.map_err(|e| at(&place.0, e))?);
         }
         if batches.iter().any(|rows| def.check_rows(rows).is_err()) {
-            return Err(Failure::new(FailureKind::Altered, format!("table '{}' was altered meanwhile", def.name)));
+            return Err(Failure::new(FailureKind::Altered, format!("table '{}' was altered concurrently", def.name)));
         }
         let broken = |why: String| Failure::new(FailureKind::Fatal, format!("leaf {}: {why}", place.0));
         let rows = concat_batches(&def.schema(), &batches).map_err(|e| broken(e.to_string()))?;
         if rows.num_rows() != addresses.len() {
-            return Err(broken(format!("{} rows came for {} addresses", rows.num_rows(), addresses.len())));
+            return Err(broken(format!("received {} rows for {} addresses", rows.num_rows(), addresses.len())));
         }
         Ok(rows)
     }
@@ -347,7 +347,7 @@ impl Transaction for ClusterTransaction {
         let found = in_parallel(&parts, |((address, ordinal), rows)| {
             let sent = numbered(&batch, rows, 1)?;
             let found = self.participants.leaf(address)?.duplicates(&def.name, *ordinal, sent).map_err(|e| at(address, e))?;
-            let strange = || Failure::new(FailureKind::Fatal, format!("leaf {address} found rows that it was not asked for"));
+            let strange = || Failure::new(FailureKind::Fatal, format!("leaf {address} returned rows that were not requested"));
             let whole = |(row, there): (u32, u64)| Ok((*rows.get(row as usize).ok_or_else(strange)? as usize, there));
             found.into_iter().map(whole).collect::<std::result::Result<Vec<_>, Failure>>()
         })?;

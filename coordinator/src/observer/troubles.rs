@@ -12,7 +12,7 @@ pub const LITTLE_ROOM: u64 = 1 << 30;
 const APART: f64 = 0.5;
 
 /// What is wrong with a coordinator that cannot write its log.
-pub(crate) const FAILED_DISK: &str = "this coordinator takes no part in changes while its disk fails";
+pub(crate) const FAILED_DISK: &str = "this coordinator cannot accept catalog changes because its disk is failing";
 
 /// What a trouble is about. It is the same one as long as this is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,7 +23,7 @@ pub(super) enum Subject {
     Coordinator(NodeId),
     /// A leaf takes no part.
     Leaf(NodeId),
-    /// Partitions of a database are off line.
+    /// Partitions of a database are offline.
     Offline(String),
     /// Partitions of a database have one copy.
     Replicas(String),
@@ -70,18 +70,16 @@ fn of_coordinators(catalog: &Catalog, standing: &Standing, majority: Majority, a
     let what = match majority {
         Majority::There => None,
         Majority::Failed => Some(FAILED_DISK.to_owned()),
-        Majority::Lost if answer >= must => Some("no coordinator leads, and one is to be elected".to_owned()),
-        Majority::Lost => {
-            Some(format!("no majority of the coordinators: {answer} of {all} coordinators answer, and {must} must"))
-        }
+        Majority::Lost if answer >= must => Some("no leader: an election is pending".to_owned()),
+        Majority::Lost => Some(format!("no majority of the coordinators: {answer} of {all} are reachable, {must} required")),
     };
     if let Some(what) = what {
-        add(Subject::Majority, format!("{what}. Nothing can be changed here; queries go on"));
+        add(Subject::Majority, format!("{what}. The catalog is read-only here, but queries still run"));
     }
     for (id, reply) in &standing.coordinators {
         let Some(node) = catalog.coordinators.get(id) else { continue };
         match reply {
-            None => add(Subject::Coordinator(*id), format!("coordinator {} does not answer", node.address)),
+            None => add(Subject::Coordinator(*id), format!("coordinator {} is not responding", node.address)),
             Some(reply) => of_clock(*id, &format!("coordinator {}", node.address), reply.ahead, add),
         }
     }
@@ -95,14 +93,15 @@ fn of_clock(id: NodeId, node_name: &str, ahead: Option<f64>, add: &mut dyn FnMut
 /// What is wrong with a clock, if it is too far from the one here.
 pub(crate) fn clock(node_name: &str, ahead: f64) -> Option<String> {
     let side = if ahead > 0.0 { "ahead of" } else { "behind" };
-    let what = "what was committed through one coordinator can be missing through another for as long";
-    let text = || format!("the clock of {node_name} is {:.1} s {side} the one here: {what}. Synchronize them", ahead.abs());
+    let what = "commits through one coordinator can take that long to become visible through another";
+    let text =
+        || format!("the clock of {node_name} is {:.1} s {side} the local clock: {what}. Synchronize the clocks", ahead.abs());
     (ahead.abs() >= APART).then(text)
 }
 
 /// What is wrong with the disk of a leaf, if it has little room.
 pub(crate) fn room(free: u64) -> Option<String> {
-    (free < LITTLE_ROOM).then(|| format!("its disk has {} MiB free: without room its partitions take no writes", free >> 20))
+    (free < LITTLE_ROOM).then(|| format!("its disk has {} MiB free: writes will fail when the disk is full", free >> 20))
 }
 
 fn of_leaves(catalog: &Catalog, standing: &Standing, add: &mut dyn FnMut(Subject, String)) {
@@ -113,8 +112,8 @@ fn of_leaves(catalog: &Catalog, standing: &Standing, add: &mut dyn FnMut(Subject
         .flat_map(|reply| reply.answer.kept_out.iter().map(|(leaf, why)| (leaf, why)))
         .collect();
     for (id, Leaf { address, .. }) in catalog.leaves.iter().filter(|(_, leaf)| leaf.state == LeafState::Offline) {
-        let why = kept_out.get(address).map_or("it does not answer", |why| why.as_str());
-        add(Subject::Leaf(*id), format!("leaf {address} is off line: {why}"));
+        let why = kept_out.get(address).map_or("it is not responding", |why| why.as_str());
+        add(Subject::Leaf(*id), format!("leaf {address} is offline: {why}"));
     }
     for (id, reply) in &standing.leaves {
         let (Some(Leaf { address, .. }), Some(reply)) = (catalog.leaves.get(id), reply) else { continue };
@@ -129,7 +128,7 @@ fn of_leaves(catalog: &Catalog, standing: &Standing, add: &mut dyn FnMut(Subject
         }
         for (database, (mut ordinals, failure)) in failed {
             ordinals.sort_unstable();
-            let text = format!("{node_name}: copies of partitions {} of '{database}' fail: {failure}", ranges(&ordinals));
+            let text = format!("{node_name}: copies of partitions {} of '{database}' are failing: {failure}", ranges(&ordinals));
             add(Subject::Copies(*id, database.clone()), text);
         }
     }
@@ -139,7 +138,7 @@ fn of_databases(catalog: &Catalog, add: &mut dyn FnMut(Subject, String)) {
     for (key, database) in &catalog.databases {
         let (offline, single) = (catalog.offline(database), catalog.without_replica(database));
         if !offline.is_empty() {
-            let text = format!("{} off line: {}", partitions_are(&offline, &database.name), catalog.way_back(database, &offline));
+            let text = format!("{} offline: {}", partitions_are(&offline, &database.name), catalog.way_back(database, &offline));
             add(Subject::Offline(key.clone()), text);
         }
         if !single.is_empty() {
@@ -200,9 +199,9 @@ mod tests {
         standing.coordinators.insert(ids[1], None);
         standing.coordinators.insert(ids[2], None);
         let reply = texts(&catalog, &standing, Majority::Lost);
-        assert!(reply[0].contains("1 of 3 coordinators answer, and 2 must"), "{reply:?}");
-        assert!(reply[1].contains("the clock of coordinator x:1 is 3600.0 s behind the one here"), "{reply:?}");
-        assert_eq!(reply[2..], ["coordinator x:2 does not answer", "coordinator x:3 does not answer"]);
+        assert!(reply[0].contains("1 of 3 are reachable, 2 required"), "{reply:?}");
+        assert!(reply[1].contains("the clock of coordinator x:1 is 3600.0 s behind the local clock"), "{reply:?}");
+        assert_eq!(reply[2..], ["coordinator x:2 is not responding", "coordinator x:3 is not responding"]);
     }
 
     #[test]
@@ -214,9 +213,9 @@ mod tests {
         let report = Report { free: Some(3 << 20), copies: vec![failed(1), failed(0)], ..Report::default() };
         standing.leaves.insert(a, answered(report, 2.0));
         let reply = texts(&catalog, &standing, Majority::There);
-        assert!(reply[0].contains("the clock of leaf a:1 is 2.0 s ahead of the one here"), "{reply:?}");
+        assert!(reply[0].contains("the clock of leaf a:1 is 2.0 s ahead of the local clock"), "{reply:?}");
         assert!(reply[1].starts_with("leaf a:1: its disk has 3 MiB free"), "{reply:?}");
-        assert_eq!(reply[2..], ["leaf a:1: copies of partitions 0, 1 of 'shop' fail: no space"]);
+        assert_eq!(reply[2..], ["leaf a:1: copies of partitions 0, 1 of 'shop' are failing: no space"]);
 
         standing.leaves.remove(&a);
         let leader = PeerStatus { kept_out: vec![("a:1".into(), "it has another secret".into())], ..PeerStatus::default() };
@@ -225,8 +224,8 @@ mod tests {
             catalog.apply(&Command::TakeOut { address: address.into(), state: LeafState::Offline }).unwrap();
         }
         let reply = texts(&catalog, &standing, Majority::There);
-        assert_eq!(reply[..2], ["leaf a:1 is off line: it has another secret", "leaf b:1 is off line: it does not answer"]);
-        assert_eq!(reply[2], "partitions 0, 1 of 'Shop' are off line: their copies are on a:1, b:1, which must be back");
+        assert_eq!(reply[..2], ["leaf a:1 is offline: it has another secret", "leaf b:1 is offline: it is not responding"]);
+        assert_eq!(reply[2], "partitions 0, 1 of 'Shop' are offline: their copies are on a:1, b:1, which must be brought online");
         catalog.apply(&Command::RemoveLeaf { address: "a:1".into(), force: true }).unwrap();
         catalog.apply(&Command::RemoveLeaf { address: "b:1".into(), force: true }).unwrap();
         let reply = texts(&catalog, &standing, Majority::There);

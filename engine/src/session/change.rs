@@ -115,7 +115,7 @@ pub(super) fn delete(session: &Session, delete: &Delete, cancel: &CancelToken) -
 pub(super) fn delete_all(session: &Session, table: &str, cancel: &CancelToken) -> Result<Outcome> {
     match &stoa_sql::internal_statement("DELETE FROM $table", table, &[])? {
         Statement::Delete(all) => delete(session, all, cancel).map(|_| Outcome::Done(format!("table {table} is empty"))),
-        _ => Err(Error::Invalid(format!("table '{table}' cannot be emptied"))),
+        _ => Err(Error::Invalid(format!("table '{table}' cannot be truncated"))),
     }
 }
 

@@ -161,7 +161,7 @@ fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDe
 fn columns(table: &CreateTable, output: &[Field], arrays: &[bool], mysql: bool) -> Result<Vec<ColumnDef>> {
     if !table.columns.is_empty() && table.columns.len() != output.len() {
         let (has, gives) = (table.columns.len(), output.len());
-        let what = format!("table '{}' has {has} columns, but the query gives {gives}", table.name);
+        let what = format!("table '{}' has {has} columns, but the query returns {gives}", table.name);
         return Err(Error::Known(Cause::ValueCount, what));
     }
     let column = |(i, field): (usize, &Field)| {

@@ -45,7 +45,7 @@ pub(super) fn with_common_key<'c>(session: &Session, create: &'c CreateTable) ->
     let shard_key: Vec<String> = first.iter().filter(is_common).cloned().collect();
     let reference = shard_key.is_empty();
     if reference && session.mysql {
-        let what = "its unique keys have no column in common: it is a REFERENCE table, which every leaf has a copy of";
+        let what = "its unique keys have no column in common: it is a REFERENCE table, replicated to every leaf";
         session.warn(format!("table {}: {what}", create.name));
     }
     Cow::Owned(CreateTable { shard_key, reference, ..create.clone() })
@@ -103,7 +103,7 @@ pub(super) fn named_check(def: &TableDef, check: &stoa_sql::Check) -> Result<Che
     let is_taken = |name: &str| def.checks.iter().any(|other| other.name.eq_ignore_ascii_case(name));
     let name = match &check.name {
         Some(name) if is_taken(name) => {
-            return Err(Error::Invalid(format!("table '{}' has a CHECK '{name}' already", def.name)));
+            return Err(Error::Invalid(format!("table '{}': CHECK constraint '{name}' already exists", def.name)));
         }
         Some(name) => name.clone(),
         None => {
@@ -181,7 +181,7 @@ pub(super) fn column_def(c: &stoa_sql::ColumnDef) -> ColumnDef {
 }
 
 pub(super) fn check_not_sequence(def: &TableDef) -> Result<()> {
-    if is_sequence(def) { Err(Error::Invalid(format!("'{}' is a sequence: DROP SEQUENCE drops it", def.name))) } else { Ok(()) }
+    if is_sequence(def) { Err(Error::Invalid(format!("'{}' is a sequence: use DROP SEQUENCE", def.name))) } else { Ok(()) }
 }
 
 /// Drops tables and their sequences, all or none.

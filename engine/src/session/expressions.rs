@@ -64,7 +64,7 @@ pub(super) fn check(session: &Session, def: &TableDef) -> Result<()> {
             Some(Computed::Generated(text)) => {
                 let what = format!("generated column '{}'", column.name);
                 if !is_timeless(&what, RowValue::Expression(text.clone(), given.clone()).cast(column_type(column)))? {
-                    let why = "its expression would not always give the same for a row";
+                    let why = "its expression must be immutable";
                     return Err(Error::Invalid(format!("table '{}', {what}: {why}", def.name)));
                 }
             }

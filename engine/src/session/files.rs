@@ -81,7 +81,7 @@ impl Session {
             match ran {
                 Ok(()) => return Ok(true),
                 Err(error) if !has_delivered && session.files.may_have_failed_on_leaves(&error) => {
-                    tracing::debug!(%error, "leaves did not read files: they are read here");
+                    tracing::debug!(%error, "leaves could not read the files: reading them on the coordinator");
                     on_leaves = false;
                 }
                 Err(error) if has_delivered || !session.files.are_outdated() => {
@@ -192,7 +192,7 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
     let def = session.existing(&copy.table)?;
     let is_left_out = |name: &String| name.starts_with('@');
     if let Some(name) = copy.columns.iter().find(|name| def.ordinal(name).is_none() && !is_left_out(name)) {
-        return Err(Error::Known(Cause::NoColumn, format!("there is no column '{name}' in table '{}'", def.name)));
+        return Err(Error::Known(Cause::NoColumn, format!("column '{name}' does not exist in table '{}'", def.name)));
     }
     let of_client = session.client_files.as_ref().filter(|_| copy.local);
     let stop = Cancel(cancel.flag().clone());

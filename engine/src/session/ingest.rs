@@ -82,15 +82,14 @@ impl Session {
         let session = if ingest.temporary || has_temporary { self } else { &without_temporary };
         match (is_stored || has_temporary, ingest.if_exists) {
             (false, _) if ingest.create => session.create_ingested(&ingest.definition(false), fill, cancel),
-            (false, _) => Err(Error::Known(
-                Cause::NoTable,
-                format!("there is no table '{table}' to append to: the mode 'create' makes one"),
-            )),
+            (false, _) => {
+                Err(Error::Known(Cause::NoTable, format!("table '{table}' does not exist: use mode 'create' to create it")))
+            }
             (true, IfExists::Append) => session.append(table, fill),
             (true, IfExists::Replace) => session.create_ingested(&ingest.definition(true), fill, cancel),
-            (true, IfExists::Fail) => Err(Error::Invalid(format!(
-                "table '{table}' already exists: the mode 'append' adds rows to it, 'replace' makes it anew"
-            ))),
+            (true, IfExists::Fail) => {
+                Err(Error::Invalid(format!("table '{table}' already exists: use mode 'append' or 'replace'")))
+            }
         }
     }
 

@@ -70,8 +70,8 @@ pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> R
         }
         addresses.extend(&gone);
         if addresses.iter().copied().collect::<HashSet<u64>>().len() < addresses.len() {
-            let way_out = "let its source have one row for each";
-            return Err(Error::Invalid(format!("MERGE would change a row of table '{}' twice: {way_out}", def.name)));
+            let way_out = "ensure that at most one source row matches each target row";
+            return Err(Error::Invalid(format!("MERGE cannot change a row of table '{}' twice: {way_out}", def.name)));
         }
         let gone = returning.as_ref().map(|_| returning::rows_at(transaction, &def, &gone)).transpose()?;
         let changed = transaction.delete(&def.name, &addresses)?;

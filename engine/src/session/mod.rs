@@ -92,7 +92,7 @@ pub use variables::MYSQL_VERSION;
 pub(crate) use view::{View, column_type, is_listed, view_columns};
 
 /// Why a data directory does not skip partitions.
-const ALL_THERE: &str = "this is a data directory, where all partitions are there: nothing can be left out";
+const ALL_THERE: &str = "partial results require a cluster, not a data directory";
 
 /// Runs statements over a store.
 #[derive(Clone)]
@@ -258,7 +258,8 @@ impl Session {
 
     /// A defect in one statement is that statement's error: the process and the others live on, and all they share is immutable.
     fn catch_panic<T>(&self, run: impl FnOnce() -> Result<T>) -> Result<T> {
-        let defect = || stoa_exec::Error::Internal("a defect stopped this query; please report it with its text".into()).into();
+        let defect =
+            || stoa_exec::Error::Internal("unexpected failure in this query; please report it with the query text".into()).into();
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).unwrap_or_else(|_| Err(defect()))
     }
 

@@ -22,11 +22,11 @@ pub(super) struct NamedStatement {
 }
 
 fn missing(name: &str) -> Error {
-    Error::Invalid(format!("there is no prepared statement '{name}'"))
+    Error::Invalid(format!("prepared statement '{name}' does not exist"))
 }
 
 fn not_preparable() -> Error {
-    Error::Invalid("PREPARE takes one statement about tables or variables".into())
+    Error::Invalid("PREPARE requires a single statement on tables or variables".into())
 }
 
 /// Whether a value has the same type as a parameter, which is typed like a literal.
@@ -55,7 +55,7 @@ impl Session {
             Parameter::Name(_) => None,
         });
         let arguments =
-            arguments.collect::<Option<_>>().ok_or_else(|| Error::Invalid("a parameter is written as $1 or ?".into()))?;
+            arguments.collect::<Option<_>>().ok_or_else(|| Error::Invalid("parameters must be written as $1 or ?".into()))?;
         let (prepared, database) = (self.prepare(&positional).ok(), self.pinned_database(&statement));
         let named = NamedStatement { text: text.to_owned(), statement, prepared, arguments, database };
         self.state.lock().prepared.insert(name.to_owned(), Arc::new(named));
@@ -65,7 +65,7 @@ impl Session {
     /// `PREPARE name FROM string`. A MySQL client's string has MySQL's quotes and comments.
     pub(super) fn prepare_from(&self, name: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
         let Value::Str(mut text) = self.evaluate(query, cancel)?.swap_remove(0).value else {
-            return Err(Error::Known(Cause::Syntax, "PREPARE ... FROM takes a string".into()));
+            return Err(Error::Known(Cause::Syntax, "PREPARE ... FROM requires a string".into()));
         };
         if self.mysql {
             let statements = stoa_sql::mysql_statements(text.as_bytes(), self.quoting())?;

@@ -80,7 +80,7 @@ fn numbered(session: &Session, (sequence, zero): (&str, bool), column: &ArrayRef
     let checked = CastOptions { safe: false, ..CastOptions::default() };
     let last = taken.first + (count - 1) * taken.increment;
     let numbers = cast_with_options(&numbers, column.data_type(), &checked);
-    let too_large = || format!("the next number of sequence '{sequence}', {last}, does not fit");
+    let too_large = || format!("the next value of sequence '{sequence}', {last}, is out of range");
     let numbers = numbers.map_err(|_| Error::Known(Cause::OutOfRange, too_large()))?;
     session.note_numbers(sequence, last);
     session.diagnostics.lock().generated.push(taken.first..=last);

@@ -129,7 +129,7 @@ pub(super) fn statement(session: &Session, statement: &Statement, cancel: &Cance
         }
         (Statement::Begin { .. }, Some(other)) => {
             *open = Some(other);
-            Err(Error::Invalid("a transaction is open already: COMMIT or ROLLBACK first".into()))
+            Err(Error::Invalid("a transaction is already in progress: COMMIT or ROLLBACK first".into()))
         }
         (Statement::Commit, Some(Open::Going { transaction, .. })) => {
             let run_again = |error: Error| {
@@ -173,7 +173,7 @@ pub(super) fn between(
     };
     if removes && !session.ddl_commits() {
         let way_out = "COMMIT or ROLLBACK first";
-        return Err(Error::Invalid(format!("a transaction is open, and this statement cannot be part of one: {way_out}")));
+        return Err(Error::Invalid(format!("this statement cannot run inside a transaction: {way_out}")));
     }
     let (mode, continues) = (*session.mode.lock(), !session.ddl_commits());
     statement(session, &Statement::Commit, cancel)?;
@@ -201,9 +201,9 @@ fn adds(change: &AlterTable) -> bool {
 /// SAVEPOINT, ROLLBACK TO, RELEASE.
 pub(super) fn savepoint(session: &Session, savepoint: &Savepoint) -> Result<String> {
     let mut open = session.open.lock();
-    let outside = "no transaction is open: savepoints are for the time between BEGIN and COMMIT";
+    let outside = "no transaction is open: savepoints can only be used inside a transaction";
     if open.is_none() && session.mysql && session.autocommit() && !matches!(savepoint, Savepoint::RollBackTo(_)) {
-        session.warn("no transaction is open: there is nothing to go back to".to_owned());
+        session.warn("no transaction is open: nothing to roll back".to_owned());
         return Ok(String::new());
     }
     let open = open.as_mut().ok_or_else(|| Error::Invalid(outside.into()))?;
@@ -213,7 +213,7 @@ pub(super) fn savepoint(session: &Session, savepoint: &Savepoint) -> Result<Stri
     };
     let place = |name: &String| {
         let found = names.iter().rposition(|known| known.as_ref() == Some(name));
-        found.ok_or_else(|| Error::Invalid(format!("the transaction has no savepoint '{name}'")))
+        found.ok_or_else(|| Error::Invalid(format!("savepoint '{name}' does not exist")))
     };
     match savepoint {
         Savepoint::Set(name) => {

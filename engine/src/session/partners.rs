@@ -43,8 +43,8 @@ fn several_values(def: &TableDef, column: &str, values: &dyn Array, rows: &[u32]
     };
     let (first, second) = (text(rows[0]), text(rows[1]));
     Error::Invalid(format!(
-        "a row of table '{}' meets several rows of the join, which set column '{column}' to {first} and to {second}: \
-         join it with one row, or set the column to an aggregate of them",
+        "a row of table '{}' matches multiple join rows, which set column '{column}' to {first} and to {second}: \
+         make the join unique, or use an aggregate",
         def.name
     ))
 }

@@ -51,8 +51,8 @@ impl Session {
 
 /// `open`: they begin in a transaction.
 fn of_all(statements: &[Statement], mut open: bool, autocommit: bool) -> ReplaySafety {
-    const SEVERAL: ReplaySafety = ReplaySafety::Unclear("it is several statements, which do not have their effect at once");
-    const OTHER: ReplaySafety = ReplaySafety::Unclear("it changes what there is beside rows of tables");
+    const SEVERAL: ReplaySafety = ReplaySafety::Unclear("multiple statements are not atomic");
+    const OTHER: ReplaySafety = ReplaySafety::Unclear("it modifies more than table rows");
     let (mut decided, mut rows) = (false, false);
     for statement in statements {
         if decided {
@@ -78,7 +78,7 @@ fn of_all(statements: &[Statement], mut open: bool, autocommit: bool) -> ReplayS
         (false, _) => ReplaySafety::NoEffect,
         (true, false) => ReplaySafety::OneTransaction,
         // The rows never reached the client, and another run may give others.
-        (true, true) => ReplaySafety::Unclear("it gives rows beside its effect, which are lost"),
+        (true, true) => ReplaySafety::Unclear("the rows that it returned were lost"),
     }
 }
 

@@ -79,7 +79,7 @@ impl Rules {
                 format!("table '{}', column '{}', {} {}", self.def.name, column.name, names.unit, names.first + row as u64);
             Some(Error::Known(
                 Cause::WrongValue,
-                format!("{place}: '{}' is no INTERVAL", array_value_to_string(texts, row).ok()?),
+                format!("{place}: '{}' is not a valid INTERVAL", array_value_to_string(texts, row).ok()?),
             ))
         })
     }
@@ -173,7 +173,7 @@ impl Rules {
                 found = true;
                 *column = arrow::array::new_null_array(column.data_type(), rows.num_rows());
                 let name = &self.def.columns[ordinal].name;
-                session.warn(format!("column '{name}' is generated from other columns: its values were left out"));
+                session.warn(format!("column '{name}' is a generated column: the supplied values were ignored"));
             }
         }
         found.then(|| self.batch(columns)).transpose()
@@ -278,7 +278,7 @@ pub(super) fn broken(def: &TableDef, check: &Check, columns: &[ArrayRef], row: u
     }
     let (table, values) = (&def.name, values.join(", "));
     let (_, condition) = stoa_sql::Dialect::of(&check.condition);
-    let what = format!("table '{table}': the row ({values}) fails CHECK '{}' ({condition})", check.name);
+    let what = format!("table '{table}': the row ({values}) violates CHECK constraint '{}' ({condition})", check.name);
     Error::Known(Cause::FailedCheck, what)
 }
 
@@ -298,8 +298,8 @@ fn without_missing(def: &TableDef, named: &[String], rows: &RecordBatch) -> Resu
 
 /// The error of a statement that writes a generated column.
 pub(super) fn generated(def: &TableDef, column: &str) -> Error {
-    let way_out = "leave it out, or write DEFAULT";
-    Error::Invalid(format!("column '{column}' of table '{}' is generated from other columns: {way_out}", def.name))
+    let way_out = "omit it, or use DEFAULT";
+    Error::Invalid(format!("column '{column}' of table '{}' is a generated column: {way_out}", def.name))
 }
 
 pub(super) fn quoted(name: &str) -> String {

@@ -81,7 +81,7 @@ pub(super) fn definition(name: &str, owned: bool) -> TableDef {
 /// Creates the table of a sequence with its row.
 pub(super) fn create(store: &dyn Store, def: TableDef, sequence: &CreateSequence) -> Result<()> {
     let first = sequence.start.unwrap_or(1).checked_sub(sequence.increment);
-    let first = first.ok_or_else(|| Error::Invalid(format!("sequence '{}' starts too low", def.name)))?;
+    let first = first.ok_or_else(|| Error::Invalid(format!("the START value of sequence '{}' is too low", def.name)))?;
     let row = [("last_value", first), ("increment_by", sequence.increment), ("max_value", sequence.max)];
     let row = row.map(|(name, value)| (name, Arc::new(Int64Array::from(vec![value])) as ArrayRef));
     let mut rows = store.create_table_rows(def)?;
@@ -113,7 +113,7 @@ pub(super) fn drop_statement(session: &Session, names: &[String], if_exists: boo
         let uses = |def: &&Arc<TableDef>| sequences_of(def).any(|used| used.eq_ignore_ascii_case(name));
         if let Some(def) = session.store.tables().iter().find(uses) {
             let way_out = format!("DROP the DEFAULT of the column, or the table '{}'", def.name);
-            return Err(Error::Invalid(format!("sequence '{name}' numbers the rows of table '{}': {way_out} first", def.name)));
+            return Err(Error::Invalid(format!("sequence '{name}' is used by table '{}': {way_out} first", def.name)));
         }
     }
     transaction.commit()?;
@@ -130,13 +130,14 @@ pub(super) fn check_exists(store: &dyn Store, name: &str) -> Result<()> {
 }
 
 fn no_sequence(name: &str) -> Error {
-    Error::Invalid(format!("there is no sequence '{name}'"))
+    Error::Invalid(format!("sequence '{name}' does not exist"))
 }
 
 impl Session {
     /// What a call about sequences gives.
     pub(super) fn number(&self, call: &NumberCall, cancel: &CancelToken) -> Result<i64> {
-        let not_yet = |what: String| Error::Invalid(format!("{what} has no number yet: nextval was not called in this session"));
+        let not_yet =
+            |what: String| Error::Invalid(format!("{what} has no current value: nextval was not called in this session"));
         match call {
             NumberCall::Next(name) => {
                 self.check_sequence(name, SequenceAccess::Advance)?;
@@ -191,7 +192,7 @@ impl Session {
             }
             taken.increment = increment;
             if taken.left < count {
-                return Err(Error::Invalid(format!("sequence '{sequence}' has no numbers left below its MAXVALUE")));
+                return Err(Error::Invalid(format!("sequence '{sequence}' has reached its MAXVALUE")));
             }
         }
         Ok(taken.give(count))

@@ -100,7 +100,7 @@ impl Session {
         }
         let warning = self.state.lock().variables.set(name, value).map_err(|error| match error {
             Error::Known(kind @ Cause::UnknownVariable, _) if !self.mysql => {
-                Error::Known(kind, format!("there is no such setting: {name}"))
+                Error::Known(kind, format!("unknown setting: {name}"))
             }
             error => error,
         })?;
@@ -112,7 +112,7 @@ impl Session {
     fn with_settings(&self, settings: &[Assignment], cancel: &CancelToken, run: impl FnOnce() -> Result<()>) -> Result<()> {
         let current = |setting: &Assignment| match setting {
             Assignment::System(name, _) if name != "autocommit" => Ok((name.clone(), self.setting(name)?)),
-            _ => Err(Error::Invalid("SET STATEMENT takes session variables other than autocommit".into())),
+            _ => Err(Error::Invalid("SET STATEMENT supports only session variables other than autocommit".into())),
         };
         let before = settings.iter().map(current).collect::<Result<Vec<_>>>()?;
         let ran = settings.iter().try_for_each(|setting| self.assign(setting, cancel)).and_then(|()| run());

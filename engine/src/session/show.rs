@@ -131,7 +131,7 @@ pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress
 /// The query that lists it.
 fn listing<'s>(session: &Session, show: &'s Show) -> Result<Listing<'s>> {
     let list = LISTS.iter().find(|(what, ..)| *what == show.what);
-    let (_, from, of, columns) = list.ok_or_else(|| Error::Invalid("this cannot be shown".into()))?;
+    let (_, from, of, columns) = list.ok_or_else(|| Error::Invalid("this SHOW statement is not supported".into()))?;
     let (database, conditions) = conditions(session, show, of)?;
     let shown = |column: &&'static str| {
         let (value, name) = column.split_once(' ')?;
@@ -161,7 +161,7 @@ fn conditions(session: &Session, show: &Show, of: &'static str) -> Result<(Strin
     };
     let is_known = || session.store.databases().contains(&database);
     if database != information_schema::NAME && show.database.is_some() && !is_known() {
-        return Err(Error::Known(Cause::NoDatabase, format!("there is no database '{database}'")));
+        return Err(Error::Known(Cause::NoDatabase, format!("database '{database}' does not exist")));
     }
     let mut rows = Listing::default();
     if !of.is_empty() {
@@ -185,7 +185,7 @@ fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {
     }
     let def = session.described(name)?;
     if what == Shown::CreateView {
-        return Err(Error::Invalid(format!("'{plain}' is no view: SHOW CREATE TABLE shows it")));
+        return Err(Error::Invalid(format!("'{plain}' is not a view: use SHOW CREATE TABLE")));
     }
     let is_own = |sequence: &str| session.store.table(sequence).is_some_and(|def| is_owned(&def));
     let text = information_schema::create_table(&def, plain, &is_own, session.mysql)?;
@@ -195,7 +195,7 @@ fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {
 fn create_database(session: &Session, show: &Show) -> Result<Outcome> {
     let name = show.database.as_deref().unwrap_or_default();
     if !session.store.databases().iter().any(|known| known.eq_ignore_ascii_case(name)) {
-        return Err(Error::Known(Cause::NoDatabase, format!("there is no database '{name}'")));
+        return Err(Error::Known(Cause::NoDatabase, format!("database '{name}' does not exist")));
     }
     let if_missing = if show.full { "/*!32312 IF NOT EXISTS*/ " } else { "" };
     let text = format!("CREATE DATABASE {if_missing}{} /*!40100 DEFAULT CHARACTER SET {CHARACTERS} */", quoted(name));
@@ -207,7 +207,7 @@ fn grants(session: &Session, user: &str) -> Result<Outcome> {
     let own = session.store.cluster().and_then(|cluster| cluster.session().user).unwrap_or_else(|| "root".to_owned());
     let user = user.split('@').next().filter(|user| !user.is_empty()).unwrap_or(&own);
     if !user.eq_ignore_ascii_case(&own) {
-        return Err(Error::Invalid(format!("SHOW GRANTS shows those of the session's user, '{own}'")));
+        return Err(Error::Invalid(format!("SHOW GRANTS is only supported for the current user, '{own}'")));
     }
     let row = |granted: crate::Granted| {
         let scope = match (granted.database.as_str(), granted.table.as_str()) {

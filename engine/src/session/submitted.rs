@@ -45,8 +45,8 @@ impl Session {
                 _ => None,
             };
             if let Some(what) = not_whole {
-                let way_out = "leave them out, the coordinator adds its own";
-                return Err(Error::Invalid(format!("a plan that is submitted has no {what}: {way_out}")));
+                let way_out = "omit them, the coordinator adds its own";
+                return Err(Error::Invalid(format!("a submitted plan cannot contain {what}: {way_out}")));
             }
             plans.extend(plan.inputs_mut());
         }

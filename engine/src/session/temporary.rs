@@ -280,7 +280,7 @@ impl Session {
     ) -> Result<String> {
         let database = self.store.database_name();
         if parted(name).0.is_some() {
-            return Err(Error::Invalid("a temporary view is in the database of the session: leave that out of its name".into()));
+            return Err(Error::Invalid("the name of a temporary view cannot specify another database".into()));
         }
         let is_there = self.temporary.view(database, name).is_some();
         if is_there && if_not_exists {
@@ -305,7 +305,7 @@ impl Session {
                 views.retain(|key, _| !keys.contains(key));
                 Ok(Some(format!("view {} dropped", names.join(", "))))
             }
-            _ => Err(Error::Invalid("temporary views and others are dropped by a statement each".into())),
+            _ => Err(Error::Invalid("temporary and stored views must be dropped in separate statements".into())),
         }
     }
 

@@ -112,8 +112,7 @@ impl OnKey {
 fn unique_key(def: &TableDef, names: &[String]) -> Result<Vec<u32>> {
     let named: Option<HashSet<u32>> = names.iter().map(|name| def.ordinal(name).map(|ordinal| ordinal as u32)).collect();
     let is_named = |key: &&stoa_columnstore::UniqueKey| Some(key.columns.iter().copied().collect()) == named;
-    let no_key =
-        || Error::Invalid(format!("ON CONFLICT names ({}), which is no unique key of table '{}'", names.join(", "), def.name));
+    let no_key = || Error::Invalid(format!("ON CONFLICT ({}) matches no unique key of table '{}'", names.join(", "), def.name));
     Ok(def.unique_keys.iter().find(is_named).ok_or_else(no_key)?.columns.clone())
 }
 
@@ -154,7 +153,7 @@ impl Upsert<'_> {
         };
         match &self.on.effect {
             Effect::Skip => self.insert(&without(batch, &found)?),
-            _ if !is_apart(&found) && self.on.once => Err(twice("two new rows have keys of one row")),
+            _ if !is_apart(&found) && self.on.once => Err(twice("two new rows conflict with the same row")),
             _ if !is_apart(&found) && batch.num_rows() > 1 => self.halves(batch),
             Effect::Replace => {
                 let addresses: Vec<u64> = found.iter().map(|(_, address)| *address).collect();
@@ -234,7 +233,7 @@ impl Upsert<'_> {
 }
 
 fn twice(why: &str) -> Error {
-    Error::Invalid(format!("ON CONFLICT DO UPDATE would change a row twice: {why}"))
+    Error::Invalid(format!("ON CONFLICT DO UPDATE cannot change a row twice: {why}"))
 }
 
 /// Whether no two rows change the same row, so that they can be taken together.

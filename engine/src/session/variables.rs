@@ -223,7 +223,7 @@ impl Variables {
             return Ok(None);
         }
         if name.starts_with("character_set_") && !is_utf8(&value) {
-            let what = format!("texts are UTF-8: '{value}' is not supported, connect with utf8mb4");
+            let what = format!("character set '{value}' is not supported: connect with utf8mb4");
             return Err(Error::Known(Cause::UnknownCharacterSet, what));
         }
         if effect == Fixed {
@@ -234,7 +234,7 @@ impl Variables {
             self.effective.zone = Zone::parse(&value).map_err(unknown)?;
         }
         let silent = effect == Works || name.starts_with("character_set_") || name.starts_with("collation_");
-        let warning = (!silent).then(|| format!("the variable '{name}' is accepted and has no effect"));
+        let warning = (!silent).then(|| format!("variable '{name}' is accepted but has no effect"));
         self.set.insert(name, value);
         self.parse_effective();
         Ok(warning)

@@ -17,7 +17,7 @@ fn table(part: &Changing, schema: &SchemaRef, rows: &[RecordBatch], bound: &[Fie
         let json = field.metadata() == &stoa_plan::json_metadata();
         let ty = if json { Some(DataType::Json) } else { DataType::from_arrow(field.data_type()) };
         let ty = bound.get(at).map(|field| field.ty).filter(|ty| *ty == DataType::Uuid).or(ty);
-        let ty = ty.ok_or_else(|| Error::Invalid(format!("column '{name}' of '{}' has no type of SQL", part.name)))?;
+        let ty = ty.ok_or_else(|| Error::Invalid(format!("column '{name}' of '{}' has an unsupported type", part.name)))?;
         Ok((name, ty))
     });
     let made = GivenTable::of_rows(part.name.clone(), columns.collect::<Result<_>>()?, rows);

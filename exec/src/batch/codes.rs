@@ -44,7 +44,7 @@ pub fn in_one_batch(batches: &[RecordBatch]) -> Result<RecordBatch> {
     let column = |(at, field): (usize, &FieldRef)| {
         let ty = if is_coded(first.column(at)) { Some(DataType::Utf8) } else { DataType::from_arrow(field.data_type()) };
         let arrays: Option<Vec<ArrayRef>> = batches.iter().map(|batch| batch.columns().get(at).cloned()).collect();
-        let known = arrays.zip(ty).ok_or_else(|| Error::Internal("rows of other columns than those before".into()))?;
+        let known = arrays.zip(ty).ok_or_else(|| Error::Internal("batch schema differs from earlier batches".into()))?;
         concat_arrays(&known.0, known.1)
     };
     let columns = first.schema_ref().fields().iter().enumerate().map(column).collect::<Result<_>>()?;

@@ -74,7 +74,7 @@ impl TemporarySpace {
         };
         let Some(why) = refused else { return Ok(()) };
         self.give_back(bytes);
-        Err(Error::Disk(format!("of the space for temporary files in {}, {why}", self.folder.display())))
+        Err(Error::Disk(format!("temporary space in {} is exhausted: {why}", self.folder.display())))
     }
 
     fn give_back(&self, bytes: u64) {
@@ -162,15 +162,15 @@ impl TemporaryFile {
     /// Reads rows back.
     pub fn read(&self, stored: &Stored) -> Result<Batch> {
         let read = read_at(self.file(stored.stripe)?, stored.start, stored.bytes);
-        let bytes = read
-            .map_err(|error| Error::Disk(format!("cannot read what was written to {}: {error}", self.space.folder.display())))?;
+        let bytes =
+            read.map_err(|error| Error::Disk(format!("cannot read temporary file in {}: {error}", self.space.folder.display())))?;
         if stored.checksum.is_some_and(|written| checksum(&bytes) != written) {
-            return Err(Error::Disk(format!("what was written to {} came back changed", self.space.folder.display())));
+            return Err(Error::Disk(format!("checksum mismatch in temporary data in {}", self.space.folder.display())));
         }
         // SAFETY: by their checksum these are the bytes that were written.
         let columns = unsafe { self.format.read(bytes.into(), stored.checksum.is_some()) }?;
         if columns.iter().any(|column| column.len() != stored.rows) {
-            return Err(Error::Internal("rows on disk are damaged".into()));
+            return Err(Error::Internal("spilled rows are damaged".into()));
         }
         Ok(Batch { columns, rows: stored.rows })
     }
@@ -244,9 +244,9 @@ mod tests {
         let coded: [ArrayRef; 1] = [Arc::new(DictionaryArray::new(codes, columns[0].as_any_dictionary().values().clone()))];
         assert_eq!(file.read(&file.store(&coded, 20).unwrap()).unwrap().columns, coded);
         file.file(stored.stripe).unwrap().write_all_at(b"?", stored.start + stored.bytes as u64 / 2).unwrap();
-        assert!(file.read(&stored).unwrap_err().to_string().contains("came back changed"));
+        assert!(file.read(&stored).unwrap_err().to_string().contains("checksum mismatch"));
         file.file(stored.stripe).unwrap().set_len(stored.start + 8).unwrap();
-        assert!(file.read(&stored).unwrap_err().to_string().contains("cannot read what was written"));
+        assert!(file.read(&stored).unwrap_err().to_string().contains("cannot read temporary file"));
         let error = (0..100).find_map(|_| file.store(&columns, 3).err()).unwrap();
         assert!(error.to_string().contains("limit of 20000 bytes is reached"), "{error}");
         assert!(space.used() > 0);

@@ -49,7 +49,7 @@ impl KeptRows {
         if let Some(file) = &self.file {
             return Ok(file.clone());
         }
-        let space = self.space.as_ref().ok_or_else(|| Error::Disk("there is no space for temporary files".into()))?;
+        let space = self.space.as_ref().ok_or_else(|| Error::Disk("no temporary directory is available".into()))?;
         Ok(self.file.insert(Arc::new(TemporaryFile::new(space))).clone())
     }
 

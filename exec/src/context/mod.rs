@@ -322,7 +322,7 @@ impl QueryContext {
         if let Some(file) = &*file {
             return Ok(file.clone());
         }
-        let space = self.memory.space.as_ref().ok_or_else(|| Error::Internal("a query without a disk".into()))?;
+        let space = self.memory.space.as_ref().ok_or_else(|| Error::Internal("the query has no spill directory".into()))?;
         Ok(file.insert(Arc::new(TemporaryFile::new(space))).clone())
     }
 }

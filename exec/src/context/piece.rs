@@ -73,7 +73,7 @@ impl PieceFormat {
     pub unsafe fn read(&self, bytes: Buffer, is_intact: bool) -> Result<Vec<ArrayRef>> {
         let mut reader = Reader { types: &self.types.read(), bytes, at: 0, is_intact };
         let columns = reader.pair().and_then(|[columns, _]| (0..columns).map(|_| reader.column().map(make_array)).collect());
-        columns.ok_or_else(|| Error::Internal("rows on disk are damaged".into()))
+        columns.ok_or_else(|| Error::Internal("spilled rows are damaged".into()))
     }
 }
 

@@ -318,7 +318,7 @@ impl IntervalArithmetic {
             Some(IntervalMonthDayNanoType::make_value(months, days, nanos))
         };
         let values: Option<Vec<_>> = (0..rows).map(combine).collect();
-        Ok(spans(values.ok_or_else(|| Error::overflow("overflow of an interval"))?, nulls))
+        Ok(spans(values.ok_or_else(|| Error::overflow("interval overflow"))?, nulls))
     }
 }
 

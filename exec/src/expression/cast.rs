@@ -175,7 +175,11 @@ impl Cast {
                     out.push(0);
                 }
                 _ => {
-                    return Err(Error::overflow(format!("overflow: {} does not fit {}", shown(v, self.input.ty), name(self.ty))));
+                    return Err(Error::overflow(format!(
+                        "overflow: {} is out of range for {}",
+                        shown(v, self.input.ty),
+                        name(self.ty)
+                    )));
                 }
             }
         }

@@ -122,7 +122,7 @@ pub(crate) fn compare(op: BinaryOp, left: &Evaluated, right: &Evaluated, rows: u
         BinaryOp::GtEq => cmp::gt_eq,
         BinaryOp::IsDistinctFrom => cmp::distinct,
         BinaryOp::IsNotDistinctFrom => cmp::not_distinct,
-        other => return Err(Error::Internal(format!("{other:?} is no comparison"))),
+        other => return Err(Error::Internal(format!("{other:?} is not a comparison"))),
     };
     let (left, right) = (with_one_zero(left), with_one_zero(right));
     Ok(left.datum(|l| right.datum(|r| run(l, r)))?)

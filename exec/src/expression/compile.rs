@@ -151,7 +151,7 @@ impl Compiler<'_> {
                 let language = Language::Regex { case_insensitive: matches!(op, B::RegexIMatch | B::RegexNotIMatch) };
                 pattern_match(left, right, language, matches!(op, B::RegexNotMatch | B::RegexNotIMatch))
             }
-            B::And | B::Or => Err(Error::Internal("a chain that is none".into())),
+            B::And | B::Or => Err(Error::Internal("invalid operator chain".into())),
         }
     }
 
@@ -272,7 +272,7 @@ fn cast(input: Compiled, ty: DataType, safe: bool) -> Result<Compiled> {
     let numbers = [input.ty, ty].iter().all(|ty| bounds::of_type(*ty).is_some() || *ty == DataType::Float64);
     let (mut known, mut fails) = (Bounds::default(), false);
     let mut compiled = try_inner(vec![input], ty, if numbers { 1 } else { 30 }, |mut parts| {
-        let input = parts.pop().ok_or_else(|| Error::Internal("a cast of nothing".into()))?;
+        let input = parts.pop().ok_or_else(|| Error::Internal("a cast has no operand".into()))?;
         let (node, bounds, fallible) = Cast::compile(input, ty, safe);
         (known, fails) = (bounds, fallible);
         Ok(node)

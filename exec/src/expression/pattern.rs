@@ -203,7 +203,7 @@ fn can_be_lowered(bytes: &[u8], strings: &StringViewArray) -> bool {
 
 fn regex(pattern: &str, case_insensitive: bool) -> Result<Regex> {
     let built = RegexBuilder::new(pattern).case_insensitive(case_insensitive).dot_matches_new_line(true).build();
-    built.map_err(|e| Error::User(format!("bad regular expression '{pattern}': {e}")))
+    built.map_err(|e| Error::User(format!("invalid regular expression '{pattern}': {e}")))
 }
 
 impl Pattern {

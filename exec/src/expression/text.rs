@@ -80,7 +80,7 @@ impl Concat {
         };
         let (l, r) = (text(&left)?, text(&right)?);
         let (l, r) = (l.as_string_view_opt(), r.as_string_view_opt());
-        let Some((l, r)) = l.zip(r) else { return Err(Error::Internal("|| of no strings".into())) };
+        let Some((l, r)) = l.zip(r) else { return Err(Error::Internal("|| requires strings".into())) };
         budget::reserve(l.total_buffer_bytes_used() + r.total_buffer_bytes_used())?;
         let array: ArrayRef = Arc::new(concatenated(l, r)?);
         Ok(if scalar { Evaluated::Scalar(array) } else { Evaluated::Array(array) })

@@ -250,7 +250,7 @@ pub(crate) fn from_i64(values: Vec<i64>, nulls: Option<NullBuffer>, ty: DataType
         DataType::Decimal { precision, scale } => {
             Arc::new(Decimal64Array::new(values.into(), nulls).with_precision_and_scale(precision.min(18), scale)?)
         }
-        other => return Err(Error::Internal(format!("{other:?} is no integer type"))),
+        other => return Err(Error::Internal(format!("{other:?} is not an integer type"))),
     })
 }
 
@@ -271,7 +271,7 @@ pub(crate) fn from_i128(values: Vec<i128>, nulls: Option<NullBuffer>, ty: DataTy
 /// If its value is none of its type.
 pub fn literal(literal: &Literal) -> Result<ArrayRef> {
     let ty = literal.ty.stored();
-    let mismatch = || Error::Internal(format!("the literal {:?} is no {ty:?}", literal.value));
+    let mismatch = || Error::Internal(format!("literal {:?} is not of type {ty:?}", literal.value));
     Ok(match (&literal.value, ty) {
         (Value::Null, DataType::Null) => Arc::new(NullArray::new(1)),
         (Value::Null, _) => new_null_array(&ty.to_arrow(), 1),

@@ -76,7 +76,7 @@ impl ExternalSource {
         };
         let Some(rows) = rows else { return Ok(None) };
         if rows.num_columns() != self.types.len() {
-            return Err(Error::Internal("an external table has other columns than were asked for".into()));
+            return Err(Error::Internal("an external table returned unexpected columns".into()));
         }
         let column = |(column, ty): (&ArrayRef, &DataType)| {
             if *ty == DataType::Utf8 && is_coded(column) { Ok(column.clone()) } else { canonical(column, *ty) }

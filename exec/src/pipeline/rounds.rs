@@ -92,7 +92,7 @@ pub(crate) struct Made {
 
 impl Made {
     pub fn new(context: OperatorContext<'_>, wanted: Option<usize>) -> Arc<Made> {
-        let rows = Mutex::new((vec![], context.query.memory.reserve("rows on their way out")));
+        let rows = Mutex::new((vec![], context.query.memory.reserve("output buffers")));
         let ctx = context.query.clone();
         let round_bytes = context.query.piece().clamp(ROUND_BYTES.0, ROUND_BYTES.1);
         Arc::new(Made { ctx, bytes: AtomicUsize::new(0), round_bytes, count: AtomicUsize::new(0), wanted, rows })
@@ -112,7 +112,7 @@ impl Made {
     pub fn take(&self, context: OperatorContext<'_>) -> (Vec<Held>, Reservation) {
         let mut rows = self.rows.lock();
         self.bytes.store(0, Ordering::Relaxed);
-        let reservation = std::mem::replace(&mut rows.1, context.query.memory.reserve("rows on their way out"));
+        let reservation = std::mem::replace(&mut rows.1, context.query.memory.reserve("output buffers"));
         let mut taken = std::mem::take(&mut rows.0);
         taken.sort_by_key(|(order, _)| *order);
         (taken.into_iter().map(|(_, batch)| batch).collect(), reservation)

@@ -428,5 +428,5 @@ fn count(counts: &mut LocalCounts, batch: &Batch, started: Instant) {
 }
 
 fn mismatch() -> Error {
-    Error::Internal("an operator has the state of another".into())
+    Error::Internal("operator state mismatch".into())
 }

@@ -127,7 +127,7 @@ impl Admission {
         if state.waiting.len() >= self.limits.waiting && !state.closed {
             let (running, waiting) = (state.running, state.waiting.len());
             return Err(Error::Overloaded(format!(
-                "{running} queries run and {waiting} wait, which is the limit (--queries, --queue)"
+                "the limit of {running} running and {waiting} queued queries is reached (--queries, --queue)"
             )));
         }
         state.last += 1;
@@ -143,7 +143,7 @@ impl Admission {
             }
             if began.elapsed() > self.limits.queue_timeout {
                 let waited = self.limits.queue_timeout;
-                break Err(Error::Overloaded(format!("the query waited {waited:?} for others to end (--queue-timeout)")));
+                break Err(Error::Overloaded(format!("the query timed out after {waited:?} in the queue (--queue-timeout)")));
             }
             if cancel.check().is_err() {
                 break Err(Error::Cancelled);
@@ -182,7 +182,7 @@ mod tests {
                 std::thread::yield_now();
             }
             let error = admission.enter(&CancelToken::default()).unwrap_err();
-            assert!(matches!(&error, Error::Overloaded(why) if why.contains("1 queries run and 1 wait")), "{error}");
+            assert!(matches!(&error, Error::Overloaded(why) if why.contains("1 running and 1 queued queries")), "{error}");
             drop(first);
             waits.join().unwrap().unwrap();
         });

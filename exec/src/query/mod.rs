@@ -148,7 +148,7 @@ pub(crate) fn run_subplans(query: &Query, exec: &mut Executor<'_>) -> Result<()>
             // Results are right without it; it is published before the query if it is there.
             SubplanKind::Filter(_) => {}
             SubplanKind::Received(number) if exec.shared.contains_key(&number) => {}
-            SubplanKind::Received(number) => return Err(Error::Internal(format!("rows {number} did not come"))),
+            SubplanKind::Received(number) => return Err(Error::Internal(format!("exchange input {number} was not received"))),
         }
     }
     match &exec.leaves {

@@ -189,5 +189,5 @@ fn check(fields: &[Field], schema: &SchemaRef) -> Result<()> {
     {
         return Ok(());
     }
-    Err(Error::Internal("rows of other columns than were asked for came from another node".into()))
+    Err(Error::Internal("another node sent unexpected columns".into()))
 }

@@ -41,7 +41,8 @@ impl Executor<'_> {
             let made = self.round(recursive, last)?;
             last = self.new_rows(&made, &recursive.step.1, &recursive.fields, seen.as_mut())?;
         }
-        let what = format!("a recursive query did not end in {MOST_ROUNDS} rounds: a condition in its second part must end it");
+        let what =
+            format!("a recursive query exceeded {MOST_ROUNDS} iterations: add a termination condition to its recursive term");
         Err(Error::User(what))
     }
 

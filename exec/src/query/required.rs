@@ -51,7 +51,7 @@ impl Required {
             }
         }
         let known = self.nodes.insert(plan.id, wanted);
-        debug_assert!(known.is_none(), "two nodes have the number {}", plan.id.0);
+        debug_assert!(known.is_none(), "duplicate plan node ID {}", plan.id.0);
     }
 
     fn join(&mut self, join: &Join, wanted: &HashSet<ColumnId>) {

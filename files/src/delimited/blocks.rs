@@ -100,7 +100,7 @@ pub(crate) fn read<S: Sink>(
     for block in done {
         let (block, parsed) = match block.recv() {
             Ok(done) => done.map_err(Error::file(path))?,
-            Err(_) => return Err(Error::content(path, format!("the text cannot be read from line {} on", reader.line)).into()),
+            Err(_) => return Err(Error::content(path, format!("cannot read the input starting at line {}", reader.line)).into()),
         };
         let over = block.over;
         reader.take(block, parsed, &layout, sink)?;
@@ -108,7 +108,7 @@ pub(crate) fn read<S: Sink>(
             return Ok(());
         }
     }
-    Err(Error::content(path, "the text ends too early").into())
+    Err(Error::content(path, "unexpected end of input").into())
 }
 
 /// Starts the threads. They are not waited for: one may be reading a pipe whose rows nobody wants any more.
@@ -176,7 +176,7 @@ impl Taken<'_> {
         if !self.carried.is_empty() {
             let growth = self.needed.saturating_sub(self.carried.len()) + 2 * BLOCK + text.len();
             if self.carried.capacity() - self.carried.len() < text.len() && self.carried.try_reserve_exact(growth).is_err() {
-                let what = format!("line {}: the record does not fit in memory: is a quote not closed?", self.line);
+                let what = format!("line {}: the record does not fit in memory: check for an unterminated quote", self.line);
                 return Err(Error::content(self.path, what).into());
             }
             self.carried.extend_from_slice(&text);
@@ -197,7 +197,8 @@ impl Taken<'_> {
             // Doubled each time, so that a long record is not read again for each block.
             self.needed = if parsed.rest == 0 { (2 * self.carried.len()).min(MAX_RECORD + 1) } else { 0 };
             if self.carried.len() > MAX_RECORD {
-                let what = format!("line {}: the record has more than {MAX_RECORD} bytes: is a quote not closed?", self.line);
+                let what =
+                    format!("line {}: the record has more than {MAX_RECORD} bytes: check for an unterminated quote", self.line);
                 return Err(Error::content(self.path, what).into());
             }
         }
@@ -246,10 +247,10 @@ impl Taken<'_> {
         };
         let is_first = self.rows == 0 && bad.line == 1 && bad.column.is_some();
         match shows_types {
-            true if evidence::keep(self.path, &bad.text, text) => ": --all-rows looks at all of them",
-            true => ": create the table first, with columns that all rows fit",
+            true if evidence::keep(self.path, &bad.text, text) => ": use --all-rows to infer types from all rows",
+            true => ": create the table first, with types that fit all rows",
             false if is_first && !layout.dialect.header && layout.keys.is_none() => {
-                "; --header says that the first line names the columns"
+                "; use --header if the first line contains column names"
             }
             false => "",
         }

@@ -42,7 +42,7 @@ impl Dialect {
         let quote = options.quote.unwrap_or(if escapes || delimiter == NO_DELIMITER { None } else { Some(b'"') });
         let escape = options.escape.unwrap_or(escapes.then_some(b'\\')).filter(|escape| Some(*escape) != quote);
         if quote == Some(delimiter) || escape == Some(delimiter) {
-            return Err(Error::content(path, "the delimiter cannot be the quote or the escape character too"));
+            return Err(Error::content(path, "the delimiter must differ from the quote and escape characters"));
         }
         let syntax = Syntax {
             delimiter,

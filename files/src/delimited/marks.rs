@@ -57,8 +57,11 @@ impl Sample<'_> {
         match other {
             Some(_) if !self.semicolons && self.are_grouped(&marked, b',') => Ok(first),
             Some((at, text)) => {
-                let way_out = "--decimal , or --thousands , says which";
-                Err(format!("column '{}': '{text}' may have a decimal comma or thousands: {way_out}", self.names[at]))
+                let way_out = "specify --decimal , or --thousands ,";
+                Err(format!(
+                    "column '{}': '{text}' is ambiguous (decimal comma or thousands separator): {way_out}",
+                    self.names[at]
+                ))
             }
             None => Ok(first),
         }
@@ -74,8 +77,11 @@ impl Sample<'_> {
             return Ok(POINTS);
         }
         if grouped || (self.semicolons && pointed.iter().any(|at| self.wholes[*at])) {
-            let way_out = "--decimal . or --thousands . says which";
-            return Err(format!("column '{}': '{text}' may have a decimal point or thousands: {way_out}", self.names[at]));
+            let way_out = "specify --decimal . or --thousands .";
+            return Err(format!(
+                "column '{}': '{text}' is ambiguous (decimal point or thousands separator): {way_out}",
+                self.names[at]
+            ));
         }
         Ok(first)
     }

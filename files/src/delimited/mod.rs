@@ -95,7 +95,7 @@ impl File {
     /// Names and types of the columns.
     pub fn columns(&self) -> crate::Result<Vec<(String, DataType)>> {
         if self.names.is_empty() {
-            return Err(Error::content(&self.path, "the file is empty, so that no table can be inferred from it"));
+            return Err(Error::content(&self.path, "cannot infer a schema: the file is empty"));
         }
         Ok(self.names.iter().cloned().zip(self.types.columns.iter().copied()).collect())
     }
@@ -320,7 +320,10 @@ impl First {
             first.begins.push(at);
         }
         if first.width == 0 && !text.whole {
-            return Err(format!("line {}: the first record is too long: is a quote not closed?", dialect.skip + splitter.line()));
+            return Err(format!(
+                "line {}: the first record is too long: check for an unterminated quote",
+                dialect.skip + splitter.line()
+            ));
         }
         first.begins.push((begin + splitter.at(), dialect.skip + splitter.line()));
         Ok(first)

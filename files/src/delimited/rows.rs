@@ -246,7 +246,7 @@ impl Layout {
         let is_text =
             |row: &usize| matches!(fields.records.field(row * self.width + fields.at), (text, Kind::Quoted) if !fits(text));
         let Some(row) = (0..fields.rows()).find(is_text) else { return Ok(()) };
-        let what = format!("a text cell does not fit {}, the type that the first rows have", column.sql_type);
+        let what = format!("a text cell is not a valid {}, the type inferred from the first rows", column.sql_type);
         Err(TypeMismatch { row, what, cause: Cause::Other })
     }
 
@@ -310,17 +310,17 @@ impl Layout {
         let way_out = if self.dialect.trailing_delimiter {
             " (each line of a .tbl file ends with its delimiter)"
         } else if self.dialect.wary && (first..records.fields()).any(quote) {
-            "; if quotes enclose fields, give --quote '\"'"
+            "; if quotes enclose fields, use --quote '\"'"
         } else if self.width == 1 {
-            "; --delimiter none if each line is one text"
+            "; use --delimiter none if each line is one value"
         } else if found == 1 && first == 0 {
-            "; --delimiter says what is between them"
+            "; use --delimiter to set the field separator"
         } else if found == 1 {
-            "; if it is no row, --skip-bad-rows N leaves out up to N such lines"
+            "; use --skip-bad-rows N to skip up to N such lines"
         } else if found < self.width {
-            "; --null-padding makes NULLs of what is missing in short rows"
+            "; use --null-padding to fill short rows with NULLs"
         } else {
-            "; texts that contain the delimiter need quotes, --null-padding takes rows of any length, --skip-bad-rows N leaves out up to N"
+            "; quote fields that contain the delimiter, use --null-padding to accept rows of any length, or --skip-bad-rows N to skip up to N rows"
         };
         format!("{} expected, found {found}{way_out}", count(self.width))
     }
@@ -331,11 +331,11 @@ impl Layout {
             let (text, _) = records.field(at);
             text.first() == Some(&b'"') && encloses(text, self.bare_header)
         };
-        let way_out = "give --quote '\"' if quotes enclose fields, and --quote none if they are text";
+        let way_out = "use --quote '\"' if quotes enclose fields, or --quote none if they are data";
         // Quotes with escapes are text.
         let (text, begin) = (records.text(records.rows() - 1), [self.dialect.syntax.delimiter, b'"']);
         let is_open = text.starts_with(b"\"") || memchr::memmem::find(text, &begin).is_some();
-        (is_open && (first..records.fields()).any(encloses)).then(|| format!("a field is in quotes: {way_out}"))
+        (is_open && (first..records.fields()).any(encloses)).then(|| format!("unexpected quoted field: {way_out}"))
     }
 }
 

@@ -158,7 +158,7 @@ impl<'a> Scan<'a> {
                     let is_plain = self.syntax.any_escape || (*byte == b'N' && self.at == first);
                     let character = control(*byte).or(is_plain.then_some(*byte)).ok_or_else(|| {
                         let (escape, letter) = (char::from(self.syntax.escape.unwrap_or(b'\\')), char::from(*byte));
-                        format!("'{escape}{letter}' stands for nothing: give --escape none if backslashes are text")
+                        format!("invalid escape sequence '{escape}{letter}': use --escape none if backslashes are data")
                     })?;
                     out.unescaped.extend_from_slice(&self.input[from..self.at]);
                     out.unescaped.push(character);
@@ -187,7 +187,7 @@ impl<'a> Scan<'a> {
         let end = loop {
             let rest = &self.input[self.at..];
             let Some(length) = rest.iter().position(|byte| *byte == quote || *byte == escape) else {
-                let open = || Err(self.advised(first, "the quote of a field is not closed"));
+                let open = || Err(self.advised(first, "unterminated quoted field"));
                 return if self.over { open() } else { Ok((Next::Unknown, Text::Unescaped { start })) };
             };
             let at = self.at + length;
@@ -256,9 +256,9 @@ impl<'a> Scan<'a> {
         let escaped = [b'\\', self.syntax.quote.unwrap_or(b'"')];
         let escaped = self.syntax.escape.is_none() && self.input[start..].windows(2).take(1 << 16).any(|two| two == escaped);
         let way_out = if escaped {
-            r"if a backslash stands before quotes that are text, give --escape '\'"
+            r"if quotes are escaped with a backslash, use --escape '\'"
         } else {
-            "a quote that is text is written twice within quotes; if quotes enclose no fields, give --quote none"
+            "a quote inside a quoted field must be doubled; if fields are not quoted, use --quote none"
         };
         format!("{what}: {way_out}")
     }
@@ -267,7 +267,7 @@ impl<'a> Scan<'a> {
     fn check_torn(&self, out: &Records, first: usize) -> Result<(), String> {
         let quote = self.syntax.quote.unwrap_or(b'"');
         let goes_on = (first..out.fields.len()).any(|at| matches!(out.field(at), (text, Kind::Plain) if text.contains(&quote)));
-        if goes_on { Err(self.advised(0, "a field has quotes within")) } else { Ok(()) }
+        if goes_on { Err(self.advised(0, "a field contains unescaped quotes")) } else { Ok(()) }
     }
 }
 

@@ -161,12 +161,10 @@ impl<'a> Sample<'a> {
         let empty = (0..self.records.rows()).rev().take_while(|row| value(row).is_none()).count();
         let last = self.records.rows().checked_sub(empty + 1)?;
         if empty > 0 && self.width > 1 {
-            return Some(format!("from line {} on no row has a value", self.records.line(last + 1)));
+            return Some(format!("all rows from line {} onward are empty", self.records.line(last + 1)));
         }
         let first = String::from_utf8_lossy(value(&last)?.0).trim_end_matches(':').to_lowercase();
-        TOTALS
-            .contains(&first.as_str())
-            .then(|| format!("line {} seems to be a sum of other rows: '{first}'", self.records.line(last)))
+        TOTALS.contains(&first.as_str()).then(|| format!("line {} looks like a totals row: '{first}'", self.records.line(last)))
     }
 
     fn column(&self, at: usize, options: &Options) -> Column {
@@ -291,8 +289,8 @@ impl<'a> Sample<'a> {
         let which: Vec<&str> = orders.iter().map(|order| first(order)).collect();
         let ways: Vec<String> = orders.iter().map(|order| format!("--date-format {}", order.name())).collect();
         let (which, ways) = (which.join(" or "), ways.join(" or "));
-        let way_out = format!("{ways} says which, --date-format text keeps them as they are");
-        Err(format!("column '{}': '{text}' may have {which} first: {way_out}", self.names[at]))
+        let way_out = format!("specify {ways}, or --date-format text to load strings");
+        Err(format!("column '{}': date '{text}' is ambiguous ({which} first): {way_out}", self.names[at]))
     }
 
     /// The first field of some columns that is so, and its column.

@@ -106,7 +106,7 @@ impl File {
     /// Names and types of the columns.
     pub fn columns(&self) -> Result<Vec<(String, DataType)>> {
         if self.keys.names.is_empty() {
-            return Err(Error::content(&self.path, "there is no object, so that no table can be inferred from it"));
+            return Err(Error::content(&self.path, "cannot infer a schema: the file has no JSON objects"));
         }
         Ok(self.names.iter().cloned().zip(self.types.columns.iter().copied()).collect())
     }

@@ -161,7 +161,7 @@ impl<'a> Objects<'a> {
             let Some(column) = column else {
                 if keys.strict {
                     let key = name(text, key)?;
-                    return Err(Stop::Wrong(format!("the first rows have no '{key}'")));
+                    return Err(Stop::Wrong(format!("key '{key}' is not in the schema inferred from the first rows")));
                 }
                 return Ok(());
             };
@@ -222,7 +222,7 @@ impl<'a> Objects<'a> {
                 Ok(Some(line))
             }
             Err(Stop::End) if begin == self.text.len() || !self.over => Ok(None),
-            Err(Stop::End) => Err(Flaw { line: self.line, what: "the object is not complete".into() }),
+            Err(Stop::End) => Err(Flaw { line: self.line, what: "incomplete JSON object".into() }),
             Err(Stop::Wrong(what)) => Err(Flaw { line: self.line, what }),
         }
     }
@@ -275,7 +275,7 @@ impl<'a> Scan<'a> {
 
     fn unexpected(&self, at: usize, expected: &str) -> Stop {
         let found: Vec<u8> = self.text[at..].iter().copied().take(20).take_while(|byte| *byte != b'\n').collect();
-        Stop::Wrong(format!("this is not JSON: {expected} expected, found {}", String::from_utf8_lossy(&found)))
+        Stop::Wrong(format!("invalid JSON: {expected} expected, found {}", String::from_utf8_lossy(&found)))
     }
 
     /// The string whose opening quote is in front of a place.
@@ -298,7 +298,7 @@ impl<'a> Scan<'a> {
                 let mut values = serde_json::Deserializer::from_slice(&self.text[start..]).into_iter::<IgnoredAny>();
                 match values.next() {
                     Some(Ok(_)) => Ok(Value { start, end: start + values.byte_offset(), kind: Shape::Nested }),
-                    Some(Err(error)) if !error.is_eof() => Err(Stop::Wrong(format!("this is not JSON: {error}"))),
+                    Some(Err(error)) if !error.is_eof() => Err(Stop::Wrong(format!("invalid JSON: {error}"))),
                     _ => Err(Stop::End),
                 }
             }
@@ -335,7 +335,7 @@ fn name(text: &[u8], key: Value) -> Parsed<String> {
 /// The text of a string with escapes.
 fn unescaped_text(text: &[u8]) -> Parsed<String> {
     let quoted = [b"\"", text, b"\""].concat();
-    serde_json::from_slice(&quoted).map_err(|error| Stop::Wrong(format!("this is not JSON: {error}")))
+    serde_json::from_slice(&quoted).map_err(|error| Stop::Wrong(format!("invalid JSON: {error}")))
 }
 
 /// Adds JSON without the blanks between its parts.

@@ -10,7 +10,7 @@ use super::paths::decoded;
 use crate::remote::{is_address, is_web, store, without_query};
 use crate::{Cancel, Error, Result};
 
-const NO_MATCH: &str = "there is no file like this";
+const NO_MATCH: &str = "no files match the pattern";
 
 /// The files that a name stands for, in the order of their names: itself, those that are like it, or those in the folder.
 ///
@@ -35,12 +35,12 @@ pub fn expand_cancellable(name: &str, cancel: &Cancel) -> Result<Vec<PathBuf>> {
     } else if !name.contains(['*', '?', '[']) || path.exists() {
         return Ok(vec![path.to_owned()]);
     } else {
-        let found = glob::glob(name).map_err(|error| Error::content(path, format!("this is no pattern for files: {error}")))?;
+        let found = glob::glob(name).map_err(|error| Error::content(path, format!("invalid glob pattern: {error}")))?;
         let is_visible = visibility(name);
         files.extend(found.flatten().filter(|file| is_visible(&file.to_string_lossy()) && file.is_file()));
     }
     if files.is_empty() {
-        return Err(Error::content(path, if path.is_dir() { "there is no file in this folder" } else { NO_MATCH }));
+        return Err(Error::content(path, if path.is_dir() { "the directory contains no files" } else { NO_MATCH }));
     }
     lake::check_local(&files).map_err(Error::file(path))?;
     Ok(files)

@@ -71,7 +71,7 @@ impl Files {
     /// If one is not there, or is not understood.
     pub fn open(paths: Vec<PathBuf>, options: &Options) -> Result<Files> {
         if let Some(pipe) = paths.iter().find(|path| options.all_rows && !path.is_file() && !is_address(path)) {
-            return Err(Error::content(pipe, "this is read once, and not for types before: leave out all_rows"));
+            return Err(Error::content(pipe, "all_rows is not supported for input that can only be read once"));
         }
         let files = Files::look(paths, options)?;
         if options.all_rows { files.with_all_types() } else { Ok(files) }
@@ -96,7 +96,7 @@ impl Files {
 
     /// Finds out what files hold by some of their rows.
     fn look(paths: Vec<PathBuf>, options: &Options) -> Result<Files> {
-        let path = paths.first().ok_or_else(|| Error::content(Path::new(""), "there is no file"))?;
+        let path = paths.first().ok_or_else(|| Error::content(Path::new(""), "no files found"))?;
         let (known, others) = (evidence(&paths), looked_at(&paths, options));
         let first = open(path, options, None).or_else(|error| {
             // What one file leaves open another one may show.
@@ -230,7 +230,7 @@ impl Files {
                 return Ok(first);
             }
             if !path.is_file() && !is_address(path) {
-                let what = "this is a pipe, which is read once: CREATE TEMPORARY TABLE ... AS SELECT keeps its rows";
+                let what = "a pipe can only be read once: store its rows with CREATE TEMPORARY TABLE ... AS SELECT";
                 return Err(Error::content(path, what));
             }
         }
@@ -241,7 +241,7 @@ impl Files {
         if self.options.union_by_name.is_none() && self.count > LOOKED_AT {
             let is_new = |(name, _): &Found| !self.columns.iter().any(|(known, _)| name.trim().eq_ignore_ascii_case(known));
             if let Some((name, _)) = source.found().into_iter().find(is_new) {
-                let what = format!("the other files have no column '{name}': union_by_name = true reads the columns of all");
+                let what = format!("the other files have no column '{name}': use union_by_name = true to combine their columns");
                 return Err(Error::content(path, what));
             }
         }

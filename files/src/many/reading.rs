@@ -80,7 +80,7 @@ pub(super) fn in_types_of(table: &Table, rows: &RecordBatch, path: &Path, first:
         return Ok(rows.clone());
     }
     let column = |(array, column): (&ArrayRef, &Column)| {
-        let what = |error| Error::content(path, format!("column '{}', from row {first} on: {error}", column.name));
+        let what = |error| Error::content(path, format!("column '{}', starting at row {first}: {error}", column.name));
         Ok((
             column.name.clone(),
             if fits((array, column)) { array.clone() } else { fitted(array, &column.ty).map_err(what)? },
@@ -137,7 +137,7 @@ impl Files {
                         Part::End => return Ok(()),
                     }
                 }
-                Err(Error::content(path, "the file was not read to its end").into())
+                Err(Error::content(path, "the file was not read completely").into())
             });
             // A defect of a worker has shown as a file without an end.
             workers.into_iter().for_each(|worker| drop(worker.join()));

@@ -98,18 +98,18 @@ impl SeenFile {
         let name = Path::new(&self.name);
         let none = |what: &str| Error::content(name, what);
         let folder = folders.get(self.folder as usize);
-        let folder = folder.ok_or_else(|| none("this leaf was not started with the folder (--files DIR) that has the file"))?;
+        let folder = folder.ok_or_else(|| none("the file is outside the allowed directories of this leaf (--files DIR)"))?;
         let path = folder.join(name);
         let is_plain = name.components().all(|part| matches!(part, Component::Normal(_)));
         // A link may lead elsewhere.
         if !is_plain || !path.canonicalize().is_ok_and(|path| is_below(folders, &path)) {
-            return Err(none("there is no such file below the folders whose files this leaf reads"));
+            return Err(none("the file does not exist in the allowed directories of this leaf"));
         }
         if state(&path) != Some((self.bytes, self.changed)) {
-            return Err(none("the file is not as it was when the query began"));
+            return Err(none("the file changed after the query started"));
         }
         if !evidence::of(&path).is_empty() {
-            return Err(none("the file has rows that did not fit the types of others"));
+            return Err(none("the file has rows that do not match the inferred types"));
         }
         Ok(path)
     }
@@ -192,7 +192,7 @@ pub fn read_share(message: &[u8], folders: &[PathBuf]) -> Result<Vec<(String, Ar
     let message = serialize::read_message(&mut rest, plan_reader_options(message.len())).map_err(malformed)?;
     let share = message.get_root::<wire::share::Reader<'_>>().map_err(malformed)?;
     if text(share.get_version())? != env!("CARGO_PKG_VERSION") {
-        return Err(malformed("it comes from another version, which may understand files otherwise"));
+        return Err(malformed("it comes from another version, which may parse files differently"));
     }
     share.get_tables().map_err(malformed)?.iter().map(|table| read_table(table, folders)).collect()
 }
@@ -335,7 +335,7 @@ mod tests {
         // Other folders, another file, and what is no message.
         assert!(read_share(&share, &folders[..1]).is_err() && read_share(&share, &[root.clone(), root]).is_ok());
         fs::write(&path, "id;sum\n1;1,5\n2;2,26\n3;1\n").unwrap();
-        assert!(read_share(&share, &folders).is_err_and(|error| error.to_string().contains("not as it was")));
+        assert!(read_share(&share, &folders).is_err_and(|error| error.to_string().contains("changed after the query started")));
         for end in [0, 8, share.len() / 2] {
             assert!(read_share(&share[..end], &folders).is_err());
         }

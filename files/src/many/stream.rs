@@ -147,7 +147,7 @@ impl Stream {
                     *running = 0;
                     return Err(error);
                 }
-                Err(_) => return Err(Error::content(Path::new("a file"), "it was not read to its end")),
+                Err(_) => return Err(Error::content(Path::new("a file"), "it was not read completely")),
             }
         }
         Ok(None)

@@ -96,7 +96,7 @@ impl Projected {
     }
 
     fn damaged(&self, row: u64) -> Error {
-        self.file.error(&format!("the file cannot be decoded from row {row} on"))
+        self.file.error(&format!("the file cannot be decoded starting at row {row}"))
     }
 }
 

@@ -222,7 +222,7 @@ impl File {
                 first += batch.num_rows() as u64;
             }
             if first != end {
-                return Err(self.error(&format!("the file cannot be decoded from row {first} on")).into());
+                return Err(self.error(&format!("the file cannot be decoded starting at row {first}")).into());
             }
             progress(self.metadata.metadata().row_group(part.group).compressed_size().unsigned_abs());
         }

@@ -72,7 +72,7 @@ impl Blocks {
             empty => empty.insert(self.file.read(start, length)?.into()),
         };
         if bytes.len() < length {
-            return Err(io::Error::other("the file has become shorter"));
+            return Err(io::Error::other("the file was truncated while it was being read"));
         }
         let within = (from - start) as usize;
         Ok(bytes.slice(within..length.min(within.saturating_add(wanted))))

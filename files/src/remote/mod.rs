@@ -72,7 +72,7 @@ pub fn use_addresses(addresses: Addresses) {
 }
 
 pub(crate) fn store() -> io::Result<&'static dyn RemoteStore> {
-    STORE.get().map(AsRef::as_ref).ok_or_else(|| io::Error::other("this program reads no files at addresses"))
+    STORE.get().map(AsRef::as_ref).ok_or_else(|| io::Error::other("this build does not support remote files"))
 }
 
 /// Whether a name is an address.
@@ -147,7 +147,8 @@ impl ChunkReader for Bytes {
     }
 
     fn get_bytes(&self, start: u64, length: usize) -> ParquetResult<bytes::Bytes> {
-        let truncated = |found: u64| ParquetError::EOF(format!("{length} bytes are wanted at {start}, and {found} are there"));
+        let truncated =
+            |found: u64| ParquetError::EOF(format!("requested {length} bytes at offset {start}, but received {found}"));
         let available = self.len().saturating_sub(start);
         if length as u64 > available {
             return Err(truncated(available));

@@ -84,7 +84,7 @@ impl<'a, C: Column<'a>> Texts<C> {
         if let Some(limit) = column.max_length.filter(|_| column.ty == DataType::Utf8View)
             && let Some((row, length)) = self.too_long(limit)
         {
-            let what = format!("a value of length {length} does not fit {}", column.sql_type);
+            let what = format!("a value of length {length} is too long for {}", column.sql_type);
             return Err(TypeMismatch { row, what, cause: Cause::TooLong });
         }
         Ok(array)
@@ -106,14 +106,14 @@ impl<'a, C: Column<'a>> Texts<C> {
         let more = if value.chars().nth(SHOWN).is_some() { "..." } else { "" };
         let shown: String = value.chars().take(SHOWN).collect();
         let way_out = match &column.ty {
-            DataType::Binary => ": bytes are written as hexadecimal digits",
-            _ if self.inferred => ", the type that the first rows have",
+            DataType::Binary => ": binary values must be hexadecimal",
+            _ if self.inferred => ", the type inferred from the first rows",
             DataType::Date32 | DataType::Timestamp(..) if !dates::orders(text).orders.is_empty() => {
-                ": --date-format says whether the day or the month comes first"
+                ": use --date-format to set the order of day and month"
             }
             _ => "",
         };
-        let what = format!("'{shown}{more}' does not fit {}{way_out}", column.sql_type);
+        let what = format!("'{shown}{more}' is not a valid {}{way_out}", column.sql_type);
         TypeMismatch { row, what, cause: Cause::of_value(value, column.ty.is_numeric()) }
     }
 

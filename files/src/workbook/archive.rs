@@ -35,18 +35,18 @@ impl Archive {
         parse: impl FnOnce(&mut dyn BufRead) -> Result<T, String>,
     ) -> Result<Option<T>, String> {
         let Some(index) = self.zip.file_names().position(|part| part.eq_ignore_ascii_case(name)) else { return Ok(None) };
-        let part = self.zip.by_index(index).map_err(|error| format!("'{name}' in it is damaged: {error}"))?;
+        let part = self.zip.by_index(index).map_err(|error| format!("archive entry '{name}' is damaged: {error}"))?;
         let (size, limit) = (part.size(), limit.min(self.budget));
         if size > limit {
-            return Err(format!("'{name}' in it has {size} bytes uncompressed, which exceeds the limit of {limit}"));
+            return Err(format!("archive entry '{name}' has {size} bytes uncompressed, which exceeds the limit of {limit}"));
         }
         self.budget -= size;
         // Reading past the declared size verifies the checksum, or shows that the size is wrong.
         let mut input = BufReader::with_capacity(1 << 16, self.cancel.reader(part).take(size + 1));
         let parsed = parse(&mut input);
         if input.get_ref().limit() == 0 {
-            return Err(format!("'{name}' in it is damaged: it is longer than its declared size"));
+            return Err(format!("archive entry '{name}' is damaged: it is longer than its declared size"));
         }
-        parsed.map(Some).map_err(|what| format!("'{name}' in it: {what}"))
+        parsed.map(Some).map_err(|what| format!("archive entry '{name}': {what}"))
     }
 }

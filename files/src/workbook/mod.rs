@@ -30,9 +30,9 @@ const MAX_METADATA: u64 = 128 << 20;
 /// Sheets and other parts of a workbook.
 const MAX_PARTS: usize = 10_000;
 
-const DAMAGED: &str = "this is a workbook of Excel or a ZIP archive, and it is damaged or cut short";
-const NO_SHEET: &str = "the workbook lacks a sheet that it names";
-const NO_WORKBOOK: &str = "this is a ZIP archive and no workbook of Excel (.xlsx): unpack it first, or save its sheet as CSV";
+const DAMAGED: &str = "the Excel workbook or ZIP archive is damaged or truncated";
+const NO_SHEET: &str = "the workbook references a missing sheet";
+const NO_WORKBOOK: &str = "this is a ZIP archive, not an Excel workbook (.xlsx): unpack it first, or save the sheet as CSV";
 
 /// A sheet of a workbook.
 struct Sheet {
@@ -98,7 +98,7 @@ fn sheet(mut archive: Archive, wanted: Option<&str>) -> std::result::Result<(Str
     }
     first.ok_or_else(|| {
         let names: Vec<String> = tables.iter().map(|sheet| format!("'{}'", sheet.name)).collect();
-        format!("there is no sheet '{}': there are {}", wanted.unwrap_or_default(), names.join(", "))
+        format!("sheet '{}' does not exist: available sheets are {}", wanted.unwrap_or_default(), names.join(", "))
     })
 }
 

@@ -56,7 +56,7 @@ impl CopyWriter {
             format => format?,
         };
         if several && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
-            return Err(Error::content(path, "this folder has files already: name another one, or remove it"));
+            return Err(Error::content(path, "the directory is not empty: remove it, or choose another one"));
         }
         Ok(CopyWriter {
             path: path.to_owned(),
@@ -99,12 +99,12 @@ impl CopyWriter {
         let schema = batch.schema();
         let column = |name: &String| {
             let found = schema.fields().iter().position(|field| field.name().eq_ignore_ascii_case(name));
-            found.ok_or_else(|| Error::content(&self.path, format!("there is no column '{name}' to partition by")))
+            found.ok_or_else(|| Error::content(&self.path, format!("partition column '{name}' does not exist")))
         };
         let keys: Vec<usize> = self.options.partition_by.iter().map(column).collect::<Result<_>>()?;
         let others: Vec<usize> = (0..schema.fields().len()).filter(|at| !keys.contains(at)).collect();
         if others.is_empty() {
-            return Err(Error::content(&self.path, "no column is left for the files: leave one out of partition_by"));
+            return Err(Error::content(&self.path, "partition_by cannot include every column"));
         }
         let in_file = Error::file(&self.path);
         let rows = folders(batch, &keys).map_err(in_file)?;

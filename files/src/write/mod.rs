@@ -57,7 +57,7 @@ impl<'a> Texts<'a> {
         // Only dates and timestamps reach further than what can be written.
         self.columns[column].value(row).write(out).map_err(|_| {
             let name = self.batch.schema_ref().field(column).name().clone();
-            io::Error::other(format!("column '{name}' has a date that lies beyond the calendar, which ends 262,142 years from 0"))
+            io::Error::other(format!("column '{name}' has a date out of range: the limit is 262,142 years from year 0"))
         })?;
         Ok(true)
     }

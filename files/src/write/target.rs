@@ -36,8 +36,9 @@ pub fn output_format(path: &Path, options: &Options) -> Result<Format> {
         "txt" => Some(Format::Csv),
         extension => Format::named(extension),
     };
-    let unknown =
-        || Error::content(path, "the name does not say the format: give FORMAT csv, tsv, json, jsonl, parquet or arrow");
+    let unknown = || {
+        Error::content(path, "cannot infer the format from the file name: specify FORMAT csv, tsv, json, jsonl, parquet or arrow")
+    };
     options.format.or_else(by_name).ok_or_else(unknown)
 }
 
@@ -52,9 +53,9 @@ impl OutputFile {
 
     /// As [`OutputFile::create`], compressed so whatever the name is.
     pub(super) fn compressed(path: &Path, compression: Option<Compression>) -> Result<OutputFile> {
-        let name = path.file_name().ok_or_else(|| Error::content(path, "this is no name for a file"))?;
+        let name = path.file_name().ok_or_else(|| Error::content(path, "invalid file name"))?;
         if path.is_dir() {
-            return Err(Error::content(path, "this is a folder"));
+            return Err(Error::content(path, "this is a directory"));
         }
         // A random name keeps concurrent writers of one target apart. The file is removed if an error follows.
         let (prefix, folder) = (format!(".{}.", name.to_string_lossy()), path.parent().unwrap_or(Path::new(".")));
@@ -71,7 +72,7 @@ impl OutputFile {
             Compression::None => Out::Plain(file),
             Compression::Gzip => Out::Gzip(GzEncoder::new(file, flate2::Compression::default())),
             Compression::Zstd => Out::Zstd(zstd::Encoder::new(file, 0).map_err(Error::file(path))?),
-            Compression::Snappy => return Err(Error::content(path, "Snappy is for Parquet: give gzip or zstd")),
+            Compression::Snappy => return Err(Error::content(path, "Snappy is only supported for Parquet: use gzip or zstd")),
         };
         Ok(OutputFile { path: path.to_owned(), temporary, out, written: 0 })
     }
@@ -124,7 +125,7 @@ impl Write for OutputFile {
             Out::Plain(out) => out.write(bytes),
             Out::Gzip(out) => out.write(bytes),
             Out::Zstd(out) => out.write(bytes),
-            Out::Complete => Err(io::Error::other("the file is complete")),
+            Out::Complete => Err(io::Error::other("the file is already closed")),
         }?;
         self.written += written as u64;
         Ok(written)

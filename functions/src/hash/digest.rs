@@ -35,7 +35,7 @@ impl Algorithm {
             "blake2s" => Algorithm::Blake2s,
             "blake2b" => Algorithm::Blake2b,
             "blake3" => Algorithm::Blake3,
-            _ => return refused(format!("digest: there is no algorithm '{name}'")),
+            _ => return refused(format!("digest: unknown algorithm '{name}'")),
         })
     }
 

@@ -28,7 +28,7 @@ impl Encoding {
         match name.to_ascii_lowercase().as_str() {
             "hex" => Ok(Encoding::Hex),
             "base64" | "base64pad" => Ok(Encoding::Base64),
-            _ => refused(format!("there is no encoding '{name}': write hex or base64")),
+            _ => refused(format!("unknown encoding '{name}': use hex or base64")),
         }
     }
 }

@@ -35,7 +35,7 @@ pub(crate) fn of_keys(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         (_, Some(4)) => of_numbers(keys, |number: u32| hash(number.into())),
         (_, Some(8)) => of_numbers(keys, hash),
         (_, Some(16)) => of_numbers(keys, |number: i128| hash(hash_one((number >> 64) as u64, number as u64))),
-        (ty, _) => return Err(ArrowError::InvalidArgumentError(format!("keys of {ty} have no hash"))),
+        (ty, _) => return Err(ArrowError::InvalidArgumentError(format!("cannot hash keys of type {ty}"))),
     };
     fill_nulls(&mut hashes, keys.nulls(), hash(u64::MAX));
     Ok(Arc::new(Int32Array::from(hashes)))

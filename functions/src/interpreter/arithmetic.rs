@@ -95,7 +95,7 @@ pub(super) fn negate(value: Value, ty: DataType) -> Result<Value> {
         Value::Float(value) => Ok(Value::Float(-value)),
         Value::Interval { months, days, nanos } => {
             let negated = (months.checked_neg(), days.checked_neg(), nanos.checked_neg());
-            let (Some(months), Some(days), Some(nanos)) = negated else { return overflow("overflow of an interval") };
+            let (Some(months), Some(days), Some(nanos)) = negated else { return overflow("interval overflow") };
             Ok(Value::Interval { months, days, nanos })
         }
         other => {
@@ -114,7 +114,7 @@ pub(super) fn arithmetic(op: BinaryOp, left: (Value, DataType), right: (Value, D
     }
     if matches!(ty, Float32 | Float64) {
         let operands = to_float(&left.0, left.1).zip(to_float(&right.0, right.1));
-        let Some((a, b)) = operands else { return refused("arithmetic of something else than numbers") };
+        let Some((a, b)) = operands else { return refused("arithmetic requires numeric operands") };
         if matches!(op, BinaryOp::Div | BinaryOp::Mod) && b == 0.0 {
             return refused_for(Cause::DivisionByZero, "division by zero");
         }
@@ -124,12 +124,12 @@ pub(super) fn arithmetic(op: BinaryOp, left: (Value, DataType), right: (Value, D
             BinaryOp::Mul => a * b,
             BinaryOp::Div => a / b,
             BinaryOp::Mod => a % b,
-            _ => return refused("bits of a DOUBLE"),
+            _ => return refused("bitwise operators do not support DOUBLE"),
         };
         return Ok(Value::Float(if ty == Float32 { f64::from(value as f32) } else { value }));
     }
     let Some((a, b)) = exact(&left.0, left.1).zip(exact(&right.0, right.1)) else {
-        return refused("arithmetic of something else than numbers");
+        return refused("arithmetic requires numeric operands");
     };
     match op {
         BinaryOp::BitAnd => bits(a.0 & b.0, ty),
@@ -142,7 +142,7 @@ pub(super) fn arithmetic(op: BinaryOp, left: (Value, DataType), right: (Value, D
 }
 
 fn bits(value: i128, ty: DataType) -> Result<Value> {
-    made(value, ty).map_or_else(|| overflow("overflow of bits"), Ok)
+    made(value, ty).map_or_else(|| overflow("overflow in a bitwise operation"), Ok)
 }
 
 fn numbers(op: BinaryOp, (a, x): (i128, u32), (b, y): (i128, u32), ty: DataType) -> Result<Value> {
@@ -175,7 +175,7 @@ fn times(op: BinaryOp, left: (Value, DataType), right: (Value, DataType), ty: Da
     let sign = match op {
         BinaryOp::Add => 1,
         BinaryOp::Sub => -1,
-        _ => return refused("times are added and subtracted"),
+        _ => return refused("temporal values support only addition and subtraction"),
     };
     let micros = |value: i64, ty: DataType| if ty == DataType::Date { value.checked_mul(DAY) } else { Some(value) };
     match ((left.0, left.1), (right.0, right.1)) {
@@ -194,7 +194,7 @@ fn times(op: BinaryOp, left: (Value, DataType), right: (Value, DataType), ty: Da
             let days = sum(days.into(), d.into()).and_then(|v| i32::try_from(v).ok());
             match (months, days, sum(nanos, n)) {
                 (Some(months), Some(days), Some(nanos)) => Ok(Value::Interval { months, days, nanos }),
-                _ => overflow("overflow of an interval"),
+                _ => overflow("interval overflow"),
             }
         }
         ((Value::Int(a), DataType::Date), (Value::Int(b), other)) if other.is_integer() || other == DataType::Date => {
@@ -203,9 +203,9 @@ fn times(op: BinaryOp, left: (Value, DataType), right: (Value, DataType), ty: Da
         }
         ((Value::Int(a), from), (Value::Int(b), to)) if sign < 0 && ty == DataType::Interval => {
             let span = micros(a, from).zip(micros(b, to)).and_then(|(a, b)| a.checked_sub(b));
-            let Some(span) = span else { return overflow("overflow of an interval") };
+            let Some(span) = span else { return overflow("interval overflow") };
             Ok(Value::Interval { months: 0, days: (span / DAY) as i32, nanos: span % DAY * 1000 })
         }
-        _ => refused("arithmetic of a time with something else"),
+        _ => refused("invalid operand for temporal arithmetic"),
     }
 }

@@ -26,7 +26,7 @@ pub fn compare(left: (&Value, DataType), right: (&Value, DataType)) -> Result<Or
         (Value::Bytes(a), Value::Bytes(b)) => Ok(a.cmp(b)),
         (Value::Bool(a), Value::Bool(b)) => Ok(a.cmp(b)),
         (Value::Interval { .. }, Value::Interval { .. }) => Ok(length(a).cmp(&length(b))),
-        _ => refused(format!("{from:?} and {to:?} have no order")),
+        _ => refused(format!("cannot compare {from:?} with {to:?}")),
     }
 }
 

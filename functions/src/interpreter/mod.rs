@@ -92,7 +92,7 @@ pub fn cast(value: Value, from: DataType, to: DataType, safe: bool) -> Result<Va
         return match cast {
             Some(value) => Ok(value),
             None if safe => Ok(Value::Null),
-            None => overflow(format!("overflow: {} does not fit {}", shown(number), to.name())),
+            None => overflow(format!("overflow: {} is out of range for {}", shown(number), to.name())),
         };
     }
     let array = array_of(&Literal { ty: from, value })?;
@@ -143,7 +143,7 @@ fn binary(op: BinaryOp, left: &Expr, right: &Expr, ty: DataType, lookup: Lookup<
         B::Concat => match (a, b) {
             (Value::Str(a), Value::Str(b)) => budget::reserve(a.len() + b.len()).map(|()| Value::Str(a + &b)),
             (Value::Bytes(a), Value::Bytes(b)) => budget::reserve(a.len() + b.len()).map(|()| Value::Bytes([a, b].concat())),
-            _ => refused("|| is for texts"),
+            _ => refused("|| requires strings"),
         },
         B::RegexMatch | B::RegexIMatch | B::RegexNotMatch | B::RegexNotIMatch => {
             let matches = pattern::regex(&a, &b, matches!(op, B::RegexIMatch | B::RegexNotIMatch))?;
@@ -184,7 +184,7 @@ fn in_list(input: &Expr, list: &[Expr], negated: bool, lookup: Lookup<'_>) -> Re
 
 fn call(function: Function, args: &[Expr], ty: DataType, lookup: Lookup<'_>) -> Result<Value> {
     if function.signature().volatility != Volatility::Immutable {
-        return refused("a function that gives other values each time");
+        return refused("a volatile function");
     }
     if function == Function::Condition(ConditionFunction::Coalesce) {
         for arg in args {

@@ -33,7 +33,7 @@ pub fn like_expression(pattern: &str, escape: Option<char>) -> String {
 pub(super) fn regex(text: &Value, pattern: &Value, case_insensitive: bool) -> Result<Value> {
     match (text, pattern) {
         (Value::Str(text), Value::Str(pattern)) => matches(text, pattern, case_insensitive),
-        _ => refused("regular expressions are for texts"),
+        _ => refused("regular expressions require strings"),
     }
 }
 

@@ -25,7 +25,7 @@ fn read<'a>(function: JsonFunction, elements: impl Iterator<Item = Value<'a>>, n
     for element in elements {
         match double(element) {
             Some(number) => numbers.push(number),
-            None => return refused(format!("{} takes numbers, not {:.60}", function.signature().name, element.text())),
+            None => return refused(format!("{} requires numbers, not {:.60}", function.signature().name, element.text())),
         }
     }
     Ok(())
@@ -67,7 +67,7 @@ pub(super) fn of_vectors(function: JsonFunction, arguments: &Arguments<'_>) -> R
         let [a, b] = &vectors;
         if a.len() != b.len() {
             let name = function.signature().name;
-            return refused(format!("{name} takes arrays of one length, not of {} and {} numbers", a.len(), b.len()));
+            return refused(format!("{name} requires arrays of equal length, not {} and {}", a.len(), b.len()));
         }
         let dot = |a: &[f64], b: &[f64]| a.iter().zip(b).fold(0.0, |sum, (a, b)| sum + a * b);
         Ok(match function {
@@ -160,7 +160,9 @@ pub(super) fn entropy(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 pub(super) fn most_frequent(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (arrays, wanted, mut counts) = (arguments.texts(0), arguments.values::<Int64Type>(1), Counts::default());
     arguments.write_texts(|row, out| {
-        let Ok(wanted) = usize::try_from(wanted.at(row)) else { return refused("the number of most frequent values is below 0") };
+        let Ok(wanted) = usize::try_from(wanted.at(row)) else {
+            return refused("the number of most frequent values cannot be negative");
+        };
         let entries = counts.of(arrays.at(row))?;
         entries.sort_by_key(|(.., count)| std::cmp::Reverse(*count));
         lists::write(entries.iter().take(wanted).map(|(_, text, _)| *text), out)

@@ -221,7 +221,9 @@ pub(crate) fn series(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let span = (last - first) * step.signum() - i128::from(closed == 0);
         let count = if span < 0 { 0 } else { span / step.abs() + 1 };
         if count > LONGEST_SERIES {
-            return refused(format!("a series beside other functions that give rows has at most {LONGEST_SERIES} numbers"));
+            return refused(format!(
+                "a series combined with other set-returning functions is limited to {LONGEST_SERIES} values"
+            ));
         }
         out.push('[');
         for at in 0..count {

@@ -132,7 +132,7 @@ fn parse(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         if let Err(error) = check(text) {
             let more = if text.chars().nth(SHOWN).is_some() { "..." } else { "" };
             let shown: String = text.chars().take(SHOWN).collect();
-            return refused_for(Cause::WrongValue, format!("'{shown}{more}' is no JSON: {}", placed(&error)));
+            return refused_for(Cause::WrongValue, format!("'{shown}{more}' is not valid JSON: {}", placed(&error)));
         }
     }
     Ok(arguments.expanded()?.swap_remove(0))
@@ -246,7 +246,7 @@ fn integers(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let Some(value) = places.value(row, texts.at(row))?.filter(|value| reads(*value, &mut number)) else { return Ok(None) };
         match number.scaled(0).and_then(|whole| i64::try_from(whole).ok()) {
             Some(whole) => Ok(Some(whole)),
-            None => overflow(format!("overflow: {} does not fit BIGINT", value.text())),
+            None => overflow(format!("overflow: {} is out of range for BIGINT", value.text())),
         }
     })
 }
@@ -289,7 +289,7 @@ fn exists(arguments: &Arguments<'_>, with_mode: bool) -> Result<ArrayRef> {
         match mode {
             mode if mode.eq_ignore_ascii_case("one") => Ok(found.any(|found| found)),
             mode if mode.eq_ignore_ascii_case("all") => Ok(found.all(|found| found)),
-            other => refused(format!("json_contains_path takes 'one' or 'all', not '{other}'")),
+            other => refused(format!("json_contains_path requires 'one' or 'all', not '{other}'")),
         }
     })
 }
@@ -380,7 +380,7 @@ fn array(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 fn object(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     if arguments.len() % 2 == 1 {
-        return refused("json_object takes a value for each key");
+        return refused("json_object requires a value for each key");
     }
     arguments.write_texts(|row, out| {
         out.push('{');
@@ -389,7 +389,7 @@ fn object(arguments: &Arguments<'_>) -> Result<ArrayRef> {
             let key = Value::of(json_at(arguments, at, row));
             match key.kind() {
                 Kind::String => out.push_str(key.text()),
-                Kind::Null => return refused("a key of an object cannot be NULL"),
+                Kind::Null => return refused("an object key cannot be NULL"),
                 _ => quote(key.text(), out),
             }
             out.push(':');
@@ -403,7 +403,7 @@ fn object(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 /// Paths come as strings of JSON, as values do.
 fn put(arguments: &Arguments<'_>, how: Put) -> Result<ArrayRef> {
     if arguments.len().is_multiple_of(2) {
-        return refused("a value is missing: json_set takes a document, and a path and a value for each change");
+        return refused("a value is missing: json_set requires a document followed by path and value pairs");
     }
     let texts = arguments.texts(0);
     arguments.write_some_texts(|row, out| {
@@ -462,7 +462,7 @@ fn elements_of(document: &str) -> Result<Elements<'_>> {
     let value = Value::of(document);
     match value.kind() {
         Kind::Array | Kind::Null => Ok(value.elements()),
-        kind => refused(format!("elements are those of an array, not of {}", words(kind))),
+        kind => refused(format!("cannot extract elements from {}: expected an array", words(kind))),
     }
 }
 
@@ -476,7 +476,7 @@ pub fn entries(document: &str, each: &mut dyn FnMut(&str)) -> Result<()> {
         Kind::Object => value.members().for_each(|(key, value)| each(&format!("[{},{}]", key.text(), value.text()))),
         Kind::Array => value.elements().enumerate().for_each(|(at, value)| each(&format!("[\"{at}\",{}]", value.text()))),
         Kind::Null => {}
-        kind => return refused(format!("keys are those of an object, not of {}", words(kind))),
+        kind => return refused(format!("cannot extract keys from {}: expected an object", words(kind))),
     }
     Ok(())
 }
@@ -488,6 +488,6 @@ fn words(kind: Kind) -> &'static str {
         Kind::String => "a string",
         Kind::Object => "an object",
         Kind::Array => "an array",
-        Kind::Boolean => "a truth value",
+        Kind::Boolean => "a boolean",
     }
 }

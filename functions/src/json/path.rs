@@ -189,7 +189,7 @@ fn string_end(text: &str) -> Option<usize> {
 }
 
 fn wrong(text: &str) -> ArrowError {
-    let what = format!("'{text}' is no path: write $.key, $.\"a key\", $[0], $[last], $.* or $[*] behind each other");
+    let what = format!("invalid JSON path '{text}': combine $.key, $.\"a key\", $[0], $[last], $.* or $[*]");
     ArrowError::ComputeError(what)
 }
 

@@ -53,10 +53,10 @@ pub(super) fn width_bucket(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     arguments.try_compute::<Int32Type>(|row| {
         let (x, low, high, count) = (numbers.at(row), lows.at(row), highs.at(row), counts.at(row));
         if count < 1 || count >= i64::from(i32::MAX) {
-            return refused(format!("width_bucket: the count is {count}, not one from 1 to {}", i32::MAX - 1));
+            return refused(format!("width_bucket: count {count} must be between 1 and {}", i32::MAX - 1));
         }
         if x.is_nan() || low == high || !low.is_finite() || !high.is_finite() {
-            return refused("width_bucket: x is no number, or the range from low to high is none");
+            return refused("width_bucket: the operand is NaN or the bounds are invalid");
         }
         let part = (x - low) / (high - low);
         Ok(if part < 0.0 {

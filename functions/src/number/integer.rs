@@ -31,7 +31,7 @@ pub(super) fn lcm(a: u64, b: u64) -> Option<u64> {
 pub(super) fn factorial(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let numbers = arguments.values::<Int64Type>(0);
     arguments.try_compute::<Int64Type>(|row| match numbers.at(row) {
-        n if n < 0 => refused(format!("factorial({n}): there is none of a number below 0")),
+        n if n < 0 => refused(format!("factorial({n}): the argument cannot be negative")),
         n if n > 20 => overflow(format!("integer overflow in factorial({n})")),
         n => Ok((1..=n).product()),
     })

@@ -42,7 +42,7 @@ pub(super) fn hamming(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (texts, others) = (arguments.texts(0), arguments.texts(1));
     arguments.try_compute::<Int32Type>(|row| match strsim::hamming(texts.at(row), others.at(row)) {
         Ok(distance) => Ok(distance as i32),
-        Err(_) => refused("hamming: the texts have different lengths; levenshtein compares any"),
+        Err(_) => refused("hamming: the strings have different lengths; use levenshtein instead"),
     })
 }
 

@@ -28,7 +28,7 @@ pub(super) fn substring(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let end = match lengths.map(|lengths| lengths.at(row)) {
             None => i64::MAX,
             Some(length @ 0..) => start.saturating_add(length),
-            Some(length) => return refused(format!("substr: the length is {length}, which is below 0")),
+            Some(length) => return refused(format!("substr: negative length {length} is not allowed")),
         };
         Ok(between(text, start, end))
     })
@@ -82,7 +82,7 @@ fn before(text: &str, count: i64) -> usize {
 pub(super) fn split_part(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (separators, numbers) = (arguments.texts(1), arguments.values::<Int64Type>(2));
     arguments.cut_texts(|row, text| match numbers.at(row) {
-        0 => refused("split_part: parts count from 1, or from -1 at the end"),
+        0 => refused("split_part: the field position cannot be 0"),
         number => Ok(nth_part(text, separators.at(row), number - i64::from(number > 0)).unwrap_or((0, 0))),
     })
 }

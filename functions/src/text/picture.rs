@@ -49,7 +49,7 @@ impl Picture {
                     _ => picture.items.push(Item::Minus),
                 }
             } else if begins("TH") || begins("RN") || begins("EE") || begins("V") {
-                return refused(format!("to_char: '{rest}' is not supported in a pattern of a number"));
+                return refused(format!("to_char: '{rest}' is not supported in a numeric pattern"));
             } else if character == '"' {
                 let text = rest[1..].split('"').next().unwrap_or_default();
                 picture.items.extend(text.chars().map(Item::Other));
@@ -82,7 +82,7 @@ impl Picture {
                 self.whole += 1;
                 Item::Digit
             }
-            '.' | 'D' if is_behind => return refused("to_char: a pattern has one point"),
+            '.' | 'D' if is_behind => return refused("to_char: multiple decimal points in the pattern"),
             '.' | 'D' => Item::Point,
             ',' | 'G' => Item::Group,
             'S' => Item::Sign,
@@ -187,7 +187,7 @@ pub fn digits_behind_point(pattern: &str) -> Result<i8> {
     i8::try_from(scale)
         .ok()
         .filter(|scale| *scale <= 30)
-        .map_or_else(|| refused("to_char: a pattern has at most 30 decimals"), Ok)
+        .map_or_else(|| refused("to_char: a pattern can have at most 30 decimals"), Ok)
 }
 
 /// Numbers, as texts of digits, by the pattern that is the second argument.

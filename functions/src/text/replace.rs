@@ -101,7 +101,7 @@ pub(super) fn overlay(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     arguments.write_texts(|row, out| {
         let (new, start) = (news.at(row), starts.at(row));
         if start < 1 {
-            return refused(format!("overlay: the start is {start}, which is below 1"));
+            return refused(format!("overlay: start position {start} must be at least 1"));
         }
         let length = lengths.map_or_else(|| new.chars().count() as i64, |lengths| lengths.at(row));
         put(texts.at(row), new, start, length.max(0), out);

@@ -14,7 +14,7 @@ use crate::{Result, TIME, cast, refused};
 /// `date_part(field, x)`; the field is a constant.
 pub(super) fn part(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     if arguments.is_column(0) {
-        return refused("date_part: the field is a constant, as in date_part('year', x)");
+        return refused("date_part: the field must be a constant, as in date_part('year', x)");
     }
     let (name, array) = (arguments.texts(0).at(0).to_ascii_lowercase(), arguments.array(1));
     let field = match name.trim_matches(['\'', '"']) {
@@ -32,7 +32,7 @@ pub(super) fn part(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         "second" | "seconds" => DatePart::Second,
         "millisecond" | "milliseconds" | "microsecond" | "microseconds" => return fraction(array, name.starts_with("milli")),
         "epoch" => return epoch(array),
-        other => return refused(format!("date_part: there is no field '{other}'")),
+        other => return refused(format!("date_part: unknown field '{other}'")),
     };
     date_part(array, field)
 }

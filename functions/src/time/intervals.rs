@@ -14,7 +14,7 @@ use crate::{Result, overflow, refused};
 pub(crate) fn multiply(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (spans, factors) = (arguments.values::<IntervalMonthDayNanoType>(0), arguments.values::<Float64Type>(1));
     arguments.try_compute::<IntervalMonthDayNanoType>(|row| {
-        times(spans.at(row), factors.at(row)).map_or_else(|| overflow("overflow of an interval"), Ok)
+        times(spans.at(row), factors.at(row)).map_or_else(|| overflow("interval overflow"), Ok)
     })
 }
 

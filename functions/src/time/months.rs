@@ -34,7 +34,7 @@ impl Unit {
             "month" => Unit::Months(1),
             "quarter" => Unit::Months(3),
             "year" => Unit::Months(12),
-            _ => return refused(format!("timestampdiff: there is no unit of time '{name}'")),
+            _ => return refused(format!("timestampdiff: unknown time unit '{name}'")),
         })
     }
 }
@@ -65,7 +65,7 @@ fn whole_months(start: i64, end: i64) -> i64 {
 
 pub(super) fn add_months(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     fn late<T>(months: i64) -> Result<T> {
-        refused(format!("add_months: {months} months lead beyond the range of dates"))
+        refused(format!("add_months: date out of range after adding {months} months"))
     }
     let months = arguments.values::<Int64Type>(1);
     if *arguments.array(0).data_type() == DataType::Date32 {

@@ -22,7 +22,7 @@ pub fn report_lost(order: &CopyOrder) -> CopyReport {
         ordinal: order.ordinal,
         term: order.term,
         role: CopyRole::Master,
-        failure: "its data is gone from this leaf".to_owned(),
+        failure: "its data is missing from this leaf".to_owned(),
         ..CopyReport::default()
     }
 }

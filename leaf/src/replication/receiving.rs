@@ -35,14 +35,14 @@ impl Receiving {
 }
 
 fn refused(what: &str) -> Failure {
-    Failure::new(FailureKind::Fatal, format!("a copy cannot be fed so: {what}"))
+    Failure::new(FailureKind::Fatal, format!("replication protocol error: {what}"))
 }
 
 impl FedCopy for Receiving {
     fn write(&self, records: Vec<Record>) -> Result<Position> {
         let mut state = self.state.lock();
         if state.replacement.is_some() {
-            return Err(refused("records came before the copy was whole"));
+            return Err(refused("log records arrived before the initial copy was complete"));
         }
         let mut whole = Vec::with_capacity(records.len());
         for Record { lsn, term, body, more } in records {
@@ -71,7 +71,7 @@ impl FedCopy for Receiving {
         let mut state = self.state.lock();
         let State { file, replacement, .. } = &mut *state;
         if name == MANIFEST {
-            let (_, manifest) = replacement.as_mut().ok_or_else(|| refused("a manifest came without its copy"))?;
+            let (_, manifest) = replacement.as_mut().ok_or_else(|| refused("a manifest arrived without an initial copy"))?;
             // It has the rows that the master has in memory, and this copy will have there too, however many they are.
             manifest.extend_from_slice(&data);
             return Ok(());
@@ -102,7 +102,8 @@ impl FedCopy for Receiving {
 
     fn finish_copy(&self) -> Result<Position> {
         let mut state = self.state.lock();
-        let (copy, manifest) = std::mem::take(&mut *state).replacement.ok_or_else(|| refused("no copy was begun"))?;
+        let (copy, manifest) =
+            std::mem::take(&mut *state).replacement.ok_or_else(|| refused("no initial copy is in progress"))?;
         copy.finish(&manifest)?;
         self.partition.finish_copy(self.feeder)
     }

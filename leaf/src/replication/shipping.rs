@@ -99,7 +99,7 @@ impl Shipping {
             let run = move || shipping.feed(&address, thread);
             let name = format!("stoa-feed-{}", self.target.ordinal);
             if let Err(e) = std::thread::Builder::new().name(name).spawn(run) {
-                tracing::error!("no thread to feed a copy: {e}");
+                tracing::error!("cannot start a replication thread: {e}");
             }
         }
         self.changed.notify_all();
@@ -122,7 +122,7 @@ impl Shipping {
             let result = session.run();
             failures = if session.fed { 1 } else { failures + 1 };
             if let Err(failure) = result {
-                tracing::debug!(address, partition = self.target.ordinal, %failure, "a copy could not be fed");
+                tracing::debug!(address, partition = self.target.ordinal, %failure, "replication to a copy failed");
                 // A connection that broke is tried again once before the failure is reported, and more often for a copy that no commit waits
                 // for: its leaf may not have the order for it yet.
                 let quiet = if self.counts(address) { 1 } else { QUIET };
@@ -220,7 +220,7 @@ impl Session<'_> {
         let (copy, position) = sender.peers.leaf(self.address)?.feed(database, *ordinal, *term)?;
         let copy = &*copy;
         if position.lsn == 0 && self.shipping.counts(self.address) {
-            return Err(Failure::new(FailureKind::Fatal, format!("{} has lost what it had", self.address)));
+            return Err(Failure::new(FailureKind::Fatal, format!("{} has lost its data", self.address)));
         }
         let known = self.log.has(received(position))?;
         self.paced = if position.lsn == 0 { self.log.position().lsn } else { 0 };

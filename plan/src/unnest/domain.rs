@@ -35,7 +35,7 @@ impl Unnester<'_> {
         let ids: Vec<ColumnId> = columns.iter().map(|field| field.id).collect();
         let round = self.reads_round(&join.left);
         if round && !is_repeatable(&join.left) {
-            return super::refused("beside rows that may be others each time");
+            return super::refused("with a volatile outer query");
         }
         if !round && is_shared(join, &ids) {
             let fields = join.left.fields();

@@ -33,7 +33,7 @@ pub struct UnnestError(String);
 type Result<T> = std::result::Result<T, UnnestError>;
 
 fn refused<T>(what: &str) -> Result<T> {
-    Err(UnnestError(format!("a subquery that reads columns of the query around it is not supported {what}")))
+    Err(UnnestError(format!("a correlated subquery is not supported {what}")))
 }
 
 /// The columns that a plan reads and does not define, each once.
@@ -160,7 +160,7 @@ impl Unnester<'_> {
             join.kind,
             JoinKind::Inner | JoinKind::Left | JoinKind::LeftSemi | JoinKind::LeftAnti | JoinKind::LeftMark(_)
         ) {
-            return Err(UnnestError("what a RIGHT or FULL join has on its right cannot read the tables to its left".to_owned()));
+            return Err(UnnestError("the right side of a RIGHT or FULL join cannot reference tables on its left".to_owned()));
         }
         let ids: Vec<ColumnId> = outer.iter().map(|field| field.id).collect();
         let mut pulled = vec![];

@@ -31,7 +31,7 @@ pub(super) fn check(expr: &Expr, scope: Scope<'_>) -> Check<DataType> {
             None => Err(format!("parameter {} is not defined before", id.0)),
             Some(found) => expect(*found == ty, || format!("parameter {} is {found:?} and is read as {ty:?}", id.0)),
         },
-        Expr::Literal(literal) => expect(fits(literal), || format!("{:?} is no value of type {ty:?}", literal.value)),
+        Expr::Literal(literal) => expect(fits(literal), || format!("{:?} is not a value of type {ty:?}", literal.value)),
         Expr::Binary { op, left, right, .. } => binary(*op, left.data_type(), right.data_type(), ty),
         Expr::Unary { op, input } => unary(*op, input.data_type()),
         Expr::Cast { .. } | Expr::Function { .. } => Ok(()),

@@ -47,7 +47,7 @@ pub(super) fn check(plan: &Plan, context: &mut Context) -> Result<Columns, Valid
 fn rounds(recursive: &Recursive, context: &mut Context) -> Check {
     match context.shared.insert(recursive.number, columns(&recursive.fields)?) {
         None => Ok(()),
-        Some(_) => Err("two subplans have one number".into()),
+        Some(_) => Err("duplicate subplan ID".into()),
     }
 }
 
@@ -65,7 +65,7 @@ fn one_behind_the_other<'a>(inputs: impl Iterator<Item = (&'a Vec<ColumnId>, &'a
 /// Checks one node over the columns of its inputs.
 fn one(plan: &Plan, mut inputs: Vec<Columns>, context: &mut Context) -> Check<Columns> {
     if plan.id.0 != 0 && !context.nodes.insert(plan.id) {
-        return Err("two nodes have this number".into());
+        return Err("duplicate node ID".into());
     }
     if plan.rows.is_nan() || plan.rows < 0.0 {
         return Err(format!("the estimate of rows is {}", plan.rows));
@@ -101,7 +101,7 @@ fn over_one_input(node: &Node, mut input: Columns, context: &Context) -> Check<C
         Node::Limit { fetch, skip, .. } => limit(*fetch, *skip)?,
         Node::Repeat { times, .. } => match check_expression(times, scope)? {
             DataType::Int64 => {}
-            found => return Err(format!("how often rows are repeated is {found:?}")),
+            found => return Err(format!("the repeat count has type {found:?}")),
         },
         Node::Generate(generate) => {
             arguments(generate, scope)?;
@@ -156,7 +156,7 @@ pub(super) fn sort_keys(keys: &[SortKey], scope: Scope<'_>) -> Check {
 fn limit(fetch: Option<u64>, skip: u64) -> Check {
     match fetch.unwrap_or(0).checked_add(skip) {
         Some(_) => Ok(()),
-        None => Err(format!("LIMIT {} OFFSET {skip} is more than a row number holds", fetch.unwrap_or(0))),
+        None => Err(format!("LIMIT {} OFFSET {skip} is out of range", fetch.unwrap_or(0))),
     }
 }
 
@@ -168,7 +168,7 @@ fn scan(scan: &Scan, context: &Context) -> Check<Columns> {
     let mut read = produced.clone();
     scan.filter_columns.iter().try_for_each(|column| add(&mut read, &column.field))?;
     if read.values().any(|ty| *ty == DataType::Null) {
-        return Err("a table has no column of type Null".into());
+        return Err("a table column cannot have type Null".into());
     }
     let scope = Scope { context, inputs: &[&read] };
     scan.filters.iter().try_for_each(|filter| boolean(filter, scope))?;
@@ -272,7 +272,7 @@ fn over_partial(aggregate: &Aggregate) -> Check {
         let partial = Aggregate { phase: Phase::Partial, ..aggregate.clone() };
         let columns = scan.columns.iter().map(|(_, field)| (field.id, field.ty));
         let same = columns.eq(partial.fields().iter().map(|field| (field.id, field.ty)));
-        return if same { Ok(()) } else { Err("a final aggregate is over rows that are not those of its partial one".into()) };
+        return if same { Ok(()) } else { Err("the input of a final aggregate does not match its partial aggregate".into()) };
     }
     let Node::Aggregate(partial) = &below.node else {
         return Err("a final aggregate is not over a partial one".into());
@@ -282,7 +282,7 @@ fn over_partial(aggregate: &Aggregate) -> Check {
         && partial.calls == aggregate.calls
         && partial.grouping_sets == aggregate.grouping_sets
         && partial.grouping_id == aggregate.grouping_id;
-    if same { Ok(()) } else { Err("a final aggregate is over another one than its partial".into()) }
+    if same { Ok(()) } else { Err("a final aggregate does not match its partial aggregate".into()) }
 }
 
 fn call(field: &Field, call: &AggregateCall, scope: Scope<'_>) -> Check {

@@ -72,12 +72,12 @@ fn operands_must_have_types_that_the_operator_has_a_meaning_for() {
 #[test]
 fn literals_must_be_values_of_their_type() {
     let literal = |ty, value| problem(rows(vec![field(1, ty)], vec![vec![Expr::Literal(Literal { ty, value })]]).node);
-    assert!(literal(DataType::Int8, Value::Int(128)).contains("no value of type Int8"));
-    assert!(literal(DataType::UInt16, Value::Int(1)).contains("no value"));
-    assert!(literal(DataType::Date, Value::Int(1 << 31)).contains("no value"));
-    assert!(literal(DataType::Decimal { precision: 2, scale: 0 }, Value::Decimal(-100)).contains("no value"));
+    assert!(literal(DataType::Int8, Value::Int(128)).contains("not a value of type Int8"));
+    assert!(literal(DataType::UInt16, Value::Int(1)).contains("not a value"));
+    assert!(literal(DataType::Date, Value::Int(1 << 31)).contains("not a value"));
+    assert!(literal(DataType::Decimal { precision: 2, scale: 0 }, Value::Decimal(-100)).contains("not a value"));
     assert!(literal(DataType::Decimal { precision: 39, scale: 0 }, Value::Null).contains("out of range"));
-    assert!(literal(DataType::Utf8, Value::Bytes(vec![])).contains("no value"));
+    assert!(literal(DataType::Utf8, Value::Bytes(vec![])).contains("not a value"));
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn nodes_must_fit_together() {
         }
         _ => false,
     });
-    assert!(final_aggregate.contains("over another one than its partial"));
+    assert!(final_aggregate.contains("a final aggregate does not match its partial"));
     let sets = changed(|plan| match &mut plan.node {
         Node::Aggregate(aggregate) if aggregate.phase == crate::Phase::Partial => {
             aggregate.grouping_sets.push(vec![1]);
@@ -154,12 +154,12 @@ fn nodes_must_fit_together() {
         }
         _ => false,
     });
-    assert!(limit.contains("more than a row number holds"));
+    assert!(limit.contains("OFFSET") && limit.contains("is out of range"));
     let number = changed(|plan| {
         plan.id = NodeId(3);
         plan.id.0 == 3 && matches!(plan.node, Node::Window(_))
     });
-    assert!(number.contains("two nodes have this number"));
+    assert!(number.contains("duplicate node ID"));
     let rows = changed(|plan| {
         plan.rows = f64::NAN;
         true

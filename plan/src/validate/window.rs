@@ -13,7 +13,7 @@ pub(super) fn check(window: &Window, scope: Scope<'_>) -> Check {
     if let Some(first) = &window.first
         && !matches!(first.by, F::RowNumber | F::Rank | F::DenseRank)
     {
-        return Err(format!("{:?} gives no first rows", first.by));
+        return Err(format!("{:?} does not support a row limit", first.by));
     }
     window.calls.iter().try_for_each(|(field, call)| self::call(window, field, call, scope))
 }
@@ -25,7 +25,7 @@ fn call(window: &Window, field: &Field, call: &WindowCall, scope: Scope<'_>) -> 
     }
     let aggregate = matches!(call.function, F::Aggregate(_));
     if !aggregate && (call.distinct || call.filter.is_some()) || aggregate && call.ignore_nulls {
-        return Err(format!("{:?} has a clause that it does not take", call.function));
+        return Err(format!("{:?} has an unsupported clause", call.function));
     }
     let arity = match call.function {
         F::RowNumber | F::Rank | F::DenseRank | F::PercentRank | F::CumeDist => 0..=0,
@@ -33,7 +33,7 @@ fn call(window: &Window, field: &Field, call: &WindowCall, scope: Scope<'_>) -> 
         F::Lag | F::Lead => 1..=3,
         F::NthValue => 2..=2,
         F::Aggregate(AggregateFunction::FirstValue | AggregateFunction::LastValue) => {
-            return Err(format!("{:?} is no aggregate of a window", call.function));
+            return Err(format!("{:?} is not a window aggregate", call.function));
         }
         F::Aggregate(function) => {
             aggregate_arguments(function, &types)?;

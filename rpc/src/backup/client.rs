@@ -13,7 +13,7 @@ use crate::messages::read_done;
 use crate::{Io, Result};
 
 /// What a leaf does that backs up or restores.
-const COPIES: &str = "it copies a partition";
+const COPIES: &str = "it is copying a partition";
 /// How long the copy of one partition may take.
 const COPY: Duration = Duration::from_secs(24 * 3600);
 

@@ -123,8 +123,7 @@ impl Connection {
         let unnamed = || self.unnamed.borrow().clone();
         let login = match (authorization(request.headers().get(AUTHORIZATION)), unnamed()) {
             (Some(Authorization::Token(token)), _) | (Some(Authorization::Nothing), Some(token)) => {
-                let over =
-                    || FlightError::NoLogin("this session is over, or its user has another password: connect again".into());
+                let over = || FlightError::NoLogin("the session has expired or the password has changed: connect again".into());
                 let session = self.port.service.session(&token, &Arc::downgrade(&self.stands)).ok_or_else(over)?;
                 self.slot.admit(Role::Client)?;
                 return Ok((session, None));
@@ -136,7 +135,7 @@ impl Connection {
             }
             (Some(Authorization::Nothing), None) => None,
             (None, _) => {
-                let what = "the header 'authorization' is none of this server: it takes a user and a password";
+                let what = "invalid 'authorization' header: supply a user and a password";
                 return Err(Failure::new(FailureKind::User, what).into());
             }
         };

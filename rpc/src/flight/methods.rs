@@ -56,7 +56,7 @@ pub(super) fn status(error: FlightError) -> Status {
 }
 
 fn unsupported<T>(what: &str) -> Result<T, Status> {
-    Err(Status::unimplemented(format!("{what} is not supported: this server speaks Flight SQL")))
+    Err(Status::unimplemented(format!("{what} is not supported: this server implements only Flight SQL")))
 }
 
 fn one<T: Send + 'static>(item: Option<T>) -> BoxStream<T> {
@@ -138,11 +138,11 @@ impl FlightService for Methods {
     async fn do_put(&self, request: Request<Streaming<FlightData>>) -> Result<Response<Self::DoPutStream>, Status> {
         let (caller, mut messages) = (caller(request.extensions())?, request.into_inner());
         // The ADBC driver sends no message at all for a table without batches.
-        let what = "the client has sent neither a command nor rows: if its table has none, give the driver a RecordBatch";
+        let what = "the client sent neither a command nor rows: for an empty table, pass the driver a RecordBatch";
         let nothing = || Status::invalid_argument(what);
         let mut first = messages.message().await?.ok_or_else(nothing)?;
         let Some(descriptor) = first.flight_descriptor.take() else {
-            return Err(Status::invalid_argument("the first message of rows names no command"));
+            return Err(Status::invalid_argument("the first message of the stream has no command"));
         };
         let mut rows = FlightRows::new(first, messages, Handle::current());
         let answer = self.call(caller, move |session, cancelled| session.put(&descriptor.cmd, &mut rows, cancelled)).await?;

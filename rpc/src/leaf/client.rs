@@ -217,7 +217,7 @@ impl LeafService for RemoteLeaf {
             write_outputs(&outputs, request.get().init_outputs(outputs.len() as u32));
             drop(outputs);
             let call = async { read_done(request.send().promise.await?.get()?.get_result()?) };
-            liveness(leaf).while_answering("another leaf takes rows", call).await
+            liveness(leaf).while_answering("another leaf is receiving rows", call).await
         });
         Box::new(|| delivered.blocking_recv().unwrap_or_else(|_| Err(gone())))
     }
@@ -419,7 +419,7 @@ impl RemoteLoad {
         &self,
         call: impl FnOnce(load::Client) -> F + Send + 'static,
     ) -> Result<()> {
-        self.remote.call(LONG, move |(load, leaf)| async move { leaf.while_answering("it takes rows", call(load)).await })
+        self.remote.call(LONG, move |(load, leaf)| async move { leaf.while_answering("it is receiving rows", call(load)).await })
     }
 }
 

@@ -20,7 +20,7 @@ async fn taken(
     answer: impl Future<Output = capnp::Result<capnp::capability::Response<capnp::any_pointer::Owned>>>,
     silence: Duration,
 ) -> Result<()> {
-    let late = |_| Failure::new(FailureKind::Retryable, format!("no answer within {silence:?}"));
+    let late = |_| Failure::new(FailureKind::Retryable, format!("no response within {silence:?}"));
     let response = tokio::time::timeout(silence, answer).await.map_err(late)??;
     let results: leaf::receive_results::Reader<'_> = response.get()?.get_as()?;
     read_received(results.get_result()?)
@@ -66,9 +66,9 @@ impl RemoteDelivery {
 
     fn outcome(&mut self) -> Result<()> {
         self.close();
-        let broke = || Failure::new(FailureKind::Retryable, "the connection to another leaf broke");
+        let broke = || Failure::new(FailureKind::Retryable, "the connection to another leaf was lost");
         let mut sent = self.sent.take().ok_or_else(broke)?;
-        let late = || Err(Failure::new(FailureKind::Retryable, "another leaf does not take its rows"));
+        let late = || Err(Failure::new(FailureKind::Retryable, "another leaf is not accepting rows"));
         within(LONG, |cx| Pin::new(&mut sent).poll(cx)).map_or_else(late, |sent| sent.unwrap_or_else(|_| Err(broke())))
     }
 }

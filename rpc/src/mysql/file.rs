@@ -41,7 +41,7 @@ impl ClientFile {
     pub fn open(&self, name: &str) -> io::Result<Box<dyn Read + Send>> {
         let mut state = self.0.lock();
         let State::Closed { chunks, number } = &*state else {
-            return Err(io::Error::other("the client has sent it already, and the statement began anew: run it again"));
+            return Err(io::Error::other("the statement restarted after the client sent the file: run it again"));
         };
         let (sender, pieces) = channel(WAITING);
         let mut out = Outgoing::new(*number);
@@ -97,5 +97,5 @@ impl Read for ClientFile {
 }
 
 fn lost() -> io::Error {
-    io::Error::new(io::ErrorKind::ConnectionAborted, "the client is gone")
+    io::Error::new(io::ErrorKind::ConnectionAborted, "the client disconnected")
 }

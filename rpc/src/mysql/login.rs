@@ -85,7 +85,7 @@ pub(super) async fn log_in(port: &Arc<Port>, mut tcp: TcpStream, from: IpAddr, n
     let entered = match step {
         Err(error) => Err(MySqlError::new(error.code(), error.to_string())),
         Ok(_) if !login.is_encrypted() && !from.is_loopback() && !port.insecure => {
-            Err(MySqlError::new(ErrorCode::InsecureTransport, "clients on other machines need TLS: connect with it"))
+            Err(MySqlError::new(ErrorCode::InsecureTransport, "remote clients must connect with TLS"))
         }
         Ok(step) => authenticate(port, &mut stream, &mut login, step, &mut out, (from, number)).await,
     };
@@ -139,7 +139,7 @@ pub(super) async fn authenticate(
             Step::Proved => break None,
             Step::Refused => return Err(denied(login, from)),
             Step::NoMethod | Step::Tls => {
-                let what = "the client cannot log in by caching_sha2_password: a newer one can";
+                let what = "the client does not support caching_sha2_password: upgrade the client";
                 return Err(MySqlError::new(ErrorCode::OldClient, what));
             }
         };

@@ -51,7 +51,7 @@ impl RemoteCopy {
         T: Send + 'static,
         F: Future<Output = Result<T>> + 'static,
     {
-        self.remote.call(LONG, move |(copy, leaf)| async move { leaf.while_answering("it has a copy", call(copy)).await })
+        self.remote.call(LONG, move |(copy, leaf)| async move { leaf.while_answering("it holds a replica", call(copy)).await })
     }
 }
 

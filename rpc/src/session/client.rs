@@ -94,7 +94,7 @@ impl SessionClient {
                 failed = Some(failure);
             }
         }
-        Err(failed.unwrap_or_else(|| Failure::new(FailureKind::User, "no coordinator was named")))
+        Err(failed.unwrap_or_else(|| Failure::new(FailureKind::User, "no coordinator was specified")))
     }
 
     /// A session, or why the coordinator refuses one.
@@ -404,7 +404,7 @@ impl answer::Server for AnswerServer {
 
     async fn deciding(self: Rc<Self>, params: answer::DecidingParams, _: answer::DecidingResults) -> capnp::Result<()> {
         let transaction = params.get()?.get_transaction();
-        let unwanted = || Err(Failure::new(FailureKind::User, "the client does not ask for this transaction"));
+        let unwanted = || Err(Failure::new(FailureKind::User, "the client is not tracking this transaction"));
         Ok(self.decisions.as_ref().map_or_else(unwanted, |decisions| decisions.note(transaction))?)
     }
 }

@@ -130,11 +130,11 @@ impl SessionServer {
 
     async fn prepare(&self, sql: String) -> Result<PreparedServer> {
         if sql.len() > MAX_PREPARED_BYTES {
-            let what = format!("a statement of {} bytes cannot be prepared: {MAX_PREPARED_BYTES} are the most", sql.len());
+            let what = format!("a statement of {} bytes cannot be prepared: the limit is {MAX_PREPARED_BYTES}", sql.len());
             return Err(Failure::new(FailureKind::User, what));
         }
         let Ok(permit) = self.prepared.clone().try_acquire_owned() else {
-            let what = format!("this connection has {MAX_PREPARED} prepared statements, the most that one may have: drop some");
+            let what = format!("this connection has reached its limit of {MAX_PREPARED} prepared statements: close some");
             return Err(Failure::new(FailureKind::User, what));
         };
         let session = self.session.clone();

@@ -37,7 +37,7 @@ impl RemoteTransaction {
         F: Future<Output = Result<T>> + 'static,
     {
         self.remote.call(LONG, move |(transaction, leaf)| async move {
-            leaf.while_answering("it runs a part of a transaction", call(transaction)).await
+            leaf.while_answering("it is participating in a transaction", call(transaction)).await
         })
     }
 }

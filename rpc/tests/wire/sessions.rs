@@ -273,7 +273,7 @@ fn a_connection_has_so_many_statements_under_way() {
         let first = send(&session, "0 until cancelled");
         let mut waiting: Vec<_> = (1..MAX_STATEMENTS).map(|n| send(&session, &n.to_string())).collect();
         let refused = send(&session, "one more").await.unwrap();
-        assert_eq!(refused, "this connection has 64 calls under way, the most that it may have: wait for answers");
+        assert_eq!(refused, "this connection has reached its limit of 64 calls in progress: wait for responses");
         // Another session of the same connection has no more room, another connection has.
         assert!(send(&enter(&gate).await, "one more").await.is_some());
         let elsewhere = address.clone();

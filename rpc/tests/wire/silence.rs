@@ -50,7 +50,7 @@ fn a_connection_without_answers_is_given_up() {
     // A question that is answered at once.
     muted.store(1, Ordering::Relaxed);
     let late = leaf().unwrap().status().unwrap_err();
-    assert_eq!((late.kind, &late.message[..]), (FailureKind::Retryable, "it gave no answer within 500ms; try again"));
+    assert_eq!((late.kind, &late.message[..]), (FailureKind::Retryable, "it did not respond within 500ms; try again"));
     assert!(leaf().unwrap().status().is_ok());
     // Calls that may take long: whichever finds the silence first, all fail with it.
     let copies: Vec<_> = (0..20).map(|ordinal| leaf().unwrap().feed("d", ordinal, 1).unwrap().0).collect();
@@ -58,7 +58,7 @@ fn a_connection_without_answers_is_given_up() {
     let waiting: Vec<_> = copies.into_iter().map(|copy| std::thread::spawn(move || copy.finish_copy().unwrap_err())).collect();
     for hung in waiting.into_iter().map(|waits| waits.join().unwrap()) {
         assert_eq!(hung.kind, FailureKind::Retryable);
-        assert_eq!(hung.message, "it has a copy and gave no answer within 500ms; try again");
+        assert_eq!(hung.message, "it holds a replica and did not respond within 500ms; try again");
     }
     assert!(leaf().unwrap().status().is_ok());
     let mut load = leaf().unwrap().load("d", "t", 0).unwrap();
@@ -66,7 +66,7 @@ fn a_connection_without_answers_is_given_up() {
     let hung = load.write(vec![1], None).unwrap_err();
     assert_eq!(
         (hung.kind, &hung.message[..]),
-        (FailureKind::Retryable, "it takes rows and gave no answer within 500ms; try again")
+        (FailureKind::Retryable, "it is receiving rows and did not respond within 500ms; try again")
     );
     assert!(leaf().unwrap().status().is_ok());
     // The limit is the same for a leaf that does not even complete the handshake.

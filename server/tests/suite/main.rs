@@ -4,6 +4,7 @@ mod at_once;
 mod calls;
 mod client;
 mod conversation;
+mod error_phrases;
 mod hostile;
 mod rows;
 mod session_state;

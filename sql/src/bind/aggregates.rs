@@ -105,7 +105,7 @@ impl Binder<'_> {
     /// A call of an aggregate: a column of the groups of the query that it belongs to.
     pub(super) fn aggregate(&mut self, name: &str, function: F, call: &Call) -> Result<Expr, SqlError> {
         if std::mem::replace(&mut self.scope()?.in_aggregate, true) {
-            return Err(SqlError::new(format!("the aggregate '{name}' is not allowed in the arguments of another one")));
+            return Err(SqlError::new(format!("aggregate '{name}' cannot be nested in another aggregate")));
         }
         let parts = self.parts(name, call);
         self.scope()?.in_aggregate = false;
@@ -116,7 +116,7 @@ impl Binder<'_> {
         let function = call.function;
         let owner = self.owner(&call);
         if let Clause::Rows(clause) = self.scopes[owner].clause {
-            return Err(SqlError::new(format!("the aggregate '{name}' is not allowed in {clause}: write a subquery, or HAVING")));
+            return Err(SqlError::new(format!("aggregate '{name}' is not allowed in {clause}: use a subquery or HAVING")));
         }
         if let Some((field, _)) = self.scopes[owner].aggregates.iter().find(|(_, known)| *known == call) {
             return Ok(column(field));
@@ -290,7 +290,7 @@ fn result(name: &str, function: F, args: &mut Vec<Expr>) -> Result<DataType, Sql
     let first = args.first().map_or(DataType::Null, Expr::data_type);
     let refused = |takes: &str, ty: DataType| {
         let ty = ty.name();
-        Err(SqlError::of_type(format!("{name} takes {takes}, not a value of type {ty}")))
+        Err(SqlError::of_type(format!("{name} requires {takes}, not a value of type {ty}")))
     };
     let numbers = args.iter().map(Expr::data_type).find(|ty| !ty.is_numeric() && *ty != DataType::Null);
     Ok(match function {
@@ -347,12 +347,12 @@ fn descending_share(share: f64) -> f64 {
 /// The share of a percentile is a constant; in descending order it is the other one.
 fn share(call: &mut AggregateCall, order_by: &[SortKey]) -> Result<(), SqlError> {
     call.args.truncate(2);
-    let written = call.args.get(1).cloned().ok_or_else(|| SqlError::new("a percentile takes a share"))?;
+    let written = call.args.get(1).cloned().ok_or_else(|| SqlError::new("a percentile requires a fraction"))?;
     let Ok(Expr::Literal(Literal { value: Value::Float(share), .. })) = cast(written, DataType::Float64) else {
-        return Err(SqlError::new("the share of a percentile must be a constant from 0 to 1"));
+        return Err(SqlError::new("the percentile fraction must be a constant from 0 to 1"));
     };
     if !(0.0..=1.0).contains(&share) {
-        return Err(SqlError::new(format!("the share of a percentile must be from 0 to 1, not {share}")));
+        return Err(SqlError::new(format!("the percentile fraction must be from 0 to 1, not {share}")));
     }
     let share = if order_by.iter().any(|key| key.descending) { descending_share(share) } else { share };
     call.args[1] = Expr::Literal(Literal { ty: DataType::Float64, value: Value::Float(share) });

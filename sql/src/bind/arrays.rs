@@ -441,7 +441,7 @@ impl Binder<'_> {
                 let not = |found| Ast::UnaryOp { op: UnaryOperator::Not, expr: Box::new(found) };
                 self.expr(&if negated { not(found) } else { found })
             }
-            (None, None) => Err(SqlError::unsupported(format!("{op} with ANY or ALL elements of an array that is computed"))),
+            (None, None) => Err(SqlError::unsupported(format!("{op} with ANY or ALL over a computed array"))),
         }
     }
 }

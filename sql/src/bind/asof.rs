@@ -59,7 +59,7 @@ impl Condition {
                 part if part.reads_only(right) => of_right.push(part),
                 _ => {
                     return Err(SqlError::new(
-                        "ASOF JOIN takes equalities of the two tables, and one comparison with <, <=, > or >=",
+                        "ASOF JOIN supports only equalities between the two tables and one comparison with <, <=, > or >=",
                     ));
                 }
             }

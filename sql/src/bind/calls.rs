@@ -189,7 +189,7 @@ impl Binder<'_> {
         ];
         let place = |unit: &str| UNITS.iter().position(|(known, _)| *known == unit);
         let (Some(from), Some(to)) = (place(first), place(last)) else {
-            return Err(SqlError::new(format!("EXTRACT: there is no field '{field}'")));
+            return Err(SqlError::new(format!("EXTRACT: unknown field '{field}'")));
         };
         let mut all = super::integer(0);
         for (unit, size) in UNITS.get(from..=to).unwrap_or_default() {
@@ -250,7 +250,7 @@ impl Binder<'_> {
             return self.rows_of(&name, function, call);
         }
         if WindowFunction::named(&name).is_some() {
-            return Err(SqlError::new(format!("the window function '{name}' needs an OVER")));
+            return Err(SqlError::new(format!("window function '{name}' requires an OVER clause")));
         }
         match defined::expanded(&name, call) {
             Some(other) => self.expr(&other),
@@ -407,7 +407,7 @@ fn of_clock(mut args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
     {
         let field = constant_text(field).unwrap_or_default().to_ascii_lowercase();
         if !["hour", "minute", "second", "millisecond", "microsecond", "epoch"].contains(&field.trim_end_matches('s')) {
-            return Err(SqlError::new(format!("a TIME has no {field}")));
+            return Err(SqlError::new(format!("field {field} is not supported for TIME")));
         }
         *time = cast(time.clone(), DataType::Timestamp)?;
     }
@@ -451,7 +451,7 @@ fn chosen_arguments(function: Function, args: Vec<Expr>) -> Result<Vec<Expr>, Sq
     }
     let fraction = |arg: &Expr| number(arg) && !arg.data_type().is_integer();
     if args.iter().any(|arg| text(arg) && constant_text(arg).is_none()) && args.iter().any(fraction) {
-        return Err(SqlError::new(format!("{} of a number and a text: cast one", function.name())));
+        return Err(SqlError::new(format!("{} cannot mix numbers and strings: add an explicit cast", function.name())));
     }
     if function == Function::Condition(ConditionFunction::NullIf) && args.iter().all(readable) {
         return common_type::comparable(args);
@@ -465,7 +465,7 @@ pub(super) fn plain_arguments<'a>(name: &str, call: &'a Call) -> Result<Vec<&'a 
         FunctionArguments::None => return Ok(vec![]),
         FunctionArguments::List(list) => &list.args,
         FunctionArguments::Subquery(_) => {
-            return Err(SqlError::new(format!("{name} takes no query without parentheses of its own")));
+            return Err(SqlError::new(format!("a subquery argument of {name} must be in its own parentheses")));
         }
     };
     let expr = |arg: &'a FunctionArg| match arg {
@@ -488,22 +488,22 @@ fn refuse_clauses(name: &str, call: &Call) -> Result<(), SqlError> {
         ("FILTER", call.filter.is_some()),
         ("WITHIN GROUP", !call.within_group.is_empty()),
         ("IGNORE or RESPECT NULLS", call.null_treatment.is_some()),
-        ("a clause behind the arguments", clauses),
+        ("a clause after the arguments", clauses),
         ("parameters before the arguments", !matches!(call.parameters, FunctionArguments::None)),
     ];
     match clauses.iter().find(|(_, there)| *there) {
-        Some((clause, _)) => Err(SqlError::new(format!("'{name}' is no aggregate: {clause} means nothing in a call of it"))),
+        Some((clause, _)) => Err(SqlError::new(format!("'{name}' is not an aggregate: {clause} is not allowed"))),
         None => Ok(()),
     }
 }
 
 fn no_function(name: &str) -> SqlError {
     if let Some(defined) = super::DEFINED.iter().find(|defined| defined.name == name) {
-        return SqlError::new(format!("'{name}' is called as {name}({})", defined.parameters.join(", ")));
+        return SqlError::new(format!("wrong arguments for '{name}': expected {name}({})", defined.parameters.join(", ")));
     }
     let scalar = stoa_plan::functions::FAMILIES.iter().flat_map(|(_, functions)| functions());
     let scalar = scalar.flat_map(Function::names).filter(|name| !name.contains(' '));
     let all = scalar.chain(aggregates::names()).chain(super::DEFINED.iter().map(|defined| defined.name));
     let near = nearest(name, all).map(|near| format!("; did you mean '{near}'?"));
-    SqlError::new(format!("there is no function '{name}'{}", near.unwrap_or_default())).because(Cause::NoFunction)
+    SqlError::new(format!("function '{name}' does not exist{}", near.unwrap_or_default())).because(Cause::NoFunction)
 }

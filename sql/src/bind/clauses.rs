@@ -74,9 +74,9 @@ pub(super) fn of_select(select: &Select) -> Result<(), SqlError> {
     } = select;
     let (GroupByExpr::Expressions(_, modifiers) | GroupByExpr::All(modifiers)) = group_by;
     let clauses = [
-        ("a word between SELECT and the list", select_modifiers.as_ref().is_some_and(SelectModifiers::is_any_set)),
+        ("this SELECT modifier", select_modifiers.as_ref().is_some_and(SelectModifiers::is_any_set)),
         ("TOP ... PERCENT", top.as_ref().is_some_and(|top| top.percent)),
-        ("EXCLUDE behind the list (write * EXCLUDE (...))", exclude.is_some()),
+        ("EXCLUDE after the select list (use * EXCLUDE (...))", exclude.is_some()),
         ("SELECT ... INTO (write CREATE TABLE ... AS)", into.is_some()),
         ("LATERAL VIEW", !lateral_views.is_empty()),
         ("PREWHERE", prewhere.is_some()),
@@ -106,17 +106,19 @@ pub(crate) fn of_table(factor: &TableFactor) -> Result<(), SqlError> {
         } => {
             vec![
                 ("WITH (hints)", !with_hints.is_empty()),
-                ("a table as of another time", version.is_some()),
-                ("WITH ORDINALITY behind a table", *with_ordinality && args.is_none()),
-                ("PARTITION (...) behind a table", !partitions.is_empty()),
-                ("a path behind a table", json_path.is_some()),
+                ("time travel (AS OF)", version.is_some()),
+                ("WITH ORDINALITY after a table", *with_ordinality && args.is_none()),
+                ("PARTITION (...) after a table", !partitions.is_empty()),
+                ("a path after a table", json_path.is_some()),
                 ("an index hint", !index_hints.is_empty()),
-                ("AT behind the alias of a table", alias.as_ref().is_some_and(|alias| alias.at.is_some())),
+                ("AT after the alias of a table", alias.as_ref().is_some_and(|alias| alias.at.is_some())),
             ]
         }
         TableFactor::Derived { lateral: _, subquery: _, alias: _, sample: _ } => vec![],
         TableFactor::Function { lateral: _, name: _, args: _, with_ordinality: _, alias: _ } => vec![],
-        TableFactor::TableFunction { expr, alias: _ } => vec![("TABLE (...) of no function", !matches!(expr, Expr::Function(_)))],
+        TableFactor::TableFunction { expr, alias: _ } => {
+            vec![("TABLE (...) without a function call", !matches!(expr, Expr::Function(_)))]
+        }
         TableFactor::UNNEST { with_offset, .. } => vec![("WITH OFFSET (write WITH ORDINALITY)", *with_offset)],
         TableFactor::Pivot { .. } | TableFactor::Unpivot { .. } => vec![("PIVOT", true)],
         TableFactor::MatchRecognize { .. } => vec![("MATCH_RECOGNIZE", true)],
@@ -163,8 +165,11 @@ pub(crate) fn of_insert(insert: &Insert) -> Result<(), SqlError> {
         || !multi_table_when_clauses.is_empty()
         || multi_table_else_clause.is_some();
     let clauses = [
-        ("an alias of the table without AS", table_alias.is_some()),
-        ("names for the new columns", insert_alias.iter().flat_map(|alias| &alias.col_aliases).any(|names| !names.is_empty())),
+        ("a table alias without AS", table_alias.is_some()),
+        (
+            "a column alias list for the new row",
+            insert_alias.iter().flat_map(|alias| &alias.col_aliases).any(|names| !names.is_empty()),
+        ),
         ("OVERWRITE", *overwrite),
         ("PARTITION", partitioned.is_some() || !after_columns.is_empty()),
         ("OUTPUT", output.is_some()),
@@ -176,7 +181,7 @@ pub(crate) fn of_insert(insert: &Insert) -> Result<(), SqlError> {
     let word = if *replace_into { "REPLACE" } else { "INSERT" };
     match clauses.iter().find(|(_, there)| *there) {
         Some((clause, _)) => {
-            let message = format!("{word} takes VALUES or a query, without further clauses: {clause} is not supported");
+            let message = format!("{word} requires VALUES or a query, without further clauses: {clause} is not supported");
             Err(SqlError::at(message, insert.insert_token.0.span.start).because(Cause::NotSupported))
         }
         None => Ok(()),

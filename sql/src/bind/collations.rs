@@ -81,9 +81,9 @@ impl Binder<'_> {
     pub(super) fn with_collation(&mut self, text: &Ast, collation: &str) -> Result<Expr, SqlError> {
         let message = match folds(collation) {
             Some([]) => return self.expr(text).and_then(|value| self.text(value)),
-            Some(_) => format!("COLLATE {collation} stands in comparisons and in ORDER BY: elsewhere write lower(x)"),
+            Some(_) => format!("COLLATE {collation} is only supported in comparisons and ORDER BY: use lower(x) elsewhere"),
             None => {
-                format!("texts compare by their bytes, not by COLLATE {collation}: NOCASE and NOACCENT ignore case and accents")
+                format!("COLLATE {collation} is not supported: use NOCASE or NOACCENT to ignore case or accents")
             }
         };
         Err(SqlError::new(message).because(Cause::NotSupported))

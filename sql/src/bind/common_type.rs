@@ -68,7 +68,7 @@ pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         return comparable(zones::beside_others(exprs)?);
     }
     if (has(Family::Time) || has(Family::Clock)) && number {
-        return Err(SqlError::new("a DATE or TIMESTAMP and a number have no common type: write DATE '...' or cast one"));
+        return Err(SqlError::new("a DATE or TIMESTAMP and a number have no common type: use DATE '...' or an explicit cast"));
     }
     if has(Family::Bool)
         && has(Family::Integer)
@@ -77,7 +77,7 @@ pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         return comparable(truths_as_numbers(exprs)?);
     }
     if has(Family::Bool) && (number || has(Family::Time) || has(Family::Interval)) {
-        return Err(SqlError::new("a BOOLEAN and another value have no common type: write a condition, or cast one"));
+        return Err(SqlError::new("a BOOLEAN and another value have no common type: use a condition or an explicit cast"));
     }
     let constants = exprs.iter().all(|expr| matches!(expr, Expr::Literal(_)));
     let texts = exprs.iter().any(|expr| family(expr.data_type()) == Family::Text && (constants || !is_text_literal(expr)));
@@ -92,7 +92,7 @@ pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
     let known = known.filter(|ty| exprs.iter().all(|expr| fits(expr, *ty)));
     let Some(common) = known.or_else(all) else {
         let types: Vec<String> = exprs.iter().map(|expr| expr.data_type().name()).collect();
-        return Err(SqlError::new(format!("{} cannot be compared: cast one", types.join(" and "))));
+        return Err(SqlError::new(format!("{} cannot be compared: add an explicit cast", types.join(" and "))));
     };
     exprs.into_iter().map(|expr| to_compare(expr, common)).collect()
 }
@@ -170,7 +170,9 @@ pub(super) fn comparison(op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, 
     }
     let (op, left, right) = as_date(op, left, right);
     let mut both = comparable(vec![left, right])?.into_iter();
-    let (Some(left), Some(right)) = (both.next(), both.next()) else { return Err(SqlError::new("a comparison of one value")) };
+    let (Some(left), Some(right)) = (both.next(), both.next()) else {
+        return Err(SqlError::new("a comparison requires two operands"));
+    };
     let (left, right) = (json::to_compare(left, op), json::to_compare(right, op));
     Ok(folded(Expr::Binary { op, left: Box::new(left), right: Box::new(right), ty: DataType::Bool }))
 }
@@ -241,10 +243,10 @@ pub(super) fn of_types(types: &[DataType]) -> Result<DataType, SqlError> {
     let has = |wanted| types.iter().any(|ty| family(*ty) == wanted);
     let number = has(Family::Integer) || has(Family::Decimal) || has(Family::Float);
     if has(Family::Time) && number {
-        return Err(SqlError::new("a DATE or TIMESTAMP and a number have no common type: cast one"));
+        return Err(SqlError::new("a DATE or TIMESTAMP and a number have no common type: add an explicit cast"));
     }
     if has(Family::Text) {
         return Ok(if has(Family::Binary) { DataType::Binary } else { DataType::Utf8 });
     }
-    common_type(types).ok_or_else(|| SqlError::new("the results have no common type: cast one"))
+    common_type(types).ok_or_else(|| SqlError::new("the results have no common type: add an explicit cast"))
 }

@@ -31,7 +31,7 @@ impl Binder<'_> {
             ) => self.between_times(name, function, parts, over),
             (F::StringAgg, _) if second_varies => self.with_separators(name, parts, over),
             (F::PercentileDisc, _) if second_varies => {
-                Err(SqlError::new("the share of a percentile must be a constant from 0 to 1"))
+                Err(SqlError::new("the percentile fraction must be a constant from 0 to 1"))
             }
             _ => self.primitive(name, function, parts, over),
         }

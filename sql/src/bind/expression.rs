@@ -108,7 +108,7 @@ impl Binder<'_> {
                 let value = self.expr(expr)?;
                 self.text(value)
             }
-            Ast::Convert { .. } => Err(SqlError::unsupported("this form of CONVERT (write CAST)")),
+            Ast::Convert { .. } => Err(SqlError::unsupported("this form of CONVERT (use CAST)")),
             Ast::Extract { field, expr, .. } => {
                 let value = self.expr(expr)?;
                 self.time_part(&field.to_string(), value)
@@ -150,7 +150,9 @@ impl Binder<'_> {
             }
             Ast::Map(map) => self.object(map.entries.iter().map(|entry| ((*entry.key).clone(), &*entry.value))),
             Ast::Struct { .. } => Err(SqlError::unsupported("a nested value of this form: write {'key': value}")),
-            Ast::Tuple(_) => Err(SqlError::new("a row of values can only be compared: (a, b) = (1, 2), (a, b) IN (...)")),
+            Ast::Tuple(_) => {
+                Err(SqlError::new("a row constructor is only supported in comparisons: (a, b) = (1, 2), (a, b) IN (...)"))
+            }
             other => Err(SqlError::unsupported(format!("the expression {other}"))),
         }
     }
@@ -240,7 +242,7 @@ pub(super) fn as_condition(value: Expr) -> Result<Expr, SqlError> {
         DataType::Utf8 if matches!(value, Expr::Literal(_)) => cast(value, DataType::Bool),
         ty => {
             let ty = ty.name();
-            Err(SqlError::of_type(format!("expected a condition, found a value of type {ty}: compare it with something")))
+            Err(SqlError::of_type(format!("expected a condition, found a value of type {ty}: add a comparison")))
         }
     }
 }
@@ -263,7 +265,7 @@ impl Binder<'_> {
     fn call_of(&mut self, name: &str, args: &[&Ast]) -> Result<Expr, SqlError> {
         let args = args.iter().map(|arg| self.expr(arg)).collect::<Result<Vec<_>, _>>()?;
         let function = Function::named(name);
-        let missing = || SqlError::new(format!("there is no function '{name}'")).because(Cause::NoFunction);
+        let missing = || SqlError::new(format!("function '{name}' does not exist")).because(Cause::NoFunction);
         let function = function.ok_or_else(missing)?;
         self.call(function, args)
     }

@@ -152,7 +152,7 @@ impl Binder<'_> {
                     if alias.columns.len() > source.columns.len() {
                         let (has, given) = (source.columns.len(), alias.columns.len());
                         return Err(SqlError::at(
-                            format!("'{name}' has {has} columns, but {given} names"),
+                            format!("'{name}' has {has} columns, but {given} aliases were specified"),
                             alias.name.span.start,
                         ));
                     }
@@ -216,7 +216,7 @@ impl Binder<'_> {
 
     pub(super) fn missing_table(&self, name: &str) -> SqlError {
         let names = self.catalog.names();
-        let mut message = format!("there is no table '{}'", shown(name));
+        let mut message = format!("table '{}' does not exist", shown(name));
         if let Some(near) = nearest(name, names.iter().map(String::as_str)) {
             message.push_str(&format!("; did you mean '{near}'?"));
         }

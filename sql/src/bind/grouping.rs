@@ -81,7 +81,7 @@ impl Binder<'_> {
         let one_group = select.having.is_some() && !self.dialect.is_mysql() || is_empty_set(&select.group_by);
         if exprs.is_empty() && sets.is_empty() && calls.is_empty() && !one_group {
             if !groupings.is_empty() {
-                return Err(SqlError::new("grouping() needs a GROUP BY"));
+                return Err(SqlError::new("grouping() requires GROUP BY"));
             }
             bound.waiting = waiting;
             return Ok(plan);
@@ -147,7 +147,7 @@ impl Binder<'_> {
             _ => return Err(SqlError::unsupported("this combination of ROLLUP, CUBE and GROUPING SETS")),
         }
         if let Some(key) = keys.exprs.iter().position(|key| !is_plain(key)) {
-            return Err(SqlError::at(format!("key {} of GROUP BY has an aggregate", key + 1), keys.places[key]));
+            return Err(SqlError::at(format!("aggregates are not allowed in GROUP BY (key {})", key + 1), keys.places[key]));
         }
         match sets {
             Some(sets) => {
@@ -265,10 +265,10 @@ impl Binder<'_> {
         let mentioned = self.scopes.last().and_then(|scope| scope.mentioned.iter().rev().find(|(id, ..)| *id == column));
         match mentioned {
             Some((_, name, shown)) => {
-                let message = format!("column '{shown}' must be in GROUP BY or inside an aggregate");
+                let message = format!("column '{shown}' must appear in the GROUP BY clause or be used in an aggregate function");
                 SqlError::at(message, name.span.start).because(Cause::NotGrouped)
             }
-            None => SqlError::new("a column of * must be in GROUP BY").because(Cause::NotGrouped),
+            None => SqlError::new("every column of * must appear in the GROUP BY clause").because(Cause::NotGrouped),
         }
     }
 }
@@ -372,7 +372,7 @@ fn grouping_value(args: &[Expr], groups: &Groups) -> Result<Expr, SqlError> {
     let mut sum: Option<Expr> = None;
     for (at, arg) in args.iter().enumerate() {
         let key = key_position(arg, &groups.shown);
-        let key = key.ok_or_else(|| SqlError::new("grouping() takes keys of GROUP BY"))?;
+        let key = key.ok_or_else(|| SqlError::new("the arguments of grouping() must be GROUP BY expressions"))?;
         let bit = Literal { ty: DataType::UInt32, value: Value::UInt(1 << (groups.shown.len() - 1 - key)) };
         let masked = Expr::Binary {
             op: BinaryOp::BitAnd,
@@ -390,5 +390,5 @@ fn grouping_value(args: &[Expr], groups: &Groups) -> Result<Expr, SqlError> {
             None => value,
         });
     }
-    Ok(cast_later(sum.ok_or_else(|| SqlError::new("grouping() takes keys of GROUP BY"))?, DataType::Int32))
+    Ok(cast_later(sum.ok_or_else(|| SqlError::new("the arguments of grouping() must be GROUP BY expressions"))?, DataType::Int32))
 }

@@ -199,26 +199,26 @@ impl Binder<'_> {
             let text = written(&interval.value).and_then(|text| of_parts(&text, &units));
             let message = || {
                 format!(
-                    "INTERVAL ... {} takes a text with these units: INTERVAL '1 02:30' DAY_MINUTE",
+                    "INTERVAL ... {} requires a string with these units, as in INTERVAL '1 02:30' DAY_MINUTE",
                     units.replace('_', " TO ")
                 )
             };
             return of_text(text.ok_or_else(|| SqlError::at(message(), place))?);
         }
         let Some(field) = &interval.leading_field else {
-            let text =
-                written(&interval.value).ok_or_else(|| SqlError::at("INTERVAL takes a text, or a number and a unit", place))?;
+            let text = written(&interval.value)
+                .ok_or_else(|| SqlError::at("INTERVAL requires a string, or a number and a unit", place))?;
             let is_number = text.trim().parse::<f64>().is_ok();
             let interval = of_text(if is_number { format!("{text} seconds") } else { text });
             return interval.map_err(|error| error.placed(place));
         };
         let Some((name, times)) = unit(field) else {
-            return Err(SqlError::at(format!("an INTERVAL has no unit {field}"), place));
+            return Err(SqlError::at(format!("unknown INTERVAL unit {field}"), place));
         };
         let one = of_text(format!("{times} {name}"))?;
         match written(&interval.value) {
             Some(count) if count.trim().parse::<f64>().is_err() => {
-                Err(SqlError::at(format!("'{count}' is no number of {field}"), place))
+                Err(SqlError::at(format!("invalid value '{count}' for interval unit {field}"), place))
             }
             Some(count) if times == 1 => of_text(format!("{} {name}", count.trim())),
             Some(count) => {

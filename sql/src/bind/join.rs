@@ -65,7 +65,7 @@ impl<'j> Joined<'j> {
                 };
                 let names: Option<Vec<Ident>> = names.iter().map(name).collect();
                 let place = constraint.span().start;
-                Constraint::Using(names.ok_or_else(|| SqlError::at("USING takes the names of columns", place))?)
+                Constraint::Using(names.ok_or_else(|| SqlError::at("USING requires column names", place))?)
             }
         };
         Ok(Joined { kind, constraint, nearest })
@@ -174,7 +174,7 @@ impl Binder<'_> {
             }
             JoinKind::Left => (left, right),
             JoinKind::Right => (right, left),
-            _ => return Err(SqlError::unsupported("a subquery in the ON of a FULL join that reads columns of both sides")),
+            _ => return Err(SqlError::unsupported("a subquery in a FULL join condition that references both sides")),
         };
         // The rows of the other side that match a row: a dependent join.
         let matches = super::filter(self.with_waiting(padded, above), condition);
@@ -207,7 +207,7 @@ fn refuse_twice(left: &[Visible], right: &[Visible]) -> Result<(), SqlError> {
         }
         seen = Some((table, &column.database));
         if left.iter().any(|other| other.table.as_ref() == Some(table) && other.database == column.database) {
-            return Err(SqlError::new(format!("two tables are called '{table}': give one another name with AS")));
+            return Err(SqlError::new(format!("table name '{table}' is specified more than once: use an alias")));
         }
     }
     Ok(())
@@ -287,11 +287,11 @@ fn common<'v>(name: &Ident, side: &'v [Visible]) -> Result<&'v Visible, SqlError
         [column] => Ok(column),
         [] => {
             let near = did_you_mean(&name.value, side.iter().map(|column| column.name.as_str()));
-            let message = format!("there is no column '{}' on one side of the join{near}", folded(name));
+            let message = format!("column '{}' does not exist on one side of the join{near}", folded(name));
             Err(SqlError::at(message, name.span.start).because(Cause::NoColumn))
         }
         _ => {
-            let message = format!("column '{}' of USING may be that of several tables: write ON", folded(name));
+            let message = format!("column '{}' in USING is ambiguous: use ON", folded(name));
             Err(SqlError::at(message, name.span.start).because(Cause::AmbiguousColumn))
         }
     }

@@ -259,11 +259,11 @@ impl Binder<'_> {
                 continue;
             }
             let AccessExpr::Subscript(Subscript::Index { index }) = access else {
-                return Err(SqlError::unsupported(format!("{access} behind a value")));
+                return Err(SqlError::unsupported(format!("{access} after a value")));
             };
             if value.data_type() != DataType::Json {
                 let ty = value.data_type().name();
-                return Err(SqlError::new(format!("[...] takes a part of JSON, not of a value of type {ty}")));
+                return Err(SqlError::new(format!("cannot subscript a value of type {ty}: expected JSON")));
             }
             let index = self.expr(index)?;
             // Arrays of SQL count from 1, and their elements are values of SQL.

@@ -26,11 +26,11 @@ pub(super) fn literal(written: &ValueWithSpan) -> Result<Expr, SqlError> {
         Written::Null => null(DataType::Null),
         Written::HexStringLiteral(digits) => {
             let bytes =
-                bytes(digits).ok_or_else(|| SqlError::at("x'...' takes pairs of hexadecimal digits", written.span.start))?;
+                bytes(digits).ok_or_else(|| SqlError::at("x'...' requires pairs of hexadecimal digits", written.span.start))?;
             Expr::Literal(Literal { ty: DataType::Binary, value: Value::Bytes(bytes) })
         }
         Written::Placeholder(name) => {
-            let message = format!("the statement has a placeholder '{name}' without a value");
+            let message = format!("no value supplied for placeholder '{name}'");
             return Err(SqlError::at(message, written.span.start));
         }
         Written::DollarQuotedString(value) => string(&value.value),
@@ -182,14 +182,14 @@ impl Binder<'_> {
 fn refuse_times_of_others(from: DataType, to: DataType) -> Result<(), SqlError> {
     let way = match to {
         DataType::Date | DataType::Timestamp if from == DataType::Time => {
-            return Err(SqlError::new("a TIME has no day: current_date + x is that of today"));
+            return Err(SqlError::new("cannot cast TIME to a date: use current_date + x"));
         }
-        DataType::Time => "a number is no TIME: sec_to_time(x) takes seconds since midnight",
+        DataType::Time => "cannot cast a number to TIME: use sec_to_time(x) for seconds since midnight",
         DataType::Timestamp => {
-            "a number is no TIMESTAMP: to_timestamp(x) takes seconds since 1970, to_timestamp_millis(x) milliseconds"
+            "cannot cast a number to TIMESTAMP: use to_timestamp(x) for epoch seconds, or to_timestamp_millis(x)"
         }
         DataType::Date => {
-            "a number is no DATE: write DATE '1970-01-01' + x for days since 1970, to_date(x::TEXT, 'YYYYMMDD') for its digits"
+            "cannot cast a number to DATE: use DATE '1970-01-01' + x for epoch days, or to_date(x::TEXT, 'YYYYMMDD')"
         }
         _ => return Ok(()),
     };

@@ -27,7 +27,7 @@ pub(super) fn arithmetic(op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, 
         (a, b) if a.is_numeric() && b.is_numeric() => result(op, a, b),
         (a, b) => {
             let [a, b] = [a, b].map(stoa_plan::DataType::name);
-            let message = format!("arithmetic of {a} and {b} is not supported: cast to a number");
+            let message = format!("arithmetic on {a} and {b} is not supported: cast to a number");
             return Err(SqlError::of_type(message));
         }
     };
@@ -113,7 +113,7 @@ pub(super) fn negated(operand: Expr) -> Result<Expr, SqlError> {
         ty if ty.is_numeric() || matches!(ty, DataType::Null | DataType::Interval) => {
             Ok(folded(Expr::Unary { op: UnaryOp::Negate, input: Box::new(operand) }))
         }
-        ty => Err(SqlError::of_type(format!("the minus sign is for numbers and intervals, not for {}", ty.name()))),
+        ty => Err(SqlError::of_type(format!("unary minus requires a number or an interval, not {}", ty.name()))),
     }
 }
 
@@ -122,7 +122,7 @@ pub(super) fn bits(op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlErr
     let (a, b) = (left.data_type(), right.data_type());
     let integer = |ty: DataType| ty.is_integer() || ty == DataType::Null;
     let common = common_type(&[a, b]).filter(|_| integer(a) && integer(b));
-    let common = common.ok_or_else(|| SqlError::new("operators on bits are for integers"))?;
+    let common = common.ok_or_else(|| SqlError::new("bitwise operators require integers"))?;
     let ty = if common.is_integer() { common } else { DataType::UInt64 };
     let (left, right) = (Box::new(cast(left, ty)?), Box::new(cast(right, ty)?));
     Ok(folded(Expr::Binary { op, left, right, ty }))

@@ -51,7 +51,7 @@ impl Binder<'_> {
             O::Xor => {
                 let conditions = |ty| matches!(ty, DataType::Bool | DataType::Null);
                 if !(self.dialect.is_mysql() || conditions(left.data_type()) && conditions(right.data_type())) {
-                    return Err(SqlError::new("XOR is for conditions: write a ^ b for the bits of numbers"));
+                    return Err(SqlError::new("XOR requires boolean operands: use a ^ b for bitwise XOR"));
                 }
                 common_type::comparison(BinaryOp::NotEq, self.truth(left)?, self.truth(right)?)
             }
@@ -122,7 +122,7 @@ impl Binder<'_> {
         let order = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
         let mut both = self.truths_beside(vec![left, right], order)?.into_iter();
         let (Some(left), Some(right)) = (both.next(), both.next()) else {
-            return Err(SqlError::new("a comparison of one value"));
+            return Err(SqlError::new("a comparison requires two operands"));
         };
         common_type::comparison(op, left, right)
     }
@@ -165,7 +165,7 @@ impl Binder<'_> {
             Ast::SimilarTo { negated, expr, pattern, escape_char } => {
                 let (value, pattern) = (self.expr(expr)?, self.expr(pattern)?);
                 let escape = escape_of(escape_char.as_ref())?;
-                let pattern = constant_text(&pattern).ok_or_else(|| SqlError::new("SIMILAR TO takes a constant pattern"))?;
+                let pattern = constant_text(&pattern).ok_or_else(|| SqlError::new("SIMILAR TO requires a constant pattern"))?;
                 let pattern = Literal { ty: DataType::Utf8, value: Value::Str(similar(pattern, escape.unwrap_or('\\'))) };
                 let op = if *negated { BinaryOp::RegexNotMatch } else { BinaryOp::RegexMatch };
                 return regular(op, value, Expr::Literal(pattern));
@@ -188,7 +188,7 @@ fn escape_of(written: Option<&ValueWithSpan>) -> Result<Option<char>, SqlError> 
         // Without one, a character that no text has.
         (None, _) => Ok(Some('\0')),
         (Some(escape), None) => Ok(Some(escape)),
-        _ => Err(SqlError::at("ESCAPE takes one character", written.span.start)),
+        _ => Err(SqlError::at("ESCAPE requires one character", written.span.start)),
     }
 }
 

@@ -41,7 +41,7 @@ pub(super) fn position(key: &Ast) -> Option<&str> {
 /// The item at a position that GROUP BY or ORDER BY names.
 pub(super) fn at<'i, T>(digits: &str, items: &'i [T], clause: &str) -> Result<&'i T, SqlError> {
     let found = digits.parse::<usize>().ok().and_then(|at| items.get(at.checked_sub(1)?));
-    found.ok_or_else(|| SqlError::new(format!("{clause} names item {digits}, but the list has {}", items.len())))
+    found.ok_or_else(|| SqlError::new(format!("{clause} position {digits} is not in the select list of length {}", items.len())))
 }
 
 /// How many rows are kept, and how many dropped before them.
@@ -125,7 +125,7 @@ impl Binder<'_> {
         let value = self.value(written);
         self.scopes.pop();
         let wrong = || {
-            let what = "LIMIT and OFFSET take constant whole numbers that are not negative, or subqueries that give one";
+            let what = "LIMIT and OFFSET must be non-negative integer constants or scalar subqueries";
             super::placed(SqlError::new(what), written)
         };
         match value {

@@ -36,7 +36,7 @@ impl Binder<'_> {
         for value in &self.pivot_values(table, value_column, value_source)? {
             for call in aggregate_functions {
                 let Expr::Function(aggregate @ Function { filter: None, over: None, .. }) = &call.expr else {
-                    return Err(SqlError::new(format!("PIVOT takes aggregates, not {}", call.expr)));
+                    return Err(SqlError::new(format!("PIVOT requires aggregates, not {}", call.expr)));
                 };
                 let name = match &call.alias {
                     Some(alias) => format!("{}_{}", label(value), folded(alias)),
@@ -69,7 +69,7 @@ impl Binder<'_> {
             PivotValueSource::List(values) => return Ok(values.clone()),
             PivotValueSource::Subquery(query) if keys.len() == 1 => vec![(**query).clone()],
             PivotValueSource::Subquery(_) => {
-                return Err(SqlError::unsupported("a query for the values of several columns of PIVOT"));
+                return Err(SqlError::unsupported("a subquery for the values of a multi-column PIVOT"));
             }
             PivotValueSource::Any(order) => {
                 let values = |key| {
@@ -86,9 +86,7 @@ impl Binder<'_> {
         for query in queries {
             let values = self.texts_of(query)?;
             if rows.len() * values.len() > MAX_VALUES {
-                return Err(SqlError::new(format!(
-                    "PIVOT would make columns of more than {MAX_VALUES} values: list them, or use GROUP BY"
-                )));
+                return Err(SqlError::new(format!("PIVOT has more than {MAX_VALUES} values: list them, or use GROUP BY")));
             }
             let with = |row: &Vec<Expr>, value: &String| [&row[..], &[text(value)]].concat();
             rows = rows.iter().flat_map(|row| values.iter().map(|value| with(row, value))).collect();
@@ -100,7 +98,7 @@ impl Binder<'_> {
     /// The values of a query as texts, without NULL and each once; of too many, one more than are allowed.
     fn texts_of(&mut self, query: Query) -> Result<Vec<String>, SqlError> {
         if self.definition.is_some() {
-            return Err(SqlError::new("a view keeps its columns, so that its PIVOT lists the values: FOR column IN (1, 2)"));
+            return Err(SqlError::new("PIVOT in a view requires an explicit value list: FOR column IN (1, 2)"));
         }
         self.timeless = false;
         let distinct = "SELECT CAST(v AS TEXT) FROM (SELECT v, row_number() OVER () AS n FROM source) AS r WHERE v IS NOT NULL
@@ -165,7 +163,7 @@ pub(super) fn unpivoted(factor: &TableFactor) -> Result<Query, SqlError> {
         return Err(SqlError::unsupported("UNPIVOT"));
     };
     let Expr::Identifier(value) = value else {
-        return Err(SqlError::new("UNPIVOT makes one column of values: UNPIVOT (value FOR name IN (a, b))"));
+        return Err(SqlError::new("UNPIVOT supports only one value column: UNPIVOT (value FOR name IN (a, b))"));
     };
     let case = |of: &dyn Fn(&ExprWithAlias) -> Expr| {
         let mut case = template::expr(r#"CASE "number of the column" WHEN 1 THEN NULL END"#, &[])?;

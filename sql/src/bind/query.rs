@@ -72,7 +72,7 @@ impl Binder<'_> {
                 let name = table.schema_name.iter().chain(&table.table_name).map(Ident::new).collect();
                 self.query(&template::query("SELECT * FROM source", Some(template::table(name)), &[])?)
             }
-            other => Err(SqlError::at("a statement that changes rows is no query", other.span().start)),
+            other => Err(SqlError::at("a data-modifying statement cannot be used as a query", other.span().start)),
         }
     }
 
@@ -82,7 +82,8 @@ impl Binder<'_> {
         self.scopes.push(Scope::new(vec![], Clause::Rows("VALUES")));
         let rows = written.rows.iter().map(|row| {
             if row.content.len() != width {
-                let error = SqlError::new(format!("VALUES has rows of {width} and of {} values", row.content.len()));
+                let error =
+                    SqlError::new(format!("VALUES lists must have the same length, found {width} and {}", row.content.len()));
                 return Err(row.content.first().map_or(error.clone(), |value| placed(error, value)));
             }
             let values = row.content.iter().map(|value| {

@@ -91,19 +91,22 @@ impl Binder<'_> {
             ("WITH", query.with.is_some()),
         ];
         if let Some((clause, _)) = rest.iter().find(|(_, there)| *there) {
-            let message = format!("{clause} is not supported in the recursive query '{name}': write it where that is read");
+            let message = format!("{clause} is not supported in recursive query '{name}': move it to the outer query");
             return Err(at_name(message, cte).because(Cause::NotSupported));
         }
         let SetExpr::SetOperation { op: SetOperator::Union, set_quantifier, left, right } = &*query.body else {
-            return Err(at_name(format!("the recursive query '{name}' is written as first rows UNION ALL next rows"), cte));
+            return Err(at_name(
+                format!("recursive query '{name}' must have the form non-recursive term UNION [ALL] recursive term"),
+                cte,
+            ));
         };
         if reads(name, &**left) {
-            return Err(at_name(format!("the first part of the recursive query '{name}' cannot read it"), cte));
+            return Err(at_name(format!("recursive query '{name}' cannot reference itself in its non-recursive term"), cte));
         }
         let seed = self.body(left)?;
         let seed = renamed(seed, &cte.alias)?;
         if let Some(column) = seed.columns.iter().find(|column| column.ty == DataType::Null) {
-            let way_out = "its first part gives it one, CAST(NULL AS INT) say";
+            let way_out = "add a cast in the non-recursive term, such as CAST(NULL AS INT)";
             let message = format!("column '{}' of the recursive query '{name}' has no type: {way_out}", column.name);
             return Err(at_name(message, cte));
         }
@@ -137,7 +140,7 @@ impl Binder<'_> {
             let step = step?;
             if step.columns.len() != initial.len() {
                 let (name, a, b) = (&rounds.name, initial.len(), step.columns.len());
-                return Err(at_name(format!("the parts of the recursive query '{name}' have {a} and {b} columns"), cte));
+                return Err(at_name(format!("the terms of recursive query '{name}' have {a} and {b} columns"), cte));
             }
             let mut is_stable = true;
             for (at, (field, next)) in rounds.fields.iter_mut().zip(&step.columns).enumerate() {

@@ -73,7 +73,7 @@ impl Binder<'_> {
             TableFactor::Function { name, args, alias: Some(alias), .. } if is_reshaped(&factor) => {
                 (records(&name.to_string(), args, alias), Some(TableAlias { columns: vec![], ..alias.clone() }))
             }
-            _ if is_reshaped(&factor) => (Err(SqlError::new("name the columns with their types: AS t(a INT, b TEXT)")), None),
+            _ if is_reshaped(&factor) => (Err(SqlError::new("a column definition list is required: AS t(a INT, b TEXT)")), None),
             _ => return Ok(factor),
         };
         let subquery = Box::new(query.map_err(|error| error.placed(place))?);
@@ -171,7 +171,7 @@ fn json_column(column: &JsonTableNamedColumn) -> Result<Expr, SqlError> {
 /// `json_to_recordset(document) AS t(a INT, b TEXT)`.
 fn records(function: &str, args: &[FunctionArg], alias: &TableAlias) -> Result<Query, SqlError> {
     let [FunctionArg::Unnamed(FunctionArgExpr::Expr(document))] = args else {
-        return Err(SqlError::new(format!("{function}() takes one document of JSON")));
+        return Err(SqlError::new(format!("{function}() requires one JSON document")));
     };
     let items = alias.columns.iter().map(|column| {
         let key = text(&folded(&column.name));
@@ -184,7 +184,7 @@ fn records(function: &str, args: &[FunctionArg], alias: &TableAlias) -> Result<Q
     });
     let items = items.collect::<Result<Vec<_>, _>>()?;
     if items.is_empty() {
-        return Err(SqlError::new(format!("name the columns of {function}() with their types: AS t(a INT, b TEXT)")));
+        return Err(SqlError::new(format!("{function}() requires a column definition list: AS t(a INT, b TEXT)")));
     }
     let elements = if of_records(function) == Some(true) {
         document.clone()

@@ -72,7 +72,7 @@ impl Binder<'_> {
         }
         let (left, right) = (self.side(left, right)?, self.side(right, left)?);
         if left.len() != right.len() {
-            return Err(SqlError::new(format!("a row of {} values is compared with one of {}", left.len(), right.len())));
+            return Err(SqlError::new(format!("cannot compare rows of {} and {} values", left.len(), right.len())));
         }
         self.by_first_difference(op, &left, &right).map(Some)
     }
@@ -85,7 +85,7 @@ impl Binder<'_> {
             Some(query) => Ok(Side::Bound(self.row_of(query)?)),
             None => {
                 let values = row(other).map_or(0, |values| values.len());
-                Err(super::placed(SqlError::new(format!("{written} is no row of {values} values")), written))
+                Err(super::placed(SqlError::new(format!("{written} is not a row of {values} values")), written))
             }
         }
     }
@@ -174,7 +174,7 @@ impl Binder<'_> {
         let wanted = digits(columns).unwrap_or_default();
         match digits(at).and_then(|at| values.get(at)).filter(|_| values.len() == wanted) {
             Some(value) => Ok(value.clone()),
-            None => Err(SqlError::new(format!("{wanted} columns are assigned the {} of a query", values.len()))),
+            None => Err(SqlError::new(format!("cannot assign {wanted} columns from a subquery that returns {}", values.len()))),
         }
     }
 }

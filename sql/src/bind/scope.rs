@@ -251,7 +251,7 @@ impl Binder<'_> {
                 [] => {}
                 _ => {
                     let name = qualified(table, name);
-                    let message = format!("column '{name}' is ambiguous: several tables have it");
+                    let message = format!("column '{name}' is ambiguous: qualify it with a table name");
                     return Err(SqlError::at(message, parts[0].span.start).because(Cause::AmbiguousColumn));
                 }
             }
@@ -309,7 +309,7 @@ impl Binder<'_> {
 
     fn missing(&self, parts: &[Ident]) -> SqlError {
         let written = parts.iter().map(folded).collect::<Vec<_>>().join(".");
-        let mut message = format!("there is no column '{written}'");
+        let mut message = format!("column '{written}' does not exist");
         let name = parts.last().map(|name| name.value.as_str()).unwrap_or_default();
         let columns = || self.scopes.iter().rev().flat_map(|scope| &scope.columns);
         let near = match parts {
@@ -318,7 +318,7 @@ impl Binder<'_> {
                 if columns().any(|column| is_of(&column)) {
                     nearest(name, columns().filter(is_of).map(|column| column.name.as_str()))
                 } else {
-                    message.push_str(&format!(": no table in FROM is called '{}'", folded(table)));
+                    message.push_str(&format!(": missing FROM entry for table '{}'", folded(table)));
                     nearest(&table.value, columns().filter_map(|column| column.table.as_deref()))
                 }
             }

@@ -99,7 +99,7 @@ impl Binder<'_> {
     fn view(&mut self, name: &str, text: &str, search_path: SearchPath) -> Result<Relation, SqlError> {
         use std::mem::{replace, take};
         if self.views >= MAX_VIEW_DEPTH {
-            return Err(SqlError::new(format!("view '{}' names itself, or views are nested too deeply", shown(name))));
+            return Err(SqlError::new(format!("view '{}' references itself, or views are nested too deeply", shown(name))));
         }
         let (dialect, text) = Dialect::of(text);
         let tokens = template::view_tokens(text, dialect)?;

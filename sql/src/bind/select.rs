@@ -297,7 +297,7 @@ impl Binder<'_> {
                     self.charge(own.len())?;
                     items.extend(own);
                 }
-                SelectItem::ExprWithAliases { .. } => return Err(SqlError::unsupported("an item with several names")),
+                SelectItem::ExprWithAliases { .. } => return Err(SqlError::unsupported("a select item with multiple aliases")),
             }
         }
         if items.is_empty() {
@@ -374,7 +374,7 @@ impl Binder<'_> {
             if key.expr.columns().iter().all(|id| relation.columns.iter().any(|own| own.id == *id)) {
                 return Ok(key);
             }
-            let error = SqlError::new("with SELECT DISTINCT, ORDER BY takes what the list has");
+            let error = SqlError::new("for SELECT DISTINCT, ORDER BY expressions must appear in the select list");
             Err(order_by.get(at).map_or(error.clone(), |key| placed(error, &key.expr)))
         });
         let keys = keys.collect::<Result<Vec<_>, SqlError>>()?;

@@ -30,11 +30,10 @@ impl Binder<'_> {
         let all = matches!(quantifier, SetQuantifier::All | SetQuantifier::AllByName);
         if left.columns.len() != right.columns.len() {
             let (a, b) = (left.columns.len(), right.columns.len());
-            return Err(SqlError::new(format!("the sides of {op} have {a} and {b} columns")));
+            return Err(SqlError::new(format!("each {op} query must have the same number of columns, found {a} and {b}")));
         }
         let types = left.columns.iter().zip(&right.columns).map(|(a, b)| {
-            let named =
-                |error: SqlError| SqlError { message: format!("a {op} of column '{}': {}", a.name, error.message), ..error };
+            let named = |error: SqlError| SqlError { message: format!("{op} column '{}': {}", a.name, error.message), ..error };
             common_type::of_types(&[a.ty, b.ty]).map_err(named)
         });
         let types = types.collect::<Result<Vec<_>, _>>()?;

@@ -400,7 +400,7 @@ impl Binder<'_> {
     /// `to_char(number, pattern)`.
     pub(super) fn number_as_text(&mut self, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         let Some(pattern) = args.get(1).and_then(constant_text) else {
-            return Err(SqlError::new("to_char(number, pattern) takes a pattern that is written out"));
+            return Err(SqlError::new("to_char(number, pattern) requires a constant pattern"));
         };
         let scale = stoa_functions::digits_behind_point(pattern).map_err(|error| crate::error::of_arrow(&error))?;
         let exact = cast(args.swap_remove(0), DataType::Decimal { precision: 38, scale })?;

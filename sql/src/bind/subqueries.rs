@@ -161,7 +161,7 @@ impl Binder<'_> {
         }
         let Relation { plan, columns } = self.query(query)?;
         let [value] = &columns[..] else {
-            return Err(SqlError::new("a subquery that is used as a value must have one column"));
+            return Err(SqlError::new("a scalar subquery must return one column"));
         };
         if self.is_apart(&plan) {
             let repeatable = super::with::volatile(query).is_none() && !super::with::is_volatile(&plan);
@@ -192,9 +192,9 @@ impl Binder<'_> {
         if columns.len() != values.len() {
             let (a, b) = (values.len(), columns.len());
             return Err(SqlError::new(if a == 1 {
-                format!("IN (query) takes a query of one column, not of {b}")
+                format!("an IN subquery must return one column, not {b}")
             } else {
-                format!("a row of {a} values is compared with one of {b}")
+                format!("cannot compare rows of {a} and {b} values")
             }));
         }
         let mut on = vec![];
@@ -267,7 +267,7 @@ impl Binder<'_> {
     fn compared_with(&mut self, value: &Ast, op: &BinaryOperator, right: &Ast, all: bool) -> Result<Expr, SqlError> {
         let Some(query) = subquery(right) else { return self.compared_with_elements(value, op, right, all) };
         let Some(op) = comparison_operator(op) else {
-            return Err(SqlError::unsupported("ANY or ALL of anything but a comparison"));
+            return Err(SqlError::unsupported("ANY or ALL without a comparison operator"));
         };
         match (op, all) {
             (BinaryOp::Eq, false) => return self.in_subquery(value, query, false, false),
@@ -277,7 +277,7 @@ impl Binder<'_> {
         let op = if all { opposite(op) } else { op };
         let value = self.expr(value)?;
         let Relation { plan, columns } = self.query(query)?;
-        let [own] = &columns[..] else { return Err(SqlError::new("ANY and ALL take a query of one column")) };
+        let [own] = &columns[..] else { return Err(SqlError::new("an ANY or ALL subquery must return one column")) };
         let least = self.aggregated("least", F::Min, vec![column(own)], own.ty);
         let greatest = self.aggregated("greatest", F::Max, vec![column(own)], own.ty);
         let (rows, known) = (self.counted_rows("rows", vec![]), self.counted_rows("known", vec![column(own)]));

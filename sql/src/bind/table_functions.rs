@@ -60,7 +60,7 @@ pub(super) fn written<'w>(name: &ObjectName, args: &'w [FunctionArg]) -> Result<
     let called = called.unwrap_or_else(|| name.to_string());
     let Some(function) = named(&called) else {
         let near = nearest(&called, FUNCTIONS.iter().map(|(name, _)| *name)).map(|near| format!("; did you mean '{near}'?"));
-        let message = format!("there is no function '{called}' that gives rows{}", near.unwrap_or_default());
+        let message = format!("table function '{called}' does not exist{}", near.unwrap_or_default());
         return Err(SqlError::at(message, place).because(Cause::NoFunction));
     };
     let expr = |arg: &'w FunctionArg| match arg {
@@ -152,7 +152,7 @@ impl Binder<'_> {
             return Ok(value.clone());
         }
         if scope.clause != Clause::Items || scope.in_aggregate {
-            return Err(SqlError::new(format!("{name}() gives rows: it is called in FROM, or in the SELECT list")));
+            return Err(SqlError::new(format!("set-returning function {name}() is only allowed in FROM or the SELECT list")));
         }
         let args = super::calls::plain_arguments(name, call)?;
         let call = elements(Written { name: name.to_owned(), function, args })?;
@@ -165,7 +165,7 @@ impl Binder<'_> {
         let value = parts.swap_remove(0);
         let value = if is_zoned { cast(value, DataType::Instant)? } else { value };
         if !parts.is_empty() {
-            return Err(SqlError::new(format!("{name}() gives rows of several columns: it is called in FROM")));
+            return Err(SqlError::new(format!("{name}() returns multiple columns and is only allowed in FROM")));
         }
         let scope = self.scope()?;
         let function = call.function;
@@ -221,11 +221,11 @@ fn names(call: &Written<'_>, alias: Option<&TableAlias>, numbered: bool) -> Resu
     let Some(alias) = alias else { return Ok(Names { table, columns, number: "ordinality".to_owned() }) };
     let most = columns.len() + usize::from(numbered);
     if let Some(column) = alias.columns.get(most) {
-        let message = format!("'{table}' has {most} column{}: there is none for the name", if most > 1 { "s" } else { "" });
+        let message = format!("too many column aliases: '{table}' has {most} column{}", if most > 1 { "s" } else { "" });
         return Err(SqlError::at(format!("{message} {}", column.name), column.name.span.start));
     }
     if let Some(column) = alias.columns.iter().find(|column| column.data_type.is_some()) {
-        return Err(SqlError::unsupported("a type behind the name of a column of a function").placed(column.name.span.start));
+        return Err(SqlError::unsupported("a type in the column alias list of a function").placed(column.name.span.start));
     }
     let named = |at: usize| alias.columns.get(at).map(|column| folded(&column.name));
     let number = named(columns.len()).unwrap_or_else(|| "ordinality".to_owned());
@@ -245,7 +245,7 @@ fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Ex
             let texts = types.contains(&DataType::Utf8);
             let ty = if texts { Some(DataType::Utf8) } else { common_type(&types) };
             let ty = ty.filter(|ty| *ty != DataType::Interval);
-            let ty = ty.ok_or_else(|| SqlError::new("the values of unnest() have no type in common"))?;
+            let ty = ty.ok_or_else(|| SqlError::new("the values of unnest() have no common type"))?;
             Ok((args.into_iter().map(|arg| cast(arg, ty)).collect::<Result<_, _>>()?, ty))
         }
         TableFunction::StringToTable | TableFunction::StringSplit | TableFunction::RegexpSplitToTable => {
@@ -257,15 +257,15 @@ fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Ex
             if args.len() == if pattern { 3 } else { 2 } {
                 return Ok((args, DataType::Utf8));
             }
-            Err(SqlError::new(format!("{name}() takes a text and what stands between its parts")))
+            Err(SqlError::new(format!("{name}() requires a string and a delimiter")))
         }
-        TableFunction::JsonElements if name == "unnest" && args.iter().any(|arg| arg.data_type() != DataType::Json) => Err(
-            SqlError::new("unnest() takes a list of values, unnest([1, 2]), an array of JSON, or a function that splits a text"),
-        ),
+        TableFunction::JsonElements if name == "unnest" && args.iter().any(|arg| arg.data_type() != DataType::Json) => {
+            Err(SqlError::new("unnest() requires a list such as [1, 2], a JSON array, or a function that splits a string"))
+        }
         TableFunction::JsonElements if name == "unnest" && args.len() > 1 => Ok((vec![zipped::rows(args)], DataType::Json)),
         TableFunction::JsonElements | TableFunction::JsonEntries => match <[Expr; 1]>::try_from(args) {
             Ok([document]) => Ok((vec![cast(document, DataType::Json)?], DataType::Json)),
-            Err(_) => Err(SqlError::new(format!("{name}() takes one document of JSON"))),
+            Err(_) => Err(SqlError::new(format!("{name}() requires one JSON document"))),
         },
     }
 }
@@ -304,6 +304,6 @@ fn series(name: &str, mut args: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlE
         return Ok((bounds.chain([Ok(step)]).collect::<Result<_, _>>()?, ty));
     }
     Err(SqlError::new(format!(
-        "{name}() takes whole numbers, or two dates or times and an INTERVAL: the first, the last and the step"
+        "{name}() requires start, stop and step as integers, or as two dates or timestamps and an INTERVAL"
     )))
 }

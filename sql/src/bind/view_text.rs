@@ -86,10 +86,10 @@ fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<Stri
     // Where names are ambiguous the star stays.
     let expands = !stars.is_empty() && replaced(query.sql(), stars.clone()).as_ref().is_some_and(has_same_columns);
     if home == Home::OtherDatabase && !stars.is_empty() && !expands {
-        return Err(SqlError::new("two tables have columns of one name: list the columns of the view in the place of *"));
+        return Err(SqlError::new("duplicate column names: list the columns of the view instead of *"));
     }
     let text = replaced(query.sql(), if expands { [stars, tables].concat() } else { tables });
-    Ok(dialect.mark() + &text.ok_or_else(|| SqlError::new("list the columns of the view in the place of *"))?)
+    Ok(dialect.mark() + &text.ok_or_else(|| SqlError::new("list the columns of the view instead of *"))?)
 }
 
 impl Binder<'_> {

@@ -47,7 +47,8 @@ impl Binder<'_> {
             return Err(match &table {
                 Some(table) => {
                     let tables = scope.columns().iter().filter_map(|column| column.table.as_deref());
-                    let message = format!("there is no table '{}' in FROM{}", folded(table), did_you_mean(&table.value, tables));
+                    let message =
+                        format!("table '{}' does not exist in FROM{}", folded(table), did_you_mean(&table.value, tables));
                     SqlError::at(message, table.span.start).because(Cause::NoTable)
                 }
                 None => SqlError::new("SELECT * needs a FROM"),
@@ -67,7 +68,7 @@ impl Binder<'_> {
         for name in left_out(options)? {
             if !columns.iter().any(|column| matches(&name, &column.name)) {
                 let near = did_you_mean(&name.value, columns.iter().map(|column| column.name.as_str()));
-                let message = format!("there is no column '{}' to leave out{near}", folded(&name));
+                let message = format!("excluded column '{}' does not exist{near}", folded(&name));
                 return Err(SqlError::at(message, name.span.start).because(Cause::NoColumn));
             }
             columns.retain(|column| !matches(&name, &column.name));
@@ -111,7 +112,7 @@ impl Binder<'_> {
             Some(arg) => ControlFlow::Break(arg.clone()),
             None => ControlFlow::Continue(()),
         });
-        let ControlFlow::Break(meant) = found else { return Err(SqlError::new("COLUMNS takes one argument")) };
+        let ControlFlow::Break(meant) = found else { return Err(SqlError::new("COLUMNS requires one argument")) };
         let columns: Vec<Visible> = self.scope()?.columns().iter().filter(|column| column.starred).cloned().collect();
         let mut pattern = None;
         let columns: Vec<Visible> = match &meant {
@@ -129,10 +130,10 @@ impl Binder<'_> {
                 let pattern = pattern.insert(stoa_functions::regex(written, "").map_err(|error| crate::error::of_arrow(&error))?);
                 columns.into_iter().filter(|column| pattern.is_match(&column.name)).collect()
             }
-            _ => return Err(SqlError::new("COLUMNS takes a regular expression, a list of names or *")),
+            _ => return Err(SqlError::new("COLUMNS requires a regular expression, a list of names or *")),
         };
         if columns.is_empty() {
-            return Err(SqlError::new("COLUMNS means no column").because(Cause::NoColumn));
+            return Err(SqlError::new("COLUMNS matches no column").because(Cause::NoColumn));
         }
         let each = columns.iter().map(|column| {
             let (name, written) = of_column(item, written, column);
@@ -193,14 +194,18 @@ fn find(items: &[Item], name: &Ident) -> Result<usize, SqlError> {
         Some(at) => Ok(at),
         None => {
             let near = did_you_mean(&name.value, items.iter().map(|item| item.name.as_str()));
-            let message = format!("there is no column '{}' behind *{near}", folded(name));
+            let message = format!("column '{}' does not exist in *{near}", folded(name));
             Err(SqlError::at(message, name.span.start).because(Cause::NoColumn))
         }
     }
 }
 
 fn last(name: &ObjectName) -> Result<Ident, SqlError> {
-    name.0.last().and_then(|part| part.as_ident()).cloned().ok_or_else(|| SqlError::new(format!("'{name}' is no plain name")))
+    name.0
+        .last()
+        .and_then(|part| part.as_ident())
+        .cloned()
+        .ok_or_else(|| SqlError::new(format!("'{name}' is not a simple identifier")))
 }
 
 fn left_out(options: &WildcardAdditionalOptions) -> Result<Vec<Ident>, SqlError> {

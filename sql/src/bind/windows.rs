@@ -106,7 +106,7 @@ pub(super) fn named(select: &Select) -> Result<Vec<(String, WindowSpec)>, SqlErr
     let mut windows: Vec<(String, WindowSpec)> = vec![];
     for NamedWindowDefinition(name, definition) in &select.named_window {
         if windows.iter().any(|(known, _)| *known == folded(name)) {
-            return Err(SqlError::at(format!("the window '{name}' is defined twice"), name.span.start));
+            return Err(SqlError::at(format!("window '{name}' is already defined"), name.span.start));
         }
         let spec = match definition {
             NamedWindowExpr::NamedWindow(other) => find(&windows, other)?.clone(),
@@ -121,7 +121,7 @@ fn find<'w>(windows: &'w [(String, WindowSpec)], name: &Ident) -> Result<&'w Win
     let found = windows.iter().find(|(known, _)| *known == folded(name));
     found.map(|(_, spec)| spec).ok_or_else(|| {
         let near = did_you_mean(&name.value, windows.iter().map(|(name, _)| name.as_str()));
-        SqlError::at(format!("there is no window '{name}'{near}"), name.span.start)
+        SqlError::at(format!("window '{name}' does not exist{near}"), name.span.start)
     })
 }
 
@@ -144,7 +144,7 @@ fn inherited(windows: &[(String, WindowSpec)], mut spec: WindowSpec) -> Result<W
         }
         return Ok(spec);
     };
-    Err(SqlError::at(format!("a window cannot be made of the window '{name}': {problem}"), name.span.start))
+    Err(SqlError::at(format!("cannot extend window '{name}': {problem}"), name.span.start))
 }
 
 /// What a key among those of PARTITION BY excludes from the frame, if it stands for that.
@@ -178,7 +178,7 @@ impl Binder<'_> {
         let spec = match &written.over {
             Some(WindowType::NamedWindow(name)) => find(&scope.named_windows, name)?.clone(),
             Some(WindowType::WindowSpec(spec)) => inherited(&scope.named_windows, spec.clone())?,
-            None => return Err(SqlError::new(format!("the window function '{name}' needs an OVER"))),
+            None => return Err(SqlError::new(format!("window function '{name}' requires an OVER clause"))),
         };
         let mut written = written.clone();
         nulls_of_last_argument(&mut written);
@@ -222,7 +222,7 @@ impl Binder<'_> {
         let Over { partition_by, mut order_by, frame: Frame { exclude, .. } } = over.clone();
         if !order.is_empty() && order != order_by {
             if !is_whole(&call.frame, &order_by) {
-                let what = format!("an order of the values of '{name}' over a frame that is not the whole partition");
+                let what = format!("ORDER BY in '{name}' over a frame that is not the whole partition");
                 return Err(SqlError::unsupported(what));
             }
             let (start, end) = (FrameBound::UnboundedPreceding, FrameBound::UnboundedFollowing);
@@ -250,14 +250,13 @@ impl Binder<'_> {
         };
         let parts = self.parts(name, written)?;
         let ignore_nulls = parts.ignore_nulls;
-        let refuse =
-            |clause: &str, why: &str| Err(SqlError::new(format!("'{name}' {why}: {clause} means nothing in a call of it")));
+        let refuse = |clause: &str, why: &str| Err(SqlError::new(format!("'{name}' {why}: {clause} is not allowed")));
         let own = WindowFunction::named(name).filter(|function| !matches!(function, WindowFunction::Aggregate(_)));
         // With an order of its own, `first_value` is the aggregate.
         let is_aggregate = !parts.order_by.is_empty() && !ignore_nulls && aggregates::named(name).is_some();
         let Some(function) = own.filter(|_| !is_aggregate) else {
             let Some(aggregate) = aggregates::named(name) else {
-                return Err(SqlError::new(format!("there is no window function '{name}'")).because(Cause::NoFunction));
+                return Err(SqlError::new(format!("window function '{name}' does not exist")).because(Cause::NoFunction));
             };
             if ignore_nulls {
                 return refuse("IGNORE NULLS", "is an aggregate");
@@ -265,14 +264,14 @@ impl Binder<'_> {
             return self.aggregate_value(name, aggregate, parts, Some(over));
         };
         if parts.filter.is_some() {
-            return refuse("FILTER", "is no aggregate");
+            return refuse("FILTER", "is not an aggregate");
         }
         if parts.distinct {
-            return refuse("DISTINCT", "is no aggregate");
+            return refuse("DISTINCT", "is not an aggregate");
         }
         let picks = !parts.args.is_empty() && function != WindowFunction::Ntile;
         if ignore_nulls && !picks {
-            return refuse("IGNORE NULLS", "picks no value");
+            return refuse("IGNORE NULLS", "is not a value window function");
         }
         let (args, ty, nullable) = arguments(name, function, parts.args)?;
         let call = WindowCall { function, args, distinct: false, filter: None, ignore_nulls, frame: over.frame.clone() };
@@ -301,7 +300,7 @@ impl Binder<'_> {
             _ => "",
         };
         if !problem.is_empty() {
-            return Err(SqlError::new(format!("a frame of {} {problem}", written.units)));
+            return Err(SqlError::new(format!("a {} frame {problem}", written.units)));
         }
         let units = match written.units {
             WindowFrameUnits::Rows => FrameUnits::Rows,
@@ -327,7 +326,7 @@ impl Binder<'_> {
             WindowFrameBound::Following(Some(offset)) => (offset, FrameBound::Following),
         };
         let Expr::Literal(literal) = self.expr(offset)? else {
-            return Err(SqlError::new("the offset of a frame is a constant"));
+            return Err(SqlError::new("a frame offset must be a constant"));
         };
         if units != WindowFrameUnits::Range {
             let count = match (&literal.value, literal.ty) {
@@ -335,11 +334,11 @@ impl Binder<'_> {
                 (Value::UInt(count), _) => Some(*count),
                 _ => None,
             };
-            let count = count.ok_or_else(|| SqlError::new(format!("a frame of {units} takes whole numbers as offsets")))?;
+            let count = count.ok_or_else(|| SqlError::new(format!("a {units} frame requires integer offsets")))?;
             return Ok(make(Literal { ty: DataType::UInt64, value: Value::UInt(count) }));
         }
         let ([key], 1) = (keys, spec.order_by.len()) else {
-            return Err(SqlError::new("a frame of RANGE with an offset needs one ORDER BY key"));
+            return Err(SqlError::new("a RANGE frame with an offset requires exactly one ORDER BY key"));
         };
         offset_of_range(literal, key.expr.data_type(), &spec.order_by[0].expr, offset).map(make)
     }
@@ -381,7 +380,7 @@ fn offset_of_range(literal: Literal, key: DataType, written: &Ast, offset: &Ast)
     let is_time = matches!(key, DataType::Date | DataType::Timestamp | DataType::Instant);
     if !is_time && !key.is_numeric() {
         return Err(SqlError::new(
-            "a frame of RANGE with an offset needs an ORDER BY key that is a number, a DATE or a TIMESTAMP",
+            "a RANGE frame with an offset requires an ORDER BY key that is a number, a DATE or a TIMESTAMP",
         ));
     }
     let takes = if is_time && literal.ty != DataType::Interval {
@@ -389,21 +388,21 @@ fn offset_of_range(literal: Literal, key: DataType, written: &Ast, offset: &Ast)
     } else if !is_time && !literal.ty.is_numeric() {
         "a number"
     } else if key.is_integer() && !literal.ty.is_integer() {
-        "a whole number"
+        "an integer"
     } else {
         ""
     };
     if !takes.is_empty() {
-        return Err(SqlError::new(format!("a frame of RANGE over the key {written} takes {takes} as its offset, not {offset}")));
+        return Err(SqlError::new(format!("a RANGE frame over key {written} requires {takes} as its offset, not {offset}")));
     }
     match &literal.value {
         Value::Interval { months, days, nanos } if *months < 0 || *days < 0 || *nanos < 0 => {
-            Err(SqlError::new("the offset of a frame cannot be a negative INTERVAL"))
+            Err(SqlError::new("a frame offset cannot be a negative INTERVAL"))
         }
         Value::Interval { .. } => Ok(literal),
         _ => match cast(Expr::Literal(literal), key)? {
             Expr::Literal(literal) => Ok(literal),
-            _ => Err(SqlError::new("the offset of a frame is a constant")),
+            _ => Err(SqlError::new("a frame offset must be a constant")),
         },
     }
 }

@@ -145,7 +145,10 @@ fn is_marked(query: &Query) -> bool {
 pub(super) fn renamed(mut relation: Relation, alias: &TableAlias) -> Result<Relation, SqlError> {
     if alias.columns.len() > relation.columns.len() {
         let (name, has, given) = (folded(&alias.name), relation.columns.len(), alias.columns.len());
-        return Err(SqlError::at(format!("'{name}' has {has} columns, but {given} names"), alias.name.span.start));
+        return Err(SqlError::at(
+            format!("'{name}' has {has} columns, but {given} aliases were specified"),
+            alias.name.span.start,
+        ));
     }
     for (column, name) in relation.columns.iter_mut().zip(&alias.columns) {
         column.name = folded(&name.name);

@@ -70,7 +70,7 @@ fn as_array(function: TableFunction, mut args: Vec<Expr>, name: &str) -> Result<
         }
         _ => {
             return Err(SqlError::new(format!(
-                "this {name}() cannot stand beside other functions that give rows: call it in FROM"
+                "this {name}() cannot be combined with other set-returning functions: call it in FROM"
             )));
         }
     })

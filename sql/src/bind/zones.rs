@@ -96,7 +96,7 @@ pub(super) fn at_zone(time: Expr, zone: Expr) -> Result<Expr, SqlError> {
         return Ok(turned(OperatorFunction::ClockOf, retyped(time, DataType::Timestamp), zone, DataType::Timestamp));
     }
     if time.data_type() == DataType::Time {
-        return Err(SqlError::new("a TIME has no day, by which its zone would be known: AT TIME ZONE takes a TIMESTAMP"));
+        return Err(SqlError::new("AT TIME ZONE requires a TIMESTAMP, not a TIME"));
     }
     Ok(turned(OperatorFunction::InstantOf, cast(time, DataType::Timestamp)?, zone, DataType::Instant))
 }

@@ -51,7 +51,7 @@ impl<'a> Lexer<'a> {
         self.skip_space()?;
         let start = self.at;
         if start == self.text.len() {
-            return if self.counted { Err(self.error("a comment does not end", start)) } else { Ok(None) };
+            return if self.counted { Err(self.error("unterminated comment", start)) } else { Ok(None) };
         }
         let byte = self.peek(0);
         let token = match byte {
@@ -66,7 +66,7 @@ impl<'a> Lexer<'a> {
                 self.at += 2;
                 MySqlToken::Word("NULL")
             }
-            b'\\' => return Err(self.error("a backslash is only for strings", start)),
+            b'\\' => return Err(self.error("unexpected backslash outside a string", start)),
             _ if in_name(byte) => self.word()?,
             _ => {
                 self.at += 1;
@@ -112,7 +112,7 @@ impl<'a> Lexer<'a> {
             }
         }
         let end = self.text[self.at + 2..].windows(2).position(|two| two == b"*/");
-        self.at += 4 + end.ok_or_else(|| self.error("a comment does not end", self.at))?;
+        self.at += 4 + end.ok_or_else(|| self.error("unterminated comment", self.at))?;
         Ok(())
     }
 
@@ -122,10 +122,10 @@ impl<'a> Lexer<'a> {
         let mut value: Option<Vec<u8>> = None;
         loop {
             let end = self.find(from, |byte| byte == quote || escapes && byte == b'\\');
-            let end = end.ok_or_else(|| self.error(&format!("there is no closing {}", char::from(quote)), start))?;
+            let end = end.ok_or_else(|| self.error(&format!("missing closing {}", char::from(quote)), start))?;
             let (piece, next) = (&self.text[from..end], self.text.get(end + 1).copied());
             let escaped: &[u8] = match (self.text[end], next) {
-                (b'\\', None) => return Err(self.error(&format!("there is no closing {}", char::from(quote)), start)),
+                (b'\\', None) => return Err(self.error(&format!("missing closing {}", char::from(quote)), start)),
                 (b'\\', Some(b'n')) => b"\n",
                 (b'\\', Some(b't')) => b"\t",
                 (b'\\', Some(b'r')) => b"\r",
@@ -207,10 +207,12 @@ impl<'a> Lexer<'a> {
             "n" if quote == b'\'' => self.string(quote),
             "x" if quote == b'\'' => {
                 let digits = self.quoted(quote, false)?;
-                hex(&digits).map(MySqlToken::Bytes).ok_or_else(|| self.error("a string of bytes has pairs of hex digits", start))
+                hex(&digits)
+                    .map(MySqlToken::Bytes)
+                    .ok_or_else(|| self.error("a binary literal requires pairs of hex digits", start))
             }
             "b" if quote == b'\'' => {
-                Err(self.error("strings of bits are not supported: write a number", start).because(Cause::NotSupported))
+                Err(self.error("bit string literals are not supported: use a number", start).because(Cause::NotSupported))
             }
             _ => {
                 self.at = behind;
@@ -239,7 +241,7 @@ impl<'a> Lexer<'a> {
         let word = self.take_word()?;
         match word.strip_prefix("0x").and_then(|digits| hex(digits.as_bytes())) {
             Some(bytes) => Ok(MySqlToken::Bytes(bytes)),
-            None if word.is_empty() => Err(self.error("a number and a name have a space between them", start)),
+            None if word.is_empty() => Err(self.error("expected a space between a number and an identifier", start)),
             None => Ok(MySqlToken::Name(Cow::Owned(word.to_lowercase()))),
         }
     }
@@ -267,7 +269,7 @@ impl<'a> Lexer<'a> {
         match self.peek(0) {
             quote @ (b'\'' | b'"' | b'`') => Ok(MySqlToken::User(self.quoted_text(quote, false)?)),
             byte if in_name(byte) => Ok(MySqlToken::User(Cow::Borrowed(self.take_word()?))),
-            _ => Err(self.error("a variable has a name behind its @", start)),
+            _ => Err(self.error("expected a variable name after @", start)),
         }
     }
 
@@ -281,7 +283,7 @@ impl<'a> Lexer<'a> {
         } else {
             self.take_word()?
         };
-        if name.is_empty() { Err(self.error("a variable has a name behind its @@", start)) } else { Ok(name) }
+        if name.is_empty() { Err(self.error("expected a variable name after @@", start)) } else { Ok(name) }
     }
 }
 

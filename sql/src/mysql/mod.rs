@@ -257,14 +257,14 @@ mod tests {
     #[test]
     fn texts_that_do_not_end_are_errors() {
         for (text, what) in [
-            ("SELECT 'a", "there is no closing ' at line 1, column 8"),
-            ("\n'a\\'", "there is no closing ' at line 2, column 1"),
-            ("'a\\", "no closing"),
-            ("`a", "no closing `"),
-            ("/* a", "a comment does not end"),
-            ("/*!40101 a", "a comment does not end"),
-            ("\\x", "a backslash is only for strings"),
-            ("@@", "a variable has a name"),
+            ("SELECT 'a", "missing closing ' at line 1, column 8"),
+            ("\n'a\\'", "missing closing ' at line 2, column 1"),
+            ("'a\\", "missing closing"),
+            ("`a", "missing closing `"),
+            ("/* a", "unterminated comment"),
+            ("/*!40101 a", "unterminated comment"),
+            ("\\x", "unexpected backslash outside a string"),
+            ("@@", "expected a variable name"),
         ] {
             let error = sql_with(text, Quoting::default()).unwrap_err().to_string();
             assert!(error.contains(what), "{text}: {error}");

@@ -17,7 +17,7 @@ pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Stateme
     let _ = matches!(cursor.peek_at(1), Some(Token::Word(_))) && cursor.take("ONLY");
     let table = cursor.table()?;
     if cursor.take_two("OWNER", "TO") {
-        return Ok(session::done("tables have no owners: GRANT gives privileges"));
+        return Ok(session::done("table ownership is not supported: use GRANT"));
     }
     let (mut changes, mut keys) = (vec![], vec![]);
     loop {
@@ -123,9 +123,9 @@ fn sequence(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     let _ = cursor.take_two("IF", "EXISTS");
     cursor.table()?;
     if cursor.take_two("OWNED", "BY") || cursor.take_two("OWNER", "TO") {
-        return Ok(session::done("sequences belong to nobody: DROP SEQUENCE drops them"));
+        return Ok(session::done("sequence ownership is not supported: use DROP SEQUENCE to drop a sequence"));
     }
-    Err(cursor.error("expected OWNED BY: setval('s', 42) changes the number of a sequence"))
+    Err(cursor.error("expected OWNED BY: use setval('s', 42) to change the value of a sequence"))
 }
 
 fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
@@ -251,7 +251,7 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     }
     cursor.expect("TYPE")?;
     let ColumnDef { ty, sql_type, computed: None, .. } = create_table::typed_column(cursor, column.clone(), lines)? else {
-        return Err(cursor.error("a column cannot become a SERIAL"));
+        return Err(cursor.error("cannot change the type of a column to SERIAL"));
     };
     let using = if cursor.take("USING") { Some(computed::any_text(cursor, lines)?) } else { None };
     Ok(AlterTable::SetType { column, ty, sql_type, using })
@@ -278,7 +278,7 @@ fn column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Result<Co
             break;
         }
         if !keys.checks.is_empty() {
-            return Err(SqlError::at("a CHECK is added by itself: ALTER TABLE t ADD CHECK (...)", place));
+            return Err(SqlError::at("add the CHECK constraint separately: ALTER TABLE t ADD CHECK (...)", place));
         }
         keys.ignored.clear();
         if keys != CreateTable::default() {

@@ -23,7 +23,7 @@ pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     let clauses = [
         ("OR", update.or.is_some()),
         ("OUTPUT", update.output.is_some()),
-        ("LIMIT beside joins", update.limit.is_some() && target.is_joined()),
+        ("LIMIT with joins", update.limit.is_some() && target.is_joined()),
     ];
     refuse("UPDATE", &clauses, place)?;
     let table = table_name(&target.name, place)?;
@@ -43,7 +43,7 @@ pub(super) fn delete(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
         return Err(SqlError::at("expected DELETE FROM", place));
     };
     let target = Target::of_delete(&delete)?;
-    let clauses = [("OUTPUT", delete.output.is_some()), ("LIMIT beside joins", delete.limit.is_some() && target.is_joined())];
+    let clauses = [("OUTPUT", delete.output.is_some()), ("LIMIT with joins", delete.limit.is_some() && target.is_joined())];
     refuse("DELETE", &clauses, place)?;
     let table = table_name(&target.name, place)?;
     let source = QueryText::new(tokens.into_owned(), lines.slice(written)).of(lines.dialect);
@@ -93,7 +93,7 @@ fn parted(assignments: &mut Vec<Assignment>) -> Result<(), SqlError> {
             continue;
         };
         let Some(values) = rows::assigned(&value, columns.len()) else {
-            let message = format!("{} columns are assigned {value}", columns.len());
+            let message = format!("cannot assign {} columns from {value}", columns.len());
             return Err(SqlError::at(message, value.span().start));
         };
         let single = |(column, value)| Assignment { target: AssignmentTarget::ColumnName(column), value };
@@ -110,7 +110,7 @@ pub(crate) fn assigned_columns<'a>(assignments: &'a [Assignment], qualifiers: &[
             AssignmentTarget::ColumnName(name) => name,
             AssignmentTarget::Tuple(_) => {
                 let place = assignment.target.span().start;
-                let message = "an assignment to several columns is not supported: assign each";
+                let message = "multi-column assignment is not supported here: assign each column separately";
                 return Err(SqlError::at(message, place).because(Cause::NotSupported));
             }
         };
@@ -119,7 +119,7 @@ pub(crate) fn assigned_columns<'a>(assignments: &'a [Assignment], qualifiers: &[
             [column] => column,
             [table, column] | [_, table, column] if qualifiers.iter().any(|q| folded(q) == folded(table)) => column,
             _ => {
-                let message = format!("'{name}' is not a column of the table that is changed");
+                let message = format!("column '{name}' does not exist in the target table");
                 return Err(SqlError::at(message, name.span().start).because(Cause::NoColumn));
             }
         };

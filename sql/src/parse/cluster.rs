@@ -248,7 +248,7 @@ pub(super) fn number<N: std::str::FromStr>(cursor: &mut Cursor<'_>) -> Result<N,
         Some(Token::Number(digits, _)) => digits.parse().ok(),
         _ => None,
     };
-    let found = found.ok_or_else(|| cursor.error("expected a number that fits"))?;
+    let found = found.ok_or_else(|| cursor.error("expected a number within range"))?;
     cursor.next();
     Ok(found)
 }
@@ -257,7 +257,7 @@ pub(super) fn number<N: std::str::FromStr>(cursor: &mut Cursor<'_>) -> Result<N,
 fn positive<N: std::str::FromStr + Default + PartialEq>(cursor: &mut Cursor<'_>) -> Result<N, SqlError> {
     let at = cursor.clone();
     let found = number(cursor)?;
-    if found == N::default() { Err(at.error("expected a number above 0")) } else { Ok(found) }
+    if found == N::default() { Err(at.error("expected a positive number")) } else { Ok(found) }
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub(super) fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Li
         return Ok(false);
     }
     if has_value {
-        return Err(SqlError::at(format!("column '{}' has two clauses for its value", column.name), place));
+        return Err(SqlError::at(format!("column '{}' has multiple default or generation clauses", column.name), place));
     }
     Ok(true)
 }
@@ -92,7 +92,7 @@ pub(super) fn check(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Option
     cursor.expect("CHECK")?;
     let condition = in_parentheses(cursor, lines)?;
     if is_word(cursor.peek(), "NOT") && is_word(cursor.peek_at(1), "ENFORCED") {
-        return Err(cursor.error("a CHECK is always enforced"));
+        return Err(cursor.error("NOT ENFORCED is not supported for CHECK constraints"));
     }
     cursor.take("ENFORCED");
     Ok(Some(Check { name, condition }))
@@ -148,13 +148,19 @@ pub(super) fn on_update(cursor: &mut Cursor<'_>, column: &mut ColumnDef) -> Resu
         (None, None) => "NULL".to_owned(),
         (None, Some(value)) => {
             let literal = crate::prepared::literal(&Literal { ty: column.ty, value });
-            let tokens = literal.ok_or_else(|| SqlError::at("the DEFAULT of this column has no literal", place))?;
+            let tokens =
+                literal.ok_or_else(|| SqlError::at("the DEFAULT of this column cannot be written as a literal", place))?;
             tokens.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
         }
-        (Some(_), _) => return Err(SqlError::at(format!("column '{}' has two clauses for its value", column.name), place)),
+        (Some(_), _) => {
+            return Err(SqlError::at(format!("column '{}' has multiple default or generation clauses", column.name), place));
+        }
     };
     if !matches!(column.ty, DataType::Date | DataType::Time | DataType::Timestamp | DataType::Instant) {
-        return Err(SqlError::at(format!("ON UPDATE CURRENT_TIMESTAMP is for times, and '{}' is none", column.name), place));
+        return Err(SqlError::at(
+            format!("ON UPDATE CURRENT_TIMESTAMP is not valid for the type of column '{}'", column.name),
+            place,
+        ));
     }
     column.computed = Some(Computed::Default(format!("{default} {}", bind::ON_UPDATE)));
     Ok(())
@@ -163,7 +169,7 @@ pub(super) fn on_update(cursor: &mut Cursor<'_>, column: &mut ColumnDef) -> Resu
 /// Makes a column one that is numbered.
 fn number(column: &mut ColumnDef, sequence: CreateSequence, zero: bool) -> Result<(), String> {
     if !column.ty.is_integer() && !matches!(column.ty, DataType::Decimal { .. }) {
-        return Err(format!("column '{}' is numbered and must be an integer, not {}", column.name, column.sql_type));
+        return Err(format!("auto-increment column '{}' must be an integer, not {}", column.name, column.sql_type));
     }
     column.nullable = false;
     column.computed = Some(Computed::Numbered { sequence, zero });

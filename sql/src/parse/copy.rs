@@ -58,16 +58,16 @@ fn enclosed<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [TokenWithSpan], SqlError
         };
         depth == 0
     });
-    let end = end.ok_or_else(|| cursor.error("a parenthesis is not closed"))?;
+    let end = end.ok_or_else(|| cursor.error("missing closing parenthesis"))?;
     *cursor = Cursor::new(&rest[end + 1..]);
     Ok(&rest[1..end])
 }
 
 fn path(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
     if is_word(cursor.peek(), "STDIN") || is_word(cursor.peek(), "STDOUT") || is_word(cursor.peek(), "PROGRAM") {
-        return Err(cursor.error("expected the name of a file in quotes; `stoa load TABLE -` reads standard input"));
+        return Err(cursor.error("expected a quoted file name; use `stoa load TABLE -` to read standard input"));
     }
-    text(cursor).ok_or_else(|| cursor.error("expected the name of a file in quotes"))
+    text(cursor).ok_or_else(|| cursor.error("expected a quoted file name"))
 }
 
 /// A text in quotes, if one is next.
@@ -167,15 +167,15 @@ pub(super) fn load_data(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
                 break;
             };
             cursor.expect("BY")?;
-            set(name, unescaped(&text(&mut cursor).ok_or_else(|| cursor.error("expected a text"))?));
+            set(name, unescaped(&text(&mut cursor).ok_or_else(|| cursor.error("expected a string"))?));
         }
     }
     if cursor.take("LINES") {
         while cursor.take("TERMINATED") || cursor.take("STARTING") {
             cursor.expect("BY")?;
-            let ends = unescaped(&text(&mut cursor).ok_or_else(|| cursor.error("expected a text"))?);
+            let ends = unescaped(&text(&mut cursor).ok_or_else(|| cursor.error("expected a string"))?);
             if !["", "\n", "\r\n", "\r"].contains(&ends.as_str()) {
-                return Err(cursor.error("lines end with a line break and begin with nothing else"));
+                return Err(cursor.error("custom line terminators and prefixes are not supported"));
             }
         }
     }

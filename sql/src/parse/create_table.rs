@@ -54,7 +54,7 @@ pub(super) fn create_table(
 /// `ON COMMIT PRESERVE ROWS`, as temporary tables do in any case.
 fn on_commit(cursor: &mut Cursor<'_>) -> Result<(), SqlError> {
     if cursor.take_two("ON", "COMMIT") && !cursor.take_two("PRESERVE", "ROWS") {
-        return Err(cursor.error("expected PRESERVE ROWS: a temporary table stays until the session ends"));
+        return Err(cursor.error("expected PRESERVE ROWS: a temporary table lasts until the session ends"));
     }
     Ok(())
 }
@@ -204,7 +204,7 @@ pub(super) fn hash_key_columns(cursor: &mut Cursor<'_>) -> Result<(String, Vec<S
 
 fn set_once(key: &mut Vec<String>, columns: Vec<String>, what: &str, cursor: &Cursor<'_>) -> Result<(), SqlError> {
     if !key.is_empty() {
-        return Err(cursor.error(&format!("a table has one {what}")));
+        return Err(cursor.error(&format!("a table can have only one {what}")));
     }
     *key = columns;
     Ok(())
@@ -214,7 +214,7 @@ fn column(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -
     let place = cursor.place();
     let name = column_name(cursor)?;
     if table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name)) {
-        let message = format!("column '{name}' is declared twice");
+        let message = format!("column '{name}' is specified more than once");
         return Err(SqlError::at(message, place).because(Cause::ColumnExists));
     }
     if matches!(cursor.peek(), Some(Token::Comma | Token::RParen)) {
@@ -237,7 +237,7 @@ pub(super) fn column_name(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
     let place = cursor.place();
     let name = cursor.name()?;
     if name.eq_ignore_ascii_case(ROW_COLUMN) {
-        return Err(SqlError::at(format!("a column cannot have the name '{name}'"), place));
+        return Err(SqlError::at(format!("invalid column name '{name}'"), place));
     }
     Ok(name)
 }
@@ -383,10 +383,10 @@ fn check_keys(table: &CreateTable, complete: bool) -> Result<(), String> {
         let mut seen = HashSet::new();
         for name in key {
             if complete && !known.contains(name.as_str()) {
-                return Err(format!("{what} names '{name}', which is not a column of the table"));
+                return Err(format!("{what}: column '{name}' does not exist"));
             }
             if !seen.insert(name) {
-                return Err(format!("{what} names '{name}' twice"));
+                return Err(format!("{what}: column '{name}' is specified more than once"));
             }
         }
     }
@@ -394,7 +394,7 @@ fn check_keys(table: &CreateTable, complete: bool) -> Result<(), String> {
     let has_several_texts = |column: &&ColumnDef| matches!(column.ty, DataType::Json | DataType::Interval);
     if let Some(column) = all_keys.find_map(|name| table.columns.iter().filter(has_several_texts).find(|c| c.name == *name)) {
         let (name, ty) = (&column.name, column.ty.name());
-        return Err(format!("'{name}' is {ty}, which cannot be part of a key: one value has several texts"));
+        return Err(format!("'{name}' is {ty}, which cannot be part of a key"));
     }
     let numbered = |column: &&ColumnDef| matches!(column.computed, Some(Computed::Generated(_)));
     if let Some(column) = table.columns.iter().filter(numbered).find(|column| table.shard_key.contains(&column.name)) {

@@ -95,7 +95,7 @@ impl<'a> Cursor<'a> {
     /// An identifier: lower-case unless quoted.
     pub(super) fn name(&mut self) -> Result<String, SqlError> {
         if matches!(self.peek(), Some(Token::Word(_))) && self.peek_at(1) == Some(&Token::Period) {
-            return Err(self.error("expected a plain name"));
+            return Err(self.error("expected an unqualified name"));
         }
         self.word()
     }

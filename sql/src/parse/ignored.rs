@@ -50,7 +50,7 @@ pub(super) fn key(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Line
     let tokens = cursor.rest();
     skip(cursor);
     let text = lines.slice(&tokens[..tokens.len() - cursor.rest().len()]);
-    note(table, format!("left out: {text}"), error, false);
+    note(table, format!("ignored: {text}"), error, false);
     true
 }
 
@@ -81,9 +81,9 @@ pub(super) fn column_option(cursor: &mut Cursor<'_>, table: &mut CreateTable, li
     if characters(cursor, table)? {
         return Ok(true);
     }
-    let error = cursor.error("this is not supported for a column").because(Cause::NotSupported);
+    let error = cursor.error("this column option is not supported").because(Cause::NotSupported);
     if cursor.take("ZEROFILL") {
-        note(table, "numbers are shown without zeros in front, not by ZEROFILL".to_owned(), error, false);
+        note(table, "ZEROFILL is ignored".to_owned(), error, false);
         return Ok(true);
     }
     let tokens = cursor.rest();
@@ -97,7 +97,7 @@ pub(super) fn column_option(cursor: &mut Cursor<'_>, table: &mut CreateTable, li
         let _ = cursor.take("NULL") || cursor.take("ACTION") || cursor.take("DEFAULT");
     }
     let text = lines.slice(&tokens[..tokens.len() - cursor.rest().len()]);
-    note(table, format!("left out: {text}"), error, false);
+    note(table, format!("ignored: {text}"), error, false);
     Ok(true)
 }
 
@@ -111,7 +111,7 @@ pub(super) fn characters(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Re
         return Ok(false);
     }
     cursor.take_token(&Token::Eq);
-    let error = cursor.error("texts are UTF-8 and compare by their bytes");
+    let error = cursor.error("strings use UTF-8 and binary collation");
     let name = match super::copy::text(cursor) {
         Some(name) => name,
         None => cursor.word()?,
@@ -123,8 +123,8 @@ pub(super) fn characters(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Re
         ["utf8", "ascii", "binary"].iter().any(|known| name.starts_with(known))
     };
     if !is_so {
-        let what = if collates { "texts compare by their bytes" } else { "texts are UTF-8" };
-        note(table, format!("{what}, not as {name} has it"), error, true);
+        let what = if collates { "strings use binary collation" } else { "strings use UTF-8" };
+        note(table, format!("{what}: {name} is ignored"), error, true);
     }
     Ok(true)
 }
@@ -151,7 +151,7 @@ pub(super) fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) ->
             _ => return Err(cursor.error("expected the value of an option")),
         };
         if engine && !value.eq_ignore_ascii_case("columnstore") {
-            note(table, format!("tables are stored in columns, not by ENGINE={value}"), error, false);
+            note(table, format!("ENGINE={value} is ignored: all tables are columnar"), error, false);
         }
         for column in table.columns.iter_mut().filter(|_| number) {
             if let Some(Computed::Numbered { sequence, .. }) = &mut column.computed {

@@ -179,7 +179,10 @@ fn on_key(insert: &InsertAst, table: &Ident, place: Location) -> Result<OnKey, S
     };
     let Some(on) = &insert.on else { return Ok(all(first)) };
     if first != OnDuplicate::Refuse {
-        return Err(SqlError::at("REPLACE and INSERT IGNORE take no ON DUPLICATE KEY UPDATE and no ON CONFLICT", place));
+        return Err(SqlError::at(
+            "REPLACE and INSERT IGNORE cannot be combined with ON DUPLICATE KEY UPDATE or ON CONFLICT",
+            place,
+        ));
     }
     let new = new_row(insert);
     match on {
@@ -191,7 +194,7 @@ fn on_key(insert: &InsertAst, table: &Ident, place: Location) -> Result<OnKey, S
                 None => vec![],
                 Some(ConflictTarget::Columns(columns)) => columns.iter().map(folded).collect(),
                 Some(ConflictTarget::OnConstraint(_)) => {
-                    return Err(SqlError::at("ON CONFLICT takes the columns of a key, not its name", place));
+                    return Err(SqlError::at("ON CONFLICT ON CONSTRAINT is not supported: list the key columns", place));
                 }
             });
             match action {

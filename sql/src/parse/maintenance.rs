@@ -63,7 +63,7 @@ fn characteristics(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
             only || cursor.take_two("READ", "WRITE") || (cursor.take_two("WITH", "CONSISTENT") && cursor.take("SNAPSHOT"))
         };
         if !known {
-            let levels = "expected REPEATABLE READ or less: transactions have snapshot isolation";
+            let levels = "expected REPEATABLE READ or a weaker level: transactions use snapshot isolation";
             return Err(cursor.error(if isolation { levels } else { "expected the end of the statement" }));
         }
     }

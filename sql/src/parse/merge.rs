@@ -22,10 +22,10 @@ pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<State
         return Err(SqlError::at("expected MERGE INTO", place));
     };
     if let Some(OutputClause::Output { .. }) = merge.output {
-        return Err(SqlError::at("OUTPUT is not supported in MERGE: write RETURNING", place).because(Cause::NotSupported));
+        return Err(SqlError::at("OUTPUT is not supported in MERGE: use RETURNING", place).because(Cause::NotSupported));
     }
     if merge.clauses.is_empty() {
-        return Err(SqlError::at("MERGE takes WHEN MATCHED and WHEN NOT MATCHED", place));
+        return Err(SqlError::at("MERGE requires WHEN MATCHED or WHEN NOT MATCHED", place));
     }
     let target = Target::of_merge(&merge)?;
     let table = table_name(&target.name, place)?;
@@ -45,7 +45,7 @@ pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<State
                 found.assigned.extend(columns.into_iter().map(folded).filter(|column| column != NOTHING));
             }
             MergeAction::Update(_) => {
-                let message = "WHERE in a clause of MERGE is not supported: write WHEN MATCHED AND condition";
+                let message = "WHERE in a MERGE clause is not supported: use WHEN MATCHED AND condition";
                 return Err(SqlError::at(message, clause.when_token.0.span.start).because(Cause::NotSupported));
             }
         }

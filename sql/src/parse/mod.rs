@@ -188,8 +188,8 @@ fn no_statement(token: &TokenWithSpan, first: &str) -> SqlError {
             return SqlError::unsupported(format!("the statement {first}")).placed(token.span.start);
         }
         Token::Word(word) => match crate::error::nearest(first, STATEMENTS.into_iter()) {
-            Some(near) => format!("'{}' does not start a statement; did you mean {near}?", word.value),
-            None => format!("'{}' does not start a statement", word.value),
+            Some(near) => format!("syntax error at or near '{}'; did you mean {near}?", word.value),
+            None => format!("syntax error at or near '{}'", word.value),
         },
         other => format!("a statement cannot start with {other}"),
     };
@@ -313,14 +313,15 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
 
 /// What cannot be created, with what there is instead.
 fn no_such_thing(cursor: &Cursor<'_>) -> SqlError {
-    let instead = match cursor.peek_word().unwrap_or_default().as_str() {
-        "MATERIALIZED" => "a materialized view is not supported: write CREATE TABLE ... AS",
-        "TYPE" | "DOMAIN" => "types cannot be made: write ENUM('a', 'b') or a CHECK where a column is defined",
-        "FUNCTION" | "PROCEDURE" | "TRIGGER" | "MACRO" | "RULE" | "EVENT" => "code cannot be stored",
-        "VIEW" => "expected TABLE",
-        _ => "expected TABLE or VIEW",
+    let kind = cursor.peek_word().unwrap_or_default();
+    let rest = match kind.as_str() {
+        "MATERIALIZED" => "VIEW is not supported: use CREATE TABLE ... AS",
+        "TYPE" | "DOMAIN" => "is not supported: use ENUM('a', 'b') or a CHECK in the column definition",
+        "FUNCTION" | "PROCEDURE" | "TRIGGER" | "MACRO" | "RULE" | "EVENT" => "is not supported",
+        "VIEW" => return cursor.error("expected TABLE"),
+        _ => return cursor.error("expected TABLE or VIEW"),
     };
-    cursor.error(instead)
+    SqlError::at(format!("CREATE {kind} {rest}"), cursor.place()).because(Cause::Syntax)
 }
 
 /// `ALGORITHM = x DEFINER = user SQL SECURITY x`, as dumps of MySQL have it: views read with the rights of their makers in any case.

@@ -52,7 +52,7 @@ pub(super) fn option(cursor: &mut Cursor<'_>, sequence: &mut CreateSequence) -> 
         cursor.take("BY");
         sequence.increment = number(cursor)?;
         if sequence.increment < 1 {
-            return Err(SqlError::at("a sequence counts up: INCREMENT must be 1 or more", place));
+            return Err(SqlError::at("descending sequences are not supported: INCREMENT must be 1 or more", place));
         }
     } else if cursor.take("MINVALUE") {
         let least = number(cursor)?;
@@ -71,7 +71,7 @@ pub(super) fn option(cursor: &mut Cursor<'_>, sequence: &mut CreateSequence) -> 
 
 fn number(cursor: &mut Cursor<'_>) -> Result<i64, SqlError> {
     let negative = cursor.take_token(&Token::Minus);
-    let error = cursor.error("expected a whole number");
+    let error = cursor.error("expected an integer");
     let Some(Token::Number(digits, _)) = cursor.next() else { return Err(error) };
     format!("{}{digits}", if negative { "-" } else { "" }).parse().map_err(|_| error)
 }

@@ -33,18 +33,18 @@ const SETTINGS: [(&str, &[&str]); 19] = [
 
 /// MySQL statements that dumps send and that have no effect: their first words (`_` is any token), and the warning.
 const IGNORED: [(&[&str], &str); 12] = [
-    (&["LOCK", "TABLES"], "tables are not locked: a transaction sees one state of them"),
-    (&["LOCK", "TABLE"], "tables are not locked: a transaction sees one state of them"),
+    (&["LOCK", "TABLES"], "table locks are ignored: transactions use snapshot isolation"),
+    (&["LOCK", "TABLE"], "table locks are ignored: transactions use snapshot isolation"),
     (&["UNLOCK", "TABLES"], ""),
     (&["UNLOCK", "TABLE"], ""),
-    (&["FLUSH"], "there is nothing to flush: OPTIMIZE TABLE t FLUSH writes the rows of a table to segments"),
+    (&["FLUSH"], "FLUSH has no effect: use OPTIMIZE TABLE t FLUSH to write buffered rows to segments"),
     (&["ALTER", "TABLE", "_", "DISABLE", "KEYS"], ""),
     (&["ALTER", "TABLE", "_", "ENABLE", "KEYS"], ""),
     (&["ALTER", "TABLE", "_", "_", "_", "DISABLE", "KEYS"], ""),
     (&["ALTER", "TABLE", "_", "_", "_", "ENABLE", "KEYS"], ""),
-    (&["CREATE", "INDEX"], "no index was made: columns are found by their zone maps, and by unique keys"),
-    (&["CREATE", "FULLTEXT", "INDEX"], "no index was made: texts are searched as they are stored"),
-    (&["DROP", "INDEX"], "there are no indexes beside unique keys, which stay"),
+    (&["CREATE", "INDEX"], "no index was created: scans use zone maps and unique keys"),
+    (&["CREATE", "FULLTEXT", "INDEX"], "no index was created: full-text indexes are not supported"),
+    (&["DROP", "INDEX"], "no index was dropped: unique keys are the only indexes and are retained"),
 ];
 
 /// Parses a session statement other than a plain SET; `None` if the tokens are another statement.
@@ -121,7 +121,7 @@ pub(super) fn pragma(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
     let name = cursor.word()?;
     match cursor.next() {
-        Some(Token::LParen) if name.ends_with("info") => Err(cursor.error("DESCRIBE shows the columns of a table")),
+        Some(Token::LParen) if name.ends_with("info") => Err(cursor.error("use DESCRIBE to list the columns of a table")),
         None | Some(Token::Eq | Token::LParen) => Ok(done(&format!("the PRAGMA {name} has no meaning here"))),
         Some(_) => Err(cursor.error("expected PRAGMA name = value")),
     }
@@ -226,7 +226,7 @@ pub fn with_arguments(text: &str, values: &[String]) -> Result<String, SqlError>
                 next
             }
             Parameter::Number(number) => number,
-            Parameter::Name(name) => return Err(SqlError::new(format!("a parameter is written as $1 or ?, not {name}"))),
+            Parameter::Name(name) => return Err(SqlError::new(format!("parameters must be written as $1 or ?, not {name}"))),
         };
         most = most.max(number);
         let value = number.checked_sub(1).and_then(|at| values.get(at));

@@ -88,7 +88,9 @@ fn transaction_modes(cursor: &mut Cursor<'_>, session: bool, lines: &Lines<'_>) 
                 None if lines.dialect.is_mysql() && cursor.take("SERIALIZABLE") => {
                     system("transaction_isolation", "SERIALIZABLE")
                 }
-                None => return Err(cursor.error("expected REPEATABLE READ or less: transactions have snapshot isolation")),
+                None => {
+                    return Err(cursor.error("expected REPEATABLE READ or a weaker level: transactions use snapshot isolation"));
+                }
             }
         } else {
             return Err(cursor.error("expected READ ONLY, READ WRITE or ISOLATION LEVEL"));

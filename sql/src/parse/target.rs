@@ -35,7 +35,7 @@ impl Target {
             Some(UpdateTableFromKind::BeforeSet(others) | UpdateTableFromKind::AfterSet(others)) => {
                 from.extend(others.iter().cloned());
                 match update.table.joins.first() {
-                    Some(join) => return Err(SqlError::at("UPDATE with joins takes no FROM", join.relation.span().start)),
+                    Some(join) => return Err(SqlError::at("UPDATE cannot have both joins and FROM", join.relation.span().start)),
                     None => None,
                 }
             }
@@ -50,11 +50,11 @@ impl Target {
         let (FromTable::WithFromKeyword(tables) | FromTable::WithoutKeyword(tables)) = &delete.from;
         let table = match &tables[..] {
             [table] => table,
-            [] => return Err(SqlError::new("DELETE takes a table")),
+            [] => return Err(SqlError::new("DELETE requires a table")),
             [_, second, ..] => return Err(several_tables("DELETE", second.span().start)),
         };
         if let Some(join) = table.joins.first() {
-            let message = "a DELETE with joins names its table before FROM: DELETE a FROM a JOIN b ON ...";
+            let message = "DELETE with joins requires the target table before FROM: DELETE a FROM a JOIN b ON ...";
             return Err(SqlError::at(message, join.relation.span().start));
         }
         let (_, alias) = named_table(&table.relation, "DELETE")?;
@@ -73,7 +73,7 @@ impl Target {
     /// The table that is called `changed`, otherwise the first.
     fn among(from: Vec<TableWithJoins>, changed: Option<Ident>, statement: &str) -> Result<Target, SqlError> {
         let all: Vec<&TableFactor> = from.iter().flat_map(factors).collect();
-        let Some(first) = all.first() else { return Err(SqlError::new(format!("{statement} takes a table"))) };
+        let Some(first) = all.first() else { return Err(SqlError::new(format!("{statement} requires a table"))) };
         let alias = match changed {
             Some(alias) => alias,
             None => named_table(first, statement)?.1,
@@ -82,11 +82,11 @@ impl Target {
         match called[..] {
             [factor] => Ok(Target { name: named_table(factor, statement)?.0, alias, from }),
             [] => {
-                let message = format!("there is no table '{}' in this {statement}", alias.value);
+                let message = format!("table '{}' does not exist in this {statement}", alias.value);
                 Err(SqlError::at(message, alias.span.start).because(Cause::NoTable))
             }
             [_, second, ..] => {
-                let message = format!("two tables of this {statement} are called '{}': give one of them an alias", alias.value);
+                let message = format!("{statement} specifies table name '{}' more than once: use an alias", alias.value);
                 Err(SqlError::at(message, second.span().start))
             }
         }
@@ -195,7 +195,7 @@ fn qualifier(assignments: &[Assignment]) -> Result<Option<Ident>, SqlError> {
 }
 
 fn several_tables(statement: &str, place: Location) -> SqlError {
-    SqlError::at(format!("{statement} changes one table: write a statement for each, in a transaction"), place)
+    SqlError::at(format!("multi-table {statement} is not supported: use one statement per table in a transaction"), place)
 }
 
 fn factors(table: &TableWithJoins) -> impl Iterator<Item = &TableFactor> {
@@ -219,11 +219,11 @@ fn may_be(joined: &TableFactor, changed: &TableFactor) -> bool {
 /// The name and the qualifier of what must be a table.
 fn named_table(factor: &TableFactor, statement: &str) -> Result<(ObjectName, Ident), SqlError> {
     let TableFactor::Table { name, alias, args: None, .. } = factor else {
-        return Err(SqlError::at(format!("{statement} takes the name of a table, and an alias"), factor.span().start));
+        return Err(SqlError::at(format!("{statement} requires a table name with an optional alias"), factor.span().start));
     };
     clauses::of_table(factor)?;
     if let Some(column) = alias.iter().flat_map(|alias| &alias.columns).next() {
-        return Err(SqlError::at(format!("{statement} gives columns no other names"), column.name.span.start));
+        return Err(SqlError::at(format!("column aliases are not supported in {statement}"), column.name.span.start));
     }
     let last = name.0.last().and_then(|part| part.as_ident()).cloned();
     let alias = alias.as_ref().map(|alias| alias.name.clone()).or(last);

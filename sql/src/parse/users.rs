@@ -77,7 +77,7 @@ fn identified(cursor: &mut Cursor<'_>) -> Result<(Password, String), SqlError> {
     cursor.expect("IDENTIFIED")?;
     let mut method = String::new();
     if cursor.take("WITH") {
-        let error = cursor.error("expected caching_sha2_password or mysql_native_password behind WITH");
+        let error = cursor.error("expected caching_sha2_password or mysql_native_password after WITH");
         method = text(cursor).map_or_else(|_| cursor.word(), |name| Ok(name.0.to_lowercase()))?;
         if !METHODS.contains(&method.as_str()) {
             return Err(error);
@@ -110,7 +110,7 @@ fn user(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
         name.truncate(name.trim_end_matches('@').len());
         let any = matches!(cursor.peek(), Some(Token::SingleQuotedString(host) | Token::DoubleQuotedString(host)) if host == "%");
         if !any {
-            return Err(cursor.error("users are not tied to hosts: expected '%'"));
+            return Err(cursor.error("host-specific users are not supported: expected '%'"));
         }
         cursor.next();
     }
@@ -212,7 +212,7 @@ mod tests {
     fn wrong_statements_about_users_report_the_position() {
         for (sql, what) in [
             ("CREATE USER ada IDENTIFIED BY secret", "expected a password in quotes"),
-            ("CREATE USER ada@'10.0.0.1'", "not tied to hosts"),
+            ("CREATE USER ada@'10.0.0.1'", "host-specific users are not supported"),
             ("CREATE USER ada IDENTIFIED WITH sha256_password BY 'x'", "expected caching_sha2_password or mysql_native_password"),
             ("GRANT ON t TO ada", "expected ON"),
             ("GRANT SELECT ON t FROM ada", "expected TO"),

@@ -117,9 +117,9 @@ fn changes_with_other_tables() {
 fn the_address_is_hidden() {
     let query = plan("UPDATE u SET x = 1 WHERE a IN (SELECT w.a FROM (SELECT * FROM u) w)");
     addressed(&query.root);
-    assert!(crate::catalog::error("SELECT \"$row\" FROM u").contains("there is no column '$row'"));
-    assert!(error("UPDATE u SET \"$row\" = 1").contains("there is no column '$row'"));
-    assert!(parse("CREATE TABLE x (a INT, \"$row\" INT)").unwrap_err().to_string().contains("cannot have the name '$row'"));
+    assert!(crate::catalog::error("SELECT \"$row\" FROM u").contains("column '$row' does not exist"));
+    assert!(error("UPDATE u SET \"$row\" = 1").contains("column '$row' does not exist"));
+    assert!(parse("CREATE TABLE x (a INT, \"$row\" INT)").unwrap_err().to_string().contains("invalid column name '$row'"));
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn returning_reads_the_changed_rows() {
         assert!(scans(&query.root).iter().all(|scan| scan.table == stoa_sql::CHANGED), "{sql}");
     }
     let error = |sql| bound(sql).unwrap_err().to_string();
-    assert_eq!(error("DELETE FROM u RETURNING zz"), "there is no column 'zz' at line 1, column 25");
+    assert_eq!(error("DELETE FROM u RETURNING zz"), "column 'zz' does not exist at line 1, column 25");
     assert!(error("DELETE FROM u RETURNING (SELECT 1)").starts_with("a subquery in RETURNING is not supported at line 1"));
 }
 
@@ -254,9 +254,9 @@ fn merge_is_a_statement_for_each_clause() {
         assert_eq!(names(query), columns);
     }
     for (clauses, message) in [
-        ("WHEN MATCHED THEN DELETE WHEN MATCHED THEN DO NOTHING", "this WHEN is never reached"),
+        ("WHEN MATCHED THEN DELETE WHEN MATCHED THEN DO NOTHING", "unreachable WHEN clause"),
         ("WHEN NOT MATCHED THEN INSERT ROW", "INSERT ROW is not supported"),
-        ("WHEN MATCHED THEN UPDATE SET zz = 1", "there is no column 'zz' at line 1, column 64"),
+        ("WHEN MATCHED THEN UPDATE SET zz = 1", "column 'zz' does not exist at line 1, column 64"),
     ] {
         let error = steps(&format!("MERGE INTO u USING t ON t.a = u.a {clauses}")).unwrap_err().to_string();
         assert!(error.contains(message), "{error}");
@@ -279,32 +279,38 @@ fn on_duplicate_reads_both_rows() {
 #[test]
 fn wrong_changes_report_what_and_where() {
     for (sql, message) in [
-        ("UPDATE u SET zzz = 1", "there is no column 'zzz' at line 1, column 14"),
-        ("UPDATE u SET xx = 1", "there is no column 'xx'; did you mean 'x'? at line 1, column 14"),
+        ("UPDATE u SET zzz = 1", "column 'zzz' does not exist at line 1, column 14"),
+        ("UPDATE u SET xx = 1", "column 'xx' does not exist; did you mean 'x'? at line 1, column 14"),
         ("UPDATE u SET x = 1, X = 2", "column 'X' is assigned twice at line 1, column 21"),
-        ("UPDATE u SET t.x = 1", "'t.x' is not a column of the table that is changed at line 1, column 14"),
-        ("UPDATE u SET (x, y) = (1, 2, 3)", "2 columns are assigned (1, 2, 3) at line 1, column 24"),
-        ("UPDATE u SET (x, y) = (SELECT 1)", "2 columns are assigned the 1 of a query at line 1, column 24"),
-        ("UPDATE u SET x = zz", "there is no column 'zz' at line 1, column 18"),
-        ("UPDATE u SET x = 1 WHERE zz = 1", "there is no column 'zz' at line 1, column 26"),
-        ("UPDATE uu SET x = 1", "there is no table 'uu'; did you mean 'u'? at line 1, column 8"),
-        ("UPDATE v SET a = 1", "'v' is a view: it has no rows of its own to change at line 1, column 8"),
+        ("UPDATE u SET t.x = 1", "column 't.x' does not exist in the target table at line 1, column 14"),
+        ("UPDATE u SET (x, y) = (1, 2, 3)", "cannot assign 2 columns from (1, 2, 3) at line 1, column 24"),
+        ("UPDATE u SET (x, y) = (SELECT 1)", "cannot assign 2 columns from a subquery that returns 1 at line 1, column 24"),
+        ("UPDATE u SET x = zz", "column 'zz' does not exist at line 1, column 18"),
+        ("UPDATE u SET x = 1 WHERE zz = 1", "column 'zz' does not exist at line 1, column 26"),
+        ("UPDATE uu SET x = 1", "table 'uu' does not exist; did you mean 'u'? at line 1, column 8"),
+        ("UPDATE v SET a = 1", "'v' is a view and cannot be modified at line 1, column 8"),
         (
             "UPDATE u, t SET u.x = 1, t.b = 2",
-            "UPDATE changes one table: write a statement for each, in a transaction at line 1, column 26",
+            "multi-table UPDATE is not supported: use one statement per table in a transaction at line 1, column 26",
         ),
-        ("UPDATE u, t SET w.x = 1", "there is no table 'w' in this UPDATE at line 1, column 17"),
-        ("UPDATE u SET x = zz FROM t", "there is no column 'zz' at line 1, column 18"),
-        ("UPDATE u SET x = a FROM t", "column 'a' is ambiguous: several tables have it at line 1, column 18"),
-        ("UPDATE u JOIN t ON u.a = t.a SET x = 1 FROM u", "UPDATE with joins takes no FROM at line 1, column 15"),
-        ("UPDATE u SET x = 1 FROM t LIMIT 1", "LIMIT beside joins is not supported in UPDATE at line 1, column 1"),
-        ("UPDATE (SELECT 1) q SET x = 1", "UPDATE takes the name of a table, and an alias at line 1, column 9"),
+        ("UPDATE u, t SET w.x = 1", "table 'w' does not exist in this UPDATE at line 1, column 17"),
+        ("UPDATE u SET x = zz FROM t", "column 'zz' does not exist at line 1, column 18"),
+        ("UPDATE u SET x = a FROM t", "column 'a' is ambiguous: qualify it with a table name at line 1, column 18"),
+        ("UPDATE u JOIN t ON u.a = t.a SET x = 1 FROM u", "UPDATE cannot have both joins and FROM at line 1, column 15"),
+        ("UPDATE u SET x = 1 FROM t LIMIT 1", "LIMIT with joins is not supported in UPDATE at line 1, column 1"),
+        ("UPDATE (SELECT 1) q SET x = 1", "UPDATE requires a table name with an optional alias at line 1, column 9"),
         ("DELETE u WHERE a = 1", "expected FROM, found u at line 1, column 8"),
-        ("DELETE FROM u, t", "DELETE changes one table: write a statement for each, in a transaction at line 1, column 16"),
-        ("DELETE u, t FROM u, t", "DELETE changes one table: write a statement for each, in a transaction at line 1, column 9"),
-        ("DELETE other FROM u, t", "there is no table 'other' at line 1, column 8"),
-        ("DELETE FROM u ORDER BY zz LIMIT 1", "there is no column 'zz' at line 1, column 24"),
-        ("DELETE FROM db.u", "there is no table 'db.u' at line 1, column 16"),
+        (
+            "DELETE FROM u, t",
+            "multi-table DELETE is not supported: use one statement per table in a transaction at line 1, column 16",
+        ),
+        (
+            "DELETE u, t FROM u, t",
+            "multi-table DELETE is not supported: use one statement per table in a transaction at line 1, column 9",
+        ),
+        ("DELETE other FROM u, t", "table 'other' does not exist at line 1, column 8"),
+        ("DELETE FROM u ORDER BY zz LIMIT 1", "column 'zz' does not exist at line 1, column 24"),
+        ("DELETE FROM db.u", "table 'db.u' does not exist at line 1, column 16"),
     ] {
         assert_eq!(error(sql), message, "{sql}");
     }
@@ -317,14 +323,20 @@ fn what_is_not_supported() {
         ("UPDATE u SET x = row_number() OVER ()", "an aggregate or window function"),
         (
             "REPLACE INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE x = 1",
-            "REPLACE and INSERT IGNORE take no ON DUPLICATE KEY UPDATE",
+            "REPLACE and INSERT IGNORE cannot be combined with ON DUPLICATE KEY UPDATE",
         ),
-        ("INSERT INTO u VALUES (1, 2, 'x') AS n (a, b, c) ON DUPLICATE KEY UPDATE x = n.x", "names for the new columns"),
-        ("INSERT IGNORE INTO u VALUES (1, 2, 'x') ON CONFLICT DO NOTHING", "REPLACE and INSERT IGNORE take no"),
-        ("INSERT INTO u VALUES (1, 2, 'x') ON CONFLICT ON CONSTRAINT k DO NOTHING", "takes the columns of a key, not its name"),
-        ("INSERT INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE z = 1", "there is no column 'z'"),
-        ("INSERT INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE x = VALUES(zz)", "there is no column 'zz'"),
-        ("INSERT INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE x = VALUES(1)", "VALUES takes the name of a column"),
+        (
+            "INSERT INTO u VALUES (1, 2, 'x') AS n (a, b, c) ON DUPLICATE KEY UPDATE x = n.x",
+            "a column alias list for the new row",
+        ),
+        ("INSERT IGNORE INTO u VALUES (1, 2, 'x') ON CONFLICT DO NOTHING", "REPLACE and INSERT IGNORE cannot be combined"),
+        ("INSERT INTO u VALUES (1, 2, 'x') ON CONFLICT ON CONSTRAINT k DO NOTHING", "ON CONFLICT ON CONSTRAINT is not supported"),
+        ("INSERT INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE z = 1", "column 'z' does not exist"),
+        ("INSERT INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE x = VALUES(zz)", "column 'zz' does not exist"),
+        (
+            "INSERT INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE x = VALUES(1)",
+            "VALUES() in ON DUPLICATE KEY UPDATE requires a column name",
+        ),
         ("INSERT INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE x = (SELECT 1)", "a subquery in ON DUPLICATE KEY UPDATE"),
     ] {
         let message = error(sql);
@@ -380,7 +392,7 @@ fn wrong_alter_table_reports_the_position() {
         ),
         ("ALTER VIEW v", "expected AS, found the end of the statement at line 1, column 13"),
         ("ALTER INDEX i", "expected TABLE, found INDEX at line 1, column 7"),
-        ("ALTER TABLE t ADD c INT DEFAULT b", "there is no column 'b' at line 1, column 33"),
+        ("ALTER TABLE t ADD c INT DEFAULT b", "column 'b' does not exist at line 1, column 33"),
         ("ALTER TABLE t ADD c INT PRIMARY KEY", "ALTER TABLE cannot add a key at line 1, column 25"),
         ("ALTER TABLE t ADD SHARD KEY (a)", "ALTER TABLE cannot add a SHARD KEY, found SHARD at line 1, column 19"),
         (

@@ -4,43 +4,43 @@ use crate::catalog::error;
 
 #[test]
 fn names() {
-    assert_eq!(error("SELECT a FROM lineitm"), "there is no table 'lineitm'; did you mean 'lineitem'? at line 1, column 15");
-    assert_eq!(error("SELECT\n  a,\n  foo\nFROM t"), "there is no column 'foo' at line 3, column 3");
+    assert_eq!(error("SELECT a FROM lineitm"), "table 'lineitm' does not exist; did you mean 'lineitem'? at line 1, column 15");
+    assert_eq!(error("SELECT\n  a,\n  foo\nFROM t"), "column 'foo' does not exist at line 3, column 3");
     assert_eq!(
         error("SELECT o_ordrdate FROM orders"),
-        "there is no column 'o_ordrdate'; did you mean 'o_orderdate'? at line 1, column 8"
+        "column 'o_ordrdate' does not exist; did you mean 'o_orderdate'? at line 1, column 8"
     );
     assert_eq!(
         error("SELECT substrr(c, 1) FROM t"),
-        "there is no function 'substrr'; did you mean 'substr'? at line 1, column 8"
+        "function 'substrr' does not exist; did you mean 'substr'? at line 1, column 8"
     );
-    assert_eq!(error("SELECT a FROM t, u"), "column 'a' is ambiguous: several tables have it at line 1, column 8");
-    assert_eq!(error("SELECT a FROM db.t"), "there is no table 'db.t' at line 1, column 15");
+    assert_eq!(error("SELECT a FROM t, u"), "column 'a' is ambiguous: qualify it with a table name at line 1, column 8");
+    assert_eq!(error("SELECT a FROM db.t"), "table 'db.t' does not exist at line 1, column 15");
     assert_eq!(error("SELECT a FROM x.db.t"), "'x.db.t' is not a table name at line 1, column 15");
-    assert_eq!(error("INSERT INTO u (x, zz) VALUES (1, 2)"), "there is no column 'zz' at line 1, column 19");
+    assert_eq!(error("INSERT INTO u (x, zz) VALUES (1, 2)"), "column 'zz' does not exist at line 1, column 19");
 }
 
 #[test]
 fn syntax() {
     assert_eq!(error("SELECT a FROM t WHERE"), "expected an expression, found the end of the statement at line 1, column 22");
-    assert_eq!(error("SELCT 1"), "'SELCT' does not start a statement; did you mean SELECT? at line 1, column 1");
-    assert_eq!(error("SELECT a FROM t; REINDEX t"), "'REINDEX' does not start a statement at line 1, column 18");
+    assert_eq!(error("SELCT 1"), "syntax error at or near 'SELCT'; did you mean SELECT? at line 1, column 1");
+    assert_eq!(error("SELECT a FROM t; REINDEX t"), "syntax error at or near 'REINDEX' at line 1, column 18");
     assert_eq!(error("SELECT a # 1 FROM t"), "expected an operator, found Sharp at line 1, column 10");
     assert!(error("SELECT 'abc").contains("at line 1, column 8"));
-    assert!(error("CREATE TABLE x (a INT, SHARD KEY (b))").contains("SHARD KEY names 'b', which is not a column"));
-    assert_eq!(error("CREATE TABLE x (a INT, a INT)"), "column 'a' is declared twice at line 1, column 24");
-    assert!(error("CREATE TABLE x (a DECIMAL(39,2))").contains("precision is 1 to 38"));
+    assert!(error("CREATE TABLE x (a INT, SHARD KEY (b))").contains("SHARD KEY: column 'b' does not exist"));
+    assert_eq!(error("CREATE TABLE x (a INT, a INT)"), "column 'a' is specified more than once at line 1, column 24");
+    assert!(error("CREATE TABLE x (a DECIMAL(39,2))").contains("precision must be 1 to 38"));
 }
 
 #[test]
 fn types_and_values() {
-    assert_eq!(error("SELECT sum(c) FROM t"), "sum takes numbers, not a value of type TEXT at line 1, column 8");
+    assert_eq!(error("SELECT sum(c) FROM t"), "sum requires numbers, not a value of type TEXT at line 1, column 8");
     assert!(error("SELECT CAST('abc' AS INT)").starts_with("cannot cast string 'abc'"));
-    assert_eq!(error("SELECT CAST(300 AS TINYINT)"), "overflow: 300 does not fit TINYINT at line 1, column 13");
+    assert_eq!(error("SELECT CAST(300 AS TINYINT)"), "overflow: 300 is out of range for TINYINT at line 1, column 13");
     assert_eq!(error("SELECT 1e400"), "the number 1e400 is out of range at line 1, column 8");
     assert_eq!(
         error("SELECT a, b FROM t GROUP BY a"),
-        "column 't.b' must be in GROUP BY or inside an aggregate at line 1, column 11"
+        "column 't.b' must appear in the GROUP BY clause or be used in an aggregate function at line 1, column 11"
     );
 }
 
@@ -129,13 +129,10 @@ fn what_is_not_supported() {
             "column 'p' of the recursive query 'r' has no type",
         ),
         ("SELECT a FROM t INTERSECT ALL BY NAME SELECT a FROM u", "not supported"),
-        ("SELECT a AT TIME ZONE 'Europe/Nowhere' FROM t", "no time zone 'Europe/Nowhere'"),
-        ("SELECT a FROM t FULL JOIN u USING (nowhere)", "there is no column 'nowhere' on one side of the join"),
-        ("SELECT t.a FROM t JOIN u ON t.b = u.x FULL JOIN u v USING (a)", "may be that of several tables"),
-        (
-            "SELECT t.a FROM t FULL JOIN u ON EXISTS (SELECT 1 FROM u v WHERE v.a = t.a AND v.x = u.x)",
-            "reads columns of both sides",
-        ),
+        ("SELECT a AT TIME ZONE 'Europe/Nowhere' FROM t", "unknown time zone 'Europe/Nowhere'"),
+        ("SELECT a FROM t FULL JOIN u USING (nowhere)", "column 'nowhere' does not exist on one side of the join"),
+        ("SELECT t.a FROM t JOIN u ON t.b = u.x FULL JOIN u v USING (a)", "in USING is ambiguous"),
+        ("SELECT t.a FROM t FULL JOIN u ON EXISTS (SELECT 1 FROM u v WHERE v.a = t.a AND v.x = u.x)", "references both sides"),
         ("SELECT ? FROM t", "placeholder"),
     ] {
         let message = error(sql);

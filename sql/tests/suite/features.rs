@@ -337,7 +337,7 @@ fn views() {
         catalog::bind_with("SELECT * FROM broken", &tables)
             .unwrap_err()
             .message
-            .starts_with("in view 'broken': there is no column")
+            .starts_with("in view 'broken': column 'nope' does not exist")
     );
 }
 

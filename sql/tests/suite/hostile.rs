@@ -119,5 +119,5 @@ fn odd_characters() {
 fn views_that_name_themselves() {
     let tables = Tables::all().view("v", "SELECT * FROM w").view("w", "SELECT * FROM v");
     let error = catalog::bind_with("SELECT * FROM v", &tables).unwrap_err();
-    assert!(error.message.contains("names itself"), "{error}");
+    assert!(error.message.contains("references itself"), "{error}");
 }

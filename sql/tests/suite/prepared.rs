@@ -83,11 +83,11 @@ fn what_cannot_be_prepared_or_bound() {
         ("SELECT 1; SELECT 2", "exactly one statement"),
         ("SELEC ?", "did you mean SELECT"),
         ("SELECT a FROM ?", "expected"),
-        ("SELECT a FROM t WHERE a = $1", "a parameter is written as ?, found $1 at line 1, column 27"),
-        ("SELECT ?1", "a parameter is written as ?, found ?1"),
+        ("SELECT a FROM t WHERE a = $1", "parameters must be written as ?, found $1 at line 1, column 27"),
+        ("SELECT ?1", "parameters must be written as ?, found ?1"),
         (
             "CREATE TABLE x AS SELECT ? AS a",
-            "only queries, EXPLAIN, INSERT, UPDATE, DELETE and MERGE have parameters at line 1, column 26",
+            "only queries, EXPLAIN, INSERT, UPDATE, DELETE and MERGE can have parameters at line 1, column 26",
         ),
         ("CREATE VIEW x AS SELECT ? AS a", "only queries"),
     ] {
@@ -100,7 +100,11 @@ fn what_cannot_be_prepared_or_bound() {
         ("SELECT a FROM t WHERE a = ?", vec![text("seven")], "seven"),
         ("SELECT a FROM t WHERE f = ?", vec![int(7)], "no common type"),
         ("SELECT a FROM t LIMIT ?", vec![text("many")], "LIMIT"),
-        ("SELECT ?", vec![literal(DataType::Date, Value::Int(i64::MAX))], "the value of parameter 1 has no literal"),
+        (
+            "SELECT ?",
+            vec![literal(DataType::Date, Value::Int(i64::MAX))],
+            "the value of parameter 1 cannot be written as a literal",
+        ),
         ("SELECT ? FROM nothing", vec![int(1)], "nothing"),
     ] {
         let error = bound(sql, &values).unwrap_err();

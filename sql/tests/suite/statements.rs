@@ -75,8 +75,8 @@ fn create_table_with_unique_keys() {
     for (sql, message) in [
         ("a INT, SHARD KEY (a), b INT UNIQUE", "UNIQUE KEY (b) must contain the shard key (a)"),
         ("a INT, b INT, SHARD KEY (a, b), PRIMARY KEY (b)", "PRIMARY KEY (b) must contain the shard key (a, b)"),
-        ("a INT, UNIQUE KEY (z)", "UNIQUE KEY names 'z', which is not a column of the table"),
-        ("a INT, UNIQUE KEY (a, a)", "UNIQUE KEY names 'a' twice"),
+        ("a INT, UNIQUE KEY (z)", "UNIQUE KEY: column 'z' does not exist"),
+        ("a INT, UNIQUE KEY (a, a)", "UNIQUE KEY: column 'a' is specified more than once"),
         ("a INT, UNIQUE KEY ()", "a UNIQUE KEY needs columns"),
         ("a INT, UNIQUE KEY (a) USING RTREE", "expected HASH"),
     ] {

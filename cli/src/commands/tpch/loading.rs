@@ -58,8 +58,8 @@ fn check_orders(connection: &Connection, scale: f64) -> Result<()> {
         let expected = table.rows(scale);
         if found != 0 && found.abs_diff(expected) > expected / 100 {
             return Err(Error::Invalid(format!(
-                "table '{}' in the data directory has {found} rows, not the {expected} of scale {scale}: \
-                 give another --data or drop the table",
+                "table '{}' in the data directory has {found} rows, not the {expected} of scale {scale}: use a different \
+                 --data or drop the table",
                 table.name
             )));
         }

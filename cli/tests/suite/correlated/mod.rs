@@ -98,7 +98,7 @@ fn correlated_subqueries_give_what_a_loop_gives() {
         match run(&engine, &sql) {
             Ok(found) if found == expected || interpreter.failed() => {}
             Ok(found) => wrong.push(format!("{sql}\n  gives {found:?}\n  for   {expected:?}\n  of {tables:?}")),
-            Err(error) if error.contains("returned more than one row") && interpreter.may_fail() => {}
+            Err(error) if error.contains("more than one row returned") && interpreter.may_fail() => {}
             Err(error) if error.contains("not supported") || error.contains("name one of them anew") => {
                 let kind = error.split(" at line").next().unwrap_or_default().to_owned();
                 let entry = refused.entry(kind).or_insert((0, sql.clone()));

@@ -86,9 +86,8 @@ impl ClusterTransaction {
             Some(Some(timestamp)) => Ok(timestamp),
             Some(None) => Err(failure.into()),
             None => Err(Error::Unknown(format!(
-                "whether the changes were committed is not known: partition {} of database '{}' decided, and does not answer \
-                 ({failure}). They are there as a whole or not at all: when SHOW LEAVES says that all leaves are online, look for \
-                 them before they are made again",
+                "the commit outcome is unknown: the deciding partition {} of database '{}' is not responding ({failure}). \
+                 The commit is atomic: once SHOW LEAVES reports all leaves online, check for the changes before retrying",
                 decider.1,
                 self.database().name
             ))),

@@ -129,7 +129,7 @@ impl<'s> Draft<'s> {
                 match self.def.checks.iter().any(|check| check.name.eq_ignore_ascii_case(name)) {
                     true => self.change(&Change::DropCheck(name.clone())),
                     false if *if_exists => Ok(()),
-                    false => Err(Error::Invalid(format!("table '{}' has no CHECK '{name}'", self.def.name))),
+                    false => Err(Error::Invalid(format!("table '{}': CHECK constraint '{name}' does not exist", self.def.name))),
                 }
             }
             AlterTable::SetDefault { column, default } => match default.as_deref().and_then(stoa_sql::sequence_of) {
@@ -149,7 +149,7 @@ impl<'s> Draft<'s> {
     }
 
     fn ordinal(&self, column: &str) -> Result<usize> {
-        let missing = || Error::Known(Cause::NoColumn, format!("table '{}': there is no column '{column}'", self.def.name));
+        let missing = || Error::Known(Cause::NoColumn, format!("table '{}': column '{column}' does not exist", self.def.name));
         self.def.ordinal(column).ok_or_else(missing)
     }
 
@@ -217,7 +217,9 @@ impl<'s> Draft<'s> {
             return Err(rules::generated(&self.def, name));
         }
         if self.columns[ordinal].computed {
-            return Err(Error::Invalid(format!("cannot change the default of column '{name}' in the statement that numbers it")));
+            return Err(Error::Invalid(format!(
+                "cannot change the default of column '{name}' in the statement that makes it auto-increment"
+            )));
         }
         self.edit(|def| def.with_computed(ordinal, computed));
         Ok(())
@@ -233,7 +235,7 @@ impl<'s> Draft<'s> {
         let column = &self.def.columns[ordinal];
         if !column.ty.is_integer() || column.nullable {
             let what =
-                format!("column '{}' of table '{}' must be an integer and NOT NULL to be numbered", column.name, self.def.name);
+                format!("auto-increment column '{}' of table '{}' must be an integer and NOT NULL", column.name, self.def.name);
             return Err(Error::Invalid(what));
         }
         let (sequence, options) = numbering.resolve(self.session)?;
@@ -248,7 +250,7 @@ impl<'s> Draft<'s> {
     fn set_nullable(&mut self, ordinal: usize, nullable: bool) -> Result<()> {
         if nullable && self.is_in_primary_key(ordinal) {
             let column = &self.def.columns[ordinal].name;
-            return Err(Error::Invalid(format!("column '{column}' is part of the PRIMARY KEY, which has no NULLs")));
+            return Err(Error::Invalid(format!("column '{column}' is part of the PRIMARY KEY and must be NOT NULL")));
         }
         self.def.columns[ordinal].nullable = nullable;
         Ok(())
@@ -258,7 +260,7 @@ impl<'s> Draft<'s> {
     fn set_type(&mut self, ordinal: usize, ty: DataType, declared: &str, using: Option<&str>) -> Result<()> {
         let old = &self.def.columns[ordinal];
         if is_generated(&self.def, ordinal) {
-            let way_out = "DROP it, and ADD it with the other type";
+            let way_out = "DROP it and ADD it with the new type";
             return Err(Error::Invalid(format!("generated column '{}' cannot change its type: {way_out}", old.name)));
         }
         let (sql_type, nested_type) = ddl::stored_sql_type(ty, declared);
@@ -306,7 +308,7 @@ impl<'s> Draft<'s> {
         match &to.computed {
             Some(stoa_sql::Computed::Generated(_)) => {
                 let name = &self.def.columns[ordinal].name;
-                return Err(Error::Invalid(format!("column '{name}' cannot become a generated one: ADD a new one")));
+                return Err(Error::Invalid(format!("cannot convert column '{name}' to a generated column: ADD a new one")));
             }
             _ if matches!(self.def.computed(ordinal), Some(Computed::Numbered { .. })) => {}
             Some(stoa_sql::Computed::Numbered { sequence, zero }) => self.number(ordinal, Numbering::of(sequence), *zero)?,

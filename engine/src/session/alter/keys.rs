@@ -11,17 +11,17 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
     let mut keyed = def.clone();
     for key in keys {
         let ordinal = |name: &String| {
-            let missing = || Error::Known(Cause::NoColumn, format!("table '{}' has no column '{name}'", def.name));
+            let missing = || Error::Known(Cause::NoColumn, format!("table '{}': column '{name}' does not exist", def.name));
             def.ordinal(name).map(|ordinal| ordinal as u32).ok_or_else(missing)
         };
         let columns = key.columns.iter().map(ordinal).collect::<Result<Vec<u32>>>()?;
         if let Some(column) = columns.iter().map(|at| &def.columns[*at as usize]).find(|column| column.is_interval()) {
-            let why = "which cannot be part of a key: one value has several texts";
+            let why = "which cannot be part of a key";
             return Err(Error::Invalid(format!("'{}' is INTERVAL, {why}", column.name)));
         }
         let name = if key.name.is_empty() { key.columns.join("_") } else { key.name.clone() };
         if keyed.unique_keys.iter().any(|other| other.name.eq_ignore_ascii_case(&name)) {
-            return Err(Error::Invalid(format!("table '{}' has a key '{name}' already", def.name)));
+            return Err(Error::Invalid(format!("table '{}': key '{name}' already exists", def.name)));
         }
         if name == NewKey::PRIMARY {
             columns.iter().for_each(|at| keyed.columns[*at as usize].nullable = false);
@@ -44,6 +44,6 @@ pub(super) fn check_conversion(def: &TableDef, ordinal: usize, to: &ColumnDef, h
     {
         return Ok(());
     }
-    let way_out = "CREATE a new TABLE with it, and INSERT the rows there";
-    Err(Error::Invalid(format!("column '{}' is part of a key, and cannot become {}: {way_out}", to.name, to.sql_type)))
+    let way_out = "create a new table and copy the rows with INSERT ... SELECT";
+    Err(Error::Invalid(format!("column '{}' is part of a key and cannot be changed to {}: {way_out}", to.name, to.sql_type)))
 }

@@ -118,5 +118,5 @@ fn check_database(session: &Session, from: &str, to: &str) -> Result<()> {
         return Ok(());
     }
     let way_out = format!("RENAME TO {}", qualified(home, parted(to).1));
-    Err(Error::Invalid(format!("table '{from}': a table of a cluster stays in its database: {way_out}")))
+    Err(Error::Invalid(format!("table '{from}': moving a table to another database is not supported in a cluster: {way_out}")))
 }

@@ -116,5 +116,5 @@ fn pending_rules(draft: &Draft<'_>, staged: &TableDef) -> TableDef {
 }
 
 fn has_nulls(def: &TableDef, ordinal: usize) -> Error {
-    Error::Known(Cause::NullValue, format!("column '{}' of table '{}' has NULLs", def.columns[ordinal].name, def.name))
+    Error::Known(Cause::NullValue, format!("column '{}' of table '{}' contains NULL values", def.columns[ordinal].name, def.name))
 }

@@ -276,7 +276,7 @@ pub(crate) fn constant_argument(
     if !matches!(function, F::PercentileCont | F::PercentileDisc | F::ApproxPercentile | F::StringAgg) {
         return Ok(None);
     }
-    let wrong = || Error::Unsupported(format!("{function:?} with a second argument that is no constant"));
+    let wrong = || Error::Unsupported(format!("{function:?} with a second argument that is not a constant"));
     let Some(expr) = args.get(1) else {
         return if function == F::StringAgg { Ok(Some(Value::Str(String::new()))) } else { Err(wrong()) };
     };

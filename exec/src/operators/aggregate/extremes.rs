@@ -206,7 +206,7 @@ impl BytesFold {
         }
         let value = from.bytes()?;
         if text && std::str::from_utf8(value).is_err() {
-            return Err(Error::Internal("a serialized string is no UTF-8".into()));
+            return Err(Error::Internal("a serialized string is not UTF-8".into()));
         }
         self.add(group, Word::of(value), || value);
         self.compact();

@@ -19,7 +19,7 @@ use crate::expression::{bounds, from_i64, from_i128};
 use crate::{CancelToken, Error, Result};
 
 pub(super) fn mismatch() -> Error {
-    Error::Internal("an aggregate has slots of another".into())
+    Error::Internal("aggregate slot mismatch".into())
 }
 
 /// The column of a call's final values.

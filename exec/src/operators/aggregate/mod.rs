@@ -126,7 +126,7 @@ impl GroupedAggregation {
             let computed = &calls.computed[calls.keys[at]];
             let known = match &computed.expression {
                 Some(expression) if expression.data_type() != field.ty => {
-                    return Err(Error::Internal(format!("group key {} is no {:?}", field.name, field.ty)));
+                    return Err(Error::Internal(format!("group key {} is not of type {:?}", field.name, field.ty)));
                 }
                 Some(expression) => expression.bounds(),
                 None => input.columns.get(at).filter(|c| c.field.ty == field.ty).map_or(Bounds::default(), |c| c.bounds),
@@ -260,7 +260,7 @@ fn grouping_sets(aggregate: &Aggregate) -> Result<Vec<GroupingSet>> {
     let mut sets: Vec<GroupingSet> = Vec::new();
     for set in &aggregate.grouping_sets {
         if set.iter().any(|k| *k as usize >= keys) {
-            return Err(Error::Internal("a grouping set names no key".into()));
+            return Err(Error::Internal("a grouping set references an unknown key".into()));
         }
         let kept: Vec<bool> = (0..keys as u32).map(|k| set.contains(&k)).collect();
         let id = kept.iter().fold(0u32, |id, kept| id << 1 | u32::from(!kept));

@@ -78,7 +78,7 @@ impl AggregateState {
             for row in 0..batch.rows {
                 let mut cursor = Cursor::new(states.value(row));
                 if cursor.byte()? != VERSION {
-                    return Err(Error::Internal("a partial state of another version".into()));
+                    return Err(Error::Internal("partial state version mismatch".into()));
                 }
                 cursors.push(cursor);
             }

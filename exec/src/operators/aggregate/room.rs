@@ -114,7 +114,7 @@ impl AggregateState {
     /// Adds groups that were written to disk.
     pub(super) fn take_stored(&mut self, batch: &Batch) -> Result<()> {
         let plan = self.plan.clone();
-        let damaged = || Error::Internal("groups on disk are of another aggregation".into());
+        let damaged = || Error::Internal("spilled groups belong to another aggregation".into());
         let (keys, slots) = batch.columns.split_at_checked(plan.keys.len()).ok_or_else(damaged)?;
         (self.used, self.has_all_sets) = (true, true);
         self.groups.assign(keys, batch.rows, &mut self.ids)?;

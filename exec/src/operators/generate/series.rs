@@ -32,7 +32,7 @@ impl Series {
 
     fn even(start: i64, stop: i64, step: i64, whole: bool) -> Result<Series> {
         if step == 0 {
-            return Err(Error::User("the step of a series is 0".into()));
+            return Err(Error::User("the step of a series cannot be 0".into()));
         }
         let (distance, length) = (i128::from(stop) - i128::from(start), i128::from(step));
         let forward = distance * length.signum();
@@ -45,11 +45,11 @@ impl Series {
     fn of_times(start: i64, stop: i64, step: IntervalMonthDayNano, whole: bool) -> Result<Series> {
         let micros = i128::from(step.days) * i128::from(DAY) + i128::from(step.nanoseconds / 1000);
         if step.months == 0 {
-            let micros = i64::try_from(micros).map_err(|_| Error::User("the step of a series is too long".into()))?;
+            let micros = i64::try_from(micros).map_err(|_| Error::User("the step of a series is too large".into()))?;
             return Series::even(start, stop, micros, whole);
         }
         if micros != 0 && (micros > 0) != (step.months > 0) {
-            return Err(Error::User("the step of a series goes forward by months and back by days, or the other way".into()));
+            return Err(Error::User("the step of a series cannot mix positive and negative months and days".into()));
         }
         Ok(Series::Months { next: Some(start), step, last: stop, whole })
     }

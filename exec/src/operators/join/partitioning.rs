@@ -59,8 +59,10 @@ impl Partitioning {
     pub fn parts(&self, keys: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
         let last = self.parts as u64 - 1;
         let Some((least, bits)) = self.range else { return Ok(elementwise::map(&self.hashes(keys, rows)?, |hash| hash & last)) };
-        let key =
-            keys.first().and_then(|key| integers(key, true)).ok_or_else(|| Error::Internal("a join key is no integer".into()))?;
+        let key = keys
+            .first()
+            .and_then(|key| integers(key, true))
+            .ok_or_else(|| Error::Internal("a join key is not an integer".into()))?;
         Ok(elementwise::map(&or_else(&key.values, key.valid.as_ref(), least), |key| {
             (key.wrapping_sub(least) as u64 >> bits) & last
         }))

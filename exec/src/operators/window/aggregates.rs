@@ -51,7 +51,7 @@ pub(super) fn column(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Fra
             whole::column(call, function, sorted, frames, taken.valid.as_ref())
         }
         F::Mode | F::PercentileDisc | F::Product | F::Skewness | F::Kurtosis => Err(unsupported(call, function)),
-        F::FirstValue | F::LastValue => Err(Error::Internal("a value of a frame is no aggregate".into())),
+        F::FirstValue | F::LastValue => Err(Error::Internal("a value of a frame is not an aggregate".into())),
         _ => moments(call, function, sorted, frames, &taken),
     }
 }
@@ -69,7 +69,7 @@ impl Taken {
             valid = NullBuffer::union(valid.as_ref(), columns[*at].logical_nulls().as_ref());
         }
         if let Some(at) = call.filter {
-            let filter = columns[at].as_boolean_opt().ok_or_else(|| Error::Internal("a filter is no condition".into()))?;
+            let filter = columns[at].as_boolean_opt().ok_or_else(|| Error::Internal("a filter is not a condition".into()))?;
             let passed = filter.nulls().map_or_else(|| filter.values().clone(), |nulls| filter.values() & nulls.inner());
             valid = NullBuffer::union(valid.as_ref(), Some(&NullBuffer::new(passed)));
         }

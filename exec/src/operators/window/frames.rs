@@ -116,7 +116,7 @@ fn bound(bound: &FrameBound, units: FrameUnits, compiled: &Compiled, sorted: &So
 fn count(offset: &Literal) -> Result<usize> {
     match offset.value {
         Value::UInt(count) => Ok(usize::try_from(count).unwrap_or(usize::MAX)),
-        _ => Err(Error::Internal("a frame of rows has an offset that is no number".into())),
+        _ => Err(Error::Internal("a frame of rows has an offset that is not a number".into())),
     }
 }
 

@@ -84,7 +84,7 @@ pub(super) fn of_frame(call: &Call, sorted: &Sorted<'_>, frames: &Frames) -> Res
 fn nth(parts: &[Range<usize>], n: i64) -> Result<Option<usize>> {
     let mut left = match usize::try_from(n) {
         Ok(n) if n > 0 => n - 1,
-        _ => return Err(Error::User(format!("nth_value takes a number above 0, not {n}"))),
+        _ => return Err(Error::User(format!("the argument of nth_value must be greater than 0, not {n}"))),
     };
     for part in parts {
         if left < part.len() {

@@ -32,7 +32,7 @@ pub(super) fn column(call: &Call, sorted: &Sorted<'_>) -> Result<ArrayRef> {
             return Ok(boxed(Float64Array::from(shares)));
         }
         Ntile => return ntile(call, sorted),
-        other => return Err(Error::Internal(format!("{} is no rank", other.name()))),
+        other => return Err(Error::Internal(format!("{} is not a rank", other.name()))),
     }
     from_i64(ranks, None, call.ty)
 }
@@ -64,7 +64,7 @@ fn ntile(call: &Call, sorted: &Sorted<'_>) -> Result<ArrayRef> {
             }
             let count = counts.value(row);
             if count < 1 {
-                return Err(Error::User(format!("ntile takes a number above 0, not {count}")));
+                return Err(Error::User(format!("the argument of ntile must be greater than 0, not {count}")));
             }
             let (small, larger) = (rows / count, rows % count);
             let at = at as i64;

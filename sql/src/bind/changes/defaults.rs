@@ -15,7 +15,7 @@ pub(super) fn in_insert(insert: &mut Insert, info: &TableInfo) -> Result<(), Sql
         let given = assignments.into_iter().map(|assignment| match assignment.target {
             AssignmentTarget::ColumnName(column) => Ok((column, assignment.value)),
             AssignmentTarget::Tuple(_) => {
-                let message = "an assignment to several columns is not supported: assign each";
+                let message = "multi-column assignment is not supported here: assign each column separately";
                 Err(SqlError::new(message).because(Cause::NotSupported))
             }
         });
@@ -74,7 +74,8 @@ fn default(column: &TableColumn) -> Result<Expr, SqlError> {
     }
     let stoa_plan::Expr::Literal(value) = super::insert::default(column)? else { return Ok(Expr::value(Value::Null)) };
     let literal = prepared::literal(&value);
-    let literal = literal.ok_or_else(|| SqlError::new(format!("the default of column '{}' has no literal", column.name)))?;
+    let literal = literal
+        .ok_or_else(|| SqlError::new(format!("the default of column '{}' cannot be written as a literal", column.name)))?;
     let tokens: Vec<TokenWithSpan> = literal.into_iter().map(TokenWithSpan::wrap).collect();
     template::expr_of_tokens(&tokens)
 }

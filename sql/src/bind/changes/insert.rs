@@ -43,7 +43,7 @@ fn parsed(insert: &Insert, catalog: &dyn Catalog) -> Result<(TableInfo, Vec<Obje
     let (Ast::Insert(mut ast), with) = statement(&insert.source)? else { return Err(SqlError::new("expected INSERT")) };
     let info = changed_table(&insert.table, &insert.source, catalog)?;
     defaults::in_insert(&mut ast, &info)?;
-    let Some(mut source) = ast.source else { return Err(SqlError::new("INSERT takes VALUES or a query")) };
+    let Some(mut source) = ast.source else { return Err(SqlError::new("INSERT requires VALUES or a query")) };
     if let Some(with) = with {
         source.with.get_or_insert(with);
     }
@@ -78,7 +78,7 @@ impl Binder<'_> {
         };
         if relation.columns.len() != targets.len() {
             let (given, found) = (targets.len(), relation.columns.len());
-            let error = SqlError::new(format!("INSERT names {given} columns, its query yields {found}"));
+            let error = SqlError::new(format!("INSERT has {given} target columns, but its query returns {found}"));
             return Err(placed(error.because(Cause::ValueCount), source));
         }
         let in_order = targets.iter().copied().eq(0..info.columns.len());
@@ -142,10 +142,13 @@ fn targets(info: &TableInfo, names: &[ObjectName]) -> Result<Vec<usize>, SqlErro
             [part] => part.as_ident(),
             _ => None,
         };
-        let plain = plain.ok_or_else(|| SqlError::at(format!("'{name}' is no plain name"), name.span().start))?;
+        let plain = plain.ok_or_else(|| SqlError::at(format!("'{name}' is not a simple identifier"), name.span().start))?;
         let at = super::position(plain, info).ok_or_else(|| missing_column(plain, info))?;
         if targets.contains(&at) {
-            return Err(SqlError::at(format!("INSERT names column '{}' twice", plain.value), plain.span.start));
+            return Err(SqlError::at(
+                format!("column '{}' is specified more than once in INSERT", plain.value),
+                plain.span.start,
+            ));
         }
         targets.push(at);
     }

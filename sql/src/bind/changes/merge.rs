@@ -46,7 +46,7 @@ pub fn bind_merge(merge: &Merge, catalog: &dyn Catalog) -> Result<Vec<MergeStep>
         let steps = steps.collect::<Result<Vec<MergeStep>, SqlError>>()?;
         // The calls in views and samples are not in the text.
         if steps.len() > 1 && volatile(&ast).is_none() && steps.iter().any(has_volatile_rows) {
-            let message = "a volatile view or a sample in MERGE would give each WHEN other rows: store its rows in a table first";
+            let message = "a volatile view or a sample is not supported in MERGE: store its rows in a table first";
             return Err(SqlError::at(message, ast.source.span().start));
         }
         Ok(steps)
@@ -80,7 +80,7 @@ fn check_volatile(ast: &MergeAst, with: Option<&With>) -> Result<(), SqlError> {
         Some(function) => {
             let way_out = "store its rows in a table first";
             let message =
-                format!("{function}() in the source or a condition of MERGE would give each WHEN other rows: {way_out}");
+                format!("volatile function {function}() is not supported in the source or a condition of MERGE: {way_out}");
             Err(SqlError::at(message, ast.source.span().start))
         }
         None => Ok(()),
@@ -138,7 +138,7 @@ impl Clauses<'_> {
         let mut all = clause.predicate.clone().map(nested);
         for earlier in self.ast.clauses[..at].iter().filter(|earlier| rows_of(earlier) == rows_of(clause)) {
             let Some(taken) = &earlier.predicate else {
-                let message = "this WHEN is never reached: the one before it takes all of its rows";
+                let message = "unreachable WHEN clause after an unconditional WHEN clause";
                 return Err(SqlError::at(message, clause.when_token.0.span.start));
             };
             let left = Expr::IsNotTrue(Box::new(nested(taken.clone())));
@@ -154,14 +154,14 @@ impl Clauses<'_> {
     fn insert(&self, insert: &MergeInsertExpr, condition: Option<Expr>) -> Result<Option<Query>, SqlError> {
         let place = insert.insert_token.0.span.start;
         let MergeInsertKind::Values(values) = &insert.kind else {
-            let message = "INSERT ROW is not supported in MERGE: write VALUES with the columns";
+            let message = "INSERT ROW is not supported in MERGE: use VALUES with the columns";
             return Err(SqlError::at(message, place).because(Cause::NotSupported));
         };
         if insert.insert_predicate.is_some() {
-            let message = "WHERE in a clause of MERGE is not supported: write AND condition behind MATCHED";
+            let message = "WHERE in a MERGE clause is not supported: use AND condition after MATCHED";
             return Err(SqlError::at(message, place).because(Cause::NotSupported));
         }
-        let [row] = &values.rows[..] else { return Err(SqlError::at("INSERT in MERGE takes one row", place)) };
+        let [row] = &values.rows[..] else { return Err(SqlError::at("INSERT in MERGE requires exactly one row", place)) };
         if let [column] = &insert.columns[..]
             && column.0.last().and_then(|part| part.as_ident()).is_some_and(|column| column.value == NOTHING)
         {

@@ -123,7 +123,7 @@ pub(super) fn changed_table(name: &str, text: &QueryText, catalog: &dyn Catalog)
         return Ok(info);
     }
     let error = match catalog.view(name) {
-        Some(_) => SqlError::new(format!("'{}' is a view: it has no rows of its own to change", stoa_plan::names::shown(name))),
+        Some(_) => SqlError::new(format!("'{}' is a view and cannot be modified", stoa_plan::names::shown(name))),
         None => Binder::new(catalog, text.dialect()).missing_table(name),
     };
     Err(at_word(error, name, text))
@@ -287,7 +287,7 @@ fn position(name: &Ident, info: &TableInfo) -> Option<usize> {
 }
 
 pub(super) fn missing_column(name: &Ident, info: &TableInfo) -> SqlError {
-    let mut message = format!("there is no column '{}'", name.value);
+    let mut message = format!("column '{}' does not exist", name.value);
     if let Some(near) = nearest(&name.value, info.columns.iter().map(|c| c.name.as_str())) {
         message.push_str(&format!("; did you mean '{near}'?"));
     }

@@ -100,7 +100,7 @@ impl VisitorMut for NewValues<'_> {
         let Some(name) = new_value(expr, self.new) else {
             return match expr {
                 Expr::Function(function) if is_values(function) => {
-                    let message = "VALUES takes the name of a column in ON DUPLICATE KEY UPDATE";
+                    let message = "VALUES() in ON DUPLICATE KEY UPDATE requires a column name";
                     ControlFlow::Break(SqlError::at(message, expr.span().start))
                 }
                 _ => ControlFlow::Continue(()),

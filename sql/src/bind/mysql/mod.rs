@@ -29,8 +29,8 @@ impl Binder<'_> {
         }
         let number = constant_text(&value).is_none_or(|text| stoa_functions::exact(text).is_some());
         if value.data_type() == DataType::Utf8 && !(number && matches!(value, Expr::Literal(_))) {
-            let way_out = "compare it, and join texts by concat(): || is OR, unless sql_mode has PIPES_AS_CONCAT";
-            return Err(SqlError::new(format!("expected a condition, found a text: {way_out}")));
+            let way_out = "add a comparison, or concatenate with concat(): || means OR unless sql_mode includes PIPES_AS_CONCAT";
+            return Err(SqlError::new(format!("expected a condition, found a string: {way_out}")));
         }
         let value = numbers::as_operand(value, DataType::Int64)?;
         if !value.data_type().is_numeric() {
