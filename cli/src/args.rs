@@ -35,7 +35,7 @@ pub use serve::ServeArgs;
 #[derive(Debug, Parser)]
 #[command(name = "stoa", version, propagate_version = true, arg_required_else_help = true)]
 pub struct Cli {
-    /// A file with options, in TOML: `queries = 100`, for one command in a table `[leaf]`
+    /// TOML configuration file; keys are long option names, e.g. `queries = 100`
     #[arg(long, global = true, value_name = "FILE", env = "STOA_CONFIG")]
     pub config: Option<PathBuf>,
     /// What to do.
@@ -46,33 +46,33 @@ pub struct Cli {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run SQL on a data directory: statements, a file, or a shell
+    /// Run SQL on a data directory or cluster, interactively or from a script
     Sql(SqlArgs),
-    /// Load CSV, .tbl or Parquet files into a table
+    /// Load CSV, JSON, Parquet, Arrow or Excel files into a table
     Load(Box<LoadArgs>),
-    /// Generate TPC-H, load it, run the 22 queries and check the answers
+    /// Generate and load TPC-H data, run the 22 queries and verify the results
     Tpch(TpchArgs),
     /// Show segments, encodings, sizes, zone maps and indexes
     Inspect(InspectArgs),
-    /// Look for damage: verify checksums, log, indexes and keys of a data directory or of a leaf's, or the files of backups
+    /// Check a data directory, leaf directory or backup location for corruption
     Check(CheckArgs),
-    /// Serve a data directory to clients of the MySQL protocol
+    /// Serve a data directory over the MySQL protocol, Arrow Flight SQL and the web console
     #[cfg(feature = "cluster")]
     Serve(ServeArgs),
-    /// Run a leaf of a cluster: it stores partitions and runs the fragments of queries over them
+    /// Run a leaf node, which stores partitions and executes query fragments
     #[cfg(feature = "cluster")]
     Leaf(LeafArgs),
-    /// Run a coordinator of a cluster: it keeps the catalog, plans queries and merges what the leaves compute
+    /// Run a coordinator node, which stores the catalog, plans queries and merges results
     #[cfg(feature = "cluster")]
     Coordinator(CoordinatorArgs),
-    /// Administer a cluster: its nodes, its databases, what runs
+    /// Manage the nodes, databases, users, backups and running queries of a cluster
     #[cfg(feature = "cluster")]
     Admin(AdminArgs),
-    /// Start, stop or look at a cluster on this machine, a process a node
+    /// Start, stop or inspect a local cluster with one process per node
     #[cfg(feature = "cluster")]
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Make certificates for the nodes of a cluster, and the authority that signs them; again: renew them
+    /// Create or renew TLS certificates for cluster nodes
     #[cfg(feature = "cluster")]
     Certificates(CertificatesArgs),
 }
@@ -80,40 +80,40 @@ pub enum Command {
 /// Where the data is and what a query may use of the machine.
 #[derive(Debug, Args)]
 pub struct EngineArgs {
-    /// Data directory; made if it is not there [default: ./stoa-data]
+    /// Data directory; created if it does not exist [default: ./stoa-data]
     #[arg(long, global = true, value_name = "DIR", env = "STOA_DATA")]
     pub data: Option<PathBuf>,
-    /// Coordinators of a cluster, instead of a data directory; the first that answers serves
+    /// Connect to a cluster through the first reachable of these comma-separated coordinators
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, value_name = "HOST:PORT", env = "STOA_CONNECT", value_delimiter = ',')]
     pub connect: Vec<String>,
-    /// User of the cluster
+    /// User name for the cluster connection
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, env = "STOA_USER", default_value = "root")]
     pub user: String,
-    /// Password of the user
+    /// Password of the user; for `stoa serve`, the password that clients must supply
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, env = "STOA_PASSWORD", default_value = "", hide_default_value = true, hide_env_values = true)]
     pub password: String,
-    /// Database of the cluster
+    /// Database for the cluster connection
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, env = "STOA_DATABASE", default_value = "stoa")]
     pub database: String,
-    /// The cluster's secret
+    /// Shared secret of the cluster
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, env = "STOA_SECRET", default_value = "", hide_default_value = true, hide_env_values = true)]
     pub secret: String,
-    /// Certificates of the authorities that nodes are trusted by, in PEM: connections are encrypted
+    /// Connect with TLS and verify nodes against these CA certificates (PEM)
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, value_name = "FILE", env = "STOA_TLS_CA")]
     pub tls_ca: Option<PathBuf>,
-    /// Memory that one query may hold, e.g. 4GiB [default: 70% of the machine's or container's]
+    /// Memory limit per query, e.g. 4GiB [default: 70% of machine or container memory]
     #[arg(long, global = true, value_name = "BYTES", env = "STOA_MEMORY_LIMIT", value_parser = parse_bytes)]
     pub memory_limit: Option<usize>,
-    /// Disk space in the data directory for what does not fit the memory of a query [default: all but 1GiB of what is free]
+    /// Disk space limit for spill files in the data directory [default: free space minus 1GiB]
     #[arg(long, global = true, value_name = "BYTES", env = "STOA_TEMP_LIMIT", value_parser = parse_bytes)]
     pub temp_limit: Option<usize>,
-    /// Worker threads [default: one a core]
+    /// Number of worker threads [default: one per core]
     #[arg(long, global = true, value_name = "N", env = "STOA_THREADS")]
     pub threads: Option<usize>,
 }
@@ -150,10 +150,10 @@ pub struct SqlArgs {
     /// Run these statements and exit
     #[arg(short = 'c', long = "command", value_name = "SQL", conflicts_with = "file")]
     pub command: Option<String>,
-    /// Run the statements of this file and exit; `-` reads standard input
+    /// Run the statements in this file and exit; `-` reads standard input
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub file: Option<PathBuf>,
-    /// How to print results
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
 }
@@ -161,17 +161,17 @@ pub struct SqlArgs {
 /// Output formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// Aligned columns with a frame
+    /// Aligned table with borders
     Table,
     /// RFC 4180 with a header line; NULL is an empty field
     Csv,
-    /// One object a row in an array
+    /// JSON array with one object per row
     Json,
     /// Tab-separated with a header line; tab, newline and backslash are escaped; NULL is \N
     Tsv,
-    /// An Arrow IPC stream
+    /// Arrow IPC stream
     Arrow,
-    /// The number of rows alone, to measure queries
+    /// Row count only, for timing queries
     None,
 }
 
@@ -184,13 +184,13 @@ pub struct TpchArgs {
     /// Scale factor: 1 is about 1 GB of raw data
     #[arg(long, default_value_t = 1.0, value_parser = parse_scale)]
     pub scale: f64,
-    /// Timed runs of each query after one warm-up; the best counts
+    /// Timed runs per query after one warm-up run; the fastest is reported
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub runs: u32,
     /// Queries to run, e.g. 1,6,14 [default: all]
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=22))]
     pub queries: Vec<u32>,
-    /// Write the times to this file as JSON
+    /// Write the timings to this file as JSON
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
 }
@@ -201,27 +201,27 @@ pub struct InspectArgs {
     /// Engine options.
     #[command(flatten)]
     pub engine: EngineArgs,
-    /// Only this table, with every segment
+    /// Show only this table and list its segments
     pub table: Option<String>,
 }
 
 /// `stoa check`.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
-    /// Data directory, or directory of a leaf, which no process has open; or a place for backups, s3://BUCKET/PREFIX too
+    /// Data or leaf directory (must not be in use), or backup location (directory or s3://BUCKET/PREFIX)
     #[arg(long, value_name = "DIR", env = "STOA_DATA", default_value = "./stoa-data")]
     pub data: PathBuf,
 }
 
 fn parse_bytes(text: &str) -> Result<usize, String> {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let number: f64 = text[..digits].parse().map_err(|_| format!("'{text}' is not a number of bytes such as 512MiB or 4GiB"))?;
+    let number: f64 = text[..digits].parse().map_err(|_| "expected a size such as 512MiB or 4GiB".to_owned())?;
     let unit = match text[digits..].trim().to_ascii_lowercase().as_str() {
         "" | "b" => 1.0,
         "k" | "kb" | "kib" => 1024.0,
         "m" | "mb" | "mib" => 1024.0 * 1024.0,
         "g" | "gb" | "gib" => 1024.0 * 1024.0 * 1024.0,
-        unit => return Err(format!("'{unit}' is not a unit of bytes: use KiB, MiB or GiB")),
+        unit => return Err(format!("unknown size unit '{unit}': use KiB, MiB or GiB")),
     };
     Ok((number * unit) as usize)
 }
@@ -229,7 +229,7 @@ fn parse_bytes(text: &str) -> Result<usize, String> {
 fn parse_scale(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(scale) if scale > 0.0 && scale <= 1000.0 => Ok(scale),
-        _ => Err(format!("'{text}' is not a scale factor: give a number above 0 and up to 1000")),
+        _ => Err("scale factor must be greater than 0 and at most 1000".to_owned()),
     }
 }
 

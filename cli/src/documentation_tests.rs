@@ -91,7 +91,7 @@ fn groups() -> Vec<Group> {
 }
 
 fn variables(for_tests: bool) -> String {
-    let mut table = "| variable | takes | default | meaning |\n|---|---|---|---|\n".to_owned();
+    let mut table = "| Variable | Values | Default | Description |\n|---|---|---|---|\n".to_owned();
     for Variable { name, takes, default, meaning, .. } in VARIABLES.into_iter().filter(|one| one.for_tests == for_tests) {
         let _ = writeln!(table, "| `{name}` | {} | {default} | {} |", takes.words(), cell(meaning));
     }
@@ -101,13 +101,13 @@ fn variables(for_tests: bool) -> String {
 /// Options that top-level commands have, and those of the commands below them.
 fn options() -> (String, String) {
     let mut shared = String::new();
-    let mut single = "| command | option | variable | default | meaning |\n|---|---|---|---|---|\n".to_owned();
+    let mut single = "| Command | Option | Variable | Default | Description |\n|---|---|---|---|---|\n".to_owned();
     for Group { commands, lines } in groups() {
         let names = commands.iter().map(|name| code(name)).collect::<Vec<_>>().join(", ");
         if commands.iter().all(|name| name.matches(' ').count() > 1) {
             single.extend(lines.iter().map(|line| format!("| {names} {line}\n")));
         } else {
-            let head = "| option | variable | default | meaning |\n|---|---|---|---|";
+            let head = "| Option | Variable | Default | Description |\n|---|---|---|---|";
             let _ = writeln!(shared, "\n### {names}\n\n{head}\n{}", lines.join("\n"));
         }
     }
@@ -143,7 +143,7 @@ fn the_page_is_current() {
         return;
     }
     let how = "STOA_WRITE_DOCS=1 cargo test -p stoa --lib documentation_tests";
-    assert!(written == current, "docs/configuration.md is out of date; this writes its tables anew: {how}");
+    assert!(written == current, "docs/configuration.md is out of date; regenerate it with: {how}");
 }
 
 /// Every source of the repository in Rust or Python.
@@ -180,7 +180,7 @@ fn every_variable_is_on_the_page() {
         assert!(tables.contains(&format!("`{name}`")), "{name} is read: add it to the table of cli/src/environment.rs");
     }
     for Variable { name, .. } in VARIABLES {
-        assert!(read.contains(name), "nothing reads {name}: take it out of the table of cli/src/environment.rs");
+        assert!(read.contains(name), "nothing reads {name}: remove it from the table in cli/src/environment.rs");
     }
 }
 

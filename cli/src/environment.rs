@@ -46,45 +46,50 @@ pub enum Takes {
 }
 
 /// All variables that are no options, those of tests included. docs/configuration.md has them from here.
-pub const VARIABLES: [Variable; 32] = [
-    production("STOA_ISA", Takes::Level, "the processor's", "Highest instruction set that kernels use"),
+pub const VARIABLES: [Variable; 33] = [
+    production("STOA_ISA", Takes::Level, "detected", "Highest SIMD instruction set to use"),
     production(
         "STOA_DURABILITY",
         Takes::Durability,
         "sync",
-        "Embedded: rows are committed when they are on disk, or when the system has them",
+        "Embedded mode: acknowledge commits once they are on disk (sync) or in the operating system's cache (async)",
     ),
-    production("STOA_PARTITIONS", Takes::Count, "one a core", "Embedded: partitions of new tables"),
-    production("STOA_SEGMENT_ROWS", Takes::Count, "1048576", "Rows of a full segment, at most the default"),
-    production("STOA_FLUSH_ROWS", Takes::Count, "65536", "Rows in memory of a partition that are moved to a segment"),
-    production("STOA_MERGE_BYTES", Takes::Count, "268435456", "Bytes of rows that one background merge takes"),
-    production("STOA_MERGE_REST", Takes::Ratio, "1", "How long background merges pause after one, in times of its duration"),
-    production("STOA_CHECKPOINT_BYTES", Takes::Count, "268435456", "Bytes of the log after which a checkpoint is written"),
-    production("STOA_HISTORY", Takes::Path, "~/.stoa_history", "File with the history of the shell"),
-    test("STOA_FSYNC", Takes::Switch, "1", "0: commits do not wait for the disk; a crash of the machine may lose them"),
-    test("STOA_EAGER_MAINTENANCE", Takes::Switch, "0", "Flushes, merges and writes a manifest after every commit"),
-    test("STOA_VECTOR_SIZE", Takes::Count, "4096", "Rows of a batch between operators"),
-    test("STOA_HASH_ZERO", Takes::Switch, "0", "All hashes are equal"),
-    test("STOA_SERIALIZE_STATES", Takes::Switch, "0", "Partial aggregates are serialized and read back"),
-    test("STOA_SPILL", Takes::Switch, "0", "Operators keep nothing in memory that can be on disk"),
-    test("STOA_NO_FAST_PATHS", Takes::Switch, "0", "Operators decode columns before they compute"),
-    test("STOA_ALWAYS_SHUFFLE", Takes::Switch, "0", "Joins between leaves shuffle both sides"),
-    test("STOA_CHAOS_SECONDS", Takes::Number, "12", "Duration of the chaos test"),
-    test("STOA_CHAOS_SEED", Takes::Number, "1", "Faults of the chaos test"),
-    test("STOA_KILL_ROUNDS", Takes::Number, "set by each test", "How often tests of failover and durability kill nodes"),
+    production("STOA_PARTITIONS", Takes::Count, "one per core", "Embedded mode: default number of partitions for new tables"),
+    production("STOA_SEGMENT_ROWS", Takes::Count, "1048576", "Maximum rows per segment; capped at the default"),
+    production("STOA_FLUSH_ROWS", Takes::Count, "65536", "In-memory rows per partition that trigger a flush to a segment"),
+    production(
+        "STOA_MERGE_BYTES",
+        Takes::Count,
+        "268435456",
+        "Maximum bytes of row data in memory per background merge (compaction)",
+    ),
+    production("STOA_MERGE_REST", Takes::Ratio, "1", "Pause after a background merge, as a multiple of its duration"),
+    production("STOA_CHECKPOINT_BYTES", Takes::Count, "268435456", "Write-ahead log size that triggers a checkpoint, in bytes"),
+    production("STOA_HISTORY", Takes::Path, "~/.stoa_history", "History file of the SQL shell"),
+    test("STOA_FSYNC", Takes::Switch, "1", "0 disables fsync; a machine crash can then lose commits"),
+    test("STOA_EAGER_MAINTENANCE", Takes::Switch, "0", "Flush, merge and write a manifest after every commit"),
+    test("STOA_VECTOR_SIZE", Takes::Count, "4096", "Rows per batch passed between operators"),
+    test("STOA_HASH_ZERO", Takes::Switch, "0", "Force all hash values to collide"),
+    test("STOA_SERIALIZE_STATES", Takes::Switch, "0", "Serialize and deserialize partial aggregate states"),
+    test("STOA_SPILL", Takes::Switch, "0", "Force operators to spill to disk"),
+    test("STOA_NO_FAST_PATHS", Takes::Switch, "0", "Decode columns instead of operating on encoded data"),
+    test("STOA_ALWAYS_SHUFFLE", Takes::Switch, "0", "Shuffle both inputs of distributed joins"),
+    test("STOA_CHAOS_SECONDS", Takes::Number, "12", "Duration of the chaos test, in seconds"),
+    test("STOA_CHAOS_SEED", Takes::Number, "1", "Seed of the chaos test"),
+    test("STOA_KILL_ROUNDS", Takes::Number, "set by each test", "Number of kill rounds in the failover and durability tests"),
     test("STOA_SIMULATION_SEED", Takes::Number, "1", "First seed of the simulation"),
-    test("STOA_SIMULATION_SEEDS", Takes::Number, "50", "Number of seeds of the simulation"),
-    test("STOA_MODEL_SEED", Takes::Number, "1", "First seed of the model test of the storage"),
-    test("STOA_MODEL_STEPS", Takes::Number, "12000", "Steps of the model test of the storage"),
-    test("STOA_PLAN_CACHE_SEED", Takes::Number, "1", "Seed of the differential test of the plan cache"),
-    test("STOA_CORRELATED_SEED", Takes::Number, "1", "Queries of the test of correlated subqueries"),
-    test("STOA_FUZZ_CASES", Takes::Number, "400", "Changed messages that are sent to nodes"),
-    test("STOA_WRITER_DIRECTORY", Takes::Path, "", "Set by the durability test for its own process: the data directory"),
-    test("STOA_WRITER_ROUND", Takes::Number, "", "Set by the durability test for its own process: the round"),
-    test("STOA_WRITE_GOLDEN", Takes::One, "", "Tests of `stoa-rpc` write golden messages that are missing"),
-    test("STOA_REGENERATE", Takes::One, "", "Tests of `stoa-columnstore` write the golden data directory anew"),
-    test("STOA_WRITE_DOCS", Takes::One, "", "Tests of `stoa` write this page anew"),
-    test("STOA_SCHEMAS", Takes::Path, "schema/capnp", "Folder of the schemas that the example client in Python reads"),
+    test("STOA_SIMULATION_SEEDS", Takes::Number, "50", "Number of simulation seeds to run"),
+    test("STOA_MODEL_SEED", Takes::Number, "1", "First seed of the storage model test"),
+    test("STOA_MODEL_STEPS", Takes::Number, "12000", "Number of steps in the storage model test"),
+    test("STOA_PLAN_CACHE_SEED", Takes::Number, "1", "Seed of the differential plan cache test"),
+    test("STOA_CORRELATED_SEED", Takes::Number, "1", "Seed of the correlated subquery test"),
+    test("STOA_FUZZ_CASES", Takes::Number, "400", "Number of mutated messages that the fuzz test sends to nodes"),
+    test("STOA_WRITER_DIRECTORY", Takes::Path, "", "Internal: data directory of the durability test's child process"),
+    test("STOA_WRITER_ROUND", Takes::Number, "", "Internal: round number of the durability test's child process"),
+    test("STOA_WRITE_GOLDEN", Takes::One, "", "Write missing golden messages in the `stoa-rpc` tests"),
+    test("STOA_REGENERATE", Takes::One, "", "Regenerate the golden data directory in the `stoa-columnstore` tests"),
+    test("STOA_WRITE_DOCS", Takes::One, "", "Regenerate the tables in configuration.md and functions.md in the `stoa` tests"),
+    test("STOA_SCHEMAS", Takes::Path, "schema/capnp", "Schema directory for the example Python client"),
 ];
 
 const fn production(name: &'static str, takes: Takes, default: &'static str, meaning: &'static str) -> Variable {
@@ -113,12 +118,12 @@ impl Takes {
         match self {
             Takes::Level => "scalar, avx2 or avx512",
             Takes::Durability => "sync or async",
-            Takes::Count => "a whole number above 0",
-            Takes::Ratio => "a number that is not negative",
+            Takes::Count => "a positive integer",
+            Takes::Ratio => "a non-negative number",
             Takes::Switch => "0 or 1",
             Takes::One => "1",
             Takes::Path => "a path",
-            Takes::Number => "a whole number",
+            Takes::Number => "an integer",
         }
     }
 }
@@ -132,7 +137,10 @@ pub fn check(get: impl Fn(&str) -> Option<OsString>) -> Result<()> {
         let Some(value) = get(name) else { continue };
         let value = value.to_string_lossy();
         if !takes.accepts(&value) {
-            return Err(Error::Invalid(format!("{name} is '{value}' in the environment: it takes {}", takes.words())));
+            return Err(Error::Invalid(format!(
+                "invalid value '{value}' for environment variable {name}: expected {}",
+                takes.words()
+            )));
         }
     }
     Ok(())
@@ -156,7 +164,7 @@ mod tests {
             ("STOA_FSYNC", ""),
         ] {
             let error = with(name, value).unwrap_err().to_string();
-            assert!(error.starts_with(&format!("{name} is '{value}' in the environment: it takes ")), "{error}");
+            assert!(error.starts_with(&format!("invalid value '{value}' for environment variable {name}: expected ")), "{error}");
         }
     }
 }

@@ -7,60 +7,60 @@ use super::backups::BackupsCommand;
 /// The commands of `stoa admin`.
 #[derive(Debug, Subcommand)]
 pub enum AdminCommand {
-    /// Add an empty leaf
+    /// Add an empty leaf to the cluster
     AddLeaf {
-        /// Where it listens, HOST:PORT
+        /// Address of the leaf (HOST:PORT)
         address: String,
-        /// Availability group, 1 or 2 [default: the smaller one]
+        /// Availability group, 1 or 2 [default: the smaller group]
         #[arg(long, value_name = "N")]
         group: Option<u8>,
     },
-    /// Remove a leaf
+    /// Move a leaf's partitions to other leaves and remove it from the cluster
     RemoveLeaf {
-        /// Where it listens
+        /// Address of the leaf (HOST:PORT)
         address: String,
-        /// Also if it has partitions, which are off line then
+        /// Remove the leaf without moving its data; partitions with no other copy go offline
         #[arg(long)]
         force: bool,
     },
-    /// Add a coordinator that runs and has no part in a cluster
+    /// Add a running coordinator that does not belong to a cluster yet
     AddCoordinator {
-        /// Where it listens
+        /// Address of the coordinator (HOST:PORT)
         address: String,
     },
-    /// Remove a coordinator
+    /// Remove a coordinator from the cluster
     RemoveCoordinator {
-        /// Where it listens
+        /// Address of the coordinator (HOST:PORT)
         address: String,
     },
-    /// Make a database
+    /// Create a database
     CreateDatabase {
-        /// Its name
+        /// Database name
         name: String,
-        /// Do nothing if it exists
+        /// Do not fail if the database already exists
         #[arg(long)]
         if_not_exists: bool,
-        /// Into how many partitions its tables are cut [default: a core of the coordinator for each leaf]
+        /// Number of partitions [default: number of leaves times the coordinator's cores]
         #[arg(long, value_name = "N")]
         partitions: Option<u32>,
-        /// Copies of every partition
+        /// Copies of each partition, 1 or 2 [default: 2 if both availability groups have leaves, otherwise 1]
         #[arg(long, value_name = "N")]
         redundancy: Option<u8>,
-        /// Rows count before they are on disk: a crash of the machine may lose the last tenth of a second
+        /// Acknowledge commits before they reach disk; a machine crash can lose the last 100 ms of commits
         #[arg(long = "async")]
         asynchronous: bool,
     },
-    /// Drop a database with all that is in it
+    /// Drop a database and all its data
     DropDatabase {
-        /// Its name
+        /// Database name
         name: String,
-        /// Do nothing if it does not exist
+        /// Do not fail if the database does not exist
         #[arg(long)]
         if_exists: bool,
     },
-    /// End a statement, on whichever coordinator it runs
+    /// Cancel a running statement on any coordinator
     Kill {
-        /// Its number in the list of processes
+        /// Query ID, as shown by `stoa admin processes`
         query: u64,
     },
     /// List the leaves
@@ -69,135 +69,141 @@ pub enum AdminCommand {
     Coordinators,
     /// List the databases
     Databases,
-    /// List the partitions of a database and where they are
+    /// List the partitions of a database and the leaves that store them
     Partitions {
-        /// The database [default: --database]
+        /// Database name [default: --database]
+        #[arg(value_name = "DATABASE")]
         of: Option<String>,
     },
-    /// Compare the copies on each leaf with the catalog
+    /// Compare the partition copies on each leaf with the catalog
     Status,
-    /// List what runs on all coordinators
+    /// List the running statements on all coordinators
     Processes,
-    /// Take a leaf out, to work on it: replicas take over
+    /// Detach a leaf for maintenance; its partitions fail over to their replicas
     DetachLeaf {
-        /// Where it listens
+        /// Address of the leaf (HOST:PORT)
         address: String,
-        /// Also if a partition has no other copy, which is off line then
+        /// Detach even if partitions without a replica would go offline
         #[arg(long)]
         force: bool,
     },
-    /// Let a leaf that was taken out take part again, with the copies that it has
+    /// Reattach a detached leaf with its existing data
     AttachLeaf {
-        /// Where it listens [default: all that were taken out]
+        /// Address of the leaf (HOST:PORT) [default: all detached leaves]
         address: Option<String>,
     },
-    /// Spread copies and masters evenly over the leaves, and replace lost copies
+    /// Distribute masters and replicas evenly across the leaves and replace lost copies
     Rebalance {
-        /// The database [default: all]
+        /// Database name [default: all databases]
+        #[arg(value_name = "DATABASE")]
         of: Option<String>,
-        /// Together with the copies and masters of the other databases, so that many small ones are not all on the same leaves
+        /// Take other databases into account, so that small databases do not all use the same leaves
         #[arg(long)]
         full: bool,
-        /// Only show what would be done
+        /// Show the plan without executing it
         #[arg(long)]
         explain: bool,
     },
-    /// Give partitions without a replica one; nothing else moves
+    /// Create missing replicas without moving other partitions
     RestoreRedundancy {
-        /// The database
+        /// Database name
+        #[arg(value_name = "DATABASE")]
         of: String,
-        /// Only show what would be done
+        /// Show the plan without executing it
         #[arg(long)]
         explain: bool,
     },
-    /// List the steps that are left of what moves copies
+    /// List the remaining steps of a rebalance
     RebalanceStatus {
-        /// The database [default: all]
+        /// Database name [default: all databases]
+        #[arg(value_name = "DATABASE")]
         of: Option<String>,
     },
-    /// End what moves copies: no further step begins
+    /// Cancel a rebalance; no further steps are started
     CancelRebalance {
-        /// The database [default: all]
+        /// Database name [default: all databases]
+        #[arg(value_name = "DATABASE")]
         of: Option<String>,
     },
-    /// What is about backups
+    /// Backup and restore commands
     #[command(flatten)]
     Backups(BackupsCommand),
-    /// After the loss of all coordinators: make the catalog of new ones from the copies on the leaves, and show it first
+    /// Rebuild the catalog from the leaves after losing all coordinators
     Recover {
-        /// A leaf, HOST:PORT; all that are left
+        /// Address of a surviving leaf; repeat for every surviving leaf
         #[arg(long = "leaf", value_name = "HOST:PORT", required = true)]
         leaves: Vec<String>,
-        /// Only show what would be done
+        /// Show the plan without executing it
         #[arg(long)]
         explain: bool,
-        /// Do not ask before it is done
+        /// Do not ask for confirmation
         #[arg(long, conflicts_with = "explain")]
         yes: bool,
     },
-    /// Remove copies on leaves that the catalog does not know
+    /// Delete orphans: partition copies on leaves that are not in the catalog
     ClearOrphans {
-        /// Only list them
+        /// List the orphans without deleting them
         #[arg(long)]
         explain: bool,
     },
-    /// Make a user. Once there is one, clients need a user and a password
+    /// Create a user; creating the first user turns on authentication
     CreateUser {
-        /// Its name
+        /// User name
         name: String,
-        /// Its password
+        /// Password of the new user
         #[arg(long, value_name = "PASSWORD", env = "STOA_NEW_PASSWORD", default_value = "", hide_default_value = true)]
         #[arg(hide_env_values = true)]
         identified_by: String,
-        /// Do nothing if it exists
+        /// Do not fail if the user already exists
         #[arg(long)]
         if_not_exists: bool,
     },
-    /// Drop a user with all that it may do
+    /// Drop a user and their privileges
     DropUser {
-        /// Its name
+        /// User name
         name: String,
-        /// Do nothing if it does not exist
+        /// Do not fail if the user does not exist
         #[arg(long)]
         if_exists: bool,
     },
     /// Change the password of a user; users may change their own
     SetPassword {
-        /// Its name
+        /// User name
         name: String,
-        /// The new password
+        /// New password
         #[arg(long, value_name = "PASSWORD", env = "STOA_NEW_PASSWORD", hide_env_values = true)]
         identified_by: String,
     },
-    /// Allow a user something
+    /// Grant privileges to a user
     Grant {
-        /// SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, CLUSTER, or ALL of them
+        /// Comma-separated privileges (SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, CLUSTER, FILE), or ALL
         #[arg(required = true, value_delimiter = ',')]
         privileges: Vec<String>,
-        /// On what: '*.*', 'DATABASE.*', DATABASE.TABLE, or TABLE of --database
-        #[arg(long, value_parser = parse_scope)]
+        /// Scope: `*.*`, `DATABASE.*`, `DATABASE.TABLE`, or `TABLE` in --database
+        #[arg(long, value_name = "SCOPE", value_parser = parse_scope)]
         on: Scope,
-        /// The user
-        #[arg(long)]
+        /// User name
+        #[arg(long, value_name = "USER")]
         to: String,
     },
-    /// Take from a user what it was allowed
+    /// Revoke privileges from a user
     Revoke {
-        /// SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, CLUSTER, or ALL of them
+        /// Comma-separated privileges (SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, CLUSTER, FILE), or ALL
         #[arg(required = true, value_delimiter = ',')]
         privileges: Vec<String>,
-        /// On what: '*.*', 'DATABASE.*', DATABASE.TABLE, or TABLE of --database
-        #[arg(long, value_parser = parse_scope)]
+        /// Scope: `*.*`, `DATABASE.*`, `DATABASE.TABLE`, or `TABLE` in --database
+        #[arg(long, value_name = "SCOPE", value_parser = parse_scope)]
         on: Scope,
-        /// The user
-        #[arg(long)]
+        /// User name
+        #[arg(long, value_name = "USER")]
         from: String,
     },
     /// List the users
     Users,
-    /// List what a user may do
+    /// List the privileges of a user
     Grants {
-        /// The user [default: --user]
+        /// User name [default: --user]
+        #[arg(value_name = "USER")]
         of: Option<String>,
     },
 }

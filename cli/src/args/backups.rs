@@ -5,65 +5,69 @@ use clap::{ArgGroup, Subcommand};
 /// The commands of `stoa admin` that are about backups.
 #[derive(Debug, Subcommand)]
 pub enum BackupsCommand {
-    /// Copy a database, as of one point in time, while writing goes on
+    /// Take a consistent online backup of a database
     Backup {
-        /// The database
+        /// Database name
+        #[arg(value_name = "DATABASE")]
         of: String,
-        /// A folder that every node has under this path, or s3://BUCKET/PREFIX
-        #[arg(long, value_name = "PLACE")]
+        /// Backup location: a directory shared by all nodes under the same path, or s3://BUCKET/PREFIX
+        #[arg(long, value_name = "LOCATION")]
         to: String,
-        /// Copy only what the backups that are there already lack
+        /// Copy only data that earlier backups in this location do not contain
         #[arg(long)]
         incremental: bool,
     },
-    /// Make a database what it was in a backup of it, usually the newest one in a place
+    /// Restore a database from a backup
     Restore {
-        /// The database
+        /// Name of the database in the backup
+        #[arg(value_name = "DATABASE")]
         of: String,
-        /// Where its backups are
-        #[arg(long, value_name = "PLACE")]
+        /// Backup location: a directory or s3://BUCKET/PREFIX
+        #[arg(long, value_name = "LOCATION")]
         from: String,
-        /// An older backup, by its name
+        /// Name of the backup to restore [default: the latest]
         #[arg(long, value_name = "NAME")]
         backup: Option<String>,
-        /// What it is called from now on [default: its own name]
+        /// Name of the restored database [default: the original name]
         #[arg(long = "as", value_name = "NAME")]
         new_name: Option<String>,
     },
-    /// List the backups in a place
+    /// List the backups in a location
     Backups {
-        /// The place
+        /// Backup location: a directory or s3://BUCKET/PREFIX
+        #[arg(value_name = "LOCATION")]
         place: String,
     },
-    /// Read everything that the backups in a place need, and list what is missing or damaged
+    /// Verify the backups in a location and list missing or corrupt files
     CheckBackups {
-        /// The place
+        /// Backup location: a directory or s3://BUCKET/PREFIX
+        #[arg(value_name = "LOCATION")]
         place: String,
-        /// Only this one
+        /// Verify only this backup
         #[arg(long, value_name = "NAME")]
         backup: Option<String>,
     },
-    /// Remove a backup, and the segments that no other one needs
+    /// Delete a backup and the segments that no other backup uses
     DropBackup {
-        /// Its name
+        /// Backup name
         backup: String,
-        /// The place that it is in
-        #[arg(long = "in", value_name = "PLACE")]
+        /// Backup location: a directory or s3://BUCKET/PREFIX
+        #[arg(long = "in", value_name = "LOCATION")]
         place: String,
-        /// Also if it seems that it is being made
+        /// Delete the backup even if it appears to be in progress
         #[arg(long)]
         force: bool,
     },
-    /// Remove old backups, and the segments that no other one needs
+    /// Delete old backups and the segments that no other backup uses
     #[command(group(ArgGroup::new("kept").required(true).args(["keep", "keep_days"])))]
     DropBackups {
-        /// The place that they are in
-        #[arg(long = "in", value_name = "PLACE")]
+        /// Backup location: a directory or s3://BUCKET/PREFIX
+        #[arg(long = "in", value_name = "LOCATION")]
         place: String,
-        /// Keep the newest N of each database
+        /// Keep the latest N backups of each database
         #[arg(long, value_name = "N")]
         keep: Option<u32>,
-        /// Keep those of the last N days, and the newest of each database
+        /// Keep backups from the last N days, and the latest backup of each database
         #[arg(long, value_name = "N")]
         keep_days: Option<u32>,
     },

@@ -7,16 +7,16 @@ use clap::Args;
 /// `stoa certificates`.
 #[derive(Debug, Args)]
 pub struct CertificatesArgs {
-    /// Folder of the authority, ca.pem and ca-key.pem, made if it has none; each node gets a folder in it
+    /// Output directory, with the CA (ca.pem and ca-key.pem, created if missing) and one subdirectory per node
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,
-    /// A node: the host name or IP address by which others reach it, or several with commas between them
+    /// Host name or IP address of each node; separate alternative names of one node with commas
     #[arg(required = true, value_name = "HOST[,HOST...]")]
     pub nodes: Vec<String>,
-    /// Days for which the certificates are valid
+    /// Validity period of the certificates, in days
     #[arg(long, value_name = "N", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=36500))]
     pub days: u32,
-    /// Replace the keys of these nodes too; without it a key that is there stays, and gets a new certificate
+    /// Generate new private keys for these nodes instead of reusing existing keys
     #[arg(long)]
     pub new_keys: bool,
 }

@@ -52,10 +52,10 @@ fn stronger<'a>(matches: &ArgMatches, one: &'a str, other: &'a str) -> Result<&'
     if place(one) != place(other) {
         return Ok(if place(one) > place(other) { one } else { other });
     }
-    let (place, way_out) = match place(one) {
-        ValueSource::CommandLine => ("on the command line", "leave one out"),
-        ValueSource::EnvVariable => ("in the environment", "say one of them on the command line, or unset one"),
-        _ => ("in the configuration file", "say one of them on the command line, or take one out"),
+    let (place, hint) = match place(one) {
+        ValueSource::CommandLine => ("on the command line", "remove one of them"),
+        ValueSource::EnvVariable => ("in the environment", "remove one of them, or choose one on the command line"),
+        _ => ("in the configuration file", "remove one of them, or choose one on the command line"),
     };
-    Err(format!("--{one} and --{other} are both {place}, and only one can be: {way_out}"))
+    Err(format!("--{one} and --{other} cannot both be set {place}: {hint}"))
 }

@@ -13,12 +13,12 @@ pub struct LoadArgs {
     /// Engine options.
     #[command(flatten)]
     pub engine: EngineArgs,
-    /// The table
+    /// Target table
     pub table: String,
-    /// Files: CSV, TSV and other delimited text, JSON, each also as .gz or .zst, Parquet, Arrow, workbooks; `-` is standard input
+    /// Input files: CSV, TSV, .tbl or JSON (optionally .gz or .zst), Parquet, Arrow or .xlsx; `-` reads standard input
     #[arg(required = true)]
     pub files: Vec<PathBuf>,
-    /// Create the table, with the columns of all files, in types that keep their values
+    /// Create the table, inferring column names and types from the files
     #[arg(long)]
     pub create: bool,
     /// How the files are written.
@@ -28,63 +28,63 @@ pub struct LoadArgs {
 
 /// How files are written. What no option names is found out, and shown.
 #[derive(Debug, Default, Args)]
-#[command(next_help_heading = "How the files are written, where that is not found out rightly")]
+#[command(next_help_heading = "File format options (override automatic detection)")]
 pub struct FileArgs {
-    /// Between two fields, e.g. `;` or `\t`; `none`: each line is one text
+    /// Field delimiter, e.g. `;` or `\t`; `none` reads each line as one field
     #[arg(long, value_name = "C", value_parser = |text: &str| Options::check("delimiter", text))]
     pub delimiter: Option<String>,
-    /// The character that encloses fields, or `none`
+    /// Quote character, or `none`
     #[arg(long, value_name = "C", value_parser = |text: &str| Options::check("quote", text))]
     pub quote: Option<String>,
-    /// The character that makes text of a quote or of itself, where quotes are not written twice
+    /// Escape character, for files that escape quotes instead of doubling them
     #[arg(long, value_name = "C", value_parser = |text: &str| Options::check("escape", text))]
     pub escape: Option<String>,
-    /// A field that is NULL if it is not in quotes; may be given several times
+    /// Unquoted string to read as NULL; can be repeated
     #[arg(long, value_name = "TEXT")]
     pub null: Vec<String>,
-    /// The first line of each file names its columns: they are matched by name, or by position where the table has none of the names
+    /// Read the first line of each file as a header; columns are matched by name, or by position if no name matches
     #[arg(long)]
     pub header: bool,
-    /// The first line is a row
+    /// Read the first line as data
     #[arg(long, conflicts_with = "header")]
     pub no_header: bool,
-    /// Lines in front of the header or the first row
+    /// Number of lines to skip before the header or first row
     #[arg(long, value_name = "N")]
     pub skip: Option<u64>,
-    /// Lines that begin with this character are none
+    /// Skip lines starting with this character
     #[arg(long, value_name = "C", value_parser = |text: &str| Options::check("comment", text))]
     pub comment: Option<String>,
-    /// Comments also follow the last field of a row
+    /// Also allow comments after the last field of a row
     #[arg(long)]
     pub inline_comments: bool,
-    /// Blanks around fields are not part of them
+    /// Trim spaces around fields
     #[arg(long)]
     pub trim: bool,
-    /// The sheet of a workbook [default: the first with several columns]
+    /// Excel worksheet to read [default: the first visible sheet with more than one column]
     #[arg(long, value_name = "NAME")]
     pub sheet: Option<String>,
-    /// The encoding of the text, e.g. windows-1252 [default: UTF-8, or UTF-16 if the text begins so]
+    /// Character encoding, e.g. windows-1252 [default: UTF-8, or UTF-16 if detected]
     #[arg(long, value_name = "NAME", value_parser = |text: &str| Options::check("encoding", text))]
     pub encoding: Option<String>,
-    /// The decimal point: `.` or `,`
+    /// Decimal separator: `.` or `,`
     #[arg(long, value_name = "C", value_parser = |text: &str| Options::check("decimal", text))]
     pub decimal: Option<String>,
-    /// Between groups of three digits, or `none`
+    /// Thousands separator, or `none`
     #[arg(long, value_name = "C", value_parser = |text: &str| Options::check("thousands", text))]
     pub thousands: Option<String>,
-    /// The order of day, month and year: `dmy`, `mdy`, `ymd`, a pattern like DD/MM/YYYY, or `text` to keep dates as they are
+    /// Date format: `dmy`, `mdy`, `ymd`, a pattern such as DD/MM/YYYY, or `text` to keep dates as strings
     #[arg(long, value_name = "ORDER", value_parser = |text: &str| Options::check("date_format", text))]
     pub date_format: Option<String>,
-    /// The format: csv, tsv, json, parquet or arrow [default: by the content]
+    /// File format: csv, tsv, json, jsonl, parquet or arrow [default: detected from the content]
     #[arg(long, value_name = "FORMAT", value_parser = |text: &str| Options::check("format", text))]
     pub format: Option<String>,
-    /// Rows may be short: the columns that they do not have are NULL
+    /// Fill missing trailing columns with NULL
     #[arg(long)]
     pub null_padding: bool,
-    /// Leave out up to so many rows that do not fit; they are kept in FILE.rejected, with the reason
+    /// Skip up to N invalid rows and write them, with the reason, to FILE.rejected
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub skip_bad_rows: u64,
-    /// With --create: look at all rows for types, not at some
+    /// With --create, infer types from all rows instead of a sample
     #[arg(long)]
     pub all_rows: bool,
 }

@@ -13,31 +13,31 @@ pub struct ServeArgs {
     /// Engine options; `--password` is the one that clients need.
     #[command(flatten)]
     pub engine: EngineArgs,
-    /// Serve clients of the MySQL protocol here; port 0 takes a free one
+    /// Address for MySQL clients; port 0 selects a free port
     #[arg(long, value_name = "HOST:PORT", env = "STOA_MYSQL_LISTEN", default_value = "127.0.0.1:3306")]
     pub mysql_listen: String,
-    /// Serve the console, a page for browsers, here [default: 127.0.0.1:8040, or a free port if that is taken]
+    /// Address of the web console [default: 127.0.0.1:8040, or a free port if it is in use]
     #[arg(long, value_name = "HOST:PORT", env = "STOA_HTTP")]
     pub http: Option<String>,
-    /// Serve clients of Arrow Flight SQL, ADBC for example, here [default: 127.0.0.1:31337, or a free port if that is taken]
+    /// Address for Arrow Flight SQL (ADBC) clients [default: 127.0.0.1:31337, or a free port if it is in use]
     #[arg(long, value_name = "HOST:PORT", env = "STOA_FLIGHT")]
     pub flight: Option<String>,
-    /// Folder whose files statements may read and write, or address whose files they may read; may be given several times
+    /// Directory (read and write) or URL prefix (read only) that SQL may access; also restricts backup locations; can be repeated
     #[arg(long, value_name = "DIR", env = "STOA_FILES", value_delimiter = ',')]
     pub files: Vec<PathBuf>,
     /// Maximum number of connections
     #[arg(long, value_name = "N", env = "STOA_CONNECTIONS", default_value_t = 1024)]
     pub connections: usize,
-    /// Seconds that running statements have to end when the server shuts down; then they are cancelled
+    /// Grace period at shutdown before running statements are cancelled, in seconds
     #[arg(long, value_name = "SECONDS", env = "STOA_SHUTDOWN_TIMEOUT", default_value_t = 10.0, value_parser = super::nodes::parse_seconds)]
     pub shutdown_timeout: f64,
-    /// Certificate that clients see, in PEM: they can connect by TLS, and those on other machines have to
+    /// TLS certificate of the server (PEM); when set, remote clients must use TLS
     #[arg(long, value_name = "FILE", env = "STOA_TLS_CERT", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
-    /// Private key of the certificate, in PEM
+    /// Private key for --tls-cert (PEM)
     #[arg(long, value_name = "FILE", env = "STOA_TLS_KEY", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
-    /// Listen beyond this machine even without TLS or a password
+    /// Allow listening on non-loopback addresses without TLS or a password
     #[arg(long, env = "STOA_INSECURE", value_parser = BoolishValueParser::new())]
     pub insecure: bool,
 }

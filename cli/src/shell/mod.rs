@@ -22,14 +22,14 @@ use crate::statements::Statements;
 use crate::{Result, output};
 
 const HELP: &str = "\
-Statements end with ';' and may span lines. Ctrl-C cancels a running query, Ctrl-D leaves.
-  \\d           tables and views
-  \\d NAME      columns of a table
-  \\timing      show or hide how long statements take
-  \\format F    table, csv, json, tsv or arrow
-  \\i FILE      run the statements of a file
-  \\q           leave
-  \\?           this help";
+Statements end with ';' and may span lines. Ctrl-C cancels a running query, Ctrl-D exits.
+  \\d           list tables and views
+  \\d NAME      describe a table or view
+  \\timing      toggle statement timing
+  \\format F    set the output format: table, csv, json, tsv, arrow or none
+  \\i FILE      run the statements in a file
+  \\q           quit
+  \\?           show this help";
 
 /// What the user has set.
 struct Shell<'a> {
@@ -116,7 +116,7 @@ impl Shell<'_> {
             "d" => self.statements(&format!("DESCRIBE `{}`", argument.replace('`', "``")))?,
             "format" => match <Format as clap::ValueEnum>::from_str(argument, true) {
                 Ok(format) => self.format = format,
-                Err(_) => crate::outln!("formats are table, csv, json, tsv, arrow, none"),
+                Err(_) => crate::outln!("available formats: table, csv, json, tsv, arrow, none"),
             },
             "i" => {
                 let file = std::fs::File::open(argument).map_err(crate::Error::file(argument))?;
@@ -125,7 +125,7 @@ impl Shell<'_> {
                     self.statements(&part.text).map_err(|error| part.locate(error))?;
                 }
             }
-            _ => crate::outln!("there is no command \\{name}\n{HELP}"),
+            _ => crate::outln!("unknown command \\{name}\n{HELP}"),
         }
         Ok(())
     }
