@@ -13,12 +13,12 @@ use super::{cell, code, repository, with_tables};
 use crate::engine::{Engine, Setup};
 
 fn example(example: Option<&(&str, &str)>) -> String {
-    example.map(|(call, result)| format!("`{}` is `{}`", cell(call), cell(result))).unwrap_or_default()
+    example.map(|(call, result)| format!("`{}` → `{}`", cell(call), cell(result))).unwrap_or_default()
 }
 
-/// The tables of all families, and of what is another spelling.
-fn tables() -> [(&'static str, String); 2] {
-    const HEAD: &str = "| function | meaning | example |\n|---|---|---|\n";
+/// The generated tables, by marker name.
+fn tables() -> [(&'static str, String); 3] {
+    const HEAD: &str = "| Function | Description | Example |\n|---|---|---|\n";
     let mut functions = String::new();
     for (title, members) in FAMILIES.iter().filter(|(title, _)| !title.is_empty()) {
         let _ = write!(functions, "### {title}\n\n{HEAD}");
@@ -46,12 +46,18 @@ fn tables() -> [(&'static str, String); 2] {
             example(spelling.example.as_ref())
         );
     }
-    for defined in DEFINED.iter().filter(|defined| defined.example.is_some()) {
+    let mut aliases = "| Function | Definition |\n|---|---|\n".to_owned();
+    // Names that contain a space are internal.
+    for defined in DEFINED.iter().filter(|defined| !defined.name.contains(' ')) {
         let usage = format!("{}({})", defined.name, defined.parameters.join(", "));
         let meaning = defined.meaning.map_or_else(|| code(defined.body), str::to_owned);
-        let _ = writeln!(spellings, "| {} | {} | {} |", code(&usage), cell(&meaning), example(defined.example.as_ref()));
+        let _ = if defined.example.is_some() {
+            writeln!(spellings, "| {} | {} | {} |", code(&usage), cell(&meaning), example(defined.example.as_ref()))
+        } else {
+            writeln!(aliases, "| {} | {} |", code(&usage), cell(&meaning))
+        };
     }
-    [("functions", functions), ("spellings", spellings)]
+    [("functions", functions), ("spellings", spellings), ("aliases", aliases)]
 }
 
 #[test]
@@ -64,7 +70,7 @@ fn the_page_is_current() {
         return;
     }
     let how = "STOA_WRITE_DOCS=1 cargo test -p stoa --lib documentation_tests";
-    assert!(written == current, "docs/functions.md is out of date; this writes its tables: {how}");
+    assert!(written == current, "docs/functions.md is out of date; regenerate it with: {how}");
 }
 
 #[test]

@@ -6,12 +6,12 @@ family! {
     /// Functions that choose one of their arguments.
     ConditionFunction {
         Coalesce "coalesce" / "ifnull" / "nvl" (value: Common) -> Gives::First, [repeats, own_nulls, fallible],
-            "The first value that is not NULL.", "coalesce(NULL, 2, 3)" => "2";
+            "Returns the first non-NULL argument.", "coalesce(NULL, 2, 3)" => "2";
         NullIf "nullif" (value: Common, other: Common) -> Gives::First, [own_nulls],
-            "NULL if both values are equal, else the first.", "nullif(1, 1)" => "NULL", "nullif(1, 2)" => "1";
+            "Returns NULL if the arguments are equal, otherwise `value`.", "nullif(1, 1)" => "NULL", "nullif(1, 2)" => "1";
         Greatest "greatest" (value: Common) -> Gives::First, [repeats, own_nulls],
-            "The largest value that is not NULL.", "greatest(1, NULL, 3)" => "3";
+            "Returns the largest argument, ignoring NULLs.", "greatest(1, NULL, 3)" => "3";
         Least "least" (value: Common) -> Gives::First, [repeats, own_nulls],
-            "The smallest value that is not NULL.", "least(1, NULL, 3)" => "1";
+            "Returns the smallest argument, ignoring NULLs.", "least(1, NULL, 3)" => "1";
     }
 }

@@ -61,8 +61,8 @@ type Members = fn() -> Vec<Function>;
 
 /// The functions of each family under the title that they have in the documentation; operators are no functions there.
 pub const FAMILIES: [(&str, Members); 8] = [
-    ("Conditions", || ConditionFunction::ALL.iter().copied().map(Function::Condition).collect()),
-    ("Text", || TextFunction::ALL.iter().copied().map(Function::Text).collect()),
+    ("Conditional functions", || ConditionFunction::ALL.iter().copied().map(Function::Condition).collect()),
+    ("Strings", || TextFunction::ALL.iter().copied().map(Function::Text).collect()),
     ("Regular expressions", || PatternFunction::ALL.iter().copied().map(Function::Pattern).collect()),
     ("Numbers", || NumberFunction::ALL.iter().copied().map(Function::Number).collect()),
     ("Dates and times", || TimeFunction::ALL.iter().copied().map(Function::Time).collect()),
@@ -187,6 +187,6 @@ mod tests {
         assert_eq!(left.pass(&[text, DataType::Null]), Ok(vec![text, DataType::Int64]));
         assert_eq!(left.pass(&[text]), Err("left(text, length) does not take 1 argument".into()));
         let error = left.pass(&[text, DataType::Date]).unwrap_err();
-        assert_eq!(error, "left(text, length): length is an integer, not a DATE");
+        assert_eq!(error, "left(text, length): length must be an integer, not a DATE");
     }
 }

@@ -178,7 +178,8 @@ impl Signature {
         }
         let parameters = self.parameters.iter().chain(self.parameters.last().into_iter().cycle());
         let pass = |(parameter, given): (&Parameter, &DataType)| {
-            let wrong = || format!("{}: {} is {}, not {}", self.usage(), parameter.name, parameter.takes.words(), words(*given));
+            let wrong =
+                || format!("{}: {} must be {}, not {}", self.usage(), parameter.name, parameter.takes.words(), words(*given));
             parameter.takes.pass(*given).ok_or_else(wrong)
         };
         let mut passed = parameters.clone().zip(given).map(pass).collect::<Result<Vec<_>, _>>()?;
@@ -186,7 +187,8 @@ impl Signature {
             parameters.zip(&mut passed).filter(|(parameter, _)| parameter.takes == Takes::Common).map(|(_, ty)| ty).collect();
         let types: Vec<DataType> = shared.iter().map(|ty| **ty).collect();
         let common = common_type(&types);
-        let common = common.ok_or_else(|| format!("{}: {} have no common type: cast them", self.usage(), listed(&types)))?;
+        let common =
+            common.ok_or_else(|| format!("{}: {} have no common type: add an explicit cast", self.usage(), listed(&types)))?;
         let common = if common == DataType::Null { DataType::Utf8 } else { common };
         shared.iter_mut().for_each(|ty| **ty = common);
         Ok(passed)
@@ -236,8 +238,8 @@ impl Takes {
     fn words(self) -> &'static str {
         match self {
             Takes::Any | Takes::Common => "any value",
-            Takes::Text => "a text",
-            Takes::Bytes => "a text or BINARY",
+            Takes::Text => "a string",
+            Takes::Bytes => "a string or BINARY",
             Takes::Integer => "an integer",
             Takes::Double | Takes::Number | Takes::Fraction => "a number",
             Takes::Time | Takes::DateOrTime => "a DATE or TIMESTAMP",
@@ -265,7 +267,7 @@ fn words(ty: DataType) -> &'static str {
         DataType::Time => "a TIME",
         DataType::Timestamp | DataType::Instant => "a TIMESTAMP",
         DataType::Interval => "an INTERVAL",
-        DataType::Utf8 => "a text",
+        DataType::Utf8 => "a string",
         DataType::Json => "JSON",
         DataType::Uuid => "a UUID",
         DataType::Binary => "a BINARY",

@@ -10,9 +10,9 @@ pub struct Defined {
     pub parameters: &'static [&'static str],
     /// What it stands for.
     pub body: &'static str,
-    /// The same for people, where the body is long.
+    /// Description for the manual, which shows the body if there is none.
     pub meaning: Option<&'static str>,
-    /// A call and its result; none for what has another name in the documentation.
+    /// A call and its result; functions without one are listed as compatibility aliases.
     pub example: Option<(&'static str, &'static str)>,
 }
 
@@ -45,18 +45,24 @@ pub const DEFINED: &[Defined] = &[
         "CASE WHEN regexp_like(name, '^[a-z_][a-z0-9_]*$') THEN name ELSE '\"' || replace(name, '\"', '\"\"') || '\"' END",
         ("quote_ident('My column')", "\"My column\""),
     )
-    .meaning("the text as a name of a statement"),
+    .meaning("Quotes an identifier unless it is a plain lowercase name. Keywords are not quoted."),
     of("quote_nullable", &["value"], "coalesce(quote_literal(value), 'NULL')", ("quote_nullable(NULL)", "NULL")),
     same("quote", &["value"], "coalesce(quote_literal(value), 'NULL')"),
-    of("regexp_full_match", &["text", "pattern"], "regexp_like(text, '^(?:' || pattern || ')$')", ("regexp_full_match('abc', 'a.')", "false")),
+    of("regexp_full_match", &["text", "pattern"], "regexp_like(text, '^(?:' || pattern || ')$')", ("regexp_full_match('abc', 'a.')", "false"))
+        .meaning("True if the pattern matches the entire string."),
     same("prefix", &["text", "part"], "starts_with(text, part)"),
     same("suffix", &["text", "part"], "ends_with(text, part)"),
-    of("convert_from", &["bytes", "encoding"], "CAST(bytes AS TEXT)", ("convert_from(x'616263', 'UTF8')", "abc")),
-    of("convert_to", &["text", "encoding"], "CAST(text AS BLOB)", ("hex(convert_to('abc', 'UTF8'))", "616263")),
-    of("xor", &["a", "b"], "a ^ b", ("xor(5, 3)", "6")),
-    of("isinf", &["x"], "abs(x) = CAST('inf' AS DOUBLE)", ("isinf(1e0)", "false")),
-    of("isfinite", &["x"], "CAST(x AS TEXT) NOT IN ('inf', '-inf', 'NaN')", ("isfinite(1e0)", "true")),
-    of("clock_timestamp", &[], "now()", ("clock_timestamp() IS NULL", "false")),
+    of("convert_from", &["bytes", "encoding"], "CAST(bytes AS TEXT)", ("convert_from(x'616263', 'UTF8')", "abc"))
+        .meaning("Decodes bytes as UTF-8. `encoding` is ignored."),
+    of("convert_to", &["text", "encoding"], "CAST(text AS BLOB)", ("hex(convert_to('abc', 'UTF8'))", "616263"))
+        .meaning("Encodes a string as UTF-8. `encoding` is ignored."),
+    of("xor", &["a", "b"], "a ^ b", ("xor(5, 3)", "6")).meaning("Bitwise exclusive OR."),
+    of("isinf", &["x"], "abs(x) = CAST('inf' AS DOUBLE)", ("isinf(1e0)", "false"))
+        .meaning("True if `x` is positive or negative infinity."),
+    of("isfinite", &["x"], "CAST(x AS TEXT) NOT IN ('inf', '-inf', 'NaN')", ("isfinite(1e0)", "true"))
+        .meaning("True if `x` is neither infinite nor NaN."),
+    of("clock_timestamp", &[], "now()", ("clock_timestamp() IS NULL", "false"))
+        .meaning("Equivalent to `now()`; does not advance during a statement."),
     of(
         "justify_hours",
         &["span"],
@@ -65,7 +71,7 @@ pub const DEFINED: &[Defined] = &[
          + (extract(hour FROM span) % 24 * 3600 + extract(minute FROM span) * 60 + extract(second FROM span)) * INTERVAL '1 second'",
         ("justify_hours(INTERVAL '27 hours')", "1 days 3 hours"),
     )
-    .meaning("24 hours of an INTERVAL become a day"),
+    .meaning("Converts each 24 hours of an interval to one day."),
     of(
         "justify_days",
         &["span"],
@@ -74,7 +80,7 @@ pub const DEFINED: &[Defined] = &[
          + (extract(hour FROM span) * 3600 + extract(minute FROM span) * 60 + extract(second FROM span)) * INTERVAL '1 second'",
         ("justify_days(INTERVAL '35 days')", "1 mons 5 days"),
     )
-    .meaning("30 days of an INTERVAL become a month"),
+    .meaning("Converts each 30 days of an interval to one month."),
     of("justify_interval", &["span"], "justify_days(justify_hours(span))", ("justify_interval(INTERVAL '29 days 27 hours')", "1 mons 3 hours")),
     of(
         "period_add",
@@ -82,26 +88,27 @@ pub const DEFINED: &[Defined] = &[
         "(period DIV 100 * 12 + period % 100 - 1 + months) DIV 12 * 100 + (period DIV 100 * 12 + period % 100 - 1 + months) % 12 + 1",
         ("period_add(202411, 2)", "202501"),
     )
-    .meaning("a month that is written as its year and number, some months later"),
+    .meaning("Adds months to a period in YYYYMM format."),
     of(
         "period_diff",
         &["period", "other"],
         "(period DIV 100 - other DIV 100) * 12 + period % 100 - other % 100",
         ("period_diff(202501, 202411)", "2"),
     )
-    .meaning("the months between two that are written so"),
+    .meaning("Months from `other` to `period`, both in YYYYMM format."),
     of(
         "to_seconds",
         &["time"],
         "to_days(time) * 86400 + time_to_sec(CAST(CAST(time AS TIMESTAMP) AS TIME))",
         ("to_seconds('2024-01-01')", "63871286400"),
     )
-    .meaning("the seconds from the year 0 to a time"),
-    of("epoch_us", &["time"], "CAST(round(extract(epoch FROM time) * 1000000) AS BIGINT)", ("epoch_us(DATE '1970-01-02')", "86400000000")),
+    .meaning("Seconds since year 0."),
+    of("epoch_us", &["time"], "CAST(round(extract(epoch FROM time) * 1000000) AS BIGINT)", ("epoch_us(DATE '1970-01-02')", "86400000000"))
+        .meaning("Microseconds since the Unix epoch."),
     of("date_sub", &["unit", "since", "time"], "timestampdiff(unit, since, time)", ("date_sub('month', DATE '2024-01-31', DATE '2024-03-30')", "1")),
     same("datesub", &["unit", "since", "time"], "timestampdiff(unit, since, time)"),
     of("to_hours", &["count"], "count * INTERVAL '1 hour'", ("to_hours(2)", "2 hours"))
-        .meaning("an INTERVAL; so are `to_years`, `to_quarters`, `to_months`, `to_weeks`, `to_minutes`, `to_milliseconds`, `to_microseconds`"),
+        .meaning("Builds an interval of `count` hours."),
     same("to_years", &["count"], "count * INTERVAL '1 year'"),
     same("to_quarters", &["count"], "count * INTERVAL '3 months'"),
     same("to_months", &["count"], "count * INTERVAL '1 month'"),
@@ -114,10 +121,13 @@ pub const DEFINED: &[Defined] = &[
         &["width", "time"],
         "date_bin(width, time, CASE WHEN extract(year FROM CAST(width AS INTERVAL)) + extract(month FROM CAST(width AS INTERVAL)) = 0
                                     THEN TIMESTAMP '2000-01-03' ELSE TIMESTAMP '2000-01-01' END)",
-    ),
+    )
+    .meaning("Like `date_bin`, with origin 2000-01-03 (2000-01-01 for months)."),
     same("millisecond", &["time"], "date_part('microsecond', time) DIV 1000"),
-    of("days_in_month", &["time"], "day(last_day(time))", ("days_in_month(DATE '2024-02-01')", "29")),
-    of("isoyear", &["time"], "yearweek(time, 3) DIV 100", ("isoyear(DATE '2024-12-30')", "2025")),
+    of("days_in_month", &["time"], "day(last_day(time))", ("days_in_month(DATE '2024-02-01')", "29"))
+        .meaning("Number of days in the month."),
+    of("isoyear", &["time"], "yearweek(time, 3) DIV 100", ("isoyear(DATE '2024-12-30')", "2025"))
+        .meaning("ISO 8601 week-numbering year."),
     same("century", &["time"], "extract(century FROM time)"),
     same("decade", &["time"], "extract(decade FROM time)"),
     same("millennium", &["time"], "extract(millennium FROM time)"),
@@ -132,11 +142,14 @@ pub const DEFINED: &[Defined] = &[
               THEN round(x * 0.5, digits) * 2 ELSE round(x, digits) END",
         ("round_even(2.345, 2)", "2.34"),
     )
-    .meaning("as `round`, but halves go to the even digit"),
+    .meaning("Like `round`, but ties round to the even digit (banker's rounding)."),
     same("roundbankers", &["x", "digits"], "round_even(x, digits)"),
-    of("even", &["x"], "ceil(abs(x) / 2e0) * 2 * sign(x)", ("even(-2.1)", "-4.0")),
-    of("safe_divide", &["a", "b"], "CAST(a AS DOUBLE) / nullif(b, 0)", ("safe_divide(1, 0)", "NULL")),
-    of("div0", &["a", "b"], "CASE WHEN b = 0 THEN 0 ELSE CAST(a AS DOUBLE) / b END", ("div0(1, 0)", "0.0")),
+    of("even", &["x"], "ceil(abs(x) / 2e0) * 2 * sign(x)", ("even(-2.1)", "-4.0"))
+        .meaning("Rounds away from zero to an even integer value."),
+    of("safe_divide", &["a", "b"], "CAST(a AS DOUBLE) / nullif(b, 0)", ("safe_divide(1, 0)", "NULL"))
+        .meaning("Floating-point division; NULL if `b` is zero."),
+    of("div0", &["a", "b"], "CASE WHEN b = 0 THEN 0 ELSE CAST(a AS DOUBLE) / b END", ("div0(1, 0)", "0.0"))
+        .meaning("Floating-point division; 0 if `b` is zero."),
     of("to_base", &["number", "base"], "conv(number, 10, base)", ("to_base(255, 16)", "FF")),
     of("equal_null", &["a", "b"], "a IS NOT DISTINCT FROM b", ("equal_null(NULL, NULL)", "true")),
     same(
@@ -146,8 +159,9 @@ pub const DEFINED: &[Defined] = &[
                 CASE WHEN first < 0 THEN char_length(text) + first + 1 ELSE first END)",
     ),
     of("datefromparts", &["year", "month", "day"], "make_date(year, month, day)", ("datefromparts(2024, 2, 29)", "2024-02-29")),
-    of("make_timestamp", &["microseconds"], "to_timestamp_micros(microseconds) AT TIME ZONE 'UTC'", ("make_timestamp(1500)", "1970-01-01 00:00:00.001500")),
-    of("geomean", &["x"], "exp(avg(ln(x)))", ("geomean(4)", "4.0")),
+    of("make_timestamp", &["microseconds"], "to_timestamp_micros(microseconds) AT TIME ZONE 'UTC'", ("make_timestamp(1500)", "1970-01-01 00:00:00.001500"))
+        .meaning("Converts microseconds since the Unix epoch to a TIMESTAMP in UTC."),
+    of("geomean", &["x"], "exp(avg(ln(x)))", ("geomean(4)", "4.0")).meaning("Aggregate: geometric mean."),
     same("geometric_mean", &["x"], "exp(avg(ln(x)))"),
     of(
         "weighted_avg",
@@ -155,22 +169,29 @@ pub const DEFINED: &[Defined] = &[
         "CAST(sum(x * weight) AS DOUBLE) / nullif(sum(CASE WHEN x IS NOT NULL THEN weight END), 0)",
         ("weighted_avg(3, 2)", "3.0"),
     )
-    .meaning("the average in which each row counts with its weight"),
-    of("sem", &["x"], "stddev_pop(x) / sqrt(count(x))", ("sem(1)", "0.0")),
-    of("mad", &["x"], "list_mad(array_agg(x))", ("mad(1)", "0.0")),
-    of("entropy", &["x"], "coalesce(list_entropy(array_agg(x)), 0)", ("entropy('a')", "0.0")),
-    of("histogram", &["x"], "list_histogram(array_agg(x))", ("histogram('a')", "{\"a\":1}")),
-    of("approx_top_k", &["x", "k"], "list_top_k(array_agg(x), k)", ("approx_top_k('a', 2)", "[\"a\"]")),
+    .meaning("Aggregate: weighted average."),
+    of("sem", &["x"], "stddev_pop(x) / sqrt(count(x))", ("sem(1)", "0.0"))
+        .meaning("Aggregate: standard error of the mean, using the population standard deviation."),
+    of("mad", &["x"], "list_mad(array_agg(x))", ("mad(1)", "0.0")).meaning("Aggregate: median absolute deviation."),
+    of("entropy", &["x"], "coalesce(list_entropy(array_agg(x)), 0)", ("entropy('a')", "0.0"))
+        .meaning("Aggregate: Shannon entropy, in bits."),
+    of("histogram", &["x"], "list_histogram(array_agg(x))", ("histogram('a')", "{\"a\":1}"))
+        .meaning("Aggregate: an object that maps each distinct value to its count."),
+    of("approx_top_k", &["x", "k"], "list_top_k(array_agg(x), k)", ("approx_top_k('a', 2)", "[\"a\"]"))
+        .meaning("Aggregate: the `k` most frequent values, computed exactly."),
     of(
         "arg_max",
         &["x", "key", "n"],
         "array_slice(array_agg(x ORDER BY key DESC) FILTER (WHERE x IS NOT NULL AND key IS NOT NULL), 1, n)",
         ("arg_max('a', 1, 2)", "[\"a\"]"),
     )
-    .meaning("an array of x in the n rows with the largest keys; so have `max_by`, `arg_min` and `min_by`"),
-    same("max_by", &["x", "key", "n"], "array_slice(array_agg(x ORDER BY key DESC) FILTER (WHERE x IS NOT NULL AND key IS NOT NULL), 1, n)"),
-    same("arg_min", &["x", "key", "n"], "array_slice(array_agg(x ORDER BY key) FILTER (WHERE x IS NOT NULL AND key IS NOT NULL), 1, n)"),
-    same("min_by", &["x", "key", "n"], "array_slice(array_agg(x ORDER BY key) FILTER (WHERE x IS NOT NULL AND key IS NOT NULL), 1, n)"),
+    .meaning("Aggregate: array of `x` from the `n` rows with the largest keys."),
+    same("max_by", &["x", "key", "n"], "array_slice(array_agg(x ORDER BY key DESC) FILTER (WHERE x IS NOT NULL AND key IS NOT NULL), 1, n)")
+        .meaning("Aggregate: array of `x` from the `n` rows with the largest keys."),
+    same("arg_min", &["x", "key", "n"], "array_slice(array_agg(x ORDER BY key) FILTER (WHERE x IS NOT NULL AND key IS NOT NULL), 1, n)")
+        .meaning("Aggregate: array of `x` from the `n` rows with the smallest keys."),
+    same("min_by", &["x", "key", "n"], "array_slice(array_agg(x ORDER BY key) FILTER (WHERE x IS NOT NULL AND key IS NOT NULL), 1, n)")
+        .meaning("Aggregate: array of `x` from the `n` rows with the smallest keys."),
     same("collect_list", &["x"], "coalesce(array_agg(x) FILTER (WHERE x IS NOT NULL), json_array())"),
     same("collect_set", &["x"], "coalesce(array_agg(DISTINCT x) FILTER (WHERE x IS NOT NULL), json_array())"),
     same("approx_percentile", &["x", "share"], "approx_percentile_cont(x, share)"),
@@ -183,13 +204,15 @@ pub const DEFINED: &[Defined] = &[
         "json_set(document, path || '[1000000000]', value)",
         ("json_array_append('{\"a\": [1]}', '$.a', 2)", "{\"a\": [1,2]}"),
     )
-    .meaning("the document with a value at the end of an array"),
+    .meaning("Appends a value to the array at `path`."),
     of("jsonb_path_exists", &["document", "path"], "json_exists(document, path)", ("jsonb_path_exists('{\"a\": 1}', '$.a')", "true")),
     of("jsonb_path_query_first", &["document", "path"], "json_extract(document, path)", ("jsonb_path_query_first('{\"a\": 1}', '$.a')", "1")),
     same("is json", &["text", "kind"], "CASE WHEN NOT json_valid(text) THEN FALSE WHEN kind = 'value' THEN TRUE
          WHEN kind = 'scalar' THEN json_typeof(json_parse(text)) NOT IN ('object', 'array') ELSE json_typeof(json_parse(text)) = kind END"),
-    of("array_upper", &["array", "dimension"], "nullif(json_length(array), 0)", ("array_upper(ARRAY[5, 6], 1)", "2")),
-    of("array_lower", &["array", "dimension"], "CASE WHEN json_length(array) > 0 THEN 1 END", ("array_lower(ARRAY[5, 6], 1)", "1")),
+    of("array_upper", &["array", "dimension"], "nullif(json_length(array), 0)", ("array_upper(ARRAY[5, 6], 1)", "2"))
+        .meaning("Index of the last element; NULL for an empty array. `dimension` is ignored."),
+    of("array_lower", &["array", "dimension"], "CASE WHEN json_length(array) > 0 THEN 1 END", ("array_lower(ARRAY[5, 6], 1)", "1"))
+        .meaning("Returns 1, or NULL for an empty array. `dimension` is ignored."),
     same("list_sort", &["list"], "array_sort(list)"),
     same("list_distinct", &["list"], "array_distinct(list)"),
     same("list_reverse", &["list"], "array_reverse(list)"),
@@ -200,9 +223,12 @@ pub const DEFINED: &[Defined] = &[
     same("array_overlap", &["list", "other"], "json_overlaps(list, other)"),
     same("regexp_matches", &["text", "pattern"], "regexp_like(text, pattern)"),
     same("regexp_matches", &["text", "pattern", "flags"], "regexp_like(text, pattern, flags)"),
-    same("list_unique", &["list"], "json_length(array_distinct(array_remove(list, json('null'))))"),
-    of("list_min", &["list"], "json_part(\"extreme element\"(list, 0))", ("list_min(ARRAY[10, 9])", "9")).meaning("the smallest element"),
-    of("list_max", &["list"], "json_part(\"extreme element\"(list, 1))", ("list_max(ARRAY['a', 'b'])", "b")).meaning("the largest element"),
+    same("list_unique", &["list"], "json_length(array_distinct(array_remove(list, json('null'))))")
+        .meaning("Number of distinct non-NULL elements."),
+    of("list_min", &["list"], "json_part(\"extreme element\"(list, 0))", ("list_min(ARRAY[10, 9])", "9"))
+        .meaning("Smallest non-NULL element."),
+    of("list_max", &["list"], "json_part(\"extreme element\"(list, 1))", ("list_max(ARRAY['a', 'b'])", "b"))
+        .meaning("Largest non-NULL element."),
     same("array_min", &["list"], "list_min(list)"),
     same("array_max", &["list"], "list_max(list)"),
     same("list_cat", &["list", "other"], "array_cat(list, other)"),
@@ -213,12 +239,15 @@ pub const DEFINED: &[Defined] = &[
                    array_slice(array_sort(list), json_length(array_remove(list, json('null'))) + 1))",
         ("list_reverse_sort(ARRAY[1, NULL, 2])", "[2,1,null]"),
     )
-    .meaning("the elements from the largest down, NULLs last"),
-    of("array_pop_back", &["list"], "array_slice(list, 1, -2)", ("array_pop_back(ARRAY[1, 2])", "[1]")),
-    of("array_pop_front", &["list"], "array_slice(list, 2)", ("array_pop_front(ARRAY[1, 2])", "[2]")),
+    .meaning("Sorts an array in descending order, NULLs last."),
+    of("array_pop_back", &["list"], "array_slice(list, 1, -2)", ("array_pop_back(ARRAY[1, 2])", "[1]"))
+        .meaning("Removes the last element."),
+    of("array_pop_front", &["list"], "array_slice(list, 2)", ("array_pop_front(ARRAY[1, 2])", "[2]"))
+        .meaning("Removes the first element."),
     same("array_push_back", &["list", "value"], "array_append(list, value)"),
     same("array_push_front", &["list", "value"], "array_prepend(value, list)"),
-    of("array_union", &["list", "other"], "array_distinct(array_cat(list, other))", ("array_union(ARRAY[1, 2], ARRAY[2, 3])", "[1,2,3]")),
+    of("array_union", &["list", "other"], "array_distinct(array_cat(list, other))", ("array_union(ARRAY[1, 2], ARRAY[2, 3])", "[1,2,3]"))
+        .meaning("Distinct elements that occur in either array."),
     same("array_has_any", &["list", "other"], "json_overlaps(list, other)"),
     same("array_to_json", &["list"], "to_json(list)"),
     of("list_cosine_distance", &["list", "other"], "1 - list_cosine_similarity(list, other)", ("list_cosine_distance(ARRAY[1], ARRAY[2])", "0.0")),
@@ -228,7 +257,7 @@ pub const DEFINED: &[Defined] = &[
     of("map_contains", &["object", "key"], "jsonb_exists(object, key)", ("map_contains({'a': 1}, 'a')", "true")),
     same("struct_extract", &["object", "key"], "object -> key"),
     of("list_extract", &["list", "place"], "json_part(array_slice(list, place, place), 0)", ("list_extract(ARRAY['a', 'b'], 2)", "b"))
-        .meaning("the element at a place of an array, from 1 on, or below 0 from its end"),
+        .meaning("Returns the element at a 1-based index. Negative indexes count from the end."),
     same("list_element", &["list", "place"], "list_extract(list, place)"),
     same("array_extract", &["list", "place"], "list_extract(list, place)"),
     same("list_first", &["list"], "list_extract(list, 1)"),
@@ -241,7 +270,7 @@ pub const DEFINED: &[Defined] = &[
         r#"list_filter(array_distinct(list), "the element" -> json_overlaps(other, json_array("the element")))"#,
         ("array_intersect(ARRAY[1, 2], ARRAY[2, 3])", "[2]"),
     )
-    .meaning("the distinct elements that both arrays have"),
+    .meaning("Distinct elements that occur in both arrays."),
     same("list_intersect", &["list", "other"], "array_intersect(list, other)"),
     of(
         "array_except",
@@ -249,7 +278,7 @@ pub const DEFINED: &[Defined] = &[
         r#"list_filter(array_distinct(list), "the element" -> (NOT json_overlaps(other, json_array("the element"))))"#,
         ("array_except(ARRAY[1, 2], ARRAY[2, 3])", "[1]"),
     )
-    .meaning("those that the first one alone has"),
+    .meaning("Distinct elements of `list` that do not occur in `other`."),
     of(
         "flatten",
         &["lists"],
@@ -257,7 +286,7 @@ pub const DEFINED: &[Defined] = &[
                  unnest("the list") WITH ORDINALITY AS "the parts"("the part", "place within") ORDER BY "its place", "place within")"#,
         ("flatten(ARRAY[ARRAY[1, 2], ARRAY[3]])", "[1,2,3]"),
     )
-    .meaning("the elements of the arrays in an array, as one"),
+    .meaning("Concatenates an array of arrays into one array."),
     of(
         "map",
         &["keys", "entries"],
@@ -266,8 +295,9 @@ pub const DEFINED: &[Defined] = &[
             JOIN unnest(entries) WITH ORDINALITY AS "the entries"("the entry", "same place") ON "its place" = "same place")"#,
         ("map(ARRAY['a', 'b'], ARRAY[1, 2])", "{\"a\":1,\"b\":2}"),
     )
-    .meaning("an object with these keys and values"),
-    same("map_values", &["object"], r#"ARRAY(SELECT "the entry" FROM json_each(object) AS "the entries"("the key", "the entry"))"#),
+    .meaning("Builds an object from an array of keys and an array of values."),
+    same("map_values", &["object"], r#"ARRAY(SELECT "the entry" FROM json_each(object) AS "the entries"("the key", "the entry"))"#)
+        .meaning("Returns the values of an object as an array."),
     same("base64", &["value"], "to_base64(value)"),
     of("fdiv", &["a", "b"], "CAST(a AS DOUBLE) / b", ("fdiv(7, 2)", "3.5")),
     of(
@@ -280,7 +310,7 @@ pub const DEFINED: &[Defined] = &[
               ELSE CAST(round(bytes / 1099511627776e0) AS BIGINT) || ' TB' END",
         ("pg_size_pretty(123456789)", "118 MB"),
     )
-    .meaning("a number of bytes for people"),
+    .meaning("Formats a size in bytes, kB, MB, GB or TB (powers of 1024)."),
     of(
         "format_bytes",
         &["bytes"],
@@ -291,11 +321,12 @@ pub const DEFINED: &[Defined] = &[
               ELSE printf('%.1f TiB', bytes / 1099511627776e0) END",
         ("format_bytes(16384)", "16.0 KiB"),
     )
-    .meaning("the same with units of 1024"),
-    of("parse_filename", &["path"], "regexp_replace(path, '^.*[/\\\\]', '')", ("parse_filename('a/b/c.csv')", "c.csv")),
+    .meaning("Formats a size in bytes, KiB, MiB, GiB or TiB."),
+    of("parse_filename", &["path"], "regexp_replace(path, '^.*[/\\\\]', '')", ("parse_filename('a/b/c.csv')", "c.csv"))
+        .meaning("Last component of a file path."),
     same("element_at", &["object", "key"], "object -> key"),
     same("map_keys", &["object"], "json_keys(object)"),
-    same("set_config", &["name", "value", "is_local"], "value"),
+    same("set_config", &["name", "value", "is_local"], "value").meaning("Returns `value` without changing any setting."),
     same("isnull", &["value"], "value IS NULL"),
     same("isnull", &["value", "other"], "coalesce(value, other)"),
     same("strlen", &["text"], "octet_length(text)"),
