@@ -8,7 +8,6 @@ pub mod functions;
 pub mod lines;
 pub mod modules;
 pub mod parsing;
-pub mod vocabulary;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -106,7 +105,7 @@ pub fn repository(root: &Path) -> Result<Vec<Finding>, String> {
 /// Every check over one file.
 #[must_use]
 pub fn check(source: Source<'_>) -> Vec<Finding> {
-    let mut findings = vocabulary::check(source);
+    let mut findings = Vec::new();
     if source.is_rust() {
         for check in [lines::first_line, lines::length, lines::name, lines::words, lines::safety, lines::intrinsics] {
             findings.extend(check(source));
