@@ -33,6 +33,9 @@ import pyarrow.parquet
 from suites.layouts import SHARD_KEYS, declaration
 from suites.suite import Suite
 
+MAX_COMPARED_ROWS = 200_000
+"""Larger results are compared by row and column count only."""
+
 
 class Engine(Protocol):
     """`query` gives the rows of a query, `run` drops them."""
@@ -48,10 +51,10 @@ class Stoa:
     """One process, which reads statements from a pipe. Rows that are measured are counted in it, as those of the peers, which run in this
     process, need no pipe either."""
 
-    def __init__(self, args: argparse.Namespace) -> None:
+    def __init__(self, args: argparse.Namespace, data: pathlib.Path | None = None) -> None:
         self.stoa = args.stoa
         self.layout = args.layout
-        self.options = ["--data", str(fresh(args.work / "stoa")), "--threads", str(args.threads)]
+        self.options = ["--data", str(data or fresh(args.work / "stoa")), "--threads", str(args.threads)]
         self.process: subprocess.Popen[bytes] | None = None
         self.format = ""
 
@@ -104,9 +107,9 @@ class Stoa:
 class OnCluster(Stoa):
     """The same on a coordinator and two leaves, which share the machine's processors."""
 
-    def __init__(self, args: argparse.Namespace) -> None:
-        super().__init__(args)
-        self.cluster: Any = importlib.import_module("cluster").Cluster(args.stoa, fresh(args.work / "cluster"), 1, 2)
+    def __init__(self, args: argparse.Namespace, data: pathlib.Path | None = None) -> None:
+        super().__init__(args, data)
+        self.cluster: Any = importlib.import_module("cluster").Cluster(args.stoa, data or fresh(args.work / "cluster"), 1, 2)
         atexit.register(self.cluster.stop)
         self.options = ["--connect", self.cluster.connect()]
 
@@ -207,7 +210,7 @@ def same(mine: pyarrow.Table, other: pyarrow.Table) -> bool:
 
     if (mine.num_rows, mine.num_columns) != (other.num_rows, other.num_columns):
         return False
-    if mine.num_rows > 200_000:
+    if mine.num_rows > MAX_COMPARED_ROWS:
         return True
     return all(close(a, b) for left, right in zip(rows(mine), rows(other), strict=True) for a, b in zip(left, right, strict=True))
 
