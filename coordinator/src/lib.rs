@@ -1,5 +1,7 @@
 //! A coordinator: the cluster as a store for sessions of the engine, the supervision of leaves, administration, and the services of the
 //! node.
+//!
+//! On disk, `node.json` holds the coordinator's id and `catalog/raft.redb` the Raft log and catalog snapshots.
 
 mod access;
 mod admin;

@@ -2,6 +2,8 @@
 //!
 //! A [`Session`] takes text and gives rows. Where the tables are is the store's business: [`Embedded`] has them in this process, and a
 //! cluster is another store, which this crate does not know. The feature `backup` adds BACKUP, RESTORE and what is about backups.
+//!
+//! `ClusterStore` covers what a cluster has besides tables, such as users and nodes.
 
 mod activity;
 mod admin;

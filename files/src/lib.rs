@@ -1,6 +1,8 @@
 //! Rows from files and to files. What a file holds is found out from its content: its format, how its text is written, names and types of its columns.
 //! Then its rows come in the types of a table. A
 //! [`RowWriter`] writes what is read back equal. Nothing here knows the engine.
+//!
+//! Every detected property is one of the `Options`, so users can override it.
 
 mod arrays;
 mod arrow_file;

@@ -6,6 +6,8 @@
 //!   something runs when it is asked for, and once; its ticket refers to the stored result.
 //! - Rows come to the client from where it connected: there are no addresses of other nodes in a response.
 //! - What a client ingests is there as a whole, or not at all.
+//!
+//! A login creates a session and a token, which the client sends with every call.
 
 mod actions;
 mod calls;

@@ -11,6 +11,8 @@
 //! partitions that it reads look like one table. Invariants:
 //! - A query ends, and its resources are freed, when the coordinator drops it or the connection breaks.
 //! - Its memory, rows from other leaves included, is within one budget; going past it is that query's error.
+//!
+//! The combined table is cached for later queries until one of its partitions changes.
 
 mod backup;
 mod catalog_backup;

@@ -6,6 +6,9 @@
 //! [`codec`] turns a query into Cap'n Proto bytes and back: it is the form in which clients and coordinators submit plans.
 //!
 //! What it keeps true: every column of a query has one [`ColumnId`], defined by exactly one node and visible only above it.
+//!
+//! Only the front end sees dependent joins. Decoding turns untrusted bytes into a validated plan or an error, at a cost bounded
+//! by their length and the message limits.
 
 pub mod barrier;
 pub mod codec;

@@ -1,6 +1,8 @@
 //! From the front end's logical plan to the plan that runs: rules in a fixed order.
 //!
 //! What it keeps true: the rows of a query never change, only how they are found. In debug builds the plan is checked after every rule.
+//!
+//! On a cluster, the cost of a join order includes the data that moves between leaves.
 
 mod apart;
 mod cancellation;

@@ -4,6 +4,10 @@
 //! - The interpreter is free while a statement runs: every wait detaches from it.
 //! - No lock is held while the interpreter is waited for, nor the other way round.
 //! - A forked process has copies of all values here, but no threads: it uses none of them, and opens its places again.
+//!
+//! The crate is a workspace member in order to share the lock file, lints and build directory. With `abi3` and `extension-module`
+//! it needs no Python headers or library. It has no Rust tests, which would have to link to Python. It is the only user of the
+//! `ffi` feature of `arrow`, which a workspace build enables for all crates.
 
 mod columns;
 mod errors;

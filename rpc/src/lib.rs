@@ -8,6 +8,9 @@
 //! - Every call can end without the other side: by a deadline, by the caller's wish ([`ChunkSink::poll`]), by the connection's end.
 //! - Every queue is bounded: a writer that is faster than the reader waits.
 //! - A message is refused before it is built if it is larger than [`MAX_MESSAGE_BYTES`]; a node takes a limited number of connections and calls.
+//!
+//! Rows travel in chunks of about one megabyte, with a few in flight. Nodes use the `stoa-packing` format. Arrow IPC is used for
+//! clients that do not request packing, for older nodes, and for rows with intervals.
 
 pub mod admin;
 mod admission;

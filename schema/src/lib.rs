@@ -1,6 +1,9 @@
 //! Cap'n Proto schemas of Stoa and the code generated from them.
 //!
 //! The schemas are in `schema/capnp/`; the code in `src/generated/` is committed, so that building needs no `capnp` program.
+//!
+//! `plan.capnp` is public and append-only. `segment.capnp` describes a segment's footer, `manifest.capnp` the state of a data
+//! directory, and `log.capnp` the changes of a commit. `ci/generate.sh` regenerates the code, and CI checks that it is current.
 
 #[rustfmt::skip]
 #[path = "generated/manifest_capnp.rs"]

@@ -1,4 +1,7 @@
 //! A query on its leaves.
+//!
+//! A query whose only exchange is a gather takes one call per leaf, and the response carries the last rows if they are few. While
+//! it waits, the coordinator polls each leaf once per second for liveness and progress.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

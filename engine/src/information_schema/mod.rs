@@ -1,6 +1,8 @@
 //! `information_schema`: what there is, in tables with MySQL's names and columns.
 //!
 //! Each is made from the catalog when a query names it, with what the session's user may see. [`TABLES`] has all of them.
+//!
+//! SHOW statements are implemented as queries over these tables.
 
 mod columns;
 mod create;

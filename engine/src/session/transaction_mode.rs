@@ -1,4 +1,6 @@
 //! Autocommit and read-only, enforced for every statement and load before it writes.
+//!
+//! `Statement::access` classifies the statement.
 
 use stoa_admin::AdminCommand;
 use stoa_error::Cause;

@@ -1,4 +1,7 @@
 //! Rows between nodes, whose strings may be codes of dictionaries: one logical type in two forms of Arrow.
+//!
+//! Repeated strings travel as codes, with the dictionary entries that the chunk uses, unless the coordinator decodes the rows to
+//! forward them.
 
 use std::collections::HashSet;
 use std::sync::Arc;

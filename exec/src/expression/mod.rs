@@ -4,6 +4,8 @@
 //! and the [`Bounds`] of their operands. What it keeps true: a result is right for every input or an [`crate::Error::User`]; narrow
 //! decimals appear only where the bounds prove that they fit; a part that may fail is evaluated only for the rows that need it in
 //! AND, OR, CASE and COALESCE.
+//!
+//! Decimal arithmetic uses 64 bits if the bounds of the column, or else those of the batch, rule out overflow.
 
 mod arithmetic;
 mod bits;

@@ -2,6 +2,8 @@
 //!
 //! As in PostgreSQL, a query that uses them does not run in parallel. It gets one thread of its own, so numbers follow the order of the
 //! rows, and no shared worker waits for the transaction that advances a sequence.
+//!
+//! Plan nodes that call these functions are placed in the merge fragment, which has the session.
 
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Files as an external table.
+//!
+//! Workers share the stream of rows, and read it in file order if the sink preserves order.
 
 use std::sync::Arc;
 

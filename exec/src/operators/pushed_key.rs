@@ -1,4 +1,6 @@
 //! A key of a sort with a limit, in the terms of the columns further down in its pipeline.
+//!
+//! A scan computes these keys before it reads the other columns.
 
 use arrow::array::ArrayRef;
 

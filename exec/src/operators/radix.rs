@@ -1,4 +1,6 @@
 //! Radix partitioning: rows in parts by the lowest bits of their hashes, and shares of a part by further bits.
+//!
+//! An oversized part is split into shares. Small shares are spilled again, so that each need not read the whole part.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;

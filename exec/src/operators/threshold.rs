@@ -2,6 +2,8 @@
 //!
 //! Once `wanted` rows are known, a row whose first key sorts behind the last of them cannot be in the result. The filter only gets
 //! narrower; a scan that works with an older one reads more rows than it must, and never fewer.
+//!
+//! The scans of all partitions share one threshold.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
 //! UNION ALL without a copy of its rows: the morsels of all inputs are the parts of one source.
+//!
+//! This applies to inputs that scan tables. Other inputs run beforehand.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

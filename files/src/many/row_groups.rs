@@ -1,5 +1,7 @@
 //! Parquet files that the workers of a query decode themselves, a row group each: no thread waits for another, and rows are in the
 //! cache of the one that goes on with them.
+//!
+//! Dictionary-encoded strings stay encoded. The optimizer gets row counts and bounds from the footers.
 
 use std::sync::Arc;
 use std::thread::ThreadId;

@@ -3,6 +3,8 @@
 //!
 //! It is for patterns that repeat single characters alone. It gives up after work that is linear in the text, so that
 //! the automaton still bounds the time.
+//!
+//! The `regex` crate handles all other patterns, and calls that only test for a match.
 
 use memchr::memmem::Finder;
 use regex_syntax::hir::{ClassUnicode, Hir, HirKind, Look, Repetition};

@@ -3,6 +3,10 @@
 //! A table gets the ids of its columns when it is bound, and from there nothing compares names. A subquery that reads columns of the
 //! query around it names them as they are: it becomes the right side of a join that depends on its left one, and `stoa_plan::unnest`
 //! makes a plain join of that.
+//!
+//! Clauses are bound in logical order: FROM, WHERE, GROUP BY, windows, SELECT, ORDER BY. A `Scope` holds the names of a query and
+//! collects its aggregates, window functions and subqueries. Only a PIVOT without a value list reads rows during binding, through
+//! `Catalog::texts`.
 
 mod aggregates;
 mod arrays;

@@ -4,6 +4,9 @@
 //! the integers among the keys while these determine the rest, a hash table over words and strings), then every slot ([`slot`]) takes in
 //! its arguments column by column. What it keeps true: update, merge, serialization and their order do not change results (floating
 //! sums aside by rounding); an overflow is an error.
+//!
+//! DISTINCT within groups is a separate aggregation. Coarser grouping sets are computed from the finest one. Strings from a
+//! join's build side that serve only as group keys arrive as build row numbers.
 
 mod by_group;
 mod by_row;

@@ -1,6 +1,8 @@
 //! Ordered aggregation: where a table is stored in the order of the keys, a row is of the group of the one before it or of a new one, and no
 //! index is needed. Each worker has runs of groups that no other has, but for those at the ends of its morsels. The runs of all workers are
 //! put in order, and neighbouring ones are merged.
+//!
+//! This applies only to packed keys without strings.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,5 +1,7 @@
 //! Radix partitioning: rows that no worker's table would make fewer wait in parts by the hash of their keys, and one thread groups each
 //! part, in a table that fits the cache. What does not fit memory waits on disk.
+//!
+//! A part whose groups would exceed the cache is partitioned a second time.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -3,6 +3,8 @@
 //! Open addressing with linear probing. A slot has 32 bits: the row plus one, and in the bits that rows leave free a tag from the hash.
 //! Keys stay in their columns. All rows of a batch take one step at a time, without a branch, and their keys are compared column by
 //! column, so that cache misses overlap (vectorized probing). Threads insert at once, by compare-and-swap.
+//!
+//! Joins on strings or wide keys use this table. Workers build it together, and each dictionary entry is looked up once.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 

@@ -1,4 +1,6 @@
 //! Joins whose build side does not fit memory: the rows of both sides wait on disk in parts by their keys, and the join is made part by part.
+//!
+//! A spilled build side still publishes its runtime filters.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

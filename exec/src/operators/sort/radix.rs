@@ -1,6 +1,8 @@
 //! Radix sort of rows by their words, from the highest digit on.
 //!
 //! Each step divides the range of the words that are there, so that neither shared bits nor clusters of values cost steps of their own.
+//!
+//! A row's word consists of the bits in which the sort keys differ.
 
 use rayon::iter::{IndexedParallelIterator, IntoParallelIterator, ParallelIterator};
 use rayon::slice::{ParallelSlice, ParallelSliceMut};
