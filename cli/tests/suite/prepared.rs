@@ -65,7 +65,7 @@ fn values_reach_the_leaves_and_wrong_ones_are_refused() {
     refused(&[], "the statement has 1 parameter, but got 0 values");
     refused(&[P::Int(1), P::Int(2)], "got 2 values");
     refused(&[P::String("many".into())], "many");
-    refused(&[P::Decimal("1e5".into())], "parameter 1 is not a valid decimal: '1e5'");
+    refused(&[P::Decimal("1x5".into())], "parameter 1 is not a valid decimal: '1x5'");
     assert_eq!(shown(&one, &[P::Int(3)]), expected);
     let text = client.prepare("SHOW TABLES").unwrap();
     assert_eq!(shown(&text, &[]).split(',').next(), Some("t"));
