@@ -121,7 +121,7 @@ pub(crate) fn missing(name: &str) -> Error {
 pub(crate) fn create(database: &Arc<Database>, name: &str, if_not_exists: bool) -> Result<String> {
     if all(database).contains(&name.to_lowercase()) {
         if if_not_exists {
-            return Ok(format!("database {name} is there already"));
+            return Ok(format!("database {name} already exists, skipping"));
         }
         return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists")));
     }
@@ -136,7 +136,7 @@ pub(crate) fn create(database: &Arc<Database>, name: &str, if_not_exists: bool) 
 pub(crate) fn drop(database: &Arc<Database>, name: &str, if_exists: bool) -> Result<String> {
     let key = name.to_lowercase();
     if !all(database).contains(&key) {
-        return if if_exists { Ok(format!("there is no database {name}")) } else { Err(missing(name)) };
+        return if if_exists { Ok(format!("database {name} does not exist, skipping")) } else { Err(missing(name)) };
     }
     if key == FIRST {
         return Err(Error::Invalid(format!(

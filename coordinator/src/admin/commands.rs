@@ -38,13 +38,13 @@ impl ClusterAdmin {
         };
         let done = match command {
             AdminCommand::CreateDatabase { name, if_not_exists: true, .. } if self.catalog().database(name).is_ok() => {
-                format!("database {name} is there already")
+                format!("database {name} already exists, skipping")
             }
             AdminCommand::CreateDatabase { name, partitions, redundancy, asynchronous, .. } => {
                 self.create_database(name, *partitions, *redundancy, *asynchronous)?
             }
             AdminCommand::DropDatabase { name, if_exists: true } if self.catalog().database(name).is_err() => {
-                format!("there is no database {name}")
+                format!("database {name} does not exist, skipping")
             }
             AdminCommand::DropDatabase { name, .. } => self.drop_database(name)?,
             AdminCommand::AddLeaf { address, group } => {

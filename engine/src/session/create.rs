@@ -17,7 +17,7 @@ pub(super) fn create_table(session: &Session, written: &CreateTable, cancel: &Ca
     let create = &*ddl::with_common_key(session, written);
     let transaction = SchemaTransaction::begin(&*session.store, &[&create.name], cancel)?;
     if is_skipped(session, create) {
-        return Ok(format!("table {} is there already", create.name));
+        return Ok(format!("table {} already exists, skipping", create.name));
     }
     publish(session, transaction, create, None)?;
     let implicit = create.reference && !written.reference && session.store.cluster().is_some();
@@ -35,7 +35,7 @@ pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &Qu
     session.rewriting(cancel, || {
         let mut transaction = SchemaTransaction::begin(&*session.store, &[&table.name], cancel)?;
         if is_skipped(session, table) {
-            return Ok(format!("table {} is there already", table.name));
+            return Ok(format!("table {} already exists, skipping", table.name));
         }
         let bind = || stoa_sql::bind_table_query(query, &session.view());
         let (mut bound, mut arrays) = bind()?;

@@ -377,7 +377,7 @@ impl Session {
             Statement::DropTemporaryTable { .. } => return self.dispatch(statement, "", cancel, progress, out),
             Statement::RenameTables(pairs) => done(alter::rename_tables(self, pairs, cancel)?),
             Statement::CreateView { name, if_not_exists: true, .. } if self.store.view(name).is_some() => {
-                done(format!("view {name} is there already"))
+                done(format!("view {name} already exists, skipping"))
             }
             Statement::CreateView { name, or_replace, query, .. } => done(ddl::create_view(self, name, query, *or_replace)?),
             Statement::CreateTemporaryView { name, or_replace, if_not_exists, query } => {

@@ -94,7 +94,7 @@ pub(super) fn create(store: &dyn Store, def: TableDef, sequence: &CreateSequence
 pub(super) fn create_statement(session: &Session, sequence: &CreateSequence) -> Result<String> {
     let _exclusive = SchemaTransaction::begin(&*session.store, &[&sequence.name], &session.activity.cancel())?;
     if sequence.if_not_exists && session.store.table(&sequence.name).is_some_and(|def| is_sequence(&def)) {
-        return Ok(format!("sequence {} is there already", sequence.name));
+        return Ok(format!("sequence {} already exists, skipping", sequence.name));
     }
     create(&*session.store, definition(&sequence.name, false), sequence)?;
     Ok(format!("sequence {} created", sequence.name))

@@ -284,7 +284,7 @@ impl Session {
         }
         let is_there = self.temporary.view(database, name).is_some();
         if is_there && if_not_exists {
-            return Ok(format!("view {name} is there already"));
+            return Ok(format!("view {name} already exists, skipping"));
         }
         if is_there && !or_replace || self.temporary.name(database, name).is_some() {
             return Err(stoa_columnstore::Error::AlreadyExists(name.to_owned()).into());

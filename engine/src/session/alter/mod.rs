@@ -25,7 +25,7 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
     let renamed = clauses.iter().rev().find_map(|clause| if let AlterTable::RenameTable(to) = clause { Some(to) } else { None });
     let mut transaction = SchemaTransaction::begin(&*session.store, &[&alter.table, renamed.unwrap_or(&alter.table)], cancel)?;
     if alter.if_exists && session.store.table(&alter.table).is_none() {
-        return Ok(format!("there is no table {}: nothing altered", alter.table));
+        return Ok(format!("table {} does not exist, skipping", alter.table));
     }
     let table = alterable(session, &alter.table)?;
     let mut draft = Draft::of(session, &table, &clauses)?;
