@@ -49,6 +49,7 @@ step_mysql() {
         "$python" ci/clients.py --stoa "$stoa"
 }
 
+step_manual() { python3 ci/manual.py --stoa "$stoa"; }
 step_flight() { "$python" ci/flight.py --stoa "$stoa"; }
 step_statements() { "$python" ci/statements.py --stoa "$stoa"; }
 step_console() { "$python" ci/console.py --stoa "$stoa"; }
