@@ -203,8 +203,8 @@ def ingest_privileges(address: str, password: str) -> None:
         rows_of(root, "CREATE USER maker IDENTIFIED BY 'word'; GRANT CREATE ON stoa.* TO maker")
         with connect(address, "word", user="maker") as maker, maker.cursor() as cursor:
             expect(cursor.adbc_ingest("granted", seven, mode="create"), 1)
-            refused("lacks INSERT", cursor.adbc_ingest, "granted", seven, mode="append")
-            refused("lacks DROP", cursor.adbc_ingest, "granted", seven, mode="replace")
+            refused("may not use INSERT", cursor.adbc_ingest, "granted", seven, mode="append")
+            refused("may not use DROP", cursor.adbc_ingest, "granted", seven, mode="replace")
             for mode in ("create", "append", "replace"):
                 cursor.adbc_ingest("granted", seven, mode=mode, temporary=True)
         expect(rows_of(root, "SELECT * FROM granted"), [(7,)])

@@ -118,7 +118,7 @@ impl AuthContext<'_> {
         }
         self.check_login()?;
         let way_out = format!("GRANT {privilege} ON {scope} TO '{}'", self.user);
-        Err(Error::Denied(format!("permission denied: user '{}' lacks {privilege} on {scope}; use {way_out}", self.user)))
+        Err(Error::Denied(format!("permission denied: user '{}' may not use {privilege} on {scope}; run {way_out}", self.user)))
     }
 
     /// The user may do something with a table or view of the database.

@@ -105,7 +105,7 @@ fn commands_about_users() {
     // Users may see their own privileges and set their own password, but not those of others.
     assert!(as_user("ada", "of ada", &["admin", "grants"]).0);
     let denied = as_user("ada", "of ada", &["admin", "set-password", "boss", "--identified-by", "x"]);
-    assert!(!denied.0 && denied.1.contains("lacks CLUSTER"), "{}", denied.1);
+    assert!(!denied.0 && denied.1.contains("may not use CLUSTER"), "{}", denied.1);
     assert!(as_user("ada", "of ada", &["admin", "set-password", "ada", "--identified-by", "y"]).0);
     assert!(!as_user("ada", "of ada", &["admin", "grants"]).0);
     assert_eq!(ok(&["users"]).lines().count(), 3);

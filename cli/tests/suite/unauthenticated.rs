@@ -34,9 +34,9 @@ fn users_need_no_secret_and_nodes_do() {
     run(&boss, "CREATE USER ada IDENTIFIED BY 'of ada'; GRANT SELECT ON t TO ada").unwrap();
     let ada = log_in(&cluster, "ada", "of ada").unwrap();
     assert_eq!(ada.query("SELECT * FROM t").unwrap().batches[0].num_rows(), 1);
-    assert!(denied(ada.query("SHOW LEAVES")).contains("lacks CLUSTER"));
-    assert!(run(&ada, "SELECT * FROM s").unwrap_err().message.contains("lacks SELECT on stoa.s"));
-    assert!(denied(run(&ada, "CREATE DATABASE other")).contains("lacks CREATE"));
+    assert!(denied(ada.query("SHOW LEAVES")).contains("may not use CLUSTER"));
+    assert!(run(&ada, "SELECT * FROM s").unwrap_err().message.contains("may not use SELECT on stoa.s"));
+    assert!(denied(run(&ada, "CREATE DATABASE other")).contains("may not use CREATE"));
 
     for (user, password) in [("ada", ""), ("ada", "of boss"), ("nobody", ""), ("", ""), ("root", "")] {
         assert!(denied(log_in(&cluster, user, password)).contains("password authentication failed"), "{user}");

@@ -67,40 +67,40 @@ fn users_do_what_was_granted() {
     // A view shows what it shows, and no more of what is behind it.
     assert_eq!(users.ok("ada", "SELECT * FROM v"), "b\n42\n");
     let no = |sql: &str, what: &str| users.fails("ada", sql, what);
-    no("SELECT * FROM s", "lacks SELECT on stoa.s; use GRANT SELECT ON stoa.s TO 'ada'");
-    no("SELECT a FROM t WHERE a IN (SELECT a FROM s)", "lacks SELECT on stoa.s");
-    no("WITH x AS (SELECT * FROM s) SELECT * FROM x", "lacks SELECT on stoa.s");
+    no("SELECT * FROM s", "may not use SELECT on stoa.s; run GRANT SELECT ON stoa.s TO 'ada'");
+    no("SELECT a FROM t WHERE a IN (SELECT a FROM s)", "may not use SELECT on stoa.s");
+    no("WITH x AS (SELECT * FROM s) SELECT * FROM x", "may not use SELECT on stoa.s");
     // Temporary relations neither change a stored view nor lend their privileges to the table that they hide.
     let hidden = "CREATE TEMPORARY VIEW s AS SELECT 1 AS a";
     assert!(users.ok("ada", &format!("{hidden}; SELECT * FROM v")).ends_with("b\n42\n"));
-    no(&format!("{hidden}; SELECT * FROM public.s"), "lacks SELECT on stoa.s");
-    no("EXPLAIN SELECT * FROM s", "lacks SELECT on stoa.s");
-    no("CREATE VIEW w AS SELECT * FROM s", "lacks CREATE on stoa.*");
+    no(&format!("{hidden}; SELECT * FROM public.s"), "may not use SELECT on stoa.s");
+    no("EXPLAIN SELECT * FROM s", "may not use SELECT on stoa.s");
+    no("CREATE VIEW w AS SELECT * FROM s", "may not use CREATE on stoa.*");
     // A temporary view has the rights of its session, also when a name in it comes to mean another table.
     assert!(users.ok("ada", "CREATE TEMP VIEW w AS SELECT b FROM v; SELECT * FROM w").ends_with("b\n42\n"));
     let hides = "CREATE TEMP VIEW s AS SELECT 1 AS a; CREATE TEMP VIEW w AS SELECT a FROM s";
-    no(&format!("{hides}; DROP VIEW s; SELECT * FROM w"), "lacks SELECT on stoa.s");
-    no("PIVOT s ON a", "lacks SELECT on stoa.s");
-    no("INSERT INTO t VALUES (2)", "lacks INSERT on stoa.t");
-    no("DROP TABLE t", "lacks DROP on stoa.t");
-    no("DESCRIBE s", "lacks SELECT on stoa.s");
-    no("CREATE DATABASE d", "lacks CREATE on d.*");
-    no("DROP DATABASE other", "lacks DROP on other.*");
-    no("SHOW LEAVES; ADD LEAF '127.0.0.1:9'", "lacks CLUSTER on *.*");
-    no("GRANT ALL ON *.* TO ada", "lacks CLUSTER on *.*");
-    no("CREATE USER eve", "lacks CLUSTER on *.*");
+    no(&format!("{hides}; DROP VIEW s; SELECT * FROM w"), "may not use SELECT on stoa.s");
+    no("PIVOT s ON a", "may not use SELECT on stoa.s");
+    no("INSERT INTO t VALUES (2)", "may not use INSERT on stoa.t");
+    no("DROP TABLE t", "may not use DROP on stoa.t");
+    no("DESCRIBE s", "may not use SELECT on stoa.s");
+    no("CREATE DATABASE d", "may not use CREATE on d.*");
+    no("DROP DATABASE other", "may not use DROP on other.*");
+    no("SHOW LEAVES; ADD LEAF '127.0.0.1:9'", "may not use CLUSTER on *.*");
+    no("GRANT ALL ON *.* TO ada", "may not use CLUSTER on *.*");
+    no("CREATE USER eve", "may not use CLUSTER on *.*");
     assert_eq!(users.ok("ada", "SHOW GRANTS").lines().count(), 3);
     lists_name_what_one_may_use(&users);
 
     users.ok("boss", "GRANT INSERT ON stoa.* TO ada");
     users.ok("ada", "INSERT INTO t VALUES (2); SELECT sum(a) FROM t");
-    no("INSERT INTO t SELECT a FROM s", "lacks SELECT on stoa.s");
+    no("INSERT INTO t SELECT a FROM s", "may not use SELECT on stoa.s");
     users.ok("boss", "REVOKE SELECT ON t FROM ada");
-    no("SELECT * FROM t", "lacks SELECT on stoa.t");
+    no("SELECT * FROM t", "may not use SELECT on stoa.t");
     // INSERT does not need SELECT.
     users.ok("ada", "INSERT INTO t VALUES (3); INSERT INTO t VALUES (3 + 1); INSERT INTO t SELECT 5");
-    no("INSERT INTO t SELECT a FROM t", "lacks SELECT on stoa.t");
-    no("INSERT INTO t VALUES ((SELECT max(a) FROM t))", "lacks SELECT on stoa.t");
+    no("INSERT INTO t SELECT a FROM t", "may not use SELECT on stoa.t");
+    no("INSERT INTO t VALUES ((SELECT max(a) FROM t))", "may not use SELECT on stoa.t");
     users.fails("boss", "GRANT FLY ON t TO ada", "unknown privilege FLY");
     users.fails("boss", "DROP USER boss", "last cluster administrator");
     users.ok("ada", "ALTER USER ada IDENTIFIED BY 'another'");
@@ -122,8 +122,8 @@ fn lists_name_what_one_may_use(users: &Users) {
         assert_eq!(names(user, "SHOW TABLES"), tables, "{user}");
     }
     assert_eq!(names("ada", "SHOW PARTITIONS"), ["0"]);
-    users.fails("ada", "SHOW PARTITIONS ON other", "lacks SELECT on other.*");
-    users.fails("eve", "SHOW PARTITIONS", "lacks SELECT on stoa.*");
+    users.fails("ada", "SHOW PARTITIONS ON other", "may not use SELECT on other.*");
+    users.fails("eve", "SHOW PARTITIONS", "may not use SELECT on stoa.*");
     let output = users.run("eve", "SELECT * FROM tt");
     assert!(text(&output).contains("table 'tt' does not exist") && !text(&output).contains("did you mean"), "{}", text(&output));
     users.ok("boss", "DROP USER eve");
@@ -152,7 +152,7 @@ fn privileges_are_granted_and_revoked_one_by_one() {
             number.set(number.get() + 1);
             statement.replace("{}", table).replace('#', &number.get().to_string())
         };
-        let no = |table: &str| users.fails("ada", &on(table), &format!("lacks {lacks} on stoa.{table}"));
+        let no = |table: &str| users.fails("ada", &on(table), &format!("may not use {lacks} on stoa.{table}"));
         no("t");
         users.ok("boss", &format!("GRANT {privileges} ON t TO ada"));
         users.ok_soon("ada", &on("t"));
@@ -168,21 +168,21 @@ fn privileges_are_granted_and_revoked_one_by_one() {
     }
     // Half of what a statement needs is not enough.
     users.ok("boss", "GRANT INSERT ON t TO ada");
-    users.fails("ada", "REPLACE INTO t (a, b) VALUES (1, 7)", "lacks DELETE on stoa.t");
-    users.fails("ada", "INSERT INTO t (a, b) VALUES (1, 8) ON DUPLICATE KEY UPDATE b = 8", "lacks UPDATE on stoa.t");
+    users.fails("ada", "REPLACE INTO t (a, b) VALUES (1, 7)", "may not use DELETE on stoa.t");
+    users.fails("ada", "INSERT INTO t (a, b) VALUES (1, 8) ON DUPLICATE KEY UPDATE b = 8", "may not use UPDATE on stoa.t");
     // CREATE and DROP in a database, and the database itself.
-    users.fails("ada", "CREATE TABLE made (a BIGINT)", "lacks CREATE on stoa.*");
+    users.fails("ada", "CREATE TABLE made (a BIGINT)", "may not use CREATE on stoa.*");
     users.ok("boss", "GRANT CREATE, DROP ON stoa.* TO ada");
     users.ok_soon("ada", "CREATE TABLE made (a BIGINT)");
     users.ok("ada", "CREATE VIEW seen AS SELECT a FROM made; DROP VIEW seen; DROP TABLE made");
-    users.fails("ada", "CREATE DATABASE d", "lacks CREATE on d.*");
+    users.fails("ada", "CREATE DATABASE d", "may not use CREATE on d.*");
     users.ok("boss", "GRANT CREATE ON *.* TO ada");
     users.ok_soon("ada", "CREATE DATABASE d PARTITIONS 1");
-    users.fails("ada", "DROP DATABASE d", "lacks DROP on d.*");
+    users.fails("ada", "DROP DATABASE d", "may not use DROP on d.*");
     users.ok("boss", "GRANT DROP ON d.* TO ada");
     users.ok_soon("ada", "DROP DATABASE d");
     users.ok("boss", "REVOKE ALL ON stoa.* FROM ada");
-    users.fails("ada", "SELECT * FROM s", "lacks SELECT on stoa.s");
+    users.fails("ada", "SELECT * FROM s", "may not use SELECT on stoa.s");
 }
 
 /// `ada` connects to a follower and `bob` to the leader.
@@ -195,15 +195,15 @@ fn sequences_temporary_tables_and_accounts() {
         users.ok("boss", &format!("CREATE USER {user} IDENTIFIED BY 'of {user}'; GRANT CREATE ON stoa.* TO {user}"));
         users.ok("boss", &format!("GRANT INSERT ON t TO {user}"));
         users.ok_soon(user, "INSERT INTO t (a) VALUES (1)");
-        users.fails(user, "SELECT nextval('t_id_seq')", "lacks UPDATE");
-        users.fails(user, "ALTER VIEW v AS SELECT 2 AS a", "lacks DROP");
+        users.fails(user, "SELECT nextval('t_id_seq')", "may not use UPDATE");
+        users.fails(user, "ALTER VIEW v AS SELECT 2 AS a", "may not use DROP");
         let own = "CREATE OR REPLACE TEMPORARY TABLE t (id SERIAL, a INT); INSERT INTO t (a) VALUES (1), (2)";
         let changes = "UPDATE t SET a = 5; DELETE FROM t WHERE id = 1; ALTER TABLE t ALTER COLUMN a TYPE BIGINT";
         let copy = "CREATE TEMPORARY TABLE u AS SELECT a FROM t; TRUNCATE t; DROP TABLE t; SELECT * FROM u";
         assert_eq!(users.ok(user, &format!("{own}; {changes}; {copy}")), "a\n5\n");
         // A temporary table gives no privilege on the stored table that it hides.
-        users.fails(user, &format!("{own}; CREATE OR REPLACE TABLE t (a INT)"), "lacks DROP");
-        users.fails(user, &format!("{own}; DROP TABLE t; DELETE FROM t"), "lacks DELETE");
+        users.fails(user, &format!("{own}; CREATE OR REPLACE TABLE t (a INT)"), "may not use DROP");
+        users.fails(user, &format!("{own}; DROP TABLE t; DELETE FROM t"), "may not use DELETE");
         users.fails(user, "CREATE TABLE u AS SELECT * FROM \"t\u{1}1\"", "reserved");
     }
     sessions_end_with_their_account(&users);
