@@ -38,10 +38,14 @@ fn with_names(code: ErrorCode, message: &str, database: &str) -> Option<String> 
         _ => "column ",
     };
     let (before, quoted) = message.split_once(&format!("{kind}'"))?;
-    let (name, after) = quoted.split_once('\'')?;
+    let (name, after) = split_at_closing_quote(quoted)?;
     let phrase = match code {
         // The first name is that of the view, not of the missing table.
         ErrorCode::NoSuchTable if before == "in view " => return None,
+        // A table of this name can exist: the statement needs a view, or an entry in FROM.
+        ErrorCode::NoSuchTable if before == "view " || after.starts_with(" does not exist in FROM") => {
+            return Some(format!("Unknown table '{name}': {message}"));
+        }
         ErrorCode::NoSuchTable if name.contains('.') => format!("Table '{name}' doesn't exist"),
         ErrorCode::NoSuchTable => format!("Table '{database}.{name}' doesn't exist"),
         ErrorCode::TableExists => format!("Table '{name}' already exists"),
@@ -59,8 +63,17 @@ fn with_names(code: ErrorCode, message: &str, database: &str) -> Option<String> 
     let rest = [" does not exist", " already exists", " is ambiguous"].iter().find_map(|clause| after.strip_prefix(clause));
     Some(match rest {
         Some(rest) if !before.contains('\'') => format!("{phrase}{rest}"),
+        // dlt takes any message with "does not exist" for a missing table, so a missing column must not repeat the clause.
+        Some(rest) if before.ends_with(": ") => format!("{phrase} ({}){rest}", before.trim_end_matches(": ")),
         _ => format!("{phrase}: {message}"),
     })
+}
+
+/// Messages do not escape apostrophes in names, so the closing quote is the first one that ends a word.
+fn split_at_closing_quote(text: &str) -> Option<(&str, &str)> {
+    text.match_indices('\'')
+        .map(|(at, _)| (&text[..at], &text[at + 1..]))
+        .find(|(_, after)| after.is_empty() || after.starts_with([' ', ',', ':', ';', ')']))
 }
 
 fn duplicate_entry(message: &str) -> Option<String> {
@@ -79,6 +92,21 @@ mod tests {
         let duplicate = mysql_message(ErrorCode::DuplicateKey, "table 't', row 2: there is a row with PRIMARY (7) already", "d");
         assert_eq!(duplicate, "Duplicate entry '7' for key 'PRIMARY' (table 't', row 2)");
         assert!(mysql_message(ErrorCode::NoSuchTable, "there is no table 't'", "d").starts_with("Table 'd.t' doesn't exist"));
+    }
+
+    #[test]
+    fn names_can_contain_apostrophes() {
+        assert_eq!(mysql_message(ErrorCode::NoSuchTable, "table 'o'b' does not exist", "d"), "Table 'd.o'b' doesn't exist");
+        assert_eq!(mysql_message(ErrorCode::TableExists, "'dogs'' already exists", "d"), "Table 'dogs'' already exists");
+    }
+
+    #[test]
+    fn existing_tables_are_not_reported_as_missing() {
+        let column = mysql_message(ErrorCode::UnknownColumn, "table 't': column 'a' does not exist", "d");
+        assert_eq!(column, "Unknown column 'a' in 'field list' (table 't')");
+        for message in ["view 't' does not exist", "table 't' does not exist in FROM"] {
+            assert_eq!(mysql_message(ErrorCode::NoSuchTable, message, "d"), format!("Unknown table 't': {message}"));
+        }
     }
 
     #[test]
