@@ -1,4 +1,4 @@
-# The steps of .ci/run. Those from `mysql` on use the binary of `build`; `python` and `packages` also use the result of `wheel`.
+# The steps of .ci/run other than `tests`. Those from `mysql` on use the binary of `build`; `python` and `packages` also use the result of `wheel`.
 
 # The files that match the patterns, including uncommitted ones, except those in ci/unchecked.txt.
 checked() {
@@ -26,17 +26,6 @@ step_python_lints() (
 
 step_js_lints() {
     checked '*.js' '*.mjs' '*.cjs' | NODE_PATH="$tools/eslint/node_modules" xargs "$tools/eslint/node_modules/.bin/eslint" --config ci/eslint.config.cjs
-}
-
-step_tests() {
-    local status=0 log="$work/tests.log"
-    # The test command of README.md, letter for letter.
-    cargo test --workspace 2>&1 | tee "$log" || status=$?
-    grep -E '^(     Running|   Doc-tests|test result:|error:)' "$log" || true
-    awk '/^test result:/ { passed += $4; failed += $6; ignored += $8 }
-         END { printf "total: %d passed, %d failed, %d ignored\n", passed, failed, ignored; exit passed == 0 || failed > 0 }' \
-        "$log" || status=1
-    return "$status"
 }
 
 step_wheel() {
