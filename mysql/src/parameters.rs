@@ -227,9 +227,13 @@ mod tests {
         let mut parameters = Parameters::new(1);
         parameters.add(0, b"he", 5).unwrap();
         parameters.add(0, b"llo", 5).unwrap();
-        assert_eq!(parameters.add(0, b"!", 5), Err(Error::TooLarge { limit: 5 }));
-        assert!(parameters.add(1, b"", 5).is_err());
         assert_eq!(parameters.read(&[0, 1, 252, 0]), Ok(vec![Value::Text("hello".into())]));
+        assert_eq!(parameters.read(&[1, 0]), Ok(vec![Value::Null]));
+        // The client gets no reply to a part, so a refused one fails the next execution.
+        assert_eq!(parameters.add(0, b"hello!", 5), Err(Error::TooLarge { limit: 5 }));
+        assert_eq!(parameters.read(&[1, 0]), Err(Error::TooLarge { limit: 5 }));
+        assert!(parameters.add(1, b"", 5).is_err());
+        assert!(parameters.read(&[1, 0]).is_err());
         assert_eq!(parameters.read(&[1, 0]), Ok(vec![Value::Null]));
     }
 

@@ -287,7 +287,7 @@ fn decimals_are_rounded_and_headers_name_columns() {
     // By name, in any order and with others beside; by position, where no name is one of the table's.
     assert!(load("\u{feff}B,other,m,A\n6,x,7.25,5\n", &["--header"]).status.success());
     assert!(load("x,y,z\n7,8,9\n", &["--header"]).status.success());
-    fails(&load("a,b,c\n7,8,9\n", &["--header"]), "column 'm' does not exist in the file");
+    fails(&load("a,b,c\n7,8,9\n", &["--header"]), "column 'm' of table 't' is missing from the file");
     let rows = "a,m,b\n1,2.00,2\n2,-0.01,3\n3,0.50,4\n4,,5\n5,7.25,6\n7,8.00,9\n";
     assert_eq!(String::from_utf8(sql("SELECT a, m, b FROM t ORDER BY a").stdout).unwrap(), rows);
 }

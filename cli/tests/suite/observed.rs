@@ -179,7 +179,7 @@ fn logs_are_for_people() {
     // Writes go on without it.
     cluster.ok("CREATE TABLE t (a BIGINT); INSERT INTO t VALUES (1)");
     let logs = || ["coordinator1", "coordinator3", "leaf2"].map(|node| log(&cluster, node)).concat();
-    wait("a line for all partitions", || contains(logs(), "of 'many' are written without the replica on leaf"));
+    wait("a line for all partitions", || contains(logs(), "of 'many' are now written without the replica on leaf"));
     assert!(logs().contains(&format!("leaf={leaf:?}")) || logs().contains(&format!("leaf={leaf}")), "{}", logs());
     cluster.start_again();
     wait("the leaf is back", || if cluster.ok("SHOW LEAVES").contains(",offline,") { Err(String::new()) } else { Ok(()) });

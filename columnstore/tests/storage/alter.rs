@@ -294,8 +294,8 @@ fn what_cannot_be_changed_is_refused() {
     let refused = [
         (AlterTable::DropColumn("none".into()), "column 'none' does not exist"),
         (AlterTable::DropColumn("id".into()), "SHARD KEY"),
-        (rename("small", "KIND"), "twice"),
-        (add("Kind", DataType::Int64, None), "twice"),
+        (rename("small", "KIND"), "more than once"),
+        (add("Kind", DataType::Int64, None), "more than once"),
         (AlterTable::AddColumn { column: strict.clone(), default: None, computed: None }, "needs a DEFAULT"),
         (
             AlterTable::AddColumn { column: strict, default: Some(new_null_array(&DataType::Int64, 1)), computed: None },

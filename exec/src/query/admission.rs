@@ -193,7 +193,7 @@ mod tests {
     fn waiting_ends_by_time_by_cancelling_and_by_the_end_of_the_node() {
         let admission = admission(1, 9, 30);
         let _first = admission.enter(&CancelToken::default()).unwrap();
-        assert!(admission.enter(&CancelToken::default()).unwrap_err().to_string().contains("waited 30ms"));
+        assert!(admission.enter(&CancelToken::default()).unwrap_err().to_string().contains("timed out after 30ms"));
         let cancel = CancelToken::default();
         cancel.cancel();
         assert!(matches!(admission.enter(&cancel), Err(Error::Cancelled)));
