@@ -152,7 +152,7 @@ def ingests(connection: Any) -> None:
         cursor.execute("DROP TABLE IF EXISTS strict")
         cursor.execute("CREATE TABLE strict (a INT NOT NULL)")
         refused("row 4", cursor.adbc_ingest, "strict", pyarrow.concat_tables(wrong), mode="append")
-        refused("column 'z' does not exist", cursor.adbc_ingest, "strict", pyarrow.table({"z": [1]}), mode="append")
+        refused("has no column 'z'", cursor.adbc_ingest, "strict", pyarrow.table({"z": [1]}), mode="append")
         cursor.execute("SELECT count(*) FROM strict")
         expect(cursor.fetchone(), (0,))
         expect(cursor.adbc_ingest("made", pyarrow.table({"z": [1, 2]}), mode="replace"), 2)
