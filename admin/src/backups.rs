@@ -1,6 +1,6 @@
 //! Commands about the backups in a place.
 
-use crate::{if_set, name, named, text};
+use crate::{if_set, named, quote_identifier, text};
 
 /// A command about the backups in a place: a folder that every node has, or `s3://bucket/prefix`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl BackupsCommand {
             BackupsCommand::Check { place, backup } if backup.is_empty() => format!("CHECK BACKUPS IN {}", text(place)),
             BackupsCommand::Check { place, backup } => format!("CHECK BACKUP {} IN {}", text(backup), text(place)),
             BackupsCommand::Restore { database, new_name, place, backup } => {
-                let new_name = if new_name.is_empty() { String::new() } else { format!(" AS {}", name(new_name)) };
+                let new_name = if new_name.is_empty() { String::new() } else { format!(" AS {}", quote_identifier(new_name)) };
                 format!("RESTORE DATABASE{}{new_name} FROM {} IN {}", named(database), text(backup), text(place))
             }
             BackupsCommand::Drop { place, backup, force } => {

@@ -6,10 +6,12 @@
 mod address;
 mod backups;
 mod effect;
+mod identifier;
 mod users;
 
 pub use address::parse_address;
 pub use effect::Effect;
+pub use identifier::{backquote_identifier, quote_identifier};
 
 pub use backups::BackupsCommand;
 pub use users::{Grant, Password, SESSION, UserCommand};
@@ -170,23 +172,18 @@ pub(crate) fn text(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
-/// A name as a quoted identifier of SQL.
-pub(crate) fn name(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 pub(crate) fn if_set(set: bool, words: &'static str) -> &'static str {
     if set { words } else { "" }
 }
 
 /// The end of a statement about one database, or about all.
 fn on(database: &str) -> String {
-    if database.is_empty() { String::new() } else { format!(" ON {}", name(database)) }
+    if database.is_empty() { String::new() } else { format!(" ON {}", quote_identifier(database)) }
 }
 
 /// A database behind the word DATABASE, or none for the session's.
 pub(crate) fn named(database: &str) -> String {
-    if database.is_empty() { String::new() } else { format!(" {}", name(database)) }
+    if database.is_empty() { String::new() } else { format!(" {}", quote_identifier(database)) }
 }
 
 fn rebalance(database: &str, full: bool) -> String {
@@ -210,7 +207,8 @@ impl AdminCommand {
             AdminCommand::AddCoordinator { address } => format!("ADD AGGREGATOR {}", text(address)),
             AdminCommand::RemoveCoordinator { address } => format!("REMOVE AGGREGATOR {}", text(address)),
             AdminCommand::CreateDatabase { name: database, if_not_exists, partitions, redundancy, asynchronous } => {
-                let mut sql = format!("CREATE DATABASE {}{}", if_set(*if_not_exists, "IF NOT EXISTS "), name(database));
+                let mut sql =
+                    format!("CREATE DATABASE {}{}", if_set(*if_not_exists, "IF NOT EXISTS "), quote_identifier(database));
                 if *partitions > 0 {
                     sql.push_str(&format!(" PARTITIONS {partitions}"));
                 }
@@ -221,7 +219,7 @@ impl AdminCommand {
                 sql
             }
             AdminCommand::DropDatabase { name: database, if_exists } => {
-                format!("DROP DATABASE {}{}", if_set(*if_exists, "IF EXISTS "), name(database))
+                format!("DROP DATABASE {}{}", if_set(*if_exists, "IF EXISTS "), quote_identifier(database))
             }
             AdminCommand::KillQuery { query } => format!("KILL QUERY {query}"),
             AdminCommand::Leaves => "SHOW LEAVES".to_owned(),
@@ -250,7 +248,7 @@ impl AdminCommand {
             AdminCommand::Recover { leaves } => recover(leaves),
             AdminCommand::ExplainRecover { leaves } => format!("EXPLAIN {}", recover(leaves)),
             AdminCommand::Restore { database, new_name, from } => {
-                let new_name = if new_name.is_empty() { String::new() } else { format!(" AS {}", name(new_name)) };
+                let new_name = if new_name.is_empty() { String::new() } else { format!(" AS {}", quote_identifier(new_name)) };
                 format!("RESTORE DATABASE{}{new_name} FROM {}", named(database), text(from))
             }
         }

@@ -1,6 +1,6 @@
 //! Commands about users and their privileges.
 
-use crate::{if_set, name, text};
+use crate::{if_set, quote_identifier, text};
 
 /// A command about users.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,9 +83,9 @@ impl Grant {
         let scope = match (&self.database[..], &self.table[..]) {
             ("", "") => "*.*".to_owned(),
             (SESSION, "") => SESSION.to_owned(),
-            (database, "") => format!("{}.*", name(database)),
-            ("", table) => name(table),
-            (database, table) => format!("{}.{}", name(database), name(table)),
+            (database, "") => format!("{}.*", quote_identifier(database)),
+            ("", table) => quote_identifier(table),
+            (database, table) => format!("{}.{}", quote_identifier(database), quote_identifier(table)),
         };
         format!("{what} {privileges} ON {scope} {towards} {}", text(&self.user))
     }

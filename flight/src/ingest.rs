@@ -5,10 +5,11 @@ use stoa_engine::{Error, IfExists, Ingest};
 use stoa_exec::CancelToken;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, FlightError, FlightResult, FlightRows};
+use stoa_sql::quote_identifier;
 
 use crate::columns::sql_types;
 use crate::logins::Login;
-use crate::metadata::{CATALOG, quoted};
+use crate::metadata::CATALOG;
 
 impl Login {
     /// Takes the rows; how many they are.
@@ -37,7 +38,7 @@ impl Login {
             },
         };
         let mut batches = std::iter::from_fn(|| rows.next_batch().map_err(Error::from).transpose());
-        let (mut count, listed) = (0, format!("INSERT INTO {} /* rows of a client */", quoted(&command.table)));
+        let (mut count, listed) = (0, format!("INSERT INTO {} /* rows of a client */", quote_identifier(&command.table)));
         self.inner.run(&listed, cancelled, &mut || {
             count = session.ingest(&ingest, &mut batches, &CancelToken::from(cancelled.clone())).map_err(Error::into_failure)?;
             Ok(())

@@ -14,6 +14,7 @@ use stoa_exec::CancelToken;
 use stoa_plan::DataType;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, FlightResult};
+use stoa_sql::quote_identifier;
 
 use crate::columns::client_schema;
 use crate::logins::Login;
@@ -23,11 +24,6 @@ use crate::statements::internal;
 pub(crate) const CATALOG: &str = "def";
 /// Types of tables in `information_schema`, and as programs know them.
 const TYPES: [(&str, &str); 3] = [("BASE TABLE", "TABLE"), ("SYSTEM VIEW", "SYSTEM TABLE"), ("VIEW", "VIEW")];
-
-/// A name as SQL writes it.
-pub(crate) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
 
 /// Columns as messages of Flight SQL have them.
 pub(crate) fn schema_bytes(schema: &Schema) -> Result<Bytes, ArrowError> {
@@ -89,7 +85,7 @@ impl Login {
 
 /// The columns of a table or view, with the names of their types.
 fn described(session: &Session, database: &str, table: &str) -> Option<Schema> {
-    let sql = format!("SELECT * FROM {}.{}", quoted(database), quoted(table));
+    let sql = format!("SELECT * FROM {}.{}", quote_identifier(database), quote_identifier(table));
     let columns = session.columns(&sql).ok().flatten()?;
     let fields = columns.fields().iter().zip(client_schema(&columns).fields().to_vec()).map(|(own, field)| {
         let mut metadata = field.metadata().clone();

@@ -3,6 +3,7 @@
 use stoa_client::{Client, Part};
 use stoa_engine::{Error, GivenTable, Outcome, sql_type_name};
 use stoa_error::Failure;
+use stoa_sql::quote_identifier;
 
 use crate::flow::Flow;
 use crate::place::Place;
@@ -91,8 +92,8 @@ struct Copies<'a> {
 
 impl Copies<'_> {
     fn add(&mut self, table: &GivenTable) -> Result<(), Failure> {
-        let name = quoted(&table.name);
-        let columns = table.columns.iter().map(|(column, ty)| format!("{} {}", quoted(column), sql_type_name(*ty)));
+        let name = quote_identifier(&table.name);
+        let columns = table.columns.iter().map(|(column, ty)| format!("{} {}", quote_identifier(column), sql_type_name(*ty)));
         let columns = columns.collect::<Vec<_>>().join(", ");
         run(self.client, &format!("CREATE TEMPORARY TABLE {name} ({columns})"))?;
         self.names.push(name);
@@ -117,8 +118,4 @@ impl Drop for Copies<'_> {
 
 fn run(client: &Client, sql: &str) -> Result<(), Failure> {
     client.execute(sql, &stoa_client::Cancelled::default(), &mut |_| Ok(()))
-}
-
-pub fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }

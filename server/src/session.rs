@@ -11,7 +11,7 @@ use stoa_mysql::{
 };
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, MySqlClient, MySqlError, MySqlReply, MySqlSession};
-use stoa_sql::MySqlToken;
+use stoa_sql::{MySqlToken, backquote_identifier};
 
 use crate::connections::Listed;
 use crate::cursor::{CURSORS, Cursor};
@@ -144,7 +144,7 @@ impl ClientSession {
 
     /// The columns of a table, as programs complete names with them.
     fn fields(&mut self, table: &str, reply: &mut MySqlReply, cancelled: &Cancelled) -> Result<(), Stop> {
-        let sql = format!("SELECT * FROM `{}` LIMIT 0", table.replace('`', "``"));
+        let sql = format!("SELECT * FROM {} LIMIT 0", backquote_identifier(table));
         let mut columns = None;
         let (cancel, progress) = (CancelToken::from(cancelled.clone()), stoa_exec::Progress::default());
         self.inner.session().run(&sql, &cancel, &progress, &mut |outcome| {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
+use stoa_admin::quote_identifier;
 
 use crate::file_tables::{Level, follows_table};
 use crate::token::Lines;
@@ -176,7 +177,6 @@ pub fn insert_from(sql: &str, table: &str, columns: &[String]) -> Result<Option<
     if other || has_parameters(&tokens[..values]) || row.iter().any(|token| is_keyword(&token.token, Keyword::DEFAULT)) {
         return Ok(None);
     }
-    let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
     let lines = Lines::new(sql);
     let mut text = sql.get(..lines.offset(tokens[values].span.start)).unwrap_or_default().to_owned();
     text.push_str("SELECT ");
@@ -184,11 +184,11 @@ pub fn insert_from(sql: &str, table: &str, columns: &[String]) -> Result<Option<
     for token in row.iter().filter(|token| matches!(token.token, Token::Placeholder(_))) {
         let Some(name) = names.next() else { return Ok(None) };
         text.push_str(sql.get(end..lines.offset(token.span.start)).unwrap_or_default());
-        text.push_str(&format!("{}.{}", quoted(table), quoted(name)));
+        text.push_str(&format!("{}.{}", quote_identifier(table), quote_identifier(name)));
         end = lines.offset(token.span.end);
     }
     text.push_str(sql.get(end..lines.offset(tokens[close].span.start)).unwrap_or_default());
-    text.push_str(&format!(" FROM {} ", quoted(table)));
+    text.push_str(&format!(" FROM {} ", quote_identifier(table)));
     text.push_str(sql.get(lines.offset(tokens[close].span.end)..).unwrap_or_default());
     Ok(names.next().is_none().then_some(text))
 }

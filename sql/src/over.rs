@@ -1,6 +1,7 @@
 //! Queries over one table that no catalog has: the expressions of a definition, over rows that are about to be written.
 
 use sqlparser::tokenizer::Token;
+use stoa_admin::{backquote_identifier, quote_identifier};
 use stoa_plan::Query;
 
 use crate::token::Lines;
@@ -31,7 +32,7 @@ pub fn rename_column(expression: &str, from: &str, to: &str) -> Result<Option<St
             continue;
         }
         renamed.push_str(expression.get(end..lines.offset(token.span.start)).unwrap_or_default());
-        renamed.push_str(&format!("\"{}\"", to.replace('"', "\"\"")));
+        renamed.push_str(&quote_identifier(to));
         end = lines.offset(token.span.end);
     }
     renamed.push_str(expression.get(end..).unwrap_or_default());
@@ -48,7 +49,7 @@ pub fn in_backquotes(text: &str, mysql: bool) -> String {
     for token in &tokens {
         let other = match &token.token {
             Token::Word(word) if word.quote_style == Some('"') && Dialect::of_call(&word.value).is_none() => {
-                format!("`{}`", word.value.replace('`', "``"))
+                backquote_identifier(&word.value)
             }
             Token::SingleQuotedString(value) if mysql && value.contains('\\') => {
                 format!("'{}'", value.replace('\'', "''").replace('\\', "\\\\"))

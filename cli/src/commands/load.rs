@@ -12,6 +12,7 @@ use stoa_engine::{FileRows, Rows, file_table, with_folders};
 use stoa_error::count;
 use stoa_files::{Files, Options, Rejected, Source};
 use stoa_plan::DataType;
+use stoa_sql::backquote_identifier;
 
 use crate::args::LoadArgs;
 use crate::connection::Connection;
@@ -118,7 +119,7 @@ fn writer(connection: &Connection, table: &str) -> Result<Box<dyn Rows>> {
 
 /// A table of these columns, all of which may be NULL.
 fn table(name: &str, columns: &[(String, DataType)]) -> Result<TableDef> {
-    let quoted = |name: &str| format!("`{}`", name.replace('`', "``"));
-    let columns: Vec<String> = columns.iter().map(|(name, ty)| format!("{} {}", quoted(name), sql_type_name(*ty))).collect();
-    Ok(definition(&format!("CREATE TABLE {} ({})", quoted(name), columns.join(", ")))?)
+    let columns: Vec<String> =
+        columns.iter().map(|(name, ty)| format!("{} {}", backquote_identifier(name), sql_type_name(*ty))).collect();
+    Ok(definition(&format!("CREATE TABLE {} ({})", backquote_identifier(name), columns.join(", ")))?)
 }

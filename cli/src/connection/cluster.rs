@@ -11,6 +11,7 @@ use stoa_engine::{Outcome, Rows};
 use stoa_error::{Failure, FailureKind};
 use stoa_exec::{CancelToken, Progress};
 use stoa_server::Beside;
+use stoa_sql::backquote_identifier;
 
 use crate::args::EngineArgs;
 use crate::{Error, Result};
@@ -137,13 +138,12 @@ fn outcome_of(part: Part) -> Outcome {
 }
 
 fn create_statement(def: &TableDef) -> String {
-    let quoted = |name: &str| format!("`{}`", name.replace('`', "``"));
     let columns: Vec<String> = def
         .columns
         .iter()
-        .map(|c| format!("{} {}{}", quoted(&c.name), c.sql_type, if c.nullable { "" } else { " NOT NULL" }))
+        .map(|c| format!("{} {}{}", backquote_identifier(&c.name), c.sql_type, if c.nullable { "" } else { " NOT NULL" }))
         .collect();
-    format!("CREATE TABLE {} ({})", quoted(&def.name), columns.join(", "))
+    format!("CREATE TABLE {} ({})", backquote_identifier(&def.name), columns.join(", "))
 }
 
 /// Rows for a table of a cluster. They are checked here, where it is known which line of which file they are.
@@ -204,7 +204,7 @@ impl Drop for ClusterRows {
     fn drop(&mut self) {
         if self.created {
             // The error of the load is the one that counts.
-            let drop = format!("DROP TABLE IF EXISTS `{}`", self.def.name.replace('`', "``"));
+            let drop = format!("DROP TABLE IF EXISTS {}", backquote_identifier(&self.def.name));
             let _ = self.client.execute(&drop, &stoa_client::Cancelled::default(), &mut |_| Ok(()));
         }
     }

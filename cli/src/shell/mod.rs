@@ -12,6 +12,7 @@ use rustyline::error::ReadlineError;
 use rustyline::history::DefaultHistory;
 use rustyline::{CompletionType, Config, Editor};
 use stoa_exec::CancelToken;
+use stoa_sql::backquote_identifier;
 
 use self::input::Input;
 use crate::args::Format;
@@ -113,7 +114,7 @@ impl Shell<'_> {
                 crate::outln!("timing is {}", if self.timing { "on" } else { "off" });
             }
             "d" if argument.is_empty() => self.statements("SHOW TABLES")?,
-            "d" => self.statements(&format!("DESCRIBE `{}`", argument.replace('`', "``")))?,
+            "d" => self.statements(&format!("DESCRIBE {}", backquote_identifier(argument)))?,
             "format" => match <Format as clap::ValueEnum>::from_str(argument, true) {
                 Ok(format) => self.format = format,
                 Err(_) => crate::outln!("available formats: table, csv, json, tsv, arrow, none"),

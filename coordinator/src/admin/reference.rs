@@ -19,6 +19,7 @@ use stoa_rpc::FailureKind;
 use stoa_rpc::ipc::{one_chunk, write_chunks};
 use stoa_rpc::leaf::{Change, LeafService, NumberedRows, REFERENCE, TransactionSetup};
 use stoa_rpc::replication::Holdings;
+use stoa_sql::quote_identifier;
 
 use super::ClusterAdmin;
 use super::moves::is_online;
@@ -165,7 +166,7 @@ fn has_tables(catalog: &Catalog, held: &Holdings) -> bool {
 /// leaf has that first, and refuses what is of another one.
 fn copy(shared: &Shared, database: &str, def: &TableDef, (address, leaf): (&str, &dyn LeafService)) -> Result<()> {
     let session = Session::new(Arc::new(Cluster::open(database, CLUSTER, shared)?));
-    let all = session.query(&format!("SELECT * FROM \"{}\"", def.name.replace('"', "\"\"")), &CancelToken::default())?;
+    let all = session.query(&format!("SELECT * FROM {}", quote_identifier(&def.name)), &CancelToken::default())?;
     let now = shared.admin.database(database)?.tables.get(&def.name.to_lowercase()).map(|now| now.version());
     if now != Some(def.version()) {
         return Err(Error::retryable(format!("table '{}' was altered while it was being copied: try again", def.name)));

@@ -3,29 +3,24 @@
 use arrow::array::Array;
 use stoa_columnstore::{BitmapIndex, Computed, TableDef};
 use stoa_plan::DataType;
-use stoa_sql::{ON_UPDATE, in_backquotes};
+use stoa_sql::{ON_UPDATE, backquote_identifier, in_backquotes};
 
 use super::types::MySqlType;
 use super::{CHARACTERS, COLLATION};
 use crate::Result;
 use crate::session::column_type;
 
-/// A name in backquotes.
-pub(crate) fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}
-
 /// The statement that makes a table; `mysql`: for a session whose strings have escapes.
 pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> bool, mysql: bool) -> Result<String> {
     let mut lines = (0..def.columns.len()).map(|at| column(def, at, is_own, mysql)).collect::<Result<Vec<String>>>()?;
     let columns = |key: &[u32]| {
-        let names: Vec<String> = key.iter().map(|at| quoted(&def.columns[*at as usize].name)).collect();
+        let names: Vec<String> = key.iter().map(|at| backquote_identifier(&def.columns[*at as usize].name)).collect();
         names.join(",")
     };
     for key in &def.unique_keys {
         lines.push(match key.name.as_str() {
             "PRIMARY" => format!("PRIMARY KEY ({})", columns(&key.columns)),
-            name => format!("UNIQUE KEY {} ({})", quoted(name), columns(&key.columns)),
+            name => format!("UNIQUE KEY {} ({})", backquote_identifier(name), columns(&key.columns)),
         });
     }
     let primary = def.unique_keys.iter().find(|key| key.name == "PRIMARY").map_or(&[][..], |key| &key.columns);
@@ -38,7 +33,11 @@ pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> 
     }
     let keys = lines.len();
     for check in &def.checks {
-        lines.push(format!("CONSTRAINT {} CHECK ({})", quoted(&check.name), in_backquotes(&check.condition, mysql)));
+        lines.push(format!(
+            "CONSTRAINT {} CHECK ({})",
+            backquote_identifier(&check.name),
+            in_backquotes(&check.condition, mysql)
+        ));
     }
     // MySQL has no such tables: clients of it get one again where the unique keys need it.
     let (first, others) = def.unique_keys.split_first().map_or((None, &[][..]), |(first, others)| (Some(first), others));
@@ -48,11 +47,11 @@ pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> 
     if mysql {
         own.extend((def.reference && !needed).then(|| "REFERENCE".to_owned()));
         let own = if own.is_empty() { String::new() } else { ours(&own.join(" ")) };
-        return Ok(format!("CREATE TABLE {} (\n  {}\n) {options}{own}", quoted(name), lines.join(",\n  ")));
+        return Ok(format!("CREATE TABLE {} (\n  {}\n) {options}{own}", backquote_identifier(name), lines.join(",\n  ")));
     }
     lines.splice(keys..keys, own);
     let kind = if def.reference { "REFERENCE TABLE" } else { "TABLE" };
-    Ok(format!("CREATE {kind} {} (\n  {}\n) {options}", quoted(name), lines.join(",\n  ")))
+    Ok(format!("CREATE {kind} {} (\n  {}\n) {options}", backquote_identifier(name), lines.join(",\n  ")))
 }
 
 /// What other servers do not know, as a comment that they leave out.
@@ -62,14 +61,14 @@ fn ours(text: &str) -> String {
 
 /// The statement that makes a view.
 pub(crate) fn create_view(name: &str, definition: &str, mysql: bool) -> String {
-    format!("CREATE VIEW {} AS {}", quoted(name), in_backquotes(definition, mysql))
+    format!("CREATE VIEW {} AS {}", backquote_identifier(name), in_backquotes(definition, mysql))
 }
 
 fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool) -> Result<String> {
     let column = &def.columns[at];
     let ty = column_type(column);
     let own = |text: String| if mysql { ours(&text) } else { format!(" {text}") };
-    let mut line = format!("{} {}", quoted(&column.name), MySqlType::of(ty, &column.sql_type).declared);
+    let mut line = format!("{} {}", backquote_identifier(&column.name), MySqlType::of(ty, &column.sql_type).declared);
     if let Some(Computed::Generated(expression)) = def.computed(at) {
         line.push_str(&format!(" GENERATED ALWAYS AS ({}) STORED", in_backquotes(expression, mysql)));
     }

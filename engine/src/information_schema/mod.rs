@@ -22,7 +22,7 @@ use stoa_sql::{SystemTable, Wanted};
 use crate::session::{View, is_listed};
 use crate::{Result, Store};
 
-pub(crate) use create::{create_table, create_view, quoted};
+pub(crate) use create::{create_table, create_view};
 pub use users::{ClientProcess, Clients, Granted};
 
 /// Its name, as that of a database.

@@ -9,9 +9,8 @@ use stoa_exec::CancelToken;
 use stoa_plan::names::parted;
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{DataType, Query};
-use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames};
+use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
 
-use super::rules::quoted;
 use super::{Session, column_type, ddl, table_info, temporary};
 use crate::{Error, Result};
 
@@ -115,7 +114,7 @@ fn rewrite(session: &Session, old: &TableDef, mut new: TableDef, wanted: impl Fn
         let references = stoa_sql::column_references(text, &before.0, &before.1, &names)?;
         let mut result = text.to_owned();
         for reference in references.iter().rev().filter(|reference| wanted(reference)) {
-            result.replace_range(reference.range.clone(), &quoted(&after.1.columns[reference.ordinal].name));
+            result.replace_range(reference.range.clone(), &quote_identifier(&after.1.columns[reference.ordinal].name));
         }
         // The new name may capture a word that meant something else, such as `user`.
         let resolved = stoa_sql::column_references(&result, &after.0, &after.1, &names)?;

@@ -10,9 +10,8 @@ use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::DataType;
-use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement};
+use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement, quote_identifier};
 
-use super::rules::quoted;
 use super::temporary::{Temporary, is_temporary};
 use super::{Out, Session, create, databases, open, sql_type_name};
 use crate::{Error, Result, Rows, existing};
@@ -126,8 +125,8 @@ impl Session {
     /// Creates and fills a temporary table, which no other session sees meanwhile.
     fn create_temporary(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
         let columns: Vec<_> =
-            create.columns.iter().map(|column| format!("{} {}", quoted(&column.name), column.sql_type)).collect();
-        self.run_ddl(&format!("CREATE TEMPORARY TABLE {} ({})", quoted(&create.name), columns.join(", ")), cancel)?;
+            create.columns.iter().map(|column| format!("{} {}", quote_identifier(&column.name), column.sql_type)).collect();
+        self.run_ddl(&format!("CREATE TEMPORARY TABLE {} ({})", quote_identifier(&create.name), columns.join(", ")), cancel)?;
         self.append(&create.name, fill).inspect_err(|_| self.discard_temporary(&create.name))
     }
 
@@ -138,8 +137,11 @@ impl Session {
         let rows = self.create_temporary(&staged, fill, cancel)?;
         let or_replace = if create.or_replace { " OR REPLACE" } else { "" };
         let temporary = if create.temporary { " TEMPORARY" } else { "" };
-        let sql =
-            format!("CREATE{or_replace}{temporary} TABLE {} AS SELECT * FROM {}", quoted(&create.name), quoted(&staged.name));
+        let sql = format!(
+            "CREATE{or_replace}{temporary} TABLE {} AS SELECT * FROM {}",
+            quote_identifier(&create.name),
+            quote_identifier(&staged.name)
+        );
         let created = self.run_ddl(&sql, cancel);
         self.discard_temporary(&staged.name);
         created.map(|()| rows)
@@ -147,7 +149,7 @@ impl Session {
 
     /// Drops a temporary table. If that fails, it is dropped with the session.
     fn discard_temporary(&self, name: &str) {
-        let _ = self.run_ddl(&format!("DROP TEMPORARY TABLE {}", quoted(name)), &CancelToken::default());
+        let _ = self.run_ddl(&format!("DROP TEMPORARY TABLE {}", quote_identifier(name)), &CancelToken::default());
     }
 
     /// Runs DDL as SQL text, the form in which coordinators forward it to the leader.

@@ -8,11 +8,10 @@ use std::sync::Arc;
 use stoa_columnstore::{AlterTable, Check, Computed, HIDDEN_MARK, TableDef, TableState};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_sql::{Catalog, CreateSequence, NewKey, RowQuery, RowValue, SessionNames, Statement, TableInfo};
+use stoa_sql::{Catalog, CreateSequence, NewKey, RowQuery, RowValue, SessionNames, Statement, TableInfo, quote_identifier};
 
 use super::alter::Scan;
 use super::expressions::{self, is_generated};
-use super::rules::quoted;
 use super::schema::{SchemaTransaction, same_name};
 use super::{Session, column_type, is_temporary, sql_type_name, table_info, temporary};
 use crate::{Result, Store};
@@ -175,13 +174,13 @@ fn repair_definition(store: &Arc<dyn Store>, table: &Arc<TableDef>) -> Result<()
 /// The constraint that SET NOT NULL added while it scanned the table.
 fn is_not_null_guard(def: &TableDef, check: &Check) -> bool {
     let column = check.name.strip_suffix(" is not null").and_then(|column| def.ordinal(column));
-    column.is_some_and(|ordinal| check.condition == format!("{} IS NOT NULL", quoted(&def.columns[ordinal].name)))
+    column.is_some_and(|ordinal| check.condition == format!("{} IS NOT NULL", quote_identifier(&def.columns[ordinal].name)))
 }
 
 /// The generated column `c$new` into which ALTER COLUMN TYPE cast `c`.
 fn unfinished_conversion(def: &TableDef) -> Option<String> {
     let last = def.columns.last()?;
-    let cast = format!("CAST({} AS {})", quoted(last.name.strip_suffix("$new")?), sql_type_name(column_type(last)));
+    let cast = format!("CAST({} AS {})", quote_identifier(last.name.strip_suffix("$new")?), sql_type_name(column_type(last)));
     (def.computed(def.columns.len() - 1) == Some(&Computed::Generated(cast))).then(|| last.name.clone())
 }
 

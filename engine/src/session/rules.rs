@@ -15,7 +15,7 @@ use stoa_columnstore::{Check, ColumnDef, Computed, RowNames, TableDef, conform};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
-use stoa_sql::{RowQuery, RowSelection, RowValue, TableInfo};
+use stoa_sql::{RowQuery, RowSelection, RowValue, TableInfo, quote_identifier};
 
 use super::returning::rows_table;
 use super::view::column_type;
@@ -203,7 +203,7 @@ impl Rules {
 
     fn plan(&self, session: &Session, missing: &[bool]) -> Result<Arc<Query>> {
         let pattern: String = missing.iter().map(|missing| if *missing { 'm' } else { 'g' }).collect();
-        let key = format!("RULES {pattern}{} {}", self.def.revision(), quoted(&self.def.name));
+        let key = format!("RULES {pattern}{} {}", self.def.revision(), quote_identifier(&self.def.name));
         let mut planned = self.planned.lock();
         if let Some((_, plan)) = planned.as_ref().filter(|(of, _)| *of == key) {
             return Ok(plan.clone());
@@ -300,10 +300,6 @@ fn without_missing(def: &TableDef, named: &[String], rows: &RecordBatch) -> Resu
 pub(super) fn generated(def: &TableDef, column: &str) -> Error {
     let way_out = "omit it, or use DEFAULT";
     Error::Invalid(format!("column '{column}' of table '{}' is a generated column: {way_out}", def.name))
-}
-
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 fn batch(columns: Vec<(String, ArrayRef)>, rows: usize) -> Result<RecordBatch> {

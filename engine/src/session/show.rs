@@ -6,11 +6,11 @@ use stoa_admin::{AdminCommand, UserCommand};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::names::parted;
-use stoa_sql::{Listing, Show, Shown, Statement};
+use stoa_sql::{Listing, Show, Shown, Statement, backquote_identifier};
 
 use super::sequences::is_owned;
 use super::{Out, Outcome, Session, ddl, text_table};
-use crate::information_schema::{self, CHARACTERS, COLLATION, quoted};
+use crate::information_schema::{self, CHARACTERS, COLLATION};
 use crate::{Error, Result};
 
 /// Each list: its table, the column with the database, and what is shown as expression and name, with a `+` only by FULL.
@@ -198,7 +198,8 @@ fn create_database(session: &Session, show: &Show) -> Result<Outcome> {
         return Err(Error::Known(Cause::NoDatabase, format!("database '{name}' does not exist")));
     }
     let if_missing = if show.full { "/*!32312 IF NOT EXISTS*/ " } else { "" };
-    let text = format!("CREATE DATABASE {if_missing}{} /*!40100 DEFAULT CHARACTER SET {CHARACTERS} */", quoted(name));
+    let text =
+        format!("CREATE DATABASE {if_missing}{} /*!40100 DEFAULT CHARACTER SET {CHARACTERS} */", backquote_identifier(name));
     text_table(&["Database", "Create Database"], &[[name.to_owned(), text]])
 }
 
@@ -212,12 +213,12 @@ fn grants(session: &Session, user: &str) -> Result<Outcome> {
     let row = |granted: crate::Granted| {
         let scope = match (granted.database.as_str(), granted.table.as_str()) {
             ("", _) => "*.*".to_owned(),
-            (database, "") => format!("{}.*", quoted(database)),
-            (database, table) => format!("{}.{}", quoted(database), quoted(table)),
+            (database, "") => format!("{}.*", backquote_identifier(database)),
+            (database, table) => format!("{}.{}", backquote_identifier(database), backquote_identifier(table)),
         };
         let all = granted.privileges.len() >= ALL || granted.privileges.iter().any(|privilege| privilege == "CLUSTER");
         let names = if all { "ALL PRIVILEGES".to_owned() } else { granted.privileges.join(", ") };
-        [format!("GRANT {names} ON {scope} TO {}@`%`", quoted(&own))]
+        [format!("GRANT {names} ON {scope} TO {}@`%`", backquote_identifier(&own))]
     };
     let rows: Vec<[String; 1]> = session.store.grants().into_iter().map(row).collect();
     text_table(&[&*format!("Grants for {own}@%")], &rows)
@@ -290,7 +291,7 @@ mod tests {
         for sql in TABLES {
             run(&session, sql);
             let name = store.tables().iter().map(|def| def.name.clone()).find(|name| !name.ends_with("_seq")).unwrap();
-            let show = format!("SHOW CREATE TABLE {}", quoted(&name));
+            let show = format!("SHOW CREATE TABLE {}", backquote_identifier(&name));
             let shown = run(&session, &show).remove(0);
             session.use_database("again").unwrap();
             run(&session, &shown);
@@ -302,7 +303,7 @@ mod tests {
             };
             assert_eq!(of(&*store), of(&*session.store()), "{shown}");
             session.use_database("stoa").unwrap();
-            run(&session, &format!("DROP TABLE {}", quoted(&name)));
+            run(&session, &format!("DROP TABLE {}", backquote_identifier(&name)));
         }
     }
 }

@@ -9,9 +9,8 @@ use parking_lot::Mutex;
 use stoa_columnstore::{HIDDEN_MARK as MARK, TableDef};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{parted, qualified};
-use stoa_sql::{Dialect, OfSession, QueryText, Statement};
+use stoa_sql::{Dialect, OfSession, QueryText, Statement, quote_identifier};
 
-use super::rules::quoted;
 use super::{Outcome, Session, create, databases, ddl};
 use crate::{Error, Result, Store, writable};
 
@@ -58,7 +57,7 @@ pub(super) fn is_temporary_ddl(statement: &Statement) -> bool {
 
 /// The statement with which the leader of a cluster drops temporary tables.
 fn drop_text(hidden: &[String]) -> String {
-    format!("DROP TABLE IF EXISTS {}", hidden.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", "))
+    format!("DROP TABLE IF EXISTS {}", hidden.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", "))
 }
 
 /// Drops a table that no session can name any more. If that fails, the table stays invisible.
@@ -353,10 +352,10 @@ impl Session {
         let (database, mut named) = (self.store.database_name(), vec![]);
         for name in stoa_sql::table_names(query) {
             if let Some(hidden) = self.temporary.name(database, &name) {
-                named.push(format!("{} AS (SELECT * FROM {})", quoted(&name), quoted(&hidden)));
+                named.push(format!("{} AS (SELECT * FROM {})", quote_identifier(&name), quote_identifier(&hidden)));
             } else if let Some(text) = self.temporary.view(database, &name).filter(|_| !around.contains(&name)) {
                 around.push(name.clone());
-                named.push(format!("{} AS ({})", quoted(&name), self.self_contained(Dialect::of(&text).1, around)));
+                named.push(format!("{} AS ({})", quote_identifier(&name), self.self_contained(Dialect::of(&text).1, around)));
                 around.pop();
             }
         }

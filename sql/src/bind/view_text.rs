@@ -2,6 +2,7 @@
 
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
+use stoa_admin::quote_identifier;
 use stoa_plan::Query;
 
 use super::scope::Visible;
@@ -109,7 +110,8 @@ impl Binder<'_> {
         }
         let needs_database = home == Home::OtherDatabase || self.may_be_cte(name);
         let database = self.catalog.session().database.filter(|_| needs_database);
-        let text = database.map(|database| quoted(&database) + ".").unwrap_or_default() + &quoted(&token::folded(name));
+        let text = database.map(|database| quote_identifier(&database) + ".").unwrap_or_default()
+            + &quote_identifier(&token::folded(name));
         let span = qualifier.map_or(name.span, |qualifier| qualifier.span.union(&name.span));
         if let Some(Definition { tables, .. }) = &mut self.definition
             && tables.iter().all(|(known, _)| *known != span)
@@ -129,15 +131,11 @@ impl Binder<'_> {
             return;
         }
         let column = |column: &Visible| match &column.table {
-            Some(table) => format!("{}.{}", quoted(table), quoted(&column.name)),
-            None => quoted(&column.name),
+            Some(table) => format!("{}.{}", quote_identifier(table), quote_identifier(&column.name)),
+            None => quote_identifier(&column.name),
         };
         stars.push((span, columns.iter().map(column).collect::<Vec<_>>().join(", ")));
     }
-}
-
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// The text with other words in some places; `None` if these overlap.

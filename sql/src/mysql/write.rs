@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
+use stoa_admin::backquote_identifier;
+
 use super::{MySqlPart, MySqlStatement, MySqlToken};
 
 impl MySqlStatement<'_> {
@@ -142,7 +144,5 @@ fn put(out: &mut String, token: &MySqlToken<'_>) {
 
 fn put_name(out: &mut String, before: &str, name: &str) {
     out.push_str(before);
-    out.push('`');
-    out.push_str(&name.replace('`', "``"));
-    out.push('`');
+    out.push_str(&backquote_identifier(name));
 }

@@ -1,6 +1,7 @@
 //! `COPY` and `LOAD DATA`: rows of files into tables, and rows into files.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use stoa_admin::quote_identifier;
 use stoa_error::Cause;
 
 use super::cursor::{Cursor, is_word};
@@ -34,9 +35,12 @@ pub(super) fn copy(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statemen
         let select = [Token::make_keyword("SELECT")].into_iter().chain(items).chain(columns.is_empty().then_some(Token::Mul));
         let tokens = select.chain([Token::make_keyword("FROM")]).chain(name);
         // The text is for display only.
-        let shown = |name: &String| format!("\"{}\"", name.replace('"', "\"\""));
-        let list = if columns.is_empty() { "*".to_owned() } else { columns.iter().map(shown).collect::<Vec<_>>().join(", ") };
-        let sql = format!("SELECT {list} FROM {}", shown(&table));
+        let list = if columns.is_empty() {
+            "*".to_owned()
+        } else {
+            columns.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
+        };
+        let sql = format!("SELECT {list} FROM {}", quote_identifier(&table));
         QueryText::new(tokens.map(|token| TokenWithSpan::new(token, start[0].span)).collect(), sql)
     };
     cursor.expect("TO")?;

@@ -25,6 +25,7 @@ pub(crate) mod target;
 mod users;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use stoa_admin::quote_identifier;
 use stoa_error::Cause;
 
 use crate::token::{self, Lines, on_deep_stack};
@@ -365,7 +366,7 @@ fn create_view(mut cursor: Cursor<'_>, or_replace: bool, temporary: bool, lines:
     cursor.expect("AS")?;
     let mut query = query(cursor.rest(), lines)?;
     if !columns.is_empty() {
-        let quoted: Vec<String> = columns.iter().map(|c| format!("\"{}\"", c.replace('"', "\"\""))).collect();
+        let quoted: Vec<String> = columns.iter().map(|c| quote_identifier(c)).collect();
         let sql = format!("SELECT * FROM ({}) AS v ({})", query.sql(), quoted.join(", "));
         query = QueryText::new(token::tokenize_as(&sql, lines.dialect)?, sql).of(lines.dialect);
     }

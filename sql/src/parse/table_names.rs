@@ -2,6 +2,7 @@
 //! internal names.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use stoa_admin::quote_identifier;
 use stoa_plan::names::parted;
 
 use super::alter;
@@ -34,7 +35,7 @@ pub fn rename_tables(statement: &str, names: &[(String, String)]) -> Result<Stri
         let (start, written) = (cursor.rest(), cursor.table()?);
         let pair = names.next_if(|(from, _)| parted(from).1.eq_ignore_ascii_case(parted(&written).1));
         if let Some((_, to)) = pair.filter(|(from, to)| from != to) {
-            replace(&start[..start.len() - cursor.rest().len()], &format!("\"{}\"", to.replace('"', "\"\"")));
+            replace(&start[..start.len() - cursor.rest().len()], &quote_identifier(to));
         }
     }
     Ok(renamed + statement.get(end..).unwrap_or_default())
