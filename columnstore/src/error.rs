@@ -1,6 +1,6 @@
 //! What can go wrong in storage.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use stoa_error::{Cause, Failure, FailureKind};
 
@@ -129,3 +129,13 @@ impl From<Error> for Failure {
 
 /// Result of a storage call.
 pub type Result<T> = std::result::Result<T, Error>;
+
+/// An error of the operating system about a path.
+pub(crate) fn io_error(path: &Path) -> impl FnOnce(std::io::Error) -> Error {
+    let path = path.to_path_buf();
+    move |source| Error::Io { path, source }
+}
+
+pub(crate) fn corrupt(path: &Path, what: &str) -> Error {
+    Error::Corrupt { path: path.to_path_buf(), what: what.to_string() }
+}

@@ -8,70 +8,54 @@
 //! Column types are the canonical Arrow types of the plan (`Utf8View` for strings, `Decimal64` up to 18 digits, `Decimal128` above,
 //! `Date32`, `Time64(Microsecond)`, `Timestamp(Microsecond)`, `Binary`, integers, floats, `Boolean`).
 
-mod address;
-mod alter;
-mod bitmap_index;
+mod catalog;
 mod checksum;
-mod clock;
-mod computed;
 mod database;
 mod definition;
 pub mod disk;
 pub mod encoding;
 mod error;
-mod frequent;
-mod keys;
-mod listing;
+mod index;
 mod log;
-mod lookup;
-mod mapped;
-mod memory;
-mod native;
+mod options;
 pub mod predicate;
-mod reads;
-mod schema_change;
 mod segment;
-mod sharding;
-mod sizes;
-mod sketch;
-mod statistics;
-mod summary;
 mod table;
-mod types;
-mod writer;
-mod zone;
+mod values;
 
-pub use address::{address_in_partition, partition_of_address};
-pub use alter::{AlterTable, Layout};
-pub use bitmap_index::ValueIndex;
+pub use catalog::check::{CheckReport, Damage};
+pub use catalog::directory::{FORMAT_VERSION, lock_file};
 pub use checksum::checksum;
-pub use clock::{Clock, MAX_TIMESTAMP};
-pub use computed::{Check, Computed};
 pub use database::{
-    BackupContents, BackupFile, BackupSegment, BackupSource, CheckReport, CommitPause, CopyReceiver, CopySource, Damage,
-    Database, FORMAT_VERSION, FetchFile, FileReceiver, LogRecord, MergeState, MergeStatus, MergeThrottle, Position, Replication,
-    Savepoint, SegmentFile, Snapshot, Transaction, decode_definition, encode_definition, lock_file,
+    BackupContents, BackupFile, BackupSegment, BackupSource, Clock, CommitPause, CopyReceiver, CopySource, Database, FetchFile,
+    FileReceiver, LogRecord, MAX_TIMESTAMP, MergeState, MergeStatus, Origin, Position, Replication, Savepoint, SegmentFile,
+    Snapshot, TableWriter, Transaction,
 };
-pub use definition::{
-    BitmapIndex, ColumnDef, Durability, MAX_PARTITIONS, MAX_RECORD_BYTES, MAX_SEGMENT_ROWS, Options, TableDef, UniqueKey,
-};
+pub use definition::alter::{AlterTable, Layout};
+pub use definition::codec::{decode_definition, encode_definition};
+pub use definition::computed::{Check, Computed};
+pub use definition::conform::{RowNames, RowNumbers, conform};
+pub use definition::schema_change::{HIDDEN_MARK, SchemaChange, TableState, TableVersion};
+pub use definition::{BitmapIndex, ColumnDef, MAX_PARTITIONS, TableDef, UniqueKey};
+pub use disk::mapped::in_memory;
 pub use encoding::{Encoded, EncodedColumn, Encoding, PreparedPredicate, encode, encode_as};
 pub use error::{Error, Result};
-pub use frequent::Frequent;
-pub use listing::{StorageDetail, StorageListing, StorageRequest, bound_text};
-pub use lookup::{FoundRows, Outcome as LookupOutcome, Wanted};
-pub use mapped::in_memory;
+pub use index::bitmap_index::ValueIndex;
+pub use index::frequent::Frequent;
+pub use index::sketch::{CoarseSketch, Sketch};
+pub use index::zone::{Verdict, Zone};
+pub use options::merge_throttle::MergeThrottle;
+pub use options::{Durability, MAX_RECORD_BYTES, MAX_SEGMENT_ROWS, Options};
 pub use predicate::{Datum, KeySet, Predicate};
-pub use reads::Reads;
-pub use schema_change::{HIDDEN_MARK, SchemaChange, TableState, TableVersion};
 pub use segment::{Column, ColumnInfo, FilterCounters, PreparedFilter, Segment, StoredColumn};
-pub use sharding::{ShardHasher, partition_of, rows_by_partition, shard_hashes};
-pub use sketch::{CoarseSketch, Sketch};
-pub use statistics::{ColumnStatistics, TableStatistics};
+pub use table::address::{address_in_partition, partition_of_address};
+pub use table::listing::{StorageDetail, StorageListing, StorageRequest, bound_text};
+pub use table::lookup::{FoundRows, Outcome as LookupOutcome, Wanted};
+pub use table::reads::Reads;
+pub use table::statistics::{ColumnStatistics, TableStatistics};
 pub use table::{Partition, Scanned, Stored, Table};
-pub use types::is_storable;
-pub use writer::{Origin, RowNames, RowNumbers, TableWriter, conform};
-pub use zone::{Verdict, Zone};
+pub use values::sharding::{ShardHasher, partition_of, rows_by_partition, shard_hashes};
+pub use values::types::is_storable;
 
 /// Rows of a block, the unit of zone maps, bit-packing and random access.
 pub const BLOCK_ROWS: usize = 1024;

@@ -95,9 +95,7 @@ pub fn repository(root: &Path) -> Result<Vec<Finding>, String> {
         findings.extend(dependencies::unused(Source { path, text }, &code.join("\n")));
     }
     for (path, text) in files.iter().filter(|(path, _)| path.ends_with(".rs")) {
-        if let Some((_, root)) = modules::root_of(path).and_then(|root| files.iter().find(|(file, _)| *file == root)) {
-            findings.extend(modules::check(Source { path, text }, root));
-        }
+        findings.extend(modules::check(Source { path, text }, &files));
     }
     Ok(findings)
 }

@@ -9,13 +9,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::catalog::Files;
+use super::Database;
 use super::insert::RecordBudget;
-use super::{Catalog, Database};
+use crate::catalog::{Catalog, Files};
 use crate::definition::TableDef;
 use crate::disk::{Disk, LocalDisk};
+use crate::error::{corrupt, io_error};
 use crate::log::{Change, SegmentEntry};
-use crate::segment::{Segment, corrupt, io_error};
+use crate::segment::Segment;
 use crate::{Error, Result};
 
 /// Reads a file of a backup, by its name there and its length, and passes its bytes on in pieces.

@@ -5,53 +5,21 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
-use super::commit_pause::CommitPauses;
-use super::directory::remove_logs;
-use super::group_commit::CommitFailure;
-use super::replication::Role;
-use super::rewrite::Forward;
-use super::tasks::Task;
-use super::{Catalog, Database};
-use crate::Result;
-use crate::definition::Durability;
+use parking_lot::MutexGuard;
+
+use super::Database;
+use super::commit_queue::CommitFailure;
+use super::head::{Head, Role};
+use super::log_tail::{LogRecord, position};
+use crate::catalog::Catalog;
+use crate::catalog::directory::remove_logs;
+use crate::catalog::segment_changes::added_segments;
 use crate::log::{self, Change, LogWriter, encode_changes};
-
-/// The newest state, which may not be durable yet, and the log that it is written to.
-pub(crate) struct Head {
-    pub(crate) catalog: Arc<Catalog>,
-    pub(super) role: Role,
-    pub(super) log: Arc<LogWriter>,
-    log_number: u64,
-    /// The last LSN that has to be on disk to be acknowledged, whatever the durability.
-    pub(super) must_sync: u64,
-    /// Forwarding addresses of rows that a flush or merge moved, for transactions with an older snapshot; each with the LSN of
-    /// that commit.
-    pub(crate) forwards: Vec<(u64, Arc<Forward>)>,
-    pub(super) pauses: CommitPauses,
-}
-
-impl Head {
-    pub(crate) fn new(catalog: Arc<Catalog>, log: LogWriter, log_number: u64) -> Head {
-        let must_sync = catalog.sequence;
-        Head {
-            catalog,
-            role: Role::Alone,
-            log: Arc::new(log),
-            log_number,
-            must_sync,
-            forwards: Vec::new(),
-            pauses: CommitPauses::default(),
-        }
-    }
-
-    /// Records whether the commit of these changes has to be on disk to be acknowledged.
-    pub(super) fn note_commit(&mut self, changes: &[Change]) {
-        if !changes.iter().all(is_of_rows) {
-            self.must_sync = self.catalog.sequence;
-        }
-    }
-}
+use crate::options::Durability;
+use crate::segment::Segment;
+use crate::{Error, Result};
 
 impl Database {
     /// Commits the changes that `plan` derives from the newest state, all or none. They are durable and published when this
@@ -165,17 +133,7 @@ impl Database {
         Ok((number, Arc::new(log)))
     }
 
-    /// Checkpoint: writes a manifest of the newest state and removes the log before it. Commits wait for one sync, not for the
-    /// manifest.
-    ///
-    /// # Errors
-    /// [`Error::Io`]; the old manifest and log are kept in that case.
-    pub fn checkpoint(self: &Arc<Self>) -> Result<()> {
-        let _alone = self.maintenance.checkpointing();
-        self.run_task(Task::Checkpoint, || self.write_checkpoint())
-    }
-
-    fn write_checkpoint(self: &Arc<Self>) -> Result<()> {
+    pub(super) fn write_checkpoint(self: &Arc<Self>) -> Result<()> {
         let (catalog, number, _manifest_lock) = {
             let mut head = self.head.lock();
             self.recover_log(&mut head)?;
@@ -209,24 +167,30 @@ impl Database {
     pub(crate) fn log_bytes(&self) -> u64 {
         self.head.lock().log.length()
     }
-}
 
-/// Whether a change may be acknowledged before it is on disk ([`Durability::Async`]): it only adds or deletes rows, in the log
-/// itself.
-fn is_of_rows(change: &Change) -> bool {
-    matches!(change, Change::Insert { .. } | Change::Delete { .. })
-}
+    /// Waits until no pause is in force.
+    pub(super) fn wait_for_pauses(&self, head: &mut MutexGuard<'_, Head>) {
+        while let Some(until) = head.pauses.deadlines.values().max().copied().filter(|until| *until > Instant::now()) {
+            self.pause_ended.wait_until(head, until);
+        }
+    }
 
-/// The segments that changes add.
-pub(super) fn added_segments(changes: &[Change]) -> impl Iterator<Item = &Arc<crate::segment::Segment>> {
-    changes.iter().flat_map(within).flat_map(entries).filter_map(|entry| entry.segment.as_ref())
-}
+    pub(super) fn check_master(&self, head: &Head) -> Result<()> {
+        if let Some(why) = &self.group_commit.lock().fenced {
+            return Err(Error::NotMaster(why.clone()));
+        }
+        if matches!(head.role, Role::Replica) { Err(Error::NotMaster("it is a replica".into())) } else { Ok(()) }
+    }
 
-/// The changes that a change consists of.
-fn within(change: &Change) -> &[Change] {
-    if let Change::Prepare { changes, .. } = change { changes } else { std::slice::from_ref(change) }
-}
-
-fn entries(change: &Change) -> &[crate::log::SegmentEntry] {
-    if let Change::Attach { segments, .. } | Change::Rewrite { segments, .. } = change { segments } else { &[] }
+    /// Hands a record of the log to the replicas.
+    pub(super) fn ship<'a>(&self, head: &Head, body: Vec<u8>, segments: impl Iterator<Item = &'a Arc<Segment>>) {
+        let (lsn, term, checksum) = (head.catalog.sequence, head.catalog.term, head.catalog.checksum);
+        let mut tail = self.log_tail.lock();
+        tail.position = position(&head.catalog);
+        if let Role::Master(replication) = &head.role {
+            tail.push(LogRecord { lsn, term, body: body.into(), checksum, segments: segments.cloned().collect() });
+            drop(tail);
+            replication.written(lsn);
+        }
+    }
 }

@@ -1,27 +1,16 @@
 //! Commit pauses: a consistent snapshot of several data directories for a backup.
 //!
 //! With commits paused in all of them at once, the state of each together is one that a crash at that time could have left: every
-//! distributed transaction is committed in all of them, or in doubt in some and decided in one, or absent ([`super::two_phase_commit`]).
+//! distributed transaction is committed in all of them, or in doubt in some and decided in one, or absent.
 //! Chandy and Lamport, "Distributed Snapshots: Determining Global States of Distributed Systems" (1985), record channels instead of
 //! pausing. Here the pause lasts one round trip to all directories, and messages in flight carry no state.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::MutexGuard;
-
-use super::commit::Head;
-use super::replication::Role;
+use super::head::Role;
 use super::{BackupSource, Database};
 use crate::{Error, Result};
-
-/// The pauses of a data directory, by number, with their deadlines.
-#[derive(Default)]
-pub(super) struct CommitPauses {
-    next: u64,
-    deadlines: BTreeMap<u64, Instant>,
-}
 
 /// Pauses the commits of a data directory until it is dropped or its deadline passes. Readers go on.
 pub struct CommitPause {
@@ -40,13 +29,6 @@ impl Database {
         let number = head.pauses.next;
         head.pauses.deadlines.insert(number, deadline);
         CommitPause { database: Arc::clone(self), number, deadline }
-    }
-
-    /// Waits until no pause is in force.
-    pub(super) fn wait_for_pauses(&self, head: &mut MutexGuard<'_, Head>) {
-        while let Some(until) = head.pauses.deadlines.values().max().copied().filter(|until| *until > Instant::now()) {
-            self.pause_ended.wait_until(head, until);
-        }
     }
 }
 

@@ -3,12 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::catalog::Files;
-use super::directory::{sync_above, write_version};
-use super::replication::LogRecord;
-use super::{Catalog, Database};
+use super::Database;
+use super::log_tail::LogRecord;
+use crate::catalog::directory::{sync_above, write_version};
+use crate::catalog::{Catalog, Files};
 use crate::disk::{Disk, DiskFile, LocalDisk};
-use crate::segment::{Segment, corrupt, io_error};
+use crate::error::{corrupt, io_error};
+use crate::segment::Segment;
 use crate::{Error, Result};
 
 /// A segment's file, kept while this exists.

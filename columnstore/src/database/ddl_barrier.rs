@@ -7,15 +7,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use super::Database;
-use crate::{Error, Result};
-
-/// How long DDL waits for prepared transactions.
-const DDL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a prepare waits for DDL, and then goes on. Two distributed transactions may each be prepared where the other one waits: this
 /// limit resolves the deadlock.
 const PREPARE_TIMEOUT: Duration = Duration::from_millis(150);
-const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The tables with waiting DDL, by id, with the number of waiting statements.
 #[derive(Default)]
@@ -41,7 +35,7 @@ impl DdlBarrier {
         }
     }
 
-    fn begin(&self, table: u64) -> WaitingDdl<'_> {
+    pub(super) fn begin(&self, table: u64) -> WaitingDdl<'_> {
         let mut tables = self.tables.lock();
         *tables.entry(table).or_default() += 1;
         self.count.store(tables.len(), Ordering::Release);
@@ -50,7 +44,7 @@ impl DdlBarrier {
 }
 
 /// A DDL statement that waits for a table, until it is dropped.
-struct WaitingDdl<'a> {
+pub(super) struct WaitingDdl<'a> {
     barrier: &'a DdlBarrier,
     table: u64,
 }
@@ -66,22 +60,5 @@ impl Drop for WaitingDdl<'_> {
         }
         self.barrier.count.store(tables.len(), Ordering::Release);
         self.barrier.ended.notify_all();
-    }
-}
-
-impl Database {
-    /// Runs a change of a whole table, and retries it for [`DDL_TIMEOUT`] while prepared transactions conflict with it.
-    pub(super) fn retry_ddl<T>(&self, table: &str, change: impl Fn() -> Result<T>) -> Result<T> {
-        let mut done = change();
-        if !matches!(done, Err(Error::Conflict(_))) {
-            return done;
-        }
-        let Some(id) = self.table(table).map(|table| table.id) else { return done };
-        let (_waiting, deadline) = (self.ddl_barrier.begin(id), Instant::now() + DDL_TIMEOUT);
-        while matches!(done, Err(Error::Conflict(_))) && Instant::now() < deadline {
-            std::thread::sleep(RETRY_INTERVAL);
-            done = change();
-        }
-        done
     }
 }

@@ -4,11 +4,11 @@ use arrow::array::{Array, ArrayRef};
 
 use super::Database;
 use crate::Result;
-use crate::definition::Options;
 use crate::log::{Change, InsertedRows, SegmentEntry};
-use crate::sizes::row_bytes;
+use crate::options::Options;
+use crate::segment::sort::sorted;
 use crate::table::Table;
-use crate::writer::sorted;
+use crate::values::sizes::row_bytes;
 
 /// The bytes that are left for rows in a log record.
 pub(super) struct RecordBudget(usize);

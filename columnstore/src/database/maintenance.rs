@@ -2,20 +2,17 @@
 //!
 //! Each data directory has one thread, which the first commit starts. It never blocks readers, and writers only when they fill
 //! memory faster than it flushes (backpressure). A failure in one partition does not stop the others or the checkpoint. Merges
-//! are throttled, so that queries and writers have most of the machine ([`super::merge_throttle`]). Flushes are not, and do not
+//! are throttled, so that queries and writers have most of the machine ([`crate::MergeThrottle`]). Flushes are not, and do not
 //! wait for merges, because they free memory.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::thread::Thread;
 use std::time::{Duration, Instant};
-
-use parking_lot::{Mutex, MutexGuard};
 
 use super::Database;
 use super::merge_policy::due_merge;
-use super::tasks::{Task, Tasks};
-use crate::definition::{Durability, Options};
+use super::tasks::{Maintenance, Task};
+use crate::options::{Durability, Options};
 use crate::table::{Partition, Table};
 use crate::{Error, Result};
 
@@ -28,27 +25,6 @@ const BACKPRESSURE_FACTOR: usize = 8;
 /// Above this many segments to merge in a partition, queries suffer more from the segments than from merges, which are not
 /// throttled then.
 const URGENT_SEGMENTS: usize = 64;
-
-/// The maintenance thread and its state.
-#[derive(Default)]
-pub(crate) struct Maintenance {
-    /// Held during a flush.
-    flushing: Mutex<()>,
-    /// Held during a merge.
-    merging: Mutex<()>,
-    /// Held during a checkpoint.
-    checkpointing: Mutex<()>,
-    thread: Mutex<Option<Thread>>,
-    /// There was a commit since the last run.
-    due: AtomicBool,
-    pub(super) tasks: Mutex<Tasks>,
-}
-
-impl Maintenance {
-    pub(super) fn checkpointing(&self) -> MutexGuard<'_, ()> {
-        self.checkpointing.lock()
-    }
-}
 
 /// A flush or merge of a partition: which rows to rewrite.
 struct RewriteJob {
@@ -228,6 +204,16 @@ impl Database {
 
     fn may_start(&self, task: Task) -> bool {
         self.maintenance.tasks.lock().may_start(task, Instant::now())
+    }
+
+    /// Checkpoint: writes a manifest of the newest state and removes the log before it. Commits wait for one sync, not for the
+    /// manifest.
+    ///
+    /// # Errors
+    /// [`Error::Io`]; the old manifest and log are kept in that case.
+    pub fn checkpoint(self: &Arc<Self>) -> Result<()> {
+        let _alone = self.maintenance.checkpointing.lock();
+        self.run_task(Task::Checkpoint, || self.write_checkpoint())
     }
 }
 

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::Result;
-use crate::definition::Options;
+use crate::options::Options;
 use crate::table::{Partition, Stored};
 
 /// Number of segments of a size class that are merged into one.

@@ -1,56 +1,16 @@
 //! A replica appends the records of its master's log to its own, unchanged, and applies them.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::catalog::Files;
-use super::commit::{Head, added_segments};
-use super::replication::{LogRecord, Position, Role};
-use super::{Catalog, Database};
-use crate::log::{Change, SegmentEntry, decode_changes};
-use crate::segment::{Segment, corrupt, io_error};
+use super::Database;
+use super::head::{Head, Role};
+use super::log_tail::{LogRecord, Position};
+use crate::catalog::Catalog;
+use crate::catalog::segment_changes::{added_paths, removed_segments};
+use crate::error::{corrupt, io_error};
+use crate::log::decode_changes;
+use crate::segment::Segment;
 use crate::{Error, Result};
-
-/// The files of the segments that changes add, with their lengths.
-pub(super) fn added_paths(files: &Files, changes: &[Change]) -> Vec<(PathBuf, u64)> {
-    let mut paths = Vec::new();
-    for change in changes {
-        let (table, partition, segments): (u64, usize, &[SegmentEntry]) = match change {
-            Change::Attach { table, partition, segments } | Change::Rewrite { table, partition, segments, .. } => {
-                (*table, *partition, segments)
-            }
-            Change::Prepare { changes, .. } => {
-                paths.extend(added_paths(files, changes));
-                continue;
-            }
-            _ => continue,
-        };
-        paths.extend(segments.iter().map(|e| (files.segment_path(table, partition, e.id), e.written.length)));
-    }
-    paths
-}
-
-/// The segments that a change removes from a state.
-pub(super) fn removed_segments(before: &Catalog, change: &Change) -> Vec<Arc<Segment>> {
-    let of_table = |id: &u64| before.table_of(*id).map(|table| table.segments().cloned().collect()).unwrap_or_default();
-    match change {
-        Change::DropTable(id) | Change::TruncateTable(id) => of_table(id),
-        Change::Rewrite { table, removed, .. } => {
-            let mut segments: Vec<Arc<Segment>> = of_table(table);
-            segments.retain(|segment| removed.contains(&segment.id()));
-            segments
-        }
-        Change::Resolve { transaction, commit } => {
-            let prepared = before.prepared.get(transaction).map(|prepared| &prepared.changes[..]).unwrap_or_default();
-            if *commit {
-                prepared.iter().flat_map(|change| removed_segments(before, change)).collect()
-            } else {
-                added_segments(prepared).cloned().collect()
-            }
-        }
-        _ => vec![],
-    }
-}
 
 impl Database {
     /// Appends and applies records of the master, whose segment files have been received. They are published when this returns,

@@ -5,126 +5,21 @@
 //! Algorithm", 2014): a term has one master, and a master writes an LSN once, so two logs that have the same record with the same
 //! term are equal up to it.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::commit::{Head, added_segments};
-use super::group_commit::CommitFailure;
-use super::{Catalog, Database};
+use super::Database;
+use super::commit_queue::CommitFailure;
+use super::head::{Head, Replication, Role};
+use super::log_tail::{LogRecord, Position};
+use crate::catalog::Catalog;
+use crate::catalog::segment_changes::{added_paths, added_segments};
+use crate::error::{corrupt, io_error};
 use crate::log::{self, decode_changes, encode_changes};
-use crate::segment::{Segment, corrupt, io_error};
+use crate::segment::Segment;
 use crate::{Error, Result};
 
-/// Bytes of the latest records that are kept in memory.
-const TAIL: usize = 64 << 20;
 /// Bytes of records that one call reads from the log's files, since each call reads whole files.
 const FROM_FILES: usize = 64 << 20;
-
-/// The end of a copy's log: its last record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Position {
-    /// Its LSN; 0: the log is empty.
-    pub lsn: u64,
-    /// The term that it was written in.
-    pub term: u64,
-    /// Of its body.
-    pub checksum: u64,
-}
-
-/// A record as it is shipped.
-#[derive(Clone)]
-pub struct LogRecord {
-    /// Its number.
-    pub lsn: u64,
-    /// The term that it was written in.
-    pub term: u64,
-    /// Its changes: a message of `log.capnp`.
-    pub body: Arc<[u8]>,
-    checksum: u64,
-    /// The segments that it adds; their files are kept for as long as the record.
-    pub(super) segments: Vec<Arc<Segment>>,
-}
-
-impl LogRecord {
-    /// A record as it was received.
-    #[must_use]
-    pub fn new(lsn: u64, term: u64, body: Arc<[u8]>) -> LogRecord {
-        let checksum = crate::checksum(&body);
-        LogRecord { lsn, term, body, checksum, segments: vec![] }
-    }
-
-    fn position(&self) -> Position {
-        Position { lsn: self.lsn, term: self.term, checksum: self.checksum }
-    }
-}
-
-/// Sends a master's commits to the replicas.
-pub trait Replication: Send + Sync {
-    /// Records up to this one are in the log. Called in order; must not block.
-    fn written(&self, lsn: u64);
-
-    /// Waits until the required replicas have all records up to this one on disk.
-    ///
-    /// # Errors
-    /// Why this copy must not acknowledge them: another copy is the master.
-    fn wait(&self, lsn: u64) -> std::result::Result<(), String>;
-
-    /// All attached replicas have the records up to this one. Those records, and segments that only they name, can be dropped.
-    fn acknowledged(&self) -> u64;
-}
-
-/// The role of a copy.
-#[derive(Clone)]
-pub(crate) enum Role {
-    /// There are no other copies.
-    Alone,
-    /// It takes writes.
-    Master(Arc<dyn Replication>),
-    /// It takes the master's records.
-    Replica,
-}
-
-/// The end of the log, in memory for the replicas.
-pub(crate) struct LogTail {
-    position: Position,
-    records: VecDeque<LogRecord>,
-    bytes: usize,
-}
-
-fn position(catalog: &Catalog) -> Position {
-    Position { lsn: catalog.sequence, term: catalog.term, checksum: catalog.checksum }
-}
-
-impl LogTail {
-    /// Starts after the last record of a state.
-    pub(super) fn after(catalog: &Catalog) -> LogTail {
-        LogTail { position: position(catalog), records: VecDeque::new(), bytes: 0 }
-    }
-
-    /// Truncates to a state.
-    pub(super) fn cut(&mut self, catalog: &Catalog) {
-        self.position = position(catalog);
-        while self.records.back().is_some_and(|record| record.lsn > catalog.sequence) {
-            self.bytes -= self.records.pop_back().map_or(0, |record| record.body.len());
-        }
-    }
-
-    pub(super) fn push(&mut self, record: LogRecord) {
-        self.position = record.position();
-        self.bytes += record.body.len();
-        self.records.push_back(record);
-        while self.bytes > TAIL && self.records.len() > 1 {
-            self.bytes -= self.records.pop_front().map_or(0, |record| record.body.len());
-        }
-    }
-
-    /// Drops the records up to this one.
-    fn trim(&mut self, lsn: u64) {
-        while self.records.front().is_some_and(|record| record.lsn <= lsn) {
-            self.bytes -= self.records.pop_front().map_or(0, |record| record.body.len());
-        }
-    }
-}
 
 impl Database {
     /// The newest record.
@@ -144,31 +39,6 @@ impl Database {
     #[must_use]
     pub fn log_failure(&self) -> Option<String> {
         self.group_commit.lock().failed.clone()
-    }
-
-    pub(super) fn check_master(&self, head: &Head) -> Result<()> {
-        if let Some(why) = &self.group_commit.lock().fenced {
-            return Err(Error::NotMaster(why.clone()));
-        }
-        if matches!(head.role, Role::Replica) { Err(Error::NotMaster("it is a replica".into())) } else { Ok(()) }
-    }
-
-    /// Hands a record of the log to the replicas.
-    pub(super) fn ship<'a>(&self, head: &Head, body: Vec<u8>, segments: impl Iterator<Item = &'a Arc<Segment>>) {
-        let (lsn, term, checksum) = (head.catalog.sequence, head.catalog.term, head.catalog.checksum);
-        let mut tail = self.log_tail.lock();
-        tail.position = position(&head.catalog);
-        if let Role::Master(replication) = &head.role {
-            tail.push(LogRecord { lsn, term, body: body.into(), checksum, segments: segments.cloned().collect() });
-            drop(tail);
-            replication.written(lsn);
-        }
-    }
-
-    /// Drops the records from memory that all replicas have.
-    pub(super) fn trim_tail(&self, replication: &dyn Replication) {
-        let acknowledged = replication.acknowledged();
-        self.log_tail.lock().trim(acknowledged);
     }
 
     /// Makes this copy the master of a term; its commits go through `replication`. Records of earlier masters that are in its log
@@ -334,7 +204,7 @@ impl Database {
     fn segments_of(&self, catalog: &Catalog, record: &LogRecord) -> Result<Option<Vec<Arc<Segment>>>> {
         let changes = decode_changes(&record.body).map_err(|what| corrupt(&self.files.root, &what))?;
         let mut segments = Vec::new();
-        for path in super::replica::added_paths(&self.files, &changes) {
+        for path in added_paths(&self.files, &changes) {
             match catalog.segments().find(|segment| segment.path() == path.0) {
                 Some(segment) => segments.push(Arc::clone(segment)),
                 None => return Ok(None),

@@ -13,78 +13,18 @@ use rayon::prelude::*;
 use roaring::RoaringBitmap;
 
 use super::Database;
-use super::commit::Head;
-use crate::address::{RowLocation, SEGMENTS};
+use super::forward::{Forward, SourceSegment, Sources};
+use super::head::Head;
 use crate::definition::TableDef;
 use crate::disk::DiskFile;
+use crate::error::io_error;
 use crate::log::{Change, SegmentEntry};
-use crate::segment::{Segment, build_segment, io_error};
-use crate::sizes::{pieces, slices};
+use crate::segment::sort::sorted;
+use crate::segment::{Segment, build_segment};
+use crate::table::address::{RowLocation, SEGMENTS};
 use crate::table::{Partition, Table};
-use crate::writer::sorted;
+use crate::values::sizes::{pieces, slices};
 use crate::{Error, MAX_SEGMENT_ROWS, Reads, Result};
-
-/// Forwarding addresses: from the locations of the source rows to their new ones.
-pub(crate) struct Forward {
-    table: u64,
-    partition: usize,
-    sources: Sources,
-    /// By position among the live source rows, the position among the new rows; `None`: the same.
-    destination: Option<Vec<u32>>,
-    /// The new segments.
-    segments: Vec<u64>,
-    /// The first row of each.
-    starts: Vec<usize>,
-}
-
-/// The live rows of the sources, concatenated.
-struct Sources {
-    segments: Vec<SourceSegment>,
-    /// The number of the first row in memory, and of the first one that remains there.
-    memory: (u64, u64),
-    /// Numbers of the live rows in memory.
-    numbers: Vec<u64>,
-    rows: usize,
-}
-
-struct SourceSegment {
-    id: u64,
-    /// The number of live rows in the sources before it.
-    first: usize,
-    /// Its live rows; `None`: all.
-    live: Option<Vec<u32>>,
-}
-
-impl Forward {
-    /// The new location of a row: `None` if it was not in the sources, `Some(None)` if it was deleted before the move.
-    pub(crate) fn find(&self, table: u64, partition: usize, place: RowLocation) -> Option<Option<RowLocation>> {
-        if (table, partition) != (self.table, self.partition) {
-            return None;
-        }
-        let at = match place {
-            RowLocation::Memory(number) if (self.sources.memory.0..self.sources.memory.1).contains(&number) => {
-                let before = self.sources.rows - self.sources.numbers.len();
-                self.sources.numbers.binary_search(&number).ok().map(|at| before + at)
-            }
-            RowLocation::Memory(_) => return None,
-            RowLocation::Segment { id, row } => {
-                let source = self.sources.segments.iter().find(|source| source.id == id)?;
-                let at = match &source.live {
-                    None => Some(row as usize),
-                    Some(live) => live.binary_search(&row).ok(),
-                };
-                at.map(|at| source.first + at)
-            }
-        };
-        Some(at.map(|at| self.place(at)))
-    }
-
-    fn place(&self, at: usize) -> RowLocation {
-        let row = self.destination.as_ref().map_or(at, |destination| destination[at] as usize);
-        let segment = self.starts.partition_point(|start| *start <= row) - 1;
-        RowLocation::Segment { id: self.segments[segment], row: (row - self.starts[segment]) as u32 }
-    }
-}
 
 impl Database {
     /// Moves the live rows of some segments of a partition, and its rows in memory below `through`, to new segments. Returns
@@ -259,7 +199,7 @@ fn gather_sources(table: &Table, part: &Partition, ids: &[u64], through: u64) ->
     }
     let joined = (0..columns).into_par_iter().map(|i| {
         let arrays: Vec<&dyn Array> = parts.iter().map(|part| part[i].as_ref()).collect();
-        crate::sizes::joined(&arrays)
+        crate::values::sizes::joined(&arrays)
     });
     Ok((joined.collect::<Result<_>>()?, sources))
 }

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::replica::removed_segments;
-use super::{Catalog, Database};
+use super::Database;
+use crate::catalog::Catalog;
+use crate::catalog::segment_changes::removed_segments;
 use crate::definition::TableDef;
+use crate::definition::schema_change::{HIDDEN_MARK, SchemaChange, TableState, TableVersion};
 use crate::log::Change;
-use crate::schema_change::{HIDDEN_MARK, SchemaChange, TableState, TableVersion};
 use crate::table::Table;
 use crate::{Error, Result};
 

@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use super::Catalog;
-use crate::clock::{Clock, MAX_TIMESTAMP};
+use super::clock::{Clock, MAX_TIMESTAMP};
+use crate::catalog::Catalog;
 use crate::{Error, Result};
 
 /// Maximum number of retained snapshots, whatever their age.

@@ -4,7 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::atomic::AtomicBool;
+use std::thread::Thread;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::Error;
 
@@ -101,6 +105,21 @@ fn kind_of(error: &Error) -> String {
         Error::Io { source, .. } => source.to_string(),
         other => other.to_string(),
     }
+}
+
+/// The maintenance thread and its state.
+#[derive(Default)]
+pub(crate) struct Maintenance {
+    /// Held during a flush.
+    pub(super) flushing: Mutex<()>,
+    /// Held during a merge.
+    pub(super) merging: Mutex<()>,
+    /// Held during a checkpoint.
+    pub(super) checkpointing: Mutex<()>,
+    pub(super) thread: Mutex<Option<Thread>>,
+    /// There was a commit since the last run.
+    pub(super) due: AtomicBool,
+    pub(super) tasks: Mutex<Tasks>,
 }
 
 #[cfg(test)]

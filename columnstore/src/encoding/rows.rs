@@ -17,7 +17,7 @@ use super::nulls::Nulls;
 use super::plain::{aligned, width, write_bits};
 use super::text::Slices;
 use super::values::{damaged, fixed_array, strings, text_array};
-use crate::native::with_primitive;
+use crate::values::native::with_primitive;
 use crate::{Error, Result};
 
 /// Writes rows of canonical columns.

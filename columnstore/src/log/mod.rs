@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 
 use crate::checksum::checksum;
 use crate::disk::{Disk, DiskFile};
-use crate::segment::{corrupt, io_error};
+use crate::error::{corrupt, io_error};
 use crate::{Error, MAX_RECORD_BYTES, Result};
 
 pub(crate) use record::{

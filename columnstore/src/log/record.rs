@@ -10,8 +10,8 @@ use roaring::{RoaringBitmap, RoaringTreemap};
 use stoa_schema::log_capnp::{change, outcome, prepared, record};
 use stoa_schema::manifest_capnp::segment_entry;
 
-use crate::database::{read_definition, write_definition};
 use crate::definition::TableDef;
+use crate::definition::codec::{read_definition, write_definition};
 use crate::encoding::{read_rows, write_rows};
 use crate::segment::{FileFingerprint, Segment};
 use crate::{Error, MAX_RECORD_BYTES, Result};
@@ -170,7 +170,7 @@ fn bytes_of(change: &Change) -> usize {
         segments.iter().map(entry).sum()
     };
     let of_definition = |def: &TableDef| {
-        let initial = |stored: &crate::alter::StoredColumn| stored.initial.as_ref().map_or(0, |blob| blob.len());
+        let initial = |stored: &crate::definition::alter::StoredColumn| stored.initial.as_ref().map_or(0, |blob| blob.len());
         let columns = def.columns.iter().map(|column| FIXED + column.name.len() + column.sql_type.len()).sum::<usize>();
         let keys = def.unique_keys.iter().map(|key| FIXED + key.name.len()).sum::<usize>();
         let keys = keys + def.bytes_of_rules();

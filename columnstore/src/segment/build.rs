@@ -7,14 +7,14 @@ use arrow::array::ArrayRef;
 use arrow::buffer::{Buffer, MutableBuffer};
 use rayon::prelude::*;
 
-use crate::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
+use super::file::{Blob, FileFingerprint, SegmentWriter};
+use super::footer::{ColumnFooter, encode_footer};
 use crate::definition::{BitmapIndex, ColumnDef};
 use crate::disk::{Disk, DiskFile};
 use crate::encoding::{Encoded, Encoding, encode, encode_as};
-use crate::segment::file::{Blob, FileFingerprint, SegmentWriter};
-use crate::segment::footer::{ColumnFooter, encode_footer};
-use crate::summary::{Summary, summarize};
-use crate::zone::encode_blocks;
+use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
+use crate::index::summary::{Summary, summarize};
+use crate::index::zone::encode_blocks;
 use crate::{BLOCK_ROWS, Result};
 
 /// A segment file that is written but may not be on disk yet.
@@ -44,7 +44,7 @@ pub(crate) fn build_segment(
         .map(|(definition, column)| build_column(definition, column))
         .collect();
     let (buffered, written) = write_columns(SegmentWriter::create(disk, path)?, built, columns)?;
-    let file = buffered.into_inner().map_err(|e| crate::segment::io_error(path)(e.into_error()))?;
+    let file = buffered.into_inner().map_err(|e| crate::error::io_error(path)(e.into_error()))?;
     Ok(BuiltSegment { file: file.0, written })
 }
 

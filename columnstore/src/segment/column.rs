@@ -6,12 +6,12 @@ use std::sync::OnceLock;
 use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
 
-use crate::bitmap_index::{PassingValues, ValueIndex};
+use super::file::SegmentFile;
+use super::footer::ColumnFooter;
 use crate::encoding::{EncodedColumn, PreparedPredicate};
-use crate::segment::file::SegmentFile;
-use crate::segment::footer::ColumnFooter;
-use crate::types::domain;
-use crate::zone::{BlockZones, KeySpace, KeySpan, Verdict, Zone, ZoneTest};
+use crate::index::bitmap_index::{PassingValues, ValueIndex};
+use crate::index::zone::{BlockZones, KeySpace, KeySpan, Verdict, Zone, ZoneTest};
+use crate::values::types::domain;
 use crate::{BLOCK_ROWS, Predicate, Result};
 
 const BLOCK_WORDS: usize = BLOCK_ROWS / 64;

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use arrow::buffer::Buffer;
 
+use crate::Result;
 use crate::checksum::checksum;
 use crate::disk::{Disk, DiskFile, FileBytes};
-use crate::{Error, Result};
+use crate::error::{corrupt, io_error};
 
 /// The first bytes of a segment file.
 const MAGIC: [u8; 8] = *b"STOASEGM";
@@ -26,12 +27,6 @@ pub(crate) struct Blob {
     pub(crate) offset: u64,
     pub(crate) length: u64,
     pub(crate) checksum: u64,
-}
-
-/// An error of the operating system about a path.
-pub(crate) fn io_error(path: &Path) -> impl FnOnce(std::io::Error) -> Error {
-    let path = path.to_path_buf();
-    move |source| Error::Io { path, source }
 }
 
 /// The length and checksum by which a written segment file is recognized.
@@ -136,12 +131,12 @@ impl SegmentFile {
         Ok(SegmentFile { footer: ends.map_err(|what| corrupt(path, &what))?, file })
     }
 
-    /// [`Error::Io`] if the disk could not read some of these blobs.
+    /// [`crate::Error::Io`] if the disk could not read some of these blobs.
     pub(crate) fn check(&self, path: &Path, blobs: &[Blob]) -> Result<()> {
         blobs.iter().try_for_each(|blob| self.file.check(path, &(blob.offset..blob.offset.saturating_add(blob.length)), 0))
     }
 
-    /// [`Error::Io`] if the disk could not read part of the file since that many pages had failed.
+    /// [`crate::Error::Io`] if the disk could not read part of the file since that many pages had failed.
     pub(crate) fn check_since(&self, path: &Path, since: u64) -> Result<()> {
         self.file.check(path, &(0..u64::MAX), since)
     }
@@ -184,8 +179,4 @@ fn check_ends(bytes: &[u8], expected: FileFingerprint) -> std::result::Result<(u
         return Err("its footer does not match its checksum".into());
     }
     Ok((start, end))
-}
-
-pub(crate) fn corrupt(path: &Path, what: &str) -> Error {
-    Error::Corrupt { path: path.to_path_buf(), what: what.to_string() }
 }

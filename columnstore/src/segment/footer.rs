@@ -4,13 +4,13 @@ use arrow::datatypes::DataType;
 use capnp::message::{Builder, ReaderOptions};
 use stoa_schema::segment_capnp::{blob, bounds, column, segment_footer};
 
+use super::file::Blob;
 use crate::Datum;
 use crate::encoding::Encoding;
-use crate::frequent::Frequent;
-use crate::segment::file::Blob;
-use crate::sketch::Sketch;
-use crate::types::{read_type, write_type};
-use crate::zone::Zone;
+use crate::index::frequent::Frequent;
+use crate::index::sketch::Sketch;
+use crate::index::zone::Zone;
+use crate::values::types::{read_type, write_type};
 
 /// The footer's entry of one column.
 #[derive(Clone, Debug)]

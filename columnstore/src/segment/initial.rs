@@ -5,7 +5,7 @@ use super::file::Blob;
 use super::footer::ColumnFooter;
 use crate::definition::TableDef;
 use crate::encoding::Encoding;
-use crate::summary::{Summary, summarize};
+use crate::index::summary::{Summary, summarize};
 use crate::{Error, Result};
 
 /// The column, and the footer entry that it would have.

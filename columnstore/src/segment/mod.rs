@@ -6,6 +6,7 @@ mod column;
 mod file;
 mod footer;
 mod initial;
+pub(crate) mod sort;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -15,22 +16,23 @@ use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
 use parking_lot::{RwLock, RwLockUpgradableReadGuard};
 
-pub(crate) use build::{build_in_memory, build_segment};
-pub use column::{Column, FilterCounters, PreparedFilter};
+use crate::definition::{TableDef, UniqueKey};
+use crate::disk::Disk;
+use crate::disk::mapped::failed;
+use crate::encoding::Encoding;
+use crate::error::{corrupt, io_error};
+use crate::index::frequent::Frequent;
+use crate::index::key_index::KeyIndex;
+use crate::index::sketch::Sketch;
+use crate::index::zone::{Verdict, Zone};
+use crate::{Error, Predicate, Result};
 use file::SegmentFile;
-pub(crate) use file::{FileFingerprint, corrupt, io_error};
 use footer::ColumnFooter;
 use initial::InitialColumn;
 
-use crate::definition::{TableDef, UniqueKey};
-use crate::disk::Disk;
-use crate::encoding::Encoding;
-use crate::frequent::Frequent;
-use crate::keys::KeyIndex;
-use crate::mapped::failed;
-use crate::sketch::Sketch;
-use crate::zone::{Verdict, Zone};
-use crate::{Error, Predicate, Result};
+pub(crate) use build::{build_in_memory, build_segment};
+pub use column::{Column, FilterCounters, PreparedFilter};
+pub(crate) use file::FileFingerprint;
 
 /// A segment of a table. Its file is opened when first needed, each column is checked when first used.
 pub struct Segment {

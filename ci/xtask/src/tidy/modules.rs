@@ -1,93 +1,141 @@
 //! Layers of modules within a crate: each uses its own and those below it.
+//!
+//! Paths are checked; method calls are not.
 
 use super::{Finding, Source};
 
-/// The sources of a crate, and its modules from the lowest layer to the highest. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 1] =
-    [("exec/src/", &["error", "batch", "context", "expression", "operators", "pipeline", "query"])];
+/// Stands for the items of a folder's own `lib.rs` or `mod.rs`.
+const ROOT_ITEMS: &str = "self";
 
-/// No module uses a higher one; `root` is the text of the crate's `lib.rs`, for the names that it re-exports.
+/// The root file of a folder, and its modules from the lowest layer to the highest. ARCHITECTURE.md describes them.
+const LAYERS: [(&str, &str); 3] = [
+    ("exec/src/lib.rs", "self error batch context expression operators pipeline query"),
+    (
+        "columnstore/src/lib.rs",
+        "self error checksum disk predicate values encoding index definition options segment table log catalog database",
+    ),
+    (
+        "columnstore/src/database/mod.rs",
+        "clock snapshots waiters commit_queue log_tail forward head tasks ddl_barrier self \
+         group_commit commit replication replica copy rewrite merge_policy maintenance merge_status \
+         ddl schema insert backup commit_pause writer transaction",
+    ),
+];
+
+/// No module uses a higher one. `files` are paths and texts, for the names that root files import or re-export.
 #[must_use]
-pub fn check(source: Source<'_>, root: &str) -> Vec<Finding> {
-    let Some((folder, layers)) = LAYERS.iter().find(|(folder, _)| source.path.starts_with(folder)) else { return vec![] };
-    let module = source.path[folder.len()..].split(['/', '.']).next().unwrap_or_default();
-    if module == "lib" || source.is_test() {
-        return vec![];
-    }
-    let Some(own) = layers.iter().position(|layer| *layer == module) else {
-        return vec![source.finding(0, format!("{module} has no row in the table of layers"))];
-    };
-    let exported = exports(root);
+pub fn check(source: Source<'_>, files: &[(String, String)]) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (line, name) in uses(source) {
-        let layer = exported.iter().find(|(_, export)| *export == name).map_or(name, |(layer, _)| layer);
-        if layers.iter().position(|other| *other == layer).is_some_and(|other| other > own) {
-            findings.push(source.finding(line, format!("{module} may not use {name}: {layer} is a layer above it")));
+    for (root, layers) in LAYERS {
+        let folder = root.trim_end_matches(|c| c != '/');
+        if !source.path.starts_with(folder) || source.is_test() {
+            continue;
+        }
+        let rank = |name: &str| layers.split(' ').position(|layer| layer == name);
+        let (parent, own) = (module_of(root), module_of(source.path));
+        let module = own.get(parent.len()).copied().unwrap_or(ROOT_ITEMS);
+        if rank(module).is_none() {
+            findings.push(source.finding(0, format!("{module} has no row in the table of layers")));
+            continue;
+        }
+        let imported = imports(source.path, files);
+        for used in paths(source).into_iter().filter(|used| !(used.is_export && source.path == root)) {
+            let path = imported.iter().fold(used.path.clone(), |path, (alias, target)| {
+                // A function may have the name of its module.
+                path.strip_prefix(&alias[..])
+                    .filter(|_| !target.starts_with(alias))
+                    .map_or(path.clone(), |rest| [target, rest].concat())
+            });
+            let Some(&[first, ..]) = path.strip_prefix(&parent[..]) else { continue };
+            let layer = if rank(first).is_some() { first } else { ROOT_ITEMS };
+            if rank(layer) > rank(module) {
+                let name = used.path.join("::");
+                findings.push(source.finding(used.line, format!("{module} may not use {name}: {layer} is a layer above it")));
+            }
         }
     }
     findings
 }
 
-/// The crate of a file that has layers.
-#[must_use]
-pub fn root_of(path: &str) -> Option<String> {
-    LAYERS.iter().find(|(folder, _)| path.starts_with(folder)).map(|(folder, _)| format!("{folder}lib.rs"))
+/// The path of a file's module within its crate.
+fn module_of(file: &str) -> Vec<&str> {
+    let within = file.split_once("/src/").map_or(file, |(_, within)| within);
+    within.trim_end_matches(".rs").split('/').filter(|name| !matches!(*name, "lib" | "mod")).collect()
 }
 
-/// The names that a crate's root re-exports, each with its module.
-fn exports(root: &str) -> Vec<(&str, &str)> {
+/// The names that the root files above a file import, outermost first, each with the path that it stands for.
+fn imports<'a>(file: &str, files: &'a [(String, String)]) -> Vec<(Vec<&'a str>, Vec<&'a str>)> {
     let mut found = Vec::new();
-    for statement in root.split(';') {
-        let Some((_, path)) = statement.split_once("pub use ") else { continue };
-        let module = path.split("::").next().unwrap_or_default();
-        let names = path.rsplit("::").next().unwrap_or_default();
-        found.extend(names.split(['{', '}', ',']).map(str::trim).filter(|name| !name.is_empty()).map(|name| (module, name)));
-    }
-    found
-}
-
-/// What code uses of its own crate, by the first name behind `crate::`, with the line.
-fn uses(source: Source<'_>) -> Vec<(usize, &str)> {
-    let code: Vec<(usize, &str)> = source.code().filter(|(_, line)| !line.trim_start().starts_with("//")).collect();
-    let mut found = Vec::new();
-    for (at, (number, line)) in code.iter().enumerate() {
-        for (start, prefix) in line.match_indices("crate::") {
-            let rest = &line[start + prefix.len()..];
-            if let Some(list) = rest.strip_prefix('{') {
-                // A list may go on behind the end of the line.
-                let lines = [list].into_iter().chain(code[at + 1..].iter().map(|(_, line)| *line));
-                found.extend(listed(lines).into_iter().map(|name| (*number, name)));
-            } else {
-                found.push((*number, first_name(rest)));
-            }
+    for (root, _) in LAYERS.iter().filter(|(root, _)| file.starts_with(root.trim_end_matches(|c| c != '/'))) {
+        let Some((path, text)) = files.iter().find(|(path, _)| path == root) else { continue };
+        for used in paths(Source { path, text }).into_iter().filter(|used| used.is_import) {
+            found.push(([module_of(root), vec![used.name]].concat(), used.path));
         }
     }
     found
 }
 
-/// The first names of the items of a list, up to its `}`.
-fn listed<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    let (mut depth, mut found) = (0, Vec::new());
-    for line in lines {
-        let mut start = 0;
-        for (at, c) in line.char_indices().chain([(line.len(), ',')]) {
-            if depth == 0 && matches!(c, ',' | '}') {
-                found.push(first_name(line[start..at].trim()));
-                start = at + 1;
-            }
-            match c {
-                '{' => depth += 1,
-                '}' if depth == 0 => return found,
-                '}' => depth -= 1,
-                _ => {}
-            }
+/// A path in the code. One into another crate reads as a path below the file's own module, which is always allowed.
+struct Used<'a> {
+    line: usize,
+    /// From the root of the crate.
+    path: Vec<&'a str>,
+    /// Its last segment, or the name after `as`.
+    name: &'a str,
+    is_import: bool,
+    is_export: bool,
+}
+
+/// The paths of a file, with `use` lists expanded.
+fn paths(source: Source<'_>) -> Vec<Used<'_>> {
+    let (lines, tokens): (Vec<usize>, Vec<&str>) =
+        source.code().flat_map(|(number, line)| tokens(line).map(move |token| (number, token))).unzip();
+    let (mut found, mut rest) = (Vec::new(), &tokens[..]);
+    while let [_, after @ ..] = rest {
+        if !after.starts_with(&[":", ":"]) {
+            rest = after;
+            continue;
         }
+        let before = &tokens[..tokens.len() - rest.len()];
+        let (line, is_import, is_export) = (lines[before.len()], before.ends_with(&["use"]), before.ends_with(&["pub", "use"]));
+        rest =
+            expand(rest, module_of(source.path), &mut |path, name| found.push(Used { line, path, name, is_import, is_export }));
     }
     found
 }
 
-fn first_name(path: &str) -> &str {
-    path.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
+/// Reads a path or a list of paths relative to `path`; returns the tokens after it.
+fn expand<'a, 't>(tokens: &'t [&'a str], mut path: Vec<&'a str>, found: &mut dyn FnMut(Vec<&'a str>, &'a str)) -> &'t [&'a str] {
+    let Some((&first, mut rest)) = tokens.split_first() else { return tokens };
+    match first {
+        "{" => loop {
+            rest = match rest {
+                [] => return rest,
+                ["}", after @ ..] => return after,
+                [",", after @ ..] => after,
+                _ => expand(rest, path.clone(), found),
+            };
+        },
+        "crate" => path.clear(),
+        "super" => path.truncate(path.len().saturating_sub(1)),
+        "self" => {}
+        name => path.push(name),
+    }
+    let (name, rest) = match rest {
+        [":", ":", after @ ..] => return expand(after, path, found),
+        ["as", name, after @ ..] => (*name, after),
+        _ => (path.last().copied().unwrap_or(first), rest),
+    };
+    found(path, name);
+    rest
+}
+
+/// The words and punctuation characters of a line, without its comment.
+fn tokens(line: &str) -> impl Iterator<Item = &str> {
+    let is_separator = |c: char| !c.is_alphanumeric() && c != '_';
+    let pieces = line.split("//").next().unwrap_or_default().split_inclusive(is_separator);
+    let split = pieces.flat_map(move |piece| <[&str; 2]>::from(piece.split_at(piece.trim_end_matches(is_separator).len())));
+    split.filter(|token| !token.trim().is_empty())
 }
 
 #[cfg(test)]
@@ -97,16 +145,22 @@ mod tests {
     const ROOT: &str = "mod batch;\npub use batch::{Batch, Layout};\npub use query::flow::{\n    TakeResult, stream,\n};\n";
 
     fn problems(path: &str, text: &str) -> Vec<(usize, String)> {
-        check(Source { path, text }, ROOT).into_iter().map(|finding| (finding.line, finding.problem)).collect()
+        let files = [
+            ("exec/src/lib.rs", ROOT),
+            ("columnstore/src/lib.rs", "pub use database::{Database, Transaction as Tx};"),
+            ("columnstore/src/database/mod.rs", "pub use transaction::Transaction;\nuse crate::catalog::Catalog;"),
+        ];
+        let files = files.map(|(path, text)| (path.to_owned(), text.to_owned()));
+        check(Source { path, text }, &files).into_iter().map(|finding| (finding.line, finding.problem)).collect()
     }
 
     #[test]
     fn a_module_uses_those_below_it() {
-        let text = "//! As crate::query does.\nuse crate::batch::columns;\nuse crate::{Batch, operators::join::{Probe, Tail}};\n";
+        let text = "//! As crate::query does.\nuse crate::batch::columns;\nuse crate::{Batch, operators::join::{Probe}};\n";
         assert_eq!(problems("exec/src/operators/a.rs", text), []);
         assert_eq!(problems("exec/src/pipeline/mod.rs", text), []);
         let above = problems("exec/src/expression/a.rs", text);
-        assert_eq!(above, [(3, "expression may not use operators: operators is a layer above it".to_owned())]);
+        assert_eq!(above, [(3, "expression may not use operators::join::Probe: operators is a layer above it".to_owned())]);
         assert_eq!(problems("elsewhere/src/expression/a.rs", text), []);
     }
 
@@ -117,6 +171,18 @@ mod tests {
         assert_eq!(lines("exec/src/pipeline/a.rs"), [1, 5]);
         assert_eq!(lines("exec/src/error.rs"), [1, 1, 1, 5]);
         assert_eq!(lines("exec/src/query/a.rs"), [0; 0]);
+    }
+
+    #[test]
+    fn nested_layers_are_checked_however_a_path_is_written() {
+        let text =
+            "use super::Catalog;\nuse super::Database;\nuse super::Transaction;\nuse crate::Tx;\nuse crate::database::{writer};";
+        let lines = |path, text| problems(path, text).into_iter().map(|(line, _)| line).collect::<Vec<_>>();
+        assert_eq!(lines("columnstore/src/database/head.rs", text), [2, 3, 4, 5]);
+        assert_eq!(lines("columnstore/src/database/commit.rs", text), [3, 4, 5]);
+        assert_eq!(lines("columnstore/src/database/transaction/mod.rs", text), [0; 0]);
+        assert_eq!(lines("columnstore/src/database/mod.rs", "pub use writer::Origin;\nuse writer::Load;"), [2]);
+        assert_eq!(lines("columnstore/src/log/record.rs", "use super::super::catalog::Files;"), [1]);
     }
 
     #[test]

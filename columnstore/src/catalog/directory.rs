@@ -1,0 +1,202 @@
+//! The folder of a data directory: format version, lock, and cleanup after a crash.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File, TryLockError};
+use std::io::{ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::manifest::{MANIFEST, TEMPORARY};
+use super::{Catalog, Files};
+use crate::disk::Disk;
+use crate::error::{corrupt, io_error};
+use crate::{Error, Result, log};
+
+/// Format version of the data directory. Version 1 had no log, version 2 stored its rows as Arrow IPC; both are read, and
+/// upgraded to this one.
+pub const FORMAT_VERSION: u32 = 3;
+const OLDEST_VERSION: u32 = 1;
+
+const VERSION_FILE: &str = "stoa.version";
+const VERSION_TEMPORARY: &str = "stoa.version.new";
+const LOCK_FILE: &str = "LOCK";
+/// The error of some file systems when a folder is synced.
+const EBADF: i32 = 9;
+const TABLES: &str = "tables";
+/// How long to wait for this process to close the directory.
+const CLOSING: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// Rejects a folder that is not a data directory before anything is created in it.
+pub(crate) fn check_before_lock(disk: &dyn Disk, root: &Path) -> Result<()> {
+    match version(disk, root)? {
+        Some(_) => Ok(()),
+        None => check_empty(disk, root),
+    }
+}
+
+/// Checks the version, and creates what a new directory needs.
+pub(crate) fn prepare(files: &Arc<Files>, fsync: bool) -> Result<()> {
+    let Files { disk, root } = &**files;
+    disk.create_folder(root).map_err(io_error(root))?;
+    let known = version(&**disk, root)?;
+    if known.is_none() {
+        check_empty(&**disk, root)?;
+    }
+    let tables = files.tables();
+    disk.create_folder(&tables).map_err(io_error(&tables))?;
+    if known.is_none() && fsync {
+        sync_above(&**disk, root)?;
+    }
+    if known.is_none() && !disk.list(root).map_err(io_error(root))?.iter().any(|(name, _)| name == MANIFEST) {
+        Catalog::new(Arc::clone(files)).store(1, fsync)?;
+    }
+    if known != Some(FORMAT_VERSION) {
+        write_version(&**disk, root, fsync)?;
+    }
+    Ok(())
+}
+
+/// Makes the name of a new directory durable, and those of the folders above it, which may be new too. Folders that must not be
+/// read are not new, and some file systems (autofs) do not support it.
+pub(crate) fn sync_above(disk: &dyn Disk, root: &Path) -> Result<()> {
+    for folder in root.ancestors().skip(1) {
+        let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
+        match disk.sync_folder(folder) {
+            Err(e) if e.kind() == ErrorKind::PermissionDenied => {}
+            Err(e) if matches!(e.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) || e.raw_os_error() == Some(EBADF) => {
+            }
+            synced => synced.map_err(io_error(folder))?,
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn write_version(disk: &dyn Disk, root: &Path, fsync: bool) -> Result<()> {
+    let (path, temporary) = (root.join(VERSION_FILE), root.join(VERSION_TEMPORARY));
+    let _ = disk.remove(&temporary);
+    let write = || -> std::io::Result<()> {
+        let file = disk.create(&temporary)?;
+        file.append(format!("{FORMAT_VERSION}\n").as_bytes())?;
+        if fsync {
+            file.sync()?;
+        }
+        disk.rename(&temporary, &path)?;
+        if fsync { disk.sync_folder(root) } else { Ok(()) }
+    };
+    write().map_err(io_error(&path))
+}
+
+/// The format version, if there is one; one that cannot be read is an error.
+fn version(disk: &dyn Disk, root: &Path) -> Result<Option<u32>> {
+    let path = root.join(VERSION_FILE);
+    let text = match disk.read(&path) {
+        Ok(text) => text,
+        Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(e) => return Err(io_error(&path)(e)),
+    };
+    let found = std::str::from_utf8(&text).ok().and_then(|t| t.strip_suffix('\n')).and_then(|t| t.parse().ok());
+    match found {
+        Some(found) if (OLDEST_VERSION..=FORMAT_VERSION).contains(&found) => Ok(Some(found)),
+        Some(found) => Err(Error::Version { path: root.to_path_buf(), found, expected: FORMAT_VERSION }),
+        None => Err(corrupt(&path, "it does not contain a version number")),
+    }
+}
+
+/// A folder without a version may contain only what an interrupted creation left.
+fn check_empty(disk: &dyn Disk, root: &Path) -> Result<()> {
+    let known = [LOCK_FILE, MANIFEST, TEMPORARY, TABLES, VERSION_TEMPORARY];
+    for (name, _) in disk.list(root).map_err(io_error(root))? {
+        if !known.contains(&name.as_str()) {
+            let what = format!("{} is not a Stoa data directory and is not empty: it contains {name}", root.display());
+            return Err(Error::Invalid(what));
+        }
+    }
+    Ok(())
+}
+
+/// Takes the lock of a data directory, held while the file is open.
+pub(crate) fn take_lock(root: &Path) -> Result<File> {
+    let path = root.join(LOCK_FILE);
+    let holder = || fs::read_to_string(&path).ok().and_then(|text| text.trim().parse::<u32>().ok());
+    let mut found = lock_file(&path)?;
+    // A background task of this process may still hold a directory that it has closed.
+    let until = std::time::Instant::now() + CLOSING;
+    while found.is_none() && holder() == Some(std::process::id()) && std::time::Instant::now() < until {
+        std::thread::sleep(std::time::Duration::from_millis(5));
+        found = lock_file(&path)?;
+    }
+    let Some(mut file) = found else {
+        let pid = holder();
+        return Err(Error::Locked { path: root.to_path_buf(), pid });
+    };
+    file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())).map_err(io_error(&path))?;
+    Ok(file)
+}
+
+/// Locks a file, creating it if necessary. The lock is held while the returned file is open; `None` if another process has it.
+///
+/// # Errors
+/// [`Error::Io`].
+pub fn lock_file(path: &Path) -> Result<Option<File>> {
+    let file = File::options().read(true).write(true).create(true).truncate(false).open(path).map_err(io_error(path))?;
+    match file.try_lock() {
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        Err(TryLockError::Error(e)) => Err(io_error(path)(e)),
+    }
+}
+
+/// Removes files that the catalog does not name: those of loads that did not commit, and of dropped tables.
+pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
+    let files = &catalog.files;
+    let _ = files.disk.remove(&files.root.join(TEMPORARY));
+    let named: BTreeSet<&Path> = catalog.segments().map(|s| s.path()).collect();
+    let entries = |folder: &Path| -> Result<Vec<(PathBuf, bool)>> {
+        let entries = files.disk.list(folder).map_err(io_error(folder))?;
+        Ok(entries.into_iter().map(|(name, is_folder)| (folder.join(name), is_folder)).collect())
+    };
+    let remove = |path: &Path, is_folder: bool| {
+        let removed = if is_folder { files.disk.remove_folder(path) } else { files.disk.remove(path) };
+        removed.map_err(io_error(path))
+    };
+    for (table, is_folder) in entries(&files.tables())? {
+        let known = catalog.tables.values().any(|t| table.file_name().is_some_and(|n| n == t.id.to_string().as_str()));
+        if !known || !is_folder {
+            remove(&table, is_folder)?;
+            continue;
+        }
+        for (partition, is_folder) in entries(&table)? {
+            for (file, is_folder) in if is_folder { entries(&partition)? } else { vec![(partition, false)] } {
+                if !named.contains(file.as_path()) {
+                    remove(&file, is_folder)?;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A segment whose file is missing.
+pub(crate) fn missing_segment(catalog: &Catalog) -> Result<Option<PathBuf>> {
+    let mut known: BTreeMap<&Path, BTreeSet<String>> = BTreeMap::new();
+    for path in catalog.segments().map(|segment| segment.path()) {
+        let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else { continue };
+        if !known.contains_key(folder) {
+            let entries = catalog.files.disk.list(folder).map_err(io_error(folder))?;
+            known.insert(folder, entries.into_iter().map(|(name, _)| name).collect());
+        }
+        if !known.get(folder).is_some_and(|names| names.contains(&*name.to_string_lossy())) {
+            return Ok(Some(path.to_path_buf()));
+        }
+    }
+    Ok(None)
+}
+
+/// Removes the log files whose numbers `done` accepts.
+pub(crate) fn remove_logs(files: &Files, done: impl Fn(u64) -> bool) -> Result<()> {
+    for number in log::files(&*files.disk, &files.root)?.into_iter().filter(|number| done(*number)) {
+        let path = log::file_path(&files.root, number);
+        files.disk.remove(&path).map_err(io_error(&path))?;
+    }
+    Ok(())
+}

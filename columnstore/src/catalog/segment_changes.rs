@@ -1,0 +1,63 @@
+//! The segment files that changes add to a state or remove from it.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::{Catalog, Files};
+use crate::log::{Change, SegmentEntry};
+use crate::segment::Segment;
+
+/// The segments that changes add.
+pub(crate) fn added_segments(changes: &[Change]) -> impl Iterator<Item = &Arc<crate::segment::Segment>> {
+    changes.iter().flat_map(within).flat_map(entries).filter_map(|entry| entry.segment.as_ref())
+}
+
+/// The changes that a change consists of.
+fn within(change: &Change) -> &[Change] {
+    if let Change::Prepare { changes, .. } = change { changes } else { std::slice::from_ref(change) }
+}
+
+fn entries(change: &Change) -> &[crate::log::SegmentEntry] {
+    if let Change::Attach { segments, .. } | Change::Rewrite { segments, .. } = change { segments } else { &[] }
+}
+
+/// The files of the segments that changes add, with their lengths.
+pub(crate) fn added_paths(files: &Files, changes: &[Change]) -> Vec<(PathBuf, u64)> {
+    let mut paths = Vec::new();
+    for change in changes {
+        let (table, partition, segments): (u64, usize, &[SegmentEntry]) = match change {
+            Change::Attach { table, partition, segments } | Change::Rewrite { table, partition, segments, .. } => {
+                (*table, *partition, segments)
+            }
+            Change::Prepare { changes, .. } => {
+                paths.extend(added_paths(files, changes));
+                continue;
+            }
+            _ => continue,
+        };
+        paths.extend(segments.iter().map(|e| (files.segment_path(table, partition, e.id), e.written.length)));
+    }
+    paths
+}
+
+/// The segments that a change removes from a state.
+pub(crate) fn removed_segments(before: &Catalog, change: &Change) -> Vec<Arc<Segment>> {
+    let of_table = |id: &u64| before.table_of(*id).map(|table| table.segments().cloned().collect()).unwrap_or_default();
+    match change {
+        Change::DropTable(id) | Change::TruncateTable(id) => of_table(id),
+        Change::Rewrite { table, removed, .. } => {
+            let mut segments: Vec<Arc<Segment>> = of_table(table);
+            segments.retain(|segment| removed.contains(&segment.id()));
+            segments
+        }
+        Change::Resolve { transaction, commit } => {
+            let prepared = before.prepared.get(transaction).map(|prepared| &prepared.changes[..]).unwrap_or_default();
+            if *commit {
+                prepared.iter().flat_map(|change| removed_segments(before, change)).collect()
+            } else {
+                added_segments(prepared).cloned().collect()
+            }
+        }
+        _ => vec![],
+    }
+}

@@ -1,0 +1,65 @@
+//! Forwarding addresses of the rows that a flush or merge moved, for transactions with an older snapshot.
+
+use crate::table::address::RowLocation;
+
+/// Forwarding addresses: from the locations of the source rows to their new ones.
+pub(crate) struct Forward {
+    pub(super) table: u64,
+    pub(super) partition: usize,
+    pub(super) sources: Sources,
+    /// By position among the live source rows, the position among the new rows; `None`: the same.
+    pub(super) destination: Option<Vec<u32>>,
+    /// The new segments.
+    pub(super) segments: Vec<u64>,
+    /// The first row of each.
+    pub(super) starts: Vec<usize>,
+}
+
+impl Forward {
+    /// The new location of a row: `None` if it was not in the sources, `Some(None)` if it was deleted before the move.
+    pub(crate) fn find(&self, table: u64, partition: usize, place: RowLocation) -> Option<Option<RowLocation>> {
+        if (table, partition) != (self.table, self.partition) {
+            return None;
+        }
+        let at = match place {
+            RowLocation::Memory(number) if (self.sources.memory.0..self.sources.memory.1).contains(&number) => {
+                let before = self.sources.rows - self.sources.numbers.len();
+                self.sources.numbers.binary_search(&number).ok().map(|at| before + at)
+            }
+            RowLocation::Memory(_) => return None,
+            RowLocation::Segment { id, row } => {
+                let source = self.sources.segments.iter().find(|source| source.id == id)?;
+                let at = match &source.live {
+                    None => Some(row as usize),
+                    Some(live) => live.binary_search(&row).ok(),
+                };
+                at.map(|at| source.first + at)
+            }
+        };
+        Some(at.map(|at| self.place(at)))
+    }
+
+    fn place(&self, at: usize) -> RowLocation {
+        let row = self.destination.as_ref().map_or(at, |destination| destination[at] as usize);
+        let segment = self.starts.partition_point(|start| *start <= row) - 1;
+        RowLocation::Segment { id: self.segments[segment], row: (row - self.starts[segment]) as u32 }
+    }
+}
+
+/// The live rows of the sources, concatenated.
+pub(super) struct Sources {
+    pub(super) segments: Vec<SourceSegment>,
+    /// The number of the first row in memory, and of the first one that remains there.
+    pub(super) memory: (u64, u64),
+    /// Numbers of the live rows in memory.
+    pub(super) numbers: Vec<u64>,
+    pub(super) rows: usize,
+}
+
+pub(super) struct SourceSegment {
+    pub(super) id: u64,
+    /// The number of live rows in the sources before it.
+    pub(super) first: usize,
+    /// Its live rows; `None`: all.
+    pub(super) live: Option<Vec<u32>>,
+}

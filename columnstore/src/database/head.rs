@@ -1,0 +1,84 @@
+//! The state that the commit lock protects: the newest catalog, its log, and the role of this copy.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::forward::Forward;
+use crate::catalog::Catalog;
+use crate::log::{Change, LogWriter};
+
+/// The newest state, which may not be durable yet, and the log that it is written to.
+pub(crate) struct Head {
+    pub(crate) catalog: Arc<Catalog>,
+    pub(super) role: Role,
+    pub(super) log: Arc<LogWriter>,
+    pub(super) log_number: u64,
+    /// The last LSN that has to be on disk to be acknowledged, whatever the durability.
+    pub(super) must_sync: u64,
+    /// Forwarding addresses of rows that a flush or merge moved, for transactions with an older snapshot; each with the LSN of
+    /// that commit.
+    pub(crate) forwards: Vec<(u64, Arc<Forward>)>,
+    pub(super) pauses: CommitPauses,
+}
+
+impl Head {
+    pub(crate) fn new(catalog: Arc<Catalog>, log: LogWriter, log_number: u64) -> Head {
+        let must_sync = catalog.sequence;
+        Head {
+            catalog,
+            role: Role::Alone,
+            log: Arc::new(log),
+            log_number,
+            must_sync,
+            forwards: Vec::new(),
+            pauses: CommitPauses::default(),
+        }
+    }
+
+    /// Records whether the commit of these changes has to be on disk to be acknowledged.
+    pub(super) fn note_commit(&mut self, changes: &[Change]) {
+        if !changes.iter().all(is_of_rows) {
+            self.must_sync = self.catalog.sequence;
+        }
+    }
+}
+
+/// Whether a change may be acknowledged before it is on disk ([`crate::Durability::Async`]): it only adds or deletes rows, in the log
+/// itself.
+fn is_of_rows(change: &Change) -> bool {
+    matches!(change, Change::Insert { .. } | Change::Delete { .. })
+}
+
+/// The role of a copy.
+#[derive(Clone)]
+pub(crate) enum Role {
+    /// There are no other copies.
+    Alone,
+    /// It takes writes.
+    Master(Arc<dyn Replication>),
+    /// It takes the master's records.
+    Replica,
+}
+
+/// Sends a master's commits to the replicas.
+pub trait Replication: Send + Sync {
+    /// Records up to this one are in the log. Called in order; must not block.
+    fn written(&self, lsn: u64);
+
+    /// Waits until the required replicas have all records up to this one on disk.
+    ///
+    /// # Errors
+    /// Why this copy must not acknowledge them: another copy is the master.
+    fn wait(&self, lsn: u64) -> std::result::Result<(), String>;
+
+    /// All attached replicas have the records up to this one. Those records, and segments that only they name, can be dropped.
+    fn acknowledged(&self) -> u64;
+}
+
+/// The pauses of a data directory, by number, with their deadlines.
+#[derive(Default)]
+pub(super) struct CommitPauses {
+    pub(super) next: u64,
+    pub(super) deadlines: BTreeMap<u64, Instant>,
+}

@@ -1,0 +1,463 @@
+//! Transactions with snapshot isolation: they read one state and their own changes, which are published together at the commit.
+//!
+//! First committer wins: a commit fails if a row that it deletes was deleted since its snapshot, or a unique key that it adds was
+//! added (Berenson et al., "A Critique of ANSI SQL Isolation Levels", 1995).
+
+mod commit_protocol;
+mod row_lookup;
+mod two_phase_commit;
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
+use arrow::compute::take;
+use parking_lot::Mutex;
+use roaring::RoaringTreemap;
+
+use super::Database;
+use super::head::Head;
+use super::insert::RecordBudget;
+use super::writer::Load;
+use crate::catalog::Catalog;
+use crate::definition::TableDef;
+use crate::definition::conform::{RowNumbers, canonical_columns};
+use crate::log::Change;
+use crate::table::address::RowLocation;
+use crate::table::keys::{SoughtKeys, read_rows};
+use crate::table::{OWN_ROWS, Partition, Table};
+use crate::values::sharding::rows_by_partition;
+use crate::values::sizes::joined;
+use crate::{Error, HIDDEN_MARK, Reads, Result, in_memory};
+use commit_protocol::CommitMode;
+
+/// A transaction. It rolls back when it is dropped without [`Transaction::commit`].
+pub struct Transaction {
+    pub(super) database: Arc<Database>,
+    number: u64,
+    snapshot: Arc<Catalog>,
+    /// Temporary tables that were created after the snapshot, as they were when first used. Only its own session changes them.
+    adopted: Mutex<Vec<Arc<Table>>>,
+    /// Its changes of tables, by table id.
+    pub(super) changed: BTreeMap<u64, TableChanges>,
+    /// Bulk loads into other tables.
+    pub(super) loads: Vec<Load>,
+    /// The savepoints that have a number, in ascending order.
+    numbered: Vec<(u32, Savepoint)>,
+}
+
+/// The changes of a transaction so far, to roll back to.
+#[derive(Clone)]
+pub struct Savepoint {
+    changed: BTreeMap<u64, TableChanges>,
+    loads: usize,
+}
+
+/// Rows that a transaction added to a partition, and the change that adds them.
+pub(super) type Inserted = (usize, Vec<ArrayRef>, Change);
+
+/// The changes of one table, and the table with them applied.
+#[derive(Clone)]
+pub(super) struct TableChanges {
+    table: Arc<Table>,
+    /// The table is truncated, including rows of transactions that commit in between.
+    pub(super) truncated: bool,
+    /// By partition, the addresses of deleted rows, other than the transaction's own.
+    pub(super) deleted: Vec<RoaringTreemap>,
+}
+
+impl Database {
+    /// Begins a transaction on the newest published state.
+    #[must_use]
+    pub fn begin(self: &Arc<Self>) -> Transaction {
+        self.begin_on(|| self.catalog())
+    }
+
+    /// Begins a transaction on the state at a timestamp, see [`Database::snapshot_at`].
+    ///
+    /// # Errors
+    /// As [`Database::snapshot_at`].
+    pub fn begin_at(self: &Arc<Self>, timestamp: u64, timeout: Duration) -> Result<Transaction> {
+        let state = self.catalog_at(timestamp, timeout)?;
+        Ok(self.begin_on(|| state))
+    }
+
+    fn begin_on(self: &Arc<Self>, state: impl FnOnce() -> Arc<Catalog>) -> Transaction {
+        let number = self.next_writer.fetch_add(1, Ordering::Relaxed);
+        let mut writers = self.writers.lock();
+        let snapshot = state();
+        writers.insert(number, snapshot.sequence);
+        Transaction {
+            database: Arc::clone(self),
+            number,
+            snapshot,
+            adopted: Mutex::default(),
+            changed: BTreeMap::new(),
+            loads: vec![],
+            numbered: vec![],
+        }
+    }
+}
+
+impl Transaction {
+    /// A table as the transaction sees it; its name is compared without regard to case.
+    #[must_use]
+    pub fn table(&self, name: &str) -> Option<Arc<Table>> {
+        let own = |table: &Arc<Table>| Arc::clone(self.changed.get(&table.id).map_or(table, |changed| &changed.table));
+        self.snapshot.table(name).map(own).or_else(|| self.adopt(name).as_ref().map(own))
+    }
+
+    fn adopt(&self, name: &str) -> Option<Arc<Table>> {
+        let newest = name.contains(HIDDEN_MARK).then(|| self.database.table(name))??;
+        let mut adopted = self.adopted.lock();
+        if let Some(table) = adopted.iter().find(|table| table.id == newest.id) {
+            return Some(Arc::clone(table));
+        }
+        adopted.push(Arc::clone(&newest));
+        Some(newest)
+    }
+
+    /// The changes to commit. Those of a temporary table that the session has dropped are discarded.
+    fn pending(&self) -> impl Iterator<Item = (&u64, &TableChanges)> {
+        let is_dropped = |name: &str| name.contains(HIDDEN_MARK) && self.database.table(name).is_none();
+        self.changed.iter().filter(move |(_, changed)| !is_dropped(changed.table.name()))
+    }
+
+    /// A savepoint.
+    #[must_use]
+    pub fn savepoint(&self) -> Savepoint {
+        Savepoint { changed: self.changed.clone(), loads: self.loads.len() }
+    }
+
+    /// Rolls back to a savepoint of this transaction.
+    pub fn undo(&mut self, savepoint: Savepoint) {
+        self.changed = savepoint.changed;
+        self.loads.truncate(savepoint.loads);
+    }
+
+    /// Makes a savepoint with a number, in the place of those that have it or a greater one.
+    pub fn set_savepoint(&mut self, number: u32) {
+        self.numbered.retain(|(known, _)| *known < number);
+        let savepoint = self.savepoint();
+        self.numbered.push((number, savepoint));
+    }
+
+    /// Rolls back to the savepoint of a number, which stays. Without one, the transaction had not begun here when it was made: nothing stays
+    /// of its changes.
+    pub fn undo_to(&mut self, number: u32) {
+        let found = self.numbered.iter().find(|(known, _)| *known == number);
+        let savepoint =
+            found.map_or_else(|| Savepoint { changed: BTreeMap::new(), loads: 0 }, |(_, savepoint)| savepoint.clone());
+        self.numbered.retain(|(known, _)| *known <= number);
+        self.undo(savepoint);
+    }
+
+    pub(super) fn existing(&self, name: &str) -> Result<Arc<Table>> {
+        let table = self.table(name).ok_or_else(|| Error::NoSuchTable(name.into()))?;
+        if self.loads.iter().any(|load| load.table() == table.id) {
+            return Err(Error::Invalid(format!("a transaction that bulk loads table '{name}' cannot otherwise access it")));
+        }
+        Ok(table)
+    }
+
+    /// Inserts rows; returns their number. Columns are matched by position and cast to the table's types.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] naming table, column and row if a value does not fit; [`Error::DuplicateKey`] naming the row and the
+    /// key. Nothing is inserted then.
+    pub fn insert<'a>(&mut self, name: &str, batch: &RecordBatch, numbers: impl Into<RowNumbers<'a>>) -> Result<u64> {
+        let (table, numbers) = (self.existing(name)?, numbers.into());
+        let columns = canonical_columns(&table.def, batch, numbers.names())?;
+        let found = self.duplicates_of(&table, &columns)?;
+        if let Some((row, key)) = found.repeated.or_else(|| found.there.first().map(|(row, _, key)| (*row, *key))) {
+            return Err(duplicate(&table.def, key, &columns, row, &numbers));
+        }
+        self.add(&table, &columns)?;
+        Ok(batch.num_rows() as u64)
+    }
+
+    /// The rows of a batch whose unique key exists already: pairs of the row and the address of the existing one.
+    ///
+    /// # Errors
+    /// [`Error::DuplicateKey`] if two of the rows have the same key, naming the later one; storage errors.
+    pub fn duplicates<'a>(
+        &self,
+        name: &str,
+        batch: &RecordBatch,
+        numbers: impl Into<RowNumbers<'a>>,
+    ) -> Result<Vec<(usize, u64)>> {
+        let (table, numbers) = (self.existing(name)?, numbers.into());
+        let columns = canonical_columns(&table.def, batch, numbers.names())?;
+        let found = self.duplicates_of(&table, &columns)?;
+        match found.repeated {
+            Some((row, key)) => Err(duplicate(&table.def, key, &columns, row, &numbers)),
+            None => Ok(found.there.into_iter().map(|(row, address, _)| (row, address)).collect()),
+        }
+    }
+
+    fn duplicates_of(&self, table: &Arc<Table>, columns: &[ArrayRef]) -> Result<Duplicates> {
+        let mut found = Duplicates::default();
+        if table.def.unique_keys.is_empty() {
+            return Ok(found);
+        }
+        for (number, key) in table.def.unique_keys.iter().enumerate() {
+            let repeated = SoughtKeys::new(key, columns).repeated()?;
+            found.repeated = found.repeated.or_else(|| repeated.map(|(row, _)| (row, number)));
+        }
+        let reads = Reads::of(table);
+        for (partition, rows) in split(table, columns) {
+            let part = taken(columns, rows.as_deref())?;
+            for (number, key) in table.def.unique_keys.iter().enumerate() {
+                let places = SoughtKeys::new(key, &part).find(&table.def, number, &table.partitions[partition])?;
+                let ordinal = table.ordinal(partition);
+                found.there.extend(places.into_iter().map(|(row, place)| {
+                    let row = rows.as_ref().map_or(row, |rows| rows[row] as usize);
+                    (row, place.address(ordinal), number)
+                }));
+            }
+        }
+        found.there.sort_unstable();
+        reads.check()?;
+        Ok(found)
+    }
+
+    /// Inserts rows of canonical columns, whose keys were checked.
+    fn add(&mut self, table: &Arc<Table>, columns: &[ArrayRef]) -> Result<()> {
+        let mut changed = Table::clone_of(table);
+        for (partition, rows) in split(table, columns) {
+            let rows = taken(columns, rows.as_deref())?;
+            changed = changed.with_partition(partition, |part| part.own.push(rows.into()))?;
+        }
+        self.change(table, changed);
+        Ok(())
+    }
+
+    /// Deletes rows by the addresses that a query in this transaction returned; returns their number. Repeated addresses count
+    /// once.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if a row is not there.
+    pub fn delete(&mut self, name: &str, addresses: &[u64]) -> Result<u64> {
+        let table = self.existing(name)?;
+        let mut of_partition: BTreeMap<u32, Vec<u64>> = BTreeMap::new();
+        let addresses: HashSet<u64> = addresses.iter().copied().collect();
+        for address in &addresses {
+            of_partition.entry(RowLocation::of(*address).0).or_default().push(*address);
+        }
+        let mut changed = Table::clone_of(&table);
+        let mut of_others = Vec::new();
+        for (ordinal, addresses) in &of_partition {
+            let not_there = || Error::Invalid(format!("table '{name}' has no such row to delete"));
+            let partition = table.partition_of(*ordinal).ok_or_else(not_there)?;
+            let places: Vec<RowLocation> = addresses.iter().map(|address| RowLocation::of(*address).1).collect();
+            if !places.iter().all(|place| table.partitions[partition].is_live(*place)) {
+                return Err(not_there());
+            }
+            changed = changed.with_partition(partition, |part| part.delete(&places))?;
+            let own = |place: &RowLocation| matches!(place, RowLocation::Memory(number) if *number >= OWN_ROWS);
+            let others = addresses.iter().zip(&places).filter(|(_, place)| !own(place));
+            of_others.extend(others.map(|(address, _)| (partition, *address)));
+        }
+        let changed = self.change(&table, changed);
+        for (partition, address) in of_others {
+            changed.deleted[partition].insert(address);
+        }
+        Ok(addresses.len() as u64)
+    }
+
+    /// Rows by their addresses, in that order: all columns.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if a row is not there; storage errors.
+    pub fn read(&self, name: &str, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
+        let table = self.existing(name)?;
+        if addresses.is_empty() {
+            return Ok(RecordBatch::new_empty(table.def.schema()).columns().to_vec());
+        }
+        let reads = Reads::of(&table);
+        let mut order: Vec<(u64, usize)> = addresses.iter().copied().zip(0..).collect();
+        order.sort_unstable();
+        let every: Vec<u32> = (0..table.def.columns.len() as u32).collect();
+        let mut parts: Vec<Vec<ArrayRef>> = vec![vec![]; every.len()];
+        let mut places = vec![0u32; addresses.len()];
+        for (at, (_, asked)) in order.iter().enumerate() {
+            places[*asked] = at as u32;
+        }
+        let sorted: Vec<u64> = order.iter().map(|(address, _)| *address).collect();
+        let scanned: Vec<_> = (0..table.partitions.len()).map(|p| table.scanned(p)).collect::<Result<_>>()?;
+        for unit in sorted.chunk_by(|a, b| unit_of(&scanned, *a) == unit_of(&scanned, *b)) {
+            let found = unit_of(&scanned, unit[0]).map(|(partition, unit)| &scanned[partition][unit]);
+            let found = found.ok_or_else(|| Error::Invalid(format!("table '{name}' has no such row")))?;
+            let rows: Vec<u32> = unit.iter().map(|address| (address - found.address) as u32).collect();
+            parts.iter_mut().zip(read_rows(&found.segment, &every, &rows)?).for_each(|(part, values)| part.push(values));
+        }
+        let places = UInt32Array::from(places);
+        let column = |parts: Vec<ArrayRef>| {
+            let arrays: Vec<&dyn Array> = parts.iter().map(AsRef::as_ref).collect();
+            in_memory(&take(&joined(&arrays)?, &places, None)?)
+        };
+        let columns = parts.into_iter().map(column).collect::<Result<_>>()?;
+        reads.check()?;
+        Ok(columns)
+    }
+
+    pub(super) fn change(&mut self, before: &Arc<Table>, table: Table) -> &mut TableChanges {
+        let deleted = || vec![RoaringTreemap::new(); before.partitions.len()];
+        let new = || TableChanges { table: Arc::clone(before), truncated: false, deleted: deleted() };
+        let changed = self.changed.entry(before.id).or_insert_with(new);
+        changed.table = Arc::new(table);
+        changed
+    }
+
+    /// Commits: makes the changes durable and publishes them.
+    ///
+    /// # Errors
+    /// [`Error::Conflict`] if another transaction changed the same rows first, and [`Error::NoSuchTable`] if the table was
+    /// dropped; [`Error::Io`]. Nothing is changed then.
+    pub fn commit(self) -> Result<()> {
+        self.commit_as(&CommitMode::Commit).map(drop)
+    }
+
+    /// The inserted rows, as changes.
+    pub(super) fn inserted(&self) -> Result<Vec<Inserted>> {
+        let (mut inserted, mut budget) = (Vec::new(), RecordBudget::new(self.database.options()));
+        for (_, changed) in self.pending() {
+            for (partition, part) in changed.table.partitions.iter().enumerate().filter(|(_, part)| part.own.rows() > 0) {
+                let (columns, _) = part.own.live(u64::MAX)?;
+                let change = self.database.insert_change(&changed.table, partition, columns.clone(), &mut budget)?;
+                inserted.push((partition, columns, change));
+            }
+        }
+        self.database.apply_backpressure(&self.changed.keys().copied().collect::<Vec<_>>())?;
+        Ok(inserted)
+    }
+
+    /// The transaction's changes, rebased on the newest state.
+    pub(super) fn changes(&self, head: &Head, inserted: Vec<Inserted>) -> Result<Vec<Change>> {
+        let mut changes = Vec::new();
+        for load in &self.loads {
+            changes.extend(load.changes(&head.catalog)?);
+        }
+        for (id, changed) in self.pending() {
+            let name = changed.table.name();
+            let now = head.catalog.table_of(*id).ok_or_else(|| Error::NoSuchTable(name.into()))?;
+            now.def.check_writable()?;
+            if now.def != changed.table.def {
+                return Err(Error::Conflict(format!("table '{name}' was altered")));
+            }
+            if changed.truncated {
+                changes.push(Change::TruncateTable(*id));
+            }
+            for (partition, rows) in changed.deleted.iter().enumerate().filter(|(_, rows)| !rows.is_empty()) {
+                let rows = moved(head, now, partition, rows)?;
+                changes.push(Change::Delete { table: *id, partition, rows });
+            }
+        }
+        for (partition, columns, change) in inserted {
+            let (Change::Insert { table: id, .. } | Change::Attach { table: id, .. }) = &change else { continue };
+            let now = head.catalog.existing(*id)?;
+            self.check_keys(now, partition, &columns, &changes)?;
+            changes.push(change);
+        }
+        Ok(changes)
+    }
+
+    /// Fails if a live row that this transaction does not delete has a key of the new rows. Only rows since its snapshot are
+    /// checked; the statement has checked the others.
+    fn check_keys(&self, now: &Arc<Table>, partition: usize, columns: &[ArrayRef], changes: &[Change]) -> Result<()> {
+        let seen = self.snapshot.table_of(now.id).map(|table| &table.partitions[partition]);
+        if seen.is_some_and(|seen| Arc::ptr_eq(seen, &now.partitions[partition])) {
+            return Ok(());
+        }
+        let (ordinal, seen, reads) = (now.ordinal(partition), seen.map(|seen| &**seen), Reads::of(now));
+        let deletes = |place: RowLocation| {
+            changes.iter().any(|change| match change {
+                Change::TruncateTable(table) => *table == now.id,
+                Change::Delete { table, rows, .. } => *table == now.id && rows.contains(place.address(ordinal)),
+                _ => false,
+            })
+        };
+        for (number, key) in now.def.unique_keys.iter().enumerate() {
+            let there = SoughtKeys::new(key, columns).find_since(seen, &now.def, number, &now.partitions[partition])?;
+            if there.iter().any(|(_, place)| !deletes(*place)) {
+                return Err(Error::Conflict(format!("a row with the same {} was added to table '{}'", key.name, now.name())));
+            }
+        }
+        reads.check()
+    }
+}
+
+impl Drop for Transaction {
+    fn drop(&mut self) {
+        self.database.writers.lock().remove(&self.number);
+        if self.database.forwards.load(Ordering::Acquire) {
+            self.database.prune_forwards(&mut self.database.head.lock());
+        }
+    }
+}
+
+#[derive(Default)]
+struct Duplicates {
+    /// A row that repeats a key of the same batch, and the ordinal of the key.
+    repeated: Option<(usize, usize)>,
+    /// Rows whose key exists in the table: the row, the address of the existing one, the ordinal of the key.
+    there: Vec<(usize, u64, usize)>,
+}
+
+fn duplicate(def: &TableDef, key: usize, columns: &[ArrayRef], row: usize, numbers: &RowNumbers<'_>) -> Error {
+    let (unit, number) = (numbers.names().unit, numbers.of(row));
+    let key = &def.unique_keys[key];
+    let text = SoughtKeys::new(key, columns).text(row);
+    Error::DuplicateKey(format!("table '{}', {unit} {number}: duplicate key {} {text} already exists", def.name, key.name))
+}
+
+/// The rows for each partition; `None`: all. Without a shard key they go to the smallest partition.
+fn split(table: &Table, columns: &[ArrayRef]) -> Vec<(usize, Option<Vec<u32>>)> {
+    if table.def.shard_key.is_empty() || table.partitions.len() == 1 {
+        return vec![(table.smallest_partition(), None)];
+    }
+    let rows_of = rows_by_partition(&table.def.shard_key, columns, table.partitions.len());
+    let all = columns.first().map_or(0, Array::len);
+    if let Some(partition) = rows_of.iter().position(|rows| rows.len() == all) {
+        return vec![(partition, None)];
+    }
+    rows_of.into_iter().enumerate().filter(|(_, rows)| !rows.is_empty()).map(|(p, rows)| (p, Some(rows))).collect()
+}
+
+fn taken(columns: &[ArrayRef], rows: Option<&[u32]>) -> Result<Vec<ArrayRef>> {
+    let Some(rows) = rows else { return Ok(columns.to_vec()) };
+    let rows = UInt32Array::from(rows.to_vec());
+    Ok(columns.iter().map(|c| take(c, &rows, None)).collect::<std::result::Result<_, _>>()?)
+}
+
+/// The scan unit that contains an address: the index of its partition, and of the unit in it.
+fn unit_of(scanned: &[Vec<crate::table::Scanned>], address: u64) -> Option<(usize, usize)> {
+    scanned.iter().enumerate().find_map(|(partition, units)| {
+        let within = |unit: &crate::table::Scanned| (unit.address..unit.address + unit.segment.rows() as u64).contains(&address);
+        units.iter().position(within).map(|unit| (partition, unit))
+    })
+}
+
+/// The current locations of rows that a transaction deletes.
+fn moved(head: &Head, now: &Table, partition: usize, rows: &RoaringTreemap) -> Result<RoaringTreemap> {
+    let part: &Partition = &now.partitions[partition];
+    let conflict = || Error::Conflict(format!("rows of table '{}' were changed", now.name()));
+    let mut moved = RoaringTreemap::new();
+    for address in rows {
+        let mut place = RowLocation::of(address).1;
+        for (_, forward) in &head.forwards {
+            match forward.find(now.id, partition, place) {
+                None => {}
+                Some(Some(there)) => place = there,
+                Some(None) => return Err(conflict()),
+            }
+        }
+        if !part.is_live(place) {
+            return Err(conflict());
+        }
+        moved.insert(place.address(now.ordinal(partition)));
+    }
+    Ok(moved)
+}

@@ -1,0 +1,123 @@
+//! Two-phase commit with presumed abort, for transactions over several data directories (Mohan, Lindsay and Obermarck,
+//! "Transaction Management in the R* Distributed Database Management System", 1986).
+//!
+//! Every participant but one makes its changes durable without applying them ([`Transaction::prepare`]). Then the decider commits
+//! its own changes together with the decision ([`Transaction::commit_deciding`]), and the participants apply theirs
+//! ([`Database::resolve`]). A participant that is left in doubt asks the decider ([`Database::outcome`]). A transaction that the
+//! decider does not know aborts.
+//!
+//! A prepared transaction must be able to commit. Until it is resolved it therefore blocks others from changing the rows that it
+//! deletes, adding the keys that it adds, changing the tables that it truncates, and moving the rows of its partitions.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Transaction;
+use super::commit_protocol::CommitMode;
+use crate::Result;
+use crate::catalog::segment_changes::removed_segments;
+use crate::database::Database;
+use crate::database::head::Head;
+use crate::log::Change;
+
+/// How long a decided transaction waits for those before it. The caller retries after that.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Transaction {
+    /// Makes the changes durable without publishing them; [`Database::resolve`] does that, whatever happens in between. `decider`
+    /// is the ordinal of the deciding partition, for the recovery of a transaction in doubt. Returns the lower bound of the
+    /// commit timestamp, for the decider; 0: nothing was changed, and nothing has to be resolved.
+    ///
+    /// # Errors
+    /// As [`Transaction::commit`].
+    pub fn prepare(self, transaction: u64, decider: u32) -> Result<u64> {
+        self.commit_as(&CommitMode::Prepare { transaction, decider })
+    }
+
+    /// Commits together with the decision that the transaction commits in all participants. `prepared` is the largest value that
+    /// their [`Transaction::prepare`] returned, 0 if there are none. Returns the commit timestamp, for the participants.
+    ///
+    /// # Errors
+    /// As [`Transaction::commit`]; [`crate::Error::Conflict`] if the decision to abort was made before; [`crate::Error::InDoubt`] if
+    /// transactions that come before it stay in doubt.
+    pub fn commit_deciding(self, transaction: u64, prepared: u64) -> Result<u64> {
+        self.commit_as(&CommitMode::Decide { transaction, prepared })
+    }
+}
+
+impl Database {
+    /// Commits a prepared transaction at a timestamp, or aborts it (`None`). Idempotent: nothing happens if it is not prepared
+    /// here.
+    ///
+    /// # Errors
+    /// [`crate::Error::InDoubt`] if transactions that come before it are in doubt; [`crate::Error::Io`].
+    pub fn resolve(self: &Arc<Self>, transaction: u64, commit: Option<u64>) -> Result<()> {
+        if let Some(timestamp) = commit {
+            self.snapshots.wait_to_log(transaction, timestamp, RESOLVE_TIMEOUT)?;
+        }
+        let resolves = Cell::new(false);
+        let plan = |head: &Head| {
+            if head.catalog.prepared.contains_key(&transaction) {
+                resolves.set(true);
+                let change = Change::Resolve { transaction, commit: commit.is_some() };
+                let removed = removed_segments(&head.catalog, &change);
+                return Ok((vec![change], removed));
+            }
+            // Another call has just resolved it: wait until that record is durable.
+            let just_now = self.catalog().prepared.contains_key(&transaction);
+            Ok((if just_now { vec![Change::Forget(vec![])] } else { vec![] }, vec![]))
+        };
+        let ordered = |head: &mut Head| {
+            if let Some(timestamp) = commit.filter(|_| resolves.get()) {
+                self.snapshots.log_commit(transaction, timestamp, &head.catalog);
+            }
+        };
+        let removed = self.commit_then(plan, ordered)?;
+        removed.iter().for_each(|segment| segment.set_delete_on_drop(true));
+        if resolves.get() && commit.is_none() {
+            self.snapshots.abort(transaction);
+        }
+        Ok(())
+    }
+
+    /// The outcome of a transaction that this directory decides: its commit timestamp, or `None` if it aborts. An undecided one
+    /// aborts from here on.
+    ///
+    /// # Errors
+    /// [`crate::Error::Io`].
+    pub fn outcome(self: &Arc<Self>, transaction: u64) -> Result<Option<u64>> {
+        Ok(if self.commits(transaction)? { Some(self.snapshots.commit_timestamp(transaction)) } else { None })
+    }
+
+    fn commits(self: &Arc<Self>, transaction: u64) -> Result<bool> {
+        // Published decisions are durable; others may still fail.
+        if let Some(commit) = self.catalog().decided.get(&transaction) {
+            return Ok(*commit);
+        }
+        self.commit(|head| match head.catalog.decided.get(&transaction) {
+            // Written again, so that the answer waits until the decision is durable.
+            Some(commit) => Ok((vec![Change::Decide { transaction, commit: *commit }], *commit)),
+            None => Ok((vec![Change::Decide { transaction, commit: false }], false)),
+        })
+    }
+
+    /// The transactions in doubt, each with the ordinal of its deciding partition.
+    #[must_use]
+    pub fn in_doubt(&self) -> Vec<(u64, u32)> {
+        self.catalog().in_doubt()
+    }
+
+    /// Drops decisions that all participants have applied.
+    ///
+    /// # Errors
+    /// [`crate::Error::Io`].
+    pub fn forget(self: &Arc<Self>, transactions: &[u64]) -> Result<()> {
+        self.commit(|head| {
+            let known: Vec<u64> = transactions.iter().copied().filter(|t| head.catalog.decided.contains_key(t)).collect();
+            Ok((if known.is_empty() { vec![] } else { vec![Change::Forget(known)] }, ()))
+        })?;
+        self.snapshots.forget(transactions);
+        Ok(())
+    }
+}

@@ -1,0 +1,173 @@
+//! Table definitions as Cap'n Proto messages, for the manifest, the log and other nodes.
+
+use capnp::message::{Builder, ReaderOptions};
+use stoa_schema::manifest_capnp::{self, check, column, table, unique_key};
+
+use super::alter::{Layout, StoredColumn};
+use super::computed::{Check, Computed};
+use super::schema_change::TableState;
+use super::{BitmapIndex, ColumnDef, TableDef, UniqueKey};
+use crate::values::types::{read_type, write_type};
+use crate::{Error, Result};
+
+/// The message of a table's definition, which [`decode_definition`] reads.
+#[must_use]
+pub fn encode_definition(def: &TableDef) -> Vec<u8> {
+    let mut message = Builder::new_default();
+    write_definition(def, message.init_root::<table::Builder<'_>>());
+    capnp::serialize::write_message_to_words(&message)
+}
+
+/// The definition of a message, checked; its number of partitions is 0.
+///
+/// # Errors
+/// [`Error::Invalid`] if the bytes are none, or no such table can be stored.
+pub fn decode_definition(bytes: &[u8]) -> Result<TableDef> {
+    let invalid = |e: capnp::Error| Error::Invalid(format!("a table's definition cannot be read ({e})"));
+    let mut options = ReaderOptions::new();
+    options.traversal_limit_in_words(Some(bytes.len().saturating_mul(2)));
+    let message = capnp::serialize::read_message(bytes, options).map_err(invalid)?;
+    let from = message.get_root::<table::Reader<'_>>().map_err(invalid)?;
+    let def = read_definition(from, 0).map_err(invalid)?.map_err(Error::Invalid)?;
+    Ok(def)
+}
+
+pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
+    to.set_name(&def.name);
+    to.set_reference(def.reference);
+    to.set_next_column(def.layout.next);
+    to.set_version(def.layout.version);
+    to.set_identity(def.layout.identity);
+    to.set_state(stored_state(def.layout.state));
+    let former = &def.layout.former_names;
+    if !former.is_empty() {
+        let mut names = to.reborrow().init_former_names(former.len() as u32);
+        former.iter().enumerate().for_each(|(i, name)| names.set(i as u32, name.as_str()));
+    }
+    let extended = def.has_rules();
+    let mut columns = to.reborrow().init_columns(def.columns.len() as u32);
+    for (i, column) in def.columns.iter().enumerate() {
+        let mut out = columns.reborrow().get(i as u32);
+        out.set_name(&column.name);
+        write_type(&column.ty, out.reborrow().init_type());
+        out.set_nullable(column.nullable);
+        out.set_sql_type(&column.sql_type);
+        let index = match column.bitmap_index {
+            BitmapIndex::Auto => manifest_capnp::BitmapIndex::Auto,
+            BitmapIndex::Declared => manifest_capnp::BitmapIndex::Declared,
+            BitmapIndex::None => manifest_capnp::BitmapIndex::None,
+        };
+        out.set_bitmap_index(if extended { manifest_capnp::BitmapIndex::Extended } else { index });
+        out.set_index(if extended { index } else { manifest_capnp::BitmapIndex::Auto });
+        if let Some(StoredColumn { number, initial, computed, nested_type }) = def.layout.columns.get(i) {
+            out.set_number(*number);
+            nested_type.iter().for_each(|declared| out.set_nested_type(declared));
+            initial.iter().for_each(|blob| out.set_initial(blob));
+            if let Some(computed) = computed {
+                let (kind, expression) = computed.stored();
+                out.set_computed(kind);
+                out.set_expression(expression);
+            }
+        }
+    }
+    let mut checks = to.reborrow().init_checks(def.checks.len() as u32);
+    for (i, check) in def.checks.iter().enumerate() {
+        let mut out = checks.reborrow().get(i as u32);
+        out.set_name(&check.name);
+        out.set_condition(&check.condition);
+    }
+    let mut shard_key = to.reborrow().init_shard_key(def.shard_key.len() as u32);
+    def.shard_key.iter().enumerate().for_each(|(i, ordinal)| shard_key.set(i as u32, *ordinal));
+    let mut sort_key = to.reborrow().init_sort_key(def.sort_key.len() as u32);
+    def.sort_key.iter().enumerate().for_each(|(i, ordinal)| sort_key.set(i as u32, *ordinal));
+    let mut keys = to.init_unique_keys(def.unique_keys.len() as u32);
+    for (i, key) in def.unique_keys.iter().enumerate() {
+        let mut out = keys.reborrow().get(i as u32);
+        out.set_name(&key.name);
+        let mut columns = out.init_columns(key.columns.len() as u32);
+        key.columns.iter().enumerate().for_each(|(i, ordinal)| columns.set(i as u32, *ordinal));
+    }
+}
+
+fn stored_state(state: TableState) -> manifest_capnp::TableState {
+    match state {
+        TableState::Live => manifest_capnp::TableState::Live,
+        TableState::Staged => manifest_capnp::TableState::Staged,
+        TableState::Locked => manifest_capnp::TableState::Locked,
+        TableState::Renaming => manifest_capnp::TableState::Renaming,
+    }
+}
+
+fn read_state(state: manifest_capnp::TableState) -> TableState {
+    match state {
+        manifest_capnp::TableState::Live => TableState::Live,
+        manifest_capnp::TableState::Staged => TableState::Staged,
+        manifest_capnp::TableState::Locked => TableState::Locked,
+        manifest_capnp::TableState::Renaming => TableState::Renaming,
+    }
+}
+
+fn read_key(from: unique_key::Reader<'_>) -> capnp::Result<UniqueKey> {
+    Ok(UniqueKey { name: from.get_name()?.to_string()?, columns: from.get_columns()?.iter().collect() })
+}
+
+fn read_check(from: check::Reader<'_>) -> capnp::Result<Check> {
+    Ok(Check { name: from.get_name()?.to_string()?, condition: from.get_condition()?.to_string()? })
+}
+
+fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
+    let index = match from.get_bitmap_index()? {
+        manifest_capnp::BitmapIndex::Extended => from.get_index()?,
+        index => index,
+    };
+    Ok(match index {
+        manifest_capnp::BitmapIndex::Auto | manifest_capnp::BitmapIndex::Extended => BitmapIndex::Auto,
+        manifest_capnp::BitmapIndex::Declared => BitmapIndex::Declared,
+        manifest_capnp::BitmapIndex::None => BitmapIndex::None,
+    })
+}
+
+/// The outer error is the message's, the inner one the content's.
+pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
+    if from.get_required() != 0 {
+        return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
+    }
+    let mut columns = Vec::new();
+    let former_names =
+        from.get_former_names()?.iter().map(|name| Ok(name?.to_string()?)).collect::<capnp::Result<Vec<String>>>()?;
+    let (state, identity) = (read_state(from.get_state()?), from.get_identity());
+    let mut layout =
+        Layout { columns: vec![], next: from.get_next_column(), version: from.get_version(), former_names, state, identity };
+    for column in from.get_columns()? {
+        let ty = match read_type(column.get_type()?) {
+            Ok(ty) => ty,
+            Err(what) => return Ok(Err(what)),
+        };
+        columns.push(ColumnDef {
+            name: column.get_name()?.to_string()?,
+            ty,
+            nullable: column.get_nullable(),
+            bitmap_index: read_index(column)?,
+            sql_type: column.get_sql_type()?.to_string()?,
+        });
+        if layout.next > 0 {
+            let initial = column.get_initial()?;
+            let initial = (!initial.is_empty()).then(|| initial.into());
+            let computed = Computed::read(column.get_computed()?, column.get_expression()?.to_string()?);
+            let nested_type = Some(column.get_nested_type()?.to_string()?).filter(|declared| !declared.is_empty());
+            layout.columns.push(StoredColumn { number: column.get_number(), initial, computed, nested_type });
+        }
+    }
+    let def = TableDef {
+        name: from.get_name()?.to_string()?,
+        columns,
+        shard_key: from.get_shard_key()?.iter().collect(),
+        sort_key: from.get_sort_key()?.iter().collect(),
+        unique_keys: from.get_unique_keys()?.iter().map(read_key).collect::<capnp::Result<_>>()?,
+        checks: from.get_checks()?.iter().map(read_check).collect::<capnp::Result<_>>()?,
+        reference: from.get_reference(),
+        partitions,
+        layout,
+    };
+    Ok(def.check().map(|()| def).map_err(|e| e.to_string()))
+}

@@ -1,0 +1,215 @@
+//! Checking and casting of incoming rows.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringViewArray};
+use arrow::datatypes::{DataType, Time64MicrosecondType, TimestampMicrosecondType};
+use arrow::util::display::array_value_to_string;
+use serde::de::IgnoredAny;
+use stoa_error::Cause;
+use uuid::Uuid;
+
+use super::cast::cast;
+use super::{ColumnDef, TableDef};
+use crate::{Error, Result};
+
+/// How messages name the rows of a batch.
+#[derive(Clone, Copy, Debug)]
+pub struct RowNames {
+    /// What a row is called where it came from.
+    pub unit: &'static str,
+    /// The number of the batch's first row.
+    pub first: u64,
+}
+
+impl RowNames {
+    /// The unit of rows that are called so.
+    pub const ROWS: &str = "row";
+    /// The unit of lines of a text.
+    pub const LINES: &str = "line";
+}
+
+impl Default for RowNames {
+    /// Rows, counted from 1.
+    fn default() -> RowNames {
+        RowNames { unit: RowNames::ROWS, first: 1 }
+    }
+}
+
+/// How messages number the rows of a batch.
+#[derive(Clone, Copy, Debug)]
+pub enum RowNumbers<'a> {
+    /// One after the other.
+    From(RowNames),
+    /// Each row has its own.
+    Each(&'a [u32]),
+}
+
+impl From<RowNames> for RowNumbers<'_> {
+    fn from(names: RowNames) -> Self {
+        RowNumbers::From(names)
+    }
+}
+
+impl<'a> From<&'a [u32]> for RowNumbers<'a> {
+    fn from(numbers: &'a [u32]) -> Self {
+        RowNumbers::Each(numbers)
+    }
+}
+
+impl RowNumbers<'_> {
+    /// What the rows are called, and the number of the first one.
+    pub(crate) fn names(&self) -> RowNames {
+        match self {
+            RowNumbers::From(names) => *names,
+            RowNumbers::Each(numbers) => {
+                let names = RowNames::default();
+                RowNames { first: numbers.first().map_or(names.first, |number| u64::from(*number)), ..names }
+            }
+        }
+    }
+
+    /// The number of a row.
+    pub(crate) fn of(&self, row: usize) -> u64 {
+        match self {
+            RowNumbers::From(names) => names.first.saturating_add(row as u64),
+            RowNumbers::Each(numbers) => numbers.get(row).map_or(0, |number| u64::from(*number)),
+        }
+    }
+}
+
+/// A batch in the table's types, as it would be stored. To be called before rows are distributed to several writers, so that
+/// errors name the original row.
+///
+/// # Errors
+/// As [`crate::TableWriter::push`].
+pub fn conform(def: &TableDef, batch: &RecordBatch, names: RowNames) -> Result<RecordBatch> {
+    let columns = canonical_columns(def, batch, names)?;
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    RecordBatch::try_new_with_options(def.schema(), columns, &options).map_err(|e| Error::Invalid(e.to_string()))
+}
+
+/// The columns of a batch in the table's types.
+pub(crate) fn canonical_columns(def: &TableDef, batch: &RecordBatch, names: RowNames) -> Result<Vec<ArrayRef>> {
+    if batch.num_columns() != def.columns.len() {
+        let (given, wanted) = (batch.num_columns(), def.columns.len());
+        let what = format!("table '{}' has {wanted} columns, but {given} were given", def.name);
+        return Err(Error::Known(Cause::ValueCount, what));
+    }
+    def.columns.iter().zip(batch.columns()).map(|(column, array)| canonical_column(def, column, array, names)).collect()
+}
+
+/// A column in its table's type.
+pub(crate) fn canonical_column(def: &TableDef, column: &ColumnDef, array: &ArrayRef, names: RowNames) -> Result<ArrayRef> {
+    let refused = |cause: Cause, row: usize, what: &dyn std::fmt::Display| {
+        let (unit, number) = (names.unit, names.first.saturating_add(row as u64));
+        Error::Known(cause, format!("table '{}', column '{}', {unit} {number}: {what}", def.name, column.name))
+    };
+    let array = cast(array, &column.ty).map_err(|e| match first_refused(array, &column.ty) {
+        Some((row, e)) => {
+            let value = array_value_to_string(array, row).unwrap_or_default();
+            refused(Cause::of_value(&value, column.ty.is_numeric()), row, &e)
+        }
+        None => Error::Invalid(format!("table '{}', column '{}': {e}", def.name, column.name)),
+    })?;
+    let array = match column.second_digits() {
+        Some(digits) => rounded(&array, digits),
+        None => array,
+    };
+    if !column.nullable && array.null_count() > 0 {
+        let row = (0..array.len()).find(|i| array.is_null(*i)).unwrap_or(0);
+        return Err(refused(Cause::NullValue, row, &"NULL in a NOT NULL column"));
+    }
+    if let Some(limit) = column.max_length()
+        && let Some((row, length)) = too_long(&array, limit)
+    {
+        return Err(refused(
+            Cause::TooLong,
+            row,
+            &format_args!("a value of length {length} is too long for {}", column.sql_type),
+        ));
+    }
+    if let Some(choices) = column.choices()
+        && let Some(strings) = array.as_string_view_opt()
+        && let Some(row) =
+            (0..strings.len()).find(|row| strings.is_valid(*row) && !choices.iter().any(|c| c == strings.value(*row)))
+    {
+        return Err(refused(Cause::WrongValue, row, &format_args!("'{}' is not one of {}", strings.value(row), column.sql_type)));
+    }
+    if column.is_uuid() {
+        return uuids(&array)
+            .map_err(|(row, text)| refused(Cause::WrongValue, row, &format_args!("'{text}' is not a valid UUID")));
+    }
+    if column.is_json()
+        && let Some((row, what)) = no_json(&array)
+    {
+        return Err(refused(Cause::WrongValue, row, &format_args!("invalid JSON: {what}")));
+    }
+    Ok(array)
+}
+
+/// UUIDs in lower case with hyphens, or the first string that is none.
+fn uuids(array: &ArrayRef) -> std::result::Result<ArrayRef, (usize, String)> {
+    let Some(strings) = array.as_string_view_opt() else { return Ok(array.clone()) };
+    let mut buffer = Uuid::encode_buffer();
+    let mut is_kept = true;
+    let mut all = Vec::with_capacity(strings.len());
+    for (row, text) in strings.iter().enumerate() {
+        let uuid = match text.map(|text| Uuid::try_parse(text.trim())) {
+            Some(Err(_)) => return Err((row, text.unwrap_or_default().to_owned())),
+            Some(Ok(uuid)) => Some(uuid),
+            None => None,
+        };
+        is_kept &= uuid.is_none_or(|uuid| text == Some(uuid.hyphenated().encode_lower(&mut buffer)));
+        all.push(uuid);
+    }
+    if is_kept {
+        return Ok(array.clone());
+    }
+    Ok(Arc::new(all.into_iter().map(|uuid| uuid.map(|uuid| uuid.hyphenated().to_string())).collect::<StringViewArray>()))
+}
+
+/// The first string that is no JSON, and what is wrong with it.
+fn no_json(array: &ArrayRef) -> Option<(usize, serde_json::Error)> {
+    let strings = array.as_string_view_opt()?;
+    let error = |row| serde_json::from_str::<IgnoredAny>(strings.value(row)).err().map(|error| (row, error));
+    (0..strings.len()).filter(|row| strings.is_valid(*row)).find_map(error)
+}
+
+const DAY: i64 = 86_400_000_000;
+
+/// TIMESTAMPs or TIMEs, rounded half up to `digits` digits of a second.
+fn rounded(array: &ArrayRef, digits: u32) -> ArrayRef {
+    let unit = 10i64.pow(6 - digits);
+    let round = |micros: i64| micros.saturating_add(unit / 2).div_euclid(unit) * unit;
+    if let Some(times) = array.as_primitive_opt::<Time64MicrosecondType>() {
+        return Arc::new(times.unary::<_, Time64MicrosecondType>(|micros| round(micros).min(DAY - unit)));
+    }
+    Arc::new(array.as_primitive::<TimestampMicrosecondType>().unary::<_, TimestampMicrosecondType>(round))
+}
+
+/// The first row that cannot be cast, by bisection, and why; `None` if no row can, for the type's sake.
+fn first_refused(array: &ArrayRef, ty: &DataType) -> Option<(usize, String)> {
+    if cast(&array.slice(0, 0), ty).is_err() {
+        return None;
+    }
+    // Rows before `fits` can be cast, some row before `end` cannot.
+    let (mut fits, mut end) = (0, array.len());
+    while end - fits > 1 {
+        let middle = fits + (end - fits) / 2;
+        if cast(&array.slice(fits, middle - fits), ty).is_ok() { fits = middle } else { end = middle }
+    }
+    let row = array.slice(fits, end - fits);
+    cast(&row, ty).err().map(|error| (fits, error))
+}
+
+/// The first value longer than `limit`, and its length: characters of a string, bytes of a binary value.
+fn too_long(array: &ArrayRef, limit: usize) -> Option<(usize, usize)> {
+    if let Some(strings) = array.as_string_view_opt() {
+        // No string has more characters than bytes, so that few are counted.
+        let mut long = strings.lengths().enumerate().filter(|(row, bytes)| *bytes as usize > limit && strings.is_valid(*row));
+        return long.find_map(|(row, _)| Some((row, strings.value(row).chars().count())).filter(|(_, n)| *n > limit));
+    }
+    let bytes = array.as_binary_opt::<i32>()?;
+    (0..bytes.len()).filter(|row| bytes.is_valid(*row)).map(|row| (row, bytes.value(row).len())).find(|(_, n)| *n > limit)
+}

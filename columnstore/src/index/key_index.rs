@@ -1,0 +1,62 @@
+//! The sorted hash index of a unique key in one unit: a segment, or a run of rows in memory.
+
+use arrow::array::{Array, ArrayRef};
+
+use crate::values::sharding::shard_hashes;
+
+/// The keys of a unit by their hashes. A key with a NULL is none.
+pub(crate) struct KeyIndex {
+    hashes: Vec<u64>,
+    rows: Vec<u32>,
+}
+
+impl KeyIndex {
+    /// The index of some columns.
+    pub(crate) fn of(columns: &[ArrayRef]) -> KeyIndex {
+        let mut pairs: Vec<(u64, u32)> = Vec::new();
+        let hashes = shard_hashes(columns);
+        pairs.extend(hashes.into_iter().zip(0u32..).filter(|(_, row)| has_key(columns, *row as usize)));
+        pairs.sort_unstable();
+        let (hashes, rows) = pairs.into_iter().unzip();
+        KeyIndex { hashes, rows }
+    }
+
+    /// The index of indexed units that follow each other, each given with its first row.
+    pub(crate) fn joined(units: &[(u32, &KeyIndex)]) -> KeyIndex {
+        let mut all: Vec<(u64, u32)> = Vec::with_capacity(units.iter().map(|(_, index)| index.hashes.len()).sum());
+        for (first, index) in units {
+            all.extend(index.hashes.iter().copied().zip(index.rows.iter().map(|row| first + row)));
+        }
+        // Sorted runs are merged.
+        all.sort();
+        let (hashes, rows) = all.into_iter().unzip();
+        KeyIndex { hashes, rows }
+    }
+
+    /// The rows whose key has this hash.
+    pub(crate) fn rows(&self, hash: u64) -> &[u32] {
+        let start = first_not_below(&self.hashes, hash);
+        let length = self.hashes[start..].iter().take_while(|h| **h == hash).count();
+        &self.rows[start..start + length]
+    }
+}
+
+/// How many of ascending hashes are below one. Hashes are spread evenly, so that one's place is about known (Peterson's interpolation
+/// search): what is around it is bisected, which touches less memory than to bisect all.
+fn first_not_below(hashes: &[u64], hash: u64) -> usize {
+    let guess = ((hash as u128 * hashes.len() as u128) >> 64) as usize;
+    let mut around = hashes.len().isqrt() / 2 + 1;
+    loop {
+        let (low, high) = (guess.saturating_sub(around), hashes.len().min(guess + around));
+        let starts = low == 0 || hashes[low - 1] < hash;
+        if starts && (high == hashes.len() || hashes[high] >= hash) {
+            return low + hashes[low..high].partition_point(|h| *h < hash);
+        }
+        around *= 4;
+    }
+}
+
+/// As in SQL, NULL equals nothing.
+pub(crate) fn has_key(columns: &[ArrayRef], row: usize) -> bool {
+    columns.iter().all(|c| c.is_valid(row))
+}

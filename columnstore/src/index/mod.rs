@@ -1,0 +1,8 @@
+//! Data derived from columns to skip, find and estimate rows: zone maps, bitmap and key indexes, sketches.
+
+pub(crate) mod bitmap_index;
+pub(crate) mod frequent;
+pub(crate) mod key_index;
+pub(crate) mod sketch;
+pub(crate) mod summary;
+pub(crate) mod zone;

@@ -1,0 +1,34 @@
+//! Sorting of rows by their table's sort key, before they become a segment.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, UInt32Array};
+use arrow::compute::{SortColumn, lexsort_to_indices, take};
+use rayon::prelude::*;
+
+use crate::Result;
+use crate::definition::TableDef;
+
+/// Rows in the order of the sort key, and the order itself if they were not in it.
+pub(crate) fn sorted(columns: Vec<ArrayRef>, def: &TableDef) -> Result<(Vec<ArrayRef>, Option<UInt32Array>)> {
+    let order = sort_order(&columns, def)?;
+    let columns = match &order {
+        None => columns,
+        Some(order) => columns.par_iter().map(|c| take(c, order, None)).collect::<std::result::Result<_, _>>()?,
+    };
+    Ok((columns, order))
+}
+
+/// The order of the sort key, if rows are not in it; rows with equal keys keep theirs.
+fn sort_order(columns: &[ArrayRef], def: &TableDef) -> Result<Option<UInt32Array>> {
+    let rows = columns.first().map_or(0, arrow::array::Array::len);
+    if def.sort_key.is_empty() || rows == 0 {
+        return Ok(None);
+    }
+    let column = |values: ArrayRef| SortColumn { values, options: None };
+    let mut keys: Vec<SortColumn> = def.sort_key.iter().map(|k| column(Arc::clone(&columns[*k as usize]))).collect();
+    keys.push(column(Arc::new(UInt32Array::from_iter_values(0..rows as u32))));
+    let order = lexsort_to_indices(&keys, None)?;
+    let in_order = order.values().iter().enumerate().all(|(i, row)| i == *row as usize);
+    Ok((!in_order).then_some(order))
+}
