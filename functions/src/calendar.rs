@@ -1,54 +1,10 @@
-//! The Gregorian calendar on day numbers, which count from 1970-01-01.
+//! Weeks and intervals on day numbers, which count from 1970-01-01.
 
 use arrow::datatypes::IntervalMonthDayNano;
+pub use stoa_kernels::calendar::{civil, days_of, month_days};
 
 /// Microseconds of a day.
 pub const DAY: i64 = 86_400_000_000;
-
-/// Days of 400 years, after which the calendar repeats.
-const ERA: i64 = 146_097;
-/// Days from 0000-03-01 to 1970-01-01.
-const EPOCH: i64 = 719_468;
-
-/// Year, month, day of a day number, in 32 bits within an era (Neri and Schneider, "Euclidean affine functions and their application to
-/// calendar algorithms").
-#[inline]
-#[must_use]
-pub fn civil(days: i64) -> (i64, i64, i64) {
-    let since = days + EPOCH;
-    let (era, since) = if (0..1 << 29).contains(&since) { (0, since) } else { (since.div_euclid(ERA), since.rem_euclid(ERA)) };
-    let quarters = 4 * since as u32 + 3;
-    let (century, of_century) = (quarters / ERA as u32, (quarters % ERA as u32) | 3);
-    let (year, of_year) = (100 * century + of_century / 1461, of_century % 1461 / 4);
-    // Years begin in March: January and February are months 13 and 14.
-    let both = 2141 * of_year + 197_913;
-    let (month, day, is_next) = (both >> 16, (both & 0xffff) / 2141 + 1, u32::from(of_year >= 306));
-    (era * 400 + i64::from(year + is_next), i64::from(month - 12 * is_next), i64::from(day))
-}
-
-/// The day number of a year, month, day.
-#[inline]
-#[must_use]
-pub fn days_of(year: i64, month: i64, day: i64) -> i64 {
-    let is_early = i64::from(month <= 2);
-    let (year, month) = (year - is_early, month + 12 * is_early);
-    let (era, year) =
-        if (0..1 << 20).contains(&year) { (0, year as u32) } else { (year.div_euclid(400), year.rem_euclid(400) as u32) };
-    let before = i64::from(1461 * year / 4 - year / 100 + year / 400);
-    era * ERA + before + ((979 * month - 2919) >> 5) + day - 1 - EPOCH
-}
-
-/// How many days a month has.
-#[inline]
-#[must_use]
-pub fn month_days(year: i64, month: i64) -> i64 {
-    match month {
-        2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
 
 /// The day of the week, from 1 for Monday to 7 for Sunday.
 #[must_use]
@@ -83,26 +39,6 @@ mod tests {
     use arrow::datatypes::IntervalMonthDayNanoType;
 
     use super::*;
-
-    #[test]
-    fn civil_dates_round_trip() {
-        assert_eq!(civil(0), (1970, 1, 1));
-        assert_eq!(days_of(1998, 9, 2), 10_471);
-        let mut previous = civil(-800_000);
-        for days in -799_999..800_000 {
-            let (y, m, d) = civil(days);
-            assert_eq!(days_of(y, m, d), days);
-            let next = if previous.2 < month_days(previous.0, previous.1) {
-                (previous.0, previous.1, previous.2 + 1)
-            } else if previous.1 < 12 {
-                (previous.0, previous.1 + 1, 1)
-            } else {
-                (previous.0 + 1, 1, 1)
-            };
-            assert_eq!((y, m, d), next);
-            previous = next;
-        }
-    }
 
     #[test]
     fn weeks_are_those_of_iso_8601() {

@@ -1,8 +1,9 @@
 //! One value of a row, as a text or in the binary form of prepared statements.
 
 use arrow::datatypes::{DataType, TimeUnit};
+use stoa_kernels::calendar::civil;
 
-use crate::numbers::{civil, put_clock, put_date, put_date_time, put_decimal, put_float, put_integer};
+use crate::numbers::{put_clock, put_date, put_date_time, put_decimal, put_float, put_integer};
 use crate::wire::{NULL, put_bytes};
 
 /// A value of a row. Its variant has to fit the type of its column.
@@ -106,7 +107,7 @@ fn date(days: i64) -> Result<[u8; 4], String> {
     let (year, month, day) = civil(days);
     let number = u16::try_from(year).ok().filter(|year| *year <= 9999);
     let [low, high] = number.ok_or_else(|| format!("a date in the year {year}"))?.to_le_bytes();
-    Ok([low, high, month, day])
+    Ok([low, high, month as u8, day as u8])
 }
 
 /// A date with its time, as far as that is not zero.

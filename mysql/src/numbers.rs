@@ -3,6 +3,8 @@
 use std::fmt::{Display, LowerExp};
 use std::io::Write;
 
+use stoa_kernels::calendar::civil;
+
 /// Writes an integer.
 pub(crate) fn put_integer(out: &mut Vec<u8>, negative: bool, magnitude: u128) {
     let (mut digits, mut at, mut rest) = ([0u8; 40], 40, magnitude);
@@ -52,29 +54,6 @@ pub(crate) fn put_float<T: Copy + Into<f64> + Display + LowerExp>(out: &mut Vec<
     let _ = if plain { write!(out, "{value}") } else { write!(out, "{value:e}") };
 }
 
-/// Year, month and day of a number of days since 1970, by the calendar of today at all times.
-pub(crate) fn civil(days: i64) -> (i64, u8, u8) {
-    // Howard Hinnant's algorithm: years begin in March, and 400 of them always have as many days.
-    let shifted = days + 719_468;
-    let (era, of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
-    let year = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    (year + era * 400 + i64::from(month <= 2), month as u8, day as u8)
-}
-
-/// The days since 1970 of a date, if there is one.
-pub(crate) fn days(year: i64, month: i64, day: i64) -> Option<i32> {
-    let shifted = if month <= 2 { year - 1 } else { year };
-    let (era, of_era) = (shifted.div_euclid(400), shifted.rem_euclid(400));
-    let of_year = (153 * (if month > 2 { month - 3 } else { month + 9 }) + 2) / 5 + day - 1;
-    let days = era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468;
-    let same = (1..=12).contains(&month) && civil(days) == (year, month as u8, u8::try_from(day).ok()?);
-    i32::try_from(days).ok().filter(|_| same)
-}
-
 /// Writes `2024-02-29`.
 pub(crate) fn put_date(out: &mut Vec<u8>, days: i64) {
     let (year, month, day) = civil(days);
@@ -83,9 +62,9 @@ pub(crate) fn put_date(out: &mut Vec<u8>, days: i64) {
         out.extend_from_slice(&digits(year / 100));
         out.extend_from_slice(&digits(year % 100));
         out.push(b'-');
-        out.extend_from_slice(&digits(month.into()));
+        out.extend_from_slice(&digits(month));
         out.push(b'-');
-        out.extend_from_slice(&digits(day.into()));
+        out.extend_from_slice(&digits(day));
     } else {
         // Writing to memory does not fail.
         let _ = write!(out, "{year}-{month:02}-{day:02}");
@@ -152,15 +131,10 @@ mod tests {
     }
 
     #[test]
-    fn dates_come_back() {
+    fn dates_are_written_in_iso_format() {
         for (day, text) in [(0, "1970-01-01"), (19_782, "2024-02-29"), (-719_528, "0000-01-01"), (2_932_896, "9999-12-31")] {
             assert_eq!(written(|out| put_date(out, day)), text);
         }
-        for day in (-800_000..800_000).step_by(37) {
-            let (year, month, of_month) = civil(day);
-            assert_eq!(days(year, month.into(), of_month.into()), Some(day as i32));
-        }
-        assert_eq!([days(2023, 2, 29), days(2024, 13, 1), days(2024, 0, 1), days(2024, 4, 31), days(2024, 4, 0)], [None; 5]);
         assert_eq!(written(|out| put_date_time(out, -1)), "1969-12-31 23:59:59.999999");
         assert_eq!(written(|out| put_date_time(out, 3_723_000_000)), "1970-01-01 01:02:03");
     }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::numbers::days;
+use stoa_kernels::calendar::checked_days_of;
+
 use crate::wire::{Reader, text};
 use crate::{Error, Result};
 
@@ -166,7 +167,8 @@ fn date_time(from: &mut Reader<'_>) -> Result<Option<(i32, i64)>> {
     if (year, month, day) == (0, 0, 0) {
         return Ok(None);
     }
-    let date = days(year.into(), month.into(), day.into()).ok_or(Error::Malformed("a parameter has an invalid date"))?;
+    let date =
+        checked_days_of(year.into(), month.into(), day.into()).ok_or(Error::Malformed("a parameter has an invalid date"))?;
     Ok(Some((date, time_of_day(&mut from)?)))
 }
 

@@ -3,17 +3,13 @@
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
+use der::{Decode, Reader, SliceReader, Tag, Tagged};
 use rustls::pki_types::CertificateDer;
 
 const DAY: i64 = 24 * 60 * 60;
 /// Seconds before the end from which it is warned of.
 const SOON: i64 = 14 * DAY;
-
-/// Types of values in DER.
-const SEQUENCE: u8 = 0x30;
-const VERSION: u8 = 0xa0;
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
 
 /// Notes when the certificates of a file end.
 pub(crate) fn note(path: &Path, certs: &[CertificateDer<'_>]) {
@@ -32,62 +28,44 @@ pub(crate) fn note(path: &Path, certs: &[CertificateDer<'_>]) {
 /// When a certificate ends, in seconds since 1970. Of RFC 5280's Certificate only what is before that is looked at: `tbsCertificate`
 /// begins with version (if it is not 1), serial number, signature, issuer and validity.
 fn end(cert: &[u8]) -> Option<i64> {
-    let (certificate, _) = value(cert, SEQUENCE)?;
-    let (mut fields, _) = value(certificate, SEQUENCE)?;
-    if fields.first() == Some(&VERSION) {
-        fields = next(fields)?.2;
-    }
-    for _serial_signature_issuer in 0..3 {
-        fields = next(fields)?.2;
-    }
-    let (validity, _) = value(fields, SEQUENCE)?;
-    let (_, _, not_after) = next(validity)?;
-    let (tag, text, _) = next(not_after)?;
-    seconds(tag, std::str::from_utf8(text).ok()?)
+    let signed = fields(AnyRef::from_der(cert).ok()?)?.next()?;
+    let validity = fields(signed)?.skip_while(|field| field.tag().is_context_specific()).nth(3)?;
+    seconds(fields(validity)?.nth(1)?)
 }
 
-/// The content of the next value, which is to be of a type, and what follows it.
-fn value(der: &[u8], wanted: u8) -> Option<(&[u8], &[u8])> {
-    next(der).filter(|(tag, ..)| *tag == wanted).map(|(_, content, rest)| (content, rest))
+/// The fields of a SEQUENCE, up to the first malformed one.
+fn fields(sequence: AnyRef<'_>) -> Option<impl Iterator<Item = AnyRef<'_>>> {
+    sequence.tag().assert_eq(Tag::Sequence).ok()?;
+    let mut reader = SliceReader::new(sequence.value()).ok()?;
+    Some(std::iter::from_fn(move || reader.decode().ok()))
 }
 
-/// Type and content of the next value, and what follows it.
-fn next(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (&[tag, first], mut rest) = der.split_first_chunk::<2>()?;
-    let mut length = usize::from(first);
-    if first >= 0x80 {
-        let bytes;
-        (bytes, rest) = rest.split_at_checked(usize::from(first & 0x7f)).filter(|(bytes, _)| (1..=4).contains(&bytes.len()))?;
-        length = bytes.iter().fold(0, |length, byte| (length << 8) | usize::from(*byte));
-    }
-    let (content, rest) = rest.split_at_checked(length)?;
-    Some((tag, content, rest))
-}
-
-/// Seconds since 1970 of `YYMMDDhhmmssZ`, whose years are 1950 to 2049, or `YYYYMMDDhhmmssZ`.
-fn seconds(tag: u8, text: &str) -> Option<i64> {
-    let digits = text.strip_suffix('Z').filter(|digits| digits.bytes().all(|digit| digit.is_ascii_digit()))?;
-    let (year, rest) = match (tag, digits.len()) {
-        (UTC_TIME, 12) => {
-            (digits[..2].parse::<i64>().ok().map(|year| if year < 50 { 2000 + year } else { 1900 + year })?, &digits[2..])
-        }
-        (GENERALIZED_TIME, 14) => (digits[..4].parse().ok()?, &digits[4..]),
-        _ => return None,
+/// Seconds since 1970 of RFC 5280's Time; `None` for earlier times.
+fn seconds(time: AnyRef<'_>) -> Option<i64> {
+    let since = match time.tag() {
+        Tag::UtcTime => time.decode_as::<UtcTime>().ok()?.to_unix_duration(),
+        _ => time.decode_as::<GeneralizedTime>().ok()?.to_unix_duration(),
     };
-    let part = |at: usize| rest[at..at + 2].parse::<i64>().ok();
-    let (month, day) = (part(0)?, part(2)?);
-    // Days since 1970 in the Gregorian calendar; a year begins in March, so that a leap day is its last.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 1 - 719_468;
-    Some(days * DAY + part(4)? * 3600 + part(6)? * 60 + part(8)?)
+    i64::try_from(since.as_secs()).ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Types of values in DER.
+    const SEQUENCE: u8 = 0x30;
+    const VERSION: u8 = 0xa0;
+    const UTC_TIME: u8 = 0x17;
+    const GENERALIZED_TIME: u8 = 0x18;
+
+    fn der(tag: u8, content: &[u8]) -> Vec<u8> {
+        [&[tag, content.len() as u8][..], content].concat()
+    }
+
     #[test]
     fn times_are_those_of_the_calendar() {
+        let seconds = |tag, text: &str| seconds(AnyRef::from_der(&der(tag, text.as_bytes())).unwrap());
         assert_eq!(seconds(UTC_TIME, "700101000000Z"), Some(0));
         assert_eq!(seconds(UTC_TIME, "240229235959Z"), Some(1_709_251_199));
         assert_eq!(seconds(UTC_TIME, "000301000000Z"), Some(951_868_800));
@@ -103,7 +81,6 @@ mod tests {
     /// The beginning of a certificate; whatever is cut off or changed, there is an answer.
     #[test]
     fn the_end_is_found_and_damage_is_none() {
-        let der = |tag: u8, content: &[u8]| [&[tag, content.len() as u8][..], content].concat();
         let times = [der(UTC_TIME, b"200101000000Z"), der(UTC_TIME, b"240229235959Z")].concat();
         let head = [der(VERSION, &[2, 1, 2]), der(2, &[5]), der(SEQUENCE, &[]), der(SEQUENCE, &[6, 0])].concat();
         let cert = der(SEQUENCE, &der(SEQUENCE, &[head, der(SEQUENCE, &times)].concat()));

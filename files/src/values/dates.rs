@@ -1,6 +1,8 @@
 //! Dates as people and spreadsheets write them: day, month and year in any order, or the month by its name.
 
-use super::temporal::{clock, day_of};
+use stoa_kernels::calendar::checked_days_of;
+
+use super::temporal::clock;
 use crate::DateOrder;
 
 const MONTHS: [&[u8]; 12] = [
@@ -57,7 +59,7 @@ pub(super) fn read(text: &[u8], order: DateOrder) -> Option<(i32, Option<&[u8]>)
         at += length;
     }
     let (year, month, day) = arranged(parts, marks, order)?;
-    let day = day_of(year, month, day)?;
+    let day = checked_days_of(year, month, day)?;
     match &text[at..] {
         [] => Some((day, None)),
         [b' ' | b'T' | b',', time @ ..] => Some((day, Some(time.trim_ascii_start()))),
@@ -148,12 +150,12 @@ mod tests {
 
     #[test]
     fn the_day_is_the_one_that_is_written() {
-        let day = day_of(1969, 12, 31);
+        let day = checked_days_of(1969, 12, 31);
         for (text, order) in
             [("31.12.1969", DateOrder::DayFirst), ("12/31/69", DateOrder::MonthFirst), ("31 December 1969", DateOrder::YearFirst)]
         {
             assert_eq!(read(text.as_bytes(), order).map(|(day, _)| day), day, "{text}");
         }
-        assert_eq!(read(b"1/1/68", DateOrder::DayFirst).map(|(day, _)| day), day_of(2068, 1, 1));
+        assert_eq!(read(b"1/1/68", DateOrder::DayFirst).map(|(day, _)| day), checked_days_of(2068, 1, 1));
     }
 }

@@ -2,6 +2,7 @@
 
 use arrow::compute::kernels::cast_utils::Parser;
 use arrow::datatypes::Date32Type;
+use stoa_kernels::calendar::checked_days_of;
 
 use super::dates;
 use crate::DateOrder;
@@ -54,25 +55,7 @@ fn split(text: &[u8]) -> (&[u8], Option<&[u8]>) {
 /// `YYYY-MM-DD`.
 fn plain_date(text: &[u8]) -> Option<i32> {
     let [y1, y2, y3, y4, b'-', m1, m2, b'-', d1, d2] = text else { return None };
-    day_of(pair(*y1, *y2)? * 100 + pair(*y3, *y4)?, pair(*m1, *m2)?, pair(*d1, *d2)?)
-}
-
-/// The days since 1970 of a day of the calendar.
-pub(super) fn day_of(year: i32, month: i32, day: i32) -> Option<i32> {
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let days = match month {
-        2 => 28 + i32::from(leap),
-        4 | 6 | 9 | 11 => 30,
-        1 | 3 | 5 | 7 | 8 | 10 | 12 => 31,
-        _ => return None,
-    };
-    if !(1..=days).contains(&day) {
-        return None;
-    }
-    // Years begin in March, so that the leap day is their last; 719,468 days are between the first of them and 1970.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let (era, year) = (year.div_euclid(400), year.rem_euclid(400));
-    Some(era * 146_097 + year * 365 + year / 4 - year / 100 + (month * 153 + 2) / 5 + day - 1 - 719_468)
+    checked_days_of(pair(*y1, *y2)? * 100 + pair(*y3, *y4)?, pair(*m1, *m2)?, pair(*d1, *d2)?)
 }
 
 /// Any other form that a cast takes: years of more digits with a sign, months and days of one digit, eight digits.

@@ -1,5 +1,7 @@
 //! Expressions and literals as text, close to SQL.
 
+use stoa_kernels::calendar::{ERA, civil};
+
 use super::{Names, joined};
 use crate::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
@@ -176,17 +178,11 @@ fn decimal(unscaled: i128, scale: u8) -> String {
     format!("{}{whole}.{fraction}", if unscaled < 0 { "-" } else { "" })
 }
 
-/// The civil date of a day number (days since 1970-01-01), by the usual era arithmetic of 400 years.
+/// The civil date of a day number (days since 1970-01-01).
 fn date(days: i64) -> String {
-    let shifted = i128::from(days) + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = year_of_era + era * 400 + i128::from(month <= 2);
+    // A literal may be any integer, so whole eras are counted separately.
+    let (year, month, day) = civil(days.rem_euclid(ERA));
+    let year = year + days.div_euclid(ERA) * 400;
     format!("{year:04}-{month:02}-{day:02}")
 }
 
