@@ -9,17 +9,12 @@
 //! cannot express is rejected by name, never dropped.
 
 mod aliases;
-mod asof;
 mod bind;
 mod catalog;
 mod dialect;
 mod embedding;
 mod error;
-mod exclusions;
 mod file_tables;
-mod from_first;
-mod json_keys;
-mod lambdas;
 mod lexeme;
 mod literals;
 mod mysql;
@@ -27,15 +22,11 @@ mod nesting;
 mod numbers;
 mod over;
 mod parse;
-mod pivots;
 mod prepared;
-mod respelled;
-mod samples;
+mod rewrite;
 mod schemas;
 mod shape;
-mod soft_keywords;
 mod statement;
-mod summaries;
 mod token;
 mod types;
 mod variables;

@@ -151,32 +151,6 @@ fn replaced<E: From<SqlError>>(
     Ok(found.then_some(all))
 }
 
-/// `NEXT VALUE FOR s`, which the parser does not take everywhere, as `nextval('s')`.
-pub(crate) fn as_calls(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
-    let is_next = |at: usize| is_one_of(&tokens[at].token, &["NEXT"]);
-    if !(0..tokens.len()).any(|at| is_next(at) && matches!(call_at(&tokens[at..]), Some((NumberCall::Next(_), _)))) {
-        return tokens;
-    }
-    let (mut all, mut at) = (Vec::with_capacity(tokens.len() + 1), 0);
-    while at < tokens.len() {
-        match call_at(&tokens[at..]).filter(|_| is_next(at)) {
-            Some((NumberCall::Next(name), length)) => {
-                let name = Token::SingleQuotedString(format!("\"{}\"", name.replace('"', "\"\"")));
-                let call = [Token::make_word("nextval", None), Token::LParen, name, Token::RParen];
-                // The span reaches to the name, where the text of the statement may end.
-                let span = tokens[at].span.union(&tokens[at + length - 1].span);
-                all.extend(call.into_iter().map(|token| TokenWithSpan::new(token, span)));
-                at += length;
-            }
-            _ => {
-                all.push(tokens[at].clone());
-                at += 1;
-            }
-        }
-    }
-    all
-}
-
 /// Whether no parenthesis is open behind these tokens.
 fn is_flat(tokens: &[TokenWithSpan]) -> bool {
     let count = |wanted: &Token| tokens.iter().filter(|token| token.token == *wanted).count();
@@ -236,7 +210,7 @@ pub(crate) fn sequence(text: &str) -> String {
     }
 }
 
-fn is_one_of(token: &Token, words: &[&str]) -> bool {
+pub(crate) fn is_one_of(token: &Token, words: &[&str]) -> bool {
     matches!(token, Token::Word(word) if word.quote_style.is_none() && words.iter().any(|other| word.value.eq_ignore_ascii_case(other)))
 }
 

@@ -11,19 +11,7 @@ use crate::token::{Lines, lex};
 /// What PostgreSQL, and what SQLite and DuckDB call the schema of a new session.
 pub const DEFAULT_SCHEMAS: [&str; 2] = ["public", "main"];
 /// The schema of PostgreSQL's functions.
-const FUNCTIONS: &str = "pg_catalog";
-
-/// Drops `pg_catalog.` before calls, so that the parser recognizes functions with a syntax of their own.
-pub(crate) fn unqualified_functions(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
-    let qualifiers = qualifiers(&tokens, FUNCTIONS);
-    if qualifiers.is_empty() {
-        return tokens;
-    }
-    let mut dropped = qualifiers.into_iter().flat_map(|at| [at, at + 1]).peekable();
-    let mut positions = 0..;
-    tokens.retain(|_| positions.next().is_some_and(|at| dropped.next_if_eq(&at).is_none()));
-    tokens
-}
+pub(crate) const FUNCTIONS: &str = "pg_catalog";
 
 /// Whether a text may name a table of such a schema.
 fn may_name(sql: &str, schema: &str) -> bool {
@@ -58,7 +46,7 @@ pub fn without_schemas<'s>(sql: &'s str, is_database: &dyn Fn(&str) -> bool) -> 
 }
 
 /// Where a schema stands before the name of a table or a function. Where the statement has another thing of that name too, such as an alias, it is none.
-fn qualifiers(statement: &[TokenWithSpan], schema: &str) -> Vec<usize> {
+pub(crate) fn qualifiers(statement: &[TokenWithSpan], schema: &str) -> Vec<usize> {
     let is = |at: usize, wanted: &Token| statement.get(at).is_some_and(|token| token.token == *wanted);
     let is_named = |at: &usize| match &statement[*at].token {
         Token::Word(word) => word.value.eq_ignore_ascii_case(schema) && (*at == 0 || !is(at - 1, &Token::Period)),

@@ -12,10 +12,7 @@ use crate::dialect::{Dialect, StoaGrammar, fuel};
 use crate::nesting;
 pub(crate) use crate::nesting::{is_shallow, on_deep_stack};
 use crate::parse::change::part_assignments;
-use crate::{
-    SqlError, aliases, asof, exclusions, from_first, json_keys, lambdas, pivots, respelled, samples, schemas, soft_keywords,
-    summaries,
-};
+use crate::{SqlError, aliases, rewrite};
 
 static GRAMMAR: StoaGrammar = StoaGrammar;
 
@@ -40,11 +37,10 @@ pub(crate) fn tokenize(sql: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
 
 /// The tokens of a text, white space and comments left out.
 pub(crate) fn tokenize_as(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
-    let tokens = schemas::unqualified_functions(lex(sql, dialect)?);
+    let tokens = rewrite::calls::unqualified_functions(lex(sql, dialect)?);
     check_chains(&tokens)?;
     nesting::depth(&tokens)?;
-    let tokens = lambdas::as_arrows(respelled::respelled(json_keys::as_names(samples::of_tables(tokens))));
-    Ok(asof::with_conditions(from_first::with_lists(summaries::as_queries(pivots::as_queries(tokens)))))
+    Ok(rewrite::after_lexing(tokens))
 }
 
 /// The tokens as they are written.
@@ -131,9 +127,7 @@ pub(crate) fn precedence(of: Precedence) -> u8 {
 /// A parser over tokens.
 pub(crate) fn parser(tokens: &[TokenWithSpan]) -> Parser<'static> {
     fuel::refill(tokens.len());
-    Parser::new(&GRAMMAR)
-        .with_recursion_limit(MAX_NESTING)
-        .with_tokens_with_locations(soft_keywords::as_names(exclusions::as_keys(tokens)))
+    Parser::new(&GRAMMAR).with_recursion_limit(MAX_NESTING).with_tokens_with_locations(rewrite::before_parsing(tokens))
 }
 
 /// Parses tokens that must be one query.

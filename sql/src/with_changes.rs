@@ -6,8 +6,9 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::functions::{Function, Volatility};
 
 use crate::parse::statement;
+use crate::rewrite::respelled;
 use crate::token::{Lines, fold, keyword, on_deep_stack};
-use crate::{QueryText, SqlError, Statement, respelled};
+use crate::{QueryText, SqlError, Statement};
 
 /// A part of a statement that changes rows, and the table that its RETURNING is.
 #[derive(Clone, Debug, PartialEq)]

@@ -16,7 +16,8 @@ use super::operators::balanced;
 use super::scope::Visible;
 use super::windows::Call;
 use super::{Binder, Relation, boolean, column, common_type, filter, integer, null, project};
-use crate::{SqlError, asof};
+use crate::SqlError;
+use crate::rewrite::asof;
 
 /// What decides which rows belong together.
 struct Condition {

@@ -10,7 +10,7 @@ use super::shorthand::{number, text};
 use super::spelling::call;
 use super::template::{self, derived, ident, item};
 use crate::SqlError;
-use crate::pivots::GROUPS;
+use crate::rewrite::pivots::GROUPS;
 use crate::token::folded;
 
 /// Columns that the values of a query may make: each costs a pass over every row.

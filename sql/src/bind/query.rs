@@ -7,7 +7,8 @@ use super::literals::cast_later;
 use super::order::{Rows, keys};
 use super::scope::{Clause, Scope};
 use super::{Binder, EXCLUDE, Relation, clauses, column, common_type, integer, placed, project, single_row, template};
-use crate::{SqlError, exclusions};
+use crate::SqlError;
+use crate::rewrite::exclusions;
 
 /// Set operations in a row. Those of plain SELECTs have a lower limit when they are tokenized.
 const MAX_SET_OPERATIONS: usize = stoa_plan::stack::MAX_PLAN_DEPTH;

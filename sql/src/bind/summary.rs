@@ -7,7 +7,7 @@ use super::shorthand::{number, text};
 use super::template::{self, column, derived, ident, item};
 use super::{Binder, Relation};
 use crate::SqlError;
-use crate::summaries::SUMMARY;
+use crate::rewrite::summaries::SUMMARY;
 
 /// Each column becomes a branch of a UNION ALL.
 const MAX_COLUMNS: usize = 1000;

@@ -13,8 +13,9 @@ use stoa_plan::{ColumnId, Expr, Field, Node, Plan, Subplan, SubplanKind, Subplan
 use super::recursion::reads_itself;
 use super::scope::matches;
 use super::{Binder, Relation};
+use crate::SqlError;
+use crate::rewrite::respelled;
 use crate::token::folded;
-use crate::{SqlError, respelled};
 
 /// A query that has a name.
 #[derive(Clone)]

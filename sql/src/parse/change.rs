@@ -7,14 +7,15 @@ use sqlparser::tokenizer::{Location, TokenWithSpan};
 use stoa_error::Cause;
 
 use super::cursor::{Cursor, table_name};
-use super::target::{self, Target};
+use super::target::Target;
 use crate::bind::rows;
+use crate::rewrite::dml;
 use crate::token::{self, Lines, folded};
 use crate::{Delete, QueryText, SqlError, Statement, Update};
 
 /// `UPDATE t [AS a] SET c = e, ... [FROM b, ...] [WHERE p] [ORDER BY k LIMIT n]`, `UPDATE t JOIN b ... SET ... [WHERE p]`.
 pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
-    let (written, tokens) = (tokens, target::respelled(tokens)?);
+    let (written, tokens) = (tokens, dml::joined_tables(tokens)?);
     let place = written[0].span.start;
     let (Ast::Update(update), _) = token::parse_change(&tokens)? else {
         return Err(SqlError::at("expected UPDATE", place));
@@ -34,7 +35,7 @@ pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
 
 /// `DELETE FROM t [AS a] [USING b, ...] [WHERE p] [ORDER BY k LIMIT n]`, `DELETE t FROM t JOIN b ... [WHERE p]`.
 pub(super) fn delete(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
-    let (written, tokens) = (tokens, target::respelled(tokens)?);
+    let (written, tokens) = (tokens, dml::joined_tables(tokens)?);
     let mut cursor = Cursor::new(&tokens[token::behind_with(&tokens)..]);
     cursor.next();
     cursor.expect("FROM")?;

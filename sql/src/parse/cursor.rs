@@ -10,18 +10,18 @@ use crate::{SqlError, token};
 
 /// See the module.
 #[derive(Clone)]
-pub(super) struct Cursor<'a> {
+pub(crate) struct Cursor<'a> {
     tokens: &'a [TokenWithSpan],
     at: usize,
 }
 
 impl<'a> Cursor<'a> {
-    pub(super) fn new(tokens: &'a [TokenWithSpan]) -> Self {
+    pub(crate) fn new(tokens: &'a [TokenWithSpan]) -> Self {
         Cursor { tokens, at: 0 }
     }
 
     /// The tokens that are left.
-    pub(super) fn rest(&self) -> &'a [TokenWithSpan] {
+    pub(crate) fn rest(&self) -> &'a [TokenWithSpan] {
         self.tokens.get(self.at..).unwrap_or_default()
     }
 
@@ -42,14 +42,14 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    pub(super) fn next(&mut self) -> Option<&'a Token> {
+    pub(crate) fn next(&mut self) -> Option<&'a Token> {
         let token = self.peek();
         self.at += usize::from(token.is_some());
         token
     }
 
     /// Moves past an unquoted word if it is next.
-    pub(super) fn take(&mut self, word: &str) -> bool {
+    pub(crate) fn take(&mut self, word: &str) -> bool {
         let found = is_word(self.peek(), word);
         self.at += usize::from(found);
         found
@@ -101,7 +101,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The name of a table, view or sequence, with its database if it has one: `t`, `shop.t`.
-    pub(super) fn table(&mut self) -> Result<String, SqlError> {
+    pub(crate) fn table(&mut self) -> Result<String, SqlError> {
         let first = self.word()?;
         if !self.take_token(&Token::Period) {
             return Ok(first);
@@ -178,7 +178,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-pub(super) fn is_word(token: Option<&Token>, word: &str) -> bool {
+pub(crate) fn is_word(token: Option<&Token>, word: &str) -> bool {
     matches!(token, Some(Token::Word(w)) if w.quote_style.is_none() && w.value.eq_ignore_ascii_case(word))
 }
 

@@ -1,19 +1,17 @@
 //! INSERT and REPLACE: their syntax is the parser's, their clauses are checked here.
 
-use std::borrow::Cow;
-
 use sqlparser::ast::{
     Assignment, AssignmentTarget, ConflictTarget, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
     Insert as InsertAst, ObjectName, OnConflict, OnConflictAction, OnInsert, SqliteOnConflict, Statement as Ast, TableObject,
 };
-use sqlparser::keywords::Keyword;
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
+use sqlparser::tokenizer::{Location, TokenWithSpan};
 
 use super::change::{assigned_columns, text};
-use super::cursor::{Cursor, table_name};
+use super::cursor::table_name;
 use crate::bind::clauses;
 use crate::lexeme::Lexemes;
 use crate::literals::Literals;
+use crate::rewrite::dml;
 use crate::token::{self, Lines, folded};
 use crate::{Insert, OnDuplicate, QueryText, SqlError, Statement};
 
@@ -52,9 +50,9 @@ fn plain(table: String, columns: Vec<String>, source: QueryText) -> Insert {
 /// `INSERT INTO ...`, `REPLACE INTO ...`.
 pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
     let place = tokens[0].span.start;
-    let tokens = by_name(tokens);
-    let tokens = respelled(&tokens);
-    let (parsed, alias) = without_alias(&tokens);
+    let tokens = dml::by_name(tokens);
+    let tokens = dml::insert_source(&tokens);
+    let (parsed, alias) = dml::without_alias(&tokens);
     let (Ast::Insert(insert), _) = token::parse_change(&parsed)? else {
         return Err(SqlError::at("expected INSERT INTO", place));
     };
@@ -77,87 +75,9 @@ pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     Ok(Statement::Insert(Insert { on_duplicate, conflict_key, assigned, returning, alias: Some(alias), ..plain }))
 }
 
-/// The column that stands for all which the query of an `INSERT ... BY NAME` has.
-pub(crate) const BY_NAME: &str = "$by name";
-
-/// The tokens with a list of the column [`BY_NAME`] in the place of these words, and without `BY POSITION`.
-fn by_name(tokens: &[TokenWithSpan]) -> Cow<'_, [TokenWithSpan]> {
-    let word = |at: usize| token::keyword(tokens.get(at));
-    let ends_head = |at: &usize| is_open(&tokens[*at]) || matches!(word(*at), Keyword::BY | Keyword::SELECT | Keyword::VALUES);
-    let Some(at) = (token::behind_with(tokens)..tokens.len()).find(ends_head) else { return Cow::Borrowed(tokens) };
-    let list = match (word(at), word(at + 1)) {
-        (Keyword::BY, Keyword::NAME) => vec![Token::LParen, Token::make_word(BY_NAME, Some('"')), Token::RParen],
-        (Keyword::BY, Keyword::POSITION) => vec![],
-        _ => return Cow::Borrowed(tokens),
-    };
-    let list: Vec<TokenWithSpan> = list.into_iter().map(|token| TokenWithSpan::new(token, tokens[at].span)).collect();
-    Cow::Owned([&tokens[..at], &list, &tokens[at + 2..]].concat())
-}
-
 /// The column that a list names.
 pub(super) fn column_name(name: &ObjectName) -> Option<String> {
     Some(folded(name.0.last()?.as_ident()?))
-}
-
-/// The tokens as the parser takes them: without a comma behind the last row, and without parentheses around VALUES. A SELECT without FROM gets
-/// a condition, or the ON of ON CONFLICT would name its last item.
-fn respelled(tokens: &[TokenWithSpan]) -> Cow<'_, [TokenWithSpan]> {
-    let rows = tokens.len() - tokens.iter().rev().take_while(|token| token.token == Token::Comma).count();
-    let tokens = &tokens[..rows];
-    let (mut depth, mut opened, mut head, mut bare_select) = (0usize, None, true, false);
-    for (at, token) in tokens.iter().enumerate() {
-        let word = token::keyword(Some(token));
-        match &token.token {
-            Token::LParen => {
-                let has_rows = token::keyword(tokens.get(at + 1)) == Keyword::VALUES && tokens.get(at + 2).is_some_and(is_open);
-                if depth == 0 && head && has_rows {
-                    opened = Some(at);
-                }
-                depth += 1;
-            }
-            Token::RParen => {
-                depth = depth.saturating_sub(1);
-                if let (0, Some(opened)) = (depth, opened) {
-                    return Cow::Owned([&tokens[..opened], &tokens[opened + 1..at], &tokens[at + 1..]].concat());
-                }
-            }
-            Token::Word(_) if depth > 0 => {}
-            Token::Word(_) if word == Keyword::SELECT => (head, bare_select) = (false, true),
-            Token::Word(_) if word == Keyword::VALUES => head = false,
-            Token::Word(_) if word == Keyword::ON && bare_select => {
-                let condition = ["WHERE", "TRUE"].map(|word| TokenWithSpan::new(Token::make_keyword(word), token.span));
-                return Cow::Owned([&tokens[..at], &condition[..], &tokens[at..]].concat());
-            }
-            Token::Word(_) if [Keyword::FROM, Keyword::WHERE, Keyword::GROUP, Keyword::ORDER, Keyword::LIMIT].contains(&word) => {
-                bare_select = false;
-            }
-            _ => {}
-        }
-    }
-    Cow::Borrowed(tokens)
-}
-
-fn is_open(token: &TokenWithSpan) -> bool {
-    token.token == Token::LParen
-}
-
-/// `INSERT INTO t AS a ...` without the alias, which the parser does not take there.
-fn without_alias(tokens: &[TokenWithSpan]) -> (Cow<'_, [TokenWithSpan]>, Option<Ident>) {
-    let mut cursor = Cursor::new(tokens);
-    while !cursor.take("INTO") {
-        if cursor.next().is_none() {
-            return (Cow::Borrowed(tokens), None);
-        }
-    }
-    let named = cursor.table().is_ok() && cursor.take("AS");
-    let at = tokens.len() - cursor.rest().len();
-    match cursor.next() {
-        Some(Token::Word(word)) if named => {
-            let alias = Ident { value: word.value.clone(), quote_style: word.quote_style, span: tokens[at].span };
-            (Cow::Owned([&tokens[..at - 1], &tokens[at + 1..]].concat()), Some(alias))
-        }
-        _ => (Cow::Borrowed(tokens), None),
-    }
 }
 
 /// What becomes of rows whose keys are there.

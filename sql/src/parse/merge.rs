@@ -1,18 +1,16 @@
 //! MERGE: its syntax is the parser's, its clauses are checked here.
 
-use sqlparser::ast::{Ident, MergeAction, MergeUpdateExpr, OutputClause, Statement as Ast};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::ast::{MergeAction, MergeUpdateExpr, OutputClause, Statement as Ast};
+use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 
 use super::change::assigned_columns;
-use super::cursor::{is_word, table_name};
+use super::cursor::table_name;
 use super::insert::column_name;
 use super::target::Target;
+use crate::rewrite::dml::{NOTHING, without_nothing};
 use crate::token::{self, Lines, folded};
 use crate::{Merge, QueryText, SqlError, Statement};
-
-/// The column by which a clause that does nothing is known: the parser takes no DO NOTHING.
-pub(crate) const NOTHING: &str = "$nothing";
 
 /// `MERGE INTO t [AS a] USING s ON c WHEN ...`.
 pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
@@ -55,32 +53,3 @@ pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<State
 
 /// [`NOTHING`] as the parser shows it.
 const QUOTED: &str = "\"$nothing\"";
-
-/// `DO NOTHING` as an assignment of a column that no table has, or an insertion into it.
-fn without_nothing(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
-    let word = |at: usize, word: &str| is_word(tokens.get(at).map(|token| &token.token), word);
-    let column = Ident::with_quote('"', NOTHING);
-    let (mut all, mut inserts, mut at) = (Vec::with_capacity(tokens.len()), false, 0);
-    while at < tokens.len() {
-        if word(at, "WHEN") && (word(at + 1, "MATCHED") || word(at + 1, "NOT")) {
-            inserts = word(at + 1, "NOT") && !word(at + 4, "SOURCE");
-        }
-        if !(word(at, "DO") && word(at + 1, "NOTHING")) {
-            all.push(tokens[at].clone());
-            at += 1;
-            continue;
-        }
-        let column = Token::make_word(&column.value, column.quote_style);
-        let zero = || Token::Number("0".to_owned(), false);
-        let keyword = Token::make_keyword;
-        let written = if inserts {
-            let values = [keyword("VALUES"), Token::LParen, zero(), Token::RParen];
-            [keyword("INSERT"), Token::LParen, column, Token::RParen].into_iter().chain(values).collect::<Vec<_>>()
-        } else {
-            vec![keyword("UPDATE"), keyword("SET"), column, Token::Eq, zero()]
-        };
-        all.extend(written.into_iter().map(|token| TokenWithSpan::new(token, tokens[at].span)));
-        at += 2;
-    }
-    all
-}

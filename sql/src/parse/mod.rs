@@ -10,7 +10,7 @@ mod cluster;
 mod computed;
 mod copy;
 mod create_table;
-mod cursor;
+pub(crate) mod cursor;
 mod explain;
 mod ignored;
 pub(crate) mod insert;
@@ -28,7 +28,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 
 use crate::token::{self, Lines, on_deep_stack};
-use crate::{Dialect, QueryText, SqlError, Statement, numbers};
+use crate::{Dialect, QueryText, SqlError, Statement, rewrite};
 use cursor::Cursor;
 pub use session::with_arguments;
 pub use table_names::rename_tables;
@@ -52,7 +52,7 @@ pub fn split(sql: &str) -> Result<Vec<(Statement, String)>, SqlError> {
     if let Some(insert) = insert::in_text(sql) {
         return Ok(vec![insert]);
     }
-    let tokens = numbers::as_calls(token::tokenize_as(sql, dialect)?);
+    let tokens = rewrite::calls::next_values(token::tokenize_as(sql, dialect)?);
     let lines = Lines::new(sql).of(dialect);
     let parts = || tokens.split(|t| t.token == Token::SemiColon).filter(|part| !part.is_empty());
     let with_text = |part, statement| (statement, lines.marked(part));
@@ -79,7 +79,7 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
         first = change;
     }
     match first.as_str() {
-        "TABLE" => whole_table(tokens, lines),
+        "TABLE" => Ok(Statement::Query(query(&rewrite::from_first::whole_table(tokens), lines)?)),
         "SELECT" | "WITH" | "VALUES" | "FROM" | "(" => Ok(Statement::Query(query(tokens, lines)?)),
         "EXPLAIN" => explained(cursor, lines),
         "PIVOT" | "UNPIVOT" => Err(cursor.error("expected PIVOT table ON column USING aggregate, or UNPIVOT table ON columns")),
@@ -144,13 +144,6 @@ fn use_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     let database = set::name(&mut cursor)?;
     cursor.expect_end()?;
     Ok(Statement::Use { database })
-}
-
-/// `TABLE t ORDER BY ...`, of which the parser takes the name alone.
-fn whole_table(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
-    let head = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM")];
-    let head = head.map(|token| TokenWithSpan::new(token, tokens[0].span));
-    Ok(Statement::Query(query(&[&head[..], &tokens[1..]].concat(), lines)?))
 }
 
 /// EXPLAIN of a query or an administrative command, or in MySQL's meaning of a table.

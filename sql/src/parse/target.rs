@@ -3,19 +3,16 @@
 //! PostgreSQL names the joined tables in a clause of their own (`UPDATE a SET ... FROM b`, `DELETE FROM a USING b`), MySQL joins them
 //! with the changed one (`UPDATE a JOIN b ... SET`, `DELETE a FROM a JOIN b`). Both become the FROM of one SELECT.
 
-use std::borrow::Cow;
-
 use sqlparser::ast::{
     Assignment, AssignmentTarget, Delete, FromTable, Ident, Merge, ObjectName, Spanned, TableAlias, TableFactor, TableWithJoins,
     Update, UpdateTableFromKind,
 };
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
+use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
 
-use super::cursor::is_word;
 use crate::SqlError;
 use crate::bind::{clauses, name_of};
-use crate::token::{self, folded};
+use crate::token::folded;
 
 /// The tables of an UPDATE or DELETE.
 pub(crate) struct Target {
@@ -112,73 +109,6 @@ impl Target {
     }
 }
 
-/// The spellings of an UPDATE or DELETE of several tables that the parser does not take, in ones that it takes: `UPDATE a, b` becomes
-/// `UPDATE a CROSS JOIN b`, `DELETE a FROM a JOIN b` becomes `DELETE FROM a USING a JOIN b`.
-pub(super) fn respelled(tokens: &[TokenWithSpan]) -> Result<Cow<'_, [TokenWithSpan]>, SqlError> {
-    let (with, change) = tokens.split_at(token::behind_with(tokens));
-    let respelled = match change {
-        [first, _, ..] if is_word(Some(&first.token), "UPDATE") => cross_joins(change),
-        [_, second, ..] if !is_word(Some(&second.token), "FROM") => using(change)?,
-        _ => None,
-    };
-    Ok(respelled.map_or(Cow::Borrowed(tokens), |change| Cow::Owned([with, &change].concat())))
-}
-
-fn using(tokens: &[TokenWithSpan]) -> Result<Option<Vec<TokenWithSpan>>, SqlError> {
-    let Some(from) = position(tokens, "FROM") else { return Ok(None) };
-    let name = match &tokens[1..from] {
-        name @ [_] => name,
-        [name @ .., period, star] if matches!(name.len(), 1 | 3) && period.token == Token::Period && star.token == Token::Mul => {
-            name
-        }
-        name @ [_, period, _] if period.token == Token::Period => name,
-        named => match named.iter().find(|t| t.token == Token::Comma) {
-            Some(comma) => return Err(several_tables("DELETE", comma.span.start)),
-            None => return Ok(None),
-        },
-    };
-    let keyword = |word| TokenWithSpan::new(Token::make_keyword(word), tokens[from].span);
-    let mut all = [&[tokens[0].clone(), keyword("FROM")], name, &[keyword("USING")]].concat();
-    all.extend_from_slice(&tokens[from + 1..]);
-    Ok(Some(all))
-}
-
-fn cross_joins(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
-    let end = position(tokens, "SET").unwrap_or(0);
-    let mut depth = 0;
-    let mut all = Vec::with_capacity(tokens.len() + 1);
-    for token in &tokens[..end] {
-        match token.token {
-            Token::LParen => depth += 1,
-            Token::RParen => depth -= 1,
-            Token::Comma if depth == 0 => {
-                all.extend(["CROSS", "JOIN"].map(|word| TokenWithSpan::new(Token::make_keyword(word), token.span)));
-                continue;
-            }
-            _ => {}
-        }
-        all.push(token.clone());
-    }
-    if all.len() == end {
-        return None;
-    }
-    all.extend_from_slice(&tokens[end..]);
-    Some(all)
-}
-
-/// Where a word is that is not in parentheses.
-fn position(tokens: &[TokenWithSpan], word: &str) -> Option<usize> {
-    let mut depth = 0;
-    tokens.iter().position(|token| {
-        match token.token {
-            Token::LParen => depth += 1,
-            Token::RParen => depth -= 1,
-            _ => {}
-        }
-        depth == 0 && is_word(Some(&token.token), word)
-    })
-}
-
 /// The table that the assignments name; `None` if they name none.
 fn qualifier(assignments: &[Assignment]) -> Result<Option<Ident>, SqlError> {
     let mut found: Option<&Ident> = None;
@@ -194,7 +124,7 @@ fn qualifier(assignments: &[Assignment]) -> Result<Option<Ident>, SqlError> {
     Ok(found.cloned())
 }
 
-fn several_tables(statement: &str, place: Location) -> SqlError {
+pub(crate) fn several_tables(statement: &str, place: Location) -> SqlError {
     SqlError::at(format!("multi-table {statement} is not supported: use one statement per table in a transaction"), place)
 }
 

@@ -9,7 +9,7 @@ use stoa_plan::{DataType, Expr, Field, Literal, Query};
 
 use super::{changed_table, defaults, missing_column, statement};
 use crate::bind::{Binder, Relation, arrays, column, null, placed, project};
-use crate::parse::insert::BY_NAME;
+use crate::rewrite::dml::BY_NAME;
 use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo};
 
 impl Insert {

@@ -11,8 +11,8 @@ use stoa_plan::{ColumnId, Node, Plan, Query};
 use super::{Change, First, ROW_COLUMN, TARGET, changed_table, column_item, defaults, quoted, select, statement};
 use crate::bind::with::volatile;
 use crate::parse::change::assigned_columns;
-use crate::parse::merge::NOTHING;
 use crate::parse::target::Target;
+use crate::rewrite::dml::NOTHING;
 use crate::{Catalog, Merge, SqlError};
 
 /// What a clause of MERGE does.

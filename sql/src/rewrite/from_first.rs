@@ -64,6 +64,12 @@ pub(crate) fn with_lists(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     out
 }
 
+/// `TABLE t ORDER BY ...`, of which the parser takes the name alone.
+pub(crate) fn whole_table(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
+    let head = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM")];
+    [&head.map(|token| TokenWithSpan::new(token, tokens[0].span)), &tokens[1..]].concat()
+}
+
 /// Whether a word may stand between a set operation and its second query.
 fn belongs_to_operation(word: Keyword) -> bool {
     matches!(word, Keyword::ALL | Keyword::DISTINCT | Keyword::BY | Keyword::NAME)

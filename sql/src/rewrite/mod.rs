@@ -1,0 +1,55 @@
+//! Token rewriters, for syntax that `sqlparser` cannot be taught. New tokens take the position of those that they replace.
+//!
+//! A dialect has hooks for operands, operators and whole statements, but none inside a query or the tokenizer. Expressions belong in
+//! `dialect/` and statements in `parse/`. A rewriter needs a reason:
+//!
+//! | Module | Syntax | Why no hook suffices |
+//! |---|---|---|
+//! | `asof` | `ASOF [LEFT] JOIN ... ON` | Joins have no hook, and the parser requires `MATCH_CONDITION` |
+//! | `calls` | `pg_catalog.f(x)` | Functions in FROM have no hook |
+//! | `calls` | `NEXT VALUE FOR s` | Sequence calls are found and replaced among the tokens |
+//! | `dml` | `BY NAME`, `DO NOTHING`, MySQL's joined UPDATE and DELETE | A hook would have to parse the whole statement |
+//! | `exclusions` | `EXCLUDE` in a window frame | Frames have no hook, and no field for it |
+//! | `from_first` | `FROM t WHERE ...`, `TABLE t ORDER BY ...` | The parser ends the query after the table |
+//! | `json_keys` | `a::$b`, `a::%b`, `a#>b`, `a@>b` | The tokenizer splits them wrongly, and `$b` would count as a parameter |
+//! | `pivots`, `summaries` | `PIVOT t ON ...`, `SUMMARIZE t` | They can be subqueries, which have no hook |
+//! | `respelled` | `AS [NOT] MATERIALIZED` | The parser accepts it for its own PostgreSQL dialect only |
+//! | `respelled` | `a ? 'key'` | Parameters are counted and replaced before parsing |
+//! | `respelled` | `1_000` | The tokenizer's option keeps the underscores and also accepts `1_a` |
+//! | `samples` | `USING SAMPLE` | Tables have no hook |
+//! | `soft_keywords` | `top`, `sample` and others as names | The parser tests for these clauses without asking the dialect |
+
+pub(crate) mod asof;
+pub(crate) mod calls;
+pub(crate) mod dml;
+pub(crate) mod exclusions;
+pub(crate) mod from_first;
+mod json_keys;
+mod lambdas;
+pub(crate) mod pivots;
+pub(crate) mod respelled;
+mod samples;
+mod soft_keywords;
+pub(crate) mod summaries;
+
+use sqlparser::tokenizer::TokenWithSpan;
+
+/// The rewriters whose result every reader of tokens sees, in their order.
+pub(crate) fn after_lexing(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let rewriters = [
+        samples::of_tables,
+        json_keys::as_names,
+        respelled::respelled,
+        lambdas::as_arrows,
+        pivots::as_queries,
+        summaries::as_queries,
+        from_first::with_lists,
+        asof::with_conditions,
+    ];
+    rewriters.into_iter().fold(tokens, |tokens, rewrite| rewrite(tokens))
+}
+
+/// The rewriters whose result only the parser sees.
+pub(crate) fn before_parsing(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
+    soft_keywords::as_names(exclusions::as_keys(tokens))
+}
