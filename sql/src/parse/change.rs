@@ -17,7 +17,7 @@ use crate::{Delete, QueryText, SqlError, Statement, Update};
 pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
     let (written, tokens) = (tokens, dml::joined_tables(tokens)?);
     let place = written[0].span.start;
-    let (Ast::Update(update), _) = token::parse_change(&tokens)? else {
+    let (Ast::Update(update), with) = token::parse_change(&tokens)? else {
         return Err(SqlError::at("expected UPDATE", place));
     };
     let target = Target::of_update(&update)?;
@@ -30,7 +30,9 @@ pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     let table = table_name(&target.name, place)?;
     let assigned = assigned_columns(&update.assignments, &[&target.alias])?.into_iter().map(folded).collect();
     let source = QueryText::new(tokens.into_owned(), lines.slice(written)).of(lines.dialect);
-    Ok(Statement::Update(Update { table, assigned, joined: target.is_joined(), returning: update.returning.is_some(), source }))
+    let returning = update.returning.is_some();
+    let source = source.parsed_dml(Ast::Update(update), with);
+    Ok(Statement::Update(Update { table, assigned, joined: target.is_joined(), returning, source }))
 }
 
 /// `DELETE FROM t [AS a] [USING b, ...] [WHERE p] [ORDER BY k LIMIT n]`, `DELETE t FROM t JOIN b ... [WHERE p]`.
@@ -40,7 +42,7 @@ pub(super) fn delete(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     cursor.next();
     cursor.expect("FROM")?;
     let place = written[0].span.start;
-    let (Ast::Delete(delete), _) = token::parse_change(&tokens)? else {
+    let (Ast::Delete(delete), with) = token::parse_change(&tokens)? else {
         return Err(SqlError::at("expected DELETE FROM", place));
     };
     let target = Target::of_delete(&delete)?;
@@ -48,7 +50,11 @@ pub(super) fn delete(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     refuse("DELETE", &clauses, place)?;
     let table = table_name(&target.name, place)?;
     let source = QueryText::new(tokens.into_owned(), lines.slice(written)).of(lines.dialect);
-    Ok(Statement::Delete(Delete { table, returning: delete.returning.is_some(), source }))
+    Ok(Statement::Delete(Delete {
+        table,
+        returning: delete.returning.is_some(),
+        source: source.parsed_dml(Ast::Delete(delete), with),
+    }))
 }
 
 pub(super) fn text(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> QueryText {

@@ -53,7 +53,7 @@ pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     let tokens = dml::by_name(tokens);
     let tokens = dml::insert_source(&tokens);
     let (parsed, alias) = dml::without_alias(&tokens);
-    let (Ast::Insert(insert), _) = token::parse_change(&parsed)? else {
+    let (Ast::Insert(insert), with) = token::parse_change(&parsed)? else {
         return Err(SqlError::at("expected INSERT INTO", place));
     };
     clauses::of_insert(&insert)?;
@@ -71,7 +71,7 @@ pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
         AssignmentTarget::Tuple(_) => None,
     });
     let columns = insert.columns.iter().filter_map(column_name).chain(assigned_first).collect();
-    let plain = plain(table, columns, source);
+    let plain = plain(table, columns, source.parsed_dml(Ast::Insert(insert), with));
     Ok(Statement::Insert(Insert { on_duplicate, conflict_key, assigned, returning, alias: Some(alias), ..plain }))
 }
 

@@ -16,7 +16,7 @@ use crate::{Merge, QueryText, SqlError, Statement};
 pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
     let place = tokens[0].span.start;
     let parsed = without_nothing(tokens);
-    let (Ast::Merge(merge), _) = token::parse_change(&parsed)? else {
+    let (Ast::Merge(merge), with) = token::parse_change(&parsed)? else {
         return Err(SqlError::at("expected MERGE INTO", place));
     };
     if let Some(OutputClause::Output { .. }) = merge.output {
@@ -48,7 +48,7 @@ pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<State
             }
         }
     }
-    Ok(Statement::Merge(found))
+    Ok(Statement::Merge(Merge { source: found.source.parsed_dml(Ast::Merge(merge), with), ..found }))
 }
 
 /// [`NOTHING`] as the parser shows it.

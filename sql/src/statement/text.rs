@@ -2,12 +2,22 @@
 
 use std::sync::{Arc, OnceLock};
 
-use sqlparser::ast::Query;
+use sqlparser::ast::{Query, Statement as Ast, With};
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::Literal;
 
 use crate::lexeme::Lexemes;
 use crate::{Dialect, Shape, SqlError, token};
+
+/// A longer DML statement is parsed again when it is bound: the trees of a dump would take several times the memory of its tokens.
+const MAX_DML_TOKENS: usize = 1000;
+
+/// The syntax tree of a [`QueryText`].
+#[derive(Clone)]
+enum Tree {
+    Query(Arc<Query>),
+    Dml(Arc<(Ast, Option<With>)>),
+}
 
 /// A query as it was written, ready to be bound.
 #[derive(Clone)]
@@ -17,7 +27,7 @@ pub struct QueryText {
     sql: Arc<str>,
     dialect: Dialect,
     /// Its tree, unless that is so deep that it must end on the stack that it was made on.
-    tree: Option<Arc<Query>>,
+    tree: Option<Tree>,
     /// The values that its tokens have in the places of parameters.
     values: Arc<[Literal]>,
     /// Whether it has the modifier `SQL_CALC_FOUND_ROWS`.
@@ -38,14 +48,7 @@ impl std::fmt::Debug for QueryText {
 
 impl QueryText {
     pub(crate) fn new(tokens: Vec<TokenWithSpan>, sql: impl Into<Arc<str>>) -> Self {
-        QueryText {
-            tokens: OnceLock::from(Arc::from(tokens)),
-            sql: sql.into(),
-            dialect: Dialect::Stoa,
-            tree: None,
-            values: Arc::default(),
-            counts_found_rows: false,
-        }
+        QueryText { tokens: OnceLock::from(Arc::from(tokens)), ..QueryText::of_text(sql) }
     }
 
     /// The same in a dialect.
@@ -55,13 +58,30 @@ impl QueryText {
 
     /// The same with the tree of its tokens.
     pub(crate) fn parsed(self, tree: Query) -> Self {
-        let tree = token::is_shallow(self.tokens()).then(|| Arc::new(tree));
+        let tree = token::is_shallow(self.tokens()).then(|| Tree::Query(Arc::new(tree)));
         QueryText { tree, ..self }
     }
 
     /// Its tree.
     pub(crate) fn tree(&self) -> Result<Arc<Query>, SqlError> {
-        self.tree.as_ref().map_or_else(|| token::parse_query(self.tokens()).map(Arc::new), |tree| Ok(tree.clone()))
+        match &self.tree {
+            Some(Tree::Query(tree)) => Ok(tree.clone()),
+            _ => token::parse_query(self.tokens()).map(Arc::new),
+        }
+    }
+
+    /// The same with the tree of its tokens, which are a DML statement.
+    pub(crate) fn parsed_dml(self, statement: Ast, with: Option<With>) -> Self {
+        let keeps = self.tokens().len() <= MAX_DML_TOKENS && token::is_shallow(self.tokens());
+        QueryText { tree: keeps.then(|| Tree::Dml(Arc::new((statement, with)))), ..self }
+    }
+
+    /// The tree of a DML statement, and its WITH.
+    pub(crate) fn dml_tree(&self) -> Result<(Ast, Option<With>), SqlError> {
+        match &self.tree {
+            Some(Tree::Dml(tree)) => Ok((**tree).clone()),
+            _ => token::parse_change(self.tokens()),
+        }
     }
 
     /// Binds it, on a stack that is deep enough. An error that knows no place is at the beginning of the text.

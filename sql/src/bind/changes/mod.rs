@@ -31,7 +31,7 @@ use super::{Binder, OwnTable, Relation, Sharing, aggregates, column, project};
 use crate::error::nearest;
 use crate::parse::change::assigned_columns;
 use crate::parse::target::Target;
-use crate::token::{self, folded};
+use crate::token::folded;
 use crate::{Catalog, Delete, Dialect, QueryText, Shape, SqlError, TableColumn, TableInfo, Update};
 
 /// The column that holds the address of a row.
@@ -114,7 +114,7 @@ pub fn bind_shared_delete(
 
 /// A statement that changes rows, and its WITH.
 pub(super) fn statement(text: &QueryText) -> Result<(Ast, Option<With>), SqlError> {
-    token::parse_change(text.tokens())
+    text.dml_tree()
 }
 
 /// The table that a statement changes.
