@@ -61,9 +61,11 @@ impl ClientSession {
         }
         let statements = self.read(text).ok()?;
         let [statement] = &statements[..] else { return None };
-        let sql = self.sql(statement);
+        let sql = statement.to_sql();
         let manner = (Form::Text, self.ending(), self.status(false));
-        self.inner.session().look_up_text(&sql, |answer| write(&answer, &mut LastHeader::default(), manner, out))?
+        self.inner
+            .session()
+            .look_up_source(self.source(&sql), |answer| write(&answer, &mut LastHeader::default(), manner, out))?
     }
 }
 

@@ -177,7 +177,8 @@ impl ClientSession {
                 token => in_limit = token.is("LIMIT") || token.is("OFFSET"),
             }
         }
-        let prepared = if is_kill(statement) { None } else { Some(self.inner.session().prepare(&self.sql(statement))?) };
+        let prepared =
+            if is_kill(statement) { None } else { Some(self.inner.session().prepare_source(self.source(&statement.to_sql()))?) };
         let count = prepared.as_ref().map_or(0, Prepared::parameters);
         let columns = match &prepared {
             Some(prepared) if prepared.returns_rows() => self.columns(prepared),
@@ -196,7 +197,7 @@ impl ClientSession {
 
     /// The columns of a query as far as they are known without values.
     fn columns(&self, prepared: &Prepared) -> SchemaRef {
-        let known = self.inner.session().columns(prepared.sql()).ok().flatten();
+        let known = self.inner.session().prepared_columns(prepared).ok().flatten();
         known.unwrap_or_else(|| Arc::new(Schema::empty()))
     }
 

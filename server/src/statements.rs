@@ -8,7 +8,7 @@ use stoa_mysql::{Capabilities, ErrorCode, Form};
 use stoa_plan::Literal;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{ClientFile, MySqlError, MySqlReply};
-use stoa_sql::{Dialect, MySqlStatement, MySqlToken, mysql_statements};
+use stoa_sql::{MySqlStatement, MySqlToken, Source, mysql_statements};
 
 use crate::cursor;
 use crate::error_of;
@@ -17,10 +17,10 @@ use crate::session::{ClientSession, logged};
 
 /// What the engine runs.
 pub(crate) enum Work<'a> {
-    Text(&'a str),
+    Text(Source<'a>),
     Prepared(&'a Prepared, &'a [Literal]),
     /// A statement that loads a file of the client, and a session that gets it.
-    Load(&'a str, ClientFile, &'a Session),
+    Load(Source<'a>, ClientFile, &'a Session),
 }
 
 impl ClientSession {
@@ -61,9 +61,10 @@ impl ClientSession {
         if is_kill(statement) {
             return self.kill_statement(statement, manner, reply, cancelled);
         }
-        let sql = self.sql(statement);
+        let sql = statement.to_sql();
+        let source = self.source(&sql);
         if !loads_local_file(statement) {
-            return self.work(&Work::Text(&sql), manner, reply, cancelled);
+            return self.work(&Work::Text(source), manner, reply, cancelled);
         }
         if !self.client.capabilities.has(Capabilities::LOCAL_FILES) {
             let what = "Loading local data is disabled: enable local_infile in the client";
@@ -72,7 +73,7 @@ impl ClientSession {
         let file = reply.client_file().map_err(Stop::Gone)?;
         let opened = file.clone();
         let session = self.inner.session().with_client_files(Arc::new(move |name| opened.open(name)));
-        self.work(&Work::Load(&sql, file, &session), manner, reply, cancelled)
+        self.work(&Work::Load(source, file, &session), manner, reply, cancelled)
     }
 
     /// KILL names a connection of this port, which the engine does not know.
@@ -94,7 +95,7 @@ impl ClientSession {
                 self.kill(*number, whole).map(|()| self.done(reply, manner.more))
             }
             // Of another coordinator, or that of a statement.
-            Some(Some(number)) => self.work(&Work::Text(&format!("KILL QUERY {number}")), manner, reply, cancelled),
+            Some(Some(number)) => self.work(&Work::Text(Source::of(&format!("KILL QUERY {number}"))), manner, reply, cancelled),
             _ => Err(MySqlError::new(ErrorCode::Syntax, "expected a connection ID after KILL").into()),
         }
     }
@@ -108,9 +109,9 @@ impl ClientSession {
         }
     }
 
-    /// A statement in the engine's quoting, marked with its dialect.
-    pub fn sql(&self, statement: &MySqlStatement<'_>) -> String {
-        self.inner.session().mysql_dialect().mark() + &statement.to_sql()
+    /// A text in the engine's quoting, with the dialect of the session.
+    pub fn source<'a>(&self, sql: &'a str) -> Source<'a> {
+        Source::new(sql, self.inner.session().mysql_dialect())
     }
 
     /// Has the engine run something, and writes the response.
@@ -120,15 +121,15 @@ impl ClientSession {
         let status = self.status(manner.more);
         let mut output = Output::new(reply, manner.form, self.ending(), status).with_cursor(waiting);
         let mut stopped = None;
-        let text = match work {
-            Work::Text(sql) | Work::Load(sql, ..) => sql,
-            Work::Prepared(prepared, _) => prepared.sql(),
+        let source = match work {
+            Work::Text(source) | Work::Load(source, ..) => *source,
+            Work::Prepared(prepared, _) => Source::of(prepared.sql()),
         };
-        let ran = self.inner.run(Dialect::of(text).1, cancelled, &mut || {
-            let each = &mut |outcome| output.take(with_tables(outcome, || session.column_tables(text)));
+        let ran = self.inner.run(source.text(), cancelled, &mut || {
+            let each = &mut |outcome| output.take(with_tables(outcome, || session.column_tables(&source.marked())));
             let ran = match work {
-                Work::Text(_) => session.run(text, &cancel, &progress, each),
-                Work::Load(_, _, session) => session.run(text, &cancel, &progress, each),
+                Work::Text(_) => session.run_source(source, &cancel, &progress, each),
+                Work::Load(_, _, session) => session.run_source(source, &cancel, &progress, each),
                 Work::Prepared(prepared, values) => session.run_prepared(prepared, values, &cancel, &progress, each),
             };
             ran.map_err(|stop| logged(stopped.insert(stop)))

@@ -26,6 +26,7 @@ mod prepared;
 mod rewrite;
 mod schemas;
 mod shape;
+mod source;
 mod statement;
 mod token;
 mod types;
@@ -52,6 +53,7 @@ pub use parse::{parse, rename_tables, split, with_arguments};
 pub use prepared::{PreparedStatement, internal_statement, prepare};
 pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
 pub use shape::Shape;
+pub use source::Source;
 pub use statement::{Access, Assignment, SessionList, Setting};
 pub use statement::{
     Alter, AlterTable, BitmapIndex, Check, ColumnDef, Computed, Copy, CopyFrom, CreateSequence, CreateTable, Delete, FileOptions,

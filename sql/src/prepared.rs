@@ -6,7 +6,8 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{DataType, Literal, Value};
 
-use crate::{Assignment, Dialect, OfSession, QueryText, Setting, SqlError, Statement, token};
+use crate::parse::{Script, script};
+use crate::{Assignment, OfSession, QueryText, Setting, Source, SqlError, Statement, token};
 
 /// A statement, parsed once, and how many values it takes.
 #[derive(Clone, Debug)]
@@ -20,32 +21,42 @@ pub struct PreparedStatement {
 /// # Errors
 /// If the text cannot be parsed, is not one statement, or has parameters where they cannot be.
 pub fn prepare(sql: &str) -> Result<PreparedStatement, SqlError> {
-    let mut statements = crate::parse(sql)?;
-    let (Some(statement), true) = (statements.pop(), statements.is_empty()) else {
-        return Err(SqlError::new("expected exactly one statement to prepare").because(Cause::Syntax));
-    };
-    let changes = matches!(statement, Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_));
-    let takes =
-        changes || matches!(statement, Statement::Query(_) | Statement::Explain { .. } | Statement::Session(OfSession::Set(_)));
-    let mut parameters = 0;
-    // Its placeholders belong to the statement that it prepares.
-    if matches!(statement, Statement::Session(OfSession::Prepare { .. })) {
-        return Ok(PreparedStatement { statement, parameters });
-    }
-    let (dialect, text) = Dialect::of(sql.strip_prefix('\u{feff}').unwrap_or(sql));
-    for token in token::tokenize_as(text, dialect)? {
-        let Token::Placeholder(written) = &token.token else { continue };
-        let message = match written.as_str() {
-            "?" if takes => {
-                parameters += 1;
-                continue;
-            }
-            "?" => "only queries, EXPLAIN, INSERT, UPDATE, DELETE and MERGE can have parameters".to_owned(),
-            other => format!("parameters must be written as ?, found {other}"),
+    Source::of(sql).prepare()
+}
+
+impl Source<'_> {
+    /// As [`prepare`].
+    ///
+    /// # Errors
+    /// As [`prepare`].
+    pub fn prepare(self) -> Result<PreparedStatement, SqlError> {
+        let Script { mut statements, tokens } = script(self)?;
+        let (Some((statement, _)), true) = (statements.pop(), statements.is_empty()) else {
+            return Err(SqlError::new("expected exactly one statement to prepare").because(Cause::Syntax));
         };
-        return Err(SqlError::at(message, token.span.start));
+        let changes =
+            matches!(statement, Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_));
+        let takes = changes
+            || matches!(statement, Statement::Query(_) | Statement::Explain { .. } | Statement::Session(OfSession::Set(_)));
+        let mut parameters = 0;
+        // Its placeholders belong to the statement that it prepares.
+        if matches!(statement, Statement::Session(OfSession::Prepare { .. })) {
+            return Ok(PreparedStatement { statement, parameters });
+        }
+        for token in tokens {
+            let Token::Placeholder(written) = &token.token else { continue };
+            let message = match written.as_str() {
+                "?" if takes => {
+                    parameters += 1;
+                    continue;
+                }
+                "?" => "only queries, EXPLAIN, INSERT, UPDATE, DELETE and MERGE can have parameters".to_owned(),
+                other => format!("parameters must be written as ?, found {other}"),
+            };
+            return Err(SqlError::at(message, token.span.start));
+        }
+        Ok(PreparedStatement { statement, parameters })
     }
-    Ok(PreparedStatement { statement, parameters })
 }
 
 /// A statement of the engine's own: a fixed template, with a table in place of `$table` and integers in place of each `?`.

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use sqlparser::tokenizer::Location;
 use stoa_plan::{DataType, Literal, Value};
 
-use crate::Dialect;
+use crate::Source;
 
 /// Stands in the place of a literal: no text has it.
 const LITERAL: char = '\u{1}';
@@ -33,17 +33,25 @@ pub struct Shape {
     internal: bool,
 }
 
+impl Source<'_> {
+    /// As [`Shape::of`].
+    #[must_use]
+    pub fn shape(self) -> Shape {
+        Shape::beginning(self, ["SELECT", "WITH"])
+    }
+}
+
 impl Shape {
     /// The shape of a text that is a query.
     #[must_use]
     pub fn of(text: &str) -> Shape {
-        Shape::beginning(text, ["SELECT", "WITH"])
+        Source::of(text).shape()
     }
 
     /// The shape of a text that changes rows where they are.
     #[must_use]
     pub fn of_change(text: &str) -> Shape {
-        Shape::beginning(text, ["UPDATE", "DELETE"])
+        Shape::beginning(Source::of(text), ["UPDATE", "DELETE"])
     }
 
     /// The same for another use of the text.
@@ -64,13 +72,13 @@ impl Shape {
         self.unbound
     }
 
-    fn beginning(text: &str, words: [&str; 2]) -> Shape {
-        let (dialect, rest) = Dialect::of(text);
-        let whole = || Shape { key: text.to_owned(), ..Shape::default() };
-        if text.len() > MAX_TEXT || !begins(rest, words) {
+    fn beginning(source: Source<'_>, words: [&str; 2]) -> Shape {
+        let Source { text, dialect, .. } = source;
+        let whole = || Shape { key: source.marked().into_owned(), ..Shape::default() };
+        if text.len() > MAX_TEXT || !begins(text, words) {
             return whole();
         }
-        let mut reader = Reader { text: rest, at: 0, shape: Shape { key: dialect.mark(), ..Shape::default() } };
+        let mut reader = Reader { text, at: 0, shape: Shape { key: dialect.mark(), ..Shape::default() } };
         if reader.read().is_some() { reader.shape } else { whole() }
     }
 
@@ -113,7 +121,7 @@ impl Shape {
 
     /// Where the literals are for the parser, which counts lines and characters.
     pub(crate) fn locations(&self, text: &str) -> Vec<Location> {
-        let (_, text) = Dialect::of(text);
+        let text = Source::of(text).text;
         let mut found = Vec::with_capacity(self.places.len());
         let (mut line, mut column, mut places) = (1, 1, self.places.iter().peekable());
         for (at, character) in text.char_indices() {

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use stoa_exec::{Answer, FoundResult};
 use stoa_plan::Literal;
-use stoa_sql::Shape;
+use stoa_sql::{Shape, Source};
 
 use super::plans::{Kept, PlanBasis};
 use super::{Prepared, Session};
@@ -18,13 +18,18 @@ impl Session {
     pub fn look_up<T>(&self, prepared: &Prepared, values: &[Literal], take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
         self.is_current(prepared.database()).then_some(())?;
         let (shape, mut last) = (prepared.shape(), prepared.last_plan().try_lock()?);
-        self.found_at_once(shape, &shape.literals_with(values)?, prepared.sql(), &mut last, take)
+        self.found_at_once(shape, &shape.literals_with(values)?, &|| prepared.sql().to_owned(), &mut last, take)
     }
 
     /// The same for a text.
     pub fn look_up_text<T>(&self, sql: &str, take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
-        let shape = Shape::of(sql);
-        self.found_at_once(&shape, (!shape.is_unbound()).then(|| shape.literals())?, sql, &mut None, take)
+        self.look_up_source(Source::of(sql), take)
+    }
+
+    /// The same for a text in any dialect.
+    pub fn look_up_source<T>(&self, source: Source<'_>, take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
+        let (shape, sql) = (source.shape(), || source.marked().into_owned());
+        self.found_at_once(&shape, (!shape.is_unbound()).then(|| shape.literals())?, &sql, &mut None, take)
     }
 
     /// What a query finds in the database that USE chose last. `last` is the plan that it ran by before.
@@ -32,7 +37,7 @@ impl Session {
         &self,
         shape: &Shape,
         literals: &[Literal],
-        sql: &str,
+        sql: &dyn Fn() -> String,
         last: &mut Option<Arc<Kept>>,
         take: impl FnOnce(Answer<'_>) -> T,
     ) -> Option<T> {
@@ -75,14 +80,14 @@ impl Session {
         if self.open.try_lock()?.is_some() { None } else { self.plan_basis_in(store) }
     }
 
-    fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {
+    fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &dyn Fn() -> String) {
         let time = began.elapsed();
         if self.activity.keeps(time) {
             store.history().add(time, None, || Ended {
                 number: store.history().number(),
                 user: "root".to_owned(),
                 database: store.database_name().to_owned(),
-                text: sql.to_owned(),
+                text: sql(),
                 ..Ended::default()
             });
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{DataType, Literal, Value};
-use stoa_sql::{Access, Dialect, OfSession, Parameter, QueryText, Statement};
+use stoa_sql::{Access, Dialect, OfSession, Parameter, QueryText, Source, Statement};
 
 use super::{Out, Prepared, Session};
 use crate::{Error, Result};
@@ -42,8 +42,12 @@ impl Session {
     pub(super) fn prepare_named(&self, name: &str, text: &str) -> Result<String> {
         let (dialect, rest) = Dialect::of(text);
         let (positional, parameters) = stoa_sql::parameters(rest)?;
-        let positional = dialect.mark() + &positional;
-        let Ok([statement]) = <[Statement; 1]>::try_from(stoa_sql::parse(&positional)?) else { return Err(not_preparable()) };
+        let source = Source::new(&positional, dialect);
+        let prepared = self.prepare_source(source).ok();
+        let statement = match &prepared {
+            Some(prepared) => prepared.statement().clone(),
+            None => <[_; 1]>::try_from(source.split()?).map(|[(statement, _)]| statement).map_err(|_| not_preparable())?,
+        };
         // These could run themselves without end.
         if let Statement::Session(OfSession::Execute { .. } | OfSession::Scoped { .. }) = statement {
             return Err(not_preparable());
@@ -56,7 +60,7 @@ impl Session {
         });
         let arguments =
             arguments.collect::<Option<_>>().ok_or_else(|| Error::Invalid("parameters must be written as $1 or ?".into()))?;
-        let (prepared, database) = (self.prepare(&positional).ok(), self.pinned_database(&statement));
+        let database = self.pinned_database(&statement);
         let named = NamedStatement { text: text.to_owned(), statement, prepared, arguments, database };
         self.state.lock().prepared.insert(name.to_owned(), Arc::new(named));
         Ok(format!("{name} prepared"))

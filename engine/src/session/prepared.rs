@@ -7,7 +7,7 @@ use arrow::datatypes::{Field as ArrowField, Schema, SchemaRef};
 use parking_lot::Mutex;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{DataType, Field, Literal, Value};
-use stoa_sql::{Access, PreparedStatement, Shape, Statement};
+use stoa_sql::{Access, PreparedStatement, Shape, Source, Statement};
 
 use super::plans::Kept;
 use super::{Out, Outcome, Session, databases};
@@ -45,6 +45,10 @@ impl Prepared {
         self.returns_rows
     }
 
+    pub(super) fn statement(&self) -> &Statement {
+        self.statement.statement()
+    }
+
     pub(super) fn database(&self) -> Option<&str> {
         self.database.as_deref()
     }
@@ -71,16 +75,24 @@ impl Session {
     /// # Errors
     /// If the text cannot be parsed, is not one statement, or has parameters but is no query, EXPLAIN, INSERT, UPDATE or DELETE.
     pub fn prepare(&self, sql: &str) -> Result<Prepared> {
-        let statement = stoa_sql::prepare(sql)?;
+        self.prepare_source(Source::of(sql))
+    }
+
+    /// As [`Session::prepare`], for a text in any dialect.
+    ///
+    /// # Errors
+    /// As [`Session::prepare`].
+    pub fn prepare_source(&self, source: Source<'_>) -> Result<Prepared> {
+        let statement = source.prepare()?;
         let named = self.executed_by(statement.statement());
         let runs = named.as_ref().map_or(statement.statement(), |named| &named.statement);
         Ok(Prepared {
             database: self.pinned_database(statement.statement()),
             access: runs.access(),
             returns_rows: runs.returns_rows(),
-            sql: sql.to_owned(),
+            sql: source.marked().into_owned(),
             statement,
-            shape: Shape::of(sql),
+            shape: source.shape(),
             last_plan: Mutex::default(),
         })
     }
@@ -90,20 +102,34 @@ impl Session {
     /// # Errors
     /// If the text cannot be parsed, or names what there is not.
     pub fn columns(&self, sql: &str) -> Result<Option<SchemaRef>> {
-        self.describe(sql, |query, session| Ok(schema(&stoa_sql::bind_query(query, &session.view())?.output)))
+        self.describe(&stoa_sql::prepare(sql)?, schema)
+    }
+
+    /// As [`Session::columns`], without parsing the statement again.
+    ///
+    /// # Errors
+    /// If the query cannot be bound.
+    pub fn prepared_columns(&self, prepared: &Prepared) -> Result<Option<SchemaRef>> {
+        self.describe(&prepared.statement, schema)
     }
 
     /// The table name or alias of each column of a query, as far as it is known. This may be called while the query runs.
     #[must_use]
     pub fn column_tables(&self, sql: &str) -> Vec<Option<String>> {
-        let tables =
-            self.with_own_transaction().describe(sql, |query, session| Ok(stoa_sql::column_tables(query, &session.view())?));
+        let Ok(prepared) = stoa_sql::prepare(sql) else { return vec![] };
+        let tables = self
+            .with_own_transaction()
+            .describe(&prepared, |query, session| Ok(stoa_sql::column_tables(query, &session.view())?));
         tables.ok().flatten().unwrap_or_default()
     }
 
     /// Binds a query without running it. `None` for other statements, and for a query whose CTEs have to run first.
-    fn describe<T>(&self, sql: &str, bind: impl Fn(&stoa_sql::QueryText, &Session) -> Result<T>) -> Result<Option<T>> {
-        let (session, prepared) = (self.here(), stoa_sql::prepare(sql)?);
+    fn describe<T>(
+        &self,
+        prepared: &PreparedStatement,
+        bind: impl Fn(&stoa_sql::QueryText, &Session) -> Result<T>,
+    ) -> Result<Option<T>> {
+        let session = self.here();
         if prepared.statement().access() != Access::Read {
             return Ok(None);
         }
@@ -176,12 +202,13 @@ impl Session {
 }
 
 /// Columns as results have them.
-fn schema(output: &[Field]) -> SchemaRef {
+fn schema(query: &stoa_sql::QueryText, session: &Session) -> Result<SchemaRef> {
+    let output = stoa_sql::bind_query(query, &session.view())?.output;
     let field = |field: &Field| {
         let column = ArrowField::new(&field.name, field.ty.to_arrow(), field.nullable || field.ty == DataType::Null);
         if field.ty == DataType::Json { column.with_metadata(stoa_plan::json_metadata()) } else { column }
     };
-    Arc::new(Schema::new(output.iter().map(field).collect::<Vec<_>>()))
+    Ok(Arc::new(Schema::new(output.iter().map(field).collect::<Vec<_>>())))
 }
 
 #[cfg(test)]

@@ -2,12 +2,28 @@
 
 use stoa_exec::{CancelToken, Progress, Relay};
 use stoa_plan::Value;
-use stoa_sql::{Access, Shape, Statement};
+use stoa_sql::{Access, Source, Statement};
 
 use super::{Out, Outcome, Session, databases, plain_query, propagate_consumer_error};
 use crate::{Error, Result};
 
 impl Session {
+    /// As [`Session::run`], for a text in any dialect.
+    ///
+    /// # Errors
+    /// As [`Session::run`].
+    pub fn run_source<E: From<Error>>(
+        &self,
+        source: Source<'_>,
+        cancel: &CancelToken,
+        progress: &Progress,
+        each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
+    ) -> std::result::Result<(), E> {
+        self.request(&source.marked(), (cancel, progress), None, each, |out| {
+            self.here().run_script(source, cancel, progress, out)
+        })
+    }
+
     /// Runs one parsed statement. `text` is its SQL, for the process list and for the leader of a cluster.
     ///
     /// # Errors
@@ -41,18 +57,22 @@ impl Session {
     }
 
     pub(super) fn run_all(&self, sql: &str, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
-        let shape = Shape::of(sql);
+        self.run_script(Source::of(sql), cancel, progress, out)
+    }
+
+    fn run_script(&self, source: Source<'_>, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
+        let shape = source.shape();
         if let Some(done) = self.run_kept(&shape, cancel, progress, out) {
             return done;
         }
-        let statements = match stoa_sql::split(sql) {
+        let statements = match source.split() {
             Ok(statements) => statements,
-            Err(error) => return self.run_all(&self.with_constants(sql).ok_or(error)?, cancel, progress, out),
+            Err(error) => return self.run_all(&self.with_constants(&source.marked()).ok_or(error)?, cancel, progress, out),
         };
         if let [(statement, _)] = &statements[..]
             && let Some(query) = self.cacheable(statement)?
         {
-            return self.run_to_keep(query, (&shape, sql), cancel, progress, out);
+            return self.run_to_keep(query, (&shape, source.text()), cancel, progress, out);
         }
         for (at, (statement, text)) in statements.into_iter().enumerate() {
             if at > 0 {

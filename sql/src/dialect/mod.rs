@@ -1,7 +1,7 @@
 //! What a text means: Stoa's dialect, or that of MySQL with the modes of a session.
 //!
-//! A text in MySQL's dialect has a comment in front that names it. So it keeps its meaning wherever it goes: to the leader of a cluster, into
-//! the definition of a view, of a default or of a CHECK, and among the plans that are kept. The binder asks [`Dialect`] where the two
+//! The dialect is passed with the text, as a [`crate::Source`]. Where there is only a string, a leading comment names it: in stored views,
+//! defaults and CHECKs, in the query history and in statements for the leader of a cluster. The binder asks [`Dialect`] where the two
 //! differ; `bind/mysql/` has what MySQL means there. Plans know no dialect.
 
 pub(crate) mod fuel;

@@ -28,7 +28,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 
 use crate::token::{self, Lines, on_deep_stack};
-use crate::{Dialect, QueryText, SqlError, Statement, rewrite};
+use crate::{QueryText, Source, SqlError, Statement, rewrite};
 use cursor::Cursor;
 pub use session::with_arguments;
 pub use table_names::rename_tables;
@@ -46,21 +46,41 @@ pub fn parse(sql: &str) -> Result<Vec<Statement>, SqlError> {
 /// # Errors
 /// As [`parse`].
 pub fn split(sql: &str) -> Result<Vec<(Statement, String)>, SqlError> {
-    // Files that Windows programs have written begin with a byte order mark.
-    let sql = sql.strip_prefix('\u{feff}').unwrap_or(sql);
-    let (dialect, sql) = Dialect::of(sql);
-    if let Some(insert) = insert::in_text(sql) {
-        return Ok(vec![insert]);
+    Source::of(sql).split()
+}
+
+impl Source<'_> {
+    /// As [`split`].
+    ///
+    /// # Errors
+    /// As [`parse`].
+    pub fn split(self) -> Result<Vec<(Statement, String)>, SqlError> {
+        Ok(script(self)?.statements)
     }
-    let tokens = rewrite::calls::next_values(token::tokenize_as(sql, dialect)?);
-    let lines = Lines::new(sql).of(dialect);
+}
+
+/// A parsed text.
+pub(crate) struct Script {
+    pub(crate) statements: Vec<(Statement, String)>,
+    /// Empty for an INSERT of plain literals, which needs no tokenizer.
+    pub(crate) tokens: Vec<TokenWithSpan>,
+}
+
+pub(crate) fn script(source: Source<'_>) -> Result<Script, SqlError> {
+    let Source { text, dialect, .. } = source.without_bom();
+    if let Some(insert) = insert::in_text(text) {
+        return Ok(Script { statements: vec![insert], tokens: vec![] });
+    }
+    let tokens = rewrite::calls::next_values(token::tokenize_as(text, dialect)?);
+    let lines = Lines::new(text).of(dialect);
     let parts = || tokens.split(|t| t.token == Token::SemiColon).filter(|part| !part.is_empty());
     let with_text = |part, statement| (statement, lines.marked(part));
     let plain: Option<Vec<_>> = parts().map(|part| Some(with_text(part, insert::of_literals(part, &lines)?))).collect();
-    match plain {
-        Some(statements) => Ok(statements),
-        None => on_deep_stack(&tokens, || parts().map(|part| Ok(with_text(part, statement(part, &lines)?))).collect()),
-    }
+    let statements = match plain {
+        Some(statements) => statements,
+        None => on_deep_stack(&tokens, || parts().map(|part| Ok(with_text(part, statement(part, &lines)?))).collect())?,
+    };
+    Ok(Script { statements, tokens })
 }
 
 pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
