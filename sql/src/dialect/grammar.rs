@@ -9,6 +9,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::fuel;
+use crate::token::keyword;
 
 /// The grammar.
 #[derive(Debug)]
@@ -203,6 +204,27 @@ fn as_call(parser: &mut Parser<'_>, left: &Expr, precedence: u8) -> Option<Resul
     }))
 }
 
+/// Whether the TRIM that is next has a side but no characters: `trim(LEADING FROM x)`.
+fn is_trim_from(parser: &Parser<'_>) -> bool {
+    let [_, open, side, from] = parser.peek_tokens_ref();
+    open.token == Token::LParen
+        && matches!(keyword(Some(side)), Keyword::LEADING | Keyword::TRAILING | Keyword::BOTH)
+        && keyword(Some(from)) == Keyword::FROM
+}
+
+fn trim_from(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
+    parser.advance_token();
+    parser.expect_token(&Token::LParen)?;
+    let side = parser.parse_trim_where()?;
+    parser.expect_keyword(Keyword::FROM)?;
+    let expr = Box::new(parser.parse_expr()?);
+    let trim_characters =
+        parser.consume_token(&Token::Comma).then(|| parser.parse_comma_separated(Parser::parse_expr)).transpose()?;
+    parser.expect_token(&Token::RParen)?;
+    // As in the parser's `trim(LEADING x, 'a')`, a list of characters overrides the side.
+    Ok(Expr::Trim { expr, trim_where: trim_characters.is_none().then_some(side), trim_what: None, trim_characters })
+}
+
 /// A constant or a name, which the parser would first try to read as a type.
 fn plain(parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
     let token = parser.peek_token_ref();
@@ -299,6 +321,7 @@ impl Dialect for StoaGrammar {
                 return Some(interval(parser));
             }
             Token::Word(word) if word.keyword == Keyword::INTERVAL => return fuel::interval(parser),
+            Token::Word(word) if word.keyword == Keyword::TRIM && is_trim_from(parser) => return Some(trim_from(parser)),
             // The parser knows these only without parentheses.
             Token::Word(word)
                 if matches!(word.keyword, Keyword::USER | Keyword::CURRENT_USER | Keyword::SESSION_USER)

@@ -146,3 +146,14 @@ fn names_may_be_words_of_operators() {
         assert!(token::parse_query(&tokens).is_ok(), "{text}");
     }
 }
+
+#[test]
+fn other_spellings_have_standard_trees() {
+    for (text, standard) in [
+        ("trim(LEADING FROM x)", "TRIM(LEADING x)"),
+        ("trim(LEADING 'a' FROM x)", "TRIM(LEADING 'a' FROM x)"),
+        ("trim(BOTH FROM x, 'a')", "TRIM(x, 'a')"),
+    ] {
+        assert_eq!(parsed(text, Dialect::Stoa), standard, "{text}");
+    }
+}

@@ -1,5 +1,5 @@
 //! Spellings that the parser does not take, in tokens that it takes: MATERIALIZED behind AS, PostgreSQL's operators with a question mark,
-//! `trim(LEADING FROM x)`, `x ISNULL`, `INTERVAL 3 decades` and `1_000`.
+//! `x ISNULL`, `INTERVAL 3 decades` and `1_000`.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -15,8 +15,10 @@ fn is(token: Option<&TokenWithSpan>, keyword: Keyword) -> bool {
 fn may_begin(token: &TokenWithSpan) -> bool {
     match &token.token {
         Token::Word(word) => {
-            let keywords = [Keyword::MATERIALIZED, Keyword::LEADING, Keyword::TRAILING, Keyword::BOTH];
-            keywords.contains(&word.keyword) || word.value.starts_with('_') || null_test(token).is_some() || unit(token).is_some()
+            word.keyword == Keyword::MATERIALIZED
+                || word.value.starts_with('_')
+                || null_test(token).is_some()
+                || unit(token).is_some()
         }
         Token::Placeholder(written) => written == "?",
         _ => false,
@@ -56,11 +58,6 @@ pub(crate) fn respelled(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                     out.extend(opening().map(|mark| TokenWithSpan::new(mark, token.span)));
                     at += 1;
                 }
-                continue;
-            }
-            Token::Word(_) if is_side(token) && is(next, Keyword::FROM) && before.is_some_and(|b| b.token == Token::LParen) => {
-                out.push(token.clone());
-                at += 2;
                 continue;
             }
             Token::Word(_) if null_test(token).is_some() && is_test(before, next) => {
@@ -133,11 +130,6 @@ fn is_test(before: Option<&TokenWithSpan>, next: Option<&TokenWithSpan>) -> bool
     behind_value && ends
 }
 
-/// Whether this is LEADING, TRAILING or BOTH.
-fn is_side(token: &TokenWithSpan) -> bool {
-    [Keyword::LEADING, Keyword::TRAILING, Keyword::BOTH].into_iter().any(|side| is(Some(token), side))
-}
-
 /// What stands in front of a query that is computed once, and of its parenthesis.
 fn opening() -> [Token; 5] {
     [Token::LParen, Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM"), Token::LParen]
@@ -204,10 +196,8 @@ mod tests {
             ("WITH a AS MATERIALIZED (SELECT (1))", "WITH a AS ( SELECT * FROM ( SELECT ( 1 ) ) AS \"materialized\" )"),
             ("WITH a AS NOT MATERIALIZED (SELECT 1)", "WITH a AS ( SELECT 1 )"),
             ("SELECT materialized FROM t", "SELECT materialized FROM t"),
-            ("trim(LEADING FROM x)", "trim ( LEADING x )"),
             ("WHERE x ISNULL AND (y NOTNULL)", "WHERE x IS NULL AND ( y IS NOT NULL )"),
             ("SELECT x notnull, isnull(x), isnull FROM t", "SELECT x notnull , isnull ( x ) , isnull FROM t"),
-            ("trim(LEADING 'a' FROM x)", "trim ( LEADING 'a' FROM x )"),
             ("SELECT decades, INTERVAL 3 decades", "SELECT decades , INTERVAL 3 DECADE"),
             ("(WITH RECURSIVE a AS MATERIALIZED (SELECT 1))", "( WITH RECURSIVE a AS ( SELECT 1 ) )"),
             ("1_000_000 + 1 _0 + 1__0 + _1", "1000000 + 1 _0 + 1 __0 + _1"),
