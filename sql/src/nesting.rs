@@ -126,7 +126,7 @@ fn adds_level(token: &Token) -> bool {
     use Keyword as K;
     let Token::Word(word) = token else { return matches!(token, Token::LBracket) || is_operator(token) };
     match word.keyword {
-        K::NoKeyword => word.value.eq_ignore_ascii_case("GLOB"),
+        K::NoKeyword => ["GLOB", "ISNULL"].iter().any(|operator| word.value.eq_ignore_ascii_case(operator)),
         K::AND | K::OR | K::XOR | K::NOT | K::IS | K::IN | K::BETWEEN | K::NOTNULL | K::OVERLAPS | K::MEMBER => true,
         K::LIKE | K::ILIKE | K::RLIKE | K::REGEXP | K::SIMILAR | K::MATCH | K::DIV | K::MOD | K::OPERATOR => true,
         K::AT | K::COLLATE | K::CASE | K::INTERVAL | K::PRIOR | K::SELECT | K::WITH | K::INSERT => true,

@@ -9,6 +9,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::fuel;
+use crate::parse::cursor::is_word;
 use crate::token::keyword;
 
 /// The grammar.
@@ -53,6 +54,10 @@ impl StoaGrammar {
         if let Some(test) = is_json(parser, expr) {
             return Some(Ok(test));
         }
+        if let Some(test) = null_test(parser) {
+            parser.advance_token();
+            return Some(Ok(test(Box::new(expr.clone()))));
+        }
         let outside = parser.parse_keywords(&[Keyword::NOT, Keyword::BETWEEN, Keyword::SYMMETRIC]);
         if outside || parser.parse_keywords(&[Keyword::BETWEEN, Keyword::SYMMETRIC]) {
             return Some(self.between_symmetric(parser, expr, outside));
@@ -95,9 +100,7 @@ fn is_operand(parser: &Parser<'_>, at: usize) -> bool {
 
 /// Whether the word MOD is an operator here, and not the name of a column.
 fn is_mod(parser: &Parser<'_>) -> bool {
-    let is_word =
-        |token: &Token| matches!(token, Token::Word(word) if word.keyword == Keyword::MOD && word.quote_style.is_none());
-    is_word(&parser.peek_token_ref().token) && is_operand(parser, 1)
+    parser.peek_keyword(Keyword::MOD) && is_operand(parser, 1)
 }
 
 /// Whether a token is one of MySQL's units that are several at once, such as MINUTE_SECOND.
@@ -154,6 +157,20 @@ fn is_json(parser: &mut Parser<'_>, expr: &Expr) -> Option<Expr> {
     Some(if negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(test) } } else { test })
 }
 
+/// The node for a postfix ISNULL or NOTNULL that is next. These words are names wherever an alias is likely.
+fn null_test(parser: &Parser<'_>) -> Option<fn(Box<Expr>) -> Expr> {
+    use Keyword::{AND, GROUP, LIMIT, OR, ORDER, THEN};
+    let [word, next] = parser.peek_tokens_ref();
+    let test = match Some(&word.token) {
+        word if is_word(word, "ISNULL") => Expr::IsNull,
+        word if is_word(word, "NOTNULL") => Expr::IsNotNull,
+        _ => return None,
+    };
+    let ends = matches!(next.token, Token::RParen | Token::SemiColon | Token::EOF)
+        || matches!(keyword(Some(next)), AND | OR | GROUP | ORDER | LIMIT | THEN);
+    (ends && keyword(Some(parser.get_current_token())) == Keyword::NoKeyword).then_some(test)
+}
+
 /// Whether `**` is next.
 fn is_power(parser: &Parser<'_>) -> bool {
     let (first, second) = (parser.peek_token_ref(), parser.peek_nth_token_ref(1));
@@ -162,10 +179,7 @@ fn is_power(parser: &Parser<'_>) -> bool {
 
 /// The tokens of `[NOT] word` if that is next, and `follows` holds of the token behind it.
 fn operator(parser: &Parser<'_>, word: &str, follows: impl Fn(&Token) -> bool) -> Option<usize> {
-    let is = |at: usize, wanted: &str| match &parser.peek_nth_token_ref(at).token {
-        Token::Word(word) => word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted),
-        _ => false,
-    };
+    let is = |at: usize, wanted: &str| is_word(Some(&parser.peek_nth_token_ref(at).token), wanted);
     let at = usize::from(is(0, "NOT"));
     (is(at, word) && follows(&parser.peek_nth_token_ref(at + 1).token)).then_some(at + 1)
 }
@@ -281,6 +295,7 @@ impl Dialect for StoaGrammar {
             Token::Caret => CARET,
             Token::Mul if is_power(parser) => CARET,
             Token::Word(_) if glob(parser).is_some() => MATCH,
+            Token::Word(_) if null_test(parser).is_some() => self.prec_value(Precedence::Is),
             Token::StringConcat => CONCAT,
             Token::ShiftLeft | Token::ShiftRight => SHIFT,
             Token::Arrow | Token::LongArrow | Token::HashArrow | Token::HashLongArrow => ARROW,

@@ -153,6 +153,8 @@ fn other_spellings_have_standard_trees() {
         ("trim(LEADING FROM x)", "TRIM(LEADING x)"),
         ("trim(LEADING 'a' FROM x)", "TRIM(LEADING 'a' FROM x)"),
         ("trim(BOTH FROM x, 'a')", "TRIM(x, 'a')"),
+        ("x + 1 ISNULL AND (y NOTNULL)", "((x + 1) IS NULL) AND (y IS NOT NULL)"),
+        ("isnull(x) OR isnull", "isnull(x) OR isnull"),
     ] {
         assert_eq!(parsed(text, Dialect::Stoa), standard, "{text}");
     }

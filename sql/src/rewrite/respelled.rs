@@ -1,5 +1,5 @@
 //! Spellings that the parser does not take, in tokens that it takes: MATERIALIZED behind AS, PostgreSQL's operators with a question mark,
-//! `x ISNULL`, `INTERVAL 3 decades` and `1_000`.
+//! `INTERVAL 3 decades` and `1_000`.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -14,12 +14,7 @@ fn is(token: Option<&TokenWithSpan>, keyword: Keyword) -> bool {
 /// Whether something that is respelled may begin with a token.
 fn may_begin(token: &TokenWithSpan) -> bool {
     match &token.token {
-        Token::Word(word) => {
-            word.keyword == Keyword::MATERIALIZED
-                || word.value.starts_with('_')
-                || null_test(token).is_some()
-                || unit(token).is_some()
-        }
+        Token::Word(word) => word.keyword == Keyword::MATERIALIZED || word.value.starts_with('_') || unit(token).is_some(),
         Token::Placeholder(written) => written == "?",
         _ => false,
     }
@@ -60,13 +55,6 @@ pub(crate) fn respelled(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 }
                 continue;
             }
-            Token::Word(_) if null_test(token).is_some() && is_test(before, next) => {
-                let not = null_test(token).flatten();
-                let words = std::iter::once("IS").chain(not).chain(["NULL"]);
-                out.extend(words.map(|word| TokenWithSpan::new(Token::make_keyword(word), token.span)));
-                at += 1;
-                continue;
-            }
             _ if joined(&tokens[at..], &mut out) => {
                 at += 1;
                 continue;
@@ -103,31 +91,6 @@ fn unit(token: &TokenWithSpan) -> Option<&'static str> {
     let Token::Word(word) = &token.token else { return None };
     let found = UNITS.iter().find(|(plural, _)| word.quote_style.is_none() && word.value.eq_ignore_ascii_case(plural));
     found.map(|(_, singular)| *singular)
-}
-
-/// The words ISNULL and NOTNULL, with the NOT of the second.
-fn null_test(token: &TokenWithSpan) -> Option<Option<&'static str>> {
-    let Token::Word(word) = &token.token else { return None };
-    match word.quote_style {
-        None if word.value.eq_ignore_ascii_case("ISNULL") => Some(None),
-        None if word.value.eq_ignore_ascii_case("NOTNULL") => Some(Some("NOT")),
-        _ => None,
-    }
-}
-
-/// Whether a word between two tokens tests an operand: behind a name it could name that, and before a parenthesis it is a function.
-fn is_test(before: Option<&TokenWithSpan>, next: Option<&TokenWithSpan>) -> bool {
-    let behind_value = before.is_some_and(|before| match &before.token {
-        Token::Word(word) => word.keyword == Keyword::NoKeyword || word.quote_style.is_some(),
-        other => matches!(other, Token::Number(..) | Token::RParen | Token::RBracket | Token::SingleQuotedString(_)),
-    });
-    let ends = next.is_none_or(|next| match &next.token {
-        Token::Word(word) => {
-            [Keyword::AND, Keyword::OR, Keyword::GROUP, Keyword::ORDER, Keyword::LIMIT, Keyword::THEN].contains(&word.keyword)
-        }
-        other => matches!(other, Token::RParen | Token::SemiColon),
-    });
-    behind_value && ends
 }
 
 /// What stands in front of a query that is computed once, and of its parenthesis.
@@ -196,8 +159,6 @@ mod tests {
             ("WITH a AS MATERIALIZED (SELECT (1))", "WITH a AS ( SELECT * FROM ( SELECT ( 1 ) ) AS \"materialized\" )"),
             ("WITH a AS NOT MATERIALIZED (SELECT 1)", "WITH a AS ( SELECT 1 )"),
             ("SELECT materialized FROM t", "SELECT materialized FROM t"),
-            ("WHERE x ISNULL AND (y NOTNULL)", "WHERE x IS NULL AND ( y IS NOT NULL )"),
-            ("SELECT x notnull, isnull(x), isnull FROM t", "SELECT x notnull , isnull ( x ) , isnull FROM t"),
             ("SELECT decades, INTERVAL 3 decades", "SELECT decades , INTERVAL 3 DECADE"),
             ("(WITH RECURSIVE a AS MATERIALIZED (SELECT 1))", "( WITH RECURSIVE a AS ( SELECT 1 ) )"),
             ("1_000_000 + 1 _0 + 1__0 + _1", "1000000 + 1 _0 + 1 __0 + _1"),
