@@ -110,12 +110,31 @@ fn is_compound(token: &Token) -> bool {
     matches!(token, Token::Word(word) if units.iter().chain(&more).any(|unit| word.value.eq_ignore_ascii_case(unit)))
 }
 
+/// A unit that the parser knows in the singular only, and would take for an alias.
+fn plural_unit(token: &Token) -> Option<DateTimeField> {
+    use DateTimeField::{Century, Decade, Millennium, Quarter};
+    let units = [("QUARTERS", Quarter), ("DECADES", Decade), ("CENTURIES", Century), ("MILLENNIA", Millennium)];
+    units.into_iter().find_map(|(plural, unit)| is_word(Some(token), plural).then_some(unit))
+}
+
+/// Whether the INTERVAL that is next has a value or a unit that the parser does not take.
+fn is_own_interval(parser: &Parser<'_>) -> bool {
+    let unit = parser.peek_nth_token_ref(2);
+    is_operand(parser, 1) || is_compound(&unit.token) || plural_unit(&unit.token).is_some()
+}
+
 /// `INTERVAL a + 1 DAY`; the parser takes a single value before the unit.
 fn interval(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     parser.next_token();
+    let first = parser.peek_token_ref().span;
     let value = Box::new(parser.parse_expr()?);
+    // After a longer value a plural is an alias. The tokens of a parameter's value share one position.
+    let is_single = parser.get_current_token().span == first;
     let leading_field = if is_compound(&parser.peek_token_ref().token) {
         Some(DateTimeField::Custom(parser.parse_identifier()?))
+    } else if is_single && let Some(unit) = plural_unit(&parser.peek_token_ref().token) {
+        parser.advance_token();
+        Some(unit)
     } else if parser.next_token_is_temporal_unit() {
         Some(parser.parse_date_time_field()?)
     } else {
@@ -329,10 +348,7 @@ impl Dialect for StoaGrammar {
             Token::Plus => (UnaryOperator::Plus, CARET),
             Token::Tilde => (UnaryOperator::BitwiseNot, CARET),
             Token::ExclamationMark => (UnaryOperator::BangNot, BANG),
-            Token::Word(word)
-                if word.keyword == Keyword::INTERVAL
-                    && (is_operand(parser, 1) || is_compound(&parser.peek_nth_token_ref(2).token)) =>
-            {
+            Token::Word(word) if word.keyword == Keyword::INTERVAL && is_own_interval(parser) => {
                 return Some(interval(parser));
             }
             Token::Word(word) if word.keyword == Keyword::INTERVAL => return fuel::interval(parser),

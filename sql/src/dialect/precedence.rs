@@ -155,6 +155,8 @@ fn other_spellings_have_standard_trees() {
         ("trim(BOTH FROM x, 'a')", "TRIM(x, 'a')"),
         ("x + 1 ISNULL AND (y NOTNULL)", "((x + 1) IS NULL) AND (y IS NOT NULL)"),
         ("isnull(x) OR isnull", "isnull(x) OR isnull"),
+        ("decades + INTERVAL 3 decades", "decades + (INTERVAL 3 DECADE)"),
+        ("INTERVAL '2' Centuries", "INTERVAL '2' CENTURY"),
     ] {
         assert_eq!(parsed(text, Dialect::Stoa), standard, "{text}");
     }

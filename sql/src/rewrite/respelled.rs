@@ -1,5 +1,5 @@
 //! Spellings that the parser does not take, in tokens that it takes: MATERIALIZED behind AS, PostgreSQL's operators with a question mark,
-//! `INTERVAL 3 decades` and `1_000`.
+//! and `1_000`.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -14,7 +14,7 @@ fn is(token: Option<&TokenWithSpan>, keyword: Keyword) -> bool {
 /// Whether something that is respelled may begin with a token.
 fn may_begin(token: &TokenWithSpan) -> bool {
     match &token.token {
-        Token::Word(word) => word.keyword == Keyword::MATERIALIZED || word.value.starts_with('_') || unit(token).is_some(),
+        Token::Word(word) => word.keyword == Keyword::MATERIALIZED || word.value.starts_with('_'),
         Token::Placeholder(written) => written == "?",
         _ => false,
     }
@@ -59,11 +59,6 @@ pub(crate) fn respelled(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 at += 1;
                 continue;
             }
-            Token::Word(_) if out.len() > 1 && is(out.get(out.len() - 2), Keyword::INTERVAL) && unit(token).is_some() => {
-                out.extend(unit(token).map(|unit| TokenWithSpan::new(Token::make_keyword(unit), token.span)));
-                at += 1;
-                continue;
-            }
             Token::Placeholder(written) if written == "?" => {
                 if let Some((operator, length)) = question(&tokens[at..], out.last()) {
                     out.push(TokenWithSpan::new(operator, token.span));
@@ -82,15 +77,6 @@ pub(crate) fn respelled(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 /// Whether a statement that changes rows begins with a token.
 fn changes(token: Option<&TokenWithSpan>) -> bool {
     [Keyword::INSERT, Keyword::UPDATE, Keyword::DELETE, Keyword::MERGE].into_iter().any(|change| is(token, change))
-}
-
-/// A unit of time that the parser knows in the singular alone, and would take for an alias.
-fn unit(token: &TokenWithSpan) -> Option<&'static str> {
-    const UNITS: [(&str, &str); 4] =
-        [("QUARTERS", "QUARTER"), ("DECADES", "DECADE"), ("CENTURIES", "CENTURY"), ("MILLENNIA", "MILLENNIUM")];
-    let Token::Word(word) = &token.token else { return None };
-    let found = UNITS.iter().find(|(plural, _)| word.quote_style.is_none() && word.value.eq_ignore_ascii_case(plural));
-    found.map(|(_, singular)| *singular)
 }
 
 /// What stands in front of a query that is computed once, and of its parenthesis.
@@ -159,7 +145,6 @@ mod tests {
             ("WITH a AS MATERIALIZED (SELECT (1))", "WITH a AS ( SELECT * FROM ( SELECT ( 1 ) ) AS \"materialized\" )"),
             ("WITH a AS NOT MATERIALIZED (SELECT 1)", "WITH a AS ( SELECT 1 )"),
             ("SELECT materialized FROM t", "SELECT materialized FROM t"),
-            ("SELECT decades, INTERVAL 3 decades", "SELECT decades , INTERVAL 3 DECADE"),
             ("(WITH RECURSIVE a AS MATERIALIZED (SELECT 1))", "( WITH RECURSIVE a AS ( SELECT 1 ) )"),
             ("1_000_000 + 1 _0 + 1__0 + _1", "1000000 + 1 _0 + 1 __0 + _1"),
             ("1_000.5 + 1_000 .5", "1000.5 + 1000 .5"),
