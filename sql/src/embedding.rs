@@ -130,6 +130,7 @@ fn is_separator(before: &[TokenWithSpan], colon: &TokenWithSpan) -> bool {
         Token::Number(..) | Token::SingleQuotedString(_) | Token::Placeholder(_) | Token::RBracket | Token::RBrace => true,
         Token::Word(_) | Token::RParen if last.span.end == colon.span.start => true,
         Token::Word(word) if word.quote_style.is_some() => true,
+        Token::Word(_) if token::keyword(earlier.last()) == Keyword::LAMBDA && is_argument(earlier) => true,
         // After a space, a word may be a keyword before a parameter, unless it begins an element.
         Token::Word(word) => {
             let begins =
@@ -139,6 +140,11 @@ fn is_separator(before: &[TokenWithSpan], colon: &TokenWithSpan) -> bool {
         }
         _ => false,
     }
+}
+
+/// Whether the last token follows a comma, as the lambda of a call does.
+fn is_argument(tokens: &[TokenWithSpan]) -> bool {
+    matches!(tokens, [.., comma, _] if comma.token == Token::Comma)
 }
 
 /// Whether the last token is the bracket of a subscript: `a[:2]` is a slice, and `[:2]` a list with a parameter.

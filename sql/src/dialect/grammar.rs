@@ -8,7 +8,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
-use super::fuel;
+use super::{fuel, lambdas};
 use crate::parse::cursor::is_word;
 use crate::token::keyword;
 
@@ -353,6 +353,10 @@ impl Dialect for StoaGrammar {
             }
             Token::Word(word) if word.keyword == Keyword::INTERVAL => return fuel::interval(parser),
             Token::Word(word) if word.keyword == Keyword::TRIM && is_trim_from(parser) => return Some(trim_from(parser)),
+            Token::Word(word) if word.keyword == Keyword::LAMBDA && lambdas::is_lambda(parser) => {
+                return Some(lambdas::lambda(parser));
+            }
+            Token::LBracket => return Some(lambdas::list(parser)),
             // The parser knows these only without parentheses.
             Token::Word(word)
                 if matches!(word.keyword, Keyword::USER | Keyword::CURRENT_USER | Keyword::SESSION_USER)

@@ -6,6 +6,7 @@
 
 pub(crate) mod fuel;
 mod grammar;
+mod lambdas;
 #[cfg(test)]
 mod precedence;
 

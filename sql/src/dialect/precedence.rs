@@ -157,6 +157,12 @@ fn other_spellings_have_standard_trees() {
         ("isnull(x) OR isnull", "isnull(x) OR isnull"),
         ("decades + INTERVAL 3 decades", "decades + (INTERVAL 3 DECADE)"),
         ("INTERVAL '2' Centuries", "INTERVAL '2' CENTURY"),
+        ("f(a, lambda x: x + 1, 2)", "f(a, x -> (x + 1), 2)"),
+        ("f(lambda x, i: f(b, lambda y: y))", "f((x, i) -> (f(b, y -> (y))))"),
+        ("f(lambda, x)", "f(lambda, x)"),
+        ("[x for x in [1, 2] if x in (1)]", "list_transform(list_filter([1, 2], x -> (x IN (1))), x -> (x))"),
+        ("[substring(x FROM 1 FOR 2), 3]", "[SUBSTRING(x FROM 1 FOR 2), 3]"),
+        ("[[y FOR y IN x] FOR x IN l]", "list_transform(l, x -> (list_transform(x, y -> (y))))"),
     ] {
         assert_eq!(parsed(text, Dialect::Stoa), standard, "{text}");
     }

@@ -25,7 +25,6 @@ pub(crate) mod dml;
 pub(crate) mod exclusions;
 pub(crate) mod from_first;
 mod json_keys;
-mod lambdas;
 pub(crate) mod pivots;
 pub(crate) mod respelled;
 mod samples;
@@ -40,7 +39,6 @@ pub(crate) fn after_lexing(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         samples::of_tables,
         json_keys::as_names,
         respelled::respelled,
-        lambdas::as_arrows,
         pivots::as_queries,
         summaries::as_queries,
         from_first::with_lists,

@@ -46,8 +46,11 @@ fn until<'t>(rest: &mut Tokens<'t>, words: &[Keyword]) -> Tokens<'t> {
     let ends = |token: &TokenWithSpan| {
         let ends =
             depth == 0 && (matches!(token.token, Token::RParen | Token::SemiColon) || words.contains(&keyword(Some(token))));
-        depth =
-            depth.saturating_add_signed(isize::from(token.token == Token::LParen) - isize::from(token.token == Token::RParen));
+        match token.token {
+            Token::LParen | Token::LBracket => depth += 1,
+            Token::RParen | Token::RBracket => depth = depth.saturating_sub(1),
+            _ => {}
+        }
         ends
     };
     let taken;

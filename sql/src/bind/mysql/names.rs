@@ -50,8 +50,11 @@ pub(in crate::bind) fn of_value(written: &Expr) -> Option<String> {
 fn items(tokens: &[TokenWithSpan]) -> Vec<String> {
     let (mut items, mut depth) = (vec![String::new()], 0usize);
     let mut last: Option<&TokenWithSpan> = None;
-    for token in tokens {
+    let mut skipped = 0;
+    for (at, token) in tokens.iter().enumerate() {
         match &token.token {
+            _ if at < skipped => {}
+            Token::LBracket if depth == 0 => skipped = at + comprehension_length(&tokens[at..]),
             Token::LParen => depth += 1,
             Token::RParen | Token::SemiColon if depth == 0 => break,
             Token::RParen => depth -= 1,
@@ -72,4 +75,19 @@ fn items(tokens: &[TokenWithSpan]) -> Vec<String> {
         last = Some(token);
     }
     items
+}
+
+/// The number of tokens of the list comprehension that a bracket opens; 0 for other brackets.
+fn comprehension_length(tokens: &[TokenWithSpan]) -> usize {
+    let (mut depth, mut has_for) = (0, false);
+    let end = tokens.iter().position(|token| {
+        match &token.token {
+            Token::LParen | Token::LBracket => depth += 1,
+            Token::RParen | Token::RBracket => depth -= 1,
+            Token::Word(word) => has_for |= depth == 1 && word.keyword == Keyword::FOR,
+            _ => {}
+        }
+        depth == 0
+    });
+    end.filter(|_| has_for).map_or(0, |end| end + 1)
 }
