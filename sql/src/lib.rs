@@ -9,17 +9,12 @@
 //! cannot express is rejected by name, never dropped.
 
 mod aliases;
-mod asof;
 mod bind;
 mod catalog;
 mod dialect;
 mod embedding;
 mod error;
-mod exclusions;
 mod file_tables;
-mod from_first;
-mod json_keys;
-mod lambdas;
 mod lexeme;
 mod literals;
 mod mysql;
@@ -27,15 +22,12 @@ mod nesting;
 mod numbers;
 mod over;
 mod parse;
-mod pivots;
 mod prepared;
-mod respelled;
-mod samples;
+mod rewrite;
 mod schemas;
 mod shape;
-mod soft_keywords;
+mod source;
 mod statement;
-mod summaries;
 mod token;
 mod types;
 mod variables;
@@ -61,6 +53,7 @@ pub use parse::{parse, rename_tables, split, with_arguments};
 pub use prepared::{PreparedStatement, internal_statement, prepare};
 pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
 pub use shape::Shape;
+pub use source::Source;
 pub use statement::{Access, Assignment, SessionList, Setting};
 pub use statement::{
     Alter, AlterTable, BitmapIndex, Check, ColumnDef, Computed, Copy, CopyFrom, CreateSequence, CreateTable, Delete, FileOptions,

@@ -8,7 +8,9 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
-use super::fuel;
+use super::{fuel, lambdas};
+use crate::parse::cursor::is_word;
+use crate::token::keyword;
 
 /// The grammar.
 #[derive(Debug)]
@@ -52,6 +54,10 @@ impl StoaGrammar {
         if let Some(test) = is_json(parser, expr) {
             return Some(Ok(test));
         }
+        if let Some(test) = null_test(parser) {
+            parser.advance_token();
+            return Some(Ok(test(Box::new(expr.clone()))));
+        }
         let outside = parser.parse_keywords(&[Keyword::NOT, Keyword::BETWEEN, Keyword::SYMMETRIC]);
         if outside || parser.parse_keywords(&[Keyword::BETWEEN, Keyword::SYMMETRIC]) {
             return Some(self.between_symmetric(parser, expr, outside));
@@ -94,9 +100,7 @@ fn is_operand(parser: &Parser<'_>, at: usize) -> bool {
 
 /// Whether the word MOD is an operator here, and not the name of a column.
 fn is_mod(parser: &Parser<'_>) -> bool {
-    let is_word =
-        |token: &Token| matches!(token, Token::Word(word) if word.keyword == Keyword::MOD && word.quote_style.is_none());
-    is_word(&parser.peek_token_ref().token) && is_operand(parser, 1)
+    parser.peek_keyword(Keyword::MOD) && is_operand(parser, 1)
 }
 
 /// Whether a token is one of MySQL's units that are several at once, such as MINUTE_SECOND.
@@ -106,12 +110,31 @@ fn is_compound(token: &Token) -> bool {
     matches!(token, Token::Word(word) if units.iter().chain(&more).any(|unit| word.value.eq_ignore_ascii_case(unit)))
 }
 
+/// A unit that the parser knows in the singular only, and would take for an alias.
+fn plural_unit(token: &Token) -> Option<DateTimeField> {
+    use DateTimeField::{Century, Decade, Millennium, Quarter};
+    let units = [("QUARTERS", Quarter), ("DECADES", Decade), ("CENTURIES", Century), ("MILLENNIA", Millennium)];
+    units.into_iter().find_map(|(plural, unit)| is_word(Some(token), plural).then_some(unit))
+}
+
+/// Whether the INTERVAL that is next has a value or a unit that the parser does not take.
+fn is_own_interval(parser: &Parser<'_>) -> bool {
+    let unit = parser.peek_nth_token_ref(2);
+    is_operand(parser, 1) || is_compound(&unit.token) || plural_unit(&unit.token).is_some()
+}
+
 /// `INTERVAL a + 1 DAY`; the parser takes a single value before the unit.
 fn interval(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     parser.next_token();
+    let first = parser.peek_token_ref().span;
     let value = Box::new(parser.parse_expr()?);
+    // After a longer value a plural is an alias. The tokens of a parameter's value share one position.
+    let is_single = parser.get_current_token().span == first;
     let leading_field = if is_compound(&parser.peek_token_ref().token) {
         Some(DateTimeField::Custom(parser.parse_identifier()?))
+    } else if is_single && let Some(unit) = plural_unit(&parser.peek_token_ref().token) {
+        parser.advance_token();
+        Some(unit)
     } else if parser.next_token_is_temporal_unit() {
         Some(parser.parse_date_time_field()?)
     } else {
@@ -153,6 +176,20 @@ fn is_json(parser: &mut Parser<'_>, expr: &Expr) -> Option<Expr> {
     Some(if negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(test) } } else { test })
 }
 
+/// The node for a postfix ISNULL or NOTNULL that is next. These words are names wherever an alias is likely.
+fn null_test(parser: &Parser<'_>) -> Option<fn(Box<Expr>) -> Expr> {
+    use Keyword::{AND, GROUP, LIMIT, OR, ORDER, THEN};
+    let [word, next] = parser.peek_tokens_ref();
+    let test = match Some(&word.token) {
+        word if is_word(word, "ISNULL") => Expr::IsNull,
+        word if is_word(word, "NOTNULL") => Expr::IsNotNull,
+        _ => return None,
+    };
+    let ends = matches!(next.token, Token::RParen | Token::SemiColon | Token::EOF)
+        || matches!(keyword(Some(next)), AND | OR | GROUP | ORDER | LIMIT | THEN);
+    (ends && keyword(Some(parser.get_current_token())) == Keyword::NoKeyword).then_some(test)
+}
+
 /// Whether `**` is next.
 fn is_power(parser: &Parser<'_>) -> bool {
     let (first, second) = (parser.peek_token_ref(), parser.peek_nth_token_ref(1));
@@ -161,10 +198,7 @@ fn is_power(parser: &Parser<'_>) -> bool {
 
 /// The tokens of `[NOT] word` if that is next, and `follows` holds of the token behind it.
 fn operator(parser: &Parser<'_>, word: &str, follows: impl Fn(&Token) -> bool) -> Option<usize> {
-    let is = |at: usize, wanted: &str| match &parser.peek_nth_token_ref(at).token {
-        Token::Word(word) => word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted),
-        _ => false,
-    };
+    let is = |at: usize, wanted: &str| is_word(Some(&parser.peek_nth_token_ref(at).token), wanted);
     let at = usize::from(is(0, "NOT"));
     (is(at, word) && follows(&parser.peek_nth_token_ref(at + 1).token)).then_some(at + 1)
 }
@@ -201,6 +235,27 @@ fn as_call(parser: &mut Parser<'_>, left: &Expr, precedence: u8) -> Option<Resul
         let value = if is_power { value } else { Expr::Nested(Box::new(value)) };
         if negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(value) } } else { value }
     }))
+}
+
+/// Whether the TRIM that is next has a side but no characters: `trim(LEADING FROM x)`.
+fn is_trim_from(parser: &Parser<'_>) -> bool {
+    let [_, open, side, from] = parser.peek_tokens_ref();
+    open.token == Token::LParen
+        && matches!(keyword(Some(side)), Keyword::LEADING | Keyword::TRAILING | Keyword::BOTH)
+        && keyword(Some(from)) == Keyword::FROM
+}
+
+fn trim_from(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
+    parser.advance_token();
+    parser.expect_token(&Token::LParen)?;
+    let side = parser.parse_trim_where()?;
+    parser.expect_keyword(Keyword::FROM)?;
+    let expr = Box::new(parser.parse_expr()?);
+    let trim_characters =
+        parser.consume_token(&Token::Comma).then(|| parser.parse_comma_separated(Parser::parse_expr)).transpose()?;
+    parser.expect_token(&Token::RParen)?;
+    // As in the parser's `trim(LEADING x, 'a')`, a list of characters overrides the side.
+    Ok(Expr::Trim { expr, trim_where: trim_characters.is_none().then_some(side), trim_what: None, trim_characters })
 }
 
 /// A constant or a name, which the parser would first try to read as a type.
@@ -259,6 +314,7 @@ impl Dialect for StoaGrammar {
             Token::Caret => CARET,
             Token::Mul if is_power(parser) => CARET,
             Token::Word(_) if glob(parser).is_some() => MATCH,
+            Token::Word(_) if null_test(parser).is_some() => self.prec_value(Precedence::Is),
             Token::StringConcat => CONCAT,
             Token::ShiftLeft | Token::ShiftRight => SHIFT,
             Token::Arrow | Token::LongArrow | Token::HashArrow | Token::HashLongArrow => ARROW,
@@ -292,13 +348,15 @@ impl Dialect for StoaGrammar {
             Token::Plus => (UnaryOperator::Plus, CARET),
             Token::Tilde => (UnaryOperator::BitwiseNot, CARET),
             Token::ExclamationMark => (UnaryOperator::BangNot, BANG),
-            Token::Word(word)
-                if word.keyword == Keyword::INTERVAL
-                    && (is_operand(parser, 1) || is_compound(&parser.peek_nth_token_ref(2).token)) =>
-            {
+            Token::Word(word) if word.keyword == Keyword::INTERVAL && is_own_interval(parser) => {
                 return Some(interval(parser));
             }
             Token::Word(word) if word.keyword == Keyword::INTERVAL => return fuel::interval(parser),
+            Token::Word(word) if word.keyword == Keyword::TRIM && is_trim_from(parser) => return Some(trim_from(parser)),
+            Token::Word(word) if word.keyword == Keyword::LAMBDA && lambdas::is_lambda(parser) => {
+                return Some(lambdas::lambda(parser));
+            }
+            Token::LBracket => return Some(lambdas::list(parser)),
             // The parser knows these only without parentheses.
             Token::Word(word)
                 if matches!(word.keyword, Keyword::USER | Keyword::CURRENT_USER | Keyword::SESSION_USER)

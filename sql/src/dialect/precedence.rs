@@ -146,3 +146,24 @@ fn names_may_be_words_of_operators() {
         assert!(token::parse_query(&tokens).is_ok(), "{text}");
     }
 }
+
+#[test]
+fn other_spellings_have_standard_trees() {
+    for (text, standard) in [
+        ("trim(LEADING FROM x)", "TRIM(LEADING x)"),
+        ("trim(LEADING 'a' FROM x)", "TRIM(LEADING 'a' FROM x)"),
+        ("trim(BOTH FROM x, 'a')", "TRIM(x, 'a')"),
+        ("x + 1 ISNULL AND (y NOTNULL)", "((x + 1) IS NULL) AND (y IS NOT NULL)"),
+        ("isnull(x) OR isnull", "isnull(x) OR isnull"),
+        ("decades + INTERVAL 3 decades", "decades + (INTERVAL 3 DECADE)"),
+        ("INTERVAL '2' Centuries", "INTERVAL '2' CENTURY"),
+        ("f(a, lambda x: x + 1, 2)", "f(a, x -> (x + 1), 2)"),
+        ("f(lambda x, i: f(b, lambda y: y))", "f((x, i) -> (f(b, y -> (y))))"),
+        ("f(lambda, x)", "f(lambda, x)"),
+        ("[x for x in [1, 2] if x in (1)]", "list_transform(list_filter([1, 2], x -> (x IN (1))), x -> (x))"),
+        ("[substring(x FROM 1 FOR 2), 3]", "[SUBSTRING(x FROM 1 FOR 2), 3]"),
+        ("[[y FOR y IN x] FOR x IN l]", "list_transform(l, x -> (list_transform(x, y -> (y))))"),
+    ] {
+        assert_eq!(parsed(text, Dialect::Stoa), standard, "{text}");
+    }
+}
