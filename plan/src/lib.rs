@@ -12,6 +12,7 @@
 
 pub mod barrier;
 pub mod codec;
+mod cost;
 pub mod distribute;
 pub mod explain;
 pub mod expr;

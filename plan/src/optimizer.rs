@@ -1,47 +1,53 @@
-//! From the front end's logical plan to the plan that runs: rules in a fixed order.
+//! From the front end's logical plan to the plan that runs: the driver of [`PASSES`].
 //!
-//! What it keeps true: the rows of a query never change, only how they are found. In debug builds the plan is checked after every rule.
+//! What it keeps true: the rows of a query never change, only how they are found. In debug builds the plan is checked after every pass.
 //!
 //! On a cluster, the cost of a join order includes the data that moves between leaves.
 
-mod apart;
+mod adaptive_preaggregation;
 mod cancellation;
-mod dependent_keys;
-mod distinct;
-mod eager;
-mod eager_keys;
-mod early_limits;
-mod empty;
+pub(crate) mod column_pruning;
+mod common_subplan;
+mod conditional_aggregation;
+mod count_pushdown;
+mod deferred_group_keys;
+mod distinct_aggregate_rewrite;
+mod eager_aggregation;
+mod empty_result;
 mod estimate;
 pub(crate) mod fallible;
-mod first_rows;
-mod largest_groups;
-mod late_keys;
-mod late_payload;
-mod members;
-mod modes;
-mod null_safe;
-mod order;
-mod outer;
-mod pivot;
+mod filter_pushdown;
+mod group_key_elimination;
+mod heavy_hitters;
+mod join_elimination;
+mod join_order;
+mod late_materialization;
+mod limit_pushdown;
+mod mode_rewrite;
+mod null_safe_join_keys;
+mod outer_join_simplification;
+mod passes;
 pub(crate) mod predicates;
-pub(crate) mod prune;
-mod pushdown;
+mod projection_elimination;
 pub(crate) mod region;
-mod renames;
-mod repeated;
 pub(crate) mod runtime_filters;
 mod selectivity;
-mod shifted_sums;
-mod totals;
+mod semi_join_deduplication;
+mod split_distinct_aggregates;
+mod sum_rewrite;
 pub(crate) mod two_steps;
-mod unions;
-mod unread;
-mod unsure;
+mod union_pushdown;
+mod window_to_join;
+mod window_top_n;
 
+use std::time::{Duration, Instant};
+
+use crate::cost::{COSTS, FORCED};
 use crate::distribute::Net;
-use crate::{Query, StatisticsSource, SubplanKind};
+use crate::{Query, StatisticsSource};
 use estimate::Estimator;
+use passes::Context;
+pub use passes::{PASSES, Pass, PassSet};
 pub use predicates::is_volatile;
 pub use runtime_filters::drop_unused_filters;
 
@@ -64,91 +70,77 @@ pub type Result<T> = std::result::Result<T, OptimizeError>;
 /// # Errors
 /// [`OptimizeError::Invalid`] if the plan is malformed, [`OptimizeError::Cancelled`] if the statement is cancelled.
 pub fn optimize(query: Query, statistics: &dyn StatisticsSource, net: Net) -> Result<Query> {
-    crate::stack::with_depth(query.depth(), || cancellation::cancellable(|| run_rules(query, statistics, net)))
+    optimize_with(query, statistics, net, Options::default(), None)
 }
 
-fn run_rules(mut query: Query, statistics: &dyn StatisticsSource, net: Net) -> Result<Query> {
-    after("the front end", &mut query)?;
-    renames::run(&mut query);
-    after("renames", &mut query)?;
-    fold(&mut query);
-    empty::run(&mut query);
-    null_safe::run(&mut query);
-    after("null-safe keys", &mut query)?;
-    // What rows cost to move depends on how wide they are.
-    prune::run(&mut query);
-    dependent_keys::run(&mut query);
-    after("dependent keys", &mut query)?;
-    shifted_sums::run(&mut query);
-    after("shifted sums", &mut query)?;
-    let mut estimator = Estimator::new(statistics, net.leaves);
-    eager::run(&mut query, &estimator);
-    after("eager aggregation", &mut query)?;
-    late_keys::run(&mut query, &estimator);
-    after("late keys", &mut query)?;
-    pivot::run(&mut query, &estimator);
-    after("conditional sums", &mut query)?;
-    modes::run(&mut query, &estimator);
-    after("modes", &mut query)?;
-    distinct::run(&mut query, &estimator, net);
-    after("distinct arguments", &mut query)?;
-    early_limits::run(&mut query, &estimator);
-    after("limits below outer joins", &mut query)?;
-    reorder(&mut query, &mut estimator);
-    after("join order", &mut query)?;
-    unread::run(&mut query, &estimator);
-    after("unread joins and sorts", &mut query)?;
-    late_payload::run(&mut query, &estimator);
-    after("late payload", &mut query)?;
-    totals::run(&mut query, &estimator);
-    after("totals of partitions", &mut query)?;
-    unions::run(&mut query, &estimator);
-    after("inputs of unions", &mut query)?;
-    eager_keys::run(&mut query, &estimator);
-    after("eager aggregation by join keys", &mut query)?;
-    members::run(&mut query, &estimator, net);
-    after("distinct members", &mut query)?;
-    repeated::run(&mut query, &mut estimator);
-    after("shared subplans", &mut query)?;
-    first_rows::run(&mut query);
-    prune::run(&mut query);
-    after("column pruning", &mut query)?;
-    estimator.annotate(&mut query);
-    largest_groups::run(&mut query, &estimator, net);
-    after("largest groups", &mut query)?;
-    runtime_filters::run(&mut query, &estimator);
-    unsure::run(&mut query, &estimator, net);
-    after("run-time filters", &mut query)?;
-    query.number();
-    Ok(query)
+/// The optimizer settings of a session.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    /// The passes to skip.
+    pub disabled: PassSet,
+    /// Applies rewrites regardless of their estimated benefit, for tests.
+    pub forced: bool,
 }
 
-fn fold(query: &mut Query) {
-    for plan in query.plans_mut() {
-        plan.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(predicates::fold));
-    }
+/// What one pass did to a query.
+#[derive(Clone, Copy, Debug)]
+pub struct PassReport {
+    /// The name of the pass.
+    pub name: &'static str,
+    /// Whether it changed the plan.
+    pub fired: bool,
+    /// Its running time, or `None` if it is disabled.
+    pub time: Option<Duration>,
 }
 
-/// Predicates to the scans, joins by cost; subplans first, for the plans that read them.
-fn reorder(query: &mut Query, estimator: &mut Estimator<'_>) {
-    for at in 0..query.subplans.len() {
-        let plan = query.subplans[at].plan.take();
-        let plan = pushdown::Rewriter { estimator }.rewrite(plan, vec![], &[]);
-        if let SubplanKind::Shared(number) = query.subplans[at].kind {
-            let estimate = estimator.plan(&plan);
-            estimator.remember(number, estimate);
+/// As [`optimize`], with options. `trace` receives a report for each pass, at the cost of one copy of the plan per pass.
+///
+/// # Errors
+/// As [`optimize`].
+pub fn optimize_with(
+    mut query: Query,
+    statistics: &dyn StatisticsSource,
+    net: Net,
+    options: Options,
+    mut trace: Option<&mut Vec<PassReport>>,
+) -> Result<Query> {
+    let depth = query.depth();
+    let run = || {
+        let costs = if options.forced { &FORCED } else { &COSTS };
+        let mut context = Context { estimator: Estimator::new(statistics, net.leaves, costs), net };
+        let validates = cfg!(debug_assertions) || options.forced;
+        if validates {
+            validate_after("the front end", &mut query)?;
         }
-        query.subplans[at].plan = plan;
-    }
-    let root = query.root.take();
-    query.root = pushdown::Rewriter { estimator }.rewrite(root, vec![], &[]);
+        for (pass, disabled) in options.disabled.membership() {
+            match (&mut trace, disabled) {
+                (None, false) => (pass.run)(&mut query, &mut context),
+                (None, true) => {}
+                (Some(trace), false) => trace.push(run_traced(pass, &mut query, &mut context)),
+                (Some(trace), true) => trace.push(PassReport { name: pass.name, fired: false, time: None }),
+            }
+            if validates && !disabled {
+                validate_after(pass.name, &mut query)?;
+            }
+        }
+        query.number();
+        Ok(query)
+    };
+    crate::stack::with_depth(depth, || cancellation::cancellable(run))
 }
 
-/// In debug builds, that a rule left a proper plan.
-fn after(rule: &str, query: &mut Query) -> Result<()> {
-    if cfg!(debug_assertions) {
-        query.number();
-        crate::validate::validate(query).map_err(|e| OptimizeError::Invalid(format!("after {rule}: {e}")))?;
-    }
-    Ok(())
+fn run_traced(pass: &Pass, query: &mut Query, context: &mut Context<'_>) -> PassReport {
+    query.number();
+    let (before, start) = (query.clone(), Instant::now());
+    (pass.run)(query, context);
+    let time = Some(start.elapsed());
+    query.number();
+    // A plan with a NaN literal is not equal to itself.
+    let fired = before != *query && format!("{before:?}") != format!("{query:?}");
+    PassReport { name: pass.name, fired, time }
+}
+
+fn validate_after(pass: &str, query: &mut Query) -> Result<()> {
+    query.number();
+    crate::validate::validate(query).map_err(|e| OptimizeError::Invalid(format!("after {pass}: {e}")))
 }

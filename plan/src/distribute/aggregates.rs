@@ -1,23 +1,9 @@
 //! Where groups are made: where their rows are, of shuffled rows, or of the partial groups of leaves, which are shuffled or gathered.
 
 use super::{Place, Placing, can_shuffle, exchange, has_whole_groups, place, rename, sums};
+use crate::cost::COSTS;
 use crate::optimizer::two_steps::typed_columns;
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
-
-/// Partial groups of all leaves that are merged on the leaves rather than where the query was asked, if there are more.
-pub(super) const MANY_GROUPS: f64 = 400_000.0;
-/// The same of groups that leaves go on with, or that hardly any rows share.
-pub(crate) const MANY_READ_GROUPS: f64 = 20_000.0;
-/// Groups by rows, if there are that many, from which on rows are sent rather than the states of groups that each leaf makes of its own.
-const MOSTLY_NEW: f64 = 0.3;
-/// The same of the groups of all leaves, where these are states: each is written and read by itself, rows are sent column by column.
-const MOSTLY_STATES: f64 = 0.1;
-/// Rows from which on states that keep their values are too large to be sent: these are written and read value by value.
-pub(super) const MANY_VALUES: f64 = 50_000.0;
-/// Groups that are enough to have all leaves merge some states.
-pub(super) const ENOUGH_GROUPS: f64 = 100.0;
-/// Groups from which on a leaf would make its own by radix partitioning, which costs more than to send their rows.
-const UNCACHED_GROUPS: f64 = 1e6;
 
 /// What reads the groups.
 #[derive(Clone, Copy)]
@@ -39,7 +25,7 @@ impl Reader<'_> {
 
 /// Whether so many groups of so many rows are made of the shuffled rows: each leaf's own groups would be hardly fewer.
 pub(crate) fn few_meet(groups: f64, rows: f64) -> bool {
-    groups > MANY_READ_GROUPS.max(MOSTLY_NEW * rows)
+    groups > COSTS.min_shuffled_groups.max(COSTS.max_groups_per_row * rows)
 }
 
 /// Places an aggregation that makes about so many groups.
@@ -70,20 +56,25 @@ pub(super) fn place_aggregate(
     }
     let of_window = reader.keys(&keys);
     let is_read = of_window.is_some() || matches!(reader, Reader::Join);
-    let many_groups = input.rows.min(groups * net.leaves as f64) > MANY_GROUPS || is_read && groups > MANY_READ_GROUPS;
+    let many_groups =
+        input.rows.min(groups * net.leaves as f64) > COSTS.max_gathered_groups || is_read && groups > COSTS.min_shuffled_groups;
     let by = of_window.unwrap_or_else(|| keys.iter().collect());
     let routed = grouping_sets.is_empty() && !by.is_empty() && by.iter().all(|(field, _)| can_shuffle(field.ty));
     let spread = Place::Spread(vec![by.iter().map(|(field, _)| field.id).collect()]);
     let any = |of: fn(&AggregateCall) -> bool| calls.iter().any(|(_, call)| of(call));
-    let many_values = input.rows > MANY_VALUES && groups > ENOUGH_GROUPS;
-    let mostly_new = few_meet(groups, input.rows) || net.always_shuffle && groups > MOSTLY_NEW * input.rows;
-    let many_states = groups > MANY_READ_GROUPS.max(MOSTLY_STATES * input.rows / net.leaves as f64) && any(has_state);
+    let many_values = input.rows > COSTS.max_state_values && groups > COSTS.min_parallel_groups;
+    let mostly_new = few_meet(groups, input.rows) || net.always_shuffle && groups > COSTS.max_groups_per_row * input.rows;
+    let many_states =
+        groups > COSTS.min_shuffled_groups.max(COSTS.max_states_per_row * input.rows / net.leaves as f64) && any(has_state);
     // Rows of a group that lie apart are on different leaves, those that lie together meet in a small table.
-    let few_on_a_leaf = groups > UNCACHED_GROUPS && few_meet(groups * net.leaves as f64, input.rows);
+    let few_on_a_leaf = groups > COSTS.min_uncached_table && few_meet(groups * net.leaves as f64, input.rows);
     let tries_groups = (is_unsure || few_on_a_leaf && !mostly_new) && sums::need_no_states(&calls, &input);
     let as_rows = (mostly_new || few_on_a_leaf && tries_groups || many_states && !reduces_strings(&keys, &calls))
         && !are_attributes(&keys, &input);
-    let kept = net.leaves > 1 && input.rows > MANY_VALUES && any(keeps_rows) && (many_values || !reduces_strings(&keys, &calls));
+    let kept = net.leaves > 1
+        && input.rows > COSTS.max_state_values
+        && any(keeps_rows)
+        && (many_values || !reduces_strings(&keys, &calls));
     let by_groups = ExchangeKind::Shuffle(by.iter().map(|(field, _)| Expr::Column(field.id, field.ty)).collect());
     if (net.leaves > 1 && as_rows || kept) && routed && !net.awaits_filters(&input) {
         if tries_groups {

@@ -2,9 +2,9 @@
 //!
 //! Otherwise a join by `lower(a) = lower(b)`, or of an INT with a BIGINT, has every leaf compute and build a whole side, or runs on one node.
 
-use super::joins::CACHED_ROWS;
 use super::{Net, can_route};
-use crate::optimizer::prune;
+use crate::cost::COSTS;
+use crate::optimizer::column_pruning;
 use crate::optimizer::two_steps::{as_it_is, column, new_field};
 use crate::{ColumnId, Expr, Join, Node, Plan, Query};
 
@@ -18,14 +18,14 @@ pub(super) fn run(query: &mut Query, net: Net) {
     query.plans_mut().into_iter().for_each(|plan| rewrite(plan, net, &mut next));
     // Exchanges send only the columns that are read, so that projections must name no others.
     if next != first {
-        prune::run(query);
+        column_pruning::run(query);
     }
 }
 
 fn rewrite(plan: &mut Plan, net: Net, next: &mut ColumnId) {
     plan.inputs_mut().into_iter().for_each(|input| rewrite(input, net, next));
     if let Node::Join(join) = &mut plan.node
-        && (net.always_shuffle || join.left.rows.min(join.right.rows) > CACHED_ROWS)
+        && (net.always_shuffle || join.left.rows.min(join.right.rows) > COSTS.max_cached_table)
         && lacks_columns(join)
     {
         let exprs = join.fields().into_iter().map(as_it_is).collect();

@@ -1,25 +1,15 @@
 //! Where a join runs, and which of its inputs move.
 
 use super::{FILTER_KEYS, Place, Placing, Reader, can_route, equates, exchange, merged, place_for};
+use crate::cost::COSTS;
 use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, NodeId, Plan, Side};
 
 /// Keys that a place remembers at most; more would only cost time.
 const MAX_KEYS: usize = 16;
-/// How many times the bytes of the other side a build side must be to stay where it is, and that one to be built in its place.
-const NARROW: f64 = 2.0;
-/// Rows up to which one node joins them about as fast as the leaves would after a shuffle.
-const MERGED_ROWS: f64 = 200_000.0;
-/// Keys of a run-time filter from which on it is thought to leave too many rows for one node.
-const MANY_KEYS: f64 = 50_000.0;
-/// Rows of a join's table that are in the cache, and cost less than a further exchange.
-pub(super) const CACHED_ROWS: f64 = 100_000.0;
-/// Bytes that are sent in the time in which a row is put into an array by its key, and into a hash table.
-const DENSE_ROW: f64 = 8.0;
-const HASHED_ROW: f64 = 56.0;
 
 pub(super) fn place_join(id: NodeId, rows: f64, mut join: Join, net: Placing<'_>) -> (Plan, Place) {
     let (build, probe) = (join.build, join.build.other());
-    let has_many_keys = net.leaves > 1 && (net.always_shuffle || join.side(build).rows > MANY_KEYS);
+    let has_many_keys = net.leaves > 1 && (net.always_shuffle || join.side(build).rows > COSTS.max_selective_filter);
     let own = join.publishes.iter().filter(|_| has_many_keys).map(|(id, _)| *id);
     let sent_filters: Vec<FilterId> = net.sent_filters.iter().copied().chain(own).collect();
     let with_own = Placing { sent_filters: &sent_filters, ..net };
@@ -209,7 +199,7 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
 /// once for a shuffle.
 fn build_cost(shape: &Shape<'_>, side: Side) -> f64 {
     let may_be_dense = matches!(shape.on, [(key, _)] if key.data_type().is_integer());
-    (shape.rows(side) - CACHED_ROWS).max(0.0) * if may_be_dense { DENSE_ROW } else { HASHED_ROW }
+    (shape.rows(side) - COSTS.max_cached_table).max(0.0) * if may_be_dense { COSTS.dense_insert } else { COSTS.hash_insert }
 }
 
 /// Whether all leaves should share a join that one node would do otherwise. There the probe side is read with run-time filters, which
@@ -217,9 +207,9 @@ fn build_cost(shape: &Shape<'_>, side: Side) -> f64 {
 fn is_too_large_to_merge(shape: &Shape<'_>) -> bool {
     let (built, probed) = (shape.rows(shape.build), shape.rows(shape.build.other()));
     if shape.filtered {
-        built > MERGED_ROWS && (probed < 4.0 * built || built > FILTER_KEYS as f64)
+        built > COSTS.max_gathered_join && (probed < 4.0 * built || built > FILTER_KEYS as f64)
     } else {
-        built + probed > MERGED_ROWS
+        built + probed > COSTS.max_gathered_join
     }
 }
 
@@ -267,8 +257,9 @@ fn move_one(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
     let place_of = |side| if side == Side::Left { left } else { right };
     let (build, probe) = (shape.build, shape.build.other());
     let legal = |side: Side| !emits(shape.kind, side) && place_of(side.other()).is_apart();
-    let is_narrow =
-        !shape.publishes && NARROW * shape.bytes(probe) < shape.bytes(build) && shape.rows(probe) < NARROW * shape.rows(build);
+    let is_narrow = !shape.publishes
+        && COSTS.min_swap_size * shape.bytes(probe) < shape.bytes(build)
+        && shape.rows(probe) < COSTS.min_swap_size * shape.rows(build);
     if legal(build) && is_narrow && legal(probe) {
         return Decision::Swap(probe, surviving(shape, place_of(build), build));
     }

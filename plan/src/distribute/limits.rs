@@ -2,15 +2,9 @@
 //!
 //! `GROUP BY k ORDER BY k LIMIT n` likewise: the first n groups of all are among the first n of each fragment that has rows of them.
 
+use crate::cost::COSTS;
 use crate::optimizer::two_steps::{TwoSteps, as_it_is, column, is_exact};
 use crate::{Aggregate, ColumnId, Field, Node, Phase, Plan, Query, SortKey};
-
-/// The most rows of a limit for which all fragments send theirs to one node.
-const FEW: u64 = 100_000;
-/// The same of groups that are sent as states, which may keep all their rows.
-const FEW_STATES: u64 = 1_000;
-/// Fewer groups that are left out move in no time.
-const FEW_GROUPS: f64 = 10_000.0;
 
 /// Puts a limited [`Phase::Local`] aggregation below each limited DISTINCT, and below groups of which the first keys are wanted.
 pub(super) fn run(query: &mut Query) {
@@ -22,12 +16,13 @@ fn rewrite(plan: &mut Plan, next: &mut ColumnId) {
     match &mut plan.node {
         // What is below has its place already. An aggregation there would stay a local one, whose groups need not be whole.
         Node::Exchange { .. } => return,
-        Node::Limit { input, fetch: Some(fetch), skip } if fetch.saturating_add(*skip) <= FEW => {
+        Node::Limit { input, fetch: Some(fetch), skip } if fetch.saturating_add(*skip) <= COSTS.max_gathered_limit => {
             limit(input, *fetch + *skip, next);
         }
         Node::Sort { input, keys, fetch: Some(fetch), skip } => {
-            if let wanted @ ..=FEW = fetch.saturating_add(*skip)
-                && input.rows > FEW_GROUPS.max(16.0 * wanted as f64)
+            if let wanted = fetch.saturating_add(*skip)
+                && wanted <= COSTS.max_gathered_limit
+                && input.rows > COSTS.min_limited_groups.max(COSTS.min_limit_reduction * wanted as f64)
                 && let Some(first) = first_groups(input, keys, wanted, next)
             {
                 **input = first;
@@ -75,7 +70,7 @@ fn first_groups(plan: &mut Plan, order: &mut Vec<SortKey>, wanted: u64, next: &m
     let others: Vec<SortKey> = others.map(|expr| SortKey { expr, descending: false, nulls_first: false }).collect();
     let Some(steps) = TwoSteps::of_parts(all, next) else {
         let is_key = |key: &SortKey| all.keys.iter().any(|(field, _)| key.expr.as_column() == Some(field.id));
-        (wanted <= FEW_STATES && order.iter().all(is_key)).then_some(())?;
+        (wanted <= COSTS.max_gathered_state_limit && order.iter().all(is_key)).then_some(())?;
         order.extend(others);
         let partial = Aggregate { input: all.input.take(), phase: Phase::Partial, ..(**all).clone() };
         let partial = Plan { rows: plan.rows, ..Plan::new(Node::Aggregate(Box::new(partial))) };

@@ -4,14 +4,12 @@
 //! None of them moves a row.
 
 use super::{Net, Place, exchange};
+use crate::cost::COSTS;
 use crate::{ColumnId, DataType, ExchangeKind, Expr, Node, Plan, Query, SubplanKind};
-
-/// Rows up to which the merging fragment has them: what reads them there needs no leaves.
-const FEW: f64 = 5_000.0;
 
 /// Whether leaves keep the rows of a subplan.
 pub(super) fn is_kept(kind: &SubplanKind, placed: &Plan, place: &Place, net: Net) -> bool {
-    let many = net.leaves > 1 && placed.rows > FEW;
+    let many = net.leaves > 1 && placed.rows > COSTS.max_gathered_subplan;
     matches!(kind, SubplanKind::Shared(_)) && place.is_apart() && (many || net.always_shuffle)
 }
 

@@ -2,16 +2,15 @@
 //! fragment, which gets sorted runs.
 
 use super::{Place, Placing, Reader, can_shuffle, covers, exchange, merged, place, place_for};
+use crate::cost::COSTS;
 use crate::{ColumnId, ExchangeKind, Expr, Node, Plan, Window, WindowFunction};
-
-/// Rows that a leaf must have of a partition for each one that is wanted, to drop the others itself: otherwise that costs more than to send them.
-const WORTHWHILE: f64 = 8.0;
 
 /// Places a window.
 pub(super) fn place_window(mut window: Window, rows: f64, reader: Reader<'_>, net: Placing<'_>) -> (Window, Place) {
     // Of rows that are numbered in order, the first ones are known as soon as they are sorted.
     let fetch = window.first.filter(|first| first.by == WindowFunction::RowNumber).map(|first| first.rank);
-    let drops = window.first.is_some() && (net.always_shuffle || rows * net.leaves as f64 * WORTHWHILE <= window.input.rows);
+    let drops = window.first.is_some()
+        && (net.always_shuffle || rows * net.leaves as f64 * COSTS.min_window_reduction <= window.input.rows);
     if window.partition_by.is_empty() && !window.order_by.is_empty() && (net.leaves > 1 && !drops || fetch.is_some()) {
         let (keys, rows, input) = (window.order_by.clone(), window.input.rows, Box::new(window.input.take()));
         let sort = Plan { rows, ..Plan::new(Node::Sort { input, keys, fetch, skip: 0 }) };

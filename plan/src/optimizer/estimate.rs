@@ -17,6 +17,7 @@ pub use self::joins::{JoinShape, equalities, joined};
 use self::texts::TextScale;
 use super::cancellation::Poller;
 use super::selectivity;
+use crate::cost::CostModel;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction, ColumnId, ColumnStatistics, DataType, Expr, Node, Plan, Query, Scan,
     StatisticsSource, SubplanKind, TableStatistics, Value,
@@ -202,6 +203,8 @@ pub fn surviving(distinct: f64, before: f64, after: f64) -> f64 {
 pub struct Estimator<'a> {
     /// On which the tables are.
     pub leaves: usize,
+    /// The thresholds that estimates are compared with.
+    pub costs: &'a CostModel,
     statistics: &'a dyn StatisticsSource,
     tables: RefCell<HashMap<String, Option<std::rc::Rc<TableStatistics>>>>,
     shared: HashMap<u32, Estimate>,
@@ -210,8 +213,15 @@ pub struct Estimator<'a> {
 
 impl<'a> Estimator<'a> {
     /// An estimator over the statistics of tables.
-    pub fn new(statistics: &'a dyn StatisticsSource, leaves: usize) -> Estimator<'a> {
-        Estimator { leaves, statistics, tables: RefCell::new(HashMap::new()), shared: HashMap::new(), poller: Poller::default() }
+    pub fn new(statistics: &'a dyn StatisticsSource, leaves: usize, costs: &'a CostModel) -> Estimator<'a> {
+        Estimator {
+            leaves,
+            costs,
+            statistics,
+            tables: RefCell::new(HashMap::new()),
+            shared: HashMap::new(),
+            poller: Poller::default(),
+        }
     }
 
     /// Statistics of a table; asked for once.

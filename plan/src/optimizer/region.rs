@@ -9,9 +9,9 @@ use hashbrown::HashMap;
 
 use super::estimate::Estimate;
 use super::fallible::is_total;
+use super::filter_pushdown::{Rewriter, filtered};
 use super::predicates::{binary, factor, implied, is_volatile, split_conjuncts};
-use super::pushdown::{Rewriter, filtered};
-use super::{order, outer};
+use super::{join_order, outer_join_simplification};
 use crate::barrier::may_fail;
 use crate::{BinaryOp, ColumnId, DataType, Expr, Join, JoinKind, Node, Plan};
 
@@ -87,7 +87,7 @@ pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, group
     let JoinInputs { mut items, conjuncts, .. } = parts;
     let mut conjuncts = factor(conjuncts);
     compare_with_constants(&items, &mut conjuncts);
-    let missing = outer::simplify(&mut items, &mut conjuncts);
+    let missing = outer_join_simplification::simplify(&mut items, &mut conjuncts);
     let owners = owners(&items);
     let mut pushed: Vec<Vec<Expr>> = items.iter().map(|_| vec![]).collect();
     let mut region = Region::default();
@@ -116,7 +116,7 @@ pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, group
         region.items.push(Item { plan, estimate, dependent, needs });
     }
     close_needs(&mut region);
-    filtered(outer::with_nulls(order::run(region, rewriter.estimator.leaves, groups), missing), above)
+    filtered(outer_join_simplification::with_nulls(join_order::run(region, rewriter.estimator.leaves, groups), missing), above)
 }
 
 /// Puts the values of items that are one row of constants, as in `WITH p AS (SELECT DATE '2024-01-01' AS since)`, into the conjuncts that

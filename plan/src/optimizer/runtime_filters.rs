@@ -8,10 +8,8 @@
 use hashbrown::HashSet;
 
 use super::estimate::{Estimate, Estimator};
+use crate::cost::CostModel;
 use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, Phase, Plan, Query, Side};
-
-/// A build side that keeps more than this of the probe side's keys is not worth a filter.
-const WORTHWHILE: f64 = 0.8;
 
 /// Assigns filters to all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
@@ -173,7 +171,7 @@ fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Esti
         let (l, r) = &join.on[at];
         let (key, probed) = if build_side == Side::Left { (l, r) } else { (r, l) };
         let Some(column) = probed.as_column() else { continue };
-        if !filterable(&join.on[at]) || !(is_reduced || worthwhile(key, probed, &build, &probe)) {
+        if !filterable(&join.on[at]) || !(is_reduced || worthwhile(estimator.costs, key, probed, &build, &probe)) {
             continue;
         }
         let key = key.as_column();
@@ -228,8 +226,8 @@ fn is_reduced(plan: &Plan) -> bool {
 }
 
 /// Whether the keys are thought to leave few enough of the probed column's values.
-fn worthwhile(key: &Expr, probed: &Expr, build: &Estimate, probe: &Estimate) -> bool {
-    build.distinct(key) <= WORTHWHILE * probe.domain(probed).max(probe.reach(probed, build, key))
+fn worthwhile(costs: &CostModel, key: &Expr, probed: &Expr, build: &Estimate, probe: &Estimate) -> bool {
+    build.distinct(key) <= costs.max_filter_selectivity * probe.domain(probed).max(probe.reach(probed, build, key))
 }
 
 /// A filter on its way to scans.

@@ -7,25 +7,16 @@
 use hashbrown::HashSet;
 
 use super::estimate::Estimator;
+use super::filter_pushdown::Rewriter;
 use super::predicates::{can_inline, is_volatile, substitute};
-use super::pushdown::Rewriter;
 use super::runtime_filters::filterable;
-use super::totals::rows_read;
 use super::two_steps::{as_it_is, is_exact};
+use super::window_to_join::rows_read;
 use crate::barrier::may_fail;
 use crate::distribute::joins::row_bytes;
 use crate::nameless::is_repeatable;
 use crate::unnest::{copied, rename};
 use crate::{AggregateCall, AggregateFunction, ColumnId, Expr, Join, JoinKind, Node, Plan, Query, Side, SortKey};
-
-/// The most rows of a limit: no more strings make a run-time filter.
-const FEW: u64 = 10_000;
-/// Values of the key for each row of the limit, at least.
-const SELECTIVE: f64 = 16.0;
-/// Fewer bytes are joined in no time.
-const FEW_BYTES: f64 = 2e6;
-/// Bytes that must be saved for each row of a table that is filtered once more.
-const WORTHWHILE: f64 = 2.0;
 
 /// Runs the rule on all plans of the query, whose joins have their order.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
@@ -52,7 +43,10 @@ fn rewrite(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut ColumnId) {
         order.iter_mut().for_each(|key| substitute(&mut key.expr, &values));
         joined = input;
     }
-    if wanted > FEW || order.iter().any(|key| is_volatile(&key.expr)) || !is_repeatable(joined) || has_fallible_predicate(joined)
+    if wanted > estimator.costs.max_pushed_limit
+        || order.iter().any(|key| is_volatile(&key.expr))
+        || !is_repeatable(joined)
+        || has_fallible_predicate(joined)
     {
         return;
     }
@@ -74,8 +68,9 @@ fn worthwhile_key(joined: &Plan, order: &[SortKey], wanted: u64, estimator: &Est
         needed: order.iter().flat_map(|key| key.expr.columns()).collect(),
         first: order.first()?.expr.as_column(),
     };
-    let pays = payload.bytes(joined, Some(rows.rows)) > FEW_BYTES.max(WORTHWHILE * read);
-    (pays && rows.distinct(key) >= SELECTIVE * wanted as f64).then(|| key.clone())
+    let pays = payload.bytes(joined, Some(rows.rows))
+        > estimator.costs.min_late_payload.max(estimator.costs.min_late_payload_per_row * read);
+    (pays && rows.distinct(key) >= estimator.costs.min_limit_reduction * wanted as f64).then(|| key.clone())
 }
 
 /// The rows of the tables that a plan reads; `None` unless a second run has the same rows. `is_tested`: a condition reads its values, so that

@@ -11,9 +11,6 @@ use super::two_steps::{has_room, is_exact};
 use crate::nameless::is_repeatable;
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, Expr, Join, JoinKind, Node, Phase, Plan, Query, Side};
 
-/// Rows for each key above which a table is thought to repeat its keys; counts of distinct values are estimates.
-const REPEATED: f64 = 1.2;
-
 /// What the readers of a plan depend on beside its columns.
 #[derive(Clone, Copy)]
 struct Reads {
@@ -166,7 +163,8 @@ fn drop_distincts(union: &mut Plan, estimator: &Estimator<'_>) {
 /// Whether the build side is thought to have several rows for a key.
 fn repeats_keys(join: &Join, estimator: &Estimator<'_>) -> bool {
     let built = estimator.plan(join.side(join.build));
-    built.unfiltered.max(built.rows) > REPEATED * join.keys(join.build).map(|key| built.domain(key)).product::<f64>()
+    built.unfiltered.max(built.rows)
+        > estimator.costs.min_key_repetition * join.keys(join.build).map(|key| built.domain(key)).product::<f64>()
 }
 
 /// Whether a plan has one row at most for any values of these columns.

@@ -10,11 +10,6 @@ use crate::distribute::partitioning;
 use crate::unnest::rename;
 use crate::{Aggregate, ColumnId, Field, Node, Phase, Plan, Query, SortKey};
 
-/// Fewer rows are gathered in no time.
-const FEW_ROWS: f64 = 50_000.0;
-/// Rows of an input for each one that is left of the union, at least.
-const WORTHWHILE: f64 = 4.0;
-
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     let mut next = query.next_column();
@@ -39,7 +34,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
 /// Whether a node leaves few rows of a union that gathers many.
 fn is_worthwhile(plan: &Plan, estimator: &Estimator<'_>) -> bool {
     let [union @ Plan { node: Node::Union { inputs, .. }, .. }] = plan.inputs()[..] else { return false };
-    let least = FEW_ROWS.max(WORTHWHILE * estimator.plan(plan).rows);
+    let least = estimator.costs.min_rewrite_input.max(estimator.costs.min_preaggregation_reduction * estimator.plan(plan).rows);
     // Groups may be those that this rule has made.
     let is_gathered = |(input, _): &(Plan, _)| {
         !matches!(input.node, Node::Aggregate(_)) && estimator.plan(input).rows > least && partitioning(input).is_apart()

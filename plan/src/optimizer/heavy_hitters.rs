@@ -5,18 +5,16 @@
 //! fullest buckets are made first, and the count of the n-th of them is a floor for the result. Only the rows of buckets that reach this floor
 //! go on to the aggregation. Where no group stands out these would be all rows, so that the rule asks statistics for frequent values.
 
+use super::adaptive_preaggregation::has_many_values;
 use super::estimate::{Estimate, Estimator};
 use super::is_volatile;
 use super::two_steps::{as_it_is, call, column, is_exact, new_field};
-use super::unsure::has_many_values;
 use crate::distribute::{Net, partitioning};
 use crate::functions::{Function, OperatorFunction};
 use crate::unnest::rename;
 use crate::{Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Literal};
 use crate::{Node, Phase, Plan, Query, Side, SortKey, Subplan, SubplanKind, SubplanScan, Value};
 
-/// Rows for each group from which on the groups take far less memory than their rows.
-const MANY_ROWS_A_GROUP: f64 = 12.0;
 /// Rows of a bucket in the mean, at least and at most. Fewer buckets are counted and merged faster.
 const ROWS_A_BUCKET: (f64, f64) = (32.0, 512.0);
 /// How many times the rows of a bucket the floor is thought to be, so that few buckets reach it by chance.
@@ -25,8 +23,6 @@ const MARGIN: f64 = 2.5;
 const MOST_BUCKETS: u64 = 1 << 20;
 /// Buckets for each group that is wanted, at least.
 const WORTHWHILE: u64 = 32;
-/// Values of keys up to which rows are grouped in an array, as fast as they would be counted.
-const DENSE: f64 = (1 << 21) as f64;
 
 /// Runs the rule on all plans of the query, which have their estimates.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
@@ -66,11 +62,12 @@ impl Rule<'_> {
             return;
         }
         plan.inputs_mut().into_iter().for_each(|input| self.rewrite(input));
+        let is_forced = self.net.always_shuffle || self.estimator.costs.is_forced;
         if let Node::Sort { input, keys, fetch: Some(fetch @ 1..), skip } = &mut plan.node
             && let Some(by) = keys.first().filter(|key| key.descending).and_then(|key| key.expr.as_column())
             && let wanted = fetch.saturating_add(*skip)
             && let Some((aggregate, groups, count)) = counted(input, by)
-            && let Some(buckets) = self.buckets(aggregate, groups, &count, wanted).or(self.net.always_shuffle.then_some(8))
+            && let Some(buckets) = self.buckets(aggregate, groups, &count, wanted).or(is_forced.then_some(8))
             && partitioning(&aggregate.input).is_apart()
         {
             self.thin(aggregate, count, wanted, buckets);
@@ -79,13 +76,13 @@ impl Rule<'_> {
 
     /// How many buckets separate the `wanted` largest of about so many groups from the others, if it pays to count in them.
     fn buckets(&self, aggregate: &Aggregate, groups: f64, count: &AggregateCall, wanted: u64) -> Option<u64> {
-        if groups * MANY_ROWS_A_GROUP < aggregate.input.rows || count.filter.is_some() {
+        if groups * self.estimator.costs.max_sketch_group < aggregate.input.rows || count.filter.is_some() {
             return None;
         }
         let input = self.estimator.plan(&aggregate.input);
         let keys: Vec<&Expr> = aggregate.keys.iter().map(|(_, key)| key).collect();
         let values: f64 = keys.iter().map(|key| whole_numbers(key, &input).unwrap_or(f64::INFINITY)).product();
-        if values <= DENSE || !keys.iter().any(|key| has_many_values(key, &input)) {
+        if values <= self.estimator.costs.max_dense_keys || !keys.iter().any(|key| has_many_values(key, &input)) {
             return None;
         }
         // By Zipf's law beyond the tenth group.

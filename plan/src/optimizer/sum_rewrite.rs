@@ -2,20 +2,18 @@
 
 use hashbrown::HashMap;
 
+use crate::cost::CostModel;
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase};
 use crate::{Plan, Query, Value};
 
-/// Calls from which on two others and a projection cost less.
-const MANY: usize = 4;
-
 /// Runs the rule on all plans of the query.
-pub fn run(query: &mut Query) {
+pub fn run(query: &mut Query, costs: &CostModel) {
     let mut next = query.next_column();
     for plan in query.plans_mut() {
         plan.walk_mut(&mut |node| {
             if let Node::Aggregate(aggregate) = &mut node.node
                 && aggregate.phase == Phase::Single
-                && let Some(exprs) = shared(aggregate, &mut next)
+                && let Some(exprs) = shared(aggregate, costs, &mut next)
             {
                 let input = Box::new(node.take());
                 *node = Plan::new(Node::Project { input, exprs });
@@ -66,8 +64,8 @@ fn bounds(ty: DataType) -> Option<(i64, i64)> {
 }
 
 /// Makes the aggregation share what it can: the values of its former columns.
-fn shared(aggregate: &mut Aggregate, next: &mut ColumnId) -> Option<Vec<(Field, Expr)>> {
-    if aggregate.calls.iter().filter_map(shifted).count() < MANY {
+fn shared(aggregate: &mut Aggregate, costs: &CostModel, next: &mut ColumnId) -> Option<Vec<(Field, Expr)>> {
+    if aggregate.calls.iter().filter_map(shifted).count() < costs.min_shifted_sums {
         return None;
     }
     let mut exprs: Vec<(Field, Expr)> = vec![];

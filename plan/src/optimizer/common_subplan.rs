@@ -9,9 +9,6 @@ use super::estimate::Estimator;
 use crate::nameless::{is_repeatable, nameless};
 use crate::{Expr, Node, ParameterId, Plan, Query, Subplan, SubplanKind, SubplanScan};
 
-/// The rows of a shared subplan that a leaf keeps in memory at most; more are rather made twice.
-const MOST_KEPT: f64 = 4e6;
-
 /// Shares what is worth it.
 pub fn run(query: &mut Query, estimator: &mut Estimator<'_>) {
     let mut next = query.next_shared();
@@ -46,7 +43,9 @@ fn repeated(query: &Query, estimator: &Estimator<'_>) -> Option<Plan> {
         for node in nodes.into_iter().filter(|node| is_shareable(node, &constants)) {
             let (size, nameless) = (size(node), nameless(node));
             if seen.iter().any(|(other, plan)| *other == size && *plan == nameless) {
-                if estimator.leaves <= 1 || estimator.plan(node).rows <= MOST_KEPT * estimator.leaves as f64 {
+                if estimator.leaves <= 1
+                    || estimator.plan(node).rows <= estimator.costs.max_materialized * estimator.leaves as f64
+                {
                     return Some(nameless);
                 }
                 continue;

@@ -8,11 +8,6 @@ use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, call, column, is_exact};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, Expr, Node, Phase, Query, SortKey, UnaryOp};
 
-/// Fewer rows are aggregated in no time.
-const FEW_ROWS: f64 = 50_000.0;
-/// Rows that a group must have, about: smaller groups are many, and are finished in parallel as they are.
-const ROWS_A_GROUP: f64 = 16.0;
-
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     let mut next = query.next_column();
@@ -34,7 +29,9 @@ fn split<'a>(aggregate: &Aggregate, estimator: &Estimator<'_>, next: &'a mut Col
     let input = estimator.plan(&aggregate.input);
     // Keys that are expressions have the estimate of their columns, which is mostly far too large.
     let is_guess = aggregate.keys.iter().any(|(_, key)| key.as_column().is_none());
-    if input.rows < FEW_ROWS || !is_guess && input.rows < ROWS_A_GROUP * input.groups(&aggregate.keys) {
+    if input.rows < estimator.costs.min_rewrite_input
+        || !is_guess && input.rows < estimator.costs.min_large_group * input.groups(&aggregate.keys)
+    {
         return None;
     }
     let mut steps = TwoSteps::new(aggregate, next);

@@ -6,7 +6,7 @@ use super::estimate::Estimator;
 use super::predicates::{
     can_inline, conjunction, constant, factor, fold, implied_lists, is_volatile, split_conjuncts, substitute,
 };
-use super::{outer, region};
+use super::{outer_join_simplification, region};
 use crate::barrier::may_fail;
 use crate::{Aggregate, BinaryOp, ColumnId, DataType, Expr, Field, Generate, JoinKind, Node, Plan, Window};
 
@@ -48,7 +48,7 @@ impl Rewriter<'_> {
                 filtered(again(Node::Project { input, exprs }), above)
             }
             Node::Join(mut join) => {
-                outer::narrow(&mut join, &predicates.iter().collect::<Vec<_>>());
+                outer_join_simplification::narrow(&mut join, &predicates.iter().collect::<Vec<_>>());
                 match join.kind {
                     JoinKind::Full => self.opaque_join(*join, predicates),
                     JoinKind::Inner if join.null_equals_null => self.opaque_join(*join, predicates),
@@ -143,7 +143,8 @@ impl Rewriter<'_> {
 
     /// A join that is not reordered; its build side is the smaller one.
     fn opaque_join(&self, mut join: crate::Join, predicates: Vec<Expr>) -> Plan {
-        let [left, right] = [crate::Side::Left, crate::Side::Right].map(|side| outer::on_merged_keys(&join, &predicates, side));
+        let [left, right] = [crate::Side::Left, crate::Side::Right]
+            .map(|side| outer_join_simplification::on_merged_keys(&join, &predicates, side));
         join.left = self.rewrite(join.left, left, &[]);
         join.right = self.rewrite(join.right, right, &[]);
         let smaller = self.estimator.plan(&join.left).rows < self.estimator.plan(&join.right).rows;

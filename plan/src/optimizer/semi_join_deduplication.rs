@@ -15,11 +15,6 @@ use crate::{
     Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Join, Node, Phase, Plan, Query, Side,
 };
 
-/// Fewer rows move in no time.
-const FEW_ROWS: f64 = 50_000.0;
-/// Rows for each key that a leaf sends, from which on the aggregation is worth its cost.
-const WORTHWHILE: f64 = 4.0;
-
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
     if net.leaves <= 1 {
@@ -102,7 +97,13 @@ impl Members {
 fn make_distinct(join: &mut Join, side: Side, estimator: &Estimator<'_>, net: Net, next: &mut ColumnId) {
     let Some(Members { keys, calls, residual }) = Members::of(join, side, next) else { return };
     let rows = estimator.plan(join.side(side));
-    if !net.always_shuffle && rows.rows < FEW_ROWS.max(WORTHWHILE * net.leaves as f64 * rows.groups(&keys)) {
+    if !net.always_shuffle
+        && rows.rows
+            < estimator
+                .costs
+                .min_rewrite_input
+                .max(estimator.costs.min_preaggregation_reduction * net.leaves as f64 * rows.groups(&keys))
+    {
         return;
     }
     let (input, grouping_sets) = (join.side_mut(side).take(), vec![]);

@@ -5,7 +5,7 @@ use hashbrown::HashSet;
 
 use crate::functions::ConditionFunction;
 use crate::optimizer::fallible::is_total;
-use crate::optimizer::outer::{drops, is_null};
+use crate::optimizer::outer_join_simplification::{drops, is_null};
 use crate::optimizer::two_steps::{call, column, function, is_exact, new_field, one_group, sum_type, typed_columns};
 use crate::{
     Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, Expr, Field, Join, Literal, Node, Phase, Plan, Side,

@@ -3,13 +3,11 @@
 //! The same below an `ORDER BY ... LIMIT` by a rank, or by the order of the window.
 
 use super::predicates::split_conjuncts;
+use crate::cost::COSTS;
 use crate::{
     BinaryOp, Expr, FirstRows, FrameBound, FrameUnits, Literal, Node, Query, SortKey, Value, Window, WindowCall,
     WindowFunction as F,
 };
-
-/// The most rows of a limit for which a window drops the others.
-const FEW: u64 = 10_000;
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query) {
@@ -25,7 +23,8 @@ pub fn run(query: &mut Query) {
             }
             if let Node::Sort { input, keys, fetch: Some(fetch), skip } = &mut node.node
                 && let Node::Window(window) = &mut input.node
-                && let rank @ ..=FEW = fetch.saturating_add(*skip)
+                && let rank = fetch.saturating_add(*skip)
+                && rank <= COSTS.max_pushed_limit
             {
                 window.first = window.first.or(sorted_by(keys, window).map(|by| FirstRows { by, rank }));
             }

@@ -9,26 +9,14 @@ mod calls;
 mod side;
 
 use super::estimate::{Estimate, Estimator};
+use super::filter_pushdown::filtered;
 use super::predicates::{is_volatile, substitute};
-use super::pushdown::filtered;
-use super::{apart, distinct, totals};
+use super::{distinct_aggregate_rewrite, split_distinct_aggregates, window_to_join};
+use crate::cost::CostModel;
 use crate::distribute::{covers, partitioning};
 use crate::nameless::is_repeatable;
 use crate::{Aggregate, ColumnId, DataType, Expr, Join, Node, Phase, Plan, Query, Side};
 use side::GroupedSide;
-
-/// Rows a group, about, from which on the aggregation below the join is worth its cost.
-const WORTHWHILE: f64 = 2.0;
-/// Fewer rows are grouped in no time.
-const FEW_ROWS: f64 = 50_000.0;
-/// Strings with fewer combinations are grouped by the codes of dictionaries.
-const FEW_STRINGS: f64 = 65_536.0;
-/// Pairs that must be saved for each row that is grouped.
-const SAVED: f64 = 2.5;
-/// How many times the rows of their inputs joins give that multiply them.
-const MULTIPLIED: f64 = 4.0;
-/// Rows a group from which on the padded side of an outer join is grouped. In one process it probes faster than it makes many groups.
-const PADDED: f64 = 3.0;
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
@@ -54,18 +42,20 @@ impl Rule<'_> {
 
     /// Distinct arguments keep the rows of their tables apart. With an aggregation for each of them the other tables can be grouped.
     fn each_argument_apart(&mut self, aggregate: &Aggregate) -> Option<Plan> {
-        let arguments = distinct::arguments(aggregate).filter(|arguments| apart::has_parts(aggregate, arguments))?;
-        let read = totals::rows_read(&aggregate.input, self.estimator)?;
+        let arguments = distinct_aggregate_rewrite::arguments(aggregate)
+            .filter(|arguments| split_distinct_aggregates::has_parts(aggregate, arguments))?;
+        let read = window_to_join::rows_read(&aggregate.input, self.estimator)?;
         if !self.multiplies(&aggregate.input)
             || !arguments.iter().all(|argument| super::two_steps::is_exact(argument.data_type()))
         {
             return None;
         }
-        let mut apart = apart::plan(&mut aggregate.clone(), &arguments, &mut self.next);
+        let mut apart = split_distinct_aggregates::plan(&mut aggregate.clone(), &arguments, &mut self.next);
         self.rewrite(&mut apart);
         let together = self.split(aggregate);
         let (cost, other) = (self.pairs(&apart), self.pairs(together.as_ref().unwrap_or(&aggregate.input)));
-        let is_cheaper = WORTHWHILE * cost + read * arguments.len() as f64 / MULTIPLIED < other;
+        let costs = self.estimator.costs;
+        let is_cheaper = costs.min_eager_reduction * cost + read * arguments.len() as f64 / costs.min_join_expansion < other;
         if is_cheaper && is_repeatable(&apart) { Some(apart) } else { together }
     }
 
@@ -102,24 +92,26 @@ impl Rule<'_> {
 
     /// The sides that are worth an aggregation. The smaller one is decided on first, and leaves fewer pairs for the other to save.
     fn worthwhile(&self, above: &Aggregate, joined: &Plan, join: &Join, sides: Vec<GroupedSide>) -> Vec<GroupedSide> {
+        let costs = self.estimator.costs;
         let mut pairs = self.estimator.plan(joined).rows;
         let mut sides: Vec<_> = sides.into_iter().map(|side| (self.estimator.plan(join.side(side.side)), side)).collect();
         sides.sort_by(|a, b| a.0.rows.total_cmp(&b.0.rows));
         sides.retain_mut(|(input, side)| {
             let (rows, groups) = (input.rows, input.groups(&side.keys).max(1.0));
             let (a_group, leaves) = (rows / groups, self.estimator.leaves as f64);
-            let saves_pairs = pairs > FEW_ROWS && pairs - pairs / a_group >= SAVED * rows
-                || a_group >= MULTIPLIED && self.multiplies(join.side(side.side));
-            let saves_moves =
-                side.is_padded && a_group >= PADDED && (leaves > 1.0 || join.build == side.side || groups < FEW_ROWS);
-            let pays = pays(a_group, leaves);
+            let saves_pairs = pairs > costs.min_rewrite_input && pairs - pairs / a_group >= costs.min_eager_saving * rows
+                || a_group >= costs.min_join_expansion && self.multiplies(join.side(side.side));
+            let saves_moves = side.is_padded
+                && a_group >= costs.min_eager_outer_reduction
+                && (leaves > 1.0 || join.build == side.side || groups < costs.min_rewrite_input);
+            let pays = pays(costs, a_group, leaves);
             side.saves_strings = pays && {
                 let (other, keys) = (join.side(side.side.other()), above.keys.iter().map(|(_, key)| key));
                 let fields = other.fields();
                 let strings = keys.filter(|key| matches!(key, Expr::Column(_, DataType::Utf8)) && key.reads_only(&fields));
-                saves_strings(rows, pairs, &self.estimator.plan(other), strings)
+                saves_strings(costs, rows, pairs, &self.estimator.plan(other), strings)
             };
-            let pays = pays && (saves_pairs || rows > FEW_ROWS && saves_moves || side.saves_strings);
+            let pays = pays && (saves_pairs || rows > costs.min_rewrite_input && saves_moves || side.saves_strings);
             pairs /= if pays { a_group } else { 1.0 };
             pays
         });
@@ -128,7 +120,8 @@ impl Rule<'_> {
 
     /// Whether the joins of a plan give many times the rows of their inputs.
     fn multiplies(&self, plan: &Plan) -> bool {
-        self.estimator.plan(plan).rows > FEW_ROWS.max(MULTIPLIED * self.rows_below_joins(plan))
+        self.estimator.plan(plan).rows
+            > self.estimator.costs.min_rewrite_input.max(self.estimator.costs.min_join_expansion * self.rows_below_joins(plan))
     }
 
     fn rows_below_joins(&self, plan: &Plan) -> f64 {
@@ -154,13 +147,21 @@ fn is_placed_by_keys(join: &Join, side: Side) -> bool {
 
 /// Whether so many rows a group are enough for an aggregation below a join. A leaf with as many rows as there are keys has a third fewer
 /// groups than rows even if keys come at random.
-pub(super) fn pays(a_group: f64, leaves: f64) -> bool {
-    a_group >= WORTHWHILE.max(leaves)
+pub(super) fn pays(costs: &CostModel, a_group: f64, leaves: f64) -> bool {
+    costs.is_forced || a_group >= costs.min_eager_reduction.max(leaves)
 }
 
 /// Whether many rows make about as many pairs with another side, whose strings have many combinations and are grouped by.
-pub(super) fn saves_strings<'k>(rows: f64, pairs: f64, other: &Estimate, strings: impl Iterator<Item = &'k Expr>) -> bool {
-    rows > FEW_ROWS && pairs * 2.0 >= rows && strings.map(|key| other.distinct(key)).product::<f64>() > FEW_STRINGS
+pub(super) fn saves_strings<'k>(
+    costs: &CostModel,
+    rows: f64,
+    pairs: f64,
+    other: &Estimate,
+    strings: impl Iterator<Item = &'k Expr>,
+) -> bool {
+    rows > costs.min_rewrite_input
+        && pairs * 2.0 >= rows
+        && strings.map(|key| other.distinct(key)).product::<f64>() > costs.max_dictionary_groups
 }
 
 /// An aggregation without its input, over the columns of the join below it; the condition between them; the join.

@@ -6,13 +6,6 @@ use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, is_exact, typed_columns};
 use crate::{Aggregate, ColumnId, DataType, Expr, Node, Phase, Plan, Query};
 
-/// Rows that a combination must have, about.
-const WORTHWHILE: f64 = 16.0;
-/// Combinations whose table is in the cache.
-const MOST_GROUPS: f64 = 100_000.0;
-/// Fewer rows are aggregated in no time.
-const FEW_ROWS: f64 = 50_000.0;
-
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     let mut next = query.next_column();
@@ -47,7 +40,9 @@ fn split<'a>(aggregate: &Aggregate, estimator: &Estimator<'_>, next: &'a mut Col
     let mut steps = TwoSteps::with_late_keys(aggregate, is_late, next);
     let input = estimator.plan(&aggregate.input);
     let groups: f64 = steps.first_keys().map(|key| input.distinct(key)).product();
-    if groups > MOST_GROUPS || input.rows < FEW_ROWS.max(WORTHWHILE * groups) {
+    if groups > estimator.costs.max_cached_table
+        || input.rows < estimator.costs.min_rewrite_input.max(estimator.costs.min_large_group * groups)
+    {
         return None;
     }
     for (field, call) in &aggregate.calls {

@@ -4,15 +4,10 @@
 
 use super::estimate::Estimator;
 use super::fallible::is_total;
+use super::filter_pushdown::filtered;
 use super::predicates::{is_volatile, substitute};
-use super::pushdown::filtered;
 use super::runtime_filters::filterable;
 use crate::{Expr, Join, JoinKind, Node, Plan, Query, SortKey};
-
-/// The most rows of a limit that one node joins.
-const FEW: u64 = 10_000;
-/// Rows of either side for each row of the limit, at least.
-const WORTHWHILE: f64 = 16.0;
 
 /// The rows that are read of a plan: the first so many of those that pass the conditions.
 #[derive(Clone)]
@@ -32,7 +27,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
                 Node::Limit { input, fetch: Some(fetch), skip: 0 } if !is_sorted(input) => (input, vec![], *fetch),
                 _ => return,
             };
-            if rows <= FEW {
+            if rows <= estimator.costs.max_pushed_limit {
                 push(input, Wanted { rows, order, conditions: vec![] }, estimator);
             }
         });
@@ -79,7 +74,7 @@ fn is_decided_left(join: &Join, wanted: &Wanted) -> bool {
 
 fn limit_left(join: &mut Join, Wanted { rows, order, conditions }: Wanted, estimator: &Estimator<'_>) -> bool {
     let input = Box::new(filtered(join.left.clone(), conditions));
-    if estimator.plan(&input).rows.min(estimator.plan(&join.right).rows) < WORTHWHILE * rows as f64 {
+    if estimator.plan(&input).rows.min(estimator.plan(&join.right).rows) < estimator.costs.min_limit_reduction * rows as f64 {
         return false;
     }
     let fetch = Some(rows);

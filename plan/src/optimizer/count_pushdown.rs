@@ -5,16 +5,13 @@
 //! those counts are added up, and a row that met nothing adds none.
 
 use super::estimate::Estimator;
+use super::filter_pushdown::filtered;
 use super::predicates::is_volatile;
-use super::pushdown::filtered;
 use crate::functions::Function;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Join, JoinKind, Literal, Node, Phase, Plan,
     Query, Side, Value,
 };
-
-/// Rows a key, about, from which on it is worth an aggregation.
-const WORTHWHILE: f64 = 4.0;
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
@@ -50,7 +47,7 @@ fn split(aggregate: &mut Aggregate, estimator: &Estimator<'_>, next: &mut Column
     let Some(keys) = keys.filter(|keys| !keys.is_empty()) else { return };
     let estimate = estimator.plan(join.side(side));
     let groups: f64 = keys.iter().map(|field| estimate.distinct(&Expr::Column(field.id, field.ty))).product();
-    if estimate.rows >= WORTHWHILE * groups {
+    if estimate.rows >= estimator.costs.min_preaggregation_reduction * groups {
         count_below(join, side, &keys, calls, next);
     }
 }

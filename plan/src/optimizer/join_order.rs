@@ -19,35 +19,17 @@ use hashbrown::HashMap;
 
 use self::links::Links;
 use super::estimate::{Estimate, JoinShape, equalities, joined};
+use super::filter_pushdown::filtered;
 use super::predicates::{binary, conjunction};
-use super::pushdown::filtered;
 use super::region::{Dependent, Region, Set, bit};
-use super::{eager_keys, selectivity};
+use super::{eager_aggregation, selectivity};
+use crate::cost::COSTS;
 use crate::distribute::joins::row_bytes;
 use crate::distribute::{Place, partitioning};
 use crate::{BinaryOp, ColumnId, DataType, Expr, Join, JoinKind, Node, Plan, Side};
 
 /// Items up to which all orders are tried.
 const EXHAUSTIVE: usize = 11;
-/// Cost of a row that is built, if the table stays in cache and if not; of one probed is 1.
-const BUILD: f64 = 2.0;
-const BUILD_LARGE: f64 = 4.0;
-/// Rows above which a table does not stay in cache.
-const LARGE: f64 = 1e6;
-/// Cost of a row that a join makes.
-const OUTPUT: f64 = 0.5;
-/// Cost of a row that is broadcast, and of one that leaves the parallel part of the plan.
-const BROADCAST: f64 = 0.3;
-const MERGED: f64 = 3.0;
-/// Rows of a left join for each left row, above which the right side should probe.
-const FAN_OUT: f64 = 5.0;
-/// Cost of a byte that is written, sent to another leaf, and read.
-const SENT: f64 = 0.1;
-/// Cost of a string that a row is grouped by, and of a row that is grouped by the keys of a join.
-const GROUPED_STRING: f64 = 3.0;
-const GROUPED_EARLY: f64 = 1.0;
-/// Bytes of the states of a group, about.
-const STATES: f64 = 24.0;
 
 /// The keys by which a set's rows are partitioned, as classes; `None`: they are everywhere or merged.
 type Keys = Option<Vec<Vec<usize>>>;
@@ -182,7 +164,7 @@ impl Search<'_> {
         }
         let distinct = self.groups.iter().map(|(id, ty)| entry.estimate.distinct(&Expr::Column(*id, *ty)));
         let groups = (distinct.fold(1.0, f64::max) * self.leaves).min(entry.estimate.rows);
-        groups * (MERGED + SENT * (STATES + row_bytes(self.groups.iter().map(|(_, ty)| *ty))))
+        groups * (COSTS.gather_row + COSTS.send_byte * (COSTS.group_state + row_bytes(self.groups.iter().map(|(_, ty)| *ty))))
     }
 
     /// What eager aggregation saves if the last join brings all strings that are grouped by: they meet groups in place of rows.
@@ -205,13 +187,13 @@ impl Search<'_> {
         let keys: Vec<Expr> = joined.chain(others.into_iter().filter(|key| has(grouped, key))).collect();
         let (wide, grouped) = (&self.entries[&wide].estimate, &self.entries[&grouped].estimate);
         let a_group = grouped.rows / grouped.groups_by(keys.iter()).max(1.0);
-        if !eager_keys::pays(a_group, self.leaves)
-            || !eager_keys::saves_strings(grouped.rows, entry.estimate.rows, wide, strings.iter())
+        if !eager_aggregation::pays(&COSTS, a_group, self.leaves)
+            || !eager_aggregation::saves_strings(&COSTS, grouped.rows, entry.estimate.rows, wide, strings.iter())
         {
             return 0.0;
         }
-        let saved = entry.estimate.rows * (1.0 - 1.0 / a_group) * GROUPED_STRING * strings.len() as f64;
-        (saved - GROUPED_EARLY * grouped.rows).max(0.0)
+        let saved = entry.estimate.rows * (1.0 - 1.0 / a_group) * COSTS.group_string * strings.len() as f64;
+        (saved - COSTS.group_row * grouped.rows).max(0.0)
     }
 
     fn joined(&self, left: Set, right: Set, cross: bool) -> Option<Entry> {
@@ -308,11 +290,11 @@ impl Search<'_> {
         let base = l.cost + r.cost;
         let moved = if spread(&l.keys) && spread(&r.keys) && !collocated { self.moved(&dependent.on, l, r) } else { 0.0 };
         // Rows of the left side that every fragment has cannot be emitted by each of them.
-        let merge = if !spread(&l.keys) && spread(&r.keys) { MERGED * right } else { 0.0 };
+        let merge = if !spread(&l.keys) && spread(&r.keys) { COSTS.gather_row * right } else { 0.0 };
         let build_right = base + work(left, right, out.rows) + moved + merge;
         // In one process a gather costs what a broadcast does, and a few left rows that probe would keep one worker busy with all pairs.
-        let fans_out = self.leaves < 2.0 && dependent.kind == JoinKind::Left && out.rows > FAN_OUT * left;
-        let gathered = if fans_out { BROADCAST } else { MERGED };
+        let fans_out = self.leaves < 2.0 && dependent.kind == JoinKind::Left && out.rows > COSTS.min_probe_fan_out * left;
+        let gathered = if fans_out { COSTS.broadcast_row } else { COSTS.gather_row };
         let merge = if collocated || !spread(&r.keys) { 0.0 } else { gathered * (left + self.reduced(dependent, l, r)) };
         let build_left = base + work(right, left, out.rows) + merge;
         if build_left < build_right && !dependent.on.is_empty() {
@@ -326,16 +308,16 @@ impl Search<'_> {
     /// them; or those of both sides to other places.
     fn moved(&self, on: &[(Expr, Expr)], l: &Entry, r: &Entry) -> f64 {
         if self.leaves < 2.0 {
-            return BROADCAST * r.estimate.rows;
+            return COSTS.broadcast_row * r.estimate.rows;
         }
         let (left, right) = (l.estimate.rows * l.width, r.estimate.rows * r.width);
         let others = (self.leaves - 1.0) / self.leaves;
         let joined = |class: &usize| on.iter().any(|(l, _)| self.class(l) == Some(*class));
         if l.keys.iter().flatten().any(|key| !key.is_empty() && key.iter().all(joined)) {
-            return SENT * right * others;
+            return COSTS.send_byte * right * others;
         }
         let all = right * (self.leaves - 1.0);
-        SENT * if on.is_empty() { all } else { all.min(2.0 * (left + right) * others) }
+        COSTS.send_byte * if on.is_empty() { all } else { all.min(2.0 * (left + right) * others) }
     }
 
     fn class(&self, e: &Expr) -> Option<usize> {
@@ -363,8 +345,8 @@ impl Search<'_> {
 
 /// The work of a hash join.
 fn work(probe: f64, build: f64, out: f64) -> f64 {
-    let factor = if build > LARGE { BUILD_LARGE } else { BUILD };
-    probe + factor * build + OUTPUT * out
+    let factor = if build > COSTS.min_uncached_table { COSTS.build_uncached_row } else { COSTS.build_row };
+    probe + factor * build + COSTS.output_row * out
 }
 
 /// The fraction of all pairs of two sets that agree on the equalities. Several between the same two tables are one key.

@@ -2,7 +2,7 @@
 //!
 //! Leaves have to send each other the distinct arguments, and would send parts of the other aggregates with each of them. Rows of a table are
 //! rather read several times: once for each distinct argument, and once for all else. Over joins that multiply rows, each
-//! part can be grouped early: see [`super::eager_keys`].
+//! part can be grouped early: see [`super::eager_aggregation`].
 
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
@@ -10,14 +10,11 @@ use super::two_steps::{call, column};
 use crate::unnest::{copied, rename};
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, Value};
 
-/// Groups that one node puts together at most.
-const MOST_GROUPS: f64 = 100_000.0;
-
 /// Whether an aggregation has parts, over rows that cost little to read again.
 pub(super) fn is_worthwhile(aggregate: &Aggregate, arguments: &[Expr], estimator: &Estimator<'_>) -> bool {
     let input = estimator.plan(&aggregate.input);
     let groups = aggregate.keys.iter().map(|(_, key)| input.distinct(key)).product::<f64>().min(input.rows);
-    groups <= MOST_GROUPS && is_scanned(&aggregate.input) && has_parts(aggregate, arguments)
+    groups <= estimator.costs.max_cached_table && is_scanned(&aggregate.input) && has_parts(aggregate, arguments)
 }
 
 /// Whether there are other aggregates beside those of one distinct argument, and each can be computed for itself.

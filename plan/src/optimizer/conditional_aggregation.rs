@@ -6,13 +6,6 @@ use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, is_exact, typed_columns};
 use crate::{Aggregate, AggregateCall, ColumnId, DataType, Expr, Node, Phase, Query};
 
-/// Calls with conditions from which on a second aggregation costs less.
-const MANY: usize = 3;
-/// Rows that a group of the first aggregation must have, about.
-const WORTHWHILE: f64 = 4.0;
-/// Fewer rows are aggregated in no time.
-const FEW_ROWS: f64 = 50_000.0;
-
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     let mut next = query.next_column();
@@ -43,14 +36,14 @@ fn split<'a>(aggregate: &Aggregate, estimator: &Estimator<'_>, next: &'a mut Col
             }
         }
     }
-    if many < MANY || !columns.iter().all(|column| is_exact(column.data_type())) {
+    if many < estimator.costs.min_conditional_calls || !columns.iter().all(|column| is_exact(column.data_type())) {
         return None;
     }
     let input = estimator.plan(&aggregate.input);
     let further: Vec<Expr> = columns.into_iter().filter(|key| aggregate.keys.iter().all(|(_, own)| own != key)).collect();
     let keys = aggregate.keys.iter().map(|(_, key)| key).chain(&further);
     let groups = keys.map(|key| input.distinct(key)).product::<f64>();
-    if input.rows < FEW_ROWS || input.rows < WORTHWHILE * groups {
+    if input.rows < estimator.costs.min_rewrite_input || input.rows < estimator.costs.min_preaggregation_reduction * groups {
         return None;
     }
     let mut steps = TwoSteps::new(aggregate, next);

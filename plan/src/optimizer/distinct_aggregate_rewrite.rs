@@ -6,18 +6,16 @@
 //!
 //! Of grouping sets the first aggregation makes the finest, and the second counts its distinct arguments for each set.
 //!
-//! Beside other aggregates the first groups would carry the parts of these through the network: see [`super::apart`].
+//! Beside other aggregates the first groups would carry the parts of these through the network: see [`super::split_distinct_aggregates`].
 
-use super::apart;
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
+use super::split_distinct_aggregates;
 use super::two_steps::{TwoSteps, call, column};
 use crate::distribute::Net;
 use crate::distribute::aggregates::few_meet;
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, Expr, Node, Phase, Query};
 
-/// Distinct arguments of all groups from which on leaves share them.
-const MANY: f64 = 50_000.0;
 /// Each distinct argument is a scan and a shuffle.
 const MOST_ARGUMENTS: usize = 16;
 
@@ -34,8 +32,8 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
             if let Some(arguments) = arguments(aggregate)
                 && (net.always_shuffle || arguments.iter().any(|argument| is_worthwhile(aggregate, argument, estimator)))
             {
-                if apart::is_worthwhile(aggregate, &arguments, estimator) {
-                    *node = apart::plan(aggregate, &arguments, &mut next);
+                if split_distinct_aggregates::is_worthwhile(aggregate, &arguments, estimator) {
+                    *node = split_distinct_aggregates::plan(aggregate, &arguments, &mut next);
                 } else if let Some(steps) = split(aggregate, &arguments, &mut next) {
                     *node = steps.plan(aggregate.input.take());
                 }
@@ -80,7 +78,7 @@ fn is_worthwhile(aggregate: &Aggregate, argument: &Expr, estimator: &Estimator<'
         return false;
     }
     let keys = aggregate.keys.iter().map(|(_, key)| key).chain([argument]);
-    keys.map(|key| input.distinct(key)).product::<f64>().min(input.rows) > MANY
+    keys.map(|key| input.distinct(key)).product::<f64>().min(input.rows) > estimator.costs.min_split_distinct
 }
 
 /// The two aggregations, where all calls can be split. Without grouping sets the second needs no DISTINCT, if there is one argument.

@@ -4,14 +4,9 @@
 //! each other, as a town and its postal code do. Where one key has many values by itself, no try is needed: it would only cost time.
 
 use super::estimate::{Estimate, Estimator};
+use crate::cost::COSTS;
 use crate::distribute::Net;
-use crate::distribute::aggregates::MANY_READ_GROUPS;
 use crate::{Aggregate, Expr, Node, Phase, Query};
-
-/// Keys of which a leaf sees too few twice in its first rows to go on grouping them.
-const MANY_KEYS: f64 = 100_000.0;
-/// Fewer rows are shuffled in no time.
-const FEW_ROWS: f64 = 200_000.0;
 
 /// Runs the rule on all plans of the query, which have their estimates.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
@@ -19,7 +14,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
         plan.walk_mut(&mut |node| {
             if let Node::Aggregate(aggregate) = &mut node.node
                 && aggregate.phase == Phase::Single
-                && (net.always_shuffle || node.rows > MANY_READ_GROUPS && is_unsure(aggregate, estimator))
+                && (net.always_shuffle || node.rows > estimator.costs.min_shuffled_groups && is_unsure(aggregate, estimator))
             {
                 aggregate.phase = Phase::Unsure;
             }
@@ -28,7 +23,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>, net: Net) {
 }
 
 fn is_unsure(aggregate: &Aggregate, estimator: &Estimator<'_>) -> bool {
-    if aggregate.input.rows < FEW_ROWS {
+    if aggregate.input.rows < estimator.costs.min_adaptive_input {
         return false;
     }
     let input = estimator.plan(&aggregate.input);
@@ -38,5 +33,5 @@ fn is_unsure(aggregate: &Aggregate, estimator: &Estimator<'_>) -> bool {
 /// Whether a key is a stored column of which statistics have counted many values.
 pub(super) fn has_many_values(key: &Expr, input: &Estimate) -> bool {
     let column = key.as_column().and_then(|id| input.columns.get(&id));
-    column.is_some_and(|column| column.origin.is_some() && !column.unknown && column.distinct >= MANY_KEYS)
+    column.is_some_and(|column| column.origin.is_some() && !column.unknown && column.distinct >= COSTS.min_high_cardinality)
 }

@@ -12,13 +12,6 @@ use crate::{
 };
 use crate::{Join, JoinKind, Node, Phase, Plan, Query, Side, Window, WindowCall, WindowFunction};
 
-/// A window computes fewer rows in no time.
-const FEW_ROWS: f64 = 50_000.0;
-/// Rows that a partition must have, about.
-const WORTHWHILE: f64 = 16.0;
-/// Rows of tables that are read again, for each row of the window, at most.
-const MOST_READ: f64 = 4.0;
-
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     let mut next = query.next_column();
@@ -60,7 +53,9 @@ fn totals(window: &Window, estimator: &Estimator<'_>, next: &mut ColumnId) -> Op
     }
     let (read, rows) = (rows_read(source, estimator)?, estimator.plan(source));
     let partitions: f64 = window.partition_by.iter().map(|key| rows.distinct(key)).product();
-    if rows.rows < FEW_ROWS.max(WORTHWHILE * partitions) || read > MOST_READ * rows.rows {
+    if rows.rows < estimator.costs.min_rewrite_input.max(estimator.costs.min_large_group * partitions)
+        || read > estimator.costs.max_window_rescan * rows.rows
+    {
         return None;
     }
     let (input, ids) = copied(source, next);
