@@ -7,22 +7,35 @@ use stoa_rpc::{Result, SessionClient};
 use crate::answer::Outputs;
 use crate::{Cancelled, Output, Parameter};
 
-const READ: &str =
-    "SHOW VARIABLES WHERE Variable_name IN ('autocommit', 'sql_mode', 'sql_select_limit', 'time_zone', 'transaction_read_only')";
+const READ: &str = "SHOW VARIABLES WHERE Variable_name IN \
+    ('autocommit', 'disabled_optimizers', 'sql_mode', 'sql_select_limit', 'time_zone', 'transaction_read_only')";
 /// In the order of the names, as [`READ`] returns them.
 const WRITE: &str = "SET autocommit = ?, sql_mode = ?, sql_select_limit = ?, time_zone = ?, transaction_read_only = ?";
 
 /// The values of the variables that have an effect.
-pub(crate) struct Settings(Vec<Parameter>);
+pub(crate) struct Settings {
+    values: Vec<Parameter>,
+    disabled_optimizers: Option<String>,
+}
 
 impl Settings {
     /// Asks a session for its settings. Servers without session variables return an error.
     pub fn of(session: &SessionClient) -> Result<Settings> {
-        Ok(Settings(last_column(session, READ)?.into_iter().map(Parameter::String).collect()))
+        let mut values = last_column(session, READ)?;
+        // Older servers lack this variable.
+        let disabled_optimizers = (values.len() == 6).then(|| values.remove(1)).filter(|names| !names.is_empty());
+        Ok(Settings { values: values.into_iter().map(Parameter::String).collect(), disabled_optimizers })
     }
 
     pub fn apply(&self, session: &SessionClient) -> Result<()> {
-        session.prepare(WRITE)?.execute(&self.0, &mut Outputs::new(&mut |_| Ok(())), &Cancelled::default())
+        let set = |sql: &str, values: &[Parameter]| -> Result<()> {
+            session.prepare(sql)?.execute(values, &mut Outputs::new(&mut |_| Ok(())), &Cancelled::default())
+        };
+        if let Some(names) = &self.disabled_optimizers {
+            // A coordinator of another release may not know these passes, which must not prevent the failover.
+            let _ = set("SET disabled_optimizers = ?", &[Parameter::String(names.clone())]);
+        }
+        set(WRITE, &self.values)
     }
 }
 

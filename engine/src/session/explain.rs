@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use stoa_exec::{CancelToken, Profile, ResultSink};
 use stoa_plan::Query;
 use stoa_plan::explain::{Explained, explain, tree};
+use stoa_plan::optimizer::PassReport;
 use stoa_sql::QueryText;
 
 use super::{Outcome, Session};
@@ -19,7 +20,8 @@ pub(super) fn run(
     cancel: &CancelToken,
 ) -> Result<Outcome> {
     let start = Instant::now();
-    let query = session.plan(query)?;
+    let mut passes = query.traces_optimizer.then(Vec::new);
+    let query = session.physical_traced(stoa_sql::bind_query(query, &session.view())?, passes.as_mut())?;
     let reads = session.store.cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();
     let planned = start.elapsed();
     let profile = if analyze {
@@ -32,12 +34,35 @@ pub(super) fn run(
     let times = (planned, start.elapsed() - planned);
     Ok(Outcome::Plan(if as_json {
         stoa_plan::stack::with_depth(query.depth(), || {
-            serde_json::to_string_pretty(&of_json(&query, profile.as_ref(), &reads, times))
+            let mut all = of_json(&query, profile.as_ref(), &reads, times);
+            if let Some(passes) = &passes {
+                all["optimizers"] = passes.iter().map(pass_json).collect();
+            }
+            serde_json::to_string_pretty(&all)
         })
         .unwrap_or_default()
     } else {
-        text(&query, profile.as_ref(), &reads, times)
+        text(&query, profile.as_ref(), &reads, times) + &passes.as_deref().map(passes_text).unwrap_or_default()
     }))
+}
+
+fn status(pass: &PassReport) -> &'static str {
+    match pass.time {
+        None => "disabled",
+        Some(_) if pass.fired => "fired",
+        Some(_) => "unchanged",
+    }
+}
+
+fn passes_text(passes: &[PassReport]) -> String {
+    let line = |pass: &PassReport| {
+        format!("  {:<28}{:<10}{:.3} ms\n", pass.name, status(pass), pass.time.unwrap_or_default().as_secs_f64() * 1e3)
+    };
+    format!("\noptimizer passes:\n{}", passes.iter().map(line).collect::<String>())
+}
+
+fn pass_json(pass: &PassReport) -> Value {
+    json!({ "name": pass.name, "status": status(pass), "ms": pass.time.unwrap_or_default().as_secs_f64() * 1e3 })
 }
 
 fn text(query: &Query, profile: Option<&Profile>, reads: &str, (planned, executed): (Duration, Duration)) -> String {

@@ -241,7 +241,9 @@ impl Session {
 
     fn plan_basis_in(&self, store: &dyn Store) -> Option<PlanBasis> {
         let has_own = self.temporary.is_used() || self.temporary_sources.is_some() || !self.files.is_empty();
-        if has_own || self.zone() != Zone::UTC || !self.has_default_modes() { None } else { store.plan_basis() }
+        let variables::Effective { zone, optimizer, .. } = self.state.lock().variables.effective;
+        let has_settings = zone != Zone::UTC || optimizer != optimizer::Options::default();
+        if has_own || has_settings || !self.has_default_modes() { None } else { store.plan_basis() }
     }
 
     /// Names of tables and views.
@@ -448,7 +450,15 @@ impl Session {
 
     /// Optimizes and distributes a bound query.
     fn physical(&self, query: Query) -> Result<Query> {
-        let query = optimizer::optimize(query, &self.view(), self.store.net())?;
+        self.physical_traced(query, None)
+    }
+
+    fn optimizer_options(&self) -> optimizer::Options {
+        self.state.lock().variables.effective.optimizer
+    }
+
+    fn physical_traced(&self, query: Query, trace: Option<&mut Vec<optimizer::PassReport>>) -> Result<Query> {
+        let query = optimizer::optimize_with(query, &self.view(), self.store.net(), self.optimizer_options(), trace)?;
         Ok(stoa_plan::stack::with_depth(query.depth(), || self.store.distribute(query)))
     }
 }

@@ -199,6 +199,15 @@ impl Session {
                 variables::names().map(|name| [name.to_owned(), self.setting(name).unwrap_or_default()]).collect()
             }
             SessionList::Status => self.connection.as_ref().map(|connection| (connection.status)()).unwrap_or_default(),
+            SessionList::Optimizers => {
+                let flag = |name: &str| (name.to_owned(), DataType::Bool);
+                let rows = self.optimizer_options().disabled.membership().map(|(pass, disabled)| {
+                    let [name, description] = [pass.name, pass.description].map(|text| Value::Str(text.to_owned()));
+                    vec![name, Value::Bool(!disabled), Value::Bool(pass.required), description]
+                });
+                let columns = vec![text("name"), flag("enabled"), flag("required"), text("description")];
+                return SystemTable { columns, rows: rows.collect() };
+            }
             SessionList::Warnings | SessionList::Errors => {
                 let rows = self.conditions(list);
                 return SystemTable { columns: vec![text("Level"), ("Code".to_owned(), DataType::Int64), text("Message")], rows };

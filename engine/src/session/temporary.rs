@@ -320,7 +320,7 @@ impl Session {
         cancel: &CancelToken,
     ) -> Result<Option<(Outcome, Option<u64>)>> {
         let Some(cluster) = self.store.cluster() else { return Ok(None) };
-        let forward = |text: &str| cluster.forward(&self.in_own_zone(statement, text), cancel);
+        let forward = |text: &str| cluster.forward(&self.with_own_settings(statement, text), cancel);
         let Statement::CreateTableAs { table, query } = statement else { return forward(text) };
         let Some((before, after)) = text.rsplit_once(query.sql()) else { return forward(text) };
         let fills_here = self.open.lock().is_some() && self.store.table(&table.name).is_none();
@@ -339,13 +339,22 @@ impl Session {
         Ok(Some((Outcome::Done(databases::visible(&message)), self.affected_rows())))
     }
 
-    /// A request to the leader has only text, so DDL that computes values is preceded by the session's time zone.
-    fn in_own_zone(&self, statement: &Statement, text: &str) -> String {
-        if self.zone() == stoa_sql::Zone::UTC || !matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_)) {
+    /// A request to the leader has only text, so DDL that computes values is preceded by the session's settings.
+    fn with_own_settings(&self, statement: &Statement, text: &str) -> String {
+        let mut settings = String::new();
+        if self.zone() != stoa_sql::Zone::UTC {
+            settings += &format!("SET TIME ZONE '{}'; ", self.zone().name());
+        }
+        let passes = self.optimizer_options().disabled.membership();
+        let disabled: Vec<_> = passes.filter_map(|(pass, disabled)| disabled.then_some(pass.name)).collect();
+        if !disabled.is_empty() {
+            settings += &format!("SET disabled_optimizers = '{}'; ", disabled.join(","));
+        }
+        if settings.is_empty() || !matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_)) {
             return text.to_owned();
         }
         let (dialect, text) = Dialect::of(text);
-        format!("{}SET TIME ZONE '{}'; {text}", dialect.mark(), self.zone().name())
+        format!("{}{settings}{text}", dialect.mark())
     }
 
     /// A query with such a WITH. `around`: the views that it is a part of, which may name themselves.

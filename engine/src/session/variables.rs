@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stoa_error::Cause;
-use stoa_plan::{DataType, Literal, Value};
+use stoa_plan::{DataType, Literal, Value, optimizer};
 use stoa_sql::{Dialect, Quoting, Zone};
 
 use crate::{Error, Result};
@@ -37,7 +37,7 @@ use Effect::{Fixed, Ignored, Works};
 use Form::{Number, Switch, Text};
 
 /// Name, value of a new session, form and effect; in the order of their names.
-static VARIABLES: [(&str, &str, Form, Effect); 86] = [
+static VARIABLES: [(&str, &str, Form, Effect); 88] = [
     ("aggregator_id", "1", Number, Fixed),
     ("auto_increment_increment", "1", Number, Ignored),
     ("auto_increment_offset", "1", Number, Ignored),
@@ -56,7 +56,9 @@ static VARIABLES: [(&str, &str, Form, Effect); 86] = [
     ("completion_type", "NO_CHAIN", Text, Ignored),
     ("connect_timeout", "10", Number, Fixed),
     ("datadir", "", Text, Fixed),
+    ("debug_force_optimizers", "OFF", Switch, Works),
     ("default_storage_engine", "columnstore", Text, Ignored),
+    ("disabled_optimizers", "", Text, Works),
     ("div_precision_increment", "4", Number, Fixed),
     ("enable_extended_types_metadata", "OFF", Switch, Ignored),
     ("explicit_defaults_for_timestamp", "ON", Switch, Ignored),
@@ -149,6 +151,7 @@ pub(super) struct Effective {
     /// `NO_AUTO_VALUE_ON_ZERO`.
     pub stores_zero_ids: bool,
     pub zone: Zone,
+    pub optimizer: optimizer::Options,
 }
 
 impl Default for Variables {
@@ -233,6 +236,9 @@ impl Variables {
             let unknown = |error| Error::Known(Cause::UnknownTimeZone, stoa_exec::Error::from(error).to_string());
             self.effective.zone = Zone::parse(&value).map_err(unknown)?;
         }
+        if name == "disabled_optimizers" {
+            self.effective.optimizer.disabled = value.parse().map_err(|message| Error::Known(Cause::WrongSetting, message))?;
+        }
         let silent = effect == Works || name.starts_with("character_set_") || name.starts_with("collation_");
         let warning = (!silent).then(|| format!("variable '{name}' is accepted but has no effect"));
         self.set.insert(name, value);
@@ -250,6 +256,7 @@ impl Variables {
             dialect: Dialect::mysql(get("sql_mode")),
             stores_zero_ids: has("NO_AUTO_VALUE_ON_ZERO"),
             zone: self.effective.zone,
+            optimizer: optimizer::Options { forced: get("debug_force_optimizers") == "ON", ..self.effective.optimizer },
         };
     }
 

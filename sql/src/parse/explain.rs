@@ -6,11 +6,11 @@ use super::cursor::Cursor;
 use crate::SqlError;
 
 /// The options that a list in brackets may have.
-const OPTIONS: [&str; 4] = ["ANALYZE", "ANALYSE", "VERBOSE", "FORMAT"];
+const OPTIONS: [&str; 5] = ["ANALYZE", "ANALYSE", "OPTIMIZERS", "VERBOSE", "FORMAT"];
 
-/// Whether the query is run, and whether the answer is JSON.
-pub(super) fn options(cursor: &mut Cursor<'_>) -> Result<(bool, bool), SqlError> {
-    let (mut analyze, mut json) = (false, false);
+/// Whether the query is run, whether the answer is JSON, and whether it lists the optimizer passes.
+pub(super) fn options(cursor: &mut Cursor<'_>) -> Result<(bool, bool, bool), SqlError> {
+    let (mut analyze, mut json, mut optimizers) = (false, false, false);
     let mut inside = cursor.clone();
     if inside.take_token(&Token::LParen) && inside.peek_word().is_some_and(|word| OPTIONS.contains(&word.as_str())) {
         loop {
@@ -18,14 +18,16 @@ pub(super) fn options(cursor: &mut Cursor<'_>) -> Result<(bool, bool), SqlError>
                 json = format(&mut inside)?;
             } else if inside.take("ANALYZE") || inside.take("ANALYSE") {
                 analyze = is_on(&mut inside);
+            } else if inside.take("OPTIMIZERS") {
+                optimizers = is_on(&mut inside);
             } else if inside.take("VERBOSE") {
                 is_on(&mut inside);
             } else {
-                return Err(inside.error("expected ANALYZE, VERBOSE or FORMAT"));
+                return Err(inside.error("expected ANALYZE, OPTIMIZERS, VERBOSE or FORMAT"));
             }
             if inside.take_token(&Token::RParen) {
                 *cursor = inside;
-                return Ok((analyze, json));
+                return Ok((analyze, json, optimizers));
             }
             inside.expect_token(&Token::Comma)?;
         }
@@ -37,7 +39,7 @@ pub(super) fn options(cursor: &mut Cursor<'_>) -> Result<(bool, bool), SqlError>
             cursor.expect_token(&Token::Eq)?;
             json = format(cursor)?;
         } else if !cursor.take("VERBOSE") {
-            return Ok((analyze, json));
+            return Ok((analyze, json, optimizers));
         }
     }
 }

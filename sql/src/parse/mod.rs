@@ -163,8 +163,10 @@ fn explained(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, Sql
     if matches!((cursor.peek(), cursor.peek_at(1)), (Some(Token::Word(_)), None | Some(Token::Period))) {
         return show::describe(cursor, lines);
     }
-    let (analyze, json) = explain::options(&mut cursor)?;
-    Ok(Statement::Explain { analyze, json, query: query(cursor.rest(), lines)? })
+    let (analyze, json, optimizers) = explain::options(&mut cursor)?;
+    let mut query = query(cursor.rest(), lines)?;
+    query.traces_optimizer = optimizers;
+    Ok(Statement::Explain { analyze, json, query })
 }
 
 /// What follows `SET time_zone`: `= 'Europe/Berlin'`, `TO DEFAULT`.

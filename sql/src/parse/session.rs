@@ -72,18 +72,20 @@ pub(super) fn select(expressions: &[TokenWithSpan], lines: &Lines<'_>) -> Result
     super::query(&[select.as_slice(), expressions].concat(), lines)
 }
 
-/// `SHOW [SESSION] VARIABLES | STATUS [LIKE pattern | WHERE condition]`, `SHOW [COUNT(*)] WARNINGS | ERRORS [LIMIT n]`.
+/// `SHOW [SESSION] VARIABLES | STATUS | OPTIMIZERS [LIKE pattern | WHERE condition]`, `SHOW [COUNT(*)] WARNINGS | ERRORS [LIMIT n]`.
 fn show(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Option<Statement>, SqlError> {
-    use SessionList::{Errors, Status, Variables, Warnings};
+    use SessionList::{Errors, Optimizers, Status, Variables, Warnings};
     let text = lines.slice(cursor.rest());
     cursor.next();
     let counts = cursor.take("COUNT") && [Token::LParen, Token::Mul, Token::RParen].iter().all(|token| cursor.take_token(token));
     let _ = cursor.take("GLOBAL") || cursor.take("SESSION") || cursor.take("LOCAL");
-    let lists = [("VARIABLES", Variables), ("STATUS", Status), ("WARNINGS", Warnings), ("ERRORS", Errors)];
+    let lists =
+        [("VARIABLES", Variables), ("STATUS", Status), ("WARNINGS", Warnings), ("ERRORS", Errors), ("OPTIMIZERS", Optimizers)];
     let Some((_, list)) = lists.into_iter().find(|(word, _)| cursor.take(word)) else { return Ok(None) };
     let template = match list {
         Warnings if counts => "SELECT count(*) AS `@@session.warning_count` FROM session_list",
         Errors if counts => "SELECT count(*) AS `@@session.error_count` FROM session_list",
+        Optimizers if cursor.take("LIKE") => "SELECT * FROM session_list WHERE `name` ILIKE",
         Variables | Status if cursor.take("LIKE") => "SELECT * FROM session_list WHERE `Variable_name` ILIKE",
         _ if matches!(cursor.peek_word().as_deref(), None | Some("WHERE" | "LIMIT")) => "SELECT * FROM session_list",
         _ => return Err(cursor.error("expected the end of the statement")),

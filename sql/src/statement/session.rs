@@ -70,6 +70,8 @@ pub enum SessionList {
     Warnings,
     /// Errors of the previous statement.
     Errors,
+    /// Optimizer passes.
+    Optimizers,
 }
 
 impl SessionList {

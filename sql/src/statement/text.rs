@@ -22,6 +22,8 @@ pub struct QueryText {
     values: Arc<[Literal]>,
     /// Whether it has the modifier `SQL_CALC_FOUND_ROWS`.
     pub(crate) counts_found_rows: bool,
+    /// Whether it is the query of `EXPLAIN (OPTIMIZERS)`.
+    pub traces_optimizer: bool,
 }
 
 impl PartialEq for QueryText {
@@ -38,14 +40,7 @@ impl std::fmt::Debug for QueryText {
 
 impl QueryText {
     pub(crate) fn new(tokens: Vec<TokenWithSpan>, sql: impl Into<Arc<str>>) -> Self {
-        QueryText {
-            tokens: OnceLock::from(Arc::from(tokens)),
-            sql: sql.into(),
-            dialect: Dialect::Stoa,
-            tree: None,
-            values: Arc::default(),
-            counts_found_rows: false,
-        }
+        QueryText { tokens: OnceLock::from(Arc::from(tokens)), ..QueryText::of_text(sql) }
     }
 
     /// The same in a dialect.
@@ -72,7 +67,11 @@ impl QueryText {
 
     /// The same text with other tokens.
     pub(crate) fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> Self {
-        QueryText { counts_found_rows: self.counts_found_rows, ..QueryText::new(tokens, self.sql.clone()).of(self.dialect) }
+        QueryText {
+            counts_found_rows: self.counts_found_rows,
+            traces_optimizer: self.traces_optimizer,
+            ..QueryText::new(tokens, self.sql.clone()).of(self.dialect)
+        }
     }
 
     /// A text that is known to have tokens.
@@ -84,6 +83,7 @@ impl QueryText {
             tree: None,
             values: Arc::default(),
             counts_found_rows: false,
+            traces_optimizer: false,
         }
     }
 
