@@ -4,20 +4,25 @@ use super::estimate::Estimator;
 use super::fallible::is_total;
 use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, is_exact, typed_columns};
-use crate::{Aggregate, AggregateCall, ColumnId, DataType, Expr, Node, Phase, Query};
+use crate::{Aggregate, AggregateCall, ColumnId, DataType, Expr, Node, Phase, Plan, Query};
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     let mut next = query.next_column();
-    for plan in query.plans_mut() {
-        plan.walk_mut(&mut |node| {
-            if let Node::Aggregate(aggregate) = &mut node.node
-                && let Some(steps) = split(aggregate, estimator, &mut next)
-            {
-                *node = steps.plan(aggregate.input.take());
-            }
-        });
+    query.plans_mut().into_iter().for_each(|plan| rewrite(plan, 0, estimator, &mut next));
+}
+
+/// Skips the next `own` aggregations, which are the output of this pass and would match again.
+fn rewrite(plan: &mut Plan, mut own: usize, estimator: &Estimator<'_>, next: &mut ColumnId) {
+    if own == 0
+        && let Node::Aggregate(aggregate) = &mut plan.node
+        && let Some(steps) = split(aggregate, estimator, next)
+    {
+        *plan = steps.plan(aggregate.input.take());
+        own = 2;
     }
+    let own = own.saturating_sub(matches!(plan.node, Node::Aggregate(_)).into());
+    plan.inputs_mut().into_iter().for_each(|input| crate::stack::recurse(|| rewrite(input, own, estimator, next)));
 }
 
 /// The two aggregations, if the first leaves few rows.
