@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use sqllogictest::{DBOutput, DefaultColumnType};
+use sqllogictest::{DBOutput, DefaultColumnType, Record};
 use stoa::engine::{Engine, Outcome, Setup};
 use stoa_exec::{CancelToken, Progress, Settings};
+use stoa_plan::optimizer::PASSES;
 
 mod leaves;
 
@@ -24,6 +25,11 @@ fn plain() -> Setup {
     let storage = stoa_columnstore::Options { fsync: false, ..stoa_columnstore::Options::default() };
     Setup { memory_limit: 1 << 30, threads: 2, settings: Settings::default(), storage }
 }
+
+/// The shape without optional optimizer passes.
+const PASSES_OFF: &str = "passes_off";
+/// The shape with the cost gates of the optimizer forced open.
+const PASSES_FORCED: &str = "passes_forced";
 
 const SHAPES: &[Shape] = &[
     Shape { name: "plain", setup: plain, leaves: 0 },
@@ -138,6 +144,9 @@ const SHAPES: &[Shape] = &[
         },
         leaves: 3,
     },
+    Shape { name: PASSES_OFF, setup: plain, leaves: 0 },
+    // Some passes apply only to clusters.
+    Shape { name: PASSES_FORCED, setup: plain, leaves: 2 },
 ];
 
 /// The shapes that read large tables quickly: with equal hashes or vectors of two rows each file would take minutes.
@@ -156,7 +165,8 @@ enum Place {
 }
 
 impl Connection {
-    fn open(setup: &Setup, leaves: usize) -> Connection {
+    fn open(shape: &Shape) -> Connection {
+        let (setup, leaves) = (&(shape.setup)(), shape.leaves);
         let folder = tempfile::tempdir().expect("a temporary folder");
         let place = if leaves == 0 {
             Place::Embedded(Engine::with_setup(folder.path(), setup).expect("an empty data directory opens"))
@@ -164,7 +174,15 @@ impl Connection {
             let (settings, storage) = (&setup.settings, &setup.storage);
             Place::Cluster(leaves::Leaves::start(folder.path(), leaves, storage.default_partitions, settings, storage))
         };
-        Connection { place, asks_twice: leaves == 1, _folder: folder }
+        let connection = Connection { place, asks_twice: leaves == 1, _folder: folder };
+        let optional: Vec<_> = PASSES.iter().filter(|pass| !pass.required).map(|pass| pass.name).collect();
+        let setting = match shape.name {
+            PASSES_OFF => format!("SET disabled_optimizers = '{}'", optional.join(",")),
+            PASSES_FORCED => "SET debug_force_optimizers = ON".to_owned(),
+            _ => return connection,
+        };
+        connection.output(&setting).expect("a valid setting");
+        connection
     }
 }
 
@@ -199,11 +217,27 @@ impl Connection {
             }
             Ok(())
         };
-        match &self.place {
-            Place::Embedded(engine) => engine.run(sql, &CancelToken::default(), &mut each)?,
-            Place::Cluster(leaves) => leaves.session.run(sql, &CancelToken::default(), &Progress::default(), &mut each)?,
-        }
+        self.execute(sql, &mut each)?;
         Ok(output)
+    }
+
+    fn execute(&self, sql: &str, each: &mut dyn FnMut(Outcome) -> Result<(), stoa::Error>) -> Result<(), stoa::Error> {
+        match &self.place {
+            Place::Embedded(engine) => engine.run(sql, &CancelToken::default(), each),
+            Place::Cluster(leaves) => leaves.session.run(sql, &CancelToken::default(), &Progress::default(), each),
+        }
+    }
+
+    /// The optimizer passes that change the plan of a query.
+    fn fired(&self, sql: &str) -> Result<Vec<String>, stoa::Error> {
+        let mut fired = Vec::new();
+        self.execute(&format!("EXPLAIN (OPTIMIZERS) {sql}"), &mut |outcome| {
+            if let Outcome::Plan(text) = outcome {
+                fired.extend(text.lines().filter_map(|line| Some(line.split_once(" fired ")?.0.trim().to_owned())));
+            }
+            Ok(())
+        })?;
+        Ok(fired)
     }
 }
 
@@ -244,10 +278,36 @@ fn float(text: &str) -> String {
     if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').to_owned() } else { text }
 }
 
-fn run_file(path: &Path, setup: &Setup, leaves: usize) -> Result<(), Failed> {
-    let mut runner = sqllogictest::Runner::new(|| async { Ok(Connection::open(setup, leaves)) });
-    runner.add_label(if leaves == 0 { "embedded" } else { "cluster" });
+fn run_file(path: &Path, shape: &Shape) -> Result<(), Failed> {
+    let mut runner = sqllogictest::Runner::new(|| async { Ok(Connection::open(shape)) });
+    runner.add_label(if shape.leaves == 0 { "embedded" } else { "cluster" });
     runner.run_file(path).map_err(|e| Failed::from(e.to_string()))
+}
+
+/// Each pass changes the plan of a query in `optimizer_passes.slt`, and disabling that pass alone keeps the result.
+fn every_pass_fires() -> Result<(), Failed> {
+    let connection = Connection::open(SHAPES.iter().find(|shape| shape.name == PASSES_FORCED).expect("the shape"));
+    let rows =
+        |sql: &str| connection.output(sql).map(|output| if let DBOutput::Rows { rows, .. } = output { rows } else { vec![] });
+    let mut idle: Vec<_> = PASSES.iter().map(|pass| pass.name).collect();
+    for record in sqllogictest::parse::<DefaultColumnType>(include_str!("slt/optimizer_passes.slt"))? {
+        match record {
+            Record::Statement { sql, .. } => drop(rows(&sql)?),
+            Record::Query { sql, .. } => {
+                let (fired, expected) = (connection.fired(&sql)?, rows(&sql)?);
+                let has_fired = |name: &str| fired.iter().any(|fired| fired == name);
+                idle.retain(|name| !has_fired(name));
+                for name in PASSES.iter().filter(|pass| !pass.required && has_fired(pass.name)).map(|pass| pass.name) {
+                    rows(&format!("SET disabled_optimizers = '{name}'"))?;
+                    assert!(connection.fired(&sql)?.iter().all(|fired| fired != name), "{name} is disabled: {sql}");
+                    assert_eq!(rows(&sql)?, expected, "without {name}: {sql}");
+                }
+                rows("SET disabled_optimizers = DEFAULT")?;
+            }
+            _ => {}
+        }
+    }
+    if idle.is_empty() { Ok(()) } else { Err(format!("no query in optimizer_passes.slt fires {idle:?}").into()) }
 }
 
 fn files(folder: &str) -> Vec<PathBuf> {
@@ -267,12 +327,12 @@ fn run_with_isa(level: &str) -> Result<(), Failed> {
 
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
-    let mut trials = Vec::new();
+    let mut trials = vec![Trial::test("every_pass_fires", every_pass_fires)];
     for shape in SHAPES {
         let large = FOR_LARGE.contains(&shape.name).then(|| files("tests/slt/large"));
         for file in files("tests/slt").into_iter().chain(large.unwrap_or_default()) {
             let name = format!("{}::{}", shape.name, file.file_stem().unwrap_or_default().to_string_lossy());
-            trials.push(Trial::test(name, move || run_file(&file, &(shape.setup)(), shape.leaves)));
+            trials.push(Trial::test(name, move || run_file(&file, shape)));
         }
     }
     if std::env::var_os("STOA_ISA").is_none() {
