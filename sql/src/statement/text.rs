@@ -32,6 +32,8 @@ pub struct QueryText {
     values: Arc<[Literal]>,
     /// Whether it has the modifier `SQL_CALC_FOUND_ROWS`.
     pub(crate) counts_found_rows: bool,
+    /// Whether it is the query of `EXPLAIN (OPTIMIZERS)`.
+    pub traces_optimizer: bool,
 }
 
 impl PartialEq for QueryText {
@@ -92,7 +94,11 @@ impl QueryText {
 
     /// The same text with other tokens.
     pub(crate) fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> Self {
-        QueryText { counts_found_rows: self.counts_found_rows, ..QueryText::new(tokens, self.sql.clone()).of(self.dialect) }
+        QueryText {
+            counts_found_rows: self.counts_found_rows,
+            traces_optimizer: self.traces_optimizer,
+            ..QueryText::new(tokens, self.sql.clone()).of(self.dialect)
+        }
     }
 
     /// A text that is known to have tokens.
@@ -104,6 +110,7 @@ impl QueryText {
             tree: None,
             values: Arc::default(),
             counts_found_rows: false,
+            traces_optimizer: false,
         }
     }
 

@@ -4,27 +4,25 @@ use super::estimate::Estimator;
 use super::fallible::is_total;
 use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, is_exact, typed_columns};
-use crate::{Aggregate, AggregateCall, ColumnId, DataType, Expr, Node, Phase, Query};
-
-/// Calls with conditions from which on a second aggregation costs less.
-const MANY: usize = 3;
-/// Rows that a group of the first aggregation must have, about.
-const WORTHWHILE: f64 = 4.0;
-/// Fewer rows are aggregated in no time.
-const FEW_ROWS: f64 = 50_000.0;
+use crate::{Aggregate, AggregateCall, ColumnId, DataType, Expr, Node, Phase, Plan, Query};
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
     let mut next = query.next_column();
-    for plan in query.plans_mut() {
-        plan.walk_mut(&mut |node| {
-            if let Node::Aggregate(aggregate) = &mut node.node
-                && let Some(steps) = split(aggregate, estimator, &mut next)
-            {
-                *node = steps.plan(aggregate.input.take());
-            }
-        });
+    query.plans_mut().into_iter().for_each(|plan| rewrite(plan, 0, estimator, &mut next));
+}
+
+/// Skips the next `own` aggregations, which are the output of this pass and would match again.
+fn rewrite(plan: &mut Plan, mut own: usize, estimator: &Estimator<'_>, next: &mut ColumnId) {
+    if own == 0
+        && let Node::Aggregate(aggregate) = &mut plan.node
+        && let Some(steps) = split(aggregate, estimator, next)
+    {
+        *plan = steps.plan(aggregate.input.take());
+        own = 2;
     }
+    let own = own.saturating_sub(matches!(plan.node, Node::Aggregate(_)).into());
+    plan.inputs_mut().into_iter().for_each(|input| crate::stack::recurse(|| rewrite(input, own, estimator, next)));
 }
 
 /// The two aggregations, if the first leaves few rows.
@@ -43,14 +41,14 @@ fn split<'a>(aggregate: &Aggregate, estimator: &Estimator<'_>, next: &'a mut Col
             }
         }
     }
-    if many < MANY || !columns.iter().all(|column| is_exact(column.data_type())) {
+    if many < estimator.costs.min_conditional_calls || !columns.iter().all(|column| is_exact(column.data_type())) {
         return None;
     }
     let input = estimator.plan(&aggregate.input);
     let further: Vec<Expr> = columns.into_iter().filter(|key| aggregate.keys.iter().all(|(_, own)| own != key)).collect();
     let keys = aggregate.keys.iter().map(|(_, key)| key).chain(&further);
     let groups = keys.map(|key| input.distinct(key)).product::<f64>();
-    if input.rows < FEW_ROWS || input.rows < WORTHWHILE * groups {
+    if input.rows < estimator.costs.min_rewrite_input || input.rows < estimator.costs.min_preaggregation_reduction * groups {
         return None;
     }
     let mut steps = TwoSteps::new(aggregate, next);
