@@ -27,7 +27,7 @@ pub(crate) fn next_values(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     while at < tokens.len() {
         match call_at(&tokens[at..]).filter(|_| is_next(at)) {
             Some((NumberCall::Next(name), length)) => {
-                let name = Token::SingleQuotedString(format!("\"{}\"", name.replace('"', "\"\"")));
+                let name = Token::SingleQuotedString(stoa_admin::quote_identifier(&name));
                 let call = [Token::make_word("nextval", None), Token::LParen, name, Token::RParen];
                 // The span reaches to the name, where the text of the statement may end.
                 let span = tokens[at].span.union(&tokens[at + length - 1].span);
