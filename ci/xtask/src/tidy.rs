@@ -152,9 +152,9 @@ mod tests {
     #[test]
     fn test_code_is_recognized() {
         let source = |path, text| Source { path, text };
-        assert!(source("plan/src/codec/hostile_tests.rs", "").is_test());
+        assert!(source("query/plan/src/codec/hostile_tests.rs", "").is_test());
         assert!(source("cli/tests/sql.rs", "").is_test());
-        assert!(!source("plan/src/contests/mod.rs", "").is_test());
+        assert!(!source("query/plan/src/contests/mod.rs", "").is_test());
         let inline = source("a.rs", "fn a() {}\n#[cfg(test)]\nmod tests {\n}\n");
         assert_eq!(inline.code().count(), 1);
         assert_eq!(source("a.rs", "#[cfg(test)]\nmod tests;\nfn a() {}\n").code().count(), 3);

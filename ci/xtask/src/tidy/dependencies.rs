@@ -6,31 +6,31 @@ use super::{Finding, Source};
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
 const LAYERS: [(&str, &[&str]); 32] = [
     ("kernels", &[]),
-    ("packing", &["kernels"]),
+    ("base/packing", &["kernels"]),
     ("schema", &[]),
-    ("error", &["schema"]),
-    ("admin", &[]),
-    ("replication", &[]),
+    ("base/error", &["schema"]),
+    ("base/admin", &[]),
+    ("base/replication", &[]),
     ("columnstore", &["kernels", "schema", "error"]),
-    ("plan", &["kernels", "schema"]),
-    ("functions", &["kernels", "error", "plan"]),
-    ("files", &["kernels", "schema", "error", "plan"]),
-    ("sql", &["error", "admin", "plan", "functions"]),
+    ("query/plan", &["kernels", "schema"]),
+    ("query/functions", &["kernels", "error", "plan"]),
+    ("io/files", &["kernels", "schema", "error", "plan"]),
+    ("query/sql", &["error", "admin", "plan", "functions"]),
     ("exec", &["kernels", "error", "columnstore", "plan", "functions", "files"]),
-    ("backup", &["error", "columnstore"]),
-    ("catalog", &["schema", "error", "replication", "columnstore", "plan"]),
-    ("engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "catalog"]),
-    ("mysql", &["kernels"]),
-    ("mysql/fuzz", &["mysql"]),
-    ("files/fuzz", &["files"]),
-    ("sql/fuzz", &["plan", "sql"]),
-    ("rpc", &["schema", "error", "admin", "replication", "mysql", "packing"]),
-    ("server", &["error", "columnstore", "mysql", "plan", "sql", "exec", "engine", "rpc"]),
-    ("console", &["error", "columnstore", "plan", "files", "sql", "exec", "engine", "rpc", "server"]),
-    ("flight", &["error", "files", "functions", "plan", "sql", "exec", "engine", "rpc", "server"]),
+    ("io/backup", &["error", "columnstore"]),
+    ("cluster/catalog", &["schema", "error", "replication", "columnstore", "plan"]),
+    ("query/engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "catalog"]),
+    ("protocols/mysql", &["kernels"]),
+    ("protocols/mysql/fuzz", &["mysql"]),
+    ("io/files/fuzz", &["files"]),
+    ("query/sql/fuzz", &["plan", "sql"]),
+    ("cluster/rpc", &["schema", "error", "admin", "replication", "mysql", "packing"]),
+    ("protocols/server", &["error", "columnstore", "mysql", "plan", "sql", "exec", "engine", "rpc"]),
+    ("protocols/console", &["error", "columnstore", "plan", "files", "sql", "exec", "engine", "rpc", "server"]),
+    ("protocols/flight", &["error", "files", "functions", "plan", "sql", "exec", "engine", "rpc", "server"]),
     ("client", &["rpc"]),
-    ("leaf", &["kernels", "schema", "columnstore", "plan", "files", "exec", "rpc", "backup"]),
-    ("consensus", &["catalog"]),
+    ("cluster/leaf", &["kernels", "schema", "columnstore", "plan", "files", "exec", "rpc", "backup"]),
+    ("cluster/consensus", &["catalog"]),
     (
         "coordinator",
         &["admin", "columnstore", "plan", "sql", "exec", "backup", "catalog", "engine", "rpc", "server", "consensus"],
@@ -68,13 +68,13 @@ const ALL: &[&str] = &[
 
 /// Crates of others that only some folders may use, by prefix of the name.
 const RESERVED: [(&str, &[&str]); 8] = [
-    ("tokio", &["rpc", "consensus", "backup"]),
-    ("tonic", &["rpc"]),
-    ("capnp-rpc", &["rpc"]),
-    ("openraft", &["consensus"]),
-    ("redb", &["consensus"]),
-    ("sqlparser", &["sql"]),
-    ("rayon", &["columnstore", "exec", "engine", "leaf", "cli", "datasets", "benches"]),
+    ("tokio", &["cluster/rpc", "cluster/consensus", "io/backup"]),
+    ("tonic", &["cluster/rpc"]),
+    ("capnp-rpc", &["cluster/rpc"]),
+    ("openraft", &["cluster/consensus"]),
+    ("redb", &["cluster/consensus"]),
+    ("sqlparser", &["query/sql"]),
+    ("rayon", &["columnstore", "exec", "query/engine", "cluster/leaf", "cli", "datasets", "benches"]),
     ("async-", &[]),
 ];
 
@@ -157,9 +157,12 @@ mod tests {
     #[test]
     fn a_crate_may_use_what_is_below_it() {
         assert!(problems("exec/Cargo.toml", "[dependencies]\nstoa-plan = { workspace = true }\n").is_empty());
-        assert_eq!(problems("plan/Cargo.toml", "[dependencies]\nstoa-sql.workspace = true\n"), ["plan may not use stoa-sql"]);
+        assert_eq!(
+            problems("query/plan/Cargo.toml", "[dependencies]\nstoa-sql.workspace = true\n"),
+            ["query/plan may not use stoa-sql"]
+        );
         assert_eq!(problems("exec/Cargo.toml", "[dependencies]\nstoa = { path = \"../cli\" }\n").len(), 1);
-        assert!(problems("plan/Cargo.toml", "[dev-dependencies]\nstoa-sql = { workspace = true }\n").is_empty());
+        assert!(problems("query/plan/Cargo.toml", "[dev-dependencies]\nstoa-sql = { workspace = true }\n").is_empty());
     }
 
     #[test]
@@ -167,7 +170,7 @@ mod tests {
         assert_eq!(problems("exec/Cargo.toml", "[dependencies]\ntokio = \"1\"\n").len(), 1);
         assert_eq!(problems("exec/Cargo.toml", "[dev-dependencies]\ntokio-util = \"1\"\n").len(), 1);
         assert_eq!(problems("exec/Cargo.toml", "[dependencies]\nsqlparser = \"0.62\"\n").len(), 1);
-        assert!(problems("sql/Cargo.toml", "[dependencies]\nsqlparser = \"0.62\"\n").is_empty());
+        assert!(problems("query/sql/Cargo.toml", "[dependencies]\nsqlparser = \"0.62\"\n").is_empty());
         assert_eq!(problems("kernels/Cargo.toml", "[dependencies]\nlibc = \"1\"\n").len(), 1);
     }
 

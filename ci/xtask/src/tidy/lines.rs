@@ -120,10 +120,10 @@ mod tests {
 
     #[test]
     fn a_name_must_be_descriptive() {
-        for bad in ["plan/src/utils.rs", "plan/src/common/a.rs", "misc.rs"] {
+        for bad in ["query/plan/src/utils.rs", "query/plan/src/common/a.rs", "misc.rs"] {
             assert_eq!(name(source(bad, "")).len(), 1, "{bad}");
         }
-        assert!(name(source("plan/src/commons_clause.rs", "")).is_empty());
+        assert!(name(source("query/plan/src/commons_clause.rs", "")).is_empty());
     }
 
     #[test]

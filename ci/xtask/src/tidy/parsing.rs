@@ -2,9 +2,9 @@
 
 use super::{Finding, Source};
 
-const BINDER: &str = "sql/src/bind/";
+const BINDER: &str = "query/sql/src/bind/";
 /// Parses fixed templates and stored definitions.
-const TEMPLATES: &str = "sql/src/bind/template.rs";
+const TEMPLATES: &str = "query/sql/src/bind/template.rs";
 const PARSING: [&str; 9] = [
     "tokenize(",
     "tokenize_as(",
@@ -42,9 +42,9 @@ mod tests {
     #[test]
     fn only_templates_and_stored_definitions_are_parsed() {
         let findings = |path, text| check(Source { path, text }).len();
-        assert_eq!(findings("sql/src/bind/pivot.rs", "token::tokenize(&text)"), 1);
-        assert_eq!(findings("sql/src/bind/pivot.rs", "template::view_tokens(&text, dialect)"), 1);
-        assert_eq!(findings("sql/src/bind/view_text.rs", "template::view_tokens(text, dialect)"), 0);
+        assert_eq!(findings("query/sql/src/bind/pivot.rs", "token::tokenize(&text)"), 1);
+        assert_eq!(findings("query/sql/src/bind/pivot.rs", "template::view_tokens(&text, dialect)"), 1);
+        assert_eq!(findings("query/sql/src/bind/view_text.rs", "template::view_tokens(text, dialect)"), 0);
         assert_eq!(findings(TEMPLATES, "token::tokenize(text)"), 0);
     }
 }

@@ -4,7 +4,7 @@ use crate::catalog::{nodes, plan};
 use stoa_plan::{Expr, Node};
 
 fn query(number: usize) -> String {
-    let path = format!("{}/../datasets/tpch/queries/q{number:02}.sql", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../../datasets/tpch/queries/q{number:02}.sql", env!("CARGO_MANIFEST_DIR"));
     std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{path}: {e}"))
 }
 

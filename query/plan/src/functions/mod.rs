@@ -5,7 +5,7 @@
 //!
 //! To add a function:
 //! 1. A line in the table of its family here, with an example; see `TextFunction::Upper`.
-//! 2. An arm in the `match` of its family in `functions/src/`, which does not compile without it.
+//! 2. An arm in the `match` of its family in `query/functions/src/`, which does not compile without it.
 //! 3. `STOA_WRITE_DOCS=1 cargo test -p stoa --lib documentation_tests` writes the page and runs the examples.
 //!
 //! A new family is a file like `text.rs`, a variant of [`Function`] and a line in `FAMILIES`.

@@ -145,7 +145,7 @@ proptest! {
 
     #[test]
     fn mutated_queries(number in 1..=22, changes in proptest::collection::vec(change(), 1..4)) {
-        let path = format!("{}/../datasets/tpch/queries/q{number:02}.sql", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/../../datasets/tpch/queries/q{number:02}.sql", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(&path).expect("a query");
         let mut words = words(&text);
         for change in &changes {

@@ -8,7 +8,7 @@ use crate::catalog;
 #[test]
 fn the_plans_of_tpch_come_back_from_their_messages() {
     for number in 1..=22 {
-        let path = format!("{}/../datasets/tpch/queries/q{number:02}.sql", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/../../datasets/tpch/queries/q{number:02}.sql", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{path}: {e}"));
         let bound = catalog::plan(&text);
         for query in [distribute(bound.clone()), bound] {

@@ -66,7 +66,7 @@ kinds! {
 #[test]
 fn every_kind_of_statement_is_in_the_matrix() {
     let mut missing: BTreeSet<&str> = KINDS.iter().copied().collect();
-    for line in include_str!("../../../ci/statements.txt").lines().filter(|line| !line.starts_with('#')) {
+    for line in include_str!("../../../../ci/statements.txt").lines().filter(|line| !line.starts_with('#')) {
         let fields: Vec<&str> = line.split('|').map(str::trim).collect();
         let statements = stoa_sql::parse(fields[3]).unwrap_or_else(|error| panic!("{line}: {error}"));
         assert_eq!(statements.last().map(kind), Some(fields[0]), "{line}");

@@ -118,7 +118,7 @@ impl Tables {
     /// TPC-H.
     pub fn tpch() -> Self {
         let definition = |name: &str| {
-            let path = format!("{}/../datasets/tpch/tables/{name}.sql", env!("CARGO_MANIFEST_DIR"));
+            let path = format!("{}/../../datasets/tpch/tables/{name}.sql", env!("CARGO_MANIFEST_DIR"));
             std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{path}: {e}"))
         };
         Tables::of(TPCH.iter().map(|(name, rows, columns)| (definition(name), (*rows, *columns))))
@@ -161,7 +161,7 @@ impl Tables {
 
 /// A query of TPC-H.
 pub fn tpch(number: usize) -> String {
-    let path = format!("{}/../datasets/tpch/queries/q{number:02}.sql", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../../datasets/tpch/queries/q{number:02}.sql", env!("CARGO_MANIFEST_DIR"));
     std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{path}: {e}"))
 }
 

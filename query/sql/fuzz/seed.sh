@@ -3,7 +3,7 @@
 set -eu
 cd "$(dirname "$0")"
 mkdir -p corpus/bind
-find ../../cli/tests -name '*.slt' -exec cat {} + | awk '
+find ../../../cli/tests -name '*.slt' -exec cat {} + | awk '
     /^(statement|query)/ { if (count++ % 5 == 0) file = "corpus/bind/seed-" count; next }
     /^(----)?$/ { if (file) close(file); file = "" }
     file { print > file }
