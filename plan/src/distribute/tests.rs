@@ -1,7 +1,7 @@
 //! Tests of distribution.
 
-use super::aggregates::{ENOUGH_GROUPS, MANY_GROUPS, MANY_VALUES};
 use super::*;
+use crate::cost::COSTS;
 use crate::{AggregateCall, AggregateFunction, FirstRows, Frame, Phase, ScanColumn, Window, WindowCall, WindowFunction};
 
 fn field(id: u32) -> Field {
@@ -94,10 +94,14 @@ fn addresses_of_a_reference_table_are_read_in_one_place() {
 #[test]
 fn what_is_much_to_merge_is_merged_on_the_leaves() {
     use AggregateFunction::{Count, Median, Sum};
-    let (rows, few) = (MANY_VALUES * 2.0, ENOUGH_GROUPS);
+    let (rows, few) = (COSTS.max_state_values * 2.0, COSTS.min_parallel_groups);
     let of = |rows, groups, call| exchanges(grouped(scan(rows), groups, 1, call), 3);
-    assert_eq!(of(1e9, MANY_GROUPS / 4.0, (Sum, false)), ["gather"]);
-    assert_eq!(of(1e9, MANY_GROUPS / 2.0, (Sum, false)), ["gather", "shuffle"], "each of three leaves may have all groups");
+    assert_eq!(of(1e9, COSTS.max_gathered_groups / 4.0, (Sum, false)), ["gather"]);
+    assert_eq!(
+        of(1e9, COSTS.max_gathered_groups / 2.0, (Sum, false)),
+        ["gather", "shuffle"],
+        "each of three leaves may have all groups"
+    );
     // States that keep values are as large as these are many.
     for call in [(Count, true), (Median, false)] {
         assert_eq!(of(rows, few * 2.0, call), ["gather", "shuffle"]);
