@@ -43,68 +43,68 @@ const fn required(name: &'static str, description: &'static str, run: Run) -> Pa
 /// All passes, in the order in which they run.
 pub const PASSES: &[Pass] = &[
     required("projection_elimination", "Removes projections that only rename or drop columns", |query, _| {
-        projection_elimination::run(query)
+        projection_elimination::run(query);
     }),
     optional("constant_folding", "Simplifies conditions with constant operands", |query, _| fold(query)),
     optional("empty_result", "Skips the input of LIMIT 0 and of filters that are always false", |query, _| {
-        empty_result::run(query)
+        empty_result::run(query);
     }),
     optional("null_safe_join_keys", "Turns IS NOT DISTINCT FROM into hash join keys", |query, _| null_safe_join_keys::run(query)),
     optional("early_column_pruning", "Removes unused columns before row widths are estimated", |query, _| {
-        column_pruning::run(query)
+        column_pruning::run(query);
     }),
     optional("group_key_elimination", "Removes group keys that depend on other keys", |query, _| {
-        group_key_elimination::run(query)
+        group_key_elimination::run(query);
     }),
     optional("sum_rewrite", "Derives sums of x + constant from one sum and one count", |query, cx| {
-        sum_rewrite::run(query, cx.estimator.costs)
+        sum_rewrite::run(query, cx.estimator.costs);
     }),
     optional("count_pushdown", "Counts the nullable side of an outer join before joining", |query, cx| {
-        count_pushdown::run(query, &cx.estimator)
+        count_pushdown::run(query, &cx.estimator);
     }),
     optional("deferred_group_keys", "Evaluates group keys once per combination of their columns", |query, cx| {
-        deferred_group_keys::run(query, &cx.estimator)
+        deferred_group_keys::run(query, &cx.estimator);
     }),
     optional("conditional_aggregation", "Preaggregates by the columns that conditional aggregates test", |query, cx| {
-        conditional_aggregation::run(query, &cx.estimator)
+        conditional_aggregation::run(query, &cx.estimator);
     }),
     optional("mode_rewrite", "Computes mode() with two aggregations", |query, cx| mode_rewrite::run(query, &cx.estimator)),
     optional("distinct_aggregate_rewrite", "Computes DISTINCT aggregates with two aggregations on a cluster", |query, cx| {
-        distinct_aggregate_rewrite::run(query, &cx.estimator, cx.net)
+        distinct_aggregate_rewrite::run(query, &cx.estimator, cx.net);
     }),
     optional("limit_pushdown", "Pushes LIMIT and top-N below left joins", |query, cx| limit_pushdown::run(query, &cx.estimator)),
     required("join_order", "Pushes filters down, simplifies outer joins and orders joins by cost", |query, cx| {
-        reorder(query, &mut cx.estimator)
+        reorder(query, &mut cx.estimator);
     }),
     optional("join_elimination", "Removes joins, sorts and group keys that cannot affect the result", |query, cx| {
-        join_elimination::run(query, &cx.estimator)
+        join_elimination::run(query, &cx.estimator);
     }),
     optional("late_materialization", "Reads wide columns only for the rows that pass a top-N over joins", |query, cx| {
-        late_materialization::run(query, &cx.estimator)
+        late_materialization::run(query, &cx.estimator);
     }),
     optional("window_to_join", "Replaces window aggregates over whole partitions with a join", |query, cx| {
-        window_to_join::run(query, &cx.estimator)
+        window_to_join::run(query, &cx.estimator);
     }),
     optional("union_pushdown", "Pushes aggregation and top-N into the inputs of UNION ALL", |query, cx| {
-        union_pushdown::run(query, &cx.estimator)
+        union_pushdown::run(query, &cx.estimator);
     }),
     optional("eager_aggregation", "Aggregates join inputs by their join keys", |query, cx| {
-        eager_aggregation::run(query, &cx.estimator)
+        eager_aggregation::run(query, &cx.estimator);
     }),
     optional("semi_join_deduplication", "Deduplicates the keys of semi and anti joins on a cluster", |query, cx| {
-        semi_join_deduplication::run(query, &cx.estimator, cx.net)
+        semi_join_deduplication::run(query, &cx.estimator, cx.net);
     }),
     optional("common_subplan", "Computes repeated aggregations once", |query, cx| common_subplan::run(query, &mut cx.estimator)),
     optional("window_top_n", "Keeps only the first rows of each window partition", |query, _| window_top_n::run(query)),
     required("column_pruning", "Removes unused columns", |query, _| column_pruning::run(query)),
     required("cardinality_estimation", "Records the estimated row count of each operator", |query, cx| {
-        cx.estimator.annotate(query)
+        cx.estimator.annotate(query);
     }),
     optional("heavy_hitters", "Finds the largest groups with a count-min sketch", |query, cx| {
-        heavy_hitters::run(query, &cx.estimator, cx.net)
+        heavy_hitters::run(query, &cx.estimator, cx.net);
     }),
     optional("runtime_filters", "Filters scans by the keys of join build sides", |query, cx| {
-        runtime_filters::run(query, &cx.estimator)
+        runtime_filters::run(query, &cx.estimator);
     }),
     optional(
         "adaptive_preaggregation",
