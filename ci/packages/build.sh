@@ -7,8 +7,8 @@ set -euo pipefail
 out=$(realpath -m "${1:?the folder for the packages}")
 cd "$(dirname "$0")/../.."
 wheel=${3:+$(realpath "$3")}
-stoa=${2:-${CARGO_TARGET_DIR:-target}/release/stoa}
-[ -n "${2:-}" ] || cargo build --release --locked --package stoa
+stoa=${2:-${CARGO_TARGET_DIR:-target}/dist/stoa}
+[ -n "${2:-}" ] || cargo build --profile dist --locked --package stoa
 version=$("$stoa" --version | cut -d' ' -f2)
 machine=$(uname -m)
 work=$(mktemp -d)
@@ -45,7 +45,7 @@ Description: distributed SQL engine for analytics
 EOF
 dpkg-deb --root-owner-group -Zgzip --build "$root" "$out/stoa_${version}_$architecture.deb" >/dev/null
 
-if [ -n "$wheel" ]; then cp "$wheel" "$out"; else maturin build --quiet --release --manifest-path python/Cargo.toml --out "$out"; fi
+if [ -n "$wheel" ]; then cp "$wheel" "$out"; else maturin build --quiet --profile dist --manifest-path python/Cargo.toml --out "$out"; fi
 maturin sdist --manifest-path python/Cargo.toml --out "$out"
 
 cd "$out"
