@@ -9,43 +9,46 @@ use crate::{Cancelled, Output, Parameter};
 
 const READ: &str = "SHOW VARIABLES WHERE Variable_name IN \
     ('autocommit', 'disabled_optimizers', 'sql_mode', 'sql_select_limit', 'time_zone', 'transaction_read_only')";
-/// In the order of the names, as [`READ`] returns them.
-const WRITE: &str = "SET autocommit = ?, sql_mode = ?, sql_select_limit = ?, time_zone = ?, transaction_read_only = ?";
 
-/// The values of the variables that have an effect.
-pub(crate) struct Settings {
-    values: Vec<Parameter>,
-    disabled_optimizers: Option<String>,
-}
+/// The names and values of the variables that have an effect.
+pub(crate) struct Settings(Vec<Vec<String>>);
 
 impl Settings {
     /// Asks a session for its settings. Servers without session variables return an error.
     pub fn of(session: &SessionClient) -> Result<Settings> {
-        let mut values = last_column(session, READ)?;
-        // Older servers lack this variable.
-        let disabled_optimizers = (values.len() == 6).then(|| values.remove(1)).filter(|names| !names.is_empty());
-        Ok(Settings { values: values.into_iter().map(Parameter::String).collect(), disabled_optimizers })
+        rows(session, READ).map(Settings)
     }
 
     pub fn apply(&self, session: &SessionClient) -> Result<()> {
-        let set = |sql: &str, values: &[Parameter]| -> Result<()> {
-            session.prepare(sql)?.execute(values, &mut Outputs::new(&mut |_| Ok(())), &Cancelled::default())
-        };
-        if let Some(names) = &self.disabled_optimizers {
+        for row in &self.0 {
+            let [name, value] = row.as_slice() else { continue };
+            let outcome = session.prepare(&format!("SET {name} = ?")).and_then(|set| {
+                set.execute(&[Parameter::String(value.clone())], &mut Outputs::new(&mut |_| Ok(())), &Cancelled::default())
+            });
             // A coordinator of another release may not know these passes, which must not prevent the failover.
-            let _ = set("SET disabled_optimizers = ?", &[Parameter::String(names.clone())]);
+            if name != "disabled_optimizers" {
+                outcome?;
+            }
         }
-        set(WRITE, &self.values)
+        Ok(())
     }
 }
 
 /// The last column of a query's result, as strings.
 pub(crate) fn last_column(session: &SessionClient, sql: &str) -> Result<Vec<String>> {
+    Ok(rows(session, sql)?.into_iter().filter_map(|mut row| row.pop()).collect())
+}
+
+fn rows(session: &SessionClient, sql: &str) -> Result<Vec<Vec<String>>> {
+/// The last column of a query's result, as strings.
+pub(crate) fn last_column(session: &SessionClient, sql: &str) -> Result<Vec<String>> {
     let mut values = vec![];
     let mut each = |output| {
         let Output::Rows(rows) = output else { return Ok(()) };
-        for column in rows.batches.iter().filter_map(|batch| batch.columns().last()) {
-            values.extend((0..column.len()).filter_map(|row| array_value_to_string(column, row).ok()));
+        for batch in &rows.batches {
+            let fields = |row| batch.columns().iter().filter_map(|column| array_value_to_string(column, row).ok()).collect();
+            values.extend((0..batch.num_rows()).map(fields));
+ok()));
         }
         Ok(())
     };

@@ -491,7 +491,7 @@ struct Fragment {
   rowsInAnswer @9 :Bool;     # the last rows may come in the answer, if they are few
   files @10 :Data;           # the leaf's share of the files that the plan scans, a message of files.capnp; empty: it scans none
   codes @11 :Bool;           # strings for the caller may be codes of dictionaries, and rows may wait until they fill a chunk
-  packed @12 :Bool;          # rows for the caller may be packed (packing/src/lib.rs) in place of Arrow IPC
+  packed @12 :Bool;          # rows for the caller may be packed (stoa-packing) in place of Arrow IPC
   # Since version 1.7: fragments whose rows go to leaves, which run first, in their order. Each of their receivers gets a delivery, also one
   # without rows. They have no chains of their own. With an empty `plan` nothing else runs.
   chain @13 :List(Fragment);

@@ -18,7 +18,7 @@ fn rounded(types: &[DataType], constants: &[Option<Value>]) -> DataType {
     DataType::Decimal { precision: (precision + u8::from(carries)).min(38), scale: kept }
 }
 
-/// The next whole number may have a digit more: `ceil(99.5)`.
+/// The next integer may have one more digit: `ceil(99.5)`.
 fn whole(types: &[DataType], _constants: &[Option<Value>]) -> DataType {
     match types.first().copied() {
         Some(DataType::Decimal { precision, scale }) => DataType::Decimal { precision: (precision + 1).min(38), scale },
