@@ -101,7 +101,7 @@ fn session_settings_survive_a_failover() {
     let cluster = Cluster::with(3, 1);
     cluster.ok("CREATE TABLE t AS SELECT 1 AS a");
     let [manual, read_only] = [0; 2].map(|_| cluster.client_at(from(&cluster, 1)));
-    run(&manual, "SET autocommit = 0, @a = 1").unwrap();
+    run(&manual, "SET autocommit = 0, @a = 1, disabled_optimizers = 'runtime_filters'").unwrap();
     run(&read_only, "SET SESSION TRANSACTION READ ONLY").unwrap();
     assert_eq!([manual.address(), read_only.address()], [1, 1].map(|node| cluster.address(node)));
     cluster.signal(1, "KILL");
@@ -109,7 +109,7 @@ fn session_settings_survive_a_failover() {
     run(&manual, "ROLLBACK").unwrap();
     assert!(run(&read_only, "DELETE FROM t").unwrap_err().message.contains("READ ONLY"));
     assert!(run(&manual, "SELECT @a").unwrap_err().message.contains("user variables"));
-    assert_eq!(ask(&manual, "SELECT a FROM t"), [1]);
+    assert_eq!(ask(&manual, "SELECT a FROM t WHERE @@disabled_optimizers = 'runtime_filters'"), [1]);
 }
 
 #[test]

@@ -82,6 +82,17 @@ pub struct Options {
     pub forced: bool,
 }
 
+impl Options {
+    /// Removes the runtime filters that distribution added, if their pass is disabled.
+    #[must_use]
+    pub fn after_distribution(self, mut query: Query) -> Query {
+        if self.disabled.membership().any(|(pass, disabled)| disabled && pass.name == "runtime_filters") {
+            query.plans_mut().into_iter().for_each(runtime_filters::remove_all);
+        }
+        query
+    }
+}
+
 /// What one pass did to a query.
 #[derive(Clone, Copy, Debug)]
 pub struct PassReport {

@@ -35,6 +35,14 @@ pub fn drop_unused_filters(plan: &mut Plan) {
     });
 }
 
+pub(super) fn remove_all(plan: &mut Plan) {
+    plan.walk_mut(&mut |node| match &mut node.node {
+        Node::Join(join) => join.publishes.clear(),
+        Node::Scan(scan) => scan.runtime_filters.clear(),
+        _ => {}
+    });
+}
+
 /// Gives a distributed query the filters that were not thought worthwhile, where their scans run in the fragment of their joins, or below
 /// its shuffles if the build side is broadcast: all leaves have its keys then.
 pub fn within_fragments(query: &mut Query) {
