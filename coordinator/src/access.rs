@@ -9,7 +9,7 @@ use argon2::{Argon2, AssociatedData, Params, ParamsBuilder};
 use parking_lot::Mutex;
 use stoa_admin::{AdminCommand, UserCommand};
 use stoa_catalog::{Catalog, Privilege, Scope};
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 use stoa_sql::{AlterTable, ColumnDef, Computed, Copy, CreateTable, Merge, OnDuplicate, Show, Shown, Statement};
 
 use stoa_engine::{Error, Result, SequenceAccess, is_temporary};
@@ -128,13 +128,13 @@ impl AuthContext<'_> {
 
     /// A table or view of the database.
     pub fn table(&self, table: &str) -> Scope {
-        let (database, table) = parted(table);
+        let TableName { database, table } = TableName::decode(table);
         Scope::Table(database.unwrap_or(self.database).to_owned(), table.to_lowercase())
     }
 
     /// The database that a table is to be made in.
     fn place(&self, table: &str) -> Scope {
-        Scope::Database(parted(table).0.unwrap_or(self.database).to_owned())
+        Scope::Database(TableName::decode(table).database.unwrap_or(self.database).to_owned())
     }
 
     /// The user may run a statement, as far as that does not depend on which tables it reads.
@@ -179,7 +179,7 @@ impl AuthContext<'_> {
 
     /// Whether a table or view of this name exists.
     fn exists(&self, name: &str) -> bool {
-        let (database, name) = parted(name);
+        let TableName { database, table: name } = TableName::decode(name);
         let (database, key) = (self.catalog.database(database.unwrap_or(self.database)), name.to_lowercase());
         database.is_ok_and(|database| database.tables.contains_key(&key) || database.views.contains_key(&key))
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use stoa_catalog::{Catalog, Privilege};
 use stoa_engine::{Error, Outcome, ReplaySafety, Session, Store, existing};
 use stoa_exec::{CancelToken, MetricsHistory, Progress};
-use stoa_plan::names::{parted, qualified};
+use stoa_plan::names::{TableName, qualified};
 use stoa_rpc::admin::{AdminCommand, AdminReply};
 use stoa_rpc::ipc::{chunk, one_chunk};
 use stoa_rpc::peer::{Decided, ForLeader, ListedProcess, PeerService, PeerStatus};
@@ -213,7 +213,7 @@ impl ClientSession {
     /// The name that a table of the session has for its store.
     fn table(&self, name: &str) -> String {
         let now = self.session.database();
-        if now == self.database || parted(name).0.is_some() { name.to_owned() } else { qualified(&now, name) }
+        if now == self.database || TableName::decode(name).database.is_some() { name.to_owned() } else { qualified(&now, name) }
     }
 
     pub fn auth(&self) -> AuthContext<'_> {
@@ -253,7 +253,9 @@ impl SessionService for ClientSession {
             if hidden.is_none() {
                 self.auth().check_table(Privilege::Insert, table)?;
             }
-            Ok(self.session.keep_rules(self.cluster.beside(statement)?.rows(table)?))
+            let rows = self.cluster.beside(statement)?.rows(table)?;
+            stoa_engine::check_modifiable(rows.table())?;
+            Ok(self.session.keep_rules(rows))
         };
         let begin = || self.session.with_fresh_catalog(begin);
         let rows = self.cluster.retry_limit().retry(&CancelToken::default(), begin).map_err(Error::into_failure)?;

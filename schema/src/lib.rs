@@ -56,3 +56,4 @@ pub mod files_capnp;
 pub mod log_capnp;
 
 pub mod limits;
+pub mod names;

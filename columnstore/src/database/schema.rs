@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use stoa_schema::names::LocalName;
+
 use super::Database;
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::removed_segments;
 use crate::definition::TableDef;
-use crate::definition::schema_change::{HIDDEN_MARK, SchemaChange, TableState, TableVersion};
+use crate::definition::schema_change::{SchemaChange, TableState, TableVersion};
 use crate::log::Change;
 use crate::table::Table;
 use crate::{Error, Result};
@@ -102,6 +104,6 @@ fn displace(table: &Table) -> Change {
 }
 
 fn set_aside(table: &Table) -> Change {
-    let def = TableDef { name: format!("{HIDDEN_MARK}{}", table.id), ..TableDef::clone(&table.def) };
+    let def = TableDef { name: LocalName::Displaced(&table.id.to_string()).encode(), ..TableDef::clone(&table.def) };
     Change::AlterTable { id: table.id, def: Arc::new(def) }
 }

@@ -13,6 +13,7 @@ use stoa_error::Cause;
 
 use super::computed::{Check, Computed};
 use super::conform::{RowNames, canonical_column};
+use super::kind::TableKind;
 use super::schema_change::TableState;
 use super::{ColumnDef, TableDef};
 use crate::encoding::{EncodedColumn, Encoding, encode_as};
@@ -73,6 +74,7 @@ pub struct Layout {
     pub(crate) version: u64,
     /// Names that the table had and no other table has now, the last one at the end: by them it is found where its new one is not known yet.
     pub(crate) former_names: Vec<String>,
+    pub(crate) kind: TableKind,
     pub(crate) state: TableState,
     /// See [`TableDef::identity`].
     pub(crate) identity: u64,

@@ -5,6 +5,7 @@ use stoa_schema::manifest_capnp::{self, check, column, table, unique_key};
 
 use super::alter::{Layout, StoredColumn};
 use super::computed::{Check, Computed};
+use super::kind::TableKind;
 use super::schema_change::TableState;
 use super::{BitmapIndex, ColumnDef, TableDef, UniqueKey};
 use crate::values::types::{read_type, write_type};
@@ -51,7 +52,7 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         out.set_name(&column.name);
         write_type(&column.ty, out.reborrow().init_type());
         out.set_nullable(column.nullable);
-        out.set_sql_type(&column.sql_type);
+        out.set_sql_type(kind_marker(def.kind()).filter(|_| i == 0).unwrap_or(&column.sql_type));
         let index = match column.bitmap_index {
             BitmapIndex::Auto => manifest_capnp::BitmapIndex::Auto,
             BitmapIndex::Declared => manifest_capnp::BitmapIndex::Declared,
@@ -87,6 +88,26 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         let mut columns = out.init_columns(key.columns.len() as u32);
         key.columns.iter().enumerate().for_each(|(i, ordinal)| columns.set(i as u32, *ordinal));
     }
+}
+
+/// What is stored in place of the declared type of the first column.
+fn kind_marker(kind: TableKind) -> Option<&'static str> {
+    match kind {
+        TableKind::Table => None,
+        TableKind::Sequence { owned: false } => Some("SEQUENCE"),
+        TableKind::Sequence { owned: true } => Some("IDENTITY"),
+    }
+}
+
+/// The inverse of [`kind_marker`]; restores the declared type.
+fn take_kind(first: &mut ColumnDef) -> TableKind {
+    let owned = match first.sql_type.as_str() {
+        "SEQUENCE" => false,
+        "IDENTITY" => true,
+        _ => return TableKind::Table,
+    };
+    "BIGINT".clone_into(&mut first.sql_type);
+    TableKind::Sequence { owned }
 }
 
 fn stored_state(state: TableState) -> manifest_capnp::TableState {
@@ -137,7 +158,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
         from.get_former_names()?.iter().map(|name| Ok(name?.to_string()?)).collect::<capnp::Result<Vec<String>>>()?;
     let (state, identity) = (read_state(from.get_state()?), from.get_identity());
     let mut layout =
-        Layout { columns: vec![], next: from.get_next_column(), version: from.get_version(), former_names, state, identity };
+        Layout { next: from.get_next_column(), version: from.get_version(), former_names, state, identity, ..Layout::default() };
     for column in from.get_columns()? {
         let ty = match read_type(column.get_type()?) {
             Ok(ty) => ty,
@@ -158,6 +179,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
             layout.columns.push(StoredColumn { number: column.get_number(), initial, computed, nested_type });
         }
     }
+    layout.kind = columns.first_mut().map(take_kind).unwrap_or_default();
     let def = TableDef {
         name: from.get_name()?.to_string()?,
         columns,
@@ -170,4 +192,26 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
         layout,
     };
     Ok(def.check().map(|()| def).map_err(|e| e.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::DataType;
+
+    use super::*;
+
+    #[test]
+    fn sequences_keep_their_released_encoding() {
+        let declared = |sql_type: &str| {
+            let (name, sql_type) = ("last_value".to_owned(), sql_type.to_owned());
+            let column = ColumnDef { name, ty: DataType::Int64, nullable: false, bitmap_index: BitmapIndex::None, sql_type };
+            TableDef { name: "s".into(), columns: vec![column], ..TableDef::default() }
+        };
+        for (marker, owned) in [("SEQUENCE", false), ("IDENTITY", true)] {
+            let released = encode_definition(&declared(marker));
+            let sequence = declared("BIGINT").with_kind(TableKind::Sequence { owned });
+            assert_eq!(encode_definition(&sequence), released);
+            assert_eq!(decode_definition(&released).unwrap(), sequence);
+        }
+    }
 }

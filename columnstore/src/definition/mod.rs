@@ -5,6 +5,7 @@ mod cast;
 pub(crate) mod codec;
 pub(crate) mod computed;
 pub(crate) mod conform;
+pub(crate) mod kind;
 pub(crate) mod schema_change;
 
 use std::sync::Arc;

@@ -3,9 +3,6 @@
 use super::TableDef;
 use crate::{Error, Result};
 
-/// Part of the internal names of temporary and staged tables.
-pub const HIDDEN_MARK: char = '\u{1}';
-
 /// The part that a table has in a running DDL statement. Recovery drops staged tables and makes the others live again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TableState {

@@ -9,7 +9,7 @@ use stoa_columnstore::TableDef;
 use stoa_engine::{Error, FileTables, Result, Rows, renamed};
 use stoa_exec::context::profile::Profile;
 use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, LeafBatches, QueryContext, ReadLeaves};
-use stoa_plan::names::{Reads, parted, qualified, relative};
+use stoa_plan::names::{Reads, TableName, qualified, relative};
 use stoa_plan::{Query, SubplanKind};
 use stoa_rpc::session::StatementOutcome;
 
@@ -26,8 +26,8 @@ impl Cluster {
 
     /// The database that a name is of and the plain name there; `None`: this one.
     pub(super) fn elsewhere<'n>(&self, name: &'n str) -> Option<(Cluster, &'n str)> {
-        match parted(name) {
-            (Some(database), table) if database != self.database => Some((self.on(database), table)),
+        match TableName::decode(name) {
+            TableName { database: Some(database), table } if database != self.database => Some((self.on(database), table)),
             _ => None,
         }
     }
@@ -67,7 +67,7 @@ impl Cluster {
 
 /// A definition as it is in its own database.
 pub(super) fn plain(def: &TableDef) -> TableDef {
-    renamed(def, &|name| parted(name).1.to_owned())
+    renamed(def, &|name| TableName::decode(name).table.to_owned())
 }
 
 struct SeenRows {
@@ -113,14 +113,14 @@ impl<'a> QueryOnDatabases<'a> {
         let timestamp = within.map_or_else(|| shared.clock.tick(), Participants::timestamp);
         let mut all = BTreeMap::new();
         for scan in query.scans() {
-            let name = parted(&scan.table).0;
+            let name = scan.name().database;
             if all.contains_key(&name.map(str::to_owned)) {
                 continue;
             }
             let mut database = name.map_or_else(|| Ok(home.clone()), |name| shared.admin.database(name))?;
             let within = within.filter(|within| within.is_on(&database.name));
-            let is_one = query.scans().iter().all(|scan| parted(&scan.table).0 == name);
-            let shards = query.scans().iter().any(|scan| parted(&scan.table).0 == name && !scan.reference);
+            let is_one = query.scans().iter().all(|scan| scan.name().database == name);
+            let shards = query.scans().iter().any(|scan| scan.name().database == name && !scan.reference);
             let read = match (shards, is_one && within.is_none()) {
                 (false, _) => Some(Default::default()),
                 (true, true) => routing::partitions_read(query, database.masters.len()),
@@ -171,7 +171,7 @@ impl<'a> QueryOnDatabases<'a> {
         for plan in fragment.query.plans_mut().into_iter().filter(|_| database.is_some()) {
             plan.walk_mut(&mut |node| {
                 if let stoa_plan::Node::Scan(scan) = &mut node.node {
-                    scan.table = parted(&scan.table).1.to_owned();
+                    scan.table = scan.name().table.to_owned();
                 }
             });
         }

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stoa_catalog::{Privilege, Scope};
-use stoa_engine::{ClusterStore, Error, Outcome, Result, SequenceAccess, Store, count, is_temporary};
+use stoa_engine::{ClusterStore, Error, Outcome, Result, SequenceAccess, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
+use stoa_plan::names::has_reserved_character;
 use stoa_rpc::peer::ForLeader;
 use stoa_sql::{SessionNames, Statement};
 
@@ -39,7 +40,10 @@ impl ClusterStore for Cluster {
 
     fn check_internal_names(&self, sql: &str) -> Result<()> {
         let is_exempt = || self.principal.is_forwarded() || self.auth().may(Privilege::Cluster, &Scope::Everywhere);
-        if !is_temporary(sql) || is_exempt() || !stoa_sql::identifiers(sql)?.iter().any(|name| is_temporary(name)) {
+        if !has_reserved_character(sql)
+            || is_exempt()
+            || !stoa_sql::identifiers(sql)?.iter().any(|name| has_reserved_character(name))
+        {
             return Ok(());
         }
         Err(Error::Denied("identifiers that contain U+0001 are reserved for temporary tables".into()))

@@ -7,7 +7,7 @@ use stoa_engine::{Error, FileTables, Result};
 use stoa_exec::{
     CancelToken, ExternalTable, Fragments, Profile, Progress, QueryContext, Relay, ResultSink, Tables, stream_query,
 };
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 use stoa_plan::{Query, Scan};
 use stoa_rpc::{Cause, Failure, FailureKind};
 
@@ -69,7 +69,7 @@ impl Shared {
         let Error::Node(failure @ Failure { cause: Cause::NoTable, .. }) = error else { return error };
         self.admin.catch_up(0);
         let may_have_moved = |scan: &Scan| {
-            let (database, table) = parted(&scan.table);
+            let TableName { database, table } = scan.name();
             let database = self.admin.database(database.unwrap_or(&home.name)).ok();
             let def = database.as_ref().and_then(|database| database.tables.get(&table.to_lowercase()));
             !scan.is_external() && def.is_none_or(|def| def.identity() != 0 || !def.former_names().is_empty())

@@ -4,10 +4,10 @@
 //! again and retries. So a change is never seen in part, even if the leader dies before it reaches every leaf.
 
 use stoa_catalog::{Catalog, CatalogError, Command, Definition};
-use stoa_columnstore::{HIDDEN_MARK, SchemaChange, TableDef, TableState, TableVersion};
+use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
 use stoa_engine::{Error, Result, Store, renamed_change};
 use stoa_exec::CancelToken;
-use stoa_plan::names::parted;
+use stoa_plan::names::{LocalName, TableName};
 use stoa_rpc::leaf::Change;
 
 use super::Cluster;
@@ -29,7 +29,7 @@ impl Cluster {
         for (home, change) in &changes {
             match change {
                 SchemaChange::Alter { table, def } if table.name != def.name && home.state(table) == TableState::Renaming => {
-                    let aside = TableDef { name: format!("{HIDDEN_MARK}{}", def.identity()), ..def.clone() };
+                    let aside = TableDef { name: LocalName::Displaced(&def.identity().to_string()).encode(), ..def.clone() };
                     let aside = aside.succeeding(&table.name, version);
                     // Leaves find it by its identity, and its former names may belong to other tables now.
                     let mut renamed = def.clone().succeeding(&def.name, version + 1);
@@ -47,16 +47,20 @@ impl Cluster {
     }
 
     fn place(&self, change: &SchemaChange) -> Result<Placed> {
-        let database = parted(change.name()).0.unwrap_or(&self.database);
-        if change.redefined().is_some_and(|(_, def)| parted(&def.name).0.unwrap_or(&self.database) != database) {
+        let database = TableName::decode(change.name()).database.unwrap_or(&self.database);
+        if change.redefined().is_some_and(|(_, def)| TableName::decode(&def.name).database.unwrap_or(&self.database) != database)
+        {
             return Err(Error::Invalid(format!(
                 "table '{}': moving a table to another database is not supported in a cluster",
                 change.name()
             )));
         }
         let home = self.on(database);
-        let change =
-            if database == self.database { change.clone() } else { renamed_change(change, &|name| parted(name).1.to_owned()) };
+        let change = if database == self.database {
+            change.clone()
+        } else {
+            renamed_change(change, &|name| TableName::decode(name).table.to_owned())
+        };
         let is_stale = |table: &&TableVersion| home.table(&table.name).is_none_or(|now| now.version() != table.version);
         if let Some(stale) = change.tables().find(is_stale) {
             return Err(stoa_columnstore::Error::Altered(stale.name.clone()).into());

@@ -20,7 +20,7 @@ use stoa_columnstore::{Clock, RowNames, TableDef, conform, partition_of_address}
 use stoa_engine::{Error, FileTables, Result, Transaction, is_temporary};
 use stoa_exec::{CancelToken, Profile, Progress, ResultSink};
 use stoa_plan::Query;
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{LeafTransaction, Load, NumberedRows, REFERENCE, TransactionSetup};
 use stoa_rpc::{Failure, FailureKind, LeafPool};
@@ -177,9 +177,9 @@ impl ClusterTransaction {
     }
 
     fn def(&self, table: &str) -> Result<Arc<TableDef>> {
-        let own = match parted(table) {
-            (None, _) if self.home.name == self.database().name => table,
-            (Some(database), own) if database == self.database().name => own,
+        let own = match TableName::decode(table) {
+            TableName { database: None, .. } if self.home.name == self.database().name => table,
+            TableName { database: Some(database), table: own } if database == self.database().name => own,
             _ => return Err(one_database(table)),
         };
         let find = |database: &Database| database.tables.get(&own.to_lowercase()).cloned();

@@ -1,7 +1,7 @@
 //! The databases of a data directory.
 //!
 //! Tables of the first one, `stoa`, are kept under their plain names, as in directories from before there were others; those of another
-//! one under names that begin with it. A view without a name keeps a database that has no tables.
+//! one under names that begin with it. Each of these databases has an entry, [`LocalName::Database`], which is stored among the views.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::{Computed, Database, SchemaChange, TableDef, TableVersion};
 use stoa_error::Cause;
-use stoa_plan::names::{parted, qualified};
+use stoa_plan::names::{LocalName, TableName, qualified};
 
 use crate::{Error, Result};
 
@@ -65,34 +65,34 @@ impl Names {
 
     /// The name under which a table is kept.
     pub fn kept<'n>(&self, name: &'n str) -> Cow<'n, str> {
-        match parted(name) {
-            (Some(FIRST), table) => Cow::Borrowed(table),
-            (Some(_), _) => Cow::Borrowed(name),
-            (None, _) if &*self.home == FIRST => Cow::Borrowed(name),
-            (None, _) => Cow::Owned(qualified(&self.home, name)),
+        match TableName::decode(name) {
+            TableName { database: Some(FIRST), table } => Cow::Borrowed(table),
+            TableName { database: Some(_), .. } => Cow::Borrowed(name),
+            _ if &*self.home == FIRST => Cow::Borrowed(name),
+            _ => Cow::Owned(qualified(&self.home, name)),
         }
     }
 
     /// The name that sessions have for a table that is kept under `name`.
     pub fn seen(&self, name: &str) -> String {
-        let (database, table) = parted(name);
+        let TableName { database, table } = TableName::decode(name);
         let database = database.unwrap_or(FIRST);
         if *database == *self.home { table.to_owned() } else { qualified(database, table) }
     }
 
     /// The name of a table of the home, that is kept under `name`.
     pub fn own<'n>(&self, name: &'n str) -> Option<&'n str> {
-        let (database, table) = parted(name);
-        (*database.unwrap_or(FIRST) == *self.home && !table.is_empty()).then_some(table)
+        let TableName { database, table } = TableName::decode(name);
+        (*database.unwrap_or(FIRST) == *self.home && LocalName::decode(table) != LocalName::Database).then_some(table)
     }
 
     pub fn kept_def(&self, def: TableDef) -> TableDef {
-        let is_kept = &*self.home == FIRST && parted(&def.name).0.is_none();
+        let is_kept = &*self.home == FIRST && TableName::decode(&def.name).database.is_none();
         if is_kept { def } else { renamed(&def, &|name| self.kept(name).into_owned()) }
     }
 
     pub fn seen_def(&self, def: &Arc<TableDef>) -> Arc<TableDef> {
-        let is_plain = &*self.home == FIRST && parted(&def.name).0.is_none();
+        let is_plain = &*self.home == FIRST && TableName::decode(&def.name).database.is_none();
         if is_plain { def.clone() } else { Arc::new(renamed(def, &|name| self.seen(name))) }
     }
 }
@@ -100,17 +100,26 @@ impl Names {
 /// The databases of a directory, in lower case.
 pub(crate) fn all(database: &Database) -> BTreeSet<String> {
     let tables = database.tables();
-    let tables = tables.iter().filter_map(|table| parted(table.name()).0.map(str::to_owned));
-    let views = database.views().into_iter().filter_map(|(name, _)| parted(&name).0.map(str::to_owned));
+    let tables = tables.iter().filter_map(|table| TableName::decode(table.name()).database.map(str::to_owned));
+    let views = database.views().into_iter().filter_map(|(name, _)| TableName::decode(&name).database.map(str::to_owned));
     tables.chain(views).chain([FIRST.to_owned()]).collect()
 }
 
 /// The database of a name must be there.
 pub(crate) fn check(database: &Database, kept: &str) -> Result<()> {
-    match parted(kept).0 {
+    match TableName::decode(kept).database {
         Some(name) if !all(database).contains(name) => Err(missing(name)),
         _ => Ok(()),
     }
+}
+
+/// Keeps statements on views away from the entry of a database.
+pub(crate) fn check_view_name(kept: &str) -> Result<()> {
+    let name = TableName::decode(kept);
+    if name.database.is_some() && name.local() == LocalName::Database {
+        return Err(Error::Invalid("a view needs a name".into()));
+    }
+    Ok(())
 }
 
 pub(crate) fn missing(name: &str) -> Error {
@@ -128,7 +137,7 @@ pub(crate) fn create(database: &Arc<Database>, name: &str, if_not_exists: bool) 
     if name.trim().is_empty() || name.contains(char::is_control) || name.eq_ignore_ascii_case("information_schema") {
         return Err(Error::Invalid(format!("invalid database name {name:?}")));
     }
-    database.create_view(&qualified(name, ""), "SELECT 1", true)?;
+    database.create_view(&qualified(name, &LocalName::Database.encode()), "SELECT 1", true)?;
     Ok(format!("database {name} created"))
 }
 
@@ -143,7 +152,7 @@ pub(crate) fn drop(database: &Arc<Database>, name: &str, if_exists: bool) -> Res
             "cannot drop the default database '{FIRST}' of a data directory: DROP its tables instead"
         )));
     }
-    let is_of = |kept: &str| parted(kept).0 == Some(&key);
+    let is_of = |kept: &str| TableName::decode(kept).database == Some(&key);
     let tables = database.tables().into_iter().map(|table| SchemaChange::Drop(table.def.table_version()));
     let views = database.views().into_iter().map(|(view, _)| SchemaChange::DropView(view));
     database.commit_schema(&tables.chain(views).filter(|change| is_of(change.name())).collect::<Vec<_>>())?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use stoa_columnstore::{SchemaChange, TableDef, TableState};
 use stoa_exec::CancelToken;
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 
 use crate::{Result, Store, existing, wait};
 
@@ -61,7 +61,7 @@ impl Drop for DdlGuard<'_> {
 }
 
 fn key(store: &dyn Store, name: &str) -> Key {
-    let (database, table) = parted(name);
+    let TableName { database, table } = TableName::decode(name);
     (database.unwrap_or(store.database_name()).to_owned(), table.to_lowercase())
 }
 

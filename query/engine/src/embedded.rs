@@ -19,7 +19,7 @@ use stoa_sql::Optimize;
 
 use crate::databases::{self, Names};
 use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
-use crate::session::{PlanBasis, Plans, Sequences, is_temporary, repair_interrupted_ddl};
+use crate::session::{PlanBasis, Plans, Sequences, repair_interrupted_ddl};
 use crate::{Error, FileTables, History, NodeRows, Outcome, Result, Rows, Store, Transaction, admin, information_schema};
 
 /// One data directory, and the threads and the memory that queries over it may use.
@@ -92,7 +92,7 @@ impl Embedded {
             repair_interrupted_ddl(&home)?;
         }
         // Those of sessions that ended with their process.
-        for table in store.database.tables().iter().filter(|table| is_temporary(table.name())) {
+        for table in store.database.tables().iter().filter(|table| table.def.is_temporary()) {
             store.database.drop_table(table.name(), true)?;
         }
         Ok(store)
@@ -151,6 +151,7 @@ impl Store for Embedded {
 
     fn view(&self, name: &str) -> Option<String> {
         let name = self.names.kept(name);
+        databases::check_view_name(&name).ok()?;
         self.database.views().into_iter().find(|(view, _)| view.eq_ignore_ascii_case(&name)).map(|(_, text)| text)
     }
 
@@ -191,6 +192,7 @@ impl Store for Embedded {
     fn create_view(&self, name: &str, sql: &str, or_replace: bool) -> Result<()> {
         let name = self.names.kept(name);
         databases::check(&self.database, &name)?;
+        databases::check_view_name(&name)?;
         Ok(self.database.create_view(&name, sql, or_replace)?)
     }
 
@@ -285,6 +287,7 @@ impl Store for Embedded {
             .iter()
             .filter_map(SchemaChange::redefined)
             .try_for_each(|(_, def)| databases::check(&self.database, &def.name))?;
+        changes.iter().try_for_each(|change| databases::check_view_name(change.name()))?;
         Ok(self.database.commit_schema(&changes)?)
     }
 

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::ExternalTable;
 use stoa_files::{Cancel, Files, Note, Options, SharedTable, write_share};
-use stoa_plan::{DataType, EXTERNAL, ON_LEAVES, Query, StatisticsSource, TableStatistics};
+use stoa_plan::names::LocalName;
+use stoa_plan::{DataType, Query, ScanSource, StatisticsSource, TableStatistics};
 use stoa_sql::{
     Catalog, CatalogEntry, FileOptions, FileTable, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted,
 };
 
 use crate::file_access::FileAccess;
-use crate::given_tables::SCAN_SUFFIX;
 use crate::session::{View, sql_type_name};
 use crate::{Error, GivenTable, Result, Session, Store};
 
@@ -167,7 +167,8 @@ impl FileTables {
 
     /// The given table that a scan names.
     fn scanned(&self, name: &str) -> Option<&GivenTable> {
-        self.given(name.strip_suffix(SCAN_SUFFIX)?)
+        let LocalName::Given(name) = LocalName::decode(name) else { return None };
+        self.given(name)
     }
 
     /// The rows of the table of a name, if it is one of these.
@@ -201,14 +202,14 @@ impl Catalog for WithFiles<'_> {
     fn table(&self, name: &str) -> Option<TableInfo> {
         // On a cluster their rows are where the statement is, unless leaves read them.
         let opened = self.files.opened(name);
-        let revision = match self.view.store.cluster() {
-            Some(_) if opened.is_some_and(|table| table.shared.is_some()) => ON_LEAVES,
-            Some(_) => EXTERNAL,
-            None => 0,
+        let source = match self.view.store.cluster() {
+            Some(_) if opened.is_some_and(|table| table.shared.is_some()) => ScanSource::LeafFiles,
+            Some(_) => ScanSource::Coordinator,
+            None => ScanSource::Latest,
         };
         let Some(Opened { files, .. }) = opened else { return Catalog::table(&self.view, name) };
         let column = |(name, ty): &(String, DataType)| TableColumn::plain(name, *ty, true);
-        let columns = files.columns().iter().map(column).collect();
+        let (columns, revision) = (files.columns().iter().map(column).collect(), source.encode());
         Some(TableInfo { name: name.to_owned(), columns, shard_key: vec![], unique_keys: vec![], reference: false, revision })
     }
 
@@ -225,8 +226,8 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn temporary_relation(&self, name: &str) -> Option<CatalogEntry> {
-        let revision = if self.view.store.cluster().is_some() { EXTERNAL } else { 0 };
-        let given = self.files.given(name).map(|given| CatalogEntry::Table(given.info(revision)));
+        let source = if self.view.store.cluster().is_some() { ScanSource::Coordinator } else { ScanSource::Latest };
+        let given = self.files.given(name).map(|given| CatalogEntry::Table(given.info(source)));
         given.or_else(|| self.session.temporary_relation(&self.view, name))
     }
 

@@ -8,14 +8,12 @@ use arrow::datatypes::{Field, Schema};
 use arrow::error::ArrowError;
 use stoa_exec::{ExternalRows, ExternalTable};
 use stoa_files::taken;
-use stoa_plan::{DataType, TableStatistics};
+use stoa_plan::names::LocalName;
+use stoa_plan::{DataType, ScanSource, TableStatistics};
 use stoa_sql::{TableColumn, TableInfo};
 
 /// Rows that a worker takes at once.
 const MORSEL: usize = 1 << 16;
-
-/// Ends the name of a given table in a plan, which may also scan the stored table of the same name.
-pub(crate) const SCAN_SUFFIX: char = '\u{1}';
 
 /// A table that only the statement sees with which it is given. It hides one of the store with the same name.
 #[derive(Clone)]
@@ -48,11 +46,11 @@ impl GivenTable {
         Ok(GivenTable { name, columns, rows: Arc::new(Morsels(morsels.into())), count: Some(count) })
     }
 
-    pub(crate) fn info(&self, revision: u64) -> TableInfo {
+    pub(crate) fn info(&self, source: ScanSource) -> TableInfo {
         let column = |(name, ty): &(String, DataType)| TableColumn::plain(name, *ty, true);
         let columns = self.columns.iter().map(column).collect();
-        let name = format!("{}{SCAN_SUFFIX}", self.name);
-        TableInfo { name, columns, shard_key: vec![], unique_keys: vec![], reference: false, revision }
+        let name = LocalName::Given(&self.name).encode();
+        TableInfo { name, columns, shard_key: vec![], unique_keys: vec![], reference: false, revision: source.encode() }
     }
 
     pub(crate) fn statistics(&self) -> Option<TableStatistics> {

@@ -17,6 +17,7 @@ mod encode_node;
 mod hostile_tests;
 #[cfg(test)]
 mod round_trip_tests;
+pub(crate) mod scan_source;
 mod statistics;
 #[cfg(test)]
 mod strategy;

@@ -12,8 +12,8 @@ use hashbrown::HashMap;
 use crate::distribute::shared::keeps;
 use crate::distribute::sorted_below;
 use crate::{
-    Aggregate, AggregateCall, ColumnId, ExchangeKind, Expr, Field, Join, JoinKind, Node, NodeId, Phase, Plan, Query, Scan, Side,
-    SortKey, Subplan, SubplanKind,
+    Aggregate, AggregateCall, ColumnId, ExchangeKind, Expr, Field, Join, JoinKind, Node, NodeId, Phase, Plan, Query, Scan,
+    ScanSource, Side, SortKey, Subplan, SubplanKind,
 };
 
 /// The names of a query's columns. A name that several columns have is followed by the column's number.
@@ -168,11 +168,11 @@ impl Names {
 
     fn scan(&self, scan: &Scan) -> (String, Vec<String>) {
         let columns = joined(scan.columns.iter().map(|c| self.column(c.field.id)));
-        let kind = match scan {
-            scan if scan.reference => " (reference)",
-            scan if scan.is_on_leaves() => " (files, read by the leaves)",
-            scan if scan.is_external() => " (read by the coordinator)",
-            _ => "",
+        let kind = match scan.source() {
+            _ if scan.reference => " (reference)",
+            ScanSource::LeafFiles => " (files, read by the leaves)",
+            ScanSource::Coordinator => " (read by the coordinator)",
+            ScanSource::Latest | ScanSource::Stored { .. } => "",
         };
         let mut lines = Vec::new();
         if !scan.filters.is_empty() {

@@ -3,7 +3,14 @@
 //! One tree serves all stages. The front end emits the logical nodes; the optimizer fills the physical fields (build side, run-time
 //! filters, estimates); [`crate::distribute`] adds [`Node::Exchange`] and splits aggregates into [`Phase`]s.
 
+mod join;
+mod scan;
+
 use crate::{AggregateCall, DataType, Expr, Generate, Window};
+
+pub use crate::codec::scan_source::{EXTERNAL, ON_LEAVES};
+pub use join::{Join, JoinKind, Side};
+pub use scan::{ROW_ADDRESS, Scan, ScanColumn, ScanSource};
 
 /// Names a column within one [`Query`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -160,60 +167,6 @@ pub enum Node {
     },
 }
 
-/// Reads a table.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Scan {
-    /// Table name as the catalog knows it.
-    pub table: String,
-    /// Columns to produce.
-    pub columns: Vec<ScanColumn>,
-    /// Conjuncts over columns of this table; ids are those of `columns` or of `filter_columns`.
-    pub filters: Vec<Expr>,
-    /// Columns that only `filters` and `runtime_filters` read; they are not produced.
-    pub filter_columns: Vec<ScanColumn>,
-    /// Run-time filters that may be applied if they are ready when the scan starts; results are right without them.
-    pub runtime_filters: Vec<(FilterId, ColumnId)>,
-    /// Whether the table is a REFERENCE table: a copy on every leaf, so that each fragment may read it whole.
-    pub reference: bool,
-    /// The columns of the table's shard key, as ordinals.
-    pub shard_key: Vec<u32>,
-    /// Names the definition of the table that the ordinals are of; 0: whichever is there.
-    pub revision: u64,
-}
-
-/// The revision of a table whose rows are where the statement is, and in no storage: the merging fragment of a cluster reads it.
-pub const EXTERNAL: u64 = u64::MAX;
-
-/// The revision of a table whose rows are in files that the leaves of a cluster read, each its share. No table in storage has it: a leaf without
-/// a share refuses the scan.
-pub const ON_LEAVES: u64 = u64::MAX - 1;
-
-impl Scan {
-    /// Whether it reads a table whose rows are where the statement is.
-    #[must_use]
-    pub fn is_external(&self) -> bool {
-        self.revision == EXTERNAL
-    }
-
-    /// Whether it reads files on the leaves.
-    #[must_use]
-    pub fn is_on_leaves(&self) -> bool {
-        self.revision == ON_LEAVES
-    }
-}
-
-/// The address of a row in its table, as an ordinal of a scan: a UInt64 that UPDATE and DELETE name their rows by.
-pub const ROW_ADDRESS: u32 = u32::MAX;
-
-/// A column that a scan reads.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ScanColumn {
-    /// Position in the table, or [`ROW_ADDRESS`].
-    pub ordinal: u32,
-    /// Output column.
-    pub field: Field,
-}
-
 /// Literal rows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Values {
@@ -246,89 +199,6 @@ pub struct Recursive {
     pub fields: Vec<Field>,
     /// `UNION`: a row that has been there is left out.
     pub distinct: bool,
-}
-
-/// Joins `left` and `right`.
-///
-/// Output columns: all of both sides, in the order left, right; for semi and anti joins those of the left (right) side only; for
-/// mark joins those of the left side and the mark.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Join {
-    /// Kind, as seen from the left.
-    pub kind: JoinKind,
-    /// Left input.
-    pub left: Plan,
-    /// Right input.
-    pub right: Plan,
-    /// Equalities `left expression = right expression`; of one type each.
-    pub on: Vec<(Expr, Expr)>,
-    /// Whether NULL equals NULL in `on` (INTERSECT, EXCEPT, IS NOT DISTINCT FROM).
-    pub null_equals_null: bool,
-    /// What else must hold for a pair; over columns of both sides.
-    pub residual: Option<Expr>,
-    /// Which side is built into a table; the other probes it. The optimizer chooses.
-    pub build: Side,
-    /// Run-time filters over the build side's keys that are published when the build is complete: filter and index into `on`.
-    pub publishes: Vec<(FilterId, u32)>,
-}
-
-/// The kinds of join.
-#[derive(Clone, Debug, PartialEq)]
-pub enum JoinKind {
-    /// Matching pairs.
-    Inner,
-    /// Pairs, and left rows without a match.
-    Left,
-    /// Pairs, and right rows without a match.
-    Right,
-    /// Pairs, and rows of either side without a match.
-    Full,
-    /// Left rows with a match.
-    LeftSemi,
-    /// Left rows without a match.
-    LeftAnti,
-    /// Right rows with a match.
-    RightSemi,
-    /// Right rows without a match.
-    RightAnti,
-    /// Every left row with a boolean: whether it has a match (`IN`, `EXISTS` under `OR`). NULL where SQL's `IN` is NULL.
-    LeftMark(Field),
-}
-
-impl JoinKind {
-    /// The side that is only searched for a match: none of its columns is in the output.
-    pub(crate) fn searched(&self) -> Option<Side> {
-        match self {
-            JoinKind::LeftSemi | JoinKind::LeftAnti | JoinKind::LeftMark(_) => Some(Side::Right),
-            JoinKind::RightSemi | JoinKind::RightAnti => Some(Side::Left),
-            JoinKind::Inner | JoinKind::Left | JoinKind::Right | JoinKind::Full => None,
-        }
-    }
-
-    /// Whether the columns of a side are NULL where a row of the other one has no match.
-    pub(crate) fn pads(&self, side: Side) -> bool {
-        matches!((self, side), (JoinKind::Full, _) | (JoinKind::Left, Side::Right) | (JoinKind::Right, Side::Left))
-    }
-}
-
-/// One side of a join.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Side {
-    /// The left input.
-    Left,
-    /// The right input.
-    Right,
-}
-
-impl Side {
-    /// The side that this one is joined with.
-    #[must_use]
-    pub fn other(self) -> Side {
-        match self {
-            Side::Left => Side::Right,
-            Side::Right => Side::Left,
-        }
-    }
 }
 
 /// Groups and aggregates. Output columns: the keys, the grouping id if any, then the aggregates (in [`Phase::Partial`]: the keys
@@ -470,47 +340,6 @@ impl Plan {
             Node::Recursive(recursive) => recursive.fields.clone(),
             Node::Union { fields, .. } => fields.clone(),
             Node::Window(window) => window.fields(),
-        }
-    }
-}
-
-impl Join {
-    /// One of its inputs.
-    #[must_use]
-    pub fn side(&self, side: Side) -> &Plan {
-        if side == Side::Left { &self.left } else { &self.right }
-    }
-
-    /// The expressions of one side in its equalities.
-    pub(crate) fn keys(&self, side: Side) -> impl Iterator<Item = &Expr> {
-        self.on.iter().map(move |(left, right)| if side == Side::Left { left } else { right })
-    }
-
-    /// One of its inputs, mutable.
-    pub fn side_mut(&mut self, side: Side) -> &mut Plan {
-        if side == Side::Left { &mut self.left } else { &mut self.right }
-    }
-
-    /// The output columns, in order.
-    #[must_use]
-    pub fn fields(&self) -> Vec<Field> {
-        let nullable = |mut fields: Vec<Field>, yes: bool| {
-            fields.iter_mut().for_each(|f| f.nullable |= yes);
-            fields
-        };
-        match &self.kind {
-            JoinKind::LeftSemi | JoinKind::LeftAnti => self.left.fields(),
-            JoinKind::RightSemi | JoinKind::RightAnti => self.right.fields(),
-            JoinKind::LeftMark(mark) => {
-                let mut fields = self.left.fields();
-                fields.push(mark.clone());
-                fields
-            }
-            JoinKind::Inner | JoinKind::Left | JoinKind::Right | JoinKind::Full => {
-                let mut fields = nullable(self.left.fields(), self.kind.pads(Side::Left));
-                fields.extend(nullable(self.right.fields(), self.kind.pads(Side::Right)));
-                fields
-            }
         }
     }
 }

@@ -1,40 +1,31 @@
-//! Names of tables of several databases, each as one text.
+//! Table names in plans, and the databases that a plan reads.
 //!
-//! A table has its plain name in sessions on its database. Elsewhere the database stands before it, parted by a character that no
-//! text has by accident.
+//! Names are relative to the session: only those of other databases are qualified.
 
-use std::borrow::Cow;
+pub use stoa_schema::names::{LocalName, TableName, has_reserved_character, shown, without_tags};
 
 use crate::{Node, Plan, Query, Scan};
-
-/// Stands between the database and the table.
-const MARK: char = '\u{2}';
 
 /// The name of a table of another database.
 #[must_use]
 pub fn qualified(database: &str, table: &str) -> String {
-    format!("{}{MARK}{table}", database.to_lowercase())
+    TableName { database: Some(&database.to_lowercase()), table }.encode()
 }
 
-/// The database that a name has, and the plain name.
+/// [`TableName::decode`] as a pair.
 #[must_use]
 pub fn parted(name: &str) -> (Option<&str>, &str) {
-    name.split_once(MARK).map_or((None, name), |(database, table)| (Some(database), table))
+    let TableName { database, table } = TableName::decode(name);
+    (database, table)
 }
 
 /// The name of a table in sessions on `database`.
 #[must_use]
 pub fn relative<'n>(name: &'n str, database: &str) -> &'n str {
-    match parted(name) {
-        (Some(own), table) if own == database => table,
+    match TableName::decode(name) {
+        TableName { database: Some(own), table } if own == database => table,
         _ => name,
     }
-}
-
-/// A text with such names, for people.
-#[must_use]
-pub fn shown(text: &str) -> Cow<'_, str> {
-    if text.contains(MARK) { Cow::Owned(text.replace(MARK, ".")) } else { Cow::Borrowed(text) }
 }
 
 /// The databases whose tables a plan reads without an exchange between.
@@ -53,7 +44,7 @@ impl<'p> Reads<'p> {
     #[must_use]
     pub fn of(plan: &'p Plan) -> Reads<'p> {
         match &plan.node {
-            Node::Scan(scan) => Reads::One(parted(&scan.table).0),
+            Node::Scan(scan) => Reads::One(scan.name().database),
             Node::Exchange { .. } => Reads::Nothing,
             _ => plan.inputs().into_iter().fold(Reads::Nothing, |found, input| match (found, Reads::of(input)) {
                 (Reads::Nothing, other) | (other, Reads::Nothing) => other,
@@ -81,13 +72,30 @@ impl Query {
     /// Whether it reads tables of other databases than the session's.
     #[must_use]
     pub fn reads_elsewhere(&self) -> bool {
-        self.scans().iter().any(|scan| parted(&scan.table).0.is_some())
+        self.scans().iter().any(|scan| scan.name().database.is_some())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_keep_their_released_spelling() {
+        for (key, database, local, temporary) in [
+            ("t", None, LocalName::Permanent("t"), false),
+            ("d\u{2}t", Some("d"), LocalName::Permanent("t"), false),
+            ("d\u{2}", Some("d"), LocalName::Database, false),
+            ("d\u{2}t\u{1}1f", Some("d"), LocalName::Temporary { name: "t", tag: "1f" }, true),
+            ("t\u{1}1f_id_seq\u{1}2a", None, LocalName::Temporary { name: "t", tag: "1f_id_seq\u{1}2a" }, true),
+            ("\u{1}7", None, LocalName::Displaced("7"), true),
+            ("t\u{1}", None, LocalName::Given("t"), true),
+        ] {
+            let name = TableName::decode(key);
+            assert_eq!((name.database, name.local(), name.is_temporary()), (database, local, temporary));
+            assert_eq!(TableName { database, table: &local.encode() }.encode(), key);
+        }
+    }
 
     #[test]
     fn names_have_a_database_or_none() {

@@ -15,26 +15,53 @@ use crate::{Dialect, SqlError, token};
 #[must_use]
 pub fn table_names(sql: &str) -> Vec<String> {
     let Ok(tokens) = token::tokenize(sql) else { return vec![] };
-    let begins = Level { selects: true, tables: false };
-    let (mut names, mut levels, mut expects) = (Vec::new(), vec![begins], false);
-    for (at, token) in tokens.iter().enumerate() {
-        let before = at.checked_sub(1).map(|before| &tokens[before]);
-        if let (true, Token::Word(word)) = (expects, &token.token)
-            && !is_keyword(&token.token, Keyword::SELECT)
-            && !matches!(tokens.get(at + 1).map(|next| &next.token), Some(Token::LParen | Token::Period))
+    let mut names = Vec::new();
+    for rest in table_positions(&tokens) {
+        if let Token::Word(word) = &rest[0].token
+            && !is_keyword(&rest[0].token, Keyword::SELECT)
+            && !matches!(rest.get(1).map(|next| &next.token), Some(Token::LParen | Token::Period))
         {
-            let name = if word.quote_style.is_some() { word.value.clone() } else { word.value.to_lowercase() };
+            let name = token::fold(&word.value, word.quote_style);
             if !names.contains(&name) {
                 names.push(name);
             }
         }
+    }
+    names
+}
+
+/// Replaces each `database.table` in a query for which `replacement` returns a text. It gets the database in lower case.
+pub fn replace_qualified_tables(sql: &str, mut replacement: impl FnMut(&str, &str) -> Option<String>) -> String {
+    let (tokens, lines) = (token::tokenize(sql).unwrap_or_default(), Lines::new(sql));
+    let (mut replaced, mut end) = (String::new(), 0);
+    for rest in table_positions(&tokens) {
+        if let [first, period, last, ..] = rest
+            && let (Token::Word(database), Token::Period, Token::Word(table)) = (&first.token, &period.token, &last.token)
+            && let Some(before) = sql.get(end..lines.offset(first.span.start))
+            && let Some(text) = replacement(&database.value.to_lowercase(), &token::fold(&table.value, table.quote_style))
+        {
+            replaced.extend([before, &text]);
+            end = lines.offset(last.span.end);
+        }
+    }
+    replaced + sql.get(end..).unwrap_or_default()
+}
+
+/// The remaining tokens, at least one, at each position where a table can begin.
+fn table_positions(tokens: &[TokenWithSpan]) -> Vec<&[TokenWithSpan]> {
+    let begins = Level { selects: true, tables: false };
+    let (mut positions, mut levels, mut expects) = (Vec::new(), vec![begins], false);
+    for (at, token) in tokens.iter().enumerate() {
+        if expects {
+            positions.push(&tokens[at..]);
+        }
         if token.token == Token::SemiColon {
             levels = vec![begins];
         }
-        // MERGE and DELETE have their other tables behind USING.
-        expects = follows_table(token, &mut levels, before) || is_keyword(&token.token, Keyword::USING);
+        // MERGE and DELETE have their other tables after USING.
+        expects = follows_table(token, &mut levels, tokens[..at].last()) || is_keyword(&token.token, Keyword::USING);
     }
-    names
+    positions
 }
 
 /// All identifiers and keywords of a text, without their quotes.

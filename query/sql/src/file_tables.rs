@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 
 use crate::bind::search_path::{MAX_VIEW_DEPTH, Resolved, SearchPath};
 use crate::token::{fold, tokenize_as};
@@ -106,7 +106,7 @@ impl Views<'_> {
         let (dialect, text) = Dialect::of(&text);
         let outside = (self.path, self.depth);
         (self.path, self.depth) = (SearchPath::of_view(temporary), self.depth + 1);
-        self.add_text(tokenize_as(text, dialect)?, parted(&name).0)?;
+        self.add_text(tokenize_as(text, dialect)?, TableName::decode(&name).database)?;
         (self.path, self.depth) = outside;
         Ok(())
     }

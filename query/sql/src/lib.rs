@@ -42,7 +42,7 @@ pub use bind::{
 pub use bind::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue, column_references};
 pub use catalog::{Catalog, CatalogEntry, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
 pub use dialect::Dialect;
-pub use embedding::{Parameter, identifiers, insert_from, parameters, table_names};
+pub use embedding::{Parameter, identifiers, insert_from, parameters, replace_qualified_tables, table_names};
 pub use error::{Location, SqlError};
 pub use file_tables::file_tables;
 pub use literals::literal_rows;

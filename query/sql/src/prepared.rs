@@ -4,6 +4,7 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
+use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Literal, Value};
 
 use crate::parse::{Script, script};
@@ -64,7 +65,7 @@ impl Source<'_> {
 /// # Errors
 /// If the template cannot be parsed.
 pub fn internal_statement(template: &'static str, table: &str, values: &[i64]) -> Result<Statement, SqlError> {
-    let ((database, table), mut values) = (stoa_plan::names::parted(table), values.iter());
+    let (TableName { database, table }, mut values) = (TableName::decode(table), values.iter());
     let name = |name: &str| Token::make_word(name, Some('"'));
     let filled = token::fixed(template)?.into_iter().flat_map(|token| match token.token {
         Token::Placeholder(written) if written == "$table" => {

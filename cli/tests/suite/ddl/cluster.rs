@@ -23,6 +23,10 @@ fn temporary_tables_and_grants_through_a_follower() {
         CREATE TEMPORARY TABLE "table" LIKE temp; DROP TEMPORARY TABLE temp; ROLLBACK; SELECT count(*) AS n FROM t;
         ALTER TABLE "table" ADD "table" INT, RENAME TO "q""x"; CREATE UNIQUE INDEX local ON "q""x" (a); SELECT * FROM "q""x""#;
     assert_eq!(run("root", sql), "s 3 n 0 a,table");
+    let sql = "CREATE DATABASE d2; CREATE TEMPORARY TABLE t AS SELECT 1 AS a; CREATE TEMPORARY TABLE d2.t AS SELECT 20 AS a;
+        CREATE TEMPORARY VIEW v AS SELECT t.a * 300 AS a FROM stoa.t;
+        CREATE TABLE q AS SELECT t.a + o.a + v.a AS a FROM stoa.t, d2.t o, stoa.v; SELECT * FROM q";
+    assert_eq!(run("root", sql), "a 321");
     let sql = "SET TIME ZONE '+02:00'; CREATE TABLE z AS SELECT hour(from_unixtime(0)) AS h; SELECT * FROM z";
     assert_eq!(run("root", sql), "h 2");
     assert_eq!(run("root", "CREATE TABLE n AS SELECT 1 AS a; INSERT INTO n VALUES (NULL); SELECT count(*) AS n FROM n"), "n 2");

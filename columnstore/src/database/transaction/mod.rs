@@ -16,6 +16,7 @@ use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use parking_lot::Mutex;
 use roaring::RoaringTreemap;
+use stoa_schema::names::TableName;
 
 use super::Database;
 use super::head::Head;
@@ -30,7 +31,7 @@ use crate::table::keys::{SoughtKeys, read_rows};
 use crate::table::{OWN_ROWS, Partition, Table};
 use crate::values::sharding::rows_by_partition;
 use crate::values::sizes::joined;
-use crate::{Error, HIDDEN_MARK, Reads, Result, in_memory};
+use crate::{Error, Reads, Result, in_memory};
 use commit_protocol::CommitMode;
 
 /// A transaction. It rolls back when it is dropped without [`Transaction::commit`].
@@ -110,7 +111,7 @@ impl Transaction {
     }
 
     fn adopt(&self, name: &str) -> Option<Arc<Table>> {
-        let newest = name.contains(HIDDEN_MARK).then(|| self.database.table(name))??;
+        let newest = TableName::decode(name).is_temporary().then(|| self.database.table(name))??;
         let mut adopted = self.adopted.lock();
         if let Some(table) = adopted.iter().find(|table| table.id == newest.id) {
             return Some(Arc::clone(table));
@@ -121,7 +122,7 @@ impl Transaction {
 
     /// The changes to commit. Those of a temporary table that the session has dropped are discarded.
     fn pending(&self) -> impl Iterator<Item = (&u64, &TableChanges)> {
-        let is_dropped = |name: &str| name.contains(HIDDEN_MARK) && self.database.table(name).is_none();
+        let is_dropped = |name: &str| TableName::decode(name).is_temporary() && self.database.table(name).is_none();
         self.changed.iter().filter(move |(_, changed)| !is_dropped(changed.table.name()))
     }
 

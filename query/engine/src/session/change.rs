@@ -47,22 +47,27 @@ pub(super) fn within<T>(
 }
 
 pub(super) fn update(session: &Session, update: &Update, cancel: &CancelToken) -> Result<Outcome> {
-    let (def, view) = (session.existing(&update.table)?, session.view());
-    check_assigned(&def, &update.assigned)?;
+    update_table(session, &*session.existing(&update.table)?, update, cancel)
+}
+
+/// Updates a table of any kind.
+pub(super) fn update_table(session: &Session, def: &TableDef, update: &Update, cancel: &CancelToken) -> Result<Outcome> {
+    let view = session.view();
+    check_assigned(def, &update.assigned)?;
     let query =
         CastQuery::shared(session, update.shape().as_ref(), |shape| Ok(stoa_sql::bind_shared_update(update, &view, shape)?))?;
-    let rules = Rules::of(&def);
+    let rules = Rules::of(def);
     let returning = Returning::plan(session, update.returning, None, || Ok(update.bind_returning(&view)?))?;
     let done = within(session, &def.name, cancel, &|transaction| {
-        check_same(transaction, &def)?;
+        check_same(transaction, def)?;
         let run = |plan: &Query| transaction.execute(plan, cancel);
-        let rows = query.run(session, &def, &run)?.batches;
-        let rows = if update.joined { partners::one_of_each(&def, rows)? } else { rows };
+        let rows = query.run(session, def, &run)?.batches;
+        let rows = if update.joined { partners::one_of_each(def, rows)? } else { rows };
         let rows = rules::keep_addressed(rules.as_ref(), session, rows, cancel)?;
         let stored = |addresses: &[u64]| transaction.read(&def.name, addresses);
-        let unchanged = if session.skips_unchanged_rows() { unchanged::count(&def, &rows, stored)? } else { 0 };
+        let unchanged = if session.skips_unchanged_rows() { unchanged::count(def, &rows, stored)? } else { 0 };
         let (updated, rows) = upsert::replace(transaction, &def.name, &rows)?;
-        let returned = returning.as_ref().map(|returning| returning.run(session, &def, &rows, cancel)).transpose()?;
+        let returned = returning.as_ref().map(|returning| returning.run(session, def, &rows, cancel)).transpose()?;
         session.set_updated_rows(updated, unchanged);
         Ok((format!("{} updated", count(updated, "row")), returned))
     })?;

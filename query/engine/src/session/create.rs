@@ -6,6 +6,7 @@ use stoa_exec::{CancelToken, ResultSink};
 use stoa_plan::{DataType, Field, Query};
 use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText};
 
+use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
 use super::{Session, ddl, expressions, sequences, streamed};
 use crate::{Error, Result, Rows, count};
@@ -102,7 +103,7 @@ fn publish(
     sequences::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| sequences::check_exists(store, name))?;
     let replaced = store.table(&create.name).filter(|_| create.or_replace);
     if let Some(replaced) = &replaced {
-        ddl::check_not_sequence(replaced)?;
+        Operation::Drop.check(replaced)?;
         let is_unused = |name: &&str| !sequences::sequences_of(&def).any(|used| same_name(used, name));
         sequences::sequences_of(replaced)
             .filter(is_unused)

@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 
 use stoa_error::Failure;
-use stoa_plan::names::{relative, shown};
+use stoa_plan::names::{relative, shown, without_tags};
 use stoa_sql::{SqlError, Statement};
 
-use super::{Session, temporary};
+use super::Session;
 use crate::{Error, Result};
 
 impl Session {
@@ -60,7 +60,7 @@ impl Session {
 
 /// A message with the names of tables that people know.
 pub(super) fn visible(message: &str) -> String {
-    shown(&temporary::visible(message)).into_owned()
+    shown(&without_tags(message)).into_owned()
 }
 
 /// An error with the names of tables that people know.

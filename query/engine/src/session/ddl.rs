@@ -7,15 +7,15 @@ use arrow::array::{Array, ArrayRef, RecordBatch, StringViewArray};
 use stoa_columnstore::{BitmapIndex, Check, ColumnDef, Computed, SchemaChange, TableDef, UniqueKey};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Literal};
 use stoa_sql::{CreateTable, Optimize, QueryText, Statement};
 
+use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::sequences::{self, is_sequence};
-use super::{Outcome, Session, expressions, is_listed};
+use super::{Outcome, Session, expressions, is_listed, sequences};
 use crate::file_tables::WithFiles;
-use crate::{Error, Result, Store, existing};
+use crate::{Error, Result, Store};
 
 /// Clauses that are left out become notes. Those that change what texts equal are errors but for clients of MySQL.
 pub(super) fn check_ignored(session: &Session, create: &CreateTable) -> Result<()> {
@@ -180,16 +180,11 @@ pub(super) fn column_def(c: &stoa_sql::ColumnDef) -> ColumnDef {
     }
 }
 
-pub(super) fn check_not_sequence(def: &TableDef) -> Result<()> {
-    if is_sequence(def) { Err(Error::Invalid(format!("'{}' is a sequence: use DROP SEQUENCE", def.name))) } else { Ok(()) }
-}
-
 /// Drops tables and their sequences, all or none.
 pub(super) fn drop_tables(store: &dyn Store, names: &[String], if_exists: bool, cancel: &CancelToken) -> Result<String> {
     let mut transaction = SchemaTransaction::begin(store, &names.iter().map(String::as_str).collect::<Vec<_>>(), cancel)?;
     for name in names.iter().filter(|name| !if_exists || store.table(name).is_some()) {
-        let def = existing(store, name)?;
-        check_not_sequence(&def)?;
+        let def = Operation::Drop.target(store, name)?;
         transaction.drop_table(&def);
         sequences::sequences_of(&def).try_for_each(|sequence| transaction.drop_owned_sequence(&def, sequence))?;
     }
@@ -199,7 +194,7 @@ pub(super) fn drop_tables(store: &dyn Store, names: &[String], if_exists: bool, 
 
 /// A view is bound once before it is kept, so that its errors show now.
 pub(super) fn create_view(session: &Session, name: &str, query: &QueryText, or_replace: bool) -> Result<String> {
-    let elsewhere = parted(name).0.is_some();
+    let elsewhere = TableName::decode(name).database.is_some();
     let text = stoa_sql::view_text(query, &session.view(), elsewhere)?;
     session.store.create_view(name, &text, or_replace)?;
     Ok(format!("view {name} created"))
@@ -240,7 +235,7 @@ pub(super) fn show_tables(session: &Session) -> Result<Outcome> {
 pub(super) fn describe(session: &Session, name: &str) -> Result<Outcome> {
     let mut rows = Vec::new();
     if let Some(view) = stoa_sql::Catalog::view(&session.view(), name) {
-        let elsewhere = parted(name).0.map(|database| session.store.in_database(database)).transpose()?;
+        let elsewhere = TableName::decode(name).database.map(|database| session.store.in_database(database)).transpose()?;
         let store = elsewhere.as_deref().unwrap_or(&*session.store);
         let own = session.view();
         for field in super::view_columns(&view, &WithFiles { view: own.view.on(store), ..own })? {
@@ -270,6 +265,7 @@ pub(super) fn describe_query(session: &Session, query: &QueryText) -> Result<Out
 
 pub(super) fn truncate(session: &Session, table: &str, cancel: &CancelToken) -> Result<String> {
     let _exclusive = SchemaTransaction::begin(&*session.store, &[table], cancel)?;
+    Operation::Modify.target(&*session.store, table)?;
     session.store.truncate(table, cancel)?;
     Ok(format!("table {table} is empty"))
 }

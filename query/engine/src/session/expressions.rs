@@ -6,17 +6,17 @@ use std::sync::Arc;
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable, Computed, TableDef};
 use stoa_exec::CancelToken;
-use stoa_plan::names::parted;
+use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{DataType, Query};
 use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
 
-use super::{Session, column_type, ddl, table_info, temporary};
+use super::{Session, column_type, ddl, table_info};
 use crate::{Error, Result};
 
 /// The name of a table as its own expressions write it.
 pub(super) fn plain_name(def: &TableDef) -> String {
-    temporary::visible(parted(&def.name).1)
+    without_tags(TableName::decode(&def.name).table)
 }
 
 /// The columns of a table to which `slot` assigns a slot.

@@ -1,7 +1,7 @@
 //! Statements about files: COPY, LOAD DATA, DESCRIBE of a file, and queries whose tables are files.
 //!
-//! On a cluster, the merge fragment reads small files (scan revision `EXTERNAL`). Leaves read large files if they can access them
-//! (`ON_LEAVES`), and each receives its share with the fragment. If they fail, the statement is retried with the coordinator
+//! On a cluster, the merge fragment reads small files (`ScanSource::Coordinator`). Leaves read large files if they can access them
+//! (`ScanSource::LeafFiles`), and each receives its share with the fragment. If they fail, the statement is retried with the coordinator
 //! reading the files.
 
 use std::io::Read;

@@ -12,7 +12,7 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::DataType;
 use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement, quote_identifier};
 
-use super::temporary::{Temporary, is_temporary};
+use super::temporary::Temporary;
 use super::{Out, Session, create, databases, open, sql_type_name};
 use crate::{Error, Result, Rows, existing};
 
@@ -70,7 +70,7 @@ impl Session {
 
     fn ingest_into(&self, ingest: &Ingest, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
         let table = &ingest.table;
-        if table.is_empty() || is_temporary(table) {
+        if table.is_empty() || stoa_plan::names::has_reserved_character(table) {
             return Err(Error::Invalid(format!("invalid table name {table:?}")));
         }
         let is_stored = !ingest.temporary && self.with_fresh_catalog(|| existing(&*self.store, table)).is_ok();

@@ -7,6 +7,7 @@ use arrow::array::RecordBatch;
 use stoa_columnstore::{RowNames, TableDef, conform};
 use stoa_exec::{CancelToken, KeptRows};
 
+use super::kinds::{Operation, or_view};
 use super::rules::Rules;
 use super::{Session, change};
 use crate::{Error, Result, Rows};
@@ -27,7 +28,10 @@ impl Session {
         }
         session.check_writable(table)?;
         if !session.writes_in_transaction() {
-            return Ok(session.keep_rules(session.store.rows(hidden.as_deref().unwrap_or(table))?));
+            let rows = session.store.rows(hidden.as_deref().unwrap_or(table));
+            let rows = rows.map_err(|error| or_view(error, &*session.store, table, Operation::Modify))?;
+            Operation::Modify.check(rows.table())?;
+            return Ok(session.keep_rules(rows));
         }
         let (def, rows) = (session.existing(table)?, KeptRows::new(PENDING_BYTES, session.store.temporary_space()));
         Ok(session.keep_rules(Box::new(PendingRows { session: (*session).clone(), def, rows, names: RowNames::default() })))

@@ -19,6 +19,7 @@ mod files;
 mod ingest;
 mod insert;
 mod kept;
+mod kinds;
 mod load;
 mod lookup;
 mod merge;
@@ -79,6 +80,8 @@ pub use ddl::{definition, sql_type_name};
 pub(crate) use explain::profile_json;
 pub use files::ClientFiles;
 pub use ingest::{IfExists, Ingest};
+pub use kinds::check_modifiable;
+pub(crate) use kinds::is_listed;
 pub use outcome::Outcome;
 pub use plans::{PlanBasis, Plans};
 pub use prepared::Prepared;
@@ -89,7 +92,7 @@ pub use sequences::{Sequences, is_sequence};
 pub use state::ClientConnection;
 pub use temporary::is_temporary;
 pub use variables::MYSQL_VERSION;
-pub(crate) use view::{View, column_type, is_listed, view_columns};
+pub(crate) use view::{View, column_type, view_columns};
 
 /// Why a data directory does not skip partitions.
 const ALL_THERE: &str = "partial results require a cluster, not a data directory";

@@ -5,15 +5,16 @@
 
 use std::sync::Arc;
 
-use stoa_columnstore::{AlterTable, Check, Computed, HIDDEN_MARK, TableDef, TableState};
+use stoa_columnstore::{AlterTable, Check, Computed, TableDef, TableState};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
+use stoa_plan::names::{LocalName, TableName, without_tags};
 use stoa_sql::{Catalog, CreateSequence, NewKey, RowQuery, RowValue, SessionNames, Statement, TableInfo, quote_identifier};
 
 use super::alter::Scan;
 use super::expressions::{self, is_generated};
 use super::schema::{SchemaTransaction, same_name};
-use super::{Session, column_type, is_temporary, sql_type_name, table_info, temporary};
+use super::{Session, column_type, is_temporary, sql_type_name, table_info};
 use crate::{Result, Store};
 
 /// Repairs the tables of a database. It must run before leftover temporary tables are dropped; on a cluster, on the leader.
@@ -25,7 +26,7 @@ pub fn repair_interrupted_ddl(store: &Arc<dyn Store>) -> Result<()> {
     for table in tables.iter().filter(|table| table.state() == TableState::Live) {
         restore_name(&**store, table, &tables)?;
     }
-    for table in store.tables().iter().filter(|table| table.state() == TableState::Live && !is_temporary(&table.name)) {
+    for table in store.tables().iter().filter(|table| table.state() == TableState::Live && !table.is_temporary()) {
         // The table is usable with its leftovers, so a damaged one must not prevent startup.
         if let Err(error) = drop_leftovers(store, table) {
             tracing::warn!(table = table.name, %error, "could not remove the leftovers of interrupted DDL");
@@ -38,13 +39,14 @@ pub fn repair_interrupted_ddl(store: &Arc<dyn Store>) -> Result<()> {
 /// Gives a table its name back if it was moved aside and its replacement never arrived.
 fn restore_name(store: &dyn Store, table: &TableDef, all: &[Arc<TableDef>]) -> Result<()> {
     let Some(former) = table.former_names().last() else { return Ok(()) };
-    let name = stoa_plan::names::parted(former).1;
+    let name = TableName::decode(former).table;
     let Some(suffix) = suffix_after(&table.name, name).filter(|_| !is_temporary(name)) else { return Ok(()) };
     let replacement = match suffix {
         "$old" => store.table(&format!("{name}$new")).filter(|new| adds_keys(table, new)),
         _ => all.iter().find(|new| ingest_suffix(&new.name, name).as_deref() == Some(suffix)).cloned(),
     };
-    if !suffix.starts_with(HIDDEN_MARK) && replacement.is_none() {
+    let was_hidden = matches!(LocalName::decode(&table.name), LocalName::Temporary { name: own, .. } if same_name(own, name));
+    if !was_hidden && replacement.is_none() {
         return Ok(());
     }
     let mut transaction = SchemaTransaction::begin(store, &[&table.name, name], &CancelToken::default())?;
@@ -54,7 +56,7 @@ fn restore_name(store: &dyn Store, table: &TableDef, all: &[Arc<TableDef>]) -> R
     tracing::warn!(table = name, "restoring a table whose replacement was interrupted");
     transaction.alter(table, TableDef { name: name.to_owned(), ..table.clone() });
     // `t$new` is dropped later, and only if it has no rows of its own.
-    if let Some(replacement) = replacement.filter(|replacement| is_temporary(&replacement.name)) {
+    if let Some(replacement) = replacement.filter(|replacement| replacement.is_temporary()) {
         transaction.drop_table(&replacement);
     }
     transaction.commit()
@@ -66,7 +68,8 @@ fn suffix_after<'n>(name: &'n str, table: &str) -> Option<&'n str> {
 
 /// Flight ingest filled the temporary table `t (new 1f)` and moved `t` to `t (old 1f)`. Returns the latter suffix for the former name.
 fn ingest_suffix(name: &str, table: &str) -> Option<String> {
-    let (number, _) = suffix_after(name, table)?.strip_prefix(" (new ")?.split_once(HIDDEN_MARK)?;
+    let LocalName::Temporary { name, .. } = LocalName::decode(name) else { return None };
+    let number = suffix_after(name, table)?.strip_prefix(" (new ")?;
     Some(format!(" (old {number}"))
 }
 
@@ -82,7 +85,7 @@ fn adds_keys(old: &TableDef, new: &TableDef) -> bool {
 /// Drops the other copy of a table whose swap had not begun or was complete.
 fn drop_leftovers(store: &Arc<dyn Store>, table: &TableDef) -> Result<()> {
     let sibling = |suffix: &str| store.table(&format!("{}{suffix}", table.name));
-    let former = table.former_names().last().map_or("", |former| stoa_plan::names::parted(former).1);
+    let former = table.former_names().last().map_or("", |former| TableName::decode(former).table);
     let mut leftover = ingest_suffix(former, &table.name).and_then(|suffix| sibling(&suffix));
     let old = sibling("$old").filter(|old| suffix_after(former, &table.name) == Some("$new") && adds_keys(old, table));
     if let Some(copy) = old.or_else(|| sibling("$new").filter(|new| adds_keys(table, new)))
@@ -136,7 +139,7 @@ fn repair_definition(store: &Arc<dyn Store>, table: &Arc<TableDef>) -> Result<()
     let mut def = (0..table.columns.len()).fold(TableDef::clone(table), finish_column);
     def.checks.retain(|check| !is_not_null_guard(table, check));
     // CREATE OR REPLACE named constraints and sequences after the working name of the table.
-    def.checks.iter_mut().for_each(|check| check.name = temporary::visible(&check.name));
+    def.checks.iter_mut().for_each(|check| check.name = without_tags(&check.name));
     if let Some(column) = unfinished_conversion(&def) {
         def = def.altered(&AlterTable::DropColumn(column)).unwrap_or(def);
     }

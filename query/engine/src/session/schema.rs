@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
 use stoa_exec::CancelToken;
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 use stoa_sql::CreateSequence;
 
 use super::{sequences, temporary};
@@ -69,10 +69,10 @@ impl<'s> SchemaTransaction<'s> {
     /// Drops a sequence of `table` at the commit, if it belongs to a column and no other table uses it.
     pub fn drop_owned_sequence(&mut self, table: &TableDef, sequence: &str) -> Result<()> {
         let Some(owned) = self.store.table(sequence).filter(|def| sequences::is_owned(def)) else { return Ok(()) };
-        let (database, plain) = parted(sequence);
+        let TableName { database, table: plain } = TableName::decode(sequence);
         let home = database.map(|database| self.store.in_database(database)).transpose()?;
         let uses = |other: &Arc<TableDef>| {
-            let name = database.map_or_else(|| other.name.clone(), |database| stoa_plan::names::qualified(database, &other.name));
+            let name = TableName { database, table: &other.name }.encode();
             let stays = other.state() != TableState::Staged && !same_name(&name, &table.name) && self.dropping(&name).is_none();
             stays && sequences::sequences_of(other).any(|used| same_name(used, plain))
         };

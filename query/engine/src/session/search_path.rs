@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use stoa_admin::{AdminCommand, UserCommand};
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 use stoa_sql::{Catalog, CatalogEntry, CreateTable, Delete, Insert, Statement, Update};
 
 use super::temporary::Temporary;
@@ -32,7 +32,7 @@ impl Session {
             Statement::Insert(Insert { table, .. })
             | Statement::Update(Update { table, .. })
             | Statement::Delete(Delete { table, .. })
-                if parted(table).0.is_none() =>
+                if TableName::decode(table).database.is_none() =>
             {
                 return Ok(None);
             }
@@ -81,8 +81,10 @@ impl Session {
             stored.push(grant.table.clone());
         }
         for name in statement.names_mut() {
-            match parted(name) {
-                (Some(schema), plain) if parted(plain).0.is_none() && catalog.is_default_schema(schema) => {
+            match TableName::decode(name) {
+                TableName { database: Some(schema), table: plain }
+                    if TableName::decode(plain).database.is_none() && catalog.is_default_schema(schema) =>
+                {
                     *name = plain.to_owned();
                     stored.push(name.clone());
                 }

@@ -10,17 +10,15 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Int64Type};
 use parking_lot::Mutex;
-use stoa_columnstore::{BitmapIndex, ColumnDef, TableDef};
+use stoa_columnstore::{BitmapIndex, ColumnDef, TableDef, TableKind};
 use stoa_exec::CancelToken;
 use stoa_sql::{CreateSequence, NumberCall, Statement};
 
 use super::schema::SchemaTransaction;
 use super::{Outcome, Session, change};
 use crate::store::existing;
-use crate::{Error, Result, SequenceAccess, Store};
+use crate::{Error, Result, SequenceAccess, Store, writable};
 
-/// The type, as declared, of the first column of a sequence, and of one that belongs to a column.
-const KINDS: [&str; 2] = ["SEQUENCE", "IDENTITY"];
 /// The largest range that is taken ahead.
 const MOST_AHEAD: i64 = 1024;
 
@@ -56,26 +54,26 @@ pub(super) struct Numbers {
 /// Whether a table is a sequence.
 #[must_use]
 pub fn is_sequence(def: &TableDef) -> bool {
-    def.columns.first().is_some_and(|column| KINDS.contains(&column.sql_type.as_str()))
+    matches!(def.kind(), TableKind::Sequence { .. })
 }
 
 pub(super) fn is_owned(def: &TableDef) -> bool {
-    def.columns.first().is_some_and(|column| column.sql_type == KINDS[1])
+    def.kind() == TableKind::Sequence { owned: true }
 }
 
 /// The table of a sequence; `owned`: it is dropped with the table of its column.
 pub(super) fn definition(name: &str, owned: bool) -> TableDef {
-    let column = |name: &str, sql_type: &str| ColumnDef {
+    let column = |name: &str| ColumnDef {
         name: name.to_owned(),
         ty: DataType::Int64,
         nullable: false,
         bitmap_index: BitmapIndex::None,
-        sql_type: sql_type.to_owned(),
+        sql_type: "BIGINT".to_owned(),
     };
-    let columns =
-        vec![column("last_value", KINDS[usize::from(owned)]), column("increment_by", "BIGINT"), column("max_value", "BIGINT")];
+    let columns = ["last_value", "increment_by", "max_value"].map(column).into();
     // The shard key never changes, so that the row stays in one partition.
     TableDef { name: name.to_owned(), columns, shard_key: vec![1], partitions: 1, ..TableDef::default() }
+        .with_kind(TableKind::Sequence { owned })
 }
 
 /// Creates the table of a sequence with its row.
@@ -233,7 +231,10 @@ impl Session {
         };
         // It is no part of an open transaction: numbers that are rolled back are gaps.
         let beside = Session::new(self.store.separate()?.unwrap_or_else(|| self.store.clone()));
-        let outcome = beside.with_replan(cancel, || change::update(&beside, update, cancel))?;
+        let outcome = beside.with_replan(cancel, || {
+            let def = writable(&*beside.store, &def.name, || cancel.clone())?;
+            change::update_table(&beside, &def, update, cancel)
+        })?;
         let Outcome::Rows { batches, .. } = outcome else { return Err(no_sequence(sequence)) };
         let row = batches.iter().find(|rows| rows.num_rows() == 1).ok_or_else(|| no_sequence(sequence))?;
         Ok([0, 1, 2].map(|at| row.column(at).as_primitive::<Int64Type>().value(0)))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use stoa_admin::{AdminCommand, UserCommand};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 use stoa_sql::{Listing, Show, Shown, Statement, backquote_identifier};
 
 use super::sequences::is_owned;
@@ -150,7 +150,7 @@ fn conditions(session: &Session, show: &Show, of: &'static str) -> Result<(Strin
     let own = session.store.database_name();
     let (database, table) = match &show.table {
         Some(table) => {
-            let (database, plain) = parted(table);
+            let TableName { database, table: plain } = TableName::decode(table);
             let database = database.unwrap_or(own).to_owned();
             if database != information_schema::NAME && session.store.view(table).is_none() {
                 session.described(table)?;
@@ -177,7 +177,7 @@ fn conditions(session: &Session, show: &Show, of: &'static str) -> Result<(Strin
 }
 
 fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {
-    let plain = parted(name).1;
+    let plain = TableName::decode(name).table;
     if let Some(definition) = stoa_sql::Catalog::view(&session.view(), name) {
         let text = information_schema::create_view(plain, &definition, session.mysql);
         let row = [plain.to_owned(), text, CHARACTERS.to_owned(), COLLATION.to_owned()];

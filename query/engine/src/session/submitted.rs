@@ -1,7 +1,7 @@
 //! Plans that clients submit in place of a text.
 
 use stoa_exec::{CancelToken, Progress};
-use stoa_plan::{Node, Phase, Plan, Query, Scan};
+use stoa_plan::{Node, Phase, Plan, Query, Scan, ScanSource};
 
 use super::{Outcome, Session, databases, propagate_consumer_error};
 use crate::store::existing;
@@ -61,8 +61,8 @@ impl Session {
         let def = existing(&*self.store, &scan.table)?;
         scan.reference = def.reference;
         scan.shard_key.clone_from(&def.shard_key);
-        if scan.revision == 0 {
-            scan.revision = def.revision();
+        if scan.source() == ScanSource::Latest {
+            scan.set_source(ScanSource::Stored { revision: def.revision() });
         }
         Ok(())
     }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use stoa_columnstore::{HIDDEN_MARK as MARK, TableDef};
+use stoa_columnstore::TableDef;
 use stoa_exec::CancelToken;
-use stoa_plan::names::{parted, qualified};
+use stoa_plan::names::{LocalName, TableName, qualified};
 use stoa_sql::{Dialect, OfSession, QueryText, Statement, quote_identifier};
 
-use super::{Outcome, Session, create, databases, ddl};
+use super::{Outcome, Session, create, databases, ddl, kinds};
 use crate::{Error, Result, Store, writable};
 
 /// Texts by database, and name in lower case.
@@ -29,12 +29,14 @@ pub(super) struct Temporary {
 /// Whether a table is a temporary one of some session.
 #[must_use]
 pub fn is_temporary(name: &str) -> bool {
-    name.contains(MARK)
+    TableName::decode(name).is_temporary()
 }
 
 /// A name that no other table has, in this process or another one.
 pub(super) fn hidden(name: &str) -> String {
-    format!("{name}{MARK}{}{:x}", std::process::id(), unique_number())
+    let TableName { database, table } = TableName::decode(name);
+    let tag = &format!("{}{:x}", std::process::id(), unique_number());
+    TableName { database, table: &LocalName::Temporary { name: table, tag }.encode() }.encode()
 }
 
 /// The time in nanoseconds, and never the same twice.
@@ -84,9 +86,11 @@ impl Temporary {
         if tables.is_empty() {
             return None;
         }
-        match parted(name) {
-            (Some(other), name) if other != database => find(&tables, other, name).map(|hidden| qualified(other, &hidden)),
-            (_, name) => find(&tables, database, name),
+        match TableName::decode(name) {
+            TableName { database: Some(other), table: name } if other != database => {
+                find(&tables, other, name).map(|hidden| qualified(other, &hidden))
+            }
+            TableName { table: name, .. } => find(&tables, database, name),
         }
     }
 
@@ -132,13 +136,6 @@ impl Drop for Temporary {
         // A session ends on a thread that must not wait for other nodes.
         let _ = std::thread::Builder::new().name("stoa-temporary".to_owned()).spawn(drop_all);
     }
-}
-
-/// A message with the names that the session knows.
-pub(super) fn visible(message: &str) -> String {
-    let mut parts = message.split(MARK);
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |text, part| text + part.trim_start_matches(|c: char| c.is_ascii_hexdigit()))
 }
 
 fn no_table(name: &str) -> Error {
@@ -278,7 +275,7 @@ impl Session {
         if_not_exists: bool,
     ) -> Result<String> {
         let database = self.store.database_name();
-        if parted(name).0.is_some() {
+        if TableName::decode(name).database.is_some() {
             return Err(Error::Invalid("the name of a temporary view cannot specify another database".into()));
         }
         let is_there = self.temporary.view(database, name).is_some();
@@ -359,25 +356,37 @@ impl Session {
     /// A query with such a WITH. `around`: the views that it is a part of, which may name themselves.
     fn self_contained(&self, query: &str, around: &mut Vec<String>) -> String {
         let (database, mut named) = (self.store.database_name(), vec![]);
+        let mut view = |name: &str| {
+            let text = self.temporary.view(database, name).filter(|_| around.iter().all(|outer| outer != name))?;
+            around.push(name.to_owned());
+            let text = self.self_contained(Dialect::of(&text).1, around);
+            around.pop();
+            Some(text)
+        };
         for name in stoa_sql::table_names(query) {
-            if let Some(hidden) = self.temporary.name(database, &name) {
-                named.push(format!("{} AS (SELECT * FROM {})", quote_identifier(&name), quote_identifier(&hidden)));
-            } else if let Some(text) = self.temporary.view(database, &name).filter(|_| !around.contains(&name)) {
-                around.push(name.clone());
-                named.push(format!("{} AS ({})", quote_identifier(&name), self.self_contained(Dialect::of(&text).1, around)));
-                around.pop();
-            }
+            let table = self.temporary.name(database, &name).map(|hidden| format!("SELECT * FROM {}", quote_identifier(&hidden)));
+            named.extend(table.or_else(|| view(&name)).map(|text| format!("{} AS ({text})", quote_identifier(&name))));
         }
-        if named.is_empty() { query.to_owned() } else { format!("WITH {} SELECT * FROM ({query}) AS query", named.join(", ")) }
+        // A CTE cannot hide a qualified name, so the name itself is replaced.
+        let query = stoa_sql::replace_qualified_tables(query, |qualifier, name| {
+            if let Some(hidden) = self.temporary.name(qualifier, name) {
+                return Some(format!("{}.{}", quote_identifier(qualifier), quote_identifier(&hidden)));
+            }
+            let text = (qualifier == database).then(|| view(name))??;
+            let cte = quote_identifier(&hidden(name));
+            named.push(format!("{cte} AS ({text})"));
+            Some(cte)
+        });
+        if named.is_empty() { query } else { format!("WITH {} SELECT * FROM ({query}) AS query", named.join(", ")) }
     }
 
     /// Remembers which temporary tables there are.
     pub(super) fn note_temporary(&self, renamed: Renamed) {
         for (name, hidden) in renamed.names {
-            let (mut tables, (database, name)) = (self.temporary.tables.lock(), parted(&name));
+            let (mut tables, TableName { database, table: name }) = (self.temporary.tables.lock(), TableName::decode(&name));
             let key = (database.unwrap_or(self.store.database_name()).to_owned(), name.to_owned());
             match hidden {
-                Some(hidden) => tables.insert(key, parted(&hidden).1.to_owned()),
+                Some(hidden) => tables.insert(key, TableName::decode(&hidden).table.to_owned()),
                 None => tables.remove(&key),
             };
         }
@@ -395,7 +404,8 @@ impl Session {
 
     /// As [`Session::described`], for a write: waits while DDL has the table locked.
     pub(super) fn existing(&self, name: &str) -> Result<Arc<TableDef>> {
-        let def = self.described(name)?;
+        let def = self.described(name).map_err(|error| kinds::or_view(error, &*self.store, name, kinds::Operation::Modify))?;
+        kinds::check_modifiable(&def)?;
         if def.is_locked() { writable(&*self.store, &def.name, || self.activity.cancel()) } else { Ok(def) }
     }
 

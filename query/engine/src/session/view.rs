@@ -1,21 +1,15 @@
 //! What the binder and the optimizer see of a session's tables.
 
 use stoa_columnstore::{ColumnDef, Computed, TableDef, UniqueKey};
-use stoa_plan::names::{parted, relative};
+use stoa_plan::names::{TableName, relative};
 use stoa_plan::{DataType, Field, StatisticsSource, TableStatistics};
 use stoa_sql::{
     Catalog, CatalogEntry, DEFAULT_SCHEMAS, SessionNames, SqlError, Statement, SystemTable, TableColumn, TableInfo, Wanted, Zone,
 };
 
-use super::sequences::is_sequence;
-use super::temporary::{Temporary, is_temporary};
+use super::is_listed;
+use super::temporary::Temporary;
 use crate::{Clients, Error, Result, Store, information_schema};
-
-/// Whether lists for the session name a table or view.
-pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
-    let is_sequence = store.table(name).is_some_and(|def| is_sequence(&def));
-    !is_sequence && !is_temporary(name) && store.cluster().is_none_or(|cluster| cluster.lists(name))
-}
 
 /// The type of a column.
 pub(crate) fn column_type(column: &ColumnDef) -> DataType {
@@ -157,7 +151,7 @@ impl Catalog for View<'_> {
     }
 
     fn system_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
-        let (database, table) = parted(name);
+        let TableName { database, table } = TableName::decode(name);
         let database = database.unwrap_or(self.store.database_name());
         information_schema::table(self, (database, table), wanted).map_err(Error::into_sql)
     }

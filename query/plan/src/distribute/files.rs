@@ -1,6 +1,6 @@
 //! Files that leaves read: where nothing on the leaves makes less of their rows, the merging fragment reads them itself.
 
-use crate::{EXTERNAL, ExchangeKind, Node, Plan};
+use crate::{ExchangeKind, Node, Plan, ScanSource};
 
 /// Has the merging fragment read the files whose rows would only be gathered: they come in the order of the files, and take one way less.
 pub(super) fn list_here(plan: &mut Plan) {
@@ -17,7 +17,7 @@ pub(super) fn list_here(plan: &mut Plan) {
 fn read_here(plan: &mut Plan) -> bool {
     match &mut plan.node {
         Node::Scan(scan) if scan.is_on_leaves() && scan.filters.is_empty() => {
-            scan.revision = EXTERNAL;
+            scan.set_source(ScanSource::Coordinator);
             true
         }
         Node::Project { input, .. } | Node::Limit { input, .. } => read_here(input),

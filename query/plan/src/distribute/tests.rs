@@ -63,7 +63,7 @@ fn exchanges(plan: Plan, leaves: usize) -> Vec<&'static str> {
 fn of_files(mut plan: Plan) -> Plan {
     plan.walk_mut(&mut |node| {
         if let Node::Scan(scan) = &mut node.node {
-            (scan.revision, scan.shard_key) = (crate::ON_LEAVES, vec![]);
+            (scan.revision, scan.shard_key) = (crate::ScanSource::LeafFiles.encode(), vec![]);
         }
     });
     plan

@@ -4,7 +4,7 @@ use sqlparser::ast::{
     Expr as Ast, FunctionArguments, Ident, ObjectName, Query, Spanned, TableAlias, TableFactor, TableWithJoins,
 };
 use stoa_error::Cause;
-use stoa_plan::names::shown;
+use stoa_plan::names::{shown, without_tags};
 use stoa_plan::{DataType, Expr, Field, JoinKind, Literal, Node, Plan, ROW_ADDRESS, Scan, ScanColumn, Values};
 
 use super::join::Joined;
@@ -195,7 +195,8 @@ impl Binder<'_> {
             Some(alias) => renamed(relation, alias)?,
             None => relation,
         };
-        let shown = alias.map_or_else(|| folded(own), |alias| folded(&alias.name));
+        // A forwarded statement names a temporary table by its key, but qualifies columns as the user did.
+        let shown = alias.map_or_else(|| without_tags(&folded(own)), |alias| folded(&alias.name));
         let mut columns = visible(&relation, Some(&shown));
         if let (Some(database), None) = (database.filter(|database| !self.is_database(database)), alias) {
             let database = folded(database);

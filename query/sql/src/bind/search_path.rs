@@ -4,7 +4,7 @@
 //! reader defines can change their meaning. `public.t` and `main.t` skip CTEs and temporary relations too.
 
 use sqlparser::ast::Ident;
-use stoa_plan::names::{parted, qualified, shown};
+use stoa_plan::names::{TableName, qualified, shown};
 
 use super::{Binder, Relation, single_row, template};
 use crate::token::{folded, on_deep_stack};
@@ -108,7 +108,7 @@ impl Binder<'_> {
         self.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
         self.views += 1;
         let search_path = replace(&mut self.search_path, search_path);
-        let database = replace(&mut self.database, parted(name).0.map(str::to_owned));
+        let database = replace(&mut self.database, TableName::decode(name).database.map(str::to_owned));
         let relation = on_deep_stack(&tokens, || {
             self.charge(tokens.len() / TOKENS_PER_EXPRESSION)?;
             self.query(&template::view_query(&tokens)?)

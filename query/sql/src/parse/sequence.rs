@@ -1,6 +1,7 @@
 //! CREATE SEQUENCE and DROP SEQUENCE.
 
 use sqlparser::tokenizer::Token;
+use stoa_plan::names::TableName;
 
 use super::Cursor;
 use crate::{CreateSequence, SqlError, Statement};
@@ -41,8 +42,8 @@ pub(super) fn option(cursor: &mut Cursor<'_>, sequence: &mut CreateSequence) -> 
     if cursor.take_two("SEQUENCE", "NAME") {
         // The sequence of a column is in the database of its table.
         let name = cursor.table()?;
-        sequence.name = match stoa_plan::names::parted(&name) {
-            (Some(schema), plain) if crate::DEFAULT_SCHEMAS.contains(&schema) => plain.to_owned(),
+        sequence.name = match TableName::decode(&name) {
+            TableName { database: Some(schema), table: plain } if crate::DEFAULT_SCHEMAS.contains(&schema) => plain.to_owned(),
             _ => name,
         };
     } else if cursor.take("START") {

@@ -3,7 +3,7 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_admin::quote_identifier;
-use stoa_plan::names::parted;
+use stoa_plan::names::TableName;
 
 use super::alter;
 use super::cursor::{Cursor, is_word};
@@ -33,7 +33,8 @@ pub fn rename_tables(statement: &str, names: &[(String, String)]) -> Result<Stri
     let mut names = names.iter().peekable();
     for mut cursor in places(Cursor::new(&tokens), &lines)? {
         let (start, written) = (cursor.rest(), cursor.table()?);
-        let pair = names.next_if(|(from, _)| parted(from).1.eq_ignore_ascii_case(parted(&written).1));
+        let pair =
+            names.next_if(|(from, _)| TableName::decode(from).table.eq_ignore_ascii_case(TableName::decode(&written).table));
         if let Some((_, to)) = pair.filter(|(from, to)| from != to) {
             replace(&start[..start.len() - cursor.rest().len()], &quote_identifier(to));
         }

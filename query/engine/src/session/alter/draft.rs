@@ -1,8 +1,9 @@
 //! The effect of the clauses of an ALTER TABLE: the new definition, and the value of each column in the existing rows. Nothing is stored here.
 
 use arrow::array::ArrayRef;
-use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, HIDDEN_MARK, TableDef};
+use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, TableDef};
 use stoa_error::Cause;
+use stoa_plan::names::LocalName;
 use stoa_plan::{DataType, Literal, Value};
 use stoa_sql::{AlterTable, CreateSequence, NewKey, RowQuery, RowValue};
 
@@ -203,7 +204,7 @@ impl<'s> Draft<'s> {
     fn rename_column(&mut self, ordinal: usize, to: &str) -> Result<()> {
         if self.def.ordinal(to).is_some_and(|other| other != ordinal) {
             self.columns[ordinal].awaited_name = Some(to.to_owned());
-            let placeholder = format!("{to}{HIDDEN_MARK}{}", self.columns[ordinal].slot);
+            let placeholder = LocalName::Temporary { name: to, tag: &self.columns[ordinal].slot.to_string() }.encode();
             self.def = expressions::rename_column(self.session, &self.def, ordinal, &placeholder)?;
         } else if self.def.columns[ordinal].name != to {
             self.def = expressions::rename_column(self.session, &self.def, ordinal, to)?;
@@ -268,7 +269,8 @@ impl<'s> Draft<'s> {
         if using.is_some() || !keeps_values(old, &new) {
             keys::check_conversion(&self.def, ordinal, &new, using.is_some())?;
             self.convert_values(ordinal, ty, using)?;
-            let column = ColumnDef { name: HIDDEN_MARK.to_string(), nullable: true, ..new.clone() };
+            let name = LocalName::Displaced(&ordinal.to_string()).encode();
+            let column = ColumnDef { name, nullable: true, ..new.clone() };
             self.change(&Change::AddColumn { column, default: None, computed: self.def.computed(ordinal).cloned() })?;
             self.change(&Change::ReplaceColumn(new.name.clone()))?;
         }

@@ -11,12 +11,13 @@ use std::sync::Arc;
 
 use stoa_columnstore::{Computed, TableDef, TableState};
 use stoa_exec::CancelToken;
-use stoa_plan::names::{parted, qualified};
+use stoa_plan::names::{TableName, qualified};
 use stoa_sql::{Alter, AlterTable, CreateSequence};
 
+use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
 use super::{Session, expressions, sequences};
-use crate::{Error, Result, existing};
+use crate::{Error, Result};
 use draft::Draft;
 pub(super) use scan::Scan;
 
@@ -27,7 +28,7 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
     if alter.if_exists && session.store.table(&alter.table).is_none() {
         return Ok(format!("table {} does not exist, skipping", alter.table));
     }
-    let table = alterable(session, &alter.table)?;
+    let table = Operation::Alter.target(&*session.store, &alter.table)?;
     let mut draft = Draft::of(session, &table, &clauses)?;
     if let Some(name) = renamed {
         check_database(session, &table.name, name)?;
@@ -87,7 +88,7 @@ pub(super) fn rename_tables(session: &Session, pairs: &[(String, String)], cance
         match holder(from) {
             Some(at) => moves[at].1 = to,
             None if is_vacated(from) => return Err(stoa_columnstore::Error::NoSuchTable(from.clone()).into()),
-            None => moves.push((alterable(session, from)?, to)),
+            None => moves.push((Operation::Alter.target(&*session.store, from)?, to)),
         }
         if is_taken && !same_name(from, to) {
             return Err(stoa_columnstore::Error::AlreadyExists(to.clone()).into());
@@ -104,19 +105,11 @@ pub(super) fn rename_tables(session: &Session, pairs: &[(String, String)], cance
     Ok("tables renamed".to_owned())
 }
 
-fn alterable(session: &Session, name: &str) -> Result<Arc<TableDef>> {
-    let def = existing(&*session.store, name)?;
-    if sequences::is_sequence(&def) {
-        return Err(Error::Invalid(format!("'{name}' is a sequence, which cannot be altered")));
-    }
-    Ok(def)
-}
-
 fn check_database(session: &Session, from: &str, to: &str) -> Result<()> {
-    let [home, target] = [from, to].map(|name| parted(name).0.unwrap_or(session.store.database_name()));
+    let [home, target] = [from, to].map(|name| TableName::decode(name).database.unwrap_or(session.store.database_name()));
     if home == target || session.store.cluster().is_none() {
         return Ok(());
     }
-    let way_out = format!("RENAME TO {}", qualified(home, parted(to).1));
+    let way_out = format!("RENAME TO {}", qualified(home, TableName::decode(to).table));
     Err(Error::Invalid(format!("table '{from}': moving a table to another database is not supported in a cluster: {way_out}")))
 }

@@ -19,6 +19,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::{Span, Token};
 use stoa_error::Cause;
+use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Query};
 
 pub use insert::bind_insert;
@@ -131,7 +132,7 @@ pub(super) fn changed_table(name: &str, text: &QueryText, catalog: &dyn Catalog)
 
 /// An error at the first word of a statement that is a name.
 fn at_word(mut error: SqlError, name: &str, text: &QueryText) -> SqlError {
-    let name = stoa_plan::names::parted(name).1;
+    let name = TableName::decode(name).table;
     let is = |token: &Token| matches!(token, Token::Word(word) if word.value.eq_ignore_ascii_case(name));
     error.location = text.tokens().iter().find(|token| is(&token.token)).map(|token| token.span.start.into());
     error

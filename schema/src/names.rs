@@ -1,0 +1,118 @@
+//! Names of catalog objects, and the codec of their keys.
+//!
+//! Manifests, logs, plans and forwarded statements identify a table or view by one string, its *key*. Only this module knows how a key is
+//! spelled; `docs/format.md` specifies it. Every string decodes, and encodes to itself again.
+
+use std::borrow::Cow;
+
+const DATABASE_SEPARATOR: char = '\u{2}';
+const TAG_SEPARATOR: char = '\u{1}';
+
+/// The name of a table, view or sequence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TableName<'a> {
+    /// Its database, in lower case; `None` for the current one.
+    pub database: Option<&'a str>,
+    /// Its key within that database.
+    pub table: &'a str,
+}
+
+impl<'a> TableName<'a> {
+    /// The name that a key stands for.
+    #[must_use]
+    pub fn decode(key: &'a str) -> TableName<'a> {
+        match key.split_once(DATABASE_SEPARATOR) {
+            Some((database, table)) => TableName { database: Some(database), table },
+            None => TableName { database: None, table: key },
+        }
+    }
+
+    /// Its key.
+    #[must_use]
+    pub fn encode(self) -> String {
+        self.database.map_or_else(|| self.table.to_owned(), |database| format!("{database}{DATABASE_SEPARATOR}{}", self.table))
+    }
+
+    /// What it names within its database.
+    #[must_use]
+    pub fn local(self) -> LocalName<'a> {
+        LocalName::decode(self.table)
+    }
+
+    /// Whether the object ends with its session or statement. Startup drops the tables that are left over.
+    #[must_use]
+    pub fn is_temporary(self) -> bool {
+        match self.local() {
+            LocalName::Temporary { .. } | LocalName::Displaced(_) | LocalName::Given(_) => true,
+            LocalName::Permanent(_) | LocalName::Database => false,
+        }
+    }
+}
+
+/// A name within a database. Each variant is a separate namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LocalName<'a> {
+    /// An object that all sessions see.
+    Permanent(&'a str),
+    /// An object of one session: a temporary table, or one that DDL has not published yet.
+    Temporary {
+        /// The name that the user wrote.
+        name: &'a str,
+        /// Distinguishes it from other objects of that name. It begins with hexadecimal digits, which messages omit.
+        tag: &'a str,
+    },
+    /// A table that has given up its name during a rename, by its number.
+    Displaced(&'a str),
+    /// A table that the caller passes with one statement, such as a DataFrame. It occurs only in plans.
+    Given(&'a str),
+    /// The entry of the database itself in a data directory.
+    Database,
+}
+
+impl<'a> LocalName<'a> {
+    /// The name that a key without a database stands for.
+    #[must_use]
+    pub fn decode(key: &'a str) -> LocalName<'a> {
+        if let Some(name) = key.strip_suffix(TAG_SEPARATOR) {
+            return LocalName::Given(name);
+        }
+        match key.split_once(TAG_SEPARATOR) {
+            Some(("", number)) => LocalName::Displaced(number),
+            Some((name, tag)) => LocalName::Temporary { name, tag },
+            None if key.is_empty() => LocalName::Database,
+            None => LocalName::Permanent(key),
+        }
+    }
+
+    /// Its key.
+    #[must_use]
+    pub fn encode(self) -> String {
+        match self {
+            LocalName::Permanent(name) => name.to_owned(),
+            LocalName::Temporary { name, tag } => format!("{name}{TAG_SEPARATOR}{tag}"),
+            LocalName::Displaced(number) => format!("{TAG_SEPARATOR}{number}"),
+            LocalName::Given(name) => format!("{name}{TAG_SEPARATOR}"),
+            LocalName::Database => String::new(),
+        }
+    }
+}
+
+/// Whether a text contains a character that is reserved for the keys of temporary objects.
+#[must_use]
+pub fn has_reserved_character(text: &str) -> bool {
+    text.contains(TAG_SEPARATOR)
+}
+
+/// A text that contains keys, with `database.table` for the qualified ones.
+#[must_use]
+pub fn shown(text: &str) -> Cow<'_, str> {
+    if text.contains(DATABASE_SEPARATOR) { Cow::Owned(text.replace(DATABASE_SEPARATOR, ".")) } else { Cow::Borrowed(text) }
+}
+
+/// A text that contains keys, without the tags of the temporary ones.
+#[must_use]
+pub fn without_tags(text: &str) -> String {
+    let mut parts = text.split(TAG_SEPARATOR);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, part| text + part.trim_start_matches(|c: char| c.is_ascii_hexdigit()))
+}
