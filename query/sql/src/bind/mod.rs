@@ -36,6 +36,7 @@ mod lambdas;
 mod listing;
 mod literals;
 mod mysql;
+mod nodes;
 mod numbers;
 mod operators;
 mod order;
@@ -55,6 +56,7 @@ mod session;
 mod set_operations;
 mod sharing;
 mod shorthand;
+mod special_calls;
 mod spelling;
 mod stored;
 mod subqueries;
@@ -77,13 +79,14 @@ use std::sync::Arc;
 use sqlparser::ast::{Expr as Written, Ident, Query as Ast, Spanned, TableFactor};
 use sqlparser::tokenizer::{Location, TokenWithSpan};
 use stoa_error::Cause;
-use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Value, Values};
+use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Value};
 
 pub(crate) use changes::ROW_COLUMN;
 pub use changes::{
     CHANGED, DUPLICATES, MergeStep, ON_UPDATE, bind_delete, bind_duplicate_update, bind_insert, bind_merge, bind_shared_delete,
     bind_shared_update, bind_update,
 };
+use nodes::{boolean, column, extended, filter, integer, null, project, single_row};
 use recursion::Rounds;
 use scope::Scope;
 use search_path::SearchPath;
@@ -460,52 +463,6 @@ fn has_one_row(plan: &Plan) -> bool {
         Node::Values(values) => values.rows.len() == 1,
         _ => false,
     }
-}
-
-/// A column as an expression.
-fn column(field: &Field) -> Expr {
-    Expr::Column(field.id, field.ty)
-}
-
-fn null(ty: DataType) -> Expr {
-    Expr::Literal(Literal { ty, value: Value::Null })
-}
-
-fn integer(value: i64) -> Expr {
-    Expr::Literal(Literal { ty: DataType::Int64, value: Value::Int(value) })
-}
-
-fn boolean(value: bool) -> Expr {
-    Expr::Literal(Literal { ty: DataType::Bool, value: Value::Bool(value) })
-}
-
-fn project(plan: Plan, exprs: Vec<(Field, Expr)>) -> Plan {
-    Plan::new(Node::Project { input: Box::new(plan), exprs })
-}
-
-fn filter(plan: Plan, predicate: Expr) -> Plan {
-    match predicate {
-        Expr::Literal(Literal { value: Value::Bool(true), .. }) => plan,
-        predicate => Plan::new(Node::Filter { input: Box::new(plan), predicate }),
-    }
-}
-
-/// One row without columns.
-fn single_row() -> Plan {
-    Plan::new(Node::Values(Values { fields: vec![], rows: vec![vec![]] }))
-}
-
-/// `plan` with further columns.
-fn extended(plan: Plan, new: Vec<(Field, Expr)>) -> Plan {
-    if new.is_empty() {
-        return plan;
-    }
-    let kept = plan.fields().into_iter().map(|field| {
-        let value = column(&field);
-        (field, value)
-    });
-    let exprs = kept.chain(new).collect();
-    project(plan, exprs)
 }
 
 /// An error that has a place: its own, or where the expression is.
