@@ -6,7 +6,7 @@ use sqlparser::ast::{Ident, Query, SelectItem, SetExpr, TableFactor, Visit, Visi
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::SqlError;
+use crate::{SqlError, walk};
 
 /// Rejects an alias that directly follows a number, and a string that is an alias without AS. `parsed` is the result for these
 /// tokens.
@@ -34,7 +34,7 @@ pub(crate) fn check(tokens: &[TokenWithSpan], parsed: &impl Visit) -> Result<(),
     }
     let mut aliases = Aliases(vec![]);
     // Visits never break off.
-    let _ = parsed.visit(&mut aliases);
+    let _ = walk::visit(parsed, &mut aliases);
     // Those behind AS have the same names, and are no fewer than the aliases unless there are others.
     let behind_as = |text: &str| {
         let is_as = |t: &Token| matches!(t, Token::Word(word) if word.keyword == Keyword::AS);

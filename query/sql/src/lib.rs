@@ -31,6 +31,7 @@ mod statement;
 mod token;
 mod types;
 mod variables;
+mod walk;
 mod with_changes;
 
 pub use bind::{

@@ -5,14 +5,14 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{BinaryOperator, Expr as Ast, Function, FunctionArguments, Visit, visit_expressions};
+use sqlparser::ast::{BinaryOperator, Expr as Ast, Function, FunctionArguments, Visit};
 use stoa_error::FailureKind;
 use stoa_plan::stack::{self, MAX_PLAN_DEPTH};
 use stoa_plan::{Expr, Literal, Plan, Value};
 
 use super::Binder;
-use crate::SqlError;
 use crate::nesting::{Extent, STRING_UNIT};
+use crate::{SqlError, walk};
 
 /// Queries and expressions that are being bound inside each other.
 const MAX_RECURSION: usize = 2000;
@@ -120,7 +120,7 @@ fn plan_too_deep() -> SqlError {
 pub(super) fn syntax_size<T: Visit>(tree: &T) -> usize {
     let mut size = 0;
     // Visits never break off.
-    let _ = visit_expressions(tree, |_| {
+    let _ = walk::expressions(tree, |_| {
         size += 1;
         ControlFlow::<()>::Continue(())
     });

@@ -3,11 +3,12 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{BinaryOperator, Expr, Function, FunctionArgumentList, FunctionArguments, visit_expressions_mut};
+use sqlparser::ast::{BinaryOperator, Expr, Function, FunctionArgumentList, FunctionArguments};
 
 use super::definitions::DEFINED;
 use super::spelling::{binary, plain_args};
 use super::{aggregates, template};
+use crate::walk;
 
 /// What takes the place of a call.
 pub(super) fn expanded(name: &str, call: &Function) -> Option<Expr> {
@@ -20,7 +21,7 @@ pub(super) fn expanded(name: &str, call: &Function) -> Option<Expr> {
     let mut body = template::expr(form.body, &[]).ok()?;
     let mut is_aggregate = false;
     // Visits never break off, and do not enter what they have put in.
-    let _ = visit_expressions_mut(&mut body, |expr| {
+    let _ = walk::expressions_mut(&mut body, |expr| {
         match expr {
             Expr::Identifier(name) => {
                 if let Some(at) = form.parameters.iter().position(|parameter| *parameter == name.value) {
@@ -57,7 +58,6 @@ fn inherit(aggregate: &mut Function, call: &Function, list: &FunctionArgumentLis
 
 #[cfg(test)]
 mod tests {
-    use sqlparser::ast::visit_expressions;
 
     use super::*;
 
@@ -65,7 +65,7 @@ mod tests {
     fn bodies_are_expressions_whose_own_names_have_a_blank() {
         for defined in DEFINED {
             let body = template::expr(defined.body, &[]).unwrap_or_else(|error| panic!("{}: {error}", defined.body));
-            let hiding = visit_expressions(&body, |expr| match expr {
+            let hiding = walk::expressions(&body, |expr| match expr {
                 Expr::Identifier(name) if !name.value.contains(' ') && !defined.parameters.contains(&name.value.as_str()) => {
                     ControlFlow::Break(name.value.clone())
                 }

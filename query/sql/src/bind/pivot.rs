@@ -2,16 +2,16 @@
 
 use sqlparser::ast::{
     CaseWhen, ExcludeSelectItem, Expr, ExprWithAlias, Function, Ident, NullInclusion, ObjectName, OrderByKind, PivotValueSource,
-    Query, SelectItem, TableAlias, TableFactor, WildcardAdditionalOptions, visit_expressions,
+    Query, SelectItem, TableAlias, TableFactor, WildcardAdditionalOptions,
 };
 
 use super::Binder;
 use super::shorthand::{number, text};
 use super::spelling::call;
 use super::template::{self, derived, ident, item};
-use crate::SqlError;
 use crate::rewrite::pivots::GROUPS;
 use crate::token::folded;
+use crate::{SqlError, walk};
 
 /// Columns that the values of a query may make: each costs a pass over every row.
 const MAX_VALUES: usize = 1000;
@@ -120,7 +120,7 @@ fn columns<'e>(expressions: impl IntoIterator<Item = &'e Expr>) -> Vec<Ident> {
     let mut names: Vec<Ident> = vec![];
     for expr in expressions {
         // Visits never break off.
-        let _ = visit_expressions(expr, |part| {
+        let _ = walk::expressions(expr, |part| {
             let name = match part {
                 Expr::Identifier(name) => Some(name),
                 Expr::CompoundIdentifier(parts) => parts.last(),

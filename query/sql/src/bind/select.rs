@@ -3,9 +3,7 @@
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{
-    Distinct, Expr as Ast, Ident, OrderByExpr, Select, SelectFlavor, SelectItem, Spanned, TopQuantity, visit_expressions,
-};
+use sqlparser::ast::{Distinct, Expr as Ast, Ident, OrderByExpr, Select, SelectFlavor, SelectItem, Spanned, TopQuantity};
 use stoa_error::Cause;
 use stoa_plan::{AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Generate, Plan, SortKey, barrier};
 
@@ -17,8 +15,8 @@ use super::scope::{Clause, Scope, Waiting, matches};
 use super::set_operations::grouped;
 use super::windows::Call;
 use super::{Binder, Relation, clauses, column, filter, mysql, placed, project, wanted, windows};
-use crate::SqlError;
 use crate::token::folded;
+use crate::{SqlError, walk};
 
 /// A value of the SELECT list.
 #[derive(Clone)]
@@ -48,7 +46,7 @@ fn grouped_names(select: &Select) -> Vec<Ident> {
             .find(|item| matches!(item, SelectItem::ExprWithAlias { alias, .. } if matches(name, &folded(alias))))
     };
     // Visits never break off.
-    let _ = visit_expressions(&select.group_by, |key| {
+    let _ = walk::expressions(&select.group_by, |key| {
         note(key);
         if let Some(SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item(key).or_else(|| named(key)) {
             note(expr);

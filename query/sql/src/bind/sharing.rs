@@ -5,14 +5,14 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Expr as Ast, Select, SelectItem, TableFactor, Visit, Visitor, visit_expressions};
+use sqlparser::ast::{Expr as Ast, Select, SelectItem, TableFactor, Visit, Visitor};
 use sqlparser::tokenizer::Location;
 use stoa_plan::{BinaryOp, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Value, Values};
 
 use super::Binder;
 use super::conversion::{Conversion, is_identical, prefixed_literal};
 use super::scope::Clause;
-use crate::{Shape, Zone};
+use crate::{Shape, Zone, walk};
 
 /// The ids of parameters that stand for literals begin here; below are those of subqueries.
 const FIRST: u32 = 1 << 31;
@@ -117,7 +117,7 @@ impl Lifting {
     pub(super) fn without_column_names(mut self, query: &impl Visit) -> Lifting {
         if !self.lifted.is_empty() {
             // The visit never breaks.
-            let _ = query.visit(&mut ColumnNames(&mut self));
+            let _ = walk::visit(query, &mut ColumnNames(&mut self));
         }
         self
     }
@@ -148,7 +148,7 @@ struct ColumnNames<'a>(&'a mut Lifting);
 
 impl ColumnNames<'_> {
     fn fix(&mut self, named: &impl Visit) -> ControlFlow<()> {
-        visit_expressions(named, |expr| {
+        walk::expressions(named, |expr| {
             if let Some(at) = prefixed_literal(expr).and_then(|(place, _)| self.0.find(place)) {
                 self.0.uses[at].0 += 1;
             }

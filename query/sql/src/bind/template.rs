@@ -13,7 +13,7 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::{Span, TokenWithSpan};
 
 use super::spelling::binary;
-use crate::{Dialect, SqlError, file_tables, token};
+use crate::{Dialect, SqlError, file_tables, token, walk};
 
 /// An expression from a template.
 pub(super) fn expr(template: &'static str, args: &[&Expr]) -> Result<Expr, SqlError> {
@@ -72,7 +72,7 @@ pub(super) fn expr_of_tokens(tokens: &[TokenWithSpan]) -> Result<Expr, SqlError>
 }
 
 fn filled<T: VisitMut>(mut tree: T, source: Option<TableFactor>, args: &[&Expr]) -> T {
-    let ControlFlow::Continue(()) = tree.visit(&mut Holes { source, args });
+    let ControlFlow::Continue(()) = walk::visit_mut(&mut tree, &mut Holes { source, args });
     detached(tree)
 }
 
@@ -115,7 +115,7 @@ fn detached<T: VisitMut>(mut tree: T) -> T {
             ControlFlow::Continue(())
         }
     }
-    let ControlFlow::Continue(()) = tree.visit(&mut Literals);
+    let ControlFlow::Continue(()) = walk::visit_mut(&mut tree, &mut Literals);
     tree
 }
 

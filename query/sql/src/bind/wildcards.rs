@@ -4,8 +4,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     ExceptSelectItem, ExcludeSelectItem, Expr as Ast, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
-    ObjectName, RenameSelectItem, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions, visit_expressions,
-    visit_expressions_mut,
+    ObjectName, RenameSelectItem, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
 };
 use stoa_error::Cause;
 
@@ -14,9 +13,9 @@ use super::scope::{Visible, matches};
 use super::select::Item;
 use super::shorthand::string;
 use super::{Binder, ROW_COLUMN};
-use crate::SqlError;
 use crate::error::did_you_mean;
 use crate::token::folded;
+use crate::{SqlError, walk};
 
 impl Binder<'_> {
     pub(super) fn wildcard(
@@ -108,7 +107,7 @@ impl Binder<'_> {
         let (SelectItem::UnnamedExpr(written) | SelectItem::ExprWithAlias { expr: written, .. }) = item else {
             return Ok(vec![]);
         };
-        let found = visit_expressions(written, |expr| match columns_call(expr) {
+        let found = walk::expressions(written, |expr| match columns_call(expr) {
             Some(arg) => ControlFlow::Break(arg.clone()),
             None => ControlFlow::Continue(()),
         });
@@ -153,7 +152,7 @@ fn of_column(item: &SelectItem, written: &Ast, column: &Visible) -> (String, Ast
     let with = |other: Ast| {
         let mut written = written.clone();
         // Visits never break off.
-        let _ = visit_expressions_mut(&mut written, |expr| {
+        let _ = walk::expressions_mut(&mut written, |expr| {
             if columns_call(expr).is_some() {
                 *expr = other.clone();
             }

@@ -13,9 +13,9 @@ use stoa_plan::{ColumnId, Expr, Field, Node, Plan, Subplan, SubplanKind, Subplan
 use super::recursion::reads_itself;
 use super::scope::matches;
 use super::{Binder, Relation};
-use crate::SqlError;
 use crate::rewrite::respelled;
 use crate::token::folded;
+use crate::{SqlError, walk};
 
 /// A query that has a name.
 #[derive(Clone)]
@@ -45,7 +45,7 @@ impl Binder<'_> {
     pub(super) fn define(&mut self, with: &With, query: &Query) {
         let mut references = References::default();
         // Visits never break off.
-        let _ = query.visit(&mut references);
+        let _ = walk::visit(query, &mut references);
         let (depth, rounds) = (self.scopes.len(), self.rounds.len());
         for cte in &with.cte_tables {
             let name = folded(&cte.alias.name);
@@ -161,7 +161,7 @@ pub(super) fn renamed(mut relation: Relation, alias: &TableAlias) -> Result<Rela
 fn uses_of(name: &str, part: &impl Visit) -> usize {
     let mut uses = Uses { name, count: 0 };
     // Visits never break off.
-    let _ = part.visit(&mut uses);
+    let _ = walk::visit(part, &mut uses);
     uses.count
 }
 
@@ -193,7 +193,7 @@ pub(super) fn reads(name: &str, part: &impl Visit) -> bool {
 pub(super) fn volatile(part: &impl Visit) -> Option<String> {
     let mut calls = Calls(None);
     // Visits never break off.
-    let _ = part.visit(&mut calls);
+    let _ = walk::visit(part, &mut calls);
     calls.0
 }
 

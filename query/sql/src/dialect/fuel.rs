@@ -6,8 +6,10 @@
 use std::cell::Cell;
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Expr, visit_expressions};
+use sqlparser::ast::Expr;
 use sqlparser::parser::{Parser, ParserError};
+
+use crate::walk;
 
 /// Operands that may be read or copied for any statement, and for each of its tokens.
 const BASE: usize = 20_000;
@@ -36,7 +38,7 @@ pub(super) fn burn() -> Result<(), ParserError> {
 
 /// A further copy of an expression for the tree.
 pub(super) fn copy(expr: &Expr) -> Result<Expr, ParserError> {
-    match visit_expressions(expr, |_| burn().map_or_else(ControlFlow::Break, ControlFlow::Continue)) {
+    match walk::expressions(expr, |_| burn().map_or_else(ControlFlow::Break, ControlFlow::Continue)) {
         ControlFlow::Continue(()) => Ok(expr.clone()),
         ControlFlow::Break(error) => Err(error),
     }
@@ -45,7 +47,7 @@ pub(super) fn copy(expr: &Expr) -> Result<Expr, ParserError> {
 /// Accounts for the clone that a hook makes of its left operand, which it only borrows. A chain of these takes quadratic time.
 pub(super) fn cloned(left: &Expr) -> Result<(), ParserError> {
     let mut nodes = 0;
-    let flow = visit_expressions(left, |_| {
+    let flow = walk::expressions(left, |_| {
         nodes = (nodes + 1) % CLONES;
         if nodes == 0 { burn().map_or_else(ControlFlow::Break, ControlFlow::Continue) } else { ControlFlow::Continue(()) }
     });

@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     Assignment, BinaryOperator, Distinct, Expr, Ident, LimitClause, ObjectName, OrderBy, OrderByExpr, OrderByKind,
-    Query as Select, SelectItem, SetExpr, Spanned, Statement as Ast, TableFactor, TableWithJoins, Visit, Visitor, With,
+    Query as Select, SelectItem, SetExpr, Spanned, Statement as Ast, TableFactor, TableWithJoins, Visitor, With,
 };
 use sqlparser::tokenizer::{Span, Token};
 use stoa_error::Cause;
@@ -32,7 +32,7 @@ use crate::error::nearest;
 use crate::parse::change::assigned_columns;
 use crate::parse::target::Target;
 use crate::token::folded;
-use crate::{Catalog, Delete, Dialect, QueryText, Shape, SqlError, TableColumn, TableInfo, Update};
+use crate::{Catalog, Delete, Dialect, QueryText, Shape, SqlError, TableColumn, TableInfo, Update, walk};
 
 /// The column that holds the address of a row.
 pub(crate) const ROW_COLUMN: &str = "$row";
@@ -221,7 +221,7 @@ impl Change<'_> {
         for (name, assignment) in columns.into_iter().zip(assignments) {
             let column = position(name, self.info);
             let column = column.ok_or_else(|| missing_column(name, self.info))?;
-            broken(Visit::visit(&assignment.value, &mut OneRow::new("SET")))?;
+            broken(walk::visit(&assignment.value, &mut OneRow::new("SET")))?;
             found.push((column, &assignment.value));
         }
         Ok(found)

@@ -3,13 +3,13 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Assignment, Expr, Ident, OnConflictAction, OnInsert, Query as Select, Spanned, Statement as Ast, VisitMut, VisitorMut,
+    Assignment, Expr, Ident, OnConflictAction, OnInsert, Query as Select, Spanned, Statement as Ast, VisitorMut,
 };
 use stoa_plan::Query;
 
 use super::{Change, First, address, broken, changed_table, missing_column, position, quoted, reject, statement, table_as};
 use crate::parse::insert::{is_values, new_row, new_value};
-use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo};
+use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo, walk};
 
 /// The table that the plan of [`bind_duplicate_update`] scans.
 pub const DUPLICATES: &str = "$duplicates";
@@ -33,7 +33,7 @@ pub fn bind_duplicate_update(insert: &Insert, catalog: &dyn Catalog) -> Result<(
         catalog.may_read(&insert.table)?;
         let mut new_values = NewValues { info: &info, alias: &alias, new: &new };
         for value in assignments.iter_mut().map(|assignment| &mut assignment.value).chain(condition.as_mut()) {
-            broken(VisitMut::visit(value, &mut new_values))?;
+            broken(walk::visit_mut(value, &mut new_values))?;
         }
         let dialect = insert.source.dialect();
         let change = Change {

@@ -2,13 +2,13 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Ident, OutputClause, Query as Select, SelectItem, Spanned, Statement as Ast, Visit, Visitor};
+use sqlparser::ast::{Ident, OutputClause, Query as Select, SelectItem, Spanned, Statement as Ast, Visitor};
 use stoa_plan::Query;
 
 use super::{OneRow, broken, changed_table, quoted, reject, select, statement, table_as};
 use crate::bind::{Binder, Instants, OwnTable};
 use crate::parse::target::Target;
-use crate::{Catalog, Delete, Insert, Merge, QueryText, SqlError, TableInfo, Update};
+use crate::{Catalog, Delete, Insert, Merge, QueryText, SqlError, TableInfo, Update, walk};
 
 /// The table that the plans of RETURNING scan: it has the columns of the changed one.
 pub const CHANGED: &str = "$changed";
@@ -83,8 +83,8 @@ fn bind(
         catalog.may_read(table)?;
         let changed = TableInfo { name: CHANGED.to_owned(), shard_key: vec![], reference: false, ..info };
         for item in &items {
-            broken(item.visit(&mut NoQuery))?;
-            broken(item.visit(&mut OneRow::new("RETURNING")))?;
+            broken(walk::visit(item, &mut NoQuery))?;
+            broken(walk::visit(item, &mut OneRow::new("RETURNING")))?;
         }
         let query = select(items, vec![table_as(CHANGED, &alias)?], None)?;
         let table = OwnTable { name: CHANGED.to_owned(), info: changed, addressed: false };
