@@ -9,6 +9,7 @@
 //! | `calls` | `pg_catalog.f(x)` | Functions in FROM have no hook |
 //! | `calls` | `NEXT VALUE FOR s` | Sequence calls are found and replaced among the tokens |
 //! | `dml` | `BY NAME`, `DO NOTHING`, MySQL's joined UPDATE and DELETE | A hook would have to parse the whole statement |
+//! | `dml` | `INSERT INTO t AS a`, `(VALUES ...)`, a trailing comma, `SELECT 1 ON CONFLICT` | The clauses of INSERT have no hook |
 //! | `exclusions` | `EXCLUDE` in a window frame | Frames have no hook, and no field for it |
 //! | `from_first` | `FROM t WHERE ...`, `TABLE t ORDER BY ...` | The parser ends the query after the table |
 //! | `json_keys` | `a::$b`, `a::%b`, `a#>b`, `a@>b` | The tokenizer splits them wrongly, and `$b` would count as a parameter |
