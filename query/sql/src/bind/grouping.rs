@@ -87,8 +87,7 @@ impl Binder<'_> {
             return Ok(plan);
         }
         let read: Vec<ColumnId> = exprs.iter().flat_map(Expr::columns).collect();
-        let (below, above): (Vec<Waiting>, Vec<Waiting>) =
-            waiting.into_iter().partition(|waiting| waiting.of_rows || waiting.defines().iter().any(|id| read.contains(id)));
+        let (below, above) = super::subqueries::split_needed(waiting, read.clone(), |waiting| waiting.of_rows);
         let input = self.with_waiting(extended(plan, std::mem::take(&mut bound.constants)), below);
         // Of a function whose values are grouped by, each row has its own.
         let mut read = read;

@@ -146,8 +146,7 @@ impl Binder<'_> {
         let waiting = std::mem::take(&mut bound.waiting);
         let having = bound.having.take();
         let read: Vec<ColumnId> = bound.expressions_mut().flat_map(|expr| expr.columns()).collect();
-        let (shared, own): (Vec<_>, Vec<_>) =
-            waiting.into_iter().partition(|waiting| waiting.defines().iter().any(|id| read.contains(id)));
+        let (shared, own) = super::subqueries::split_needed(waiting, read, |_| false);
         plan = self.with_waiting(plan, shared);
         plan = match having {
             Some(having) => self.kept(plan, having, own),

@@ -383,3 +383,25 @@ pub(super) fn has_one_row_at_most(plan: &Plan) -> bool {
         _ => false,
     }
 }
+
+/// Splits subqueries into those that are needed and the rest, both in their order. A subquery is needed if it is `required`, defines
+/// a column in `read`, or is read by a needed one, as in `(SELECT ... FROM unnest((SELECT ...)))`.
+pub(super) fn split_needed(
+    mut waiting: Vec<Waiting>,
+    mut read: Vec<ColumnId>,
+    required: fn(&Waiting) -> bool,
+) -> (Vec<Waiting>, Vec<Waiting>) {
+    let (mut needed, mut rest) = (vec![], vec![]);
+    while let Some(last) = waiting.pop() {
+        if required(&last) || last.defines().iter().any(|id| read.contains(id)) {
+            read.extend(stoa_plan::unnest::free_columns(&last.plan));
+            read.extend(last.on.iter().flat_map(|(outer, _)| outer.columns()));
+            needed.push(last);
+        } else {
+            rest.push(last);
+        }
+    }
+    needed.reverse();
+    rest.reverse();
+    (needed, rest)
+}
