@@ -61,7 +61,7 @@ impl ClientSession {
         }
         let statements = self.read(text).ok()?;
         let [statement] = &statements[..] else { return None };
-        let sql = statement.to_sql();
+        let sql = stoa_sql::MySqlSource::new(statement);
         let manner = (Form::Text, self.ending(), self.status(false));
         self.inner
             .session()

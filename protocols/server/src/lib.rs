@@ -3,7 +3,7 @@
 //! [`Server`] is what `stoa_rpc::serve_mysql` puts on a port. It takes the engine's sessions from a [`Backend`]: a data directory or a
 //! coordinator. What MySQL has besides statements is here: the text of several statements, prepared statements, KILL, and the
 //! numbers of errors. Invariants:
-//! - A text is read by MySQL's rules of quotes and backslashes before anything runs; the engine sees texts that name their dialect.
+//! - A text is read by MySQL's rules of quotes and backslashes before anything runs; the engine gets the dialect as a parameter.
 //! - Transactions, variables and warnings are state of the engine's session. This crate only encodes them.
 //! - KILL ends the statement that runs when it comes, and never the next one.
 

@@ -177,8 +177,11 @@ impl ClientSession {
                 token => in_limit = token.is("LIMIT") || token.is("OFFSET"),
             }
         }
-        let prepared =
-            if is_kill(statement) { None } else { Some(self.inner.session().prepare_source(self.source(&statement.to_sql()))?) };
+        let prepared = if is_kill(statement) {
+            None
+        } else {
+            Some(self.inner.session().prepare_source(self.source(&stoa_sql::MySqlSource::new(statement)))?)
+        };
         let count = prepared.as_ref().map_or(0, Prepared::parameters);
         let columns = match &prepared {
             Some(prepared) if prepared.returns_rows() => self.columns(prepared),

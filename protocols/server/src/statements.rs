@@ -8,7 +8,7 @@ use stoa_mysql::{Capabilities, ErrorCode, Form};
 use stoa_plan::Literal;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{ClientFile, MySqlError, MySqlReply};
-use stoa_sql::{MySqlStatement, MySqlToken, Source, mysql_statements};
+use stoa_sql::{MySqlSource, MySqlStatement, MySqlToken, Source, mysql_statements};
 
 use crate::cursor;
 use crate::error_of;
@@ -61,7 +61,7 @@ impl ClientSession {
         if is_kill(statement) {
             return self.kill_statement(statement, manner, reply, cancelled);
         }
-        let sql = statement.to_sql();
+        let sql = MySqlSource::new(statement);
         let source = self.source(&sql);
         if !loads_local_file(statement) {
             return self.work(&Work::Text(source), manner, reply, cancelled);
@@ -109,9 +109,9 @@ impl ClientSession {
         }
     }
 
-    /// A text in the engine's quoting, with the dialect of the session.
-    pub fn source<'a>(&self, sql: &'a str) -> Source<'a> {
-        Source::new(sql, self.inner.session().mysql_dialect())
+    /// A statement in the dialect of the session.
+    pub fn source<'a>(&self, sql: &'a MySqlSource<'_>) -> Source<'a> {
+        sql.in_dialect(self.inner.session().mysql_dialect())
     }
 
     /// Has the engine run something, and writes the response.
@@ -123,10 +123,10 @@ impl ClientSession {
         let mut stopped = None;
         let source = match work {
             Work::Text(source) | Work::Load(source, ..) => *source,
-            Work::Prepared(prepared, _) => Source::of(prepared.sql()),
+            Work::Prepared(prepared, _) => prepared.source(),
         };
         let ran = self.inner.run(source.text(), cancelled, &mut || {
-            let each = &mut |outcome| output.take(with_tables(outcome, || session.column_tables(&source.marked())));
+            let each = &mut |outcome| output.take(with_tables(outcome, || session.column_tables(source)));
             let ran = match work {
                 Work::Text(_) => session.run_source(source, &cancel, &progress, each),
                 Work::Load(_, _, session) => session.run_source(source, &cancel, &progress, each),

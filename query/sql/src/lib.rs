@@ -22,6 +22,7 @@ mod nesting;
 mod numbers;
 mod over;
 mod parse;
+mod placeholders;
 mod prepared;
 mod rewrite;
 mod schemas;
@@ -47,14 +48,14 @@ pub use embedding::{Parameter, identifiers, insert_from, parameters, table_names
 pub use error::{Location, SqlError};
 pub use file_tables::file_tables;
 pub use literals::literal_rows;
-pub use mysql::{MySqlPart, MySqlStatement, MySqlToken, Quoting, mysql_statements};
+pub use mysql::{MySqlPart, MySqlSource, MySqlStatement, MySqlToken, Quoting, mysql_statements};
 pub use numbers::{NumberCall, sequence_of};
 pub use over::{bind_over, in_backquotes, rename_column};
-pub use parse::{parse, rename_tables, split, with_arguments};
+pub use parse::{ParsedStatement, parse, rename_tables, split, with_arguments};
 pub use prepared::{PreparedStatement, internal_statement, prepare};
 pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
 pub use shape::Shape;
-pub use source::Source;
+pub use source::{Source, SourceBuf};
 pub use statement::{Access, Assignment, SessionList, Setting};
 pub use statement::{
     Alter, AlterTable, BitmapIndex, Check, ColumnDef, Computed, Copy, CopyFrom, CreateSequence, CreateTable, Delete, FileOptions,

@@ -1,18 +1,19 @@
 //! Statements with parameters: values that are written as `?` and come later.
 //!
 //! A value takes the place of its `?` among the tokens of the statement, as a literal of its type. What it holds is never read as SQL.
+//! The syntax tree gets its values only when the binder asks for it: see `placeholders`.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{DataType, Literal, Value};
 
-use crate::parse::{Script, script};
+use crate::parse::{ParsedStatement, Script, script};
 use crate::{Assignment, OfSession, QueryText, Setting, Source, SqlError, Statement, token};
 
 /// A statement, parsed once, and how many values it takes.
 #[derive(Clone, Debug)]
 pub struct PreparedStatement {
-    statement: Statement,
+    parsed: ParsedStatement,
     parameters: usize,
 }
 
@@ -31,9 +32,10 @@ impl Source<'_> {
     /// As [`prepare`].
     pub fn prepare(self) -> Result<PreparedStatement, SqlError> {
         let Script { mut statements, tokens } = script(self)?;
-        let (Some((statement, _)), true) = (statements.pop(), statements.is_empty()) else {
+        let (Some(parsed), true) = (statements.pop(), statements.is_empty()) else {
             return Err(SqlError::new("expected exactly one statement to prepare").because(Cause::Syntax));
         };
+        let statement = &parsed.statement;
         let changes =
             matches!(statement, Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_));
         let takes = changes
@@ -41,7 +43,7 @@ impl Source<'_> {
         let mut parameters = 0;
         // Its placeholders belong to the statement that it prepares.
         if matches!(statement, Statement::Session(OfSession::Prepare { .. })) {
-            return Ok(PreparedStatement { statement, parameters });
+            return Ok(PreparedStatement { parsed, parameters });
         }
         for token in tokens {
             let Token::Placeholder(written) = &token.token else { continue };
@@ -55,7 +57,7 @@ impl Source<'_> {
             };
             return Err(SqlError::at(message, token.span.start));
         }
-        Ok(PreparedStatement { statement, parameters })
+        Ok(PreparedStatement { parsed, parameters })
     }
 }
 
@@ -80,7 +82,13 @@ impl PreparedStatement {
     /// The statement, with its parameters unbound.
     #[must_use]
     pub fn statement(&self) -> &Statement {
-        &self.statement
+        &self.parsed.statement
+    }
+
+    /// The same with its text.
+    #[must_use]
+    pub fn parsed(&self) -> &ParsedStatement {
+        &self.parsed
     }
 
     /// How many values it takes.
@@ -99,7 +107,7 @@ impl PreparedStatement {
             let (takes, given) = (count(self.parameters, "parameter"), count(values.len(), "value"));
             return Err(SqlError::new(format!("the statement has {takes}, but got {given}")).because(Cause::ParameterCount));
         }
-        Ok(match &self.statement {
+        Ok(match &self.parsed.statement {
             Statement::Session(OfSession::Set(assignments)) => Statement::Session(OfSession::Set(assigned(assignments, values)?)),
             statement if let (Some(text), 1..) = (statement.query_text(), values.len()) => {
                 statement.with_query_text(substitute(text, values)?)

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use sqlparser::tokenizer::Location;
 use stoa_plan::{DataType, Literal, Value};
 
-use crate::Source;
+use crate::{Dialect, Source};
 
 /// Stands in the place of a literal: no text has it.
 const LITERAL: char = '\u{1}';
@@ -19,6 +19,7 @@ const MAX_TEXT: usize = 1 << 14;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Shape {
     key: String,
+    dialect: Dialect,
     /// The literals, in their order. Those of parameters are NULL until they are given.
     pub(crate) literals: Vec<Literal>,
     /// Where each begins in the text behind the name of its dialect, in bytes.
@@ -39,6 +40,11 @@ impl Source<'_> {
     pub fn shape(self) -> Shape {
         Shape::beginning(self, ["SELECT", "WITH"])
     }
+
+    /// As [`Shape::of_change`].
+    pub(crate) fn shape_of_change(self) -> Shape {
+        Shape::beginning(self, ["UPDATE", "DELETE"])
+    }
 }
 
 impl Shape {
@@ -51,7 +57,7 @@ impl Shape {
     /// The shape of a text that changes rows where they are.
     #[must_use]
     pub fn of_change(text: &str) -> Shape {
-        Shape::beginning(Source::of(text), ["UPDATE", "DELETE"])
+        Source::of(text).shape_of_change()
     }
 
     /// The same for another use of the text.
@@ -74,15 +80,21 @@ impl Shape {
 
     fn beginning(source: Source<'_>, words: [&str; 2]) -> Shape {
         let Source { text, dialect, .. } = source;
-        let whole = || Shape { key: source.marked().into_owned(), ..Shape::default() };
+        let whole = || Shape { key: text.to_owned(), dialect, ..Shape::default() };
         if text.len() > MAX_TEXT || !begins(text, words) {
             return whole();
         }
-        let mut reader = Reader { text, at: 0, shape: Shape { key: dialect.mark(), ..Shape::default() } };
+        let mut reader = Reader { text, at: 0, shape: Shape { dialect, ..Shape::default() } };
         if reader.read().is_some() { reader.shape } else { whole() }
     }
 
-    /// What plans of this shape are found by.
+    /// The dialect of the text.
+    #[must_use]
+    pub fn dialect(&self) -> Dialect {
+        self.dialect
+    }
+
+    /// Identifies the plans of this shape, together with [`Shape::dialect`].
     #[must_use]
     pub fn key(&self) -> &str {
         &self.key

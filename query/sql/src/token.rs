@@ -37,7 +37,12 @@ pub(crate) fn tokenize(sql: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
 
 /// The tokens of a text, white space and comments left out.
 pub(crate) fn tokenize_as(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
-    let tokens = rewrite::calls::unqualified_functions(lex(sql, dialect)?);
+    rewritten(lex(sql, dialect)?)
+}
+
+/// Checks the limits on the output of a lexer, and applies the rewriters.
+pub(crate) fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>, SqlError> {
+    let tokens = rewrite::calls::unqualified_functions(tokens);
     check_chains(&tokens)?;
     nesting::depth(&tokens)?;
     Ok(rewrite::after_lexing(tokens))

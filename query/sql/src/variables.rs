@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::Literal;
 
-use crate::token::{self, Lines};
-use crate::{Catalog, Dialect, SqlError, prepared};
+use crate::token::Lines;
+use crate::{Catalog, Dialect, Source, SourceBuf, SqlError, prepared};
 
 /// The maximum size of a statement with its variables inlined, in bytes.
 const MAX_INLINED: usize = 64 << 20;
@@ -59,16 +59,16 @@ impl Variable {
 ///
 /// # Errors
 /// If the text cannot be tokenized, or a system variable does not exist.
-pub fn inline_variables(text: &str, catalog: &dyn Catalog) -> Result<Option<String>, SqlError> {
-    let (dialect, text) = Dialect::of(text);
-    let (tokens, lines) = (token::tokenize_as(text, dialect)?, Lines::new(text));
+pub fn inline_variables(source: Source<'_>, catalog: &dyn Catalog) -> Result<Option<SourceBuf>, SqlError> {
+    let Source { text, dialect, .. } = source;
+    let (tokens, lines) = (source.tokens()?, Lines::new(text));
     let mut found = BTreeMap::new();
     for at in 0..tokens.len() {
         if let Some((variable, length)) = reference(&tokens, at, dialect) {
             found.insert(lines.offset(tokens[at].span.start), (lines.offset(tokens[at + length - 1].span.end), variable));
         }
     }
-    let (mut inlined, mut copied) = (dialect.mark(), 0);
+    let (mut inlined, mut copied) = (String::new(), 0);
     for (start, (end, variable)) in &found {
         inlined.push_str(text.get(copied..*start).unwrap_or_default());
         inlined.push_str(&constant_sql(&catalog.variable(variable)?)?);
@@ -77,7 +77,12 @@ pub fn inline_variables(text: &str, catalog: &dyn Catalog) -> Result<Option<Stri
             return Err(SqlError::new("the statement exceeds 64 MiB with the values of its variables"));
         }
     }
-    Ok((!found.is_empty()).then(|| inlined + &text[copied..]))
+    Ok((!found.is_empty()).then(|| SourceBuf { text: inlined + &text[copied..], dialect }))
+}
+
+/// Whether a statement refers to a variable.
+pub(crate) fn has_references(tokens: &[TokenWithSpan], dialect: Dialect) -> bool {
+    (0..tokens.len()).any(|at| reference(tokens, at, dialect).is_some())
 }
 
 /// The variable that begins at a token, and its length in tokens.

@@ -28,7 +28,7 @@ impl Session {
 
     /// The same for a text in any dialect.
     pub fn look_up_source<T>(&self, source: Source<'_>, take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
-        let (shape, sql) = (source.shape(), || source.marked().into_owned());
+        let (shape, sql) = (source.shape(), || source.written().to_owned());
         self.found_at_once(&shape, (!shape.is_unbound()).then(|| shape.literals())?, &sql, &mut None, take)
     }
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{DataType, Literal, Value};
-use stoa_sql::{Access, Dialect, OfSession, Parameter, QueryText, Source, Statement};
+use stoa_sql::{Access, OfSession, Parameter, QueryText, Source, SourceBuf, Statement};
 
 use super::{Out, Prepared, Session};
 use crate::{Error, Result};
 
 /// A statement of PREPARE.
 pub(super) struct NamedStatement {
-    text: String,
+    source: SourceBuf,
     pub statement: Statement,
     /// `None` for DDL and COPY with parameters, which take constants only.
     pub prepared: Option<Prepared>,
@@ -39,14 +39,13 @@ fn keeps_type(value: &Literal) -> bool {
 }
 
 impl Session {
-    pub(super) fn prepare_named(&self, name: &str, text: &str) -> Result<String> {
-        let (dialect, rest) = Dialect::of(text);
-        let (positional, parameters) = stoa_sql::parameters(rest)?;
-        let source = Source::new(&positional, dialect);
+    pub(super) fn prepare_named(&self, name: &str, written: Source<'_>) -> Result<String> {
+        let (positional, parameters) = stoa_sql::parameters(written.text())?;
+        let source = Source::new(&positional, written.dialect());
         let prepared = self.prepare_source(source).ok();
         let statement = match &prepared {
             Some(prepared) => prepared.statement().clone(),
-            None => <[_; 1]>::try_from(source.split()?).map(|[(statement, _)]| statement).map_err(|_| not_preparable())?,
+            None => <[_; 1]>::try_from(source.parse()?).map(|[one]| one.statement).map_err(|_| not_preparable())?,
         };
         // These could run themselves without end.
         if let Statement::Session(OfSession::Execute { .. } | OfSession::Scoped { .. }) = statement {
@@ -61,7 +60,7 @@ impl Session {
         let arguments =
             arguments.collect::<Option<_>>().ok_or_else(|| Error::Invalid("parameters must be written as $1 or ?".into()))?;
         let database = self.pinned_database(&statement);
-        let named = NamedStatement { text: text.to_owned(), statement, prepared, arguments, database };
+        let named = NamedStatement { source: written.to_buf(), statement, prepared, arguments, database };
         self.state.lock().prepared.insert(name.to_owned(), Arc::new(named));
         Ok(format!("{name} prepared"))
     }
@@ -76,7 +75,7 @@ impl Session {
             let [statement] = &statements[..] else { return Err(not_preparable()) };
             text = statement.to_sql();
         }
-        self.prepare_named(name, &(query.dialect().mark() + &text))
+        self.prepare_named(name, Source::new(&text, query.dialect()))
     }
 
     /// The statement that an EXECUTE runs.
@@ -111,8 +110,9 @@ impl Session {
             DataType::Json | DataType::Timestamp => Ok(written.clone()),
             ty => Ok(format!("CAST({} AS {})", stoa_sql::constant_sql(value)?, super::sql_type_name(ty))),
         });
-        let text = stoa_sql::with_arguments(&named.text, &constants.collect::<Result<Vec<_>>>()?)?;
-        self.in_pinned(named.database.as_deref())?.run_all(&text, cancel, progress, out)
+        let source = named.source.as_source();
+        let text = stoa_sql::with_arguments(source.text(), &constants.collect::<Result<Vec<_>>>()?)?;
+        self.in_pinned(named.database.as_deref())?.run_script(Source::new(&text, source.dialect()), cancel, progress, out)
     }
 
     pub(super) fn deallocate(&self, name: Option<&str>) -> Result<String> {

@@ -13,7 +13,7 @@ use lru::LruCache;
 use parking_lot::Mutex;
 use stoa_exec::SmallQuery;
 use stoa_plan::{Literal, ParameterId, Query};
-use stoa_sql::{Shape, Sharing};
+use stoa_sql::{Dialect, Shape, Sharing};
 
 use super::Session;
 use crate::Result;
@@ -46,6 +46,7 @@ pub struct Plans(Mutex<LruCache<String, Vec<Arc<Kept>>>>);
 pub(super) struct Kept {
     basis: PlanBasis,
     sharing: Sharing,
+    dialect: Dialect,
     /// Whether it is the plan of a part of a statement.
     internal: bool,
     plan: Arc<Query>,
@@ -75,7 +76,9 @@ impl Plans {
 
     /// The plan for a text of this shape with these literals, and the values of its parameters.
     pub(super) fn find(&self, shape: &Shape, literals: &[Literal], basis: &PlanBasis) -> Option<(Arc<Kept>, Values)> {
-        let is_for_shape = |kept: &&Arc<Kept>| kept.internal == shape.is_internal() && kept.sharing.has_spellings_of(shape);
+        let is_for_shape = |kept: &&Arc<Kept>| {
+            kept.dialect == shape.dialect() && kept.internal == shape.is_internal() && kept.sharing.has_spellings_of(shape)
+        };
         self.0
             .lock()
             .get(shape.key())?
@@ -91,12 +94,14 @@ impl Plans {
         }
         let mut all = self.0.lock();
         let kept = all.get_or_insert_mut(shape.key().to_owned(), Vec::new);
-        let is_right = |kept: &Arc<Kept>| kept.basis.scope != basis.scope || (kept.basis == basis && kept.sharing != sharing);
+        let dialect = shape.dialect();
+        let is_other = |kept: &Kept| kept.dialect != dialect || kept.sharing != sharing;
+        let is_right = |kept: &Arc<Kept>| kept.basis.scope != basis.scope || (kept.basis == basis && is_other(kept));
         kept.retain(is_right);
         if kept.len() == PLANS {
             kept.remove(0);
         }
-        kept.push(Arc::new(Kept { basis, sharing, internal: shape.is_internal(), small: SmallQuery::new(&plan), plan }));
+        kept.push(Arc::new(Kept { basis, sharing, dialect, internal: shape.is_internal(), small: SmallQuery::new(&plan), plan }));
     }
 }
 

@@ -7,7 +7,7 @@ use arrow::datatypes::{Field as ArrowField, Schema, SchemaRef};
 use parking_lot::Mutex;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{DataType, Field, Literal, Value};
-use stoa_sql::{Access, PreparedStatement, Shape, Source, Statement};
+use stoa_sql::{Access, PreparedStatement, Shape, Source, SourceBuf, Statement};
 
 use super::plans::Kept;
 use super::{Out, Outcome, Session, databases};
@@ -15,7 +15,7 @@ use crate::{Error, Result};
 
 /// A statement that was parsed and waits for the values of its parameters. It holds on to no table: names are looked up when it runs.
 pub struct Prepared {
-    sql: String,
+    source: SourceBuf,
     statement: PreparedStatement,
     shape: Shape,
     /// The database of its unqualified names; `None`: the current one when it runs.
@@ -30,7 +30,13 @@ impl Prepared {
     /// Its text.
     #[must_use]
     pub fn sql(&self) -> &str {
-        &self.sql
+        self.source().written()
+    }
+
+    /// Its text and dialect.
+    #[must_use]
+    pub fn source(&self) -> Source<'_> {
+        self.source.as_source()
     }
 
     /// What it does. For EXECUTE, this describes the statement that had the name when it was prepared.
@@ -90,7 +96,7 @@ impl Session {
             database: self.pinned_database(statement.statement()),
             access: runs.access(),
             returns_rows: runs.returns_rows(),
-            sql: source.marked().into_owned(),
+            source: source.to_buf(),
             statement,
             shape: source.shape(),
             last_plan: Mutex::default(),
@@ -115,8 +121,8 @@ impl Session {
 
     /// The table name or alias of each column of a query, as far as it is known. This may be called while the query runs.
     #[must_use]
-    pub fn column_tables(&self, sql: &str) -> Vec<Option<String>> {
-        let Ok(prepared) = stoa_sql::prepare(sql) else { return vec![] };
+    pub fn column_tables(&self, source: Source<'_>) -> Vec<Option<String>> {
+        let Ok(prepared) = source.prepare() else { return vec![] };
         let tables = self
             .with_own_transaction()
             .describe(&prepared, |query, session| Ok(stoa_sql::column_tables(query, &session.view())?));
@@ -159,7 +165,7 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        self.request(&prepared.sql, (cancel, progress), None, each, |out| {
+        self.request(prepared.sql(), (cancel, progress), None, each, |out| {
             self.run_with_values(prepared, values, cancel, progress, out)
         })
     }
@@ -186,8 +192,11 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let session = self.in_pinned(prepared.database())?;
+        let (parsed, sql) = (prepared.statement.parsed(), prepared.source().text());
         if values.is_empty() && prepared.parameters() == 0 {
-            return session.run_all(&prepared.sql, cancel, progress, out);
+            let cached = session.run_kept(&prepared.shape, cancel, progress, out);
+            return cached
+                .unwrap_or_else(|| session.run_parsed(vec![parsed.clone()], (&prepared.shape, sql), cancel, progress, out));
         }
         let shape = prepared.shape.with_values(values);
         if let Some(done) = shape.as_ref().and_then(|shape| session.run_kept(shape, cancel, progress, out)) {
@@ -195,9 +204,9 @@ impl Session {
         }
         let statement = prepared.statement.bind(values)?;
         if let (Some(shape), Some(query)) = (&shape, session.cacheable(&statement)?) {
-            return session.run_to_keep(query, (shape, &prepared.sql), cancel, progress, out);
+            return session.run_to_keep(query, (shape, sql), cancel, progress, out);
         }
-        session.run_one(statement, &prepared.sql, cancel, progress, out)
+        session.run_one(statement, &parsed.text, cancel, progress, out)
     }
 }
 

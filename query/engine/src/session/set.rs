@@ -25,7 +25,7 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let message = match statement {
-            OfSession::Prepare { name, text } => self.prepare_named(name, text)?,
+            OfSession::Prepare { name, text } => self.prepare_named(name, stoa_sql::Source::of(text))?,
             OfSession::PrepareFrom { name, text } => self.prepare_from(name, text, cancel)?,
             OfSession::Execute { name, values, arguments } => {
                 return self.execute_named(name, (values, arguments.as_ref()), cancel, progress, out);

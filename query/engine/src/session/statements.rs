@@ -2,7 +2,7 @@
 
 use stoa_exec::{CancelToken, Progress, Relay};
 use stoa_plan::Value;
-use stoa_sql::{Access, Source, Statement};
+use stoa_sql::{Access, ParsedStatement, Shape, Source, SourceBuf, Statement};
 
 use super::{Out, Outcome, Session, databases, plain_query, propagate_consumer_error};
 use crate::{Error, Result};
@@ -19,12 +19,13 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        self.request(&source.marked(), (cancel, progress), None, each, |out| {
+        self.request(source.written(), (cancel, progress), None, each, |out| {
             self.here().run_script(source, cancel, progress, out)
         })
     }
 
-    /// Runs one parsed statement. `text` is its SQL, for the process list and for the leader of a cluster.
+    /// Runs one parsed statement. `text` is its SQL, for the process list and for the leader of a cluster. Variables in DDL are not
+    /// inlined.
     ///
     /// # Errors
     /// As [`Session::run`].
@@ -60,21 +61,38 @@ impl Session {
         self.run_script(Source::of(sql), cancel, progress, out)
     }
 
-    fn run_script(&self, source: Source<'_>, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
+    pub(super) fn run_script(
+        &self,
+        source: Source<'_>,
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
         let shape = source.shape();
         if let Some(done) = self.run_kept(&shape, cancel, progress, out) {
             return done;
         }
-        let statements = match source.split() {
-            Ok(statements) => statements,
-            Err(error) => return self.run_all(&self.with_constants(&source.marked()).ok_or(error)?, cancel, progress, out),
-        };
-        if let [(statement, _)] = &statements[..]
+        match source.parse() {
+            Ok(statements) => self.run_parsed(statements, (&shape, source.text()), cancel, progress, out),
+            Err(error) => self.run_script(self.with_constants(source).ok_or(error)?.as_source(), cancel, progress, out),
+        }
+    }
+
+    /// Runs the statements of a text that has no cached plan.
+    pub(super) fn run_parsed(
+        &self,
+        statements: Vec<ParsedStatement>,
+        (shape, sql): (&Shape, &str),
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
+        if let [ParsedStatement { statement, .. }] = &statements[..]
             && let Some(query) = self.cacheable(statement)?
         {
-            return self.run_to_keep(query, (&shape, source.text()), cancel, progress, out);
+            return self.run_to_keep(query, (shape, sql), cancel, progress, out);
         }
-        for (at, (statement, text)) in statements.into_iter().enumerate() {
+        for (at, parsed) in statements.into_iter().enumerate() {
             if at > 0 {
                 // This statement may fail: the previous result is complete in any case.
                 if out.rows.is_some() {
@@ -83,6 +101,7 @@ impl Session {
                 self.end_statement(out.rows.take(), &Ok(()));
                 self.begin_statement();
             }
+            let ParsedStatement { statement, text, .. } = self.inlined(parsed)?;
             self.run_one(statement, &text, cancel, progress, &mut Out::new(&mut |outcome| out.send(outcome)))?;
         }
         Ok(())
@@ -101,13 +120,19 @@ impl Session {
     }
 
     /// A statement that parses only with its variables inlined, since a clause takes constants: `SHOW GRANTS FOR current_user()`.
-    fn with_constants(&self, sql: &str) -> Option<String> {
-        let inlined = self.inlined(sql).ok()??;
-        matches!(&stoa_sql::parse(&inlined).ok()?[..], [one] if one.access() != Access::Session).then_some(inlined)
+    fn with_constants(&self, source: Source<'_>) -> Option<SourceBuf> {
+        let inlined = stoa_sql::inline_variables(source, &self.view()).ok()??;
+        matches!(&inlined.as_source().parse().ok()?[..], [one] if one.statement.access() != Access::Session).then_some(inlined)
     }
 
-    fn inlined(&self, text: &str) -> Result<Option<String>> {
-        Ok(stoa_sql::inline_variables(text, &self.view())?)
+    /// DDL with the current values of its variables.
+    fn inlined(&self, parsed: ParsedStatement) -> Result<ParsedStatement> {
+        if parsed.needs_inlining
+            && let Some(inlined) = stoa_sql::inline_variables(Source::of(&parsed.text), &self.here().view())?
+        {
+            return Ok(inlined.as_source().parse()?.pop().unwrap_or(parsed));
+        }
+        Ok(parsed)
     }
 
     /// Runs a top-level statement.
@@ -120,11 +145,6 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let (session, access) = (self.here(), statement.access());
-        let inlined = if access == Access::Ddl { session.inlined(text)? } else { None };
-        let (statement, text) = match &inlined {
-            Some(text) => (stoa_sql::parse(text)?.pop().unwrap_or(statement), text.as_str()),
-            None => (statement, text),
-        };
         let statement = session.own_names(statement);
         let run = |out: &mut Out<'_>| session.with_replan(cancel, || session.dispatch(&statement, text, cancel, progress, out));
         let limit = self.state.lock().variables.effective.select_limit.filter(|_| access == Access::Read);

@@ -10,7 +10,7 @@ use stoa_plan::{
 
 use super::aggregates::one_of;
 use super::literals::cast_later;
-use super::scope::{Clause, Waiting, matches};
+use super::scope::{Clause, matches};
 use super::select::{Bound, Item};
 use super::volatile::are_alike;
 use super::{Binder, column, extended, numbers, order};

@@ -1,7 +1,7 @@
 //! What a text means: Stoa's dialect, or that of MySQL with the modes of a session.
 //!
 //! The dialect is passed with the text, as a [`crate::Source`]. Where there is only a string, a leading comment names it: in stored views,
-//! defaults and CHECKs, in the query history and in statements for the leader of a cluster. The binder asks [`Dialect`] where the two
+//! defaults and CHECKs, and in statements for the leader of a cluster. The binder asks [`Dialect`] where the two
 //! differ; `bind/mysql/` has what MySQL means there. Plans know no dialect.
 
 pub(crate) mod fuel;

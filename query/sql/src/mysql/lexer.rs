@@ -191,9 +191,8 @@ impl<'a> Lexer<'a> {
     fn word(&mut self) -> Result<MySqlToken<'a>, SqlError> {
         let start = self.at;
         let word = self.take_word()?;
-        let lower = word.to_ascii_lowercase();
         let behind = self.at;
-        if lower.starts_with('_') {
+        if word.starts_with('_') {
             self.skip_space()?;
         }
         let quote = self.peek(0);
@@ -201,7 +200,7 @@ impl<'a> Lexer<'a> {
             self.at = behind;
             return Ok(MySqlToken::Word(word));
         }
-        match lower.as_str() {
+        match word.to_ascii_lowercase().as_str() {
             "_binary" => Ok(MySqlToken::Bytes(self.quoted(quote, !self.quoting.plain_backslashes)?.into_owned())),
             "_utf8mb4" | "_utf8mb3" | "_utf8" | "_ascii" => self.string(quote),
             "n" if quote == b'\'' => self.string(quote),

@@ -8,12 +8,14 @@
 //! - Lines stay lines, so that errors name the place.
 
 mod lexer;
+mod tokens;
 mod write;
 
 use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::SqlError;
+pub use tokens::MySqlSource;
 
 /// How quotes are read; the session's `sql_mode` has it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -142,8 +144,8 @@ fn without_index_hints(mut parts: Vec<MySqlPart<'_>>) -> Vec<MySqlPart<'_>> {
     while at + 2 < parts.len() {
         let begins = is(&parts[at], &["USE", "FORCE", "IGNORE"]) && is(&parts[at + 1], &["INDEX", "KEY"]);
         let behind = &parts[at + 2..];
-        let open = behind.iter().position(|part| !is(part, &["FOR", "JOIN", "ORDER", "GROUP", "BY"]));
-        let open = open.filter(|open| begins && behind[*open].token == MySqlToken::Symbol(b'('));
+        let open = begins.then(|| behind.iter().position(|part| !is(part, &["FOR", "JOIN", "ORDER", "GROUP", "BY"])));
+        let open = open.flatten().filter(|open| behind[*open].token == MySqlToken::Symbol(b'('));
         let close = open.and_then(|_| behind.iter().position(|part| part.token == MySqlToken::Symbol(b')')));
         match close {
             Some(close) => drop(parts.drain(at..at + 3 + close)),

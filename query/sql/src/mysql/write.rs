@@ -22,9 +22,14 @@ impl MySqlStatement<'_> {
     /// The statement in the engine's quoting. Variables stay references, which the binder resolves when it runs.
     #[must_use]
     pub fn to_sql(&self) -> String {
+        self.normalized(|_| ())
+    }
+
+    /// As [`Self::to_sql`]; `ended` gets the offset at which each part ends.
+    pub(super) fn normalized(&self, ended: impl FnMut(usize)) -> String {
         let loads = self.parts.first().is_some_and(|part| part.token.is("LOAD"));
         let is_plain = |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        let Ok(sql) = self.sql(0..self.parts.len(), &mut |token| {
+        let Ok(sql) = self.print(0..self.parts.len(), ended, &mut |token| {
             let mut out = String::new();
             match token {
                 // In LOAD DATA it names a field that no column gets.
@@ -47,6 +52,15 @@ impl MySqlStatement<'_> {
     /// # Errors
     /// Those of `value`.
     pub fn sql<E>(&self, parts: Range<usize>, value: &mut dyn FnMut(&MySqlToken<'_>) -> Result<String, E>) -> Result<String, E> {
+        self.print(parts, |_| (), value)
+    }
+
+    fn print<E>(
+        &self,
+        parts: Range<usize>,
+        mut ended: impl FnMut(usize),
+        value: &mut dyn FnMut(&MySqlToken<'_>) -> Result<String, E>,
+    ) -> Result<String, E> {
         let mut out = String::with_capacity(self.end() - self.parts.first().map_or(0, |part| part.place.start) + 16);
         let mut last = parts.start.checked_sub(1).map_or(0, |before| self.parts[before].place.end);
         let (mut depth, mut in_list) = (0, parts.start == 0 && self.parts.first().is_some_and(|part| part.token.is("SELECT")));
@@ -67,6 +81,7 @@ impl MySqlStatement<'_> {
                 MySqlToken::Symbol(b'>') if at > parts.start && self.is_cast(at - 1) => {}
                 token => put(&mut out, token),
             }
+            ended(out.len());
         }
         Ok(out)
     }

@@ -29,7 +29,7 @@ use stoa_admin::quote_identifier;
 use stoa_error::Cause;
 
 use crate::token::{self, Lines, on_deep_stack};
-use crate::{QueryText, Source, SqlError, Statement, rewrite};
+use crate::{Access, QueryText, Source, SqlError, Statement, rewrite, variables};
 use cursor::Cursor;
 pub use session::with_arguments;
 pub use table_names::rename_tables;
@@ -39,7 +39,7 @@ pub use table_names::rename_tables;
 /// # Errors
 /// The first statement that cannot be parsed, with line and column.
 pub fn parse(sql: &str) -> Result<Vec<Statement>, SqlError> {
-    Ok(split(sql)?.into_iter().map(|(statement, _)| statement).collect())
+    Ok(Source::of(sql).parse()?.into_iter().map(|parsed| parsed.statement).collect())
 }
 
 /// As [`parse`], with the text of each statement.
@@ -47,7 +47,18 @@ pub fn parse(sql: &str) -> Result<Vec<Statement>, SqlError> {
 /// # Errors
 /// As [`parse`].
 pub fn split(sql: &str) -> Result<Vec<(Statement, String)>, SqlError> {
-    Source::of(sql).split()
+    Ok(Source::of(sql).parse()?.into_iter().map(|parsed| (parsed.statement, parsed.text)).collect())
+}
+
+/// One statement of a text.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ParsedStatement {
+    /// The statement.
+    pub statement: Statement,
+    /// Its text as the leader of a cluster receives it, where a comment names the dialect.
+    pub text: String,
+    /// Whether it is DDL with references to variables, which needs [`crate::inline_variables`].
+    pub needs_inlining: bool,
 }
 
 impl Source<'_> {
@@ -55,27 +66,30 @@ impl Source<'_> {
     ///
     /// # Errors
     /// As [`parse`].
-    pub fn split(self) -> Result<Vec<(Statement, String)>, SqlError> {
+    pub fn parse(self) -> Result<Vec<ParsedStatement>, SqlError> {
         Ok(script(self)?.statements)
     }
 }
 
 /// A parsed text.
 pub(crate) struct Script {
-    pub(crate) statements: Vec<(Statement, String)>,
+    pub(crate) statements: Vec<ParsedStatement>,
     /// Empty for an INSERT of plain literals, which needs no tokenizer.
     pub(crate) tokens: Vec<TokenWithSpan>,
 }
 
 pub(crate) fn script(source: Source<'_>) -> Result<Script, SqlError> {
-    let Source { text, dialect, .. } = source.without_bom();
-    if let Some(insert) = insert::in_text(text) {
-        return Ok(Script { statements: vec![insert], tokens: vec![] });
+    let source @ Source { text, dialect, .. } = source.without_bom();
+    if let Some((statement, text)) = insert::in_text(text) {
+        return Ok(Script { statements: vec![ParsedStatement { statement, text, needs_inlining: false }], tokens: vec![] });
     }
-    let tokens = rewrite::calls::next_values(token::tokenize_as(text, dialect)?);
+    let tokens = rewrite::calls::next_values(source.tokens()?);
     let lines = Lines::new(text).of(dialect);
     let parts = || tokens.split(|t| t.token == Token::SemiColon).filter(|part| !part.is_empty());
-    let with_text = |part, statement| (statement, lines.marked(part));
+    let with_text = |part, statement: Statement| {
+        let needs_inlining = statement.access() == Access::Ddl && variables::has_references(part, dialect);
+        ParsedStatement { statement, text: lines.marked(part), needs_inlining }
+    };
     let plain: Option<Vec<_>> = parts().map(|part| Some(with_text(part, insert::of_literals(part, &lines)?))).collect();
     let statements = match plain {
         Some(statements) => statements,

@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use sqlparser::ast::{Query, Statement as Ast, With};
+use sqlparser::ast::{Query, Statement as Ast, VisitMut, With};
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::Literal;
 
 use crate::lexeme::Lexemes;
-use crate::{Dialect, Shape, SqlError, token};
+use crate::{Dialect, Shape, Source, SqlError, placeholders, token};
 
 /// A longer DML statement is parsed again when it is bound: the trees of a dump would take several times the memory of its tokens.
 const MAX_DML_TOKENS: usize = 1000;
@@ -30,6 +30,8 @@ pub struct QueryText {
     tree: Option<Tree>,
     /// The values that its tokens have in the places of parameters.
     values: Arc<[Literal]>,
+    /// The tokens before those values were substituted. If present, `tree` is theirs and still has placeholders.
+    unbound: Option<Arc<[TokenWithSpan]>>,
     /// Whether it has the modifier `SQL_CALC_FOUND_ROWS`.
     pub(crate) counts_found_rows: bool,
     /// Whether it is the query of `EXPLAIN (OPTIMIZERS)`.
@@ -67,7 +69,8 @@ impl QueryText {
     /// Its tree.
     pub(crate) fn tree(&self) -> Result<Arc<Query>, SqlError> {
         match &self.tree {
-            Some(Tree::Query(tree)) => Ok(tree.clone()),
+            Some(Tree::Query(tree)) if self.unbound.is_none() => Ok(tree.clone()),
+            Some(Tree::Query(tree)) if let Some(tree) = self.filled(&**tree) => Ok(Arc::new(tree)),
             _ => token::parse_query(self.tokens()).map(Arc::new),
         }
     }
@@ -81,9 +84,15 @@ impl QueryText {
     /// The tree of a DML statement, and its WITH.
     pub(crate) fn dml_tree(&self) -> Result<(Ast, Option<With>), SqlError> {
         match &self.tree {
-            Some(Tree::Dml(tree)) => Ok((**tree).clone()),
+            Some(Tree::Dml(tree)) if self.unbound.is_none() => Ok((**tree).clone()),
+            // This fails if the WITH has a parameter.
+            Some(Tree::Dml(tree)) if let Some(statement) = self.filled(&tree.0) => Ok((statement, tree.1.clone())),
             _ => token::parse_change(self.tokens()),
         }
+    }
+
+    fn filled<T: Clone + VisitMut>(&self, tree: &T) -> Option<T> {
+        placeholders::filled(tree, self.unbound.as_ref()?, &self.values)
     }
 
     /// Binds it, on a stack that is deep enough. An error that knows no place is at the beginning of the text.
@@ -109,6 +118,7 @@ impl QueryText {
             dialect: Dialect::Stoa,
             tree: None,
             values: Arc::default(),
+            unbound: None,
             counts_found_rows: false,
             traces_optimizer: false,
         }
@@ -116,7 +126,12 @@ impl QueryText {
 
     /// The same with tokens that have these values in the places of parameters.
     pub(crate) fn with_values(&self, tokens: Vec<TokenWithSpan>, values: &[Literal]) -> Self {
-        QueryText { values: values.into(), ..self.with_tokens(tokens) }
+        QueryText {
+            values: values.into(),
+            tree: self.tree.clone(),
+            unbound: self.tokens.get().cloned(),
+            ..self.with_tokens(tokens)
+        }
     }
 
     /// The shape of a statement that changes rows, and its text; `None` if plans for it are for one run.
@@ -125,8 +140,7 @@ impl QueryText {
         if (first.line, first.column) != (1, 1) || self.calls_numbers() {
             return None;
         }
-        let text = self.dialect.mark() + &self.sql;
-        Some((Shape::of_change(&text).with_values(&self.values)?, text))
+        Some((Source::new(&self.sql, self.dialect).shape_of_change().with_values(&self.values)?, self.sql().to_owned()))
     }
 
     /// The dialect that it is in.
