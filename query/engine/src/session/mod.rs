@@ -461,7 +461,8 @@ impl Session {
     }
 
     fn physical_traced(&self, query: Query, trace: Option<&mut Vec<optimizer::PassReport>>) -> Result<Query> {
-        let query = optimizer::optimize_with(query, &self.view(), self.store.net(), self.optimizer_options(), trace)?;
-        Ok(stoa_plan::stack::with_depth(query.depth(), || self.store.distribute(query)))
+        let options = self.optimizer_options();
+        let query = optimizer::optimize_with(query, &self.view(), self.store.net(), options, trace)?;
+        Ok(stoa_plan::stack::with_depth(query.depth(), || options.after_distribution(self.store.distribute(query))))
     }
 }
