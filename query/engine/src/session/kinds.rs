@@ -25,7 +25,7 @@ impl Operation {
     pub fn check(self, def: &TableDef) -> Result<()> {
         match def.kind() {
             TableKind::Table => Ok(()),
-            TableKind::Sequence { .. } => Err(self.refused(&def.name, "sequence")),
+            TableKind::Sequence { .. } => Err(self.refused(&def.name, "sequence", Cause::Other)),
         }
     }
 
@@ -36,19 +36,24 @@ impl Operation {
     }
 
     /// An [`Error::Sql`], so that a coordinator with a stale catalog tries again.
-    fn refused(self, name: &str, kind: &str) -> Error {
+    fn refused(self, name: &str, kind: &str, cause: Cause) -> Error {
         let name = without_tags(&shown(name));
-        Error::Sql(SqlError::new(match self {
+        let message = match self {
             Operation::Modify => format!("'{name}' is a {kind} and cannot be modified"),
             Operation::Alter => format!("'{name}' is a {kind}, which cannot be altered"),
             Operation::Drop => format!("'{name}' is a {kind}: use DROP {}", kind.to_uppercase()),
-        }))
+        };
+        Error::Sql(SqlError { cause, ..SqlError::new(message) })
     }
 }
 
-/// Replaces the error about a missing table if a view has the name.
+/// Rewords the error about a missing table if a view has the name. Clients get the same error code.
 pub(super) fn or_view(error: Error, store: &dyn Store, name: &str, operation: Operation) -> Error {
-    if error.cause() == Cause::NoTable && store.view(name).is_some() { operation.refused(name, "view") } else { error }
+    if error.cause() == Cause::NoTable && store.view(name).is_some() {
+        operation.refused(name, "view", Cause::NoTable)
+    } else {
+        error
+    }
 }
 
 /// Checks that users can change the rows of a table.
