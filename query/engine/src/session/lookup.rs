@@ -18,7 +18,7 @@ impl Session {
     pub fn look_up<T>(&self, prepared: &Prepared, values: &[Literal], take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
         self.is_current(prepared.database()).then_some(())?;
         let (shape, mut last) = (prepared.shape(), prepared.last_plan().try_lock()?);
-        self.found_at_once(shape, &shape.literals_with(values)?, &|| prepared.sql().to_owned(), &mut last, take)
+        self.found_at_once(shape, &shape.literals_with(values)?, prepared.sql(), &mut last, take)
     }
 
     /// The same for a text.
@@ -28,8 +28,8 @@ impl Session {
 
     /// The same for a text in any dialect.
     pub fn look_up_source<T>(&self, source: Source<'_>, take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
-        let (shape, sql) = (source.shape(), || source.written().to_owned());
-        self.found_at_once(&shape, (!shape.is_unbound()).then(|| shape.literals())?, &sql, &mut None, take)
+        let shape = source.shape();
+        self.found_at_once(&shape, (!shape.is_unbound()).then(|| shape.literals())?, source.written(), &mut None, take)
     }
 
     /// What a query finds in the database that USE chose last. `last` is the plan that it ran by before.
@@ -37,7 +37,7 @@ impl Session {
         &self,
         shape: &Shape,
         literals: &[Literal],
-        sql: &dyn Fn() -> String,
+        sql: &str,
         last: &mut Option<Arc<Kept>>,
         take: impl FnOnce(Answer<'_>) -> T,
     ) -> Option<T> {
@@ -80,14 +80,14 @@ impl Session {
         if self.open.try_lock()?.is_some() { None } else { self.plan_basis_in(store) }
     }
 
-    fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &dyn Fn() -> String) {
+    fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {
         let time = began.elapsed();
         if self.activity.keeps(time) {
             store.history().add(time, None, || Ended {
                 number: store.history().number(),
                 user: "root".to_owned(),
                 database: store.database_name().to_owned(),
-                text: sql(),
+                text: sql.to_owned(),
                 ..Ended::default()
             });
         }
