@@ -58,7 +58,6 @@ fn inherit(aggregate: &mut Function, call: &Function, list: &FunctionArgumentLis
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
 
     #[test]

@@ -8,7 +8,8 @@ use sqlparser::tokenizer::Token;
 
 /// Whether parameters and a colon follow the word LAMBDA that is next. Otherwise it is a name.
 pub(super) fn is_lambda(parser: &Parser<'_>) -> bool {
-    let token = |at| &parser.peek_nth_token_ref(at).token;
+    // Peeking takes linear time, because it skips white space. These tokens have none.
+    let token = |at: usize| &parser.token_at(parser.index() + at).token;
     let mut separators = (1..).step_by(2).map_while(|at| matches!(token(at), Token::Word(_)).then(|| token(at + 1)));
     separators.find(|separator| **separator != Token::Comma) == Some(&Token::Colon)
 }

@@ -26,8 +26,11 @@ const SOFT: [K; 14] = [
 pub(crate) fn as_names(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     for at in 1..tokens.len() {
         let own = keyword(tokens.get(at));
-        if SOFT.contains(&own)
-            && !begins_clause(own, tokens.get(at + 1))
+        // The parser would read `f(lambda value: x)` as the named argument `lambda VALUE :x`.
+        let is_parameter = own == K::VALUE
+            && keyword(tokens.get(at - 1)) == K::LAMBDA
+            && tokens.get(at + 1).is_some_and(|next| next.token == Token::Colon);
+        if (is_parameter || SOFT.contains(&own) && !begins_clause(own, tokens.get(at + 1)))
             && let Token::Word(word) = &mut tokens[at].token
         {
             word.keyword = K::NoKeyword;

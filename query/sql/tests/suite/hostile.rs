@@ -62,6 +62,7 @@ fn long_chains() {
     survive(&format!("SELECT a{} FROM t", " + a".repeat(100)));
     survive(&format!("SELECT c{} FROM t", " || c".repeat(3900)));
     survive(&format!("SELECT 1 FROM t{}", ", t".repeat(100_000)));
+    survive(&format!("SELECT abs(lambda a{}) FROM t", ", a".repeat(100_000)));
 }
 
 #[test]
