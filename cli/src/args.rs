@@ -95,7 +95,7 @@ pub struct EngineArgs {
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, env = "STOA_PASSWORD", default_value = "", hide_default_value = true, hide_env_values = true)]
     pub password: String,
-    /// Database in which statements and loads run
+    /// Database for the cluster connection
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, env = "STOA_DATABASE", default_value = "stoa")]
     pub database: String,

@@ -36,26 +36,18 @@ impl Connection {
         if !args.connect.is_empty() {
             return Ok(Connection::Cluster(Box::new(ClusterConnection::open(args)?)));
         }
+        #[cfg(feature = "cluster")]
+        if args.database != "stoa" {
+            crate::errln!("warning: --database applies only with --connect; select a database of a data directory with USE");
+        }
         let opened = Engine::open(args);
         #[cfg(feature = "cluster")]
         if let Err(crate::Error::Statement(error)) = &opened
             && let Some(server) = stoa_server::Beside::find(args.data(), error)
         {
-            return Connection::Cluster(Box::new(ClusterConnection::through(args, server)?)).on_database(&args.database);
+            return Ok(Connection::Cluster(Box::new(ClusterConnection::through(args, server)?)));
         }
-        let connection = Connection::Embedded(opened?);
-        #[cfg(feature = "cluster")]
-        let connection = connection.on_database(&args.database)?;
-        Ok(connection)
-    }
-
-    /// Selects a database of a data directory, which has no login to do so.
-    #[cfg(feature = "cluster")]
-    fn on_database(self, database: &str) -> Result<Connection> {
-        if !matches!(database, "" | "stoa") {
-            self.execute(&format!("USE {}", stoa_sql::quote_identifier(database)))?;
-        }
-        Ok(self)
+        Ok(Connection::Embedded(opened?))
     }
 
     /// Lets other programs use the data directory through this one, until what it returns is dropped.
@@ -126,7 +118,7 @@ impl Connection {
     /// If the cluster does not answer.
     pub fn has_table(&self, name: &str) -> Result<bool> {
         match self {
-            Connection::Embedded(engine) => Ok(engine.has_table(name)),
+            Connection::Embedded(engine) => Ok(engine.database().table(name).is_some()),
             #[cfg(feature = "cluster")]
             Connection::Cluster(cluster) => Ok(cluster.names()?.iter().any(|other| other.eq_ignore_ascii_case(name))),
         }

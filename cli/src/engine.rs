@@ -109,11 +109,6 @@ impl Engine {
         Ok(self.session.query(sql, cancel)?)
     }
 
-    /// Whether the current database has a table of this name.
-    pub(crate) fn has_table(&self, name: &str) -> bool {
-        self.session.store().table(name).is_some()
-    }
-
     /// Takes rows for a table.
     ///
     /// # Errors

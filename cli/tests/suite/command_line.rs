@@ -37,17 +37,15 @@ fn statements_run_in_order_and_csv_follows_rfc_4180() {
 }
 
 #[test]
-fn database_option_applies_to_a_data_directory() {
+fn database_entries_and_sequences_are_protected() {
     let folder = tempfile::tempdir().unwrap();
     let (data, file) = (folder.path().join("data"), folder.path().join("rows.csv"));
     let in_shop = |arguments: &[&str]| stoa(&[arguments, &["--data", data.to_str().unwrap(), "--database", "shop"]].concat());
-    assert!(stderr(&in_shop(&["sql", "-c", "SELECT 1"])).contains("database 'shop' does not exist"));
+    assert!(stderr(&in_shop(&["sql", "-c", "SELECT 1"])).contains("--database applies only with --connect"));
     ok(&sql(&data, "CREATE DATABASE shop"));
     assert!(stderr(&sql(&data, r#"DROP VIEW shop."""#)).contains("a view needs a name"));
-    ok(&in_shop(&["sql", "-c", "CREATE TABLE t (a INT); CREATE SEQUENCE s"]));
+    ok(&sql(&data, "CREATE SEQUENCE s"));
     fs::write(&file, "a\n7\n").unwrap();
-    ok(&in_shop(&["load", "t", file.to_str().unwrap()]));
-    assert_eq!(ok(&sql(&data, "SELECT a FROM shop.t")), "a\n7\n");
     assert!(stderr(&in_shop(&["load", "s", file.to_str().unwrap()])).contains("'s' is a sequence"));
 }
 

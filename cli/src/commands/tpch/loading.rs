@@ -40,6 +40,9 @@ pub fn load_missing(connection: &Connection, scale: f64) -> Result<LoadTimes> {
 
 /// The rows of a table, if it is there.
 fn rows(connection: &Connection, table: &str) -> Result<Option<u64>> {
+    if let Some(engine) = connection.engine() {
+        return Ok(engine.database().table(table).map(|table| table.rows()));
+    }
     if !connection.has_table(table)? {
         return Ok(None);
     }
