@@ -40,15 +40,12 @@ pub(crate) fn last_column(session: &SessionClient, sql: &str) -> Result<Vec<Stri
 }
 
 fn rows(session: &SessionClient, sql: &str) -> Result<Vec<Vec<String>>> {
-/// The last column of a query's result, as strings.
-pub(crate) fn last_column(session: &SessionClient, sql: &str) -> Result<Vec<String>> {
     let mut values = vec![];
     let mut each = |output| {
         let Output::Rows(rows) = output else { return Ok(()) };
         for batch in &rows.batches {
             let fields = |row| batch.columns().iter().filter_map(|column| array_value_to_string(column, row).ok()).collect();
             values.extend((0..batch.num_rows()).map(fields));
-ok()));
         }
         Ok(())
     };
