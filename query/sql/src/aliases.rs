@@ -15,6 +15,8 @@ pub(crate) fn check(tokens: &[TokenWithSpan], parsed: &impl Visit) -> Result<(),
     for pair in tokens.windows(2) {
         let [before, token] = pair else { continue };
         match (&before.token, &token.token) {
+            // MySQL's `||` is read as the keyword OR.
+            (_, Token::Word(word)) if word.keyword == Keyword::OR && word.value == "||" => {}
             (Token::Number(digits, _), Token::Word(word)) if before.span.end == token.span.start && token.span.start.line > 0 => {
                 let message = format!("'{digits}{}' is neither a number nor a name", word.value);
                 return Err(SqlError::at(message, before.span.start));
