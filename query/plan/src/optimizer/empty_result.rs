@@ -1,6 +1,6 @@
 //! Empty results: nothing runs below `LIMIT 0` and `WHERE 1 = 0`, by which tools ask for the columns of a query.
 
-use super::predicates::constant;
+use super::predicates::{constant, fold};
 use crate::{Node, Plan, Query, Values};
 
 /// Runs the rule on all plans of the query.
@@ -25,9 +25,12 @@ fn without_rows(plan: &Plan) -> Plan {
 }
 
 fn replace(plan: &mut Plan) {
-    let is_empty = match &plan.node {
+    let is_empty = match &mut plan.node {
         Node::Limit { fetch, .. } | Node::Sort { fetch, .. } => *fetch == Some(0),
-        Node::Filter { predicate, .. } => constant(predicate) == Some(false),
+        Node::Filter { predicate, .. } => {
+            fold(predicate);
+            constant(predicate) == Some(false)
+        }
         // Its step has to read the round before.
         Node::Recursive(_) => return,
         _ => false,

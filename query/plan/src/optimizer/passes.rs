@@ -6,8 +6,8 @@ use super::estimate::Estimator;
 use super::{
     adaptive_preaggregation, column_pruning, common_subplan, conditional_aggregation, count_pushdown, deferred_group_keys,
     distinct_aggregate_rewrite, eager_aggregation, empty_result, filter_pushdown, group_key_elimination, heavy_hitters,
-    join_elimination, late_materialization, limit_pushdown, mode_rewrite, null_safe_join_keys, predicates,
-    projection_elimination, runtime_filters, semi_join_deduplication, sum_rewrite, union_pushdown, window_to_join, window_top_n,
+    join_elimination, late_materialization, limit_pushdown, mode_rewrite, null_safe_join_keys, projection_elimination,
+    runtime_filters, semi_join_deduplication, sum_rewrite, union_pushdown, window_to_join, window_top_n,
 };
 use crate::distribute::Net;
 use crate::{Query, SubplanKind};
@@ -45,7 +45,6 @@ pub const PASSES: &[Pass] = &[
     required("projection_elimination", "Removes projections that only rename or drop columns", |query, _| {
         projection_elimination::run(query);
     }),
-    optional("constant_folding", "Simplifies conditions with constant operands", |query, _| fold(query)),
     optional("empty_result", "Skips the input of LIMIT 0 and of filters that are always false", |query, _| {
         empty_result::run(query);
     }),
@@ -136,12 +135,6 @@ impl FromStr for PassSet {
             Some(at) => Ok(PassSet(set.0 | (1 << at))),
             None => Err(format!("optimizer pass '{name}' does not exist: SHOW OPTIMIZERS lists the passes")),
         })
-    }
-}
-
-fn fold(query: &mut Query) {
-    for plan in query.plans_mut() {
-        plan.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(predicates::fold));
     }
 }
 
