@@ -25,6 +25,7 @@ mod detach;
 mod durability;
 mod encryption;
 mod failover;
+mod faults;
 mod file_fidelity;
 mod file_forms;
 mod file_queries;

@@ -18,6 +18,8 @@ pub struct Cluster {
     folder: tempfile::TempDir,
     /// The ports of nodes that have ended, which need them when they start again.
     reserved: Mutex<Vec<Reserved>>,
+    /// The environment of restarted nodes.
+    pub restart_variables: Vec<(String, String)>,
 }
 
 impl Cluster {
@@ -42,7 +44,7 @@ impl Cluster {
 
     /// The cluster that was started in a folder.
     pub fn of(folder: tempfile::TempDir) -> Cluster {
-        Cluster { folder, reserved: Mutex::default() }
+        Cluster { folder, reserved: Mutex::default(), restart_variables: vec![] }
     }
 
     pub fn dir(&self) -> &str {
@@ -103,7 +105,7 @@ impl Cluster {
 
     /// Starts the nodes that do not run, at the addresses that they had.
     pub fn start_again(&self) {
-        let output = stoa(&["cluster", "start", "--dir", self.dir()]).output().unwrap();
+        let output = stoa(&["cluster", "start", "--dir", self.dir()]).envs(self.restart_variables.clone()).output().unwrap();
         assert!(output.status.success(), "{}", text(&output));
     }
 
