@@ -102,12 +102,41 @@ interface Leaf {
 
   # As `receive`, for several fragments with few rows each. Since version 1.7.
   deliver @25 (query :UInt64, outputs :List(SmallOutput)) -> (result :Done);
+
+  # The next bytes of the segment file that has this length and footer checksum, from any copy of a partition. The file is verified
+  # when `offset` is 0. Since version 1.9.
+  readSegment @26 (database :Text, ordinal :UInt32, length :UInt64, checksum :UInt64, offset :UInt64) -> (result :FilePart);
+
+  # A manifest with the newest state of one REFERENCE table. Since version 1.9.
+  referenceManifest @27 (database :Text, table :Text) -> (result :FilePart);
+
+  # Verifies and repairs some segments of a copy, in the order of their IDs from `first` on; empty `table`: of all tables.
+  # Since version 1.9.
+  checkSegments @28 (database :Text, ordinal :UInt32, table :Text, first :UInt64) -> (result :CheckedSegments);
 }
 
 # All rows that a fragment on one leaf has for another leaf.
 struct SmallOutput {
   number @0 :UInt32;         # under which they are received
   chunk @1 :Data;            # empty: there are none
+}
+
+struct FilePart {
+  union {
+    bytes @0 :Data;
+    failure @1 :Failure;
+  }
+}
+
+struct CheckedSegments {
+  union {
+    checked :group {
+      repaired @0 :List(Text);   # what was wrong with each file that is healthy now
+      damaged @1 :List(Text);    # the same for files that could not be repaired
+      next @2 :UInt64;           # `first` of the next call; 0: no segment is left
+    }
+    failure @3 :Failure;
+  }
 }
 
 struct StorageRequest {
@@ -215,6 +244,7 @@ struct Orders {
   copies @3 :List(Copy);           # every copy that the leaf is to have
   supersedes @4 :UInt64;           # a version that the leaf says it keeps to and that no catalog has had; 0: none
   catalog @5 :Data;                # the catalog, to be kept against the loss of all coordinators; empty: the leaf has it
+  repairPeers @6 :List(Text);      # the other online leaves, if this one is online; since version 1.9
 
   struct Copy {
     database @0 :Text;
@@ -252,6 +282,7 @@ struct Report {
   oldestMillis @8 :UInt64;         # for how long the oldest transaction has been open here; 0: none, or it does not say
   queries @9 :UInt32;              # that run here; 0: none, or it does not say
   time @10 :UInt64;                # by its clock, in microseconds since 1970; 0: a leaf that does not say
+  damage @11 :List(Text);          # warnings about damaged and recently repaired files; since version 1.9
 
   struct Copy {
     database @0 :Text;
