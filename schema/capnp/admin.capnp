@@ -70,6 +70,8 @@ interface Admin {
   grant @30 (privileges :List(Text), database :Text, table :Text, user :Text) -> (result :Said);
   revoke @31 (privileges :List(Text), database :Text, table :Text, user :Text) -> (result :Said);
   grants @33 (user :Text) -> (result :Listing);                 # empty: of the session's
+  # SHOW CLUSTER NODES. Since version 1.9.
+  clusterNodes @38 () -> (result :Listing);
 }
 
 struct Said {

@@ -9,6 +9,19 @@ struct Hello {
   secret @2 :Data;           # the cluster's; empty where none is set
 }
 
+# The owner of a data directory. Since version 1.9.
+struct Identity {
+  cluster @0 :UInt64;        # 0: the cluster has no ID yet
+  node @1 :UInt64;           # 0: none was assigned
+}
+
+# How each side of a connection between nodes introduces itself. Since version 1.9.
+struct NodeInfo {
+  identity @0 :Identity;
+  level @1 :UInt16;          # the feature level of its cluster
+  supported @2 :UInt16;      # the highest feature level of its build
+}
+
 # Why a call could not be done. Exceptions of the RPC system itself mean that the other side is gone or does not follow the protocol.
 struct Failure {
   kind @0 :Kind;

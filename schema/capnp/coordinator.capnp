@@ -14,7 +14,7 @@ interface Gate {
   # its coordinator: statements fail up to the COMMIT or ROLLBACK that was to end it.
   enter @0 (hello :Common.Hello, user :Text, password :Text, database :Text, lost :Bool) -> (result :Entered);
   # Another coordinator; needs the cluster's secret.
-  peer @1 (hello :Common.Hello) -> (result :PeerEntered);
+  peer @1 (hello :Common.Hello, caller :Common.NodeInfo) -> (result :PeerEntered);
 }
 
 struct Entered {
@@ -32,6 +32,7 @@ struct PeerEntered {
     failure @1 :Failure;
   }
   minor @2 :UInt16;          # of the coordinator that answers; 0: before version 1.9
+  node @3 :Common.NodeInfo;
 }
 
 # Statements, prepared ones too, run one after the other in the order in which they were sent; calls may be sent before the last was
@@ -172,6 +173,8 @@ interface Peer {
   statements @6 (user :Text) -> (result :Common.Listing);
   # Its metrics over the last hour; `names`: these alone; empty: all.
   metrics @7 (names :List(Text)) -> (result :Common.Listing);
+  # A leaf tells the leader where it listens. An unspecified IP address stands for the caller's. Since version 1.9.
+  announce @8 (address :Text) -> (result :Done);
 }
 
 # What runs on a coordinator.

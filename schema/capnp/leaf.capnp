@@ -9,7 +9,7 @@ using RowSink = Common.RowSink;
 
 # What a leaf's port offers before it knows who speaks.
 interface Gate {
-  enter @0 (hello :Common.Hello) -> (result :Entered);
+  enter @0 (hello :Common.Hello, caller :Common.NodeInfo) -> (result :Entered);
 }
 
 struct Entered {
@@ -19,6 +19,7 @@ struct Entered {
   }
   major @2 :UInt16;          # of the leaf
   minor @3 :UInt16;
+  node @4 :Common.NodeInfo;
 }
 
 interface Leaf {
@@ -245,6 +246,7 @@ struct Orders {
   supersedes @4 :UInt64;           # a version that the leaf says it keeps to and that no catalog has had; 0: none
   catalog @5 :Data;                # the catalog, to be kept against the loss of all coordinators; empty: the leaf has it
   repairPeers @6 :List(Text);      # the other online leaves, if this one is online; since version 1.9
+  roster @7 :Roster;               # absent in probes and before version 1.9
 
   struct Copy {
     database @0 :Text;
@@ -258,6 +260,20 @@ struct Orders {
       }
     }
     async @6 :Bool;                # rows count before they are on disk (DURABILITY ASYNC); since version 1.1
+  }
+}
+
+# What the leader tells a leaf about itself and the other nodes.
+struct Roster {
+  recipient @0 :Common.Identity;   # any other leaf refuses the orders
+  replaces @1 :Common.Identity;    # if present, a leaf with this identity becomes `recipient`
+  level @2 :UInt16;                # the cluster's feature level
+  leaves @3 :List(Member);
+  coordinators @4 :List(Text);     # addresses
+
+  struct Member {
+    node @0 :UInt64;
+    address @1 :Text;
   }
 }
 

@@ -1,6 +1,10 @@
 //! Orders and reports about the copies of partitions: plain values, which the catalog decides on and leaves exchange with coordinators.
 
+mod identity;
+
 use std::time::Duration;
+
+pub use identity::{FeatureLevel, Identity, Mismatch, NodeInfo, Roster};
 
 /// The `ordinal` that names the copy of REFERENCE tables.
 pub const REFERENCE: u32 = u32::MAX;

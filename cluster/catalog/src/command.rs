@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use stoa_error::{Cause, count};
 
 use crate::placement::{self, PlacementKind};
-use crate::{Catalog, Database, Definition, Job, LeafState, PartitionChange, Privilege, Scope};
+use crate::{Catalog, Database, Definition, FeatureLevel, Job, LeafState, NodeId, PartitionChange, Privilege, Scope};
 
 /// A change of the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,6 +101,23 @@ pub enum Command {
         address: String,
         /// What it is from now on.
         state: LeafState,
+    },
+    /// A leaf has a new address. A leaf that was registered there gets the vacated address until it is found.
+    MoveLeaf {
+        /// The leaf.
+        node: NodeId,
+        /// Where it listens now.
+        address: String,
+    },
+    /// Raises the feature level, after every node was seen to support it.
+    RaiseLevel {
+        /// The new level.
+        #[serde(with = "crate::features::StoredLevel")]
+        level: FeatureLevel,
+        /// The cluster's ID, unless it has one.
+        cluster_id: u64,
+        /// [`Catalog::last_node`] when the nodes were asked.
+        last_node: u64,
     },
     /// A coordinator joins.
     AddCoordinator {

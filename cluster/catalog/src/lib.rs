@@ -11,6 +11,8 @@ mod command;
 mod coordinators;
 pub mod decisions;
 mod definition;
+mod features;
+pub mod identity;
 pub mod placement;
 pub mod recovery;
 mod roles;
@@ -31,6 +33,7 @@ pub use coordinators::Coordinator;
 pub use definition::Definition;
 pub use roles::PartitionChange;
 pub use standing::{partitions_are, ranges};
+pub use stoa_replication::FeatureLevel;
 pub use users::{Grants, Privilege, Scope, User};
 
 /// Names a node for as long as the cluster lives; never used again.
@@ -125,6 +128,15 @@ pub struct Catalog {
     pub version: u64,
     /// The last number that was given to a node.
     pub last_node: u64,
+    /// The level that all nodes support.
+    #[serde(default, with = "features::StoredLevel")]
+    pub feature_level: FeatureLevel,
+    /// The cluster's random ID; 0 below [`FeatureLevel::V1`].
+    #[serde(default)]
+    pub cluster_id: u64,
+    /// The current IDs of leaves by the IDs that they had before a RECOVER.
+    #[serde(default)]
+    pub renumbered: BTreeMap<NodeId, NodeId>,
     /// The leaves.
     pub leaves: BTreeMap<NodeId, Leaf>,
     /// The databases, by name in lower case.
@@ -191,6 +203,8 @@ impl Catalog {
                     (leaf.state, leaf.behind, leaf.left) = (LeafState::Offline, true, self.version + 1);
                 });
             }
+            Command::MoveLeaf { node, address } => self.move_leaf(*node, address)?,
+            Command::RaiseLevel { level, cluster_id, last_node } => self.raise_level(*level, *cluster_id, *last_node)?,
             Command::FallBehind { address } => self.fall_behind(address)?,
             Command::Receive { address } => self.receive(address)?,
             Command::AddCoordinator { address } => self.add_coordinator(address)?,
