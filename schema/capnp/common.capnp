@@ -77,6 +77,7 @@ struct Failure {
     wrongSetting @30;        # an invalid value for a system variable
     unknownCharacterSet @31; # an unsupported character set
     unknownTimeZone @32;     # a time zone that does not exist
+    rolledBack @33;          # a node failure rolled the transaction back
   }
 }
 

@@ -114,6 +114,9 @@ interface Leaf {
   # Verifies and repairs some segments of a copy, in the order of their IDs from `first` on; empty `table`: of all tables.
   # Since version 1.9.
   checkSegments @28 (database :Text, ordinal :UInt32, table :Text, first :UInt64) -> (result :CheckedSegments);
+
+  # Exchanges logical clocks: the result is later than `timestamp` and than every commit here. Leaves send 0 to test a link. Since version 1.9.
+  clock @29 (timestamp :UInt64) -> (timestamp :UInt64);
 }
 
 # All rows that a fragment on one leaf has for another leaf.
@@ -247,6 +250,9 @@ struct Orders {
   catalog @5 :Data;                # the catalog, to be kept against the loss of all coordinators; empty: the leaf has it
   repairPeers @6 :List(Text);      # the other online leaves, if this one is online; since version 1.9
   roster @7 :Roster;               # absent in probes and before version 1.9
+  timestamp @8 :UInt64;            # of the coordinator's logical clock; 0: not sent
+  peers @9 :List(Text);            # addresses of the leaves to which it tests its links; only with a version and a timestamp
+  fault @10 :Text;                  # what is wrong with its clock or links; likewise
 
   struct Copy {
     database @0 :Text;
@@ -299,6 +305,8 @@ struct Report {
   queries @9 :UInt32;              # that run here; 0: none, or it does not say
   time @10 :UInt64;                # by its clock, in microseconds since 1970; 0: a leaf that does not say
   damage @11 :List(Text);          # warnings about damaged and recently repaired files; since version 1.9
+  timestamp @12 :UInt64;           # of its logical clock; 0: not sent
+  links @13 :List(FailingLink);    # to the leaves that do not answer it
 
   struct Copy {
     database @0 :Text;
@@ -393,6 +401,21 @@ struct QuerySetup {
   ordinals @2 :List(UInt32); # of the partitions that this leaf reads
   address @3 :Text;          # by which others know this leaf
   moment @4 :UInt64;         # what is read is as it was then, in microseconds since 1970; 0: as it is now
+  freshness @5 :Freshness;
+}
+
+# How a leaf treats commits after the `moment` of a read. Since version 1.9.
+enum Freshness {
+  unchecked @0;              # ignores them; the moment is from a wall clock
+  pinned @1;                 # ignores them; the moment is later than a result of Leaf.clock
+  checked @2;                # refuses the read, with Failure.moment. If Leaf.query accepts it and takes long, it calls `done` of its sink early
+  latest @3;                 # reads them too
+}
+
+struct FailingLink {
+  address @0 :Text;          # of the other leaf
+  millis @1 :UInt64;         # since the first probe without an answer
+  failures @2 :UInt32;       # consecutive probes that ended with an error
 }
 
 struct InDoubt {
@@ -408,6 +431,7 @@ struct TransactionSetup {
   address @2 :Text;          # by which others know this leaf
   ordinals @3 :List(UInt32); # of the partitions that the transaction may read and change here
   moment @4 :UInt64;         # what it sees is as it was then; 0: as it is now
+  freshness @5 :Freshness;
 }
 
 struct TransactionBegun {

@@ -116,4 +116,6 @@ causes! {
     UnknownCharacterSet,
     /// A time zone that does not exist.
     UnknownTimeZone,
+    /// A node failure rolled the transaction back.
+    RolledBack,
 }

@@ -15,6 +15,7 @@ pub fn error_of(failure: &Failure) -> MySqlError {
         FailureKind::Denied => ErrorCode::TableAccessDenied,
         FailureKind::DuplicateKey => ErrorCode::DuplicateKey,
         FailureKind::Conflict => ErrorCode::Deadlock,
+        FailureKind::Retryable if failure.cause == Cause::RolledBack => ErrorCode::Deadlock,
         FailureKind::Cancelled => ErrorCode::Interrupted,
         FailureKind::Memory => ErrorCode::OutOfMemory,
         FailureKind::Retryable | FailureKind::Altered | FailureKind::Fatal => ErrorCode::Unknown,
@@ -54,6 +55,7 @@ fn of_cause(cause: Cause) -> Option<ErrorCode> {
         Cause::WrongSetting => ErrorCode::WrongValue,
         Cause::UnknownCharacterSet => ErrorCode::UnknownCharacterSet,
         Cause::UnknownTimeZone => ErrorCode::UnknownTimeZone,
+        Cause::RolledBack => ErrorCode::Deadlock,
         Cause::NoQuery => ErrorCode::UnknownThread,
     })
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stoa_error::{Failure, FailureKind};
+use stoa_error::{Cause, Failure, FailureKind};
 use stoa_exec::CancelToken;
 use stoa_sql::{AlterTable, Savepoint, Statement};
 
@@ -288,6 +288,7 @@ impl Open {
 fn rolled_back(what: &str, why: Option<Error>) -> Error {
     let why = why.map(|error| format!(" ({error})")).unwrap_or_default();
     // Drivers retry a transaction after a conflict.
-    let kind = if what == ALTERED { FailureKind::Conflict } else { FailureKind::Retryable };
-    Failure::new(kind, format!("{what}, and the transaction was rolled back: run the transaction again{why}")).into()
+    let (kind, cause) =
+        if what == ALTERED { (FailureKind::Conflict, Cause::Other) } else { (FailureKind::Retryable, Cause::RolledBack) };
+    Failure::new(kind, format!("{what}, and the transaction was rolled back: run the transaction again{why}")).because(cause).into()
 }
