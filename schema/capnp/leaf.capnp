@@ -117,6 +117,16 @@ interface Leaf {
 
   # Exchanges logical clocks: the result is later than `timestamp` and than every commit here. Leaves send 0 to test a link. Since version 1.9.
   clock @29 (timestamp :UInt64) -> (timestamp :UInt64);
+
+  # Renews or releases the leases of masters whose other copies are here. Since version 1.9.
+  renewLeases @30 (requests :List(LeaseRequest)) -> (granted :List(Bool));
+
+  # How complete the copy of a partition is, whatever its role; all zero: there is none. `origin`: the catalog version at which its
+  # database was created, 0 if unknown. `abandoned`: it was an orphan, and must not lead. Since version 1.9.
+  copyHistory @31 (database :Text, ordinal :UInt32) -> (position :Position, origin :UInt64, abandoned :Bool);
+
+  # The last commit to the REFERENCE tables of each database. Since version 1.9.
+  referenceStates @32 () -> (states :List(ReferenceState));
 }
 
 # All rows that a fragment on one leaf has for another leaf.
@@ -350,6 +360,27 @@ struct Position {
   checksum @2 :UInt64;             # of its body
 }
 
+struct LeaseRequest {
+  database @0 :Text;
+  ordinal @1 :UInt32;
+  term @2 :UInt64;
+  holder @3 :UInt64;               # distinguishes the tenures of masters, also within a term
+  release @4 :Bool;                # the master has stepped down
+  inSync @5 :Bool;                 # the copy has every acknowledged write
+  origin @6 :UInt64;               # as in copyHistory
+}
+
+struct ReferenceState {
+  database @0 :Text;
+  timestamp @1 :UInt64;            # of the last commit; 0: unknown
+  transaction @2 :UInt64;          # of that commit
+  commitVersion @3 :UInt64;        # the highest version of a table definition at that commit
+  version @4 :UInt64;              # the highest one now
+  inDoubt @5 :List(UInt64);
+  reopened @6 :Bool;               # the tables were found on disk when the leaf started
+  waiting @7 :Bool;                # the leaf does not serve them until a report has been dealt with
+}
+
 struct Fed {
   union {
     open :group {
@@ -369,6 +400,8 @@ interface FedCopy {
   # From now on files are those of a new copy, which takes the place of this one when it is finished; "manifest" is the last.
   copyAnew @2 () -> (result :Done);
   finishCopy @3 () -> (result :Stands);
+  # The copy becomes an orphan, and an empty one takes its place. Since version 1.9.
+  setAside @4 () -> (result :Done);
 }
 
 struct Record {
