@@ -16,7 +16,7 @@ pub(crate) const HISTOGRAMS: [(&str, &str); 2] = [
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];
 
-pub(crate) const GAUGES: [(&str, &str); 24] = [
+pub(crate) const GAUGES: [(&str, &str); 25] = [
     ("stoa_build_info", "Always 1; the label holds the Stoa version."),
     ("stoa_queries_running", "Queries running on this node."),
     ("stoa_queries_waiting", "Queries queued on this node."),
@@ -30,6 +30,7 @@ pub(crate) const GAUGES: [(&str, &str); 24] = [
     ("stoa_coordinators_majority", "1 if a quorum (majority) of coordinators is reachable, otherwise 0."),
     ("stoa_coordinator_leads", "1 if this coordinator is the leader, otherwise 0."),
     ("stoa_coordinators_offline", "Coordinators unreachable from this coordinator."),
+    ("stoa_cluster_feature_level", "The feature level of the cluster."),
     ("stoa_leaves", "Leaves by state: online, offline or detached."),
     ("stoa_partitions", "Partitions across all databases."),
     ("stoa_partitions_offline", "Partitions with no complete copy on an online leaf."),

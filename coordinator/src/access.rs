@@ -324,6 +324,7 @@ impl AuthContext<'_> {
             | AdminCommand::Leaves
             | AdminCommand::Coordinators
             | AdminCommand::ClusterStatus
+            | AdminCommand::ClusterNodes
             | AdminCommand::Backup { .. }
             | AdminCommand::Restore { .. }
             | AdminCommand::Backups(_)

@@ -7,6 +7,7 @@ mod access;
 mod admin;
 pub mod cluster;
 mod ddl_recovery;
+mod directory;
 mod membership;
 mod mysql;
 mod observer;

@@ -15,11 +15,14 @@ use stoa_catalog::{Catalog, Command, NodeId};
 use stoa_columnstore::lock_file;
 use stoa_consensus::{Consensus, ConsensusError, Options, Transport};
 use stoa_engine::{Error, Result};
+use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::peer::{Decided, ForLeader};
+use stoa_rpc::replication::NodeInfo;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, PeerPool};
 
 use crate::access::CLUSTER;
+use crate::directory::CatalogDirectory;
 use crate::supervision::thread;
 
 const NODE_FILE: &str = "node.json";
@@ -36,6 +39,7 @@ pub struct Membership {
     folder: PathBuf,
     address: OnceLock<String>,
     peers: Arc<PeerPool>,
+    directory: Arc<CatalogDirectory>,
     options: Options,
     consensus: RwLock<Option<Arc<Consensus>>>,
     _lock: File,
@@ -66,7 +70,9 @@ impl Membership {
         let lock = lock_file(&folder.join("LOCK"))?
             .ok_or_else(|| Error::Invalid(format!("data directory {} is in use by another process", folder.display())))?;
         let (folder, address, consensus) = (folder.to_path_buf(), OnceLock::new(), RwLock::default());
-        Ok(Membership { folder, address, peers, options, consensus, _lock: lock })
+        let directory = Arc::new(CatalogDirectory::default());
+        peers.set_directory(directory.clone());
+        Ok(Membership { folder, directory, address, peers, options, consensus, _lock: lock })
     }
 
     /// Takes up the part that the coordinator has, if it has one; others reach it at `address` from now on.
@@ -82,6 +88,8 @@ impl Membership {
         };
         let node: Node = serde_json::from_slice(&bytes).map_err(|e| failed(&path, &e))?;
         let consensus = self.start(node.number)?;
+        let supported = self.directory.local().check(&NodeInfo::ANONYMOUS);
+        supported.map_err(|mismatch| Error::Invalid(format!("this coordinator {mismatch}")))?;
         if let Some(known) = consensus.catalog().coordinators.get(&consensus.id())
             && known.address != *address
         {
@@ -230,7 +238,7 @@ impl Membership {
         let log = self.folder.join(LOG_FOLDER);
         let wire = Arc::new(Wire(self.peers.clone()));
         let consensus = Consensus::start(&log, NodeId(number), self.address(), wire, self.options.clone());
-        consensus.map(Arc::new).map_err(consensus_error)
+        consensus.inspect(|consensus| self.directory.follow(consensus)).map(Arc::new).map_err(consensus_error)
     }
 
     fn store(&self, node: &Node) -> Result<()> {
@@ -250,6 +258,11 @@ impl Membership {
     #[must_use]
     pub fn address(&self) -> &str {
         self.address.get().map_or("", String::as_str)
+    }
+
+    /// The identities that connections are checked against.
+    pub(crate) fn directory(&self) -> Arc<dyn NodeDirectory> {
+        self.directory.clone()
     }
 
     /// The other coordinators.
@@ -301,6 +314,7 @@ impl Membership {
     /// # Errors
     /// If the command is refused, this coordinator does not lead, or no majority answers.
     pub fn change(&self, command: &Command) -> Result<Arc<Catalog>> {
+        self.catalog().require(command.level(), "this operation").map_err(|error| Error::Invalid(error.to_string()))?;
         self.consensus()?.propose(command).map_err(consensus_error)
     }
 }

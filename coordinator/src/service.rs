@@ -10,6 +10,7 @@ use stoa_plan::names::{TableName, qualified};
 use stoa_rpc::admin::{AdminCommand, AdminReply};
 use stoa_rpc::ipc::{chunk, one_chunk};
 use stoa_rpc::peer::{Decided, ForLeader, ListedProcess, PeerService, PeerStatus};
+use stoa_rpc::replication::NodeInfo;
 use stoa_rpc::session::{
     Answer, Cancelled, CoordinatorService, Login, MAX_TRANSACTIONS, PreparedService, RANDOM, SessionService, StatementOutcome,
     TableLoad,
@@ -143,6 +144,14 @@ impl Coordinator {
 }
 
 impl PeerService for Coordinator {
+    fn node_info(&self) -> NodeInfo {
+        self.membership.directory().local()
+    }
+
+    fn announce(&self, address: &str) -> Result<()> {
+        self.shared.admin.recognize_leaf(address, false).map_err(Error::into_failure)
+    }
+
     fn consensus(&self, message: Vec<u8>, _: Duration) -> Result<Vec<u8>> {
         Ok(self.membership.consensus().map_err(Error::into_failure)?.handle(message))
     }

@@ -16,6 +16,7 @@ use stoa_catalog::decisions::{self, Contact, LeafTimeouts, Line, in_sync, is_gon
 use stoa_catalog::{Catalog, Command, LeafState, NodeId, Partition};
 use stoa_engine::{Error, Result};
 use stoa_rpc::LeafPool;
+use stoa_rpc::identity::is_refusal;
 use stoa_rpc::replication::{Orders, Report};
 
 use crate::admin::ClusterAdmin;
@@ -83,7 +84,14 @@ impl Supervision {
         let copies = decisions::orders(&catalog, leaf);
         // A leaf that has reported its version of the catalog gets a newer one.
         let keep = kept.filter(|kept| *kept != catalog.version).and_then(|_| serde_json::to_vec(&*catalog).ok());
-        Arc::new(Orders { version: catalog.version, processed, copies, supersedes: 0, catalog: keep.unwrap_or_default() })
+        Arc::new(Orders {
+            roster: Some(catalog.roster(leaf)),
+            version: catalog.version,
+            processed,
+            copies,
+            supersedes: 0,
+            catalog: keep.unwrap_or_default(),
+        })
     }
 
     /// A leaf has answered another call, while there were no heartbeats.
@@ -136,6 +144,9 @@ impl Supervisor {
     /// If there is no thread for it.
     pub fn start(shared: &Shared, leaves: LeafPool, timeouts: LeafTimeouts) -> Result<Supervisor> {
         let ended = Arc::new(AtomicBool::new(false));
+        shared.admin.check_identities(&leaves);
+        let (admin, level_ended) = (shared.admin.clone(), ended.clone());
+        thread("stoa-feature-level", move || admin.watch_feature_level(&level_ended))?;
         let watch = Watch { shared: shared.clone(), leaves: Arc::new(leaves), timeouts, ended: ended.clone() };
         thread("stoa-supervisor", move || watch.run())?;
         let (shared, recovery_ended) = (shared.clone(), ended.clone());
@@ -260,10 +271,12 @@ impl Watch {
                 let began = Instant::now();
                 match self.leaves.leaf(&leaf.address).and_then(|leaf| leaf.heartbeat(&orders)) {
                     Ok(report) => self.hear(id, &leaf.address, &report),
+                    Err(failure) if is_refusal(&failure) => self.identify(id, &leaf.address, began),
                     Err(failure) => {
                         tracing::debug!(leaf = leaf.address, %failure, "heartbeat failed");
                         let mut known = self.supervision().known.lock();
                         let known = known.entry(id).or_insert_with(Known::new);
+                        known.kept_out = None;
                         if began.elapsed() < AT_ONCE {
                             known.refused.get_or_insert(began);
                         }
@@ -272,6 +285,17 @@ impl Watch {
             }
             // A leaf hears at once of a catalog that changed.
             self.shared.admin.wait_for_change(catalog.version, BEAT);
+        }
+    }
+
+    /// Another node answered at the address of a leaf. Unless it is recognized, the leaf counts as stopped.
+    fn identify(&self, id: NodeId, address: &str, began: Instant) {
+        let Err(error) = self.shared.admin.recognize_leaf(address, false).map_err(|error| error.to_string()) else { return };
+        let mut known = self.supervision().known.lock();
+        let known = known.entry(id).or_insert_with(Known::new);
+        known.refused.get_or_insert(began);
+        if known.kept_out.replace((began, error.clone())).is_none_or(|(_, before)| before != error) {
+            tracing::warn!(leaf = address, error, "refusing the node at the address of a leaf");
         }
     }
 

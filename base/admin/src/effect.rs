@@ -39,6 +39,7 @@ impl AdminCommand {
             | AdminCommand::Databases
             | AdminCommand::Partitions { .. }
             | AdminCommand::ClusterStatus
+            | AdminCommand::ClusterNodes
             | AdminCommand::ProcessList
             | AdminCommand::ExplainRebalance { .. }
             | AdminCommand::ExplainRestoreRedundancy { .. }

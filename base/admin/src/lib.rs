@@ -81,6 +81,8 @@ pub enum AdminCommand {
     },
     /// `SHOW CLUSTER STATUS`.
     ClusterStatus,
+    /// `SHOW CLUSTER NODES`.
+    ClusterNodes,
     /// `SHOW PROCESSLIST`.
     ProcessList,
     /// `DETACH LEAF`.
@@ -227,6 +229,7 @@ impl AdminCommand {
             AdminCommand::Databases => "SHOW DATABASES".to_owned(),
             AdminCommand::Partitions { database } => format!("SHOW PARTITIONS{}", on(database)),
             AdminCommand::ClusterStatus => "SHOW CLUSTER STATUS".to_owned(),
+            AdminCommand::ClusterNodes => "SHOW CLUSTER NODES".to_owned(),
             AdminCommand::ProcessList => "SHOW PROCESSLIST".to_owned(),
             AdminCommand::DetachLeaf { address, force } => format!("DETACH LEAF {}{}", text(address), if_set(*force, " FORCE")),
             AdminCommand::AttachLeaf { address } if address.is_empty() => "ATTACH LEAF ALL".to_owned(),

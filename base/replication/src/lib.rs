@@ -12,6 +12,8 @@ pub const REFERENCE: u32 = u32::MAX;
 /// What the catalog wants of a leaf's copies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Orders {
+    /// The recipient and the other nodes; `None` in probes and from older coordinators.
+    pub roster: Option<Roster>,
     /// Version of the catalog; a leaf keeps to the highest that it has seen.
     pub version: u64,
     /// The incarnation and the sequence of the leaf's last report of which everything is in the catalog, or refused.

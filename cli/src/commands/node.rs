@@ -133,6 +133,7 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     let admission = leaf.admission().clone();
     args.node.limit_temporary(admission.memory());
     let listener = serve_leaf(&io, &args.node.listen, &security, args.node.limits(), leaf.clone())?;
+    leaf.announce(listener.address(), PeerPool::new(io.clone(), security.clone()))?;
     let machine = Machine::watch(&args.node.data)?;
     let pages = Pages { handle, admission: admission.clone(), machine: machine.clone(), node: leaf.clone() };
     let _watched = pages.serve(&io, &args.node)?;

@@ -62,7 +62,9 @@ pub fn identify(catalog: &Catalog, seen: &Sighting<'_>, probe: &dyn Fn(&str) -> 
     match probe(previous) {
         Some(there) if catalog.leaf_with(there) == Some(id) => Verdict::Duplicate(id),
         // One missed probe does not prove that the original is gone.
-        None if catalog.is_online(id) => Verdict::Refuse(format!("is node {}, which is still online at {previous}", id.0)),
+        None if catalog.is_online(id) && !seen.confirmed => {
+            Verdict::Refuse(format!("is node {}, which is still online at {previous}", id.0))
+        }
         _ => Verdict::Move(id),
     }
 }
@@ -84,7 +86,8 @@ fn identify_by_data(catalog: &Catalog, id: NodeId, seen: &Sighting<'_>, probe: &
     }
     let is_of_cluster = kept.cluster_id != 0 || kept.leaf(seen.address).is_some_and(|(known, _)| known == id);
     // The directory could belong to any other leaf with one of its partitions, unless that leaf answers elsewhere.
-    let partitions = copies.iter().filter_map(|copy| catalog.databases.get(&copy.database)?.partitions.get(copy.ordinal as usize));
+    let partitions =
+        copies.iter().filter_map(|copy| catalog.databases.get(&copy.database)?.partitions.get(copy.ordinal as usize));
     let owners: Vec<NodeId> = partitions.flat_map(|partition| partition.copies.all()).collect();
     let mut others = catalog.leaves.iter().filter(|(other, _)| **other != id && owners.contains(other));
     let leaf_at = |address: &str| catalog.leaf_with(probe(address)?);

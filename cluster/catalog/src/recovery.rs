@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stoa_columnstore::{TableDef, decode_definition};
 use stoa_error::count;
 use stoa_replication::REFERENCE;
-use stoa_replication::{HeldCopy, Holdings};
+use stoa_replication::{HeldCopy, Holdings, NodeInfo};
 
 use crate::placement::{Copies, PlacementKind};
 use crate::{Catalog, Command, Database, Definition, Leaf, LeafState, NodeId, Partition};
@@ -56,15 +56,28 @@ impl Finding {
 /// The catalog of a cluster whose leaves hold this, and what is to be known of it; `current` is the empty one of the new coordinators.
 #[must_use]
 pub fn recover(current: &Catalog, held: &BTreeMap<String, Holdings>) -> (Catalog, Vec<Finding>) {
+    recover_identified(current, held, &BTreeMap::new())
+}
+
+/// As [`recover`], with the identities of the leaves by address. They must be distinct and of one cluster, whose ID is kept.
+#[must_use]
+pub fn recover_identified(
+    current: &Catalog,
+    held: &BTreeMap<String, Holdings>,
+    nodes: &BTreeMap<String, NodeInfo>,
+) -> (Catalog, Vec<Finding>) {
     let mut findings = Vec::new();
     let kept = newest(held, &mut findings);
-    let mut catalog = renumbered(kept.clone().unwrap_or_default(), current);
+    let mut catalog = renumbered(readdressed(kept.clone().unwrap_or_default(), nodes, &mut findings), current);
     leaves(&mut catalog, held, &mut findings);
     if kept.is_none() {
         catalog.databases = databases(held, &mut findings);
     }
     let ids: BTreeMap<&String, NodeId> =
         held.keys().filter_map(|address| catalog.leaf(address).map(|(id, _)| (address, id))).collect();
+    for (address, node) in nodes.iter().filter(|(_, node)| node.identity.cluster != 0) {
+        catalog.renumbered.extend(ids.get(address).map(|id| (NodeId(node.identity.node), *id)));
+    }
     let leaves = catalog.leaves.clone();
     for (key, database) in &mut catalog.databases {
         database.job = None;
@@ -105,6 +118,22 @@ fn newest(held: &BTreeMap<String, Holdings>, findings: &mut Vec<Finding>) -> Opt
     Some(catalog)
 }
 
+/// The catalog with each identified leaf at its current address.
+fn readdressed(mut catalog: Catalog, nodes: &BTreeMap<String, NodeInfo>, findings: &mut Vec<Finding>) -> Catalog {
+    catalog.coordinators.clear();
+    for (address, node) in nodes.iter().filter(|(_, node)| node.identity.cluster != 0) {
+        catalog.cluster_id = node.identity.cluster;
+        catalog.feature_level = catalog.feature_level.max(node.level);
+        catalog.last_node = catalog.last_node.max(node.identity.node);
+        if let Some(id) = catalog.leaf_with(node.identity).filter(|id| catalog.leaves[id].address != *address)
+            && catalog.move_leaf(id, address).is_ok()
+        {
+            findings.push(Finding::of("MOVE LEAF", format!("node {} has a new address", id.0)).on(address));
+        }
+    }
+    catalog
+}
+
 /// A catalog of other coordinators, with numbers of nodes that were never used.
 fn renumbered(mut catalog: Catalog, current: &Catalog) -> Catalog {
     let mut last = catalog.last_node.max(current.last_node);
@@ -127,6 +156,13 @@ fn renumbered(mut catalog: Catalog, current: &Catalog) -> Catalog {
     catalog.leaves = leaves.into_iter().map(leaf).collect();
     catalog.coordinators.clone_from(&current.coordinators);
     catalog.last_node = last;
+    // Leaves that are down now return with their former IDs.
+    let earlier = catalog.renumbered.iter().filter_map(|(former, id)| Some((*former, *ids.get(id)?)));
+    catalog.renumbered = earlier.chain(ids.clone()).collect();
+    catalog.feature_level = catalog.feature_level.max(current.feature_level);
+    if catalog.cluster_id == 0 {
+        catalog.cluster_id = current.cluster_id;
+    }
     catalog.version = catalog.version.max(current.version);
     catalog
 }

@@ -135,6 +135,12 @@ impl Consensus {
         self.catalog.catalog()
     }
 
+    /// [`Consensus::catalog`] as a function that does not keep the consensus alive.
+    pub fn catalog_reader(&self) -> impl Fn() -> Arc<Catalog> + Send + Sync + use<> {
+        let published = self.catalog.clone();
+        move || published.catalog()
+    }
+
     /// Waits until the catalog on this node is of another version, at most so long.
     pub fn wait_for_change(&self, version: u64, limit: Duration) {
         self.catalog.wait_for_change(version, limit);

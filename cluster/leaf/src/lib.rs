@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! DIR/LOCK
+//! DIR/identity, DIR/identity.bak         its cluster and node IDs
 //! DIR/catalog                            the last catalog that the coordinators gave it to keep
 //! DIR/databases/<database>/<ordinal>/    a data directory for each copy of a partition; `<ordinal>-<n>` when it was replaced
 //! DIR/databases/<database>/reference/    one for the leaf's copy of the REFERENCE tables
@@ -20,6 +21,8 @@ mod chain;
 mod databases;
 mod destination;
 mod files;
+mod identity;
+mod identity_file;
 mod listing;
 mod load;
 mod outbox;
@@ -34,6 +37,7 @@ mod transaction;
 mod whole;
 
 use std::fs::File;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -44,16 +48,18 @@ use stoa_columnstore::{Options, lock_file};
 use stoa_exec::{Admission, AdmissionLimits, Settings};
 use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
+use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::leaf::{
     Change, DatabaseStatus, Delivery, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, MergeStatus, OptimizeHow,
     QuerySetup, StorageRequest, TransactionSetup,
 };
-use stoa_rpc::replication::{FedCopy, Holdings, Orders, Position, Report};
-use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
+use stoa_rpc::replication::{FedCopy, Holdings, NodeInfo, Orders, Position, Report};
+use stoa_rpc::{Failure, FailureKind, LeafPool, PeerPool, Result};
 
 use catalog_backup::CatalogBackup;
 pub use catalog_backup::kept_catalog;
 use databases::Databases;
+use identity::LeafIdentity;
 pub use partition::parse_folder;
 pub use replication::{FedCopies, is_lost, report_lost};
 use replication::{Pace, Receiving, ReplicaSender};
@@ -82,6 +88,7 @@ pub struct Setup {
 
 /// A leaf.
 pub struct Leaf {
+    identity: Arc<LeafIdentity>,
     databases: Databases,
     runner: Arc<Runner>,
     /// Leads to the other copies of partitions.
@@ -115,13 +122,24 @@ impl Leaf {
     /// If another process has it, or a partition in it cannot be read.
     pub fn open(directory: &Path, setup: Setup, peers: LeafPool, copies: LeafPool) -> Result<Leaf> {
         let lock = lock(directory)?;
+        let identity = LeafIdentity::open(directory, setup.storage.fsync)?;
+        peers.set_directory(identity.clone());
+        copies.set_directory(identity.clone());
         let databases = Databases::open(&directory.join("databases"), &setup.storage)?;
         let kept = CatalogBackup::open(directory, setup.storage.fsync);
         let sender = Arc::new(ReplicaSender { peers: copies, pace: Pace::new(setup.copy_rate) });
         let runner = Arc::new(Runner::new(directory, setup, peers)?);
         // Later than that of any process that had the directory before.
         let incarnation = now().max(1);
-        Ok(Leaf { databases, runner, sender, incarnation, heard: Mutex::default(), kept, _lock: lock })
+        Ok(Leaf { identity, databases, runner, sender, incarnation, heard: Mutex::default(), kept, _lock: lock })
+    }
+
+    /// Tells the leaf where it listens. If the address is new, the leaf announces it to the coordinators that it remembers.
+    ///
+    /// # Errors
+    /// If a thread cannot be started.
+    pub fn announce(&self, listen: SocketAddr, coordinators: PeerPool) -> Result<()> {
+        self.identity.announce(listen, coordinators)
     }
 
     /// Which queries are here, and the memory of all of them.
@@ -156,6 +174,10 @@ fn lock(directory: &Path) -> Result<File> {
 }
 
 impl LeafService for Leaf {
+    fn node_info(&self) -> NodeInfo {
+        self.identity.local()
+    }
+
     fn status(&self) -> Result<Vec<DatabaseStatus>> {
         Ok(self.databases.status())
     }
@@ -243,6 +265,9 @@ impl LeafService for Leaf {
 
     fn heartbeat(&self, orders: &Arc<Orders>) -> Result<Report> {
         let mut heard = self.heard.lock();
+        if let Some(roster) = &orders.roster {
+            self.identity.accept(roster, orders.version < heard.version)?;
+        }
         if self.runner.changes_reference.swap(false, Ordering::Relaxed) {
             heard.reference_changed = heard.version + 1;
         }

@@ -80,6 +80,11 @@ impl Handshake {
         self.slot.use_try().map(|()| false)
     }
 
+    /// The address that the connection comes from.
+    pub fn caller_ip(&self) -> IpAddr {
+        self.slot.from.to_canonical()
+    }
+
     /// The calls of all connections to the port.
     pub fn calls(&self) -> &Calls {
         &self.calls
@@ -131,6 +136,7 @@ impl ConnectionLimits {
         let evicted = Rc::new(Notify::new());
         waiting.push_back(Unauthenticated { from, evicted: evicted.clone() });
         Rc::new(ConnectionSlot {
+            from,
             limits: self.clone(),
             evicted,
             state: Cell::new(State::Unauthenticated),
@@ -147,6 +153,7 @@ impl ConnectionLimits {
 
 /// The slot of a connection to a port.
 pub(crate) struct ConnectionSlot {
+    from: IpAddr,
     limits: Rc<ConnectionLimits>,
     evicted: Rc<Notify>,
     state: Cell<State>,

@@ -11,10 +11,12 @@ use capnp::message::ReaderOptions;
 use capnp_rpc::{RpcSystem, rpc_twoparty_capnp::Side, twoparty};
 use futures_util::future::LocalBoxFuture;
 use parking_lot::Mutex;
+use stoa_replication::{Identity, Mismatch, NodeInfo};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
+use crate::identity::{NodeDirectory, refusal};
 use crate::io::gone;
 use crate::{Failure, FailureKind, Io, MAX_MESSAGE_BYTES, Result, Security, transport};
 
@@ -39,13 +41,17 @@ pub(crate) struct Connections<T> {
     security: Security,
     /// The time that a node has for the reply to its first call.
     entry_limit: Duration,
+    directory: OnceLock<Arc<dyn NodeDirectory>>,
     open: Mutex<HashMap<String, Arc<T>>>,
 }
 
 /// A connection to a node.
 pub(crate) trait Connection: Sized {
     /// Connects and logs in; the node has `limit` for its first reply.
-    fn connect(io: &Io, address: &str, security: &Security, limit: Duration) -> Result<Self>;
+    fn connect(io: &Io, address: &str, security: &Security, limit: Duration, local: NodeInfo) -> Result<Self>;
+
+    /// Checks the node that answered against the ID that is registered at its address.
+    fn check(&self, local: &NodeInfo, expected: Option<u64>) -> std::result::Result<(), Mismatch>;
 
     /// The state of the connection.
     fn link(&self) -> &LinkState;
@@ -78,6 +84,11 @@ impl LinkState {
         self.hang_up.notify_one();
     }
 
+    /// Ends a connection that has no calls. Dropping its objects would leave the socket open.
+    pub fn close(&self) {
+        self.hang_up("was disconnected".to_owned());
+    }
+
     /// Ends the connection because a reply did not come within `limit`: all calls that wait fail with that reason.
     pub fn unanswered(&self, limit: Duration) {
         self.hang_up(format!("did not respond within {limit:?}"));
@@ -95,7 +106,7 @@ impl LinkState {
 
 impl<T: Connection> Connections<T> {
     pub fn new(io: Io, security: Security, entry_limit: Duration) -> Connections<T> {
-        Connections { io, security, entry_limit, open: Mutex::default() }
+        Connections { io, security, entry_limit, directory: OnceLock::new(), open: Mutex::default() }
     }
 
     /// The same, with another limit for the first reply.
@@ -103,14 +114,39 @@ impl<T: Connection> Connections<T> {
         Connections { entry_limit, ..self }
     }
 
-    /// The connection to an address.
+    /// Sets the source of identities. Only the first call has an effect.
+    pub fn set_directory(&self, directory: Arc<dyn NodeDirectory>) {
+        let _ = self.directory.set(directory);
+    }
+
+    /// How this side introduces itself.
+    pub fn local(&self) -> NodeInfo {
+        self.directory.get().map_or(NodeInfo::ANONYMOUS, |directory| directory.local())
+    }
+
+    fn check(&self, address: &str, connection: &T) -> Result<()> {
+        let expected = self.directory.get().and_then(|directory| directory.node_at(address));
+        connection.check(&self.local(), expected).map_err(|mismatch| refusal(&format!("the node at {address}"), mismatch))
+    }
+
+    /// Uses a temporary connection to whichever node is at an address. Only its feature level is checked.
+    pub fn inspect<R>(&self, address: &str, task: impl FnOnce(Arc<T>) -> R) -> Result<R> {
+        let local = NodeInfo { identity: Identity::default(), ..self.local() };
+        let connection = Arc::new(T::connect(&self.io, address, &self.security, self.entry_limit, local)?);
+        let outcome = connection.check(&local, None).map(|()| task(connection.clone()));
+        connection.link().close();
+        outcome.map_err(|mismatch| Failure { kind: FailureKind::User, ..refusal(&format!("the node at {address}"), mismatch) })
+    }
+
+    /// The connection to the node that is registered at an address. Open connections are checked too, as registrations change.
     pub fn get(&self, address: &str) -> Result<Arc<T>> {
         let known = self.open.lock().get(address).filter(|connection| connection.link().stands()).cloned();
-        if let Some(connection) = known {
+        if let Some(connection) = known.filter(|connection| self.check(address, connection).is_ok()) {
             return Ok(connection);
         }
         // Outside of the lock: a node that does not answer delays no other connection.
-        let connection = Arc::new(T::connect(&self.io, address, &self.security, self.entry_limit)?);
+        let connection = Arc::new(T::connect(&self.io, address, &self.security, self.entry_limit, self.local())?);
+        self.check(address, &connection).inspect_err(|_| connection.link().close())?;
         self.open.lock().insert(address.to_owned(), connection.clone());
         Ok(connection)
     }

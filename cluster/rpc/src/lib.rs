@@ -23,6 +23,7 @@ mod connection;
 mod flight;
 mod fragments;
 mod http;
+pub mod identity;
 mod io;
 pub mod ipc;
 mod ipc_strings;

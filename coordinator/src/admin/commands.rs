@@ -81,6 +81,7 @@ impl ClusterAdmin {
             AdminCommand::Databases => return self.show_databases(auth),
             AdminCommand::Partitions { database } => return self.show_partitions(or(database, auth.database)),
             AdminCommand::ClusterStatus => return self.show_cluster_status(),
+            AdminCommand::ClusterNodes => return self.show_cluster_nodes(),
             AdminCommand::ProcessList => return self.show_processlist(auth),
         };
         Ok(Outcome::Done(done))

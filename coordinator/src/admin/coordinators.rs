@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use stoa_catalog::Command;
 use stoa_engine::{Error, Result};
+use stoa_rpc::peer::PeerService;
 
 use super::ClusterAdmin;
 use crate::membership::consensus_error;
@@ -16,12 +17,18 @@ impl ClusterAdmin {
     /// have voted.
     pub(super) fn add_coordinator(&self, address: &str) -> Result<String> {
         let _changing = self.changing.lock();
+        self.membership.peers().inspect(address, |peer| self.add_peer(address, peer))?
+    }
+
+    fn add_peer(&self, address: &str, peer: &dyn PeerService) -> Result<String> {
         let consensus = self.membership.consensus()?;
-        let peer = self.membership.peers().peer(address)?;
         let status = peer.status()?;
         let known = self.catalog().coordinator(address).map(|(id, _)| id);
         let voter = |id| consensus.members().iter().any(|member| member.id == id && member.voter);
         match known {
+            _ if ![0, self.catalog().cluster_id].contains(&peer.node_info().identity.cluster) => {
+                return Err(elsewhere(address, status.node));
+            }
             Some(id) if status.node == id.0 && voter(id) => {
                 return Err(Error::Invalid(format!("coordinator '{address}' already exists")));
             }

@@ -11,7 +11,9 @@ use stoa_catalog::{Catalog, Command, Leaf, LeafState};
 use stoa_columnstore::{decode_definition, encode_definition};
 use stoa_engine::{Error, Result};
 use stoa_rpc::leaf::{Change, LeafService, REFERENCE};
+use stoa_rpc::replication::Roster;
 
+use super::identity::assign;
 use super::moves::{is_online, retry_until_online};
 use super::reference::{has_all, not_for_long, reference_tables};
 use super::{ClusterAdmin, invalid};
@@ -24,8 +26,10 @@ const ORDERED: Duration = Duration::from_secs(1);
 
 impl ClusterAdmin {
     pub(super) fn add_leaf(&self, shared: &Shared, address: &str, group: Option<u8>) -> Result<String> {
-        // The connection to a leaf that was just removed may end while it is asked.
-        self.join(address, group).or_else(|error| if error.is_retryable() { self.join(address, group) } else { Err(error) })?;
+        if self.has_moved_to(address) {
+            return self.attach_leaf(shared, Some(address));
+        }
+        self.join(address, group)?;
         if let Err(error) = retry_until_online(|| self.rejoin(shared, address, COPY_LIMIT)) {
             self.decide(&Command::RemoveLeaf { address: address.to_owned(), force: true })?;
             return Err(error);
@@ -40,12 +44,23 @@ impl ClusterAdmin {
         let command = Command::Join { address: address.to_owned(), group };
         // Whether it can be added at all is known before anything is done.
         Catalog::clone(&self.catalog()).apply(&command).map_err(invalid)?;
-        let leaf = self.leaves.leaf(address)?;
-        self.check_unused(address, &*leaf)?;
+        self.leaves.inspect(address, |leaf| self.prepare_new_leaf(address, leaf))??;
+        self.decide(&command)?;
+        // If this fails, the leaf gets its ID after its first heartbeat.
+        let _ = self.assign_id(address);
+        Ok(())
+    }
+
+    /// Checks that a leaf is unused and empty, clears its former identity, and creates the databases on it.
+    fn prepare_new_leaf(&self, address: &str, leaf: &dyn LeafService) -> Result<()> {
+        self.check_unused(address, leaf)?;
         let held = leaf.status()?;
         if let Some(database) = held.iter().find(|d| !d.ordinals.is_empty()) {
             let what = format!("leaf {address} has partitions of database '{}': only an empty leaf can be added", database.name);
             return Err(Error::Invalid(what));
+        }
+        if leaf.node_info().identity.node != 0 {
+            assign(leaf, Roster::default())?;
         }
         for database in self.catalog().databases.values() {
             let name = database.name.to_lowercase();
@@ -54,7 +69,7 @@ impl ClusterAdmin {
             }
             leaf.change(Change::CreatePartitions { database: name, ordinals: vec![] })?;
         }
-        self.decide(&command)
+        Ok(())
     }
 
     /// Refuses a leaf that a cluster has: this one, under another name, or another one. A process has a number of its own, whatever it is

@@ -5,6 +5,8 @@
 
 mod commands;
 mod coordinators;
+mod feature_level;
+mod identity;
 mod joining;
 mod leader;
 pub(crate) mod listings;
@@ -60,6 +62,8 @@ pub struct ClusterAdmin {
     pub(crate) ddl_locks: DdlLocks,
     /// The other coordinators that were seen to run a release that applies [`Command::Batch`].
     upgraded: Mutex<HashSet<NodeId>>,
+    /// The incarnations of leaf processes that ran beside another one with their ID, by address.
+    clones: Mutex<HashMap<String, u64>>,
     /// Databases as sessions see them, with the version of the catalog that they are of.
     seen: Mutex<HashMap<String, (u64, Arc<cluster::Database>)>>,
 }
@@ -68,6 +72,7 @@ impl ClusterAdmin {
     /// The administration of the cluster of a catalog.
     #[must_use]
     pub fn new(membership: Arc<Membership>, leaves: Arc<LeafPool>, processes: Arc<Processes>) -> ClusterAdmin {
+        leaves.set_directory(membership.directory());
         let cores = std::thread::available_parallelism().map_or(1, |n| n.get() as u32);
         ClusterAdmin {
             membership,
@@ -81,6 +86,7 @@ impl ClusterAdmin {
             making: Arc::default(),
             ddl_locks: DdlLocks::default(),
             upgraded: Mutex::default(),
+            clones: Mutex::default(),
             seen: Mutex::default(),
         }
     }
@@ -97,6 +103,11 @@ impl ClusterAdmin {
     /// The number of this coordinator; 0 without a part in a cluster.
     pub(crate) fn node(&self) -> u64 {
         self.membership.node()
+    }
+
+    /// Makes another pool check its connections against the catalog.
+    pub(crate) fn check_identities(&self, pool: &LeafPool) {
+        pool.set_directory(self.membership.directory());
     }
 
     /// What is known of the leaves.
@@ -146,6 +157,7 @@ impl ClusterAdmin {
 
     /// Makes a database; without partitions or copies, 0, it has those that are usual.
     fn create_database(&self, name: &str, partitions: u32, redundancy: u8, asynchronous: bool) -> Result<String> {
+        self.raise_feature_level();
         let _claim = self.claim_database(name)?;
         let _changing = self.changing.lock();
         let leaves = self.catalog().leaves.values().filter(|leaf| leaf.state == LeafState::Online).count();

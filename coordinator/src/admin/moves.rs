@@ -209,6 +209,9 @@ impl ClusterAdmin {
 
     /// ATTACH LEAF: it takes part again, with the copies that it has, as a spare of those whose masters are elsewhere now.
     pub(super) fn attach_leaf(&self, shared: &Shared, address: Option<&str>) -> Result<String> {
+        if let Some(address) = address {
+            self.recognize_leaf(address, true)?;
+        }
         let catalog = self.catalog();
         let detached = catalog.leaves.values().filter(|leaf| leaf.state == LeafState::Detached);
         let addresses: Vec<String> = match address {

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use stoa_catalog::recovery::{Finding, recover};
+use stoa_catalog::recovery::{Finding, recover_identified};
 use stoa_catalog::{Catalog, Command};
 use stoa_engine::{Error, Outcome, Result, count, text_table};
+use stoa_rpc::replication::NodeInfo;
 
 use super::ClusterAdmin;
 use super::show::parts;
@@ -21,6 +22,7 @@ impl ClusterAdmin {
         let (leaves, databases) = (catalog.leaves.len(), catalog.databases.len());
         let warnings = findings.iter().filter(|finding| matches!(finding.action, "WARNING" | "OFFLINE")).count();
         self.membership.change(&Command::Recover(Box::new(catalog)))?;
+        addresses.iter().try_for_each(|address| self.assign_id(address))?;
         self.order(addresses)?;
         let (databases, leaves) = (count(databases, "database"), count(leaves, "leaf"));
         Ok(format!("{databases} on {leaves} recovered, {}", count(warnings, "warning")))
@@ -34,18 +36,38 @@ impl ClusterAdmin {
     fn recovered(&self, addresses: &[String]) -> Result<(Catalog, Vec<Finding>)> {
         let current = self.catalog();
         check_empty(&current)?;
-        let mut held = BTreeMap::new();
+        let (mut held, mut nodes) = (BTreeMap::new(), BTreeMap::new());
         for address in addresses {
-            let holdings = self.leaves.leaf(address)?.holdings()?;
+            let (holdings, node) =
+                self.leaves.inspect(address, |leaf| leaf.holdings().map(|held| (held, leaf.node_info())))??;
             if holdings.silent < ORPHANED {
                 let what = format!("leaf {address} received a heartbeat {:.1} s ago", holdings.silent.as_secs_f64());
                 let way_out = "its cluster still has a leader: connect to that coordinator, or shut it down permanently first";
                 return Err(Error::Invalid(format!("{what}: {way_out}")));
             }
             held.insert(address.clone(), holdings);
+            nodes.insert(address.clone(), node);
         }
-        Ok(recover(&current, &held))
+        check_identities(&current, &nodes)?;
+        Ok(recover_identified(&current, &held, &nodes))
     }
+}
+
+/// The leaves must be distinct nodes of one cluster, and the coordinators must be able to take its ID.
+fn check_identities(current: &Catalog, nodes: &BTreeMap<String, NodeInfo>) -> Result<()> {
+    let identified: Vec<_> =
+        nodes.iter().map(|(address, node)| (address, node.identity)).filter(|(_, id)| id.cluster != 0).collect();
+    for (at, (address, id)) in identified.iter().enumerate() {
+        if let Some((other, known)) = identified[..at].iter().find(|(_, known)| known.cluster != id.cluster || known == id) {
+            let what = if known == id { "have the same node ID" } else { "belong to different clusters" };
+            return Err(Error::Invalid(format!("leaves {other} and {address} {what}")));
+        }
+        // Coordinators would refuse each other while only some of them have applied a change of the ID.
+        if current.coordinators.len() > 1 && ![0, id.cluster].contains(&current.cluster_id) {
+            return Err(Error::Invalid(format!("leaf {address} belongs to another cluster: recover it with new coordinators")));
+        }
+    }
+    Ok(())
 }
 
 /// RECOVER adds nothing to a catalog, and takes nothing from it.

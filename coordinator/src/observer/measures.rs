@@ -14,6 +14,7 @@ impl Observer {
     pub fn record(&self) {
         let (catalog, standing) = (self.admin.catalog(), self.standing.lock().clone());
         let (majority, leads) = (self.admin.majority() == Majority::There, self.admin.leads());
+        gauge!("stoa_cluster_feature_level").set(f64::from(catalog.feature_level.0));
         gauge!("stoa_coordinators_majority").set(f64::from(u8::from(majority)));
         gauge!("stoa_coordinator_leads").set(f64::from(u8::from(majority && leads)));
         let silent = standing.coordinators.values().filter(|reply| reply.is_none()).count();

@@ -158,6 +158,7 @@ commands! {
         [AdminCommand::Partitions { database }]
         database: text set_database get_database;
     rows cluster_status cluster_status_request (ClusterStatusParams, ClusterStatusResults) [AdminCommand::ClusterStatus];
+    rows cluster_nodes cluster_nodes_request (ClusterNodesParams, ClusterNodesResults) [AdminCommand::ClusterNodes];
     rows process_list process_list_request (ProcessListParams, ProcessListResults) [AdminCommand::ProcessList];
     text detach_leaf detach_leaf_request (DetachLeafParams, DetachLeafResults)
         [AdminCommand::DetachLeaf { address, force }]
@@ -304,6 +305,7 @@ mod tests {
             AdminCommand::Databases,
             AdminCommand::Partitions { database: database() },
             AdminCommand::ClusterStatus,
+            AdminCommand::ClusterNodes,
             AdminCommand::ProcessList,
             AdminCommand::DetachLeaf { address: address(), force: true },
             AdminCommand::AttachLeaf { address: address() },

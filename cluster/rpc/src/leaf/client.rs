@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stoa_replication::{FeatureLevel, Mismatch, NodeInfo};
 use stoa_schema::leaf_capnp::{gate, leaf, load};
 
 use super::delivery::RemoteDelivery;
@@ -19,6 +20,7 @@ use crate::backup::client as backup_client;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::connection::{Connection, Connections, LONG, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
 use crate::fragments::within;
+use crate::identity::{NodeDirectory, read_node_info, write_node_info};
 use crate::io::gone;
 use crate::ipc::RowForm;
 use crate::liveness::Liveness;
@@ -69,6 +71,25 @@ impl LeafPool {
         LeafPool { connections: self.connections.with_entry_limit(silence), silence }
     }
 
+    /// Checks every connection against the identities in `directory` from now on.
+    pub fn set_directory(&self, directory: Arc<dyn NodeDirectory>) {
+        self.connections.set_directory(directory);
+    }
+
+    /// Runs `task` on a temporary connection to whichever leaf is at an address.
+    ///
+    /// # Errors
+    /// If it cannot be reached, has another secret, or does not support the cluster's feature level.
+    pub fn inspect<R>(&self, address: &str, task: impl FnOnce(&dyn LeafService) -> R) -> Result<R> {
+        self.connections.inspect(address, |open| task(&RemoteLeaf { open, silence: self.silence }))
+    }
+
+    /// The cluster's feature level, as far as this node knows.
+    #[must_use]
+    pub fn feature_level(&self) -> FeatureLevel {
+        self.connections.local().level
+    }
+
     /// Gives up the leaf at an address: what waits for it now fails, and may be tried again elsewhere.
     pub fn hang_up(&self, address: &str) {
         self.connections.hang_up(address);
@@ -94,24 +115,32 @@ struct OpenLeaf {
     link: Arc<LinkState>,
     /// Its minor version.
     minor: u16,
+    node: NodeInfo,
 }
 
 impl Connection for OpenLeaf {
-    fn connect(io: &Io, address: &str, security: &Security, limit: Duration) -> Result<OpenLeaf> {
+    fn connect(io: &Io, address: &str, security: &Security, limit: Duration, local: NodeInfo) -> Result<OpenLeaf> {
         let (own, to, security) = (io.clone(), address.to_owned(), security.clone());
         io.call(move || async move {
             let link = Arc::new(LinkState::default());
             let gate: gate::Client = connect(&to, &security, link.clone(), false).await?;
             let mut request = gate.enter_request();
             write_hello(&Hello::new(&security.secret), request.get().init_hello());
+            write_node_info(local, request.get().init_caller());
             let response = first_reply((&to, NodeKind::Leaf), &security, limit, request.send().promise).await?;
             let entered =
                 response.get().and_then(gate::enter_results::Reader::get_result).map_err(Failure::from).and_then(read_entered);
+            let entered = entered.inspect_err(|_| link.close());
             let (leaf, minor) =
                 entered.map_err(|failure| Failure { message: format!("leaf {to}: {}", failure.message), ..failure })?;
             let remote = Remote::new(own, leaf).over(link.clone());
-            Ok(OpenLeaf { remote, link, minor })
+            let node = read_node_info(response.get()?.get_result()?.get_node()?)?;
+            Ok(OpenLeaf { remote, node, link, minor })
         })
+    }
+
+    fn check(&self, local: &NodeInfo, expected: Option<u64>) -> std::result::Result<(), Mismatch> {
+        local.check_leaf(expected, &self.node)
     }
 
     fn link(&self) -> &LinkState {
@@ -128,6 +157,10 @@ impl RemoteLeaf {
 }
 
 impl LeafService for RemoteLeaf {
+    fn node_info(&self) -> NodeInfo {
+        self.open.node
+    }
+
     fn status(&self) -> Result<Vec<DatabaseStatus>> {
         self.open.remote.call(self.silence, |leaf| async move {
             let response = leaf.status_request().send().promise.await?;

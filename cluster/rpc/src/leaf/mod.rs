@@ -13,13 +13,18 @@ pub use crate::query::{
     Awaited, Filter, FilterMembers, FragmentRequest, LeafQuery, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination, RunProfile,
     SmallOutput,
 };
-use crate::replication::{FedCopy, Holdings, Orders, Position, Report};
+use crate::replication::{FedCopy, Holdings, NodeInfo, Orders, Position, Report};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
 pub use stoa_replication::REFERENCE;
 
 /// A leaf.
 pub trait LeafService: Send + Sync {
+    /// Its identity and feature levels; for a remote node, as of the handshake. Must not block.
+    fn node_info(&self) -> NodeInfo {
+        NodeInfo::ANONYMOUS
+    }
+
     /// What it has.
     ///
     /// # Errors

@@ -16,6 +16,7 @@ use super::{Delivery, LeafService, Load};
 use crate::admission::{Handshake, Role};
 use crate::backup::messages as backup_messages;
 use crate::backup::server::BackupServer;
+use crate::identity::{check_caller, read_node_info, write_node_info};
 use crate::io::{blocking, urgent};
 use crate::listen::{Limits, Listener, listen};
 use crate::messages::{read_hello, read_origin, read_texts, write_done, write_listing};
@@ -52,9 +53,15 @@ struct GateServer {
 impl gate::Server for GateServer {
     async fn enter(self: Rc<Self>, params: gate::EnterParams, mut results: gate::EnterResults) -> capnp::Result<()> {
         let hello = read_hello(params.get()?.get_hello()?)?;
-        let entered = self.handshake.check(&hello).and_then(|()| self.handshake.admit(Role::Node));
+        let (local, caller) = (self.service.node_info(), read_node_info(params.get()?.get_caller()?)?);
+        let checked = self.handshake.check(&hello).and_then(|()| check_caller(&local, &caller));
+        let entered = checked.and_then(|()| self.handshake.admit(Role::Node));
         let leaf = entered.map(|()| new_client(LeafServer { service: self.service.clone() }));
-        write_entered(leaf, results.get().init_result());
+        let mut result = results.get().init_result();
+        if leaf.is_ok() {
+            write_node_info(local, result.reborrow().init_node());
+        }
+        write_entered(leaf, result);
         Ok(())
     }
 }

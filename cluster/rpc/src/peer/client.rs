@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use stoa_replication::{Mismatch, NodeInfo};
 use stoa_schema::coordinator_capnp::{gate, peer};
 use tokio::sync::mpsc;
 
 use super::messages::{read_decided, read_entered, read_process, read_status, write_for_leader};
 use super::{Decided, ForLeader, ListedProcess, PeerService, PeerStatus};
 use crate::connection::{Connection, Connections, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
+use crate::identity::{NodeDirectory, read_node_info, write_node_info};
 use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello};
 use crate::session::Cancelled;
 use crate::{Failure, Io, Result, Security, row_stream};
@@ -22,6 +24,19 @@ impl PeerPool {
     #[must_use]
     pub fn new(io: Io, security: Security) -> PeerPool {
         PeerPool(Connections::new(io, security, SHORT))
+    }
+
+    /// Checks every connection against the identities in `directory` from now on.
+    pub fn set_directory(&self, directory: Arc<dyn NodeDirectory>) {
+        self.0.set_directory(directory);
+    }
+
+    /// Runs `task` on a temporary connection to whichever coordinator is at an address.
+    ///
+    /// # Errors
+    /// If it cannot be reached, has another secret, or does not support the cluster's feature level.
+    pub fn inspect<R>(&self, address: &str, task: impl FnOnce(&dyn PeerService) -> R) -> Result<R> {
+        self.0.inspect(address, |peer| task(&*peer))
     }
 
     /// The coordinator at an address.
@@ -38,20 +53,27 @@ struct RemotePeer {
     link: Arc<LinkState>,
     /// Its minor version.
     minor: u16,
+    node: NodeInfo,
 }
 
 impl Connection for RemotePeer {
-    fn connect(io: &Io, address: &str, security: &Security, limit: Duration) -> Result<RemotePeer> {
+    fn connect(io: &Io, address: &str, security: &Security, limit: Duration, local: NodeInfo) -> Result<RemotePeer> {
         let (own, to, security) = (io.clone(), address.to_owned(), security.clone());
         io.call(move || async move {
             let link = Arc::new(LinkState::default());
             let gate: gate::Client = connect(&to, &security, link.clone(), false).await?;
             let mut request = gate.peer_request();
             write_hello(&Hello::new(&security.secret), request.get().init_hello());
+            write_node_info(local, request.get().init_caller());
             let response = first_reply((&to, NodeKind::Coordinator), &security, limit, request.send().promise).await?;
             let entered = response.get()?.get_result()?;
-            Ok(RemotePeer { remote: Remote::new(own, read_entered(entered)?), link, minor: entered.get_minor() })
+            let remote = Remote::new(own, read_entered(entered).inspect_err(|_| link.close())?);
+            Ok(RemotePeer { remote, node: read_node_info(entered.get_node()?)?, link, minor: entered.get_minor() })
         })
+    }
+
+    fn check(&self, local: &NodeInfo, expected: Option<u64>) -> std::result::Result<(), Mismatch> {
+        local.check_coordinator(expected, &self.node)
     }
 
     fn link(&self) -> &LinkState {
@@ -60,6 +82,19 @@ impl Connection for RemotePeer {
 }
 
 impl PeerService for RemotePeer {
+    fn node_info(&self) -> NodeInfo {
+        self.node
+    }
+
+    fn announce(&self, address: &str) -> Result<()> {
+        let address = address.to_owned();
+        self.remote.call(SHORT, move |peer| async move {
+            let mut request = peer.announce_request();
+            request.get().set_address(&address);
+            read_done(request.send().promise.await.map_err(newer_call)?.get()?.get_result()?)
+        })
+    }
+
     fn consensus(&self, message: Vec<u8>, limit: Duration) -> Result<Vec<u8>> {
         self.remote.call(limit, move |peer| async move {
             let mut request = peer.consensus_request();

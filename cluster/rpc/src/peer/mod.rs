@@ -6,11 +6,25 @@ pub(crate) mod server;
 
 use std::time::Duration;
 
-use crate::Result;
+use crate::replication::NodeInfo;
 use crate::session::Cancelled;
+use crate::{Failure, FailureKind, Result};
 
 /// A coordinator, to another one.
 pub trait PeerService: Send + Sync {
+    /// Its identity and feature levels; for a remote node, as of the handshake. Must not block.
+    fn node_info(&self) -> NodeInfo {
+        NodeInfo::ANONYMOUS
+    }
+
+    /// Tells the leader that a leaf of its cluster listens at an address.
+    ///
+    /// # Errors
+    /// Why the leaf was not registered there.
+    fn announce(&self, _address: &str) -> Result<()> {
+        Err(Failure::new(FailureKind::Retryable, "this node is not a coordinator"))
+    }
+
     /// Hands a message to the other's consensus and returns the reply, which may take `limit` at most.
     ///
     /// # Errors

@@ -1,5 +1,6 @@
 //! A [`PeerService`] as an RPC object.
 
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -8,12 +9,26 @@ use stoa_schema::coordinator_capnp::peer;
 
 use super::PeerService;
 use super::messages::{read_for_leader, write_decided, write_process, write_status};
+use crate::Result;
 use crate::connection::LONG;
+use crate::identity::check_caller;
 use crate::io::{blocking, urgent};
 use crate::messages::{read_texts, write_done, write_listing};
+use crate::replication::NodeInfo;
 use crate::session::Cancelled;
 
-pub(crate) struct PeerServer(pub Arc<dyn PeerService>);
+pub(crate) struct PeerServer {
+    pub service: Arc<dyn PeerService>,
+    pub caller: NodeInfo,
+    pub caller_ip: IpAddr,
+}
+
+impl PeerServer {
+    /// Checks the caller again, because a coordinator accepts connections before it has read its catalog.
+    fn service(&self) -> Result<Arc<dyn PeerService>> {
+        check_caller(&self.service.node_info(), &self.caller).map(|()| self.service.clone())
+    }
+}
 
 /// Cancels a statement when its call is dropped.
 pub(crate) struct CancelOnDrop(pub Cancelled);
@@ -27,7 +42,7 @@ impl Drop for CancelOnDrop {
 impl peer::Server for PeerServer {
     async fn consensus(self: Rc<Self>, params: peer::ConsensusParams, mut results: peer::ConsensusResults) -> capnp::Result<()> {
         let message = params.get()?.get_message()?.to_vec();
-        let service = self.0.clone();
+        let service = self.service()?;
         let answer = urgent(move || service.consensus(message, LONG)).await?;
         results.get().set_result(&answer);
         Ok(())
@@ -35,28 +50,37 @@ impl peer::Server for PeerServer {
 
     async fn decide(self: Rc<Self>, params: peer::DecideParams, mut results: peer::DecideResults) -> capnp::Result<()> {
         let statement = read_for_leader(params.get()?)?;
-        let (service, cancelled) = (self.0.clone(), Cancelled::default());
+        let (service, cancelled) = (self.service()?, Cancelled::default());
         let _guard = CancelOnDrop(cancelled.clone());
         let decided = blocking(move || service.decide(&statement, &cancelled)).await;
         write_decided(decided, results.get().init_result());
         Ok(())
     }
 
+    async fn announce(self: Rc<Self>, params: peer::AnnounceParams, mut results: peer::AnnounceResults) -> capnp::Result<()> {
+        let (service, mut address) = (self.service()?, params.get()?.get_address()?.to_string()?);
+        if let Some(listen) = address.parse::<SocketAddr>().ok().filter(|listen| listen.ip().is_unspecified()) {
+            address = SocketAddr::new(self.caller_ip, listen.port()).to_string();
+        }
+        write_done(blocking(move || service.announce(&address)).await, results.get().init_result());
+        Ok(())
+    }
+
     async fn adopt(self: Rc<Self>, params: peer::AdoptParams, mut results: peer::AdoptResults) -> capnp::Result<()> {
-        let (service, node) = (self.0.clone(), params.get()?.get_node());
+        let (service, node) = (self.service()?, params.get()?.get_node());
         write_done(urgent(move || service.adopt(node)).await, results.get().init_result());
         Ok(())
     }
 
     async fn status(self: Rc<Self>, _: peer::StatusParams, mut results: peer::StatusResults) -> capnp::Result<()> {
-        let service = self.0.clone();
+        let service = self.service()?;
         let status = urgent(move || service.status()).await?;
         write_status(&status, results.get().init_status());
         Ok(())
     }
 
     async fn processes(self: Rc<Self>, params: peer::ProcessesParams, mut results: peer::ProcessesResults) -> capnp::Result<()> {
-        let (service, user) = (self.0.clone(), params.get()?.get_user()?.to_string()?);
+        let (service, user) = (self.service()?, params.get()?.get_user()?.to_string()?);
         let processes = blocking(move || service.processes(&user)).await?;
         let mut list = results.get().init_processes(processes.len() as u32);
         (0u32..).zip(&processes).for_each(|(i, process)| write_process(process, list.reborrow().get(i)));
@@ -65,7 +89,7 @@ impl peer::Server for PeerServer {
 
     async fn kill(self: Rc<Self>, params: peer::KillParams, mut results: peer::KillResults) -> capnp::Result<()> {
         let params = params.get()?;
-        let (service, user, number) = (self.0.clone(), params.get_user()?.to_string()?, params.get_number());
+        let (service, user, number) = (self.service()?, params.get_user()?.to_string()?, params.get_number());
         results.get().set_found(blocking(move || service.kill(&user, number)).await?);
         Ok(())
     }
@@ -75,13 +99,13 @@ impl peer::Server for PeerServer {
         params: peer::StatementsParams,
         mut results: peer::StatementsResults,
     ) -> capnp::Result<()> {
-        let (service, user) = (self.0.clone(), params.get()?.get_user()?.to_string()?);
+        let (service, user) = (self.service()?, params.get()?.get_user()?.to_string()?);
         write_listing(blocking(move || service.statements(&user)).await, results.get().init_result());
         Ok(())
     }
 
     async fn metrics(self: Rc<Self>, params: peer::MetricsParams, mut results: peer::MetricsResults) -> capnp::Result<()> {
-        let (service, names) = (self.0.clone(), read_texts(params.get()?.get_names()?)?);
+        let (service, names) = (self.service()?, read_texts(params.get()?.get_names()?)?);
         write_listing(blocking(move || service.metrics(&names)).await, results.get().init_result());
         Ok(())
     }

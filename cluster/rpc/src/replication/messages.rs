@@ -7,6 +7,7 @@ use stoa_schema::leaf_capnp::{fed, fed_copy, heartbeat, holdings, orders, positi
 use super::{
     CopyOrder, CopyReport, CopyRole, FedReport, FedState, HeldCopy, Holdings, Orders, Position, Record, Report, RoleOrder,
 };
+use crate::identity::{read_roster, write_roster};
 use crate::messages::{read_data, read_texts, write_data};
 use crate::{Failure, Result};
 
@@ -68,6 +69,9 @@ pub(super) fn read_record(from: record::Reader<'_>) -> capnp::Result<Record> {
 pub(super) fn write_orders(from: &Orders, mut to: orders::Builder<'_>) -> capnp::Result<()> {
     to.set_version(from.version);
     to.set_supersedes(from.supersedes);
+    if let Some(roster) = &from.roster {
+        write_roster(roster, to.reborrow().init_roster())?;
+    }
     to.set_incarnation(from.processed.0);
     to.set_sequence(from.processed.1);
     to.set_catalog(&from.catalog);
@@ -78,7 +82,8 @@ pub(super) fn write_orders(from: &Orders, mut to: orders::Builder<'_>) -> capnp:
 pub(crate) fn read_orders(from: orders::Reader<'_>) -> capnp::Result<Orders> {
     let copies = from.get_copies()?.iter().map(read_order).collect::<capnp::Result<_>>()?;
     let (version, supersedes, catalog) = (from.get_version(), from.get_supersedes(), from.get_catalog()?.to_vec());
-    Ok(Orders { version, processed: (from.get_incarnation(), from.get_sequence()), copies, supersedes, catalog })
+    let roster = if from.has_roster() { Some(read_roster(from.get_roster()?)?) } else { None };
+    Ok(Orders { roster, version, processed: (from.get_incarnation(), from.get_sequence()), copies, supersedes, catalog })
 }
 
 fn write_order(from: &CopyOrder, mut to: orders::copy::Builder<'_>) -> capnp::Result<()> {
@@ -275,7 +280,7 @@ mod tests {
         let order = |role| CopyOrder { database: "d".into(), ordinal: 1, term: 2, role, asynchronous: true };
         let master = RoleOrder::Master { in_sync: vec!["a:1".into()], feed: vec!["b:2".into(), "c:3".into()] };
         let copies = vec![order(RoleOrder::Replica), order(master)];
-        let orders = Orders { version: 3, processed: (4, 5), copies, supersedes: 6, catalog: vec![7] };
+        let orders = Orders { roster: None, version: 3, processed: (4, 5), copies, supersedes: 6, catalog: vec![7] };
         let read = round_trip::<orders::Owned, _>(|to| write_orders(&orders, to).unwrap(), |from| read_orders(from).unwrap());
         assert_eq!(read, orders);
     }

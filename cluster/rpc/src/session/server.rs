@@ -18,6 +18,7 @@ use super::{
 };
 use crate::admin::AdminServer;
 use crate::admission::{Handshake, Role};
+use crate::identity::{check_caller, read_node_info, write_node_info};
 use crate::io::{Allowance, blocking, gone};
 use crate::listen::{Limits, Listener, listen};
 use crate::messages::{read_hello, read_origin, write_done};
@@ -92,9 +93,16 @@ impl gate::Server for GateServer {
 
     async fn peer(self: Rc<Self>, params: gate::PeerParams, mut results: gate::PeerResults) -> capnp::Result<()> {
         let hello = read_hello(params.get()?.get_hello()?)?;
-        let entered = self.handshake.check(&hello).and_then(|()| self.handshake.admit(Role::Peer));
-        let peer = entered.map(|()| new_client(PeerServer(self.service.peer())));
-        peer_messages::write_entered(peer, results.get().init_result());
+        let caller = read_node_info(params.get()?.get_caller()?)?;
+        let mut result = results.get().init_result();
+        let peer = self.handshake.check(&hello).and_then(|()| {
+            let service = self.service.peer();
+            check_caller(&service.node_info(), &caller)?;
+            self.handshake.admit(Role::Peer)?;
+            write_node_info(service.node_info(), result.reborrow().init_node());
+            Ok(new_client(PeerServer { service, caller, caller_ip: self.handshake.caller_ip() }))
+        });
+        peer_messages::write_entered(peer, result);
         Ok(())
     }
 }

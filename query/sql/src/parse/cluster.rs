@@ -209,6 +209,8 @@ pub(super) fn show(cursor: &mut Cursor<'_>) -> Result<Option<Statement>, SqlErro
         AdminCommand::Coordinators
     } else if cursor.take("PARTITIONS") {
         AdminCommand::Partitions { database: on_database(cursor)? }
+    } else if cursor.take_two("CLUSTER", "NODES") {
+        AdminCommand::ClusterNodes
     } else if cursor.take_two("CLUSTER", "STATUS") {
         AdminCommand::ClusterStatus
     } else if cursor.take("REBALANCE") {

@@ -38,6 +38,7 @@ fn databases() -> Vec<AdminCommand> {
         AdminCommand::Partitions { database: all() },
         AdminCommand::Partitions { database: name() },
         AdminCommand::ClusterStatus,
+        AdminCommand::ClusterNodes,
         AdminCommand::ProcessList,
         AdminCommand::DetachLeaf { address: address(), force: false },
         AdminCommand::DetachLeaf { address: address(), force: true },

@@ -1,0 +1,146 @@
+//! The identity of a leaf: it accepts only orders that name it, and announces a new address to its coordinators.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::{Mutex, RwLock};
+use stoa_rpc::identity::{NodeDirectory, refusal};
+use stoa_rpc::replication::{FeatureLevel, Mismatch, NodeInfo, Roster};
+use stoa_rpc::{Failure, FailureKind, PeerPool, Result};
+
+use crate::identity_file::IdentityFile;
+
+/// The time before each announcement.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What a leaf knows about itself and the other nodes.
+pub(crate) struct LeafIdentity {
+    directory: PathBuf,
+    fsync: bool,
+    listen: OnceLock<SocketAddr>,
+    current: RwLock<IdentityFile>,
+    /// Node IDs by address; empty until the first orders.
+    leaves: RwLock<HashMap<String, u64>>,
+    /// Locked while a roster is applied, so that handshakes do not wait for the disk.
+    stored: Mutex<Stored>,
+}
+
+struct Stored {
+    /// The content of both files, if they agree.
+    file: Option<IdentityFile>,
+    failing: bool,
+}
+
+impl LeafIdentity {
+    /// Reads the identity files. Fails if a later release has raised the feature level.
+    pub fn open(directory: &Path, fsync: bool) -> Result<Arc<LeafIdentity>> {
+        let [first, second] = IdentityFile::read(directory);
+        let file = first.clone().filter(|_| first == second);
+        let current = first.or(second).unwrap_or_default();
+        if current.level > FeatureLevel::SUPPORTED {
+            let mismatch = Mismatch::TooOld { supported: FeatureLevel::SUPPORTED, level: current.level };
+            return Err(Failure::new(FailureKind::User, format!("this leaf {mismatch}")));
+        }
+        Ok(Arc::new(LeafIdentity {
+            directory: directory.to_owned(),
+            fsync,
+            listen: OnceLock::new(),
+            current: RwLock::new(current),
+            leaves: RwLock::default(),
+            stored: Mutex::new(Stored { file, failing: false }),
+        }))
+    }
+
+    /// Checks that orders are meant for this leaf, and applies their roster unless they are outdated.
+    pub fn accept(&self, roster: &Roster, outdated: bool) -> Result<()> {
+        let mut stored = self.stored.lock();
+        let (before, identity) = (self.local(), roster.recipient);
+        if !roster.is_for(before.identity) {
+            return Err(refusal("this leaf", Mismatch::Node { expected: identity, found: before.identity }));
+        }
+        if before.identity != identity {
+            tracing::info!("this leaf is now {identity}");
+        } else if outdated {
+            return Ok(());
+        }
+        let registered = roster.leaves.iter().find(|(node, _)| *node == identity.node);
+        let file = IdentityFile {
+            identity,
+            level: if before.identity == identity { before.level.max(roster.level) } else { roster.level },
+            registered: registered.map(|(_, address)| address.clone()).unwrap_or_default(),
+            listen: self.listen.get().map(SocketAddr::to_string).unwrap_or_default(),
+            coordinators: roster.coordinators.clone(),
+        };
+        *self.leaves.write() = roster.leaves.iter().map(|(node, address)| (address.clone(), *node)).collect();
+        self.current.write().clone_from(&file);
+        if stored.file.as_ref() != Some(&file) {
+            // A leaf with a full disk still serves reads. The next heartbeat tries again.
+            let written = file.write(&self.directory, self.fsync);
+            if let (Err(error), false) = (&written, stored.failing) {
+                tracing::warn!(%error, "cannot write the identity files");
+            }
+            *stored = Stored { failing: written.is_err(), file: written.ok().map(|()| file) };
+        }
+        Ok(())
+    }
+
+    /// Records the listening address. If the leaf may have moved, a thread announces it until the first orders arrive.
+    pub fn announce(self: &Arc<Self>, listen: SocketAddr, pool: PeerPool) -> Result<()> {
+        let file = self.current.read().clone();
+        if self.listen.set(listen).is_err() || !may_have_moved(&file, listen) {
+            return Ok(());
+        }
+        pool.set_directory(self.clone());
+        let identity = self.clone();
+        let run = move || identity.keep_announcing(&listen.to_string(), &pool, &file.coordinators);
+        let spawned = std::thread::Builder::new().name("stoa-announce".into()).spawn(run);
+        spawned.map(drop).map_err(|error| Failure::new(FailureKind::Fatal, format!("cannot start a thread: {error}")))
+    }
+
+    fn keep_announcing(&self, address: &str, pool: &PeerPool, coordinators: &[String]) {
+        let mut logged = HashMap::new();
+        for coordinator in coordinators.iter().cycle() {
+            std::thread::sleep(ANNOUNCE_INTERVAL);
+            if !self.leaves.read().is_empty() {
+                return;
+            }
+            let announced = pool.peer(coordinator).and_then(|peer| match peer.status()?.leader.as_str() {
+                "" => Ok(()),
+                leader => pool.peer(leader)?.announce(address),
+            });
+            let Err(failure) = announced else { continue };
+            // A clone must not take over later, when the original restarts.
+            if failure.kind == FailureKind::User {
+                tracing::warn!(%failure, "the cluster rejected the address of this leaf");
+                return;
+            }
+            if logged.insert(coordinator, failure.message.clone()).as_ref() != Some(&failure.message) {
+                tracing::info!(coordinator, %failure, "cannot announce the address of this leaf yet");
+            }
+        }
+    }
+}
+
+/// Whether the registered address may no longer lead to this leaf. A host name is expected to follow its machine.
+fn may_have_moved(file: &IdentityFile, listen: SocketAddr) -> bool {
+    let before = file.listen.parse::<SocketAddr>().ok();
+    let unchanged = match file.registered.parse::<SocketAddr>() {
+        Ok(_) => before == Some(listen) && !listen.ip().is_unspecified(),
+        Err(_) => before.is_some_and(|before| before.port() == listen.port()),
+    };
+    file.identity.cluster != 0 && !unchanged
+}
+
+impl NodeDirectory for LeafIdentity {
+    fn local(&self) -> NodeInfo {
+        let current = self.current.read();
+        NodeInfo::new(current.identity, current.level)
+    }
+
+    fn node_at(&self, address: &str) -> Option<u64> {
+        self.leaves.read().get(address).copied()
+    }
+}
