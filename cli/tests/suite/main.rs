@@ -36,6 +36,7 @@ mod first_rows;
 mod full_disk;
 mod full_master;
 mod garbled_answers;
+mod identity;
 #[path = "../leaves/mod.rs"]
 mod leaves;
 mod load;

@@ -2,9 +2,9 @@
 //!
 //! Roles belong to node IDs, so they follow a data directory to a new address. At most one address has each ID.
 
-use stoa_replication::{Holdings, Identity, Mismatch, NodeInfo, REFERENCE, Roster};
+use stoa_replication::{HeldCopy, Holdings, Identity, Mismatch, NodeInfo, REFERENCE, Roster};
 
-use crate::{Catalog, CatalogError, NodeId, missing};
+use crate::{Catalog, CatalogError, NodeId, Partition, missing};
 
 /// A leaf process that answered at an address.
 #[derive(Clone, Copy, Debug)]
@@ -77,8 +77,11 @@ fn refuse_foreign(catalog: &Catalog, found: u64) -> Option<Verdict> {
 /// A directory without an ID is at the address of leaf `id`. It is empty, older than IDs, or has lost its identity files.
 fn identify_by_data(catalog: &Catalog, id: NodeId, seen: &Sighting<'_>, probe: &dyn Fn(&str) -> Option<Identity>) -> Verdict {
     let copies = &seen.holdings.copies;
-    if copies.iter().all(|copy| copy.ordinal == REFERENCE && catalog.leaves[&id].behind) {
+    if (seen.confirmed || catalog.leaves[&id].behind) && copies.iter().all(|copy| copy.ordinal == REFERENCE) {
         return Verdict::Assign(id);
+    }
+    if copies.is_empty() {
+        return identify_empty(catalog, id, probe);
     }
     let kept = serde_json::from_slice::<Catalog>(&seen.holdings.catalog).unwrap_or_default();
     if let Some(refusal) = refuse_foreign(catalog, kept.cluster_id) {
@@ -86,8 +89,7 @@ fn identify_by_data(catalog: &Catalog, id: NodeId, seen: &Sighting<'_>, probe: &
     }
     let is_of_cluster = kept.cluster_id != 0 || kept.leaf(seen.address).is_some_and(|(known, _)| known == id);
     // The directory could belong to any other leaf with one of its partitions, unless that leaf answers elsewhere.
-    let partitions =
-        copies.iter().filter_map(|copy| catalog.databases.get(&copy.database)?.partitions.get(copy.ordinal as usize));
+    let partitions = copies.iter().filter_map(|copy| partition_of(catalog, copy));
     let owners: Vec<NodeId> = partitions.flat_map(|partition| partition.copies.all()).collect();
     let mut others = catalog.leaves.iter().filter(|(other, _)| **other != id && owners.contains(other));
     let leaf_at = |address: &str| catalog.leaf_with(probe(address)?);
@@ -95,6 +97,33 @@ fn identify_by_data(catalog: &Catalog, id: NodeId, seen: &Sighting<'_>, probe: &
         return Verdict::Assign(id);
     }
     Verdict::Refuse(format!("has data but no node ID: if it is node {}, run ATTACH LEAF '{}'", id.0, seen.address))
+}
+
+/// An empty directory replaces leaf `id`, unless that leaf may have swapped addresses with it.
+fn identify_empty(catalog: &Catalog, id: NodeId, probe: &dyn Fn(&str) -> Option<Identity>) -> Verdict {
+    let others = catalog.leaves.iter().filter(|(other, _)| **other != id);
+    let answers: Vec<Identity> = others.filter_map(|(_, leaf)| probe(&leaf.address)).collect();
+    if answers.iter().any(|other| catalog.leaf_with(*other) == Some(id)) {
+        Verdict::Refuse(format!("is empty, and node {} answers at another address", id.0))
+    } else if answers.is_empty() && catalog.leaves.len() > 1 {
+        Verdict::Refuse("is empty, and no other leaf answers to refill it".to_owned())
+    } else {
+        Verdict::Assign(id)
+    }
+}
+
+/// Whether a [`Verdict::Duplicate`] is the original directory of leaf `id`, and the registered one only a still empty replacement.
+#[must_use]
+pub fn reclaims_id(catalog: &Catalog, id: NodeId, duplicate: &Holdings, registered: &Holdings) -> bool {
+    let is_own_data = |copy: &HeldCopy| {
+        copy.position.lsn > 0
+            && partition_of(catalog, copy).is_some_and(|partition| partition.copies.all().any(|leaf| leaf == id))
+    };
+    duplicate.copies.iter().any(is_own_data) && !registered.copies.iter().any(is_own_data)
+}
+
+fn partition_of<'a>(catalog: &'a Catalog, copy: &HeldCopy) -> Option<&'a Partition> {
+    catalog.databases.get(&copy.database)?.partitions.get(copy.ordinal as usize)
 }
 
 impl Catalog {

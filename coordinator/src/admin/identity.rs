@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stoa_catalog::identity::{Sighting, Verdict, identify};
+use stoa_catalog::identity::{Sighting, Verdict, identify, reclaims_id};
 use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId};
 use stoa_engine::{Error, Result};
 use stoa_rpc::leaf::LeafService;
@@ -69,6 +69,7 @@ impl ClusterAdmin {
                 }
                 self.move_leaf(&catalog, id, address)
             }
+            Verdict::Duplicate(id) if self.reclaim_id(&catalog, id, leaf)? => self.move_leaf(&catalog, id, address),
             Verdict::Duplicate(id) => {
                 let process = incarnation()?;
                 if self.clones.lock().insert(address.to_owned(), process) != Some(process) {
@@ -79,6 +80,18 @@ impl ClusterAdmin {
             Verdict::Refuse(why) if confirmed => Err(Error::Invalid(format!("the node at {address} {why}"))),
             Verdict::Refuse(why) => Err(Error::retryable(format!("the node at {address} {why}"))),
         }
+    }
+
+    /// Takes an ID away from an empty replacement if `duplicate` is the original. Returns whether it did.
+    fn reclaim_id(&self, catalog: &Catalog, id: NodeId, duplicate: &dyn LeafService) -> Result<bool> {
+        self.leaves.inspect(&catalog.leaves[&id].address, |registered| {
+            let has_id = catalog.leaf_with(registered.node_info().identity) == Some(id);
+            let reclaims = has_id && reclaims_id(catalog, id, &duplicate.holdings()?, &registered.holdings()?);
+            if reclaims {
+                assign(registered, Roster::default())?;
+            }
+            Ok(reclaims)
+        })?
     }
 
     /// Changes the address of a leaf, unless it has changed since `decided_on`.
