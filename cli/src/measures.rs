@@ -2,8 +2,9 @@
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
-pub(crate) const COUNTERS: [(&str, &str); 6] = [
+pub(crate) const COUNTERS: [(&str, &str); 7] = [
     ("stoa_statements_total", "Client statements finished on this coordinator, by outcome."),
+    ("stoa_read_restarts_total", "Queries that restarted with a later snapshot because a leaf had a newer commit."),
     ("stoa_lookups_total", "Point queries that this leaf answered directly, without query fragments."),
     ("stoa_fragments_total", "Query fragments finished on this leaf, by outcome."),
     ("stoa_sent_bytes_total", "Bytes of row data sent by query fragments on this leaf."),
@@ -16,7 +17,7 @@ pub(crate) const HISTOGRAMS: [(&str, &str); 2] = [
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];
 
-pub(crate) const GAUGES: [(&str, &str); 25] = [
+pub(crate) const GAUGES: [(&str, &str); 28] = [
     ("stoa_build_info", "Always 1; the label holds the Stoa version."),
     ("stoa_queries_running", "Queries running on this node."),
     ("stoa_queries_waiting", "Queries queued on this node."),
@@ -35,6 +36,9 @@ pub(crate) const GAUGES: [(&str, &str); 25] = [
     ("stoa_partitions", "Partitions across all databases."),
     ("stoa_partitions_offline", "Partitions with no complete copy on an online leaf."),
     ("stoa_partitions_without_replica", "Partitions of REDUNDANCY 2 databases that have only one copy."),
+    ("stoa_nodes_fenced", "Nodes that are fenced for a wrong clock or a broken link."),
+    ("stoa_clocks_out_of_bounds", "Nodes whose clock differs from the majority by more than the maximum offset."),
+    ("stoa_links_broken", "Broken links between responsive leaves, counting each direction."),
     ("stoa_clock_difference_seconds", "Maximum clock skew between this node and any other node."),
     ("stoa_database_bytes", "Database size on disk, excluding replicas."),
     ("stoa_replica_lag_records", "Maximum replication lag per database, in log records."),

@@ -10,6 +10,7 @@
 
 mod catalog;
 mod checksum;
+mod clock;
 mod database;
 mod definition;
 pub mod disk;
@@ -26,10 +27,11 @@ mod values;
 pub use catalog::check::{CheckReport, Damage};
 pub use catalog::directory::{FORMAT_VERSION, lock_file};
 pub use checksum::checksum;
+pub use clock::{Clock, MAX_TIMESTAMP};
 pub use database::{
-    BackupContents, BackupFile, BackupSegment, BackupSource, Clock, CommitPause, CopyReceiver, CopySource, Database, FetchFile,
-    FileReceiver, LogRecord, MAX_TIMESTAMP, MergeState, MergeStatus, Origin, Position, Replication, Savepoint, SegmentFile,
-    Snapshot, TableWriter, Transaction,
+    BackupContents, BackupFile, BackupSegment, BackupSource, CommitPause, CopyReceiver, CopySource, Database, FetchFile,
+    FileReceiver, LogRecord, MergeState, MergeStatus, Origin, Position, Replication, Savepoint, SegmentFile, Snapshot,
+    TableWriter, Transaction,
 };
 pub use definition::alter::{AlterTable, Layout};
 pub use definition::codec::{decode_definition, encode_definition};

@@ -45,7 +45,7 @@ impl Coordinator {
     /// `slow`.
     #[must_use]
     pub fn new(shared: Shared, membership: Arc<Membership>, processes: Arc<Processes>, slow: Duration) -> Coordinator {
-        let statements = Statements::new(processes, membership.clone(), slow);
+        let statements = Statements::new(processes, shared.admin.clone(), slow);
         Coordinator { shared, membership, statements }
     }
 
@@ -89,7 +89,7 @@ impl Coordinator {
     pub(crate) fn ready(&self) -> Result<()> {
         let consensus = self.membership.consensus().map_err(Error::into_failure)?;
         if consensus.catalog().coordinators.contains_key(&consensus.id()) {
-            return Ok(());
+            return self.shared.admin.monitor().check();
         }
         let what = format!("coordinator {} is still joining its cluster, or was removed from it", self.membership.address());
         Err(Failure::new(FailureKind::Retryable, what))
@@ -157,7 +157,8 @@ impl PeerService for Coordinator {
     }
 
     fn decide(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<Decided> {
-        if !self.membership.consensus().map_err(Error::into_failure)?.is_leader() {
+        // A fenced leader is about to be replaced.
+        if !self.membership.consensus().map_err(Error::into_failure)?.is_leader() || self.shared.admin.wait_for_clock().is_err() {
             return Ok(Decided::NotLeader);
         }
         let store = Cluster::named(&statement.database, &statement.user, &self.shared);
@@ -252,6 +253,7 @@ impl SessionService for ClientSession {
     }
 
     fn load(&self, table: &str, statement: u64) -> Result<Box<dyn TableLoad>> {
+        self.statements.admin.wait_for_clock()?;
         if self.session.writes_in_transaction() {
             return Ok(Box::new(ClientLoad::new(self.session.load(table).map_err(Error::into_failure)?)));
         }

@@ -9,7 +9,7 @@ use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::processes::cut;
-use crate::{Membership, Processes};
+use crate::{ClusterAdmin, Processes};
 
 /// Bytes of a text that the log shows.
 const SHOWN: usize = 1000;
@@ -18,14 +18,14 @@ const SHOWN: usize = 1000;
 #[derive(Clone)]
 pub(crate) struct Statements {
     processes: Arc<Processes>,
-    membership: Arc<Membership>,
+    pub admin: Arc<ClusterAdmin>,
     slow: Duration,
     closed: Arc<AtomicBool>,
 }
 
 impl Statements {
-    pub fn new(processes: Arc<Processes>, membership: Arc<Membership>, slow: Duration) -> Statements {
-        Statements { processes, membership, slow, closed: Arc::default() }
+    pub fn new(processes: Arc<Processes>, admin: Arc<ClusterAdmin>, slow: Duration) -> Statements {
+        Statements { processes, admin, slow, closed: Arc::default() }
     }
 
     /// Takes no more statements.
@@ -50,7 +50,11 @@ impl Statements {
         if self.closed() {
             return Err(Failure::new(FailureKind::Retryable, "this coordinator is shutting down"));
         }
-        let (node, database) = (self.membership.node(), session.database());
+        // A client that is refused must still be able to end its transaction.
+        if !self.admin.clock_is_trusted() && !ends_transaction(sql) {
+            self.admin.wait_for_clock()?;
+        }
+        let (node, database) = (self.admin.node(), session.database());
         let listed = self.processes.begin(node, (user, &database), session.activity(), sql, cancelled);
         let _span = tracing::info_span!("statement", id = listed.number, user, database).entered();
         let began = Instant::now();
@@ -76,6 +80,12 @@ impl Statements {
         }
         outcome
     }
+}
+
+fn ends_transaction(sql: &str) -> bool {
+    let keywords = ["", "COMMIT", "ROLLBACK", "END", "ABORT", "WORK", "TRANSACTION"];
+    sql.split(|c: char| c == ';' || c.is_whitespace())
+        .all(|word| keywords.iter().any(|keyword| word.eq_ignore_ascii_case(keyword)))
 }
 
 /// A text as one line of a log.

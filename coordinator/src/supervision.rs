@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_catalog::decisions::{self, Contact, LeafTimeouts, Line, in_sync, is_gone, moves, steps};
+use stoa_catalog::decisions::{self, Contact, LeafTimeouts, Line, MAX_CLOCK_OFFSET, in_sync, is_gone, moves, steps};
 use stoa_catalog::{Catalog, Command, LeafState, NodeId, Partition};
 use stoa_engine::{Error, Result};
 use stoa_rpc::LeafPool;
@@ -20,6 +20,7 @@ use stoa_rpc::identity::is_refusal;
 use stoa_rpc::replication::{Orders, Report};
 
 use crate::admin::ClusterAdmin;
+use crate::admin::fencing::{Monitor, SAMPLE_PERIOD, watch_clocks};
 use crate::cluster::Shared;
 
 /// How often a leaf is asked.
@@ -41,6 +42,7 @@ pub struct Supervision {
     known: Mutex<BTreeMap<NodeId, Known>>,
     /// Copies that jobs bring up to date, and since when.
     copying: Mutex<BTreeMap<Place, Instant>>,
+    pub(crate) monitor: Monitor,
 }
 
 /// Database, partition and leaf of a copy.
@@ -89,8 +91,8 @@ impl Supervision {
             version: catalog.version,
             processed,
             copies,
-            supersedes: 0,
             catalog: keep.unwrap_or_default(),
+            ..Orders::default()
         })
     }
 
@@ -143,10 +145,26 @@ impl Supervisor {
     /// # Errors
     /// If there is no thread for it.
     pub fn start(shared: &Shared, leaves: LeafPool, timeouts: LeafTimeouts) -> Result<Supervisor> {
+        Supervisor::with_max_clock_offset(shared, leaves, timeouts, MAX_CLOCK_OFFSET)
+    }
+
+    /// The same, and fences nodes whose clocks differ from the majority by more than `offset`.
+    ///
+    /// # Errors
+    /// If there is no thread for it.
+    pub fn with_max_clock_offset(
+        shared: &Shared,
+        leaves: LeafPool,
+        timeouts: LeafTimeouts,
+        offset: Duration,
+    ) -> Result<Supervisor> {
         let ended = Arc::new(AtomicBool::new(false));
         shared.admin.check_identities(&leaves);
         let (admin, level_ended) = (shared.admin.clone(), ended.clone());
         thread("stoa-feature-level", move || admin.watch_feature_level(&level_ended))?;
+        shared.admin.monitor().configure(offset, timeouts);
+        let (watched, clocks_ended) = (shared.clone(), ended.clone());
+        thread("stoa-clocks", move || watch_clocks(&watched, &clocks_ended))?;
         let watch = Watch { shared: shared.clone(), leaves: Arc::new(leaves), timeouts, ended: ended.clone() };
         thread("stoa-supervisor", move || watch.run())?;
         let (shared, recovery_ended) = (shared.clone(), ended.clone());
@@ -218,6 +236,7 @@ impl Watch {
             }
             if leads {
                 self.look(&catalog);
+                self.fence();
                 self.finish_jobs(&catalog);
                 if let Err(error) = self.shared.admin.end_receiving(&catalog) {
                     tracing::warn!(%error, "REFERENCE tables cannot be changed yet");
@@ -256,21 +275,40 @@ impl Watch {
         }
     }
 
+    /// Takes out a leaf with a wrong clock or a broken link.
+    fn fence(&self) {
+        let Some(_deciding) = self.supervision().deciding.try_lock() else { return };
+        let (admin, catalog) = (&self.shared.admin, self.shared.admin.catalog());
+        let Some((id, fault)) = admin.monitor().verdicts(&catalog).to_take_out(&catalog) else { return };
+        let Some(leaf) = catalog.leaves.get(&id) else { return };
+        match admin.decide(&Command::TakeOut { address: leaf.address.clone(), state: LeafState::Offline }) {
+            Ok(()) => tracing::warn!(leaf = leaf.address, fault, "leaf is fenced: marked offline, failing over to replicas"),
+            Err(error) => tracing::info!(leaf = leaf.address, fault, %error, "leaf cannot be fenced"),
+        }
+    }
+
     /// Asks a leaf again and again.
     fn ask(&self, id: NodeId, ended: &AtomicBool) {
+        let (monitor, clock, mut next_sample) = (self.shared.admin.monitor(), &self.shared.clock, Instant::now());
         while !self.over() && !ended.load(Ordering::Relaxed) {
             let catalog = self.shared.admin.catalog();
             if self.shared.admin.leads()
                 && let Some(leaf) = catalog.leaves.get(&id)
             {
-                let mut orders = self.supervision().orders(&self.shared.admin, id);
+                let mut orders = Arc::unwrap_or_clone(self.supervision().orders(&self.shared.admin, id));
+                monitor.complete(&mut orders, &catalog, id);
                 if self.is_misled(id) {
                     let report = self.supervision().reports().remove(&id).unwrap_or_default();
-                    Arc::make_mut(&mut orders).supersedes = report.version;
+                    orders.supersedes = report.version;
                 }
                 let began = Instant::now();
-                match self.leaves.leaf(&leaf.address).and_then(|leaf| leaf.heartbeat(&orders)) {
-                    Ok(report) => self.hear(id, &leaf.address, &report),
+                match monitor.heartbeat(&self.leaves, (id, &leaf.address), clock, orders) {
+                    Ok(mut report) => {
+                        if !report.links.is_empty() {
+                            monitor.verdicts(&catalog).defer_failures(&catalog, id, &mut report);
+                        }
+                        self.hear(id, &leaf.address, &report);
+                    }
                     Err(failure) if is_refusal(&failure) => self.identify(id, &leaf.address, began),
                     Err(failure) => {
                         tracing::debug!(leaf = leaf.address, %failure, "heartbeat failed");
@@ -282,6 +320,10 @@ impl Watch {
                         }
                     }
                 }
+            } else if let Some(leaf) = catalog.leaves.get(&id).filter(|_| Instant::now() >= next_sample) {
+                next_sample = Instant::now() + SAMPLE_PERIOD;
+                // The monitor records a failure.
+                let _ = monitor.heartbeat(&self.leaves, (id, &leaf.address), clock, Orders::default());
             }
             // A leaf hears at once of a catalog that changed.
             self.shared.admin.wait_for_change(catalog.version, BEAT);
@@ -343,7 +385,12 @@ impl Watch {
         if kept_out.as_ref().is_some_and(|(at, _)| at.elapsed() < RETURN) {
             return;
         }
-        let error = self.shared.admin.rejoin(&self.shared, address, Duration::ZERO).err().map(|error| error.to_string());
+        let (admin, catalog) = (&self.shared.admin, self.shared.admin.catalog());
+        if !admin.monitor().verdicts(&catalog).is_informed(&catalog) {
+            return;
+        }
+        let fault = admin.monitor().verdicts(&catalog).keeps_out(&catalog, id);
+        let error = fault.or_else(|| admin.rejoin(&self.shared, address, Duration::ZERO).err().map(|error| error.to_string()));
         // Once, as long as it is the same one.
         if let Some(error) = error.as_ref().filter(|error| kept_out.is_none_or(|(_, before)| before != **error)) {
             tracing::warn!(leaf = address, error, "leaf is reachable but cannot rejoin yet");

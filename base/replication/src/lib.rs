@@ -22,6 +22,12 @@ pub struct Orders {
     pub copies: Vec<CopyOrder>,
     /// A version that the leaf reported as its own and that no catalog has had; 0: none.
     pub supersedes: u64,
+    /// The coordinator's logical clock; 0: not sent, and neither are `peers` and `fault`.
+    pub timestamp: u64,
+    /// The addresses of the leaves to which it probes its links.
+    pub peers: Vec<String>,
+    /// What is wrong with its clock or its links; empty: nothing.
+    pub fault: String,
     /// The catalog, to be kept against the loss of all coordinators; empty: the leaf has it.
     pub catalog: Vec<u8>,
 }
@@ -80,6 +86,21 @@ pub struct Report {
     pub queries: u32,
     /// The time by its clock, in microseconds since 1970; 0: not known.
     pub time: u64,
+    /// Its logical clock; 0: not reported.
+    pub timestamp: u64,
+    /// Its links to the leaves that do not answer it.
+    pub links: Vec<FailingLink>,
+}
+
+/// A link to another leaf whose probes get no answer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FailingLink {
+    /// The other leaf.
+    pub address: String,
+    /// Time since the first unanswered probe began.
+    pub duration: Duration,
+    /// Consecutive probes that ended with an error.
+    pub failures: u32,
 }
 
 /// All that a leaf has of which a catalog can be made again.

@@ -150,6 +150,9 @@ pub struct CoordinatorArgs {
     /// Failover timeout for a leaf that refuses connections, in seconds
     #[arg(long, value_name = "SECONDS", env = "STOA_FAILOVER_REFUSED", default_value_t = 1.0, value_parser = parse_seconds)]
     pub failover_refused: f64,
+    /// Fence a node whose clock differs from the majority by more than this, in seconds
+    #[arg(long, value_name = "SECONDS", env = "STOA_MAX_CLOCK_OFFSET", default_value_t = 0.5, value_parser = parse_clock_offset)]
+    pub max_clock_offset: f64,
 }
 
 /// `stoa admin`.
@@ -209,4 +212,9 @@ pub(super) fn parse_seconds(text: &str) -> Result<f64, String> {
         Ok(seconds) if (0.0..=1e6).contains(&seconds) => Ok(seconds),
         _ => Err("expected a number of seconds between 0 and 1000000".to_owned()),
     }
+}
+
+fn parse_clock_offset(text: &str) -> Result<f64, String> {
+    let seconds = parse_seconds(text)?;
+    if seconds < 0.001 { Err("must be at least 0.001 seconds".to_owned()) } else { Ok(seconds) }
 }

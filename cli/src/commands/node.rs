@@ -33,7 +33,7 @@ impl Watched for Leaf {
     fn health(&self) -> std::result::Result<Vec<String>, String> {
         let silent = self.silence().filter(|silent| *silent >= CUT_OFF);
         let what = |silent: Duration| format!("no coordinator has contacted this leaf for {} s", silent.as_secs());
-        Ok(silent.map(what).into_iter().collect())
+        Ok(silent.map(what).into_iter().chain(self.fault().map(|fault| format!("this leaf has a fault: {fault}"))).collect())
     }
 
     fn record(&self) {
@@ -164,7 +164,8 @@ pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
     let admission = shared.admission.clone();
     let _transactions = Watch::start(&shared)?;
     let heartbeats = LeafPool::new(Io::start("stoa-heartbeats")?, security.clone()).with_silence(HEARTBEAT);
-    let _supervisor = Supervisor::start(&shared, heartbeats, args.leaf_timeouts())?;
+    let max_offset = Duration::from_secs_f64(args.max_clock_offset);
+    let _supervisor = Supervisor::with_max_clock_offset(&shared, heartbeats, args.leaf_timeouts(), max_offset)?;
     let observer = Observer::start(&shared)?;
     let slow = Duration::from_secs_f64(args.node.slow_query);
     let service = Coordinator::new(shared, membership.clone(), processes.clone(), slow);
@@ -221,7 +222,7 @@ fn shared(
         plans: Arc::default(),
         history: Arc::default(),
         sequences: Arc::default(),
-        clock: Arc::default(),
+        clock: Arc::new(stoa_columnstore::Clock::steady()),
         transactions: Arc::default(),
         retry_limit: RetryLimit(Duration::from_secs_f64(args.retry_seconds)),
         files: args.files.clone().into(),

@@ -144,6 +144,7 @@ fn begin(leaf: &dyn LeafService, ordinal: u32, transaction: u64) -> Arc<dyn Leaf
         ordinals: vec![ordinal],
         blind: true,
         timestamp: 0,
+        freshness: Default::default(),
     })
     .unwrap()
 }

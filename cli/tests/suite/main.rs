@@ -26,6 +26,7 @@ mod durability;
 mod encryption;
 mod failover;
 mod faults;
+mod fencing;
 mod file_fidelity;
 mod file_forms;
 mod file_queries;

@@ -172,6 +172,7 @@ fn a_transaction_is_lost_with_its_leaf_which_is_an_error() {
     let fails = |sql: &str, what: &str| {
         let failure = run(sql).unwrap_err();
         assert!(failure.kind == FailureKind::Retryable && failure.message.contains(what), "{sql}: {failure:?}");
+        assert_eq!(stoa_server::error_of(&failure).code as u16, 1213, "{sql}");
     };
     let restart = || {
         cluster.signal(2, "KILL");

@@ -91,8 +91,15 @@ fn a_leaf_is_not_given_them_twice() {
     };
     let mut load = leaf.load("stoa", "r", REFERENCE).unwrap();
     assert_eq!(load.write(rows(vec![8, 9]), None).unwrap_err().kind, FailureKind::Altered);
-    let setup =
-        TransactionSetup { transaction: 1, database: "stoa".into(), address, ordinals: vec![], timestamp: 0, blind: false };
+    let setup = TransactionSetup {
+        transaction: 1,
+        database: "stoa".into(),
+        address,
+        ordinals: vec![],
+        timestamp: 0,
+        freshness: Default::default(),
+        blind: false,
+    };
     let none = NumberedRows { chunk: rows(vec![]), numbers: vec![] };
     let refused = leaf.begin_transaction(setup).unwrap().insert("r", REFERENCE, none);
     assert_eq!(refused.unwrap_err().kind, FailureKind::Altered);

@@ -140,7 +140,15 @@ fn port(address: &str) -> &str {
 /// Prepares on a leaf that `r` is emptied; partition 0 would decide that.
 fn prepare(network: &Network, leaf: usize) {
     let (address, database) = (network.address(leaf), "stoa".to_owned());
-    let setup = TransactionSetup { transaction: 7, database, address, ordinals: vec![], timestamp: 0, blind: true };
+    let setup = TransactionSetup {
+        transaction: 7,
+        database,
+        address,
+        ordinals: vec![],
+        timestamp: 0,
+        freshness: Default::default(),
+        blind: true,
+    };
     let transaction = network.leaves().leaf(&setup.address).unwrap().begin_transaction(setup).unwrap();
     transaction.truncate("r", REFERENCE).unwrap();
     transaction.prepare(&[REFERENCE], 0).unwrap();

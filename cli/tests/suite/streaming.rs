@@ -234,6 +234,7 @@ fn a_leaf_sends_more_rows_than_it_holds() {
             address: address.into(),
             ordinals,
             timestamp: 0,
+            freshness: Default::default(),
         };
         let receives = to.1.begin(setup(&to.0, vec![])).unwrap();
         let sends = from.1.begin(setup(&from.0, vec![0])).unwrap();

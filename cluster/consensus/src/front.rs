@@ -184,6 +184,11 @@ impl Consensus {
         self.raft.metrics().borrow().state == ServerState::Leader
     }
 
+    /// While set, this node sends no heartbeats as the leader, so that another one is elected.
+    pub fn set_yielding(&self, yielding: bool) {
+        self.raft.runtime_config().heartbeat(!yielding);
+    }
+
     /// Whether this node takes part. One whose disk failed does not, until [`Consensus::start`] has made another of it.
     #[must_use]
     pub fn takes_part(&self) -> bool {

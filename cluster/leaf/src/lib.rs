@@ -23,11 +23,13 @@ mod destination;
 mod files;
 mod identity;
 mod identity_file;
+mod links;
 mod listing;
 mod load;
 mod outbox;
 mod partition;
 mod query;
+mod read_clock;
 mod received;
 mod replication;
 mod routes;
@@ -44,14 +46,14 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use stoa_columnstore::{Options, lock_file};
+use stoa_columnstore::{Clock, Options, lock_file};
 use stoa_exec::{Admission, AdmissionLimits, Settings};
 use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::leaf::{
-    Change, DatabaseStatus, Delivery, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, MergeStatus, OptimizeHow,
-    QuerySetup, StorageRequest, TransactionSetup,
+    Change, DatabaseStatus, Delivery, Freshness, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, MergeStatus,
+    OptimizeHow, QuerySetup, StorageRequest, TransactionSetup,
 };
 use stoa_rpc::replication::{FedCopy, Holdings, NodeInfo, Orders, Position, Report};
 use stoa_rpc::{Failure, FailureKind, LeafPool, PeerPool, Result};
@@ -60,10 +62,15 @@ use catalog_backup::CatalogBackup;
 pub use catalog_backup::kept_catalog;
 use databases::Databases;
 use identity::LeafIdentity;
+use links::Links;
 pub use partition::parse_folder;
+pub use read_clock::ReadClock;
 pub use replication::{FedCopies, is_lost, report_lost};
 use replication::{Pace, Receiving, ReplicaSender};
 use runner::Runner;
+
+/// After so many heartbeats without a timestamp, the coordinators are of a release that sends none.
+const LEGACY_HEARTBEATS: u64 = 25;
 
 /// How a leaf is set up.
 #[derive(Clone, Debug)]
@@ -96,6 +103,7 @@ pub struct Leaf {
     /// Another one after every start.
     incarnation: u64,
     heard: Mutex<Heard>,
+    clock: ReadClock,
     kept: Arc<CatalogBackup>,
     /// Locked as long as the leaf lives.
     _lock: File,
@@ -112,6 +120,9 @@ struct Heard {
     at: Option<Instant>,
     /// 1 + the version that was kept to when REFERENCE tables were last to be changed; 0: they never were.
     reference_changed: u64,
+    links: Links,
+    /// What the leader finds wrong with its clock or links.
+    fault: String,
 }
 
 impl Leaf {
@@ -120,18 +131,19 @@ impl Leaf {
     ///
     /// # Errors
     /// If another process has it, or a partition in it cannot be read.
-    pub fn open(directory: &Path, setup: Setup, peers: LeafPool, copies: LeafPool) -> Result<Leaf> {
+    pub fn open(directory: &Path, mut setup: Setup, peers: LeafPool, copies: LeafPool) -> Result<Leaf> {
         let lock = lock(directory)?;
         let identity = LeafIdentity::open(directory, setup.storage.fsync)?;
         peers.set_directory(identity.clone());
         copies.set_directory(identity.clone());
+        let clock = ReadClock::new(setup.storage.clock.get_or_insert_with(|| Arc::new(Clock::steady())).clone());
         let databases = Databases::open(&directory.join("databases"), &setup.storage)?;
         let kept = CatalogBackup::open(directory, setup.storage.fsync);
         let sender = Arc::new(ReplicaSender { peers: copies, pace: Pace::new(setup.copy_rate) });
         let runner = Arc::new(Runner::new(directory, setup, peers)?);
         // Later than that of any process that had the directory before.
         let incarnation = now().max(1);
-        Ok(Leaf { identity, databases, runner, sender, incarnation, heard: Mutex::default(), kept, _lock: lock })
+        Ok(Leaf { identity, databases, runner, sender, incarnation, heard: Mutex::default(), clock, kept, _lock: lock })
     }
 
     /// Tells the leaf where it listens. If the address is new, the leaf announces it to the coordinators that it remembers.
@@ -152,6 +164,21 @@ impl Leaf {
     #[must_use]
     pub fn silence(&self) -> Option<Duration> {
         self.heard.lock().at.map(|at| at.elapsed())
+    }
+
+    /// What the leader finds wrong with this leaf's clock or links.
+    #[must_use]
+    pub fn fault(&self) -> Option<String> {
+        Some(self.heard.lock().fault.clone()).filter(|fault| !fault.is_empty())
+    }
+
+    /// The timestamp at which to read some partitions and the REFERENCE tables.
+    fn read_timestamp(&self, database: &str, ordinals: &[u32], freshness: Freshness, timestamp: u64) -> Result<u64> {
+        self.clock.admit(freshness, timestamp, || {
+            let parts = self.databases.parts(database)?;
+            let later = |newest: u64, ordinal: &u32| Ok(newest.max(parts.get(database, *ordinal)?.timestamp()));
+            ordinals.iter().try_fold(parts.reference.timestamp(), later)
+        })
     }
 
     /// Ends the queries that are here.
@@ -182,14 +209,21 @@ impl LeafService for Leaf {
         Ok(self.databases.status())
     }
 
-    fn begin(&self, setup: QuerySetup) -> Result<Arc<dyn LeafQuery>> {
+    fn begin(&self, mut setup: QuerySetup) -> Result<Arc<dyn LeafQuery>> {
+        setup.timestamp = self.read_timestamp(&setup.database, &setup.ordinals, setup.freshness, setup.timestamp)?;
         let tables = self.databases.tables(&setup.database, &setup.ordinals, setup.timestamp)?;
         self.runner.begin(setup, tables)
     }
 
-    fn look_up(&self, setup: QuerySetup, plan: Vec<u8>) -> Option<Vec<u8>> {
+    fn look_up(&self, mut setup: QuerySetup, plan: Vec<u8>) -> Option<Vec<u8>> {
+        setup.timestamp = self.read_timestamp(&setup.database, &setup.ordinals, setup.freshness, setup.timestamp).ok()?;
         let tables = self.databases.tables(&setup.database, &setup.ordinals, setup.timestamp).ok()?;
         self.runner.look_up(&plan, &tables)
+    }
+
+    fn exchange_clocks(&self, timestamp: u64) -> Box<dyn FnOnce() -> Result<u64>> {
+        let later = self.clock.exchange(timestamp);
+        Box::new(move || Ok(later))
     }
 
     fn progress(&self, query: u64) -> Result<(u64, u64)> {
@@ -222,7 +256,8 @@ impl LeafService for Leaf {
         encode_statistics(&summaries).map_err(|e| Failure::new(FailureKind::Fatal, e.to_string()))
     }
 
-    fn begin_transaction(&self, setup: TransactionSetup) -> Result<Arc<dyn LeafTransaction>> {
+    fn begin_transaction(&self, mut setup: TransactionSetup) -> Result<Arc<dyn LeafTransaction>> {
+        setup.timestamp = self.read_timestamp(&setup.database, &setup.ordinals, setup.freshness, setup.timestamp)?;
         let parts = self.databases.parts(&setup.database)?;
         Ok(Arc::new(transaction::Transaction::begin(setup, &parts, &self.runner)?))
     }
@@ -268,6 +303,11 @@ impl LeafService for Leaf {
         if let Some(roster) = &orders.roster {
             self.identity.accept(roster, orders.version < heard.version)?;
         }
+        // Before the orders apply: the history of a new master must begin after the commits of the old one.
+        self.clock.exchange(orders.timestamp);
+        if heard.sequence == LEGACY_HEARTBEATS {
+            self.clock.fall_back_to(now());
+        }
         if self.runner.changes_reference.swap(false, Ordering::Relaxed) {
             heard.reference_changed = heard.version + 1;
         }
@@ -277,6 +317,10 @@ impl LeafService for Leaf {
             let processed = if incarnation == self.incarnation { sequence } else { 0 };
             self.databases.order(orders, processed, &self.sender);
             heard.version = orders.version;
+            if orders.timestamp > 0 {
+                heard.links.set_peers(&orders.peers);
+                heard.fault.clone_from(&orders.fault);
+            }
             if !orders.catalog.is_empty() {
                 self.kept.keep(orders.version, orders.catalog.clone());
             }
@@ -287,7 +331,22 @@ impl LeafService for Leaf {
         let (free, rate, kept) = (self.databases.free(), self.sender.pace.rate(), self.kept.version());
         let (incarnation, sequence, version, time) = (self.incarnation, heard.sequence, heard.version, now());
         let (reference_changed, oldest, queries) = (heard.reference_changed.max(1), self.runner.oldest(), self.runner.running());
-        Ok(Report { incarnation, sequence, version, copies, free, rate, kept, reference_changed, oldest, queries, time })
+        let (links, timestamp) = (heard.links.report(&self.runner.peers, &copies), self.clock.exchange(0));
+        Ok(Report {
+            timestamp,
+            links,
+            incarnation,
+            sequence,
+            version,
+            copies,
+            free,
+            rate,
+            kept,
+            reference_changed,
+            oldest,
+            queries,
+            time,
+        })
     }
 
     fn feed(&self, database: &str, ordinal: u32, term: u64) -> Result<(Arc<dyn FedCopy>, Position)> {

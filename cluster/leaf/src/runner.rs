@@ -24,7 +24,7 @@ const MOST_TRANSACTIONS: usize = 4096;
 pub(crate) struct Runner {
     setup: Setup,
     pub pool: Arc<rayon::ThreadPool>,
-    peers: Arc<LeafPool>,
+    pub peers: Arc<LeafPool>,
     pub admission: Arc<Admission>,
     queries: Mutex<HashMap<u64, Weak<Query>>>,
     /// Since when transactions are open, by numbers of their own.

@@ -184,9 +184,9 @@ fn own_addresses(ordinal: u32, addresses: &[u64]) -> Result<Vec<u64>> {
 
 impl LeafTransaction for Transaction {
     fn query(&self, query: u64) -> Result<Arc<dyn LeafQuery>> {
-        let TransactionSetup { database, address, ordinals, timestamp, .. } = self.setup.clone();
+        let TransactionSetup { database, address, ordinals, timestamp, freshness, .. } = self.setup.clone();
         let tables = Tables::seen_by(&self.reference, &self.partitions, &ordinals)?;
-        self.runner.begin(QuerySetup { query, database, address, ordinals, timestamp }, tables)
+        self.runner.begin(QuerySetup { query, database, address, ordinals, timestamp, freshness }, tables)
     }
 
     fn insert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {

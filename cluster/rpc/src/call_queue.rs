@@ -20,6 +20,11 @@ impl<T> CallQueue<T> {
         CallQueue { queue, waiting: RefCell::default() }
     }
 
+    /// Adds an item whose order does not matter, or drops it if there is no room.
+    pub fn offer(&self, item: T) {
+        let _ = self.queue.try_send(item);
+    }
+
     /// Waits for room. All items are in the queue once all calls have returned.
     pub async fn put(&self, item: T) -> capnp::Result<()> {
         self.waiting.borrow_mut().push_back(item);

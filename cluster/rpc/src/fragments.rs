@@ -19,6 +19,8 @@ pub struct Running {
     parts: mpsc::Receiver<Part>,
     /// The next part, if it was taken from the queue to look for a failure.
     peeked: Option<Part>,
+    /// The leaf may refuse the timestamp of the query, until the first part arrives.
+    pub(crate) may_be_refused: bool,
     progress: Arc<RemoteProgress>,
 }
 
@@ -45,6 +47,8 @@ impl RemoteProgress {
 /// The result of a fragment in parts: its rows, then its outcome with the last of them, or none.
 #[derive(Debug)]
 pub(crate) enum Part {
+    /// The leaf has accepted the timestamp of the query.
+    Accepted,
     Rows(Vec<u8>),
     Ended(Result<(RunProfile, Vec<u8>)>),
 }
@@ -53,13 +57,46 @@ impl Running {
     /// A fragment, and the sender of its parts.
     pub(crate) fn new() -> (mpsc::Sender<Part>, Running) {
         let (parts, receiver) = mpsc::channel(QUEUED);
-        (parts, Running { parts: receiver, peeked: None, progress: Arc::default() })
+        (parts, Running { parts: receiver, peeked: None, may_be_refused: false, progress: Arc::default() })
     }
 
     /// The progress of the fragment's query on its leaf, with all fragments there.
     #[must_use]
     pub fn progress(&self) -> &Arc<RemoteProgress> {
         &self.progress
+    }
+
+    /// Waits until all leaves have accepted the timestamp of their query, and calls `poll` meanwhile.
+    ///
+    /// # Errors
+    /// The first failure with the index of its fragment, or the error of `poll` without one.
+    pub fn accepted(all: &mut [Running], poll: &dyn Fn() -> Result<()>) -> std::result::Result<(), (Option<usize>, Failure)> {
+        let mut check = |cx: &mut std::task::Context<'_>| {
+            let mut outcome = Poll::Ready(Ok(()));
+            for (index, running) in all.iter_mut().enumerate().filter(|(_, running)| running.may_be_refused) {
+                match running.peek(cx) {
+                    Some(Part::Ended(Err(failure))) => return Poll::Ready(Err((Some(index), failure.clone()))),
+                    Some(_) => {}
+                    None => outcome = Poll::Pending,
+                }
+            }
+            outcome
+        };
+        loop {
+            match within(POLL, &mut check) {
+                Some(outcome) => return outcome,
+                None => poll().map_err(|failure| (None, failure))?,
+            }
+        }
+    }
+
+    fn peek(&mut self, cx: &mut std::task::Context<'_>) -> Option<&Part> {
+        if self.peeked.is_none()
+            && let Poll::Ready(part) = self.parts.poll_recv(cx)
+        {
+            self.peeked = Some(part.unwrap_or_else(|| Part::Ended(Err(gone()))));
+        }
+        self.peeked.as_ref()
     }
 
     /// Runs a fragment on a thread of its own.
@@ -142,6 +179,7 @@ impl<'a> Gather<'a> {
                         self.fail(None, why);
                     }
                 }
+                Some((_, Part::Accepted)) => {}
                 Some((at, Part::Rows(chunk))) => return Some((at, chunk)),
                 Some((at, Part::Ended(Err(why)))) => self.fail(Some(at), why),
                 Some((at, Part::Ended(Ok((profile, rows))))) => {
@@ -169,7 +207,7 @@ impl<'a> Gather<'a> {
         while self.open.iter().any(Option::is_some) {
             match within(until.saturating_duration_since(Instant::now()), |cx| next(&mut self.open, None, cx)) {
                 None => break,
-                Some((_, Part::Rows(_))) => {}
+                Some((_, Part::Rows(_) | Part::Accepted)) => {}
                 Some((at, Part::Ended(ended))) => self.end(at, ended.map(|(profile, _)| profile)),
             }
         }
@@ -187,12 +225,10 @@ impl<'a> Gather<'a> {
 fn next(open: &mut [Option<Running>], of: Option<usize>, cx: &mut std::task::Context<'_>) -> Poll<(usize, Part)> {
     for (at, running) in open.iter_mut().enumerate() {
         let Some(running) = running else { continue };
-        if running.peeked.is_none()
-            && let Poll::Ready(part) = running.parts.poll_recv(cx)
+        running.peek(cx);
+        if let Some(part) =
+            running.peeked.take_if(|part| of.is_none_or(|of| of == at) || matches!(part, Part::Ended(Err(_)) | Part::Accepted))
         {
-            running.peeked = Some(part.unwrap_or_else(|| Part::Ended(Err(gone()))));
-        }
-        if let Some(part) = running.peeked.take_if(|part| of.is_none_or(|of| of == at) || matches!(part, Part::Ended(Err(_)))) {
             return Poll::Ready((at, part));
         }
     }

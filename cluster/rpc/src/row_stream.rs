@@ -128,6 +128,8 @@ impl row_sink::Server for SinkServer {
     }
 
     async fn done(self: capnp::capability::Rc<Self>, _: row_sink::DoneParams, _: row_sink::DoneResults) -> capnp::Result<()> {
+        // Rows that fill the queue imply it.
+        self.0.offer(Part::Accepted);
         Ok(())
     }
 }

@@ -8,7 +8,6 @@
 //! far ([`maintenance`]).
 
 mod backup;
-mod clock;
 mod commit;
 mod commit_pause;
 mod commit_queue;
@@ -60,7 +59,6 @@ use snapshots::SnapshotHistory;
 use tasks::Maintenance;
 
 pub use backup::{BackupContents, BackupFile, BackupSegment, BackupSource, FetchFile};
-pub use clock::{Clock, MAX_TIMESTAMP};
 pub use commit_pause::CommitPause;
 pub use copy::{CopyReceiver, CopySource, FileReceiver, SegmentFile};
 pub use head::Replication;
@@ -143,7 +141,11 @@ impl Database {
             log_tail: Mutex::new(LogTail::after(&catalog)),
             sync_ended: Condvar::new(),
             pause_ended: Condvar::new(),
-            snapshots: SnapshotHistory::new(Arc::clone(&catalog), options.keep_snapshots),
+            snapshots: SnapshotHistory::new(
+                Arc::clone(&catalog),
+                options.keep_snapshots,
+                options.clock.clone().unwrap_or_default(),
+            ),
             head: Mutex::new(Head::new(catalog, log, last_log + 1)),
             writers: Mutex::default(),
             next_writer: AtomicU64::new(0),

@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use super::clock::{Clock, MAX_TIMESTAMP};
 use crate::catalog::Catalog;
+use crate::clock::{Clock, MAX_TIMESTAMP};
 use crate::{Error, Result};
 
 /// Maximum number of retained snapshots, whatever their age.
@@ -28,14 +28,14 @@ const MAX_SNAPSHOTS: usize = 4096;
 pub(super) struct SnapshotHistory {
     versions: Mutex<Versions>,
     changed: Condvar,
-    clock: Clock,
+    clock: Arc<Clock>,
     /// How long a superseded snapshot is retained.
     retention: Duration,
 }
 
 struct Versions {
-    /// Commit timestamp and state, ascending; never empty.
-    snapshots: VecDeque<(u64, Arc<Catalog>)>,
+    /// Commit timestamp, state and time of publication ([`Clock::elapsed`]), ascending; never empty.
+    snapshots: VecDeque<(u64, Arc<Catalog>, u64)>,
     /// Undecided or unpublished distributed transactions, by number.
     pending: BTreeMap<u64, PendingTransaction>,
     /// Distributed transactions that are logged and not published, in log order.
@@ -59,32 +59,31 @@ struct LoggedCommit {
 }
 
 impl Versions {
-    fn newest(&self) -> &(u64, Arc<Catalog>) {
+    fn newest(&self) -> &(u64, Arc<Catalog>, u64) {
         &self.snapshots[self.snapshots.len() - 1]
     }
 
-    fn push(&mut self, timestamp: u64, catalog: Arc<Catalog>) {
+    fn push(&mut self, timestamp: u64, catalog: Arc<Catalog>, published: u64) {
         let timestamp = timestamp.max(self.newest().0);
         // Of two states with the same timestamp only the newer one is readable.
         if timestamp == self.newest().0 {
             self.snapshots.pop_back();
         }
-        self.snapshots.push_back((timestamp, catalog));
+        self.snapshots.push_back((timestamp, catalog, published));
     }
 
-    /// Drops the snapshots that were superseded before a timestamp.
+    /// Drops the snapshots that were superseded before a time.
     fn prune(&mut self, before: u64) {
-        while self.snapshots.len() > 1 && (self.snapshots[1].0 < before || self.snapshots.len() > MAX_SNAPSHOTS) {
+        while self.snapshots.len() > 1 && (self.snapshots[1].2 < before || self.snapshots.len() > MAX_SNAPSHOTS) {
             self.snapshots.pop_front();
         }
     }
 }
 
 impl SnapshotHistory {
-    pub fn new(catalog: Arc<Catalog>, retention: Duration) -> SnapshotHistory {
-        let clock = Clock::default();
+    pub fn new(catalog: Arc<Catalog>, retention: Duration, clock: Arc<Clock>) -> SnapshotHistory {
         let versions = Versions {
-            snapshots: VecDeque::from([(clock.tick(), catalog)]),
+            snapshots: VecDeque::from([(clock.tick(), catalog, clock.elapsed())]),
             pending: BTreeMap::new(),
             logged: VecDeque::new(),
             decided: BTreeMap::new(),
@@ -101,7 +100,7 @@ impl SnapshotHistory {
 
     /// The LSN of the oldest readable state.
     pub fn oldest_lsn(&self) -> u64 {
-        self.versions.lock().snapshots.front().map_or(0, |(_, catalog)| catalog.sequence)
+        self.versions.lock().snapshots.front().map_or(0, |(_, catalog, _)| catalog.sequence)
     }
 
     /// The commit timestamp of the newest state.
@@ -123,9 +122,9 @@ impl SnapshotHistory {
                 return Err(Error::InDoubt(format!("the outcome of transaction {transaction} is not known yet")));
             }
         }
-        let found = versions.snapshots.iter().rev().find(|(committed, _)| *committed <= timestamp);
+        let found = versions.snapshots.iter().rev().find(|(committed, ..)| *committed <= timestamp);
         let expired = Error::SnapshotExpired { oldest: versions.snapshots[0].0 };
-        found.map(|(_, catalog)| Arc::clone(catalog)).ok_or(expired)
+        found.map(|(_, catalog, _)| Arc::clone(catalog)).ok_or(expired)
     }
 
     /// Publishes a durable state, and before it the states of the distributed transactions that precede it in the log.
@@ -138,7 +137,7 @@ impl SnapshotHistory {
             let (transaction, timestamp, state) = (next.transaction, next.timestamp, Arc::clone(&next.catalog));
             versions.logged.pop_front();
             versions.pending.remove(&transaction);
-            versions.push(timestamp, state);
+            versions.push(timestamp, state, self.clock.elapsed());
         }
         let (last, newest) = (versions.newest().0, &versions.newest().1);
         if newest.sequence < catalog.sequence {
@@ -147,7 +146,7 @@ impl SnapshotHistory {
             // slightly older.
             let is_ddl = newest.definitions != catalog.definitions;
             let timestamp = if is_ddl { last } else { self.clock.tick().min(earliest) };
-            versions.push(timestamp, Arc::clone(catalog));
+            versions.push(timestamp, Arc::clone(catalog), self.clock.elapsed());
         }
         self.prune_versions(&mut versions);
         self.changed.notify_all();
@@ -160,7 +159,7 @@ impl SnapshotHistory {
 
     fn prune_versions(&self, versions: &mut Versions) {
         let retention = self.retention.as_micros() as u64;
-        let before = if self.retention.is_zero() { u64::MAX } else { self.clock.tick().saturating_sub(retention) };
+        let before = if self.retention.is_zero() { u64::MAX } else { self.clock.elapsed().saturating_sub(retention) };
         versions.prune(before);
     }
 
@@ -279,7 +278,7 @@ impl SnapshotHistory {
         versions.pending = newest.prepared.keys().map(pending).collect();
         versions.logged.clear();
         versions.decided.clear();
-        versions.snapshots = VecDeque::from([(now, newest)]);
+        versions.snapshots = VecDeque::from([(now, newest, self.clock.elapsed())]);
         self.changed.notify_all();
     }
 }

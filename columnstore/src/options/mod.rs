@@ -2,8 +2,10 @@
 
 pub(crate) mod merge_throttle;
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::clock::Clock;
 use crate::definition::MAX_PARTITIONS;
 use merge_throttle::MergeThrottle;
 
@@ -51,6 +53,8 @@ pub struct Options {
     pub durability: Durability,
     /// How long superseded snapshots are retained, for queries that read several directories ([`crate::Database::snapshot_at`]).
     pub keep_snapshots: Duration,
+    /// The clock of commit timestamps, if several directories share one.
+    pub clock: Option<Arc<Clock>>,
     /// Whether commits wait for the disk. Only tests that open thousands of directories turn it off. `STOA_FSYNC=0`.
     pub fsync: bool,
 }
@@ -71,6 +75,7 @@ impl Default for Options {
             eager_maintenance: false,
             durability: Durability::Sync,
             keep_snapshots: Duration::ZERO,
+            clock: None,
             fsync: true,
         }
     }
@@ -102,6 +107,7 @@ impl Options {
                 _ => defaults.durability,
             },
             keep_snapshots: defaults.keep_snapshots,
+            clock: None,
             fsync: std::env::var("STOA_FSYNC").map_or(defaults.fsync, |v| v != "0"),
         }
     }

@@ -6,6 +6,7 @@
 mod commands;
 mod coordinators;
 mod feature_level;
+pub(crate) mod fencing;
 mod identity;
 mod joining;
 mod leader;

@@ -182,6 +182,7 @@ fn copy(shared: &Shared, database: &str, def: &TableDef, (address, leaf): (&str,
         address: address.to_owned(),
         ordinals: vec![],
         timestamp: 0,
+        freshness: Default::default(),
         blind: false,
     })?;
     // No rows, but of this version.

@@ -11,6 +11,7 @@
 //! case that the coordinator was only suspended. A coordinator without a message of its client for half of that asks it before it decides.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -30,6 +31,8 @@ pub(super) const FENCED: Duration = Duration::from_secs(3600);
 pub struct ClientTransactions {
     transactions: Arc<Transactions>,
     state: Mutex<State>,
+    /// The next autocommit statement is the retry of one that needs a pinned timestamp.
+    pub(super) pin_next: AtomicBool,
 }
 
 #[derive(Default)]
@@ -68,7 +71,7 @@ impl Drop for Calling<'_> {
 
 impl ClientTransactions {
     pub(super) fn new(transactions: &Arc<Transactions>) -> ClientTransactions {
-        ClientTransactions { transactions: transactions.clone(), state: Mutex::default() }
+        ClientTransactions { pin_next: AtomicBool::new(false), transactions: transactions.clone(), state: Mutex::default() }
     }
 
     /// One of a single transaction, which its client knows.

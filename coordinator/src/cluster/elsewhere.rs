@@ -14,6 +14,7 @@ use stoa_plan::{Query, SubplanKind};
 use stoa_rpc::session::StatementOutcome;
 
 use super::fragments::QueryOnLeaves;
+use super::read_time::ReadTime;
 use super::transaction::Participants;
 use super::{Cluster, Database, Shared, routing};
 
@@ -110,7 +111,6 @@ impl<'a> QueryOnDatabases<'a> {
         (query, files): (&Query, &'a FileTables),
         shared: &'a Shared,
     ) -> Result<QueryOnDatabases<'a>> {
-        let timestamp = within.map_or_else(|| shared.clock.tick(), Participants::timestamp);
         let mut all = BTreeMap::new();
         for scan in query.scans() {
             let name = scan.name().database;
@@ -130,9 +130,19 @@ impl<'a> QueryOnDatabases<'a> {
                 database = Arc::new(database.only(&read));
             }
             let number = shared.numbers.next(shared.admin.node());
-            let leaves = QueryOnLeaves::new(database, shared, number, within, files).at(timestamp);
+            let leaves = QueryOnLeaves::new(database, shared, number, within, files);
             all.insert(name.map(str::to_owned), leaves);
         }
+        // The databases begin one after another, so they cannot restart together.
+        let time = match within {
+            Some(within) if all.values().any(|leaves| !within.is_on(&leaves.database.name)) => Some(within.pin()?),
+            None if all.len() > 1 => {
+                let readers: Vec<_> = all.values().filter_map(|leaves| leaves.database.readers().ok()).collect();
+                Some(Arc::new(ReadTime::pinned(&shared.clock, &shared.leaves, readers.iter().flat_map(BTreeMap::keys))))
+            }
+            _ => None,
+        };
+        all.values_mut().for_each(|leaves| leaves.pinned.clone_from(&time));
         Ok(QueryOnDatabases { all, sent: Mutex::default() })
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
@@ -19,17 +20,18 @@ use stoa_rpc::leaf::{Filter, FilterMembers, FragmentRequest, LeafQuery, LeafServ
 use stoa_rpc::{Cause, Failure, FailureKind, Gather, RemoteProgress, Running};
 
 use super::chain::Chain;
+use super::read_time::ReadTime;
 use super::reader::Reader;
 use super::transaction::Participants;
 use super::{Database, Shared, profiles};
 
 /// A query on the leaves that have its database. It begins on them with its first fragment, and ends when this is dropped.
 pub(super) struct QueryOnLeaves<'a> {
-    number: u64,
-    database: Arc<Database>,
+    number: AtomicU64,
+    pub database: Arc<Database>,
     shared: &'a Shared,
-    /// What it reads is as it was then.
-    timestamp: u64,
+    /// The timestamp that it shares with reads of other databases; `None`: it chooses its own.
+    pub pinned: Option<Arc<ReadTime>>,
     /// The transaction that it is a part of.
     within: Option<&'a Participants>,
     begun: Mutex<Option<Arc<Vec<OneLeaf>>>>,
@@ -72,13 +74,8 @@ impl<'a> QueryOnLeaves<'a> {
         within: Option<&'a Participants>,
         files: &'a FileTables,
     ) -> QueryOnLeaves<'a> {
-        let (timestamp, begun, progress) = (shared.clock.tick(), Mutex::default(), Arc::default());
-        QueryOnLeaves { number, database, shared, timestamp, within, begun, chain: Mutex::default(), progress, files }
-    }
-
-    /// The same over what there was at a time.
-    pub fn at(self, timestamp: u64) -> QueryOnLeaves<'a> {
-        QueryOnLeaves { timestamp, ..self }
+        let (number, begun, progress) = (AtomicU64::new(number), Mutex::default(), Arc::default());
+        QueryOnLeaves { number, database, shared, pinned: None, within, begun, chain: Mutex::default(), progress, files }
     }
 
     /// The progress on all leaves together, by their last reports.
@@ -113,34 +110,64 @@ impl<'a> QueryOnLeaves<'a> {
         Ok(leaves)
     }
 
-    fn setup(&self, address: &str, ordinals: &[u32]) -> QuerySetup {
-        QuerySetup {
-            query: self.number,
-            database: self.database.name.clone(),
-            address: address.to_owned(),
-            ordinals: ordinals.to_vec(),
-            // All leaves read the snapshot of one timestamp: transactions over several leaves are visible as a whole or not at all.
-            timestamp: self.timestamp,
+    pub fn number(&self) -> u64 {
+        self.number.load(Ordering::Relaxed)
+    }
+
+    /// Calls `begin` with a setup for each leaf. If a leaf refuses the timestamp, calls it once more with a pinned one.
+    fn with_setups<T>(
+        &self,
+        placement: &BTreeMap<String, Vec<u32>>,
+        begin: impl Fn(Vec<QuerySetup>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let begin_at = |time: &ReadTime| {
+            let setup = |(address, ordinals): (&String, &Vec<u32>)| {
+                Ok(QuerySetup {
+                    query: self.number(),
+                    database: self.database.name.clone(),
+                    address: address.clone(),
+                    ordinals: ordinals.clone(),
+                    // One timestamp for all leaves: a transaction over several of them is visible as a whole or not at all.
+                    timestamp: time.timestamp,
+                    freshness: time.freshness(address)?,
+                })
+            };
+            begin(placement.iter().map(setup).collect::<Result<_, Failure>>()?)
+        };
+        if let Some(time) = &self.pinned {
+            return begin_at(time);
+        }
+        let Shared { clock, leaves, numbers, admin, .. } = self.shared;
+        match begin_at(&ReadTime::optimistic(clock, placement.len())) {
+            Err(refusal) if refusal.oldest() > 0 => {
+                metrics::counter!("stoa_read_restarts_total").increment(1);
+                clock.observe(refusal.oldest());
+                // The first attempt may still be running on other leaves.
+                self.number.store(numbers.next(admin.node()), Ordering::Relaxed);
+                begin_at(&ReadTime::pinned(clock, leaves, placement.keys()))
+            }
+            begun => begun,
         }
     }
 
     /// Begins on every leaf.
     fn begin(&self) -> stoa_engine::Result<Vec<OneLeaf>> {
         let placement = self.database.readers()?;
-        let connect =
-            |(address, ordinals): (&String, &Vec<u32>)| Ok((self.setup(address, ordinals), self.shared.leaves.leaf(address)?));
-        let leaves = placement.iter().map(connect).collect::<Result<Vec<_>, Failure>>()?;
+        let connect = |address: &String| Ok((address.clone(), self.shared.leaves.leaf(address)?));
+        let leaves = placement.keys().map(connect).collect::<Result<Vec<_>, Failure>>()?;
         let queries = match self.within {
-            Some(transaction) => in_parallel(&leaves, |(QuerySetup { address, .. }, ..)| {
-                transaction.leaf(address)?.query(self.number).map_err(|e| at(address, e))
-            })?,
-            None => {
-                let asked: Vec<_> = leaves.iter().map(|(setup, leaf)| (&setup.address, leaf.begin_soon(setup.clone()))).collect();
-                all_or_worst(asked.into_iter().map(|(address, begun)| begun().map_err(|e| at(address, e))))?
+            Some(transaction) => {
+                transaction.will_read(placement.keys())?;
+                in_parallel(&leaves, |(address, _)| transaction.leaf(address)?.query(self.number()).map_err(|e| at(address, e)))?
             }
+            None => self.with_setups(&placement, |setups| {
+                let asked: Vec<_> =
+                    leaves.iter().zip(setups).map(|((address, leaf), setup)| (address, leaf.begin_soon(setup))).collect();
+                all_or_worst(asked.into_iter().map(|(address, begun)| begun().map_err(|e| at(address, e))))
+            })?,
         };
         let begun = leaves.into_iter().zip(queries);
-        Ok(begun.map(|((setup, service), query)| OneLeaf { address: setup.address, service, query }).collect())
+        Ok(begun.map(|((address, service), query)| OneLeaf { address, service, query }).collect())
     }
 }
 
@@ -176,9 +203,9 @@ impl QueryOnLeaves<'_> {
     }
 
     /// Starts a fragment, behind those that are deferred.
-    fn start(&self, fragment: &Fragment, codes: bool) -> stoa_exec::Result<Started> {
+    fn start(&self, fragment: &Fragment, codes: bool, ctx: &QueryContext) -> stoa_exec::Result<Started> {
         if fragment.only && self.within.is_none() && self.begun.lock().is_none() {
-            return self.start_only(fragment, codes);
+            return self.start_only(fragment, codes, ctx);
         }
         self.call(self.requests(fragment, &addresses(&self.leaves()?), codes)?)
     }
@@ -198,18 +225,31 @@ impl QueryOnLeaves<'_> {
     }
 
     /// Starts a fragment that is all that its query does on leaves: it begins and ends with it.
-    fn start_only(&self, fragment: &Fragment, codes: bool) -> stoa_exec::Result<Started> {
-        let placement = self.database.readers().map_err(|e| self.failed(e.into_failure()))?;
+    fn start_only(&self, fragment: &Fragment, codes: bool, ctx: &QueryContext) -> stoa_exec::Result<Started> {
+        let mut placement = self.database.readers().map_err(|e| self.failed(e.into_failure()))?;
         let requests = self.requests(fragment, &placement.keys().collect::<Vec<_>>(), codes)?;
-        let mut started = Started { leaves: requests.len(), ..Started::default() };
-        for ((address, ordinals), request) in placement.iter().zip(requests) {
-            let leaf = self.shared.leaves.leaf(address).map_err(|e| self.failed(e))?;
-            let running = leaf.query(self.setup(address, ordinals), request).map_err(|e| self.failed(at(address, e)))?;
-            self.progress.add(address, &running);
-            started.running.push(running);
-            started.addresses.push(address.clone());
-        }
-        Ok(started)
+        placement = placement.into_iter().take(requests.len()).collect();
+        let addresses: Vec<String> = placement.keys().cloned().collect();
+        let start = |setups: Vec<QuerySetup>| {
+            let mut running = Vec::new();
+            for ((address, setup), request) in addresses.iter().zip(setups).zip(&requests) {
+                running.push(self.shared.leaves.leaf(address)?.query(setup, request.clone()).map_err(|e| at(address, e))?);
+            }
+            // No row may reach the client while the query can still restart.
+            match Running::accepted(&mut running, &|| self.poll(&addresses, ctx)) {
+                Ok(()) => Ok(running),
+                Err((Some(index), failure)) => Err(at(&addresses[index], failure)),
+                Err((None, failure)) => Err(failure),
+            }
+        };
+        let running = self.with_setups(&placement, start).map_err(|e| self.failed(e))?;
+        addresses.iter().zip(&running).for_each(|(address, running)| self.progress.add(address, running));
+        Ok(Started { leaves: requests.len(), addresses, running, ..Started::default() })
+    }
+
+    /// Fails if there is no point in waiting for these leaves.
+    fn poll(&self, leaves: &[String], ctx: &QueryContext) -> Result<(), Failure> {
+        ctx.cancel.check().map_err(|_| Failure::cancelled()).and_then(|()| self.lost(leaves))
     }
 
     /// Where the rows of the leaf at a place go.
@@ -246,7 +286,7 @@ impl QueryOnLeaves<'_> {
             running.append(&mut fragment.running);
             queries.append(&mut fragment.queries);
         }
-        let mut poll = || ctx.cancel.check().map_err(|_| Failure::cancelled()).and_then(|()| self.lost(&addresses));
+        let mut poll = || self.poll(&addresses, ctx);
         // The other fragments need not finish: their rows will not be read.
         let mut give_up = || queries.iter().for_each(|query| query.cancel());
         let mut gather = Gather::new(running, &mut poll, &mut give_up);
@@ -272,12 +312,12 @@ fn addresses(leaves: &[OneLeaf]) -> Vec<&String> {
 
 impl Fragments for QueryOnLeaves<'_> {
     fn run(&self, fragment: &Fragment, ctx: &QueryContext, read: &mut ReadLeaves<'_>) -> stoa_exec::Result<Profile> {
-        let started = self.start(fragment, fragment.destination == Destination::Client)?;
+        let started = self.start(fragment, fragment.destination == Destination::Client, ctx)?;
         Ok(self.wait(vec![started], ctx, read)?.pop().unwrap_or_default())
     }
 
     fn run_all(&self, fragments: &[Fragment], ctx: &QueryContext) -> stoa_exec::Result<Vec<(LeafBatches, Profile)>> {
-        let started = fragments.iter().map(|fragment| self.start(fragment, true)).collect::<stoa_exec::Result<Vec<_>>>()?;
+        let started = fragments.iter().map(|fragment| self.start(fragment, true, ctx)).collect::<stoa_exec::Result<Vec<_>>>()?;
         let counts: Vec<usize> = started.iter().map(|fragment| fragment.addresses.len()).collect();
         let mut rows: LeafBatches = (0..counts.iter().sum()).map(|_| Inbox::new(ctx)).collect();
         let profiles = self.wait(started, ctx, &mut |leaves| {
@@ -310,7 +350,7 @@ impl Fragments for QueryOnLeaves<'_> {
         ctx.cancel.check()?;
         let leaves = self.leaves()?;
         let give = || {
-            let open = |leaf: &OneLeaf| leaf.service.receive(self.number, number);
+            let open = |leaf: &OneLeaf| leaf.service.receive(self.number(), number);
             let mut deliveries = leaves.iter().map(open).collect::<Result<Vec<_>, _>>()?;
             write_rows(batches, common_form(&mut deliveries)?, &mut |chunk| {
                 let mut all = deliveries.iter_mut().zip(leaves.iter());

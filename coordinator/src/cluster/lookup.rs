@@ -4,7 +4,7 @@ use stoa_exec::FoundResult;
 use stoa_plan::Query;
 use stoa_plan::codec::encode;
 use stoa_rpc::ipc::read_chunk;
-use stoa_rpc::leaf::QuerySetup;
+use stoa_rpc::leaf::{Freshness, QuerySetup};
 
 use super::{Cluster, routing};
 
@@ -19,7 +19,14 @@ impl Cluster {
         let (address, ordinals) = readers.pop_first().filter(|_| readers.is_empty())?;
         let (leaf, shared) = (self.shared.leaves.leaf(&address).ok()?, &self.shared);
         let (number, timestamp) = (shared.numbers.next(shared.admin.node()), shared.clock.tick());
-        let setup = QuerySetup { query: number, database: database.name.clone(), address, ordinals, timestamp };
+        let setup = QuerySetup {
+            query: number,
+            database: database.name.clone(),
+            address,
+            ordinals,
+            timestamp,
+            freshness: Freshness::Latest,
+        };
         read_chunk(leaf.look_up(setup, encode(query).ok()?)?).ok()
     }
 }

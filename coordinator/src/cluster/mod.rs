@@ -19,6 +19,7 @@ mod outcome;
 mod partial;
 mod profiles;
 mod queries;
+mod read_time;
 mod reader;
 mod reference;
 mod routing;

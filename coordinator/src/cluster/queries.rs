@@ -101,8 +101,8 @@ impl Shared {
         let result = run(&leaves).map_err(Error::from);
         // The leaves log the same number.
         match &result {
-            Ok(_) => tracing::debug!(query = number, wall = ?began.elapsed(), "query done"),
-            Err(error) => tracing::debug!(query = number, %error, "query failed"),
+            Ok(_) => tracing::debug!(query = leaves.number(), wall = ?began.elapsed(), "query done"),
+            Err(error) => tracing::debug!(query = leaves.number(), %error, "query failed"),
         }
         result
     }

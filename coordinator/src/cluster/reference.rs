@@ -43,7 +43,15 @@ impl Shared {
         let (transaction, address) = (self.numbers.next(self.admin.node()), address.to_owned());
         let leaf = self.leaves.leaf(&address)?;
         let database = database.to_lowercase();
-        let setup = TransactionSetup { transaction, database, address, ordinals: vec![], timestamp: 0, blind: true };
+        let setup = TransactionSetup {
+            transaction,
+            database,
+            address,
+            ordinals: vec![],
+            timestamp: 0,
+            freshness: Default::default(),
+            blind: true,
+        };
         // There is no such table, and it was announced.
         let _ = leaf.begin_transaction(setup)?.delete("", REFERENCE, &[]);
         Ok(())

@@ -256,9 +256,10 @@ impl Store for Cluster {
     }
 
     fn begin_on(&self, table: &str) -> Result<Box<dyn Transaction>> {
-        let Some((other, _)) = self.elsewhere(table) else { return self.begin() };
-        let transaction = ClusterTransaction::new(other.view()?, &self.shared, &self.client_transactions);
-        Ok(Box::new(transaction.seen_from(self.view()?)))
+        let home = self.view()?;
+        let database = self.elsewhere(table).map_or_else(|| Ok(home.clone()), |(other, _)| other.view())?;
+        let transaction = ClusterTransaction::new(database, &self.shared, &self.client_transactions);
+        Ok(Box::new(transaction.seen_from(home).autocommit(table)))
     }
 
     fn execute_over(&self, query: &Query, table: Table, cancel: &CancelToken) -> Result<QueryResult> {

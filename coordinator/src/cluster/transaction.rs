@@ -8,9 +8,11 @@
 //!
 //! Loads ([`super::load`]) and TRUNCATE are such transactions too.
 
+mod snapshot;
 mod two_phase_commit;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
@@ -30,6 +32,7 @@ use super::fragments::{at, in_parallel};
 use super::load::placed;
 use super::reader::rows_of;
 use super::{ClientTransactions, Database, Shared};
+use snapshot::Snapshot;
 
 /// Rows that one call carries.
 const ROWS_AT_ONCE: usize = 1 << 13;
@@ -42,8 +45,8 @@ pub(super) struct Participants {
     pool: Arc<LeafPool>,
     number: u64,
     clock: Arc<Clock>,
-    /// What it sees is as it was then.
-    timestamp: OnceLock<u64>,
+    snapshot: Mutex<Snapshot>,
+    session: Arc<ClientTransactions>,
     /// What they see matters only when they prepare or commit.
     blind: bool,
     open: Mutex<BTreeMap<String, Arc<dyn LeafTransaction>>>,
@@ -56,12 +59,14 @@ impl Participants {
             return Ok(open.clone());
         }
         let masters = (0u32..).zip(&self.database.masters);
+        let time = self.read_time()?;
         let setup = TransactionSetup {
             transaction: self.number,
             database: self.database.name.clone(),
             address: address.to_owned(),
             ordinals: masters.filter(|(_, master)| master.as_deref() == Some(address)).map(|(ordinal, _)| ordinal).collect(),
-            timestamp: if self.blind { 0 } else { self.timestamp() },
+            timestamp: if self.blind { 0 } else { time.timestamp },
+            freshness: time.freshness(address)?,
             blind: self.blind,
         };
         let begun = self.pool.leaf(address)?.begin_transaction(setup);
@@ -73,11 +78,6 @@ impl Participants {
     /// Whether it changes this database.
     pub fn is_on(&self, database: &str) -> bool {
         self.database.name == database
-    }
-
-    /// What it sees is as it was then.
-    pub fn timestamp(&self) -> u64 {
-        *self.timestamp.get_or_init(|| self.clock.tick())
     }
 
     /// Where the transaction is open.
@@ -123,9 +123,10 @@ impl ClusterTransaction {
         blind: bool,
     ) -> ClusterTransaction {
         let number = client_transactions.number().unwrap_or_else(|| shared.numbers.next(shared.admin.node()));
-        let (pool, clock, timestamp) = (shared.leaves.clone(), shared.clock.clone(), OnceLock::new());
+        let (pool, clock, session) = (shared.leaves.clone(), shared.clock.clone(), client_transactions.clone());
+        let snapshot = Mutex::new(if blind { Snapshot::Latest(None) } else { Snapshot::Unused });
         let home = database.clone();
-        let participants = Participants { database, pool, number, clock, timestamp, blind, open: Mutex::default() };
+        let participants = Participants { database, pool, number, clock, snapshot, session, blind, open: Mutex::default() };
         let (shared, client_transactions) = (shared.clone(), client_transactions.clone());
         ClusterTransaction {
             shared,
@@ -142,6 +143,16 @@ impl ClusterTransaction {
     /// The same for statements of a session on another database.
     pub fn seen_from(self, home: Arc<Database>) -> ClusterTransaction {
         ClusterTransaction { home, ..self }
+    }
+
+    /// The same for a single statement that changes a table and is retried after a conflict.
+    pub fn autocommit(mut self, table: &str) -> ClusterTransaction {
+        let is_retry = self.client_transactions.pin_next.swap(false, Ordering::Relaxed);
+        // All copies of a REFERENCE table must be changed from the same state.
+        if !is_retry && self.def(table).is_ok_and(|def| !def.reference) {
+            *self.participants.snapshot.get_mut() = Snapshot::Latest(None);
+        }
+        self
     }
 
     /// Where the rows of a table are: its partitions, by ordinal, or its copies.
@@ -344,6 +355,7 @@ impl Transaction for ClusterTransaction {
         }
         let parts =
             if def.reference { vec![(self.home()?, (0..batch.num_rows() as u32).collect())] } else { self.split(&def, &batch)? };
+        self.participants.will_read(parts.iter().map(|((address, _), _)| address))?;
         let found = in_parallel(&parts, |((address, ordinal), rows)| {
             let sent = numbered(&batch, rows, 1)?;
             let found = self.participants.leaf(address)?.duplicates(&def.name, *ordinal, sent).map_err(|e| at(address, e))?;

@@ -29,6 +29,16 @@ impl Observer {
         gauge!("stoa_partitions_without_replica").set(all(&|database| catalog.without_replica(database).len()));
         gauge!("stoa_clock_difference_seconds").set(difference(&standing));
         self.record_databases(&catalog, &standing);
+        self.record_fencing(&catalog);
+    }
+
+    fn record_fencing(&self, catalog: &Catalog) {
+        let verdicts = self.admin.monitor().verdicts(catalog);
+        let nodes = || catalog.coordinators.keys().chain(catalog.leaves.keys()).copied();
+        let fenced = nodes().filter(|node| !catalog.is_online(*node) && verdicts.fault(catalog, *node).is_some());
+        gauge!("stoa_nodes_fenced").set(fenced.count() as f64);
+        gauge!("stoa_clocks_out_of_bounds").set(nodes().filter_map(|node| verdicts.clock_fault(node)).count() as f64);
+        gauge!("stoa_links_broken").set(verdicts.broken_links() as f64);
     }
 
     fn record_databases(&self, catalog: &Catalog, standing: &Standing) {

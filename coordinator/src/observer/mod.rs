@@ -61,7 +61,9 @@ impl Observer {
             return vec![];
         }
         let standing = self.standing.lock().clone();
-        troubles(&catalog, &standing, self.admin.majority())
+        let mut all = troubles(&catalog, &standing, self.admin.majority());
+        all.extend(troubles::of_fencing(&catalog, &self.admin.monitor().verdicts(&catalog)));
+        all
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use stoa_catalog::decisions::Fencing;
 use stoa_catalog::{Catalog, Leaf, LeafState, NodeId, partitions_are, ranges};
 
 use crate::admin::probes::{Majority, Standing};
@@ -33,6 +34,8 @@ pub(super) enum Subject {
     Disk(NodeId),
     /// A node's clock is apart from the one here.
     Clock(NodeId),
+    /// A node has a fault for which it is fenced, if it can be spared.
+    Fencing(NodeId),
 }
 
 impl Subject {
@@ -85,6 +88,19 @@ fn of_coordinators(catalog: &Catalog, standing: &Standing, majority: Majority, a
     }
 }
 
+/// The nodes with a wrong clock or a broken link.
+pub(super) fn of_fencing(catalog: &Catalog, verdicts: &Fencing) -> Vec<Trouble> {
+    let coordinators = catalog
+        .coordinators
+        .iter()
+        .filter_map(|(id, node)| Some((*id, format!("coordinator {} is fenced: {}", node.address, verdicts.clock_fault(*id)?))));
+    let leaves = catalog.leaves.iter().filter_map(|(id, leaf)| {
+        let state = if leaf.state == LeafState::Online { "is still online, but" } else { "is fenced:" };
+        Some((*id, format!("leaf {} {state} {}", leaf.address, verdicts.fault(catalog, *id)?)))
+    });
+    coordinators.chain(leaves).map(|(id, text)| Trouble { subject: Subject::Fencing(id), text }).collect()
+}
+
 fn of_clock(id: NodeId, node_name: &str, ahead: Option<f64>, add: &mut dyn FnMut(Subject, String)) {
     let Some(text) = ahead.and_then(|ahead| clock(node_name, ahead)) else { return };
     add(Subject::Clock(id), text);
@@ -93,7 +109,7 @@ fn of_clock(id: NodeId, node_name: &str, ahead: Option<f64>, add: &mut dyn FnMut
 /// What is wrong with a clock, if it is too far from the one here.
 pub(crate) fn clock(node_name: &str, ahead: f64) -> Option<String> {
     let side = if ahead > 0.0 { "ahead of" } else { "behind" };
-    let what = "commits through one coordinator can take that long to become visible through another";
+    let what = "a node beyond --max-clock-offset from the majority is fenced";
     let text =
         || format!("the clock of {node_name} is {:.1} s {side} the local clock: {what}. Synchronize the clocks", ahead.abs());
     (ahead.abs() >= APART).then(text)

@@ -12,11 +12,11 @@ const LAYERS: [(&str, &str); 3] = [
     ("exec/src/lib.rs", "self error batch context expression operators pipeline query"),
     (
         "columnstore/src/lib.rs",
-        "self error checksum disk predicate values encoding index definition options segment table log catalog database",
+        "self error clock checksum disk predicate values encoding index definition options segment table log catalog database",
     ),
     (
         "columnstore/src/database/mod.rs",
-        "clock snapshots waiters commit_queue log_tail forward head tasks ddl_barrier self \
+        "snapshots waiters commit_queue log_tail forward head tasks ddl_barrier self \
          group_commit commit replication replica copy rewrite merge_policy maintenance merge_status \
          ddl schema insert backup commit_pause writer transaction",
     ),

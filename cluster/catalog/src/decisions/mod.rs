@@ -1,6 +1,9 @@
 //! What is decided about leaves and the copies of partitions: catalog and reports in, commands and orders out.
 
+mod clocks;
+mod fencing;
 mod lines;
+mod links;
 mod moves;
 mod reports;
 #[cfg(test)]
@@ -12,6 +15,7 @@ use stoa_replication::{CopyRole, FedState, Report};
 
 use crate::{Catalog, NodeId};
 
+pub use fencing::{Fencing, MAX_CLOCK_OFFSET};
 pub use lines::{Line, of_changes, of_command};
 pub use moves::{Moves, Progress, moves, progress, steps};
 pub use reports::{Contact, LeafTimeouts, commands, is_gone, orders};

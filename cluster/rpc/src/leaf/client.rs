@@ -13,7 +13,7 @@ use super::messages::{
     write_storage_request,
 };
 use super::{
-    Acknowledgement, Beginning, Change, DatabaseStatus, Delivery, FragmentRequest, InDoubt, LeafQuery, LeafService,
+    Acknowledgement, Beginning, Change, DatabaseStatus, Delivery, FragmentRequest, Freshness, InDoubt, LeafQuery, LeafService,
     LeafTransaction, Load, MergeStatus, OptimizeHow, QuerySetup, SmallOutput, StorageRequest, TransactionSetup,
 };
 use crate::backup::client as backup_client;
@@ -45,6 +45,8 @@ const LOOK_UP: u16 = 5;
 const PACKED: u16 = 6;
 /// The minor version from which on leaves run chains of fragments.
 const CHAINS: u16 = 7;
+/// The minor version from which on leaves check the freshness of reads.
+const FRESHNESS: u16 = 9;
 /// How long a lookup is waited for. Unlike a fragment it cannot be cancelled, and nothing checks its leaf meanwhile.
 const LOOKUP_TIME: Duration = Duration::from_millis(250);
 /// The shortest silence after which a leaf counts as hung.
@@ -183,12 +185,25 @@ impl LeafService for RemoteLeaf {
         Box::new(|| Ok(Arc::new(query.blocking_recv().unwrap_or_else(|_| Err(gone()))?)))
     }
 
+    fn exchange_clocks(&self, timestamp: u64) -> Box<dyn FnOnce() -> Result<u64>> {
+        let reply = self.open.remote.begin(self.silence, move |leaf| async move {
+            let mut request = leaf.clock_request();
+            request.get().set_timestamp(timestamp);
+            match request.send().promise.await {
+                Err(error) if error.kind == capnp::ErrorKind::Unimplemented => Ok(0),
+                response => Ok(response?.get()?.get_timestamp()),
+            }
+        });
+        Box::new(|| reply.blocking_recv().unwrap_or_else(|_| Err(gone())))
+    }
+
     fn query(&self, setup: QuerySetup, fragment: FragmentRequest) -> Result<Running> {
         if self.open.minor < QUERY {
             return Ok(self.begin(setup)?.start(fragment));
         }
         let liveness = self.liveness();
-        Ok(start(&self.open.remote, move |leaf, sink, progress| async move {
+        let may_be_refused = setup.freshness == Freshness::Checked && self.open.minor >= FRESHNESS;
+        let mut running = start(&self.open.remote, move |leaf, sink, progress| async move {
             let mut request = leaf.query_request();
             write_setup(&setup, request.get().init_setup())?;
             write_fragment(&fragment, request.get().init_fragment())?;
@@ -199,7 +214,9 @@ impl LeafService for RemoteLeaf {
                 Ok((read_ran(ran.get_result()?)?, ran.get_rows()?.to_vec()))
             };
             liveness(leaf).while_query_runs(setup.query, &progress, ran).await
-        }))
+        });
+        running.may_be_refused = may_be_refused;
+        Ok(running)
     }
 
     fn look_up(&self, setup: QuerySetup, plan: Vec<u8>) -> Option<Vec<u8>> {

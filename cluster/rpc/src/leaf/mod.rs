@@ -10,8 +10,8 @@ use std::sync::Arc;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::ipc::RowForm;
 pub use crate::query::{
-    Awaited, Filter, FilterMembers, FragmentRequest, LeafQuery, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination, RunProfile,
-    SmallOutput,
+    Awaited, Filter, FilterMembers, FragmentRequest, Freshness, LeafQuery, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination,
+    RunProfile, SmallOutput,
 };
 use crate::replication::{FedCopy, Holdings, NodeInfo, Orders, Position, Report};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
@@ -41,6 +41,12 @@ pub trait LeafService: Send + Sync {
     fn begin_soon(&self, setup: QuerySetup) -> Beginning {
         let query = self.begin(setup);
         Box::new(|| query)
+    }
+
+    /// Sends the leaf a timestamp. The returned function waits for one that is later than it and than every commit there; 0 from a leaf
+    /// before protocol 1.9.
+    fn exchange_clocks(&self, _timestamp: u64) -> Box<dyn FnOnce() -> Result<u64>> {
+        Box::new(|| Ok(0))
     }
 
     /// Begins a query, starts the only fragment that it has here, and ends it with that.

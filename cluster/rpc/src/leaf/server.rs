@@ -12,7 +12,7 @@ use super::messages::{
     read_change, read_resolution, read_storage_request, write_decision, write_entered, write_loading, write_merge_status,
     write_received, write_statistics, write_status,
 };
-use super::{Delivery, LeafService, Load};
+use super::{Delivery, Freshness, LeafService, Load};
 use crate::admission::{Handshake, Role};
 use crate::backup::messages as backup_messages;
 use crate::backup::server::BackupServer;
@@ -90,10 +90,24 @@ impl leaf::Server for LeafServer {
         let setup = read_setup(params.get_setup()?)?;
         let (service, of_call) = (self.service.clone(), QueryOfCall::default());
         let begun = of_call.begun();
-        let begin = move || begun.keep(service.begin(setup)?);
-        let (ran, rows) = query_server::run(params.get_fragment()?, params.get_sink()?, begin).await?;
+        let (is_checked, (accept, accepted)) = (setup.freshness == Freshness::Checked, tokio::sync::oneshot::channel());
+        let begin = move || {
+            let query = service.begin(setup)?;
+            let _ = accept.send(());
+            begun.keep(query)
+        };
+        let (ran, rows) = tokio::select! {
+            biased;
+            ran = query_server::run(params.get_fragment()?, params.get_sink()?, begin) => ran?,
+            never = query_server::confirm(accepted, params.get_sink()?), if is_checked => match never {},
+        };
         write_ran(ran, results.get().init_result())?;
         results.get().set_rows(&rows);
+        Ok(())
+    }
+
+    async fn clock(self: Rc<Self>, params: leaf::ClockParams, mut results: leaf::ClockResults) -> capnp::Result<()> {
+        results.get().set_timestamp(self.service.exchange_clocks(params.get()?.get_timestamp())()?);
         Ok(())
     }
 

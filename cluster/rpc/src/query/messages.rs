@@ -4,19 +4,43 @@ use std::time::Duration;
 
 use capnp::struct_list;
 use stoa_schema::common_capnp::node_profile;
-use stoa_schema::leaf_capnp::{begun, filter, fragment, query, query_setup, ran, small_output};
+use stoa_schema::leaf_capnp::{Freshness as SentFreshness, begun, filter, fragment, query, query_setup, ran, small_output};
 
 use super::{
-    Awaited, Filter, FilterMembers, FragmentRequest, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination, RunProfile, SmallOutput,
+    Awaited, Filter, FilterMembers, FragmentRequest, Freshness, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination, RunProfile,
+    SmallOutput,
 };
 use crate::messages::read_texts;
 use crate::{Failure, Result};
+
+impl From<Freshness> for SentFreshness {
+    fn from(freshness: Freshness) -> SentFreshness {
+        match freshness {
+            Freshness::Unchecked => SentFreshness::Unchecked,
+            Freshness::Pinned => SentFreshness::Pinned,
+            Freshness::Checked => SentFreshness::Checked,
+            Freshness::Latest => SentFreshness::Latest,
+        }
+    }
+}
+
+impl From<SentFreshness> for Freshness {
+    fn from(freshness: SentFreshness) -> Freshness {
+        match freshness {
+            SentFreshness::Unchecked => Freshness::Unchecked,
+            SentFreshness::Pinned => Freshness::Pinned,
+            SentFreshness::Checked => Freshness::Checked,
+            SentFreshness::Latest => Freshness::Latest,
+        }
+    }
+}
 
 pub(crate) fn write_setup(from: &QuerySetup, mut to: query_setup::Builder<'_>) -> capnp::Result<()> {
     to.set_query(from.query);
     to.set_database(&from.database);
     to.set_address(&from.address);
     to.set_moment(from.timestamp);
+    to.set_freshness(from.freshness.into());
     to.set_ordinals(&from.ordinals[..])
 }
 
@@ -27,6 +51,7 @@ pub(crate) fn read_setup(from: query_setup::Reader<'_>) -> capnp::Result<QuerySe
         address: from.get_address()?.to_string()?,
         ordinals: from.get_ordinals()?.iter().collect(),
         timestamp: from.get_moment(),
+        freshness: from.get_freshness()?.into(),
     })
 }
 
@@ -245,7 +270,14 @@ mod tests {
 
     #[test]
     fn setups_come_back() {
-        let setup = QuerySetup { query: 1, database: "d".into(), address: "a:1".into(), ordinals: vec![0, 3], timestamp: 5 };
+        let setup = QuerySetup {
+            query: 1,
+            database: "d".into(),
+            address: "a:1".into(),
+            ordinals: vec![0, 3],
+            timestamp: 5,
+            freshness: Freshness::Checked,
+        };
         let read = round_trip::<query_setup::Owned, _>(|to| write_setup(&setup, to).unwrap(), |from| read_setup(from).unwrap());
         assert_eq!(read, setup);
     }

@@ -42,6 +42,22 @@ pub struct QuerySetup {
     pub ordinals: Vec<u32>,
     /// The timestamp of the snapshot that it reads on all leaves; 0: the newest.
     pub timestamp: u64,
+    /// How the leaf treats commits after the timestamp.
+    pub freshness: Freshness,
+}
+
+/// How a leaf treats commits that are later than the timestamp of a read. Leaves before protocol 1.9 always ignore them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Freshness {
+    /// Ignores them. Coordinators before protocol 1.9 read this way.
+    #[default]
+    Unchecked,
+    /// Ignores them: the timestamp is later than a reading of the leaf's clock taken after the read began.
+    Pinned,
+    /// Refuses the read, because they may have been acknowledged before it began.
+    Checked,
+    /// Reads them too. Only for a read of a single leaf.
+    Latest,
 }
 
 /// A fragment to run.

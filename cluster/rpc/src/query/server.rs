@@ -1,17 +1,23 @@
 //! Queries of a leaf as RPC objects.
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use capnp::capability::Rc;
 use parking_lot::Mutex;
 use stoa_schema::common_capnp::row_sink;
 use stoa_schema::leaf_capnp::{fragment, query};
+use tokio::sync::oneshot;
 
 use super::messages::{read_fragment, write_ran};
 use super::{LeafQuery, RunProfile};
 use crate::io::blocking;
 use crate::row_stream::{self, LastInReply};
 use crate::{Failure, FailureKind, Result};
+
+/// A fragment that ends within this time needs no separate confirmation of its timestamp.
+const CONFIRM_AFTER: Duration = Duration::from_millis(5);
 
 /// A query that has begun.
 pub(crate) struct QueryServer(pub Arc<dyn LeafQuery>);
@@ -78,6 +84,16 @@ impl Drop for QueryOfCall {
             query.cancel();
         }
     }
+}
+
+/// Tells the caller that the leaf has accepted the timestamp of a query. The caller holds back the rows of other leaves until then.
+pub(crate) async fn confirm(accepted: oneshot::Receiver<()>, sink: row_sink::Client) -> Infallible {
+    tokio::time::sleep(CONFIRM_AFTER).await;
+    if accepted.await.is_ok() {
+        // A broken connection fails the query too.
+        let _ = sink.done_request().send().promise.await;
+    }
+    std::future::pending().await
 }
 
 /// Runs a fragment of the query that `begin` returns: its outcome, and the last rows, which go out with the result of the call.

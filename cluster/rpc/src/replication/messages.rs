@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use stoa_schema::leaf_capnp::{fed, fed_copy, heartbeat, holdings, orders, position, record, report, stands};
+use stoa_schema::leaf_capnp::{failing_link, fed, fed_copy, heartbeat, holdings, orders, position, record, report, stands};
 
 use super::{
-    CopyOrder, CopyReport, CopyRole, FedReport, FedState, HeldCopy, Holdings, Orders, Position, Record, Report, RoleOrder,
+    CopyOrder, CopyReport, CopyRole, FailingLink, FedReport, FedState, HeldCopy, Holdings, Orders, Position, Record, Report,
+    RoleOrder,
 };
 use crate::identity::{read_roster, write_roster};
 use crate::messages::{read_data, read_texts, write_data};
@@ -75,6 +76,11 @@ pub(super) fn write_orders(from: &Orders, mut to: orders::Builder<'_>) -> capnp:
     to.set_incarnation(from.processed.0);
     to.set_sequence(from.processed.1);
     to.set_catalog(&from.catalog);
+    to.set_timestamp(from.timestamp);
+    if from.timestamp > 0 {
+        to.set_peers(&from.peers[..])?;
+        to.set_fault(&from.fault);
+    }
     let mut copies = to.init_copies(from.copies.len() as u32);
     (0u32..).zip(&from.copies).try_for_each(|(i, order)| write_order(order, copies.reborrow().get(i)))
 }
@@ -83,7 +89,17 @@ pub(crate) fn read_orders(from: orders::Reader<'_>) -> capnp::Result<Orders> {
     let copies = from.get_copies()?.iter().map(read_order).collect::<capnp::Result<_>>()?;
     let (version, supersedes, catalog) = (from.get_version(), from.get_supersedes(), from.get_catalog()?.to_vec());
     let roster = if from.has_roster() { Some(read_roster(from.get_roster()?)?) } else { None };
-    Ok(Orders { roster, version, processed: (from.get_incarnation(), from.get_sequence()), copies, supersedes, catalog })
+    Ok(Orders {
+        roster,
+        version,
+        processed: (from.get_incarnation(), from.get_sequence()),
+        timestamp: from.get_timestamp(),
+        peers: read_texts(from.get_peers()?)?,
+        fault: from.get_fault()?.to_string()?,
+        copies,
+        supersedes,
+        catalog,
+    })
 }
 
 fn write_order(from: &CopyOrder, mut to: orders::copy::Builder<'_>) -> capnp::Result<()> {
@@ -131,6 +147,11 @@ pub(crate) fn write_heartbeat(outcome: Result<Report>, to: heartbeat::Builder<'_
     to.set_oldest_millis(u64::try_from(report.oldest.as_millis()).unwrap_or(u64::MAX));
     to.set_queries(report.queries);
     to.set_time(report.time);
+    to.set_timestamp(report.timestamp);
+    if !report.links.is_empty() {
+        let mut links = to.reborrow().init_links(report.links.len() as u32);
+        (0u32..).zip(&report.links).for_each(|(i, link)| write_link(link, links.reborrow().get(i)));
+    }
     let mut copies = to.init_copies(report.copies.len() as u32);
     (0u32..).zip(&report.copies).for_each(|(i, copy)| write_copy(copy, copies.reborrow().get(i)));
 }
@@ -152,7 +173,20 @@ pub(super) fn read_heartbeat(from: heartbeat::Reader<'_>) -> Result<Report> {
         oldest: Duration::from_millis(from.get_oldest_millis()),
         queries: from.get_queries(),
         time: from.get_time(),
+        timestamp: from.get_timestamp(),
+        links: from.get_links()?.iter().map(read_link).collect::<capnp::Result<_>>()?,
     })
+}
+
+fn write_link(from: &FailingLink, mut to: failing_link::Builder<'_>) {
+    to.set_address(&from.address);
+    to.set_millis(from.duration.as_millis() as u64);
+    to.set_failures(from.failures);
+}
+
+fn read_link(from: failing_link::Reader<'_>) -> capnp::Result<FailingLink> {
+    let (address, duration) = (from.get_address()?.to_string()?, Duration::from_millis(from.get_millis()));
+    Ok(FailingLink { address, duration, failures: from.get_failures() })
 }
 
 fn write_copy(from: &CopyReport, mut to: report::copy::Builder<'_>) {
@@ -280,7 +314,17 @@ mod tests {
         let order = |role| CopyOrder { database: "d".into(), ordinal: 1, term: 2, role, asynchronous: true };
         let master = RoleOrder::Master { in_sync: vec!["a:1".into()], feed: vec!["b:2".into(), "c:3".into()] };
         let copies = vec![order(RoleOrder::Replica), order(master)];
-        let orders = Orders { roster: None, version: 3, processed: (4, 5), copies, supersedes: 6, catalog: vec![7] };
+        let orders = Orders {
+            roster: None,
+            version: 3,
+            processed: (4, 5),
+            copies,
+            supersedes: 6,
+            timestamp: 8,
+            peers: vec!["b:1".into()],
+            fault: "why".into(),
+            catalog: vec![7],
+        };
         let read = round_trip::<orders::Owned, _>(|to| write_orders(&orders, to).unwrap(), |from| read_orders(from).unwrap());
         assert_eq!(read, orders);
     }
@@ -300,6 +344,8 @@ mod tests {
             bytes: 7,
         };
         let report = Report {
+            timestamp: 12,
+            links: vec![FailingLink { address: "b:1".into(), duration: Duration::from_secs(2), failures: 3 }],
             incarnation: 1,
             sequence: 2,
             version: 3,

@@ -7,8 +7,8 @@ pub(crate) mod server;
 use crate::Result;
 
 pub use stoa_replication::{
-    CopyOrder, CopyReport, CopyRole, FeatureLevel, FedReport, FedState, HeldCopy, Holdings, Identity, Mismatch, NodeInfo, Orders,
-    Position, Report, RoleOrder, Roster,
+    CopyOrder, CopyReport, CopyRole, FailingLink, FeatureLevel, FedReport, FedState, HeldCopy, Holdings, Identity, Mismatch,
+    NodeInfo, Orders, Position, Report, RoleOrder, Roster,
 };
 
 /// A record of a log, or a part of one.

@@ -13,6 +13,7 @@ pub(crate) fn write_setup(from: &TransactionSetup, mut to: transaction_setup::Bu
     to.set_database(&from.database);
     to.set_address(&from.address);
     to.set_moment(from.timestamp);
+    to.set_freshness(from.freshness.into());
     to.set_ordinals(&from.ordinals[..])
 }
 
@@ -24,6 +25,7 @@ pub(crate) fn read_setup(from: transaction_setup::Reader<'_>, blind: bool) -> ca
         address: from.get_address()?.to_string()?,
         ordinals: from.get_ordinals()?.iter().collect(),
         timestamp: from.get_moment(),
+        freshness: from.get_freshness()?.into(),
         blind,
     })
 }
@@ -139,7 +141,15 @@ mod tests {
     #[test]
     fn values_come_back() {
         let (database, address) = ("d".to_owned(), "a:1".to_owned());
-        let setup = TransactionSetup { transaction: 1, database, address, ordinals: vec![0, 2], timestamp: 9, blind: true };
+        let setup = TransactionSetup {
+            transaction: 1,
+            database,
+            address,
+            ordinals: vec![0, 2],
+            timestamp: 9,
+            freshness: crate::leaf::Freshness::Pinned,
+            blind: true,
+        };
         let read = round_trip::<transaction_setup::Owned, _>(
             |to| write_setup(&setup, to).unwrap(),
             |from| read_setup(from, true).unwrap(),

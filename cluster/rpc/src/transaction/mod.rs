@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::Result;
 use crate::leaf::{LeafQuery, Load};
+use crate::query::Freshness;
 
 /// Changes of rows on a leaf. An ordinal may be [`crate::leaf::REFERENCE`]. Calls come one after the other.
 pub trait LeafTransaction: Send + Sync {
@@ -112,6 +113,8 @@ pub struct TransactionSetup {
     pub ordinals: Vec<u32>,
     /// The timestamp of the snapshot that it sees; 0: the newest.
     pub timestamp: u64,
+    /// How the leaf treats commits after the timestamp.
+    pub freshness: Freshness,
     /// It reads nothing: what it sees matters only when it prepares or commits.
     pub blind: bool,
 }

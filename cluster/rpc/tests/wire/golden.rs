@@ -49,7 +49,7 @@ fn orders() -> Orders {
     let master = RoleOrder::Master { in_sync: vec!["a:1".into()], feed: vec!["b:2".into(), "c:3".into()] };
     let copy = |ordinal, role| CopyOrder { database: "d".into(), ordinal, term: 6, role, asynchronous: ordinal == 4 };
     let copies = vec![copy(4, master), copy(5, RoleOrder::Replica)];
-    Orders { roster: None, version: 1, processed: (2, 3), copies, supersedes: 7, catalog: vec![8, 9] }
+    Orders { version: 1, processed: (2, 3), copies, supersedes: 7, catalog: vec![8, 9], ..Orders::default() }
 }
 
 fn write_orders() -> Vec<u8> {

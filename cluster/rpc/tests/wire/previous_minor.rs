@@ -54,7 +54,14 @@ fn a_query_runs_on_a_leaf_of_the_version_before() {
     let address = serve(|| new_client::<gate::Client, _>(OldLeaf(0)).client);
     let pool = LeafPool::new(Io::start("test-io").unwrap(), Security::default()).with_silence(Duration::from_millis(300));
     let leaf = pool.leaf(&address).unwrap();
-    let setup = QuerySetup { query: 42, database: "d".into(), address: address.clone(), ordinals: vec![0], timestamp: 0 };
+    let setup = QuerySetup {
+        query: 42,
+        database: "d".into(),
+        address: address.clone(),
+        ordinals: vec![0],
+        timestamp: 0,
+        freshness: Default::default(),
+    };
     let fragment = FragmentRequest { plan: b"plan".to_vec(), destination: RowDestination::Caller, ..FragmentRequest::default() };
     assert!(!leaf.runs_chains());
     let running = leaf.query(setup, fragment).unwrap();
@@ -74,7 +81,17 @@ fn a_query_runs_on_a_leaf_of_the_version_before() {
         assert!(why.message.contains("upgrade it"), "{why}");
     }
     assert_eq!(leaf.has_files(b"share"), Ok(false));
-    assert!(leaf.begin(QuerySetup { query: 43, database: "d".into(), address, ordinals: vec![], timestamp: 0 }).is_ok());
+    assert!(
+        leaf.begin(QuerySetup {
+            query: 43,
+            database: "d".into(),
+            address,
+            ordinals: vec![],
+            timestamp: 0,
+            freshness: Default::default()
+        })
+        .is_ok()
+    );
 }
 
 #[test]

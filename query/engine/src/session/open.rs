@@ -290,5 +290,7 @@ fn rolled_back(what: &str, why: Option<Error>) -> Error {
     // Drivers retry a transaction after a conflict.
     let (kind, cause) =
         if what == ALTERED { (FailureKind::Conflict, Cause::Other) } else { (FailureKind::Retryable, Cause::RolledBack) };
-    Failure::new(kind, format!("{what}, and the transaction was rolled back: run the transaction again{why}")).because(cause).into()
+    Failure::new(kind, format!("{what}, and the transaction was rolled back: run the transaction again{why}"))
+        .because(cause)
+        .into()
 }

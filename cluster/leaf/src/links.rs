@@ -1,0 +1,87 @@
+//! Probes of the links to other leaves, over the connections that shuffles use.
+//!
+//! Heartbeats drive the probes. Working links take turns, and failing ones are probed in every round. The leader draws the conclusions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use stoa_rpc::LeafPool;
+use stoa_rpc::replication::{CopyReport, FailingLink, FedState};
+
+const ROUND: Duration = Duration::from_millis(500);
+/// Every link is probed within so many rounds.
+const ROUNDS: usize = 5;
+/// A probe without a reply is reported after this time.
+const SLOW: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+struct Link {
+    probing: bool,
+    /// The start of the first probe since the last reply.
+    unanswered: Option<Instant>,
+    failures: u32,
+    /// Replication to the leaf was failing at the last report.
+    replication_fails: bool,
+    /// No probe has succeeded since replication began to fail.
+    suspect: bool,
+}
+
+/// The links of a leaf, by the address of the other end.
+#[derive(Default)]
+pub(crate) struct Links {
+    links: BTreeMap<String, Arc<Mutex<Link>>>,
+    last_round: Option<Instant>,
+    round: usize,
+}
+
+impl Links {
+    pub fn set_peers(&mut self, peers: &[String]) {
+        self.links = peers.iter().map(|peer| (peer.clone(), self.links.get(peer).cloned().unwrap_or_default())).collect();
+    }
+
+    /// Starts the probes that are due, and returns the failing links. A new replication failure counts as one until a probe succeeds, so the
+    /// leader never hears of the failure before its cause.
+    pub fn report(&mut self, pool: &Arc<LeafPool>, copies: &[CopyReport]) -> Vec<FailingLink> {
+        let fed = copies.iter().flat_map(|copy| &copy.fed);
+        let failed: BTreeSet<&String> = fed.filter(|fed| fed.state == FedState::Failed).map(|fed| &fed.address).collect();
+        let new_round = self.last_round.is_none_or(|last| last.elapsed() >= ROUND);
+        if new_round {
+            (self.last_round, self.round) = (Some(Instant::now()), self.round + 1);
+        }
+        let (turns, mut failing) = (self.links.len().min(ROUNDS), Vec::new());
+        for (index, (address, shared)) in self.links.iter().enumerate() {
+            let mut link = shared.lock();
+            let newly_failed = failed.contains(address) && !link.replication_fails;
+            link.replication_fails = failed.contains(address);
+            link.suspect |= newly_failed;
+            let is_due = newly_failed || new_round && (link.unanswered.is_some() || index % turns == self.round % turns);
+            if is_due && !link.probing && start_probe(pool.clone(), address.clone(), shared.clone()) {
+                link.probing = true;
+                link.unanswered.get_or_insert_with(Instant::now);
+            }
+            let duration = link.unanswered.map(|since| since.elapsed());
+            if let Some(duration) = duration.filter(|duration| link.suspect || link.failures > 0 || *duration >= SLOW) {
+                failing.push(FailingLink { address: address.clone(), duration, failures: link.failures });
+            }
+        }
+        failing
+    }
+}
+
+/// Each probe has a thread, because connecting over a silent link blocks. Returns whether it started.
+fn start_probe(pool: Arc<LeafPool>, address: String, link: Arc<Mutex<Link>>) -> bool {
+    let probe = move || {
+        let reply = pool.leaf(&address).and_then(|leaf| leaf.exchange_clocks(0)());
+        let mut link = link.lock();
+        match reply {
+            Ok(_) => *link = Link { replication_fails: link.replication_fails, ..Link::default() },
+            Err(failure) => {
+                tracing::debug!(leaf = address, %failure, "link probe failed");
+                (link.probing, link.failures) = (false, link.failures.saturating_add(1));
+            }
+        }
+    };
+    std::thread::Builder::new().name("stoa-link".to_owned()).spawn(probe).is_ok()
+}

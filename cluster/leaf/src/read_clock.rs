@@ -1,0 +1,59 @@
+//! The logical clock of a leaf, and the timestamps at which it lets coordinators read.
+//!
+//! A commit is published on its leaves before it is acknowledged. A read therefore misses no acknowledged commit if nothing newer than its
+//! timestamp is published when it arrives, or if its timestamp is later than a reading of this clock taken after the read began.
+
+use std::sync::{Arc, OnceLock};
+
+use stoa_columnstore::{Clock, Error};
+use stoa_rpc::leaf::Freshness;
+use stoa_rpc::{Failure, FailureKind, Result};
+
+/// The clock that all partitions of a leaf share.
+pub struct ReadClock {
+    clock: Arc<Clock>,
+    /// When it first heard a coordinator's clock. The state found at startup may include commits up to then.
+    synchronized: OnceLock<u64>,
+}
+
+impl ReadClock {
+    /// Wraps the clock of the leaf's storage options.
+    #[must_use]
+    pub fn new(clock: Arc<Clock>) -> ReadClock {
+        ReadClock { clock, synchronized: OnceLock::new() }
+    }
+
+    /// Observes a coordinator's timestamp, unless it is 0. Returns a timestamp later than it and than every commit here.
+    pub fn exchange(&self, timestamp: u64) -> u64 {
+        if timestamp > 0 {
+            self.clock.observe(timestamp);
+            self.synchronized.get_or_init(|| self.clock.tick());
+        }
+        self.clock.tick()
+    }
+
+    /// Coordinators before protocol 1.9 send no clock and read at wall clock times, so a leaf that hears only them starts from its own.
+    pub(crate) fn fall_back_to(&self, wall: u64) {
+        if self.synchronized.get().is_none() {
+            self.exchange(wall);
+        }
+    }
+
+    /// The timestamp at which to serve a read. `newest` returns the latest commit timestamp of the partitions that it reads.
+    ///
+    /// # Errors
+    /// If the read needs a later timestamp, which is in [`Failure::oldest`].
+    pub fn admit(&self, freshness: Freshness, timestamp: u64, newest: impl FnOnce() -> Result<u64>) -> Result<u64> {
+        let predates_startup = self.synchronized.get().map_or(freshness != Freshness::Unchecked, |since| timestamp < *since);
+        match freshness {
+            _ if timestamp == 0 => Ok(0),
+            Freshness::Latest => Ok(self.exchange(timestamp)),
+            _ if predates_startup => Err(Error::SnapshotExpired { oldest: self.clock.tick() }.into()),
+            Freshness::Checked if newest()? > timestamp => {
+                let failure = Failure::new(FailureKind::Retryable, "the snapshot may be missing a recent commit");
+                Err(failure.with_oldest(self.clock.tick()))
+            }
+            _ => Ok(timestamp),
+        }
+    }
+}

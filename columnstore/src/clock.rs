@@ -1,0 +1,96 @@
+//! A hybrid logical clock, whose timestamps order the commits of several data directories.
+//!
+//! A timestamp is the machine's clock in microseconds, but larger than every timestamp that the clock has issued or observed
+//! (Kulkarni et al., "Logical Physical Clocks and Consistent Snapshots in Globally Distributed Databases", 2014).
+//!
+//! Cluster nodes use a *steady* clock, which never reads the wall clock. It starts at zero and runs on from the latest timestamp that it
+//! has observed, at the rate of the monotonic clock. Nodes that exchange timestamps thus stay within a network delay of each other.
+
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+/// The largest timestamp that is accepted: after a larger one the clock could not advance.
+pub const MAX_TIMESTAMP: u64 = 1 << 62;
+
+/// The largest timestamp that a steady clock observes. It leaves millennia to run before [`MAX_TIMESTAMP`].
+const MAX_STEADY: u64 = 4_000_000_000_000_000_000;
+
+/// A hybrid logical clock. By default it follows the wall clock.
+#[derive(Default)]
+pub struct Clock {
+    last: AtomicU64,
+    /// The monotonic time of a steady clock, in microseconds.
+    source: Option<Box<dyn Fn() -> u64 + Send + Sync>>,
+    /// How far a steady clock is ahead of its source.
+    offset: AtomicU64,
+}
+
+impl std::fmt::Debug for Clock {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Clock").field(&self.last).finish()
+    }
+}
+
+fn monotonic() -> u64 {
+    static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+    EPOCH.elapsed().as_micros() as u64
+}
+
+impl Clock {
+    /// A steady clock.
+    #[must_use]
+    pub fn steady() -> Clock {
+        Clock::with_source(monotonic)
+    }
+
+    /// A steady clock over another source of monotonic microseconds, for simulations.
+    #[must_use]
+    pub fn with_source(source: impl Fn() -> u64 + Send + Sync + 'static) -> Clock {
+        Clock { source: Some(Box::new(source)), ..Clock::default() }
+    }
+
+    /// Monotonic microseconds, for ages. Neither the wall clock nor observed timestamps affect them.
+    pub(crate) fn elapsed(&self) -> u64 {
+        self.source.as_ref().map_or_else(monotonic, |source| source())
+    }
+
+    /// Issues a timestamp, larger than all before it.
+    pub fn tick(&self) -> u64 {
+        let machine = match &self.source {
+            Some(source) => source() + self.offset.load(Ordering::SeqCst),
+            None => SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros() as u64),
+        };
+        let next = |last: u64| machine.max(last + 1);
+        let last =
+            self.last.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |last| Some(next(last))).unwrap_or_else(|last| last);
+        next(last)
+    }
+
+    /// Observes a timestamp of another clock: later ones of this clock are larger. Ignores those above [`MAX_TIMESTAMP`].
+    pub fn observe(&self, timestamp: u64) {
+        let limit = if self.source.is_some() { MAX_STEADY } else { MAX_TIMESTAMP };
+        if timestamp <= limit
+            && self.last.fetch_max(timestamp, Ordering::SeqCst) < timestamp
+            && let Some(source) = &self.source
+        {
+            self.offset.fetch_max(timestamp.saturating_sub(source()), Ordering::SeqCst);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamps_are_later_than_all_before_them() {
+        let clock = Clock::default();
+        let first = clock.tick();
+        assert!(clock.tick() > first);
+        clock.observe(first + 1_000_000_000);
+        assert_eq!(clock.tick(), first + 1_000_000_001);
+        clock.observe(u64::MAX);
+        assert_eq!(clock.tick(), first + 1_000_000_002);
+    }
+}
