@@ -298,7 +298,9 @@ impl SessionService for ClientSession {
     }
 
     fn closing(&self) -> bool {
-        self.statements.closed()
+        // Clients leave a fenced coordinator in the same way, and run their statement on another one.
+        let admin = &self.statements.admin;
+        self.statements.closed() || !admin.clock_is_trusted() && !self.session.in_transaction() && admin.wait_for_clock().is_err()
     }
 
     fn describe(&self, table: &str) -> Result<Vec<u8>> {
