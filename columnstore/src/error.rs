@@ -23,6 +23,9 @@ pub enum Error {
         /// What is wrong and where.
         what: String,
     },
+    /// A file could not be read, but it is repaired or another copy takes over. Trying again may succeed.
+    #[error("{0}; try again")]
+    Unreadable(String),
     /// The data directory was written by another version of the format.
     #[error(
         "{path} has format version {found}, but this release reads version {expected}: use the release that wrote it, or reload the data"
@@ -92,7 +95,9 @@ impl Error {
             Error::Conflict(_) => FailureKind::Conflict,
             Error::DuplicateKey(_) => FailureKind::DuplicateKey,
             Error::Altered(_) => FailureKind::Altered,
-            Error::NotMaster(_) | Error::InDoubt(_) | Error::SnapshotExpired { .. } => FailureKind::Retryable,
+            Error::NotMaster(_) | Error::Unreadable(_) | Error::InDoubt(_) | Error::SnapshotExpired { .. } => {
+                FailureKind::Retryable
+            }
             Error::NoSuchTable(_) | Error::AlreadyExists(_) | Error::Invalid(_) | Error::Known(..) | Error::Function(..) => {
                 FailureKind::User
             }

@@ -29,9 +29,9 @@ pub use catalog::directory::{FORMAT_VERSION, lock_file};
 pub use checksum::checksum;
 pub use clock::{Clock, MAX_TIMESTAMP};
 pub use database::{
-    BackupContents, BackupFile, BackupSegment, BackupSource, CommitPause, CopyReceiver, CopySource, Database, FetchFile,
-    FileReceiver, LogRecord, MergeState, MergeStatus, Origin, Position, Replication, Savepoint, SegmentFile, Snapshot,
-    TableWriter, Transaction,
+    BackupContents, BackupFile, BackupSegment, BackupSource, CheckedSegments, CommitPause, CopyReceiver, CopySource, Database,
+    FetchFile, FileReceiver, LogRecord, MergeState, MergeStatus, Origin, Position, Replication, Savepoint, Scrubbed, Scrubber,
+    SegmentFile, Snapshot, TableWriter, Transaction,
 };
 pub use definition::alter::{AlterTable, Layout};
 pub use definition::codec::{decode_definition, encode_definition};
@@ -47,10 +47,11 @@ pub use index::bitmap_index::ValueIndex;
 pub use index::frequent::Frequent;
 pub use index::sketch::{CoarseSketch, Sketch};
 pub use index::zone::{Verdict, Zone};
+pub use options::integrity::{FileFingerprint, Integrity, IntegrityCounts, NO_HEALTHY_COPY, RepairSource};
 pub use options::merge_throttle::MergeThrottle;
 pub use options::{Durability, MAX_RECORD_BYTES, MAX_SEGMENT_ROWS, Options};
 pub use predicate::{Datum, KeySet, Predicate};
-pub use segment::{Column, ColumnInfo, FilterCounters, PreparedFilter, Segment, StoredColumn};
+pub use segment::{Column, ColumnInfo, FilterCounters, PreparedFilter, Segment, StoredColumn, VerifiedFile};
 pub use table::address::{address_in_partition, partition_of_address};
 pub use table::listing::{StorageDetail, StorageListing, StorageRequest, bound_text};
 pub use table::lookup::{FoundRows, Outcome as LookupOutcome, Wanted};

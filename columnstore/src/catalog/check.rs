@@ -55,7 +55,7 @@ impl CheckReport {
         }
         directory::check_before_lock(&LocalDisk, root)?;
         let _lock = directory::take_lock(root)?;
-        let files = Arc::new(Files { disk: Arc::new(LocalDisk), root: root.to_path_buf() });
+        let files = Arc::new(Files::new(Arc::new(LocalDisk), root.to_path_buf()));
         let mut report = CheckReport::default();
         let read = Catalog::load(&files).and_then(|(mut catalog, first_log)| {
             recover(&mut catalog, first_log, &mut |_, _| Ok(()))?;

@@ -36,7 +36,7 @@ pub(crate) fn check_before_lock(disk: &dyn Disk, root: &Path) -> Result<()> {
 
 /// Checks the version, and creates what a new directory needs.
 pub(crate) fn prepare(files: &Arc<Files>, fsync: bool) -> Result<()> {
-    let Files { disk, root } = &**files;
+    let Files { disk, root, .. } = &**files;
     disk.create_folder(root).map_err(io_error(root))?;
     let known = version(&**disk, root)?;
     if known.is_none() {

@@ -39,7 +39,7 @@ impl Catalog {
     /// Replaces the manifest of the data directory, durably when this returns. The rename is atomic: the old manifest is valid
     /// until then, and after an error either may be.
     pub(crate) fn store(&self, first_log: u64, fsync: bool) -> Result<()> {
-        let Files { disk, root } = &*self.files;
+        let Files { disk, root, .. } = &*self.files;
         let (path, temporary) = (root.join(MANIFEST), root.join(TEMPORARY));
         let bytes = self.encode(first_log)?;
         // A crash may have left one.
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn runs_that_are_too_large_for_a_list_are_written_in_pieces() {
-        let files = Arc::new(Files { disk: Arc::new(LocalDisk), root: "nowhere".into() });
+        let files = Arc::new(Files::new(Arc::new(LocalDisk), "nowhere".into()));
         let (name, ty, sql_type) = ("c".into(), DataType::Utf8View, "TEXT".into());
         let columns = vec![ColumnDef { name, ty, nullable: true, bitmap_index: BitmapIndex::Auto, sql_type }];
         let def = Arc::new(TableDef { name: "t".into(), columns, partitions: 1, ..TableDef::default() });

@@ -19,7 +19,8 @@ use roaring::RoaringTreemap;
 use crate::definition::TableDef;
 use crate::disk::Disk;
 use crate::log::{Change, InsertedRows, SegmentEntry};
-use crate::segment::Segment;
+use crate::options::integrity::Integrity;
+use crate::segment::{Segment, SegmentDisk};
 use crate::table::address::RowLocation;
 use crate::table::{Partition, Stored, Table};
 use crate::{Error, Result};
@@ -30,9 +31,19 @@ use segment_changes::added_segments;
 pub(crate) struct Files {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) root: PathBuf,
+    pub(crate) integrity: Integrity,
 }
 
 impl Files {
+    /// Files whose damage is neither reported nor repaired.
+    pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf) -> Files {
+        Files { disk, root, integrity: Integrity::default() }
+    }
+
+    pub(crate) fn segment_disk(&self) -> SegmentDisk {
+        SegmentDisk { disk: Arc::clone(&self.disk), integrity: self.integrity.clone() }
+    }
+
     /// The folder of the tables.
     pub(crate) fn tables(&self) -> PathBuf {
         self.root.join("tables")
@@ -53,7 +64,7 @@ impl Files {
         let segment = entry.segment.clone().unwrap_or_else(|| {
             let path = self.segment_path(table, partition, entry.id);
             let foreign = entry.columns.as_ref();
-            Arc::new(Segment::new(&self.disk, entry.id, entry.rows, path, entry.written, def, foreign))
+            Arc::new(Segment::new(self.segment_disk(), entry.id, entry.rows, path, entry.written, def, foreign))
         });
         Stored::new(segment, entry.deleted.clone())
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{Catalog, Files};
 use crate::log::{Change, SegmentEntry};
-use crate::segment::Segment;
+use crate::segment::{FileFingerprint, Segment};
 
 /// The segments that changes add.
 pub(crate) fn added_segments(changes: &[Change]) -> impl Iterator<Item = &Arc<crate::segment::Segment>> {
@@ -21,8 +21,8 @@ fn entries(change: &Change) -> &[crate::log::SegmentEntry] {
     if let Change::Attach { segments, .. } | Change::Rewrite { segments, .. } = change { segments } else { &[] }
 }
 
-/// The files of the segments that changes add, with their lengths.
-pub(crate) fn added_paths(files: &Files, changes: &[Change]) -> Vec<(PathBuf, u64)> {
+/// The files of the segments that changes add, with their fingerprints.
+pub(crate) fn added_paths(files: &Files, changes: &[Change]) -> Vec<(PathBuf, FileFingerprint)> {
     let mut paths = Vec::new();
     for change in changes {
         let (table, partition, segments): (u64, usize, &[SegmentEntry]) = match change {
@@ -35,7 +35,7 @@ pub(crate) fn added_paths(files: &Files, changes: &[Change]) -> Vec<(PathBuf, u6
             }
             _ => continue,
         };
-        paths.extend(segments.iter().map(|e| (files.segment_path(table, partition, e.id), e.written.length)));
+        paths.extend(segments.iter().map(|e| (files.segment_path(table, partition, e.id), e.written)));
     }
     paths
 }

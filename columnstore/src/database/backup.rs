@@ -16,7 +16,7 @@ use crate::definition::TableDef;
 use crate::disk::{Disk, LocalDisk};
 use crate::error::{corrupt, io_error};
 use crate::log::{Change, SegmentEntry};
-use crate::segment::Segment;
+use crate::segment::{Segment, VerifiedFile};
 use crate::{Error, Result};
 
 /// Reads a file of a backup, by its name there and its length, and passes its bytes on in pieces.
@@ -37,6 +37,14 @@ pub struct BackupFile<'a> {
 }
 
 impl BackupFile<'_> {
+    /// Opens and verifies the file, and repairs it if necessary.
+    ///
+    /// # Errors
+    /// If it is damaged or unreadable and cannot be repaired.
+    pub fn open(&self) -> Result<VerifiedFile> {
+        self.segment.file().check().map(|(file, _)| file)
+    }
+
     /// Where it is.
     #[must_use]
     pub fn path(&self) -> &Path {
@@ -144,7 +152,7 @@ impl BackupContents {
     /// # Errors
     /// [`Error::Corrupt`] if it is damaged.
     pub fn read(manifest: &[u8], scratch: &Path) -> Result<BackupContents> {
-        let files = Arc::new(Files { disk: Arc::new(LocalDisk), root: scratch.to_path_buf() });
+        let files = Arc::new(Files::new(Arc::new(LocalDisk), scratch.to_path_buf()));
         let catalog = decode(manifest, &files)?;
         let segments = catalog.segments().map(|segment| BackupSegment(Arc::clone(segment))).collect();
         Ok(BackupContents { tables: catalog.tables.len(), segments })

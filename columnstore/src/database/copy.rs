@@ -9,7 +9,7 @@ use crate::catalog::directory::{sync_above, write_version};
 use crate::catalog::{Catalog, Files};
 use crate::disk::{Disk, DiskFile, LocalDisk};
 use crate::error::{corrupt, io_error};
-use crate::segment::Segment;
+use crate::segment::{Segment, VerifiedFile, check_fingerprint};
 use crate::{Error, Result};
 
 /// A segment's file, kept while this exists.
@@ -20,16 +20,24 @@ pub struct SegmentFile {
     pub path: PathBuf,
     /// Its bytes.
     pub length: u64,
-    _segment: Arc<Segment>,
+    segment: Arc<Segment>,
 }
 
 impl SegmentFile {
+    /// Opens and verifies the file, and repairs it if necessary.
+    ///
+    /// # Errors
+    /// If it is damaged or unreadable and cannot be repaired.
+    pub fn open(&self) -> Result<VerifiedFile> {
+        self.segment.file().check().map(|(file, _)| file)
+    }
+
     fn of(segment: &Arc<Segment>) -> SegmentFile {
         let path = segment.path().to_path_buf();
         // tables/<table>/<partition>/<segment>.segment
         let parts: Vec<_> = path.iter().rev().take(4).map(|part| part.to_string_lossy()).collect();
         let name = parts.iter().rev().map(|part| &**part).collect::<Vec<_>>().join("/");
-        SegmentFile { name, path, length: segment.fingerprint().length, _segment: Arc::clone(segment) }
+        SegmentFile { name, path, length: segment.fingerprint().length, segment: Arc::clone(segment) }
     }
 }
 
@@ -116,14 +124,15 @@ impl FileReceiver {
         self.file.append(bytes).map_err(io_error(&self.temporary))
     }
 
-    /// Completes the file, durable when this returns.
+    /// Verifies and completes the file, durable when this returns.
     ///
     /// # Errors
-    /// [`Error::Io`].
+    /// [`Error::Corrupt`] if it does not match its checksums, [`Error::Io`].
     pub fn finish(self) -> Result<()> {
         if self.fsync {
             self.file.sync().map_err(io_error(&self.temporary))?;
         }
+        VerifiedFile::open(&*self.disk, &self.temporary).inspect_err(|_| drop(self.disk.remove(&self.temporary)))?;
         self.disk.rename(&self.temporary, &self.path).map_err(io_error(&self.path))?;
         for folder in self.folders.iter().filter(|_| self.fsync) {
             self.disk.sync_folder(folder).map_err(io_error(folder))?;
@@ -160,7 +169,7 @@ impl CopyReceiver {
         if root.exists() {
             disk.remove_folder(root).map_err(io_error(root))?;
         }
-        let files = Arc::new(Files { disk, root: root.to_path_buf() });
+        let files = Arc::new(Files::new(disk, root.to_path_buf()));
         let tables = files.tables();
         files.disk.create_folder(&tables).map_err(io_error(&tables))?;
         Ok(CopyReceiver { files, fsync })
@@ -179,14 +188,10 @@ impl CopyReceiver {
     /// # Errors
     /// [`Error::Corrupt`] if the manifest is invalid or a file that it names is incomplete, [`Error::Io`].
     pub fn finish(self, manifest: &[u8]) -> Result<()> {
-        let Files { disk, root } = &*self.files;
+        let Files { disk, root, .. } = &*self.files;
         let (catalog, _) = Catalog::decode(manifest, &self.files).map_err(|what| corrupt(root, &what))?;
         for segment in catalog.segments() {
-            let (path, length) = (segment.path(), segment.fingerprint().length);
-            let found = disk.length(path).map_err(io_error(path))?;
-            if found != length {
-                return Err(corrupt(path, &format!("it has {found} bytes instead of {length}")));
-            }
+            check_fingerprint(&**disk, segment.path(), segment.fingerprint())?;
         }
         catalog.store(1, self.fsync)?;
         write_version(&**disk, root, self.fsync)?;

@@ -22,10 +22,12 @@ mod log_tail;
 mod maintenance;
 mod merge_policy;
 mod merge_status;
+mod repair;
 mod replica;
 mod replication;
 mod rewrite;
 mod schema;
+mod scrubber;
 mod snapshots;
 mod tasks;
 mod transaction;
@@ -64,6 +66,8 @@ pub use copy::{CopyReceiver, CopySource, FileReceiver, SegmentFile};
 pub use head::Replication;
 pub use log_tail::{LogRecord, Position};
 pub use merge_status::{MergeState, MergeStatus};
+pub use repair::CheckedSegments;
+pub use scrubber::{Scrubbed, Scrubber};
 pub use transaction::{Savepoint, Transaction};
 pub use writer::{Origin, TableWriter};
 
@@ -121,7 +125,7 @@ impl Database {
         options: Options,
         lock: Box<dyn Any + Send + Sync>,
     ) -> Result<Arc<Database>> {
-        let files = Arc::new(Files { disk, root: root.to_path_buf() });
+        let files = Arc::new(Files { disk, root: root.to_path_buf(), integrity: options.integrity.clone() });
         directory::prepare(&files, options.fsync)?;
         let (mut catalog, first_log) = Catalog::load(&files)?;
         if options.fsync {

@@ -7,9 +7,9 @@ use super::head::{Head, Role};
 use super::log_tail::{LogRecord, Position};
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::{added_paths, removed_segments};
-use crate::error::{corrupt, io_error};
+use crate::error::corrupt;
 use crate::log::decode_changes;
-use crate::segment::Segment;
+use crate::segment::{Segment, check_fingerprint};
 use crate::{Error, Result};
 
 impl Database {
@@ -58,11 +58,8 @@ impl Database {
         }
         let refused = |what: String| corrupt(&self.files.root, &format!("record {}: {what}", record.lsn));
         let changes = decode_changes(&record.body).map_err(refused)?;
-        for (path, length) in added_paths(&self.files, &changes) {
-            let found = self.files.disk.length(&path).map_err(io_error(&path))?;
-            if found != length {
-                return Err(corrupt(&path, &format!("it has {found} bytes instead of {length}")));
-            }
+        for (path, expected) in added_paths(&self.files, &changes) {
+            check_fingerprint(&*self.files.disk, &path, expected)?;
         }
         let mut next = Catalog::clone(&head.catalog);
         for change in &changes {

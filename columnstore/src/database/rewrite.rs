@@ -34,10 +34,16 @@ impl Database {
         if self.catalog().is_prepared(table.id, partition) {
             return Ok(false);
         }
-        let (part, reads) = (&table.partitions[partition], Reads::of(table));
+        let part = &table.partitions[partition];
+        // New checksums would hide damage for good, so the sources are verified both before and after they are read.
+        let inputs = part.segments.iter().map(|stored| &stored.segment).filter(|segment| ids.contains(&segment.id()));
+        let verify_sources = || inputs.clone().for_each(|segment| segment.file().verify_mappings());
+        verify_sources();
+        let reads = if ids.is_empty() { Reads::default() } else { Reads::of_scan(table) };
         let (columns, sources) = gather_sources(table, part, ids, through)?;
         let (columns, order) = sorted(columns, &table.def)?;
         let (written, starts) = self.write_segments(table, partition, &columns)?;
+        verify_sources();
         reads.check()?;
         let destination = order.map(|order| inverse(&order));
         let segments = written.iter().map(|segment| segment.id()).collect();
@@ -133,7 +139,7 @@ impl Database {
             let _ = disk.remove(&path);
         })?;
         let rows = columns.first().map_or(0, Array::len);
-        let segment = Arc::new(Segment::new(disk, id, rows, path, built.written, def, None));
+        let segment = Arc::new(Segment::new(self.files.segment_disk(), id, rows, path, built.written, def, None));
         // The commit clears this.
         segment.set_delete_on_drop(true);
         Ok((segment, built.file))

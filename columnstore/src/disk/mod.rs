@@ -20,6 +20,15 @@ const PIECE: usize = 1 << 20;
 /// Smaller files are read instead of mapped: that takes less memory, and the number of maps of a process is limited.
 const SMALL: u64 = 1 << 14;
 
+/// Metadata that changes when a file is written or replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileStamp {
+    inode: u64,
+    length: u64,
+    /// The ctime, in seconds and nanoseconds.
+    changed: (i64, i64),
+}
+
 /// Where files are.
 pub trait Disk: Send + Sync {
     /// Makes a file that is not there yet.
@@ -63,6 +72,11 @@ pub trait Disk: Send + Sync {
     /// Those of the disk.
     fn length(&self, path: &Path) -> io::Result<u64> {
         self.read(path).map(|bytes| bytes.len() as u64)
+    }
+
+    /// The stamp of a file; `None` if the file is missing or the disk has no stamps.
+    fn stamp(&self, _path: &Path) -> Option<FileStamp> {
+        None
     }
 
     /// Renames a file, replacing one that has the new name.
@@ -165,6 +179,13 @@ impl Disk for LocalDisk {
 
     fn length(&self, path: &Path) -> io::Result<u64> {
         Ok(fs::metadata(path)?.len())
+    }
+
+    #[cfg(unix)]
+    fn stamp(&self, path: &Path) -> Option<FileStamp> {
+        use std::os::unix::fs::MetadataExt;
+        let file = fs::metadata(path).ok()?;
+        Some(FileStamp { inode: file.ino(), length: file.len(), changed: (file.ctime(), file.ctime_nsec()) })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -1,5 +1,6 @@
 //! The settings of a data directory, and their limits.
 
+pub(crate) mod integrity;
 pub(crate) mod merge_throttle;
 
 use std::sync::Arc;
@@ -7,6 +8,7 @@ use std::time::Duration;
 
 use crate::clock::Clock;
 use crate::definition::MAX_PARTITIONS;
+use integrity::Integrity;
 use merge_throttle::MergeThrottle;
 
 /// Most rows that a segment may have.
@@ -45,6 +47,8 @@ pub struct Options {
     /// The throttle of background merges, shared by all directories that are opened with a clone of these options.
     /// `STOA_MERGE_REST`.
     pub merge_throttle: MergeThrottle,
+    /// The damaged files of all directories that are opened with a clone of these options, and the source of their repair.
+    pub integrity: Integrity,
     /// Size of the log that triggers a checkpoint. `STOA_CHECKPOINT_BYTES`.
     pub checkpoint_bytes: u64,
     /// Flushes, merges and writes a manifest after every commit, before it returns: for tests. `STOA_EAGER_MAINTENANCE=1`.
@@ -71,6 +75,7 @@ impl Default for Options {
             flush_bytes: 64 << 20,
             merge_bytes: 256 << 20,
             merge_throttle: MergeThrottle::resting(1.0),
+            integrity: Integrity::default(),
             checkpoint_bytes: 256 << 20,
             eager_maintenance: false,
             durability: Durability::Sync,
@@ -100,6 +105,7 @@ impl Options {
                 Some(rest) => MergeThrottle::resting(rest),
                 None => defaults.merge_throttle,
             },
+            integrity: defaults.integrity,
             checkpoint_bytes: number("STOA_CHECKPOINT_BYTES").map_or(defaults.checkpoint_bytes, |n| n as u64),
             eager_maintenance: std::env::var("STOA_EAGER_MAINTENANCE").is_ok_and(|v| v == "1"),
             durability: match std::env::var("STOA_DURABILITY") {

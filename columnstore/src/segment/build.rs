@@ -7,7 +7,8 @@ use arrow::array::ArrayRef;
 use arrow::buffer::{Buffer, MutableBuffer};
 use rayon::prelude::*;
 
-use super::file::{Blob, FileFingerprint, SegmentWriter};
+use super::FileFingerprint;
+use super::file::{Blob, SegmentWriter};
 use super::footer::{ColumnFooter, encode_footer};
 use crate::definition::{BitmapIndex, ColumnDef};
 use crate::disk::{Disk, DiskFile};

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use arrow::buffer::Buffer;
 
+use super::FileFingerprint;
 use crate::Result;
 use crate::checksum::checksum;
 use crate::disk::{Disk, DiskFile, FileBytes};
@@ -27,13 +28,6 @@ pub(crate) struct Blob {
     pub(crate) offset: u64,
     pub(crate) length: u64,
     pub(crate) checksum: u64,
-}
-
-/// The length and checksum by which a written segment file is recognized.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FileFingerprint {
-    pub(crate) length: u64,
-    pub(crate) footer_checksum: u64,
 }
 
 /// A file of a disk as a [`Write`].
@@ -117,6 +111,7 @@ impl<W: Write> SegmentWriter<W> {
 pub(crate) struct SegmentFile {
     file: FileBytes,
     footer: (usize, usize),
+    fingerprint: FileFingerprint,
 }
 
 impl SegmentFile {
@@ -128,7 +123,7 @@ impl SegmentFile {
         }
         let ends = check_ends(&file.bytes, expected);
         file.check(path, &(0..length), 0)?;
-        Ok(SegmentFile { footer: ends.map_err(|what| corrupt(path, &what))?, file })
+        Ok(SegmentFile { footer: ends.map_err(|what| corrupt(path, &what))?, file, fingerprint: expected })
     }
 
     /// [`crate::Error::Io`] if the disk could not read some of these blobs.
@@ -139,6 +134,34 @@ impl SegmentFile {
     /// [`crate::Error::Io`] if the disk could not read part of the file since that many pages had failed.
     pub(crate) fn check_since(&self, path: &Path, since: u64) -> Result<()> {
         self.file.check(path, &(0..u64::MAX), since)
+    }
+
+    pub(crate) fn is_mapped(&self) -> bool {
+        self.file.is_mapped()
+    }
+
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.file.bytes
+    }
+
+    /// Verifies every byte: the ends, the blobs of each column, and the zeros between them.
+    pub(crate) fn verify(&self, columns: impl Iterator<Item = [Blob; 3]>) -> std::result::Result<(), String> {
+        let bytes = self.bytes();
+        check_ends(bytes, self.fingerprint)?;
+        let padding = |start: usize, end: usize| match bytes.get(start..end).unwrap_or_default().iter().position(|b| *b != 0) {
+            Some(at) => Err(format!("its padding at byte {} is not zero", start + at)),
+            None => Ok(()),
+        };
+        let mut end = MAGIC.len() + size_of_val(&SEGMENT_VERSION);
+        for (number, blobs) in (1..).zip(columns) {
+            for blob in blobs.into_iter().filter(|blob| blob.length > 0) {
+                self.blob(blob, &format!("column {number}"))?;
+                padding(end, blob.offset as usize)?;
+                end = (blob.offset + blob.length) as usize;
+            }
+        }
+        padding(end, self.footer.0)?;
+        padding(self.footer.1 + 20, self.footer.1 + 24)
     }
 
     pub(crate) fn footer(&self) -> &[u8] {
@@ -159,6 +182,12 @@ impl SegmentFile {
         }
         Ok(self.file.bytes.slice_with_length(start, length))
     }
+}
+
+/// The fingerprint that a file has according to its trailer.
+pub(crate) fn stated_fingerprint(bytes: &[u8]) -> FileFingerprint {
+    let stated = bytes.last_chunk::<TRAILER>().and_then(|trailer| trailer[8..].first_chunk().copied());
+    FileFingerprint { length: bytes.len().max(HEADER + TRAILER) as u64, footer_checksum: stated.map_or(0, u64::from_le_bytes) }
 }
 
 /// The start and end of the footer.

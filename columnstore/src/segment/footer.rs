@@ -27,6 +27,13 @@ pub(crate) struct ColumnFooter {
     pub(crate) raw_bytes: u64,
 }
 
+impl ColumnFooter {
+    /// Its blobs, in the order of the file.
+    pub(crate) fn blobs(&self) -> [Blob; 3] {
+        [self.data, self.block_zones, self.bitmap_index]
+    }
+}
+
 /// The footer's bytes.
 pub(crate) fn encode_footer(rows: usize, columns: &[ColumnFooter]) -> Vec<u8> {
     let mut message = Builder::new_default();

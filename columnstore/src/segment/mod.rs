@@ -6,33 +6,37 @@ mod column;
 mod file;
 mod footer;
 mod initial;
+mod opened;
 pub(crate) mod sort;
+mod stored;
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::ArrayRef;
-use arrow::buffer::Buffer;
-use parking_lot::{RwLock, RwLockUpgradableReadGuard};
+use parking_lot::RwLockUpgradableReadGuard;
 
 use crate::definition::{TableDef, UniqueKey};
-use crate::disk::Disk;
 use crate::disk::mapped::failed;
 use crate::encoding::Encoding;
-use crate::error::{corrupt, io_error};
+use crate::error::corrupt;
 use crate::index::frequent::Frequent;
 use crate::index::key_index::KeyIndex;
 use crate::index::sketch::Sketch;
 use crate::index::zone::{Verdict, Zone};
 use crate::{Error, Predicate, Result};
-use file::SegmentFile;
 use footer::ColumnFooter;
 use initial::InitialColumn;
+use opened::Opened;
+use stored::{SegmentSource, StoredSegment};
 
+pub(crate) use crate::options::integrity::FileFingerprint;
 pub(crate) use build::{build_in_memory, build_segment};
 pub use column::{Column, FilterCounters, PreparedFilter};
-pub(crate) use file::FileFingerprint;
+pub(crate) use opened::ticks;
+pub use stored::VerifiedFile;
+pub(crate) use stored::{SegmentDisk, check_fingerprint};
 
 /// A segment of a table. Its file is opened when first needed, each column is checked when first used.
 pub struct Segment {
@@ -44,42 +48,12 @@ pub struct Segment {
     places: Vec<ColumnPlace>,
 }
 
-/// The part of a segment that is independent of the table's definition: shared by the segments before and after an ALTER TABLE.
-struct StoredSegment {
-    id: u64,
-    rows: usize,
-    /// Columns of the file.
-    columns: usize,
-    path: PathBuf,
-    source: SegmentSource,
-    written: FileFingerprint,
-    opened: OnceLock<Opened>,
-    /// Unique key indexes, by the number of the key, which no ALTER TABLE changes. Built on first use.
-    keys: RwLock<Vec<Option<Arc<KeyIndex>>>>,
-    /// Lookups by a unique key that had to read many blocks.
-    blind_lookups: AtomicU32,
-    /// Deletes the file when this is dropped: it is not committed, or its table was dropped.
-    delete_on_drop: AtomicBool,
-}
-
 /// Where a column of a table is in a segment.
 enum ColumnPlace {
     /// In the file, at this place.
     File(usize),
     /// Nowhere: every row has its initial value.
     Initial(OnceLock<Box<InitialColumn>>),
-}
-
-/// Where the bytes of a segment are.
-enum SegmentSource {
-    Disk(Arc<dyn Disk>),
-    Memory(Buffer),
-}
-
-struct Opened {
-    file: SegmentFile,
-    footers: Vec<ColumnFooter>,
-    columns: Vec<OnceLock<Column>>,
 }
 
 /// What `stoa inspect` shows of a column of a segment.
@@ -122,7 +96,7 @@ impl Segment {
     /// A segment of table `def` whose file is written. It is there to stay. `foreign`: the numbers of the file's columns, if they are
     /// not those of the table.
     pub(crate) fn new(
-        disk: &Arc<dyn Disk>,
+        disk: SegmentDisk,
         id: u64,
         rows: usize,
         path: PathBuf,
@@ -131,7 +105,7 @@ impl Segment {
         foreign: Option<&Arc<[u32]>>,
     ) -> Segment {
         let columns = foreign.map_or(def.columns.len(), |numbers| numbers.len());
-        let stored = StoredSegment::new(id, rows, columns, path, SegmentSource::Disk(Arc::clone(disk)), written);
+        let stored = StoredSegment::new(id, rows, columns, path, SegmentSource::Disk(disk), written);
         Segment::through(Arc::new(stored), def, foreign.cloned())
     }
 
@@ -199,7 +173,12 @@ impl Segment {
         self.stored.written
     }
 
-    /// A column. The first use checks its bytes.
+    /// Its file, for verification and repair.
+    pub(crate) fn file(&self) -> &StoredSegment {
+        &self.stored
+    }
+
+    /// A column. The first use checks its bytes. A damaged file is repaired if there is another copy.
     ///
     /// # Errors
     /// [`Error::Corrupt`] that names file and column; [`Error::Io`].
@@ -210,30 +189,29 @@ impl Segment {
         };
         let footer = self.footer(ordinal)?;
         let opened = self.stored.opened()?;
+        let read = |opened| self.column_of(opened, footer, at, ordinal);
+        read(opened).or_else(|error| read(self.stored.recover(Some(opened), error)?))
+    }
+
+    fn column_of<'a>(&self, opened: &'a Opened, footer: &ColumnFooter, at: usize, ordinal: usize) -> Result<&'a Column> {
+        self.stored.compare_stamp_if_needed(opened);
         let slot = opened.columns.get(at).ok_or_else(|| self.no_column(ordinal))?;
-        let readable = || opened.file.check(self.path(), &[footer.data, footer.block_zones, footer.bitmap_index]);
-        if let Some(column) = slot.get() {
-            readable()?;
-            return Ok(column);
+        let open = || Column::open(&opened.file, footer, self.rows()).map(|column| slot.get_or_init(|| column));
+        let column = slot.get().map_or_else(open, Ok);
+        opened.file.check(self.path(), &footer.blobs())?;
+        if opened.is_changed(at) {
+            return Err(self.column_error(ordinal, "its data does not match its checksum"));
         }
-        let column = Column::open(&opened.file, footer, self.rows());
-        readable()?;
-        let column = column.map_err(|what| self.column_error(ordinal, &what))?;
-        Ok(slot.get_or_init(|| column))
+        column.map_err(|what| self.column_error(ordinal, &what))
     }
 
     /// A column, if its bytes were checked before.
     pub(crate) fn column_if_read(&self, ordinal: usize) -> Result<Option<&Column>> {
-        let opened = |at: usize| self.stored.opened.get()?.columns.get(at)?.get();
+        let opened = |at: usize| self.stored.current().filter(|opened| !opened.is_changed(at))?.columns.get(at)?.get();
         match self.place(ordinal).map(opened) {
             Ok(column) if column.is_none() || failed() == 0 => Ok(column),
             _ => self.column(ordinal).map(Some),
         }
-    }
-
-    /// [`Error::Io`] if the disk could not read part of its file since that many pages had failed.
-    pub(crate) fn check_reads(&self, since: u64) -> Result<()> {
-        self.stored.opened.get().map_or(Ok(()), |opened| opened.file.check_since(self.path(), since))
     }
 
     /// Where in the file a column is, or where its initial values are to be.
@@ -363,9 +341,13 @@ impl Segment {
         columns.iter().map(|column| self.values(*column as usize, 0, self.rows(), None)).collect()
     }
 
-    /// Checks the file's ends and every column's bytes against their checksums.
+    /// Checks the file's ends and every column's bytes against their checksums, without repairing it.
     pub(crate) fn verify(&self) -> Result<()> {
-        (0..self.def.columns.len()).try_for_each(|ordinal| self.column(ordinal).map(drop))
+        let opened = self.stored.opened_without_repair()?;
+        (0..self.def.columns.len()).try_for_each(|ordinal| {
+            let footer = self.footer(ordinal)?;
+            self.place(ordinal).map_or(Ok(()), |at| self.column_of(opened, footer, at, ordinal).map(drop))
+        })
     }
 
     /// The index of the table's unique key with this number.
@@ -375,9 +357,11 @@ impl Segment {
         if let Some(Some(index)) = keys.get(number) {
             return Ok(Arc::clone(index));
         }
+        let (began, since) = (ticks(), failed());
+        self.stored.begin_scan(began);
         let index = Arc::new(KeyIndex::of(&self.whole(&key.columns)?));
-        // A column with a read error is not cached.
-        key.columns.iter().try_for_each(|column| self.column(*column as usize).map(drop))?;
+        // An index of damaged bytes must not be cached.
+        self.stored.check_scan(began, since)?;
         let mut keys = RwLockUpgradableReadGuard::upgrade(keys);
         let length = keys.len().max(number + 1);
         keys.resize(length, None);
@@ -398,54 +382,5 @@ impl Segment {
     /// Sets whether the file is deleted with the last user of the segment: until its commit, and after its table was dropped.
     pub(crate) fn set_delete_on_drop(&self, delete_on_drop: bool) {
         self.stored.delete_on_drop.store(delete_on_drop, Ordering::Relaxed);
-    }
-}
-
-impl StoredSegment {
-    fn new(
-        id: u64,
-        rows: usize,
-        columns: usize,
-        path: PathBuf,
-        source: SegmentSource,
-        written: FileFingerprint,
-    ) -> StoredSegment {
-        let (opened, keys, blind_lookups, delete_on_drop) = Default::default();
-        StoredSegment { id, rows, columns, path, source, written, opened, keys, blind_lookups, delete_on_drop }
-    }
-
-    fn opened(&self) -> Result<&Opened> {
-        if let Some(opened) = self.opened.get() {
-            return Ok(opened);
-        }
-        let bytes = match &self.source {
-            SegmentSource::Disk(disk) => disk.map(&self.path).map_err(|e| match e.kind() {
-                std::io::ErrorKind::NotFound => corrupt(&self.path, "the file is missing"),
-                _ => io_error(&self.path)(e),
-            })?,
-            SegmentSource::Memory(bytes) => bytes.clone().into(),
-        };
-        let file = SegmentFile::open(&self.path, bytes, self.written)?;
-        let damaged = |what: String| corrupt(&self.path, &what);
-        let (rows, footers) = footer::decode_footer(file.footer()).map_err(damaged)?;
-        if rows != self.rows as u64 {
-            return Err(damaged(format!("it has {rows} rows instead of {}", self.rows)));
-        }
-        if footers.len() != self.columns {
-            return Err(damaged(format!("it has {} columns instead of {}", footers.len(), self.columns)));
-        }
-        let columns = footers.iter().map(|_| OnceLock::new()).collect();
-        Ok(self.opened.get_or_init(|| Opened { file, footers, columns }))
-    }
-}
-
-impl Drop for StoredSegment {
-    fn drop(&mut self) {
-        if let SegmentSource::Disk(disk) = &self.source
-            && self.delete_on_drop.load(Ordering::Relaxed)
-        {
-            // Files that cannot be removed are removed when the directory is next opened.
-            let _ = disk.remove(&self.path);
-        }
     }
 }

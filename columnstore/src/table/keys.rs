@@ -177,6 +177,7 @@ impl SoughtKeys {
 
 /// Rows of some columns of a segment, in any order: block by block, as blocks are what can be decoded alone.
 pub(crate) fn read_rows(segment: &Segment, columns: &[u32], rows: &[u32]) -> Result<Vec<ArrayRef>> {
+    segment.file().begin_lookup();
     // They are read in ascending order, then put in theirs.
     let mut ascending: Vec<u32> = rows.to_vec();
     ascending.sort_unstable();

@@ -209,6 +209,9 @@ impl<'t> Lookup<'t, '_> {
                 Verdict::All => {}
             }
         }
+        if !segment.file().begin_lookup() {
+            return Ok(Next::Declined);
+        }
         let mut open = open_blocks(segment, &filters);
         // Where rows are ordered by the key, the first open block has it, and the search for more is saved.
         if self.key.is_some_and(|(number, _)| segment.known_key_index(number).is_none()) {

@@ -1,4 +1,4 @@
-//! Detection of read errors in mapped files: whether the disk could read everything that a result was computed from
+//! Detection of read errors and changes in mapped files: whether everything that a result was computed from was intact
 //! ([`crate::disk::mapped`]).
 
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::disk::mapped::failed;
+use crate::segment::ticks;
 use crate::{Result, Table};
 
 /// The reads of a query, from its start. Clones share the tables.
@@ -13,7 +14,15 @@ use crate::{Result, Table};
 pub struct Reads {
     /// The number of failed pages at the start.
     since: u64,
-    tables: Arc<Mutex<Vec<Arc<Table>>>>,
+    tables: Arc<Mutex<Tables>>,
+}
+
+#[derive(Default)]
+struct Tables {
+    /// Each table, with the time at which its scan began. Lookups have none.
+    all: Vec<(Arc<Table>, Option<u64>)>,
+    /// The number of failed pages when the scans were last checked.
+    scans_checked: Option<u64>,
 }
 
 impl Default for Reads {
@@ -32,20 +41,49 @@ impl Reads {
         reads
     }
 
-    /// Adds a table that is read.
-    pub fn add(&self, table: &Arc<Table>) {
-        self.tables.lock().push(Arc::clone(table));
+    /// Starts with a table that is scanned.
+    pub(crate) fn of_scan(table: &Arc<Table>) -> Reads {
+        let reads = Reads::default();
+        reads.add_scan(table);
+        reads
     }
 
-    /// To be called after the tables were read and before results are returned. It is free while no disk fails.
+    /// Adds a table in which rows are looked up.
+    pub fn add(&self, table: &Arc<Table>) {
+        self.tables.lock().all.push((Arc::clone(table), None));
+    }
+
+    /// Adds a table that is scanned. The files that the scan uses are checked for changes before and after it.
+    pub fn add_scan(&self, table: &Arc<Table>) {
+        let began = ticks();
+        table.segments().for_each(|segment| segment.file().begin_scan(began));
+        let mut tables = self.tables.lock();
+        tables.all.push((Arc::clone(table), Some(began)));
+        tables.scans_checked = None;
+    }
+
+    /// To be called after the tables were read and before results are returned. Further calls are free while no disk fails.
     ///
     /// # Errors
-    /// [`crate::Error::Io`] if the disk could not read part of them since the start: results may contain zeros in its place.
+    /// If results may be computed from unreadable or changed bytes; retryable if the file is repaired.
     pub fn check(&self) -> Result<()> {
-        if failed() == self.since {
-            return Ok(());
+        self.check_tables(false)
+    }
+
+    fn check_tables(&self, last: bool) -> Result<()> {
+        let (mut tables, failed) = (self.tables.lock(), failed());
+        for (table, began) in &tables.all {
+            let mut files = table.segments().map(|segment| segment.file());
+            match began {
+                Some(began) if last || tables.scans_checked != Some(failed) => {
+                    files.try_for_each(|file| file.check_scan(*began, self.since))?;
+                }
+                None if failed != self.since => files.try_for_each(|file| file.check_reads(self.since))?,
+                _ => {}
+            }
         }
-        self.tables.lock().iter().try_for_each(|table| table.check_reads(self.since))
+        tables.scans_checked = Some(failed);
+        Ok(())
     }
 
     /// The result, or the read error if there is one.
@@ -53,14 +91,7 @@ impl Reads {
     /// # Errors
     /// As [`Reads::check`], and the other one if there is no such.
     pub fn checked<T, E: From<crate::Error>>(&self, result: std::result::Result<T, E>) -> std::result::Result<T, E> {
-        self.check()?;
+        self.check_tables(true)?;
         result
-    }
-}
-
-impl Table {
-    /// [`crate::Error::Io`] if the disk could not read part of a segment since that many pages had failed.
-    pub(crate) fn check_reads(&self, since: u64) -> Result<()> {
-        self.segments().try_for_each(|segment| segment.check_reads(since))
     }
 }

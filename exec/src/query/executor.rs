@@ -224,7 +224,7 @@ impl<'a> Executor<'a> {
             return self.external(plan, scan, &*table, scope);
         }
         let table = self.storage.table(&scan.table)?;
-        self.reads.add(&table);
+        self.reads.add_scan(&table);
         let published = |(id, column): &(FilterId, ColumnId)| self.filter(scope, *id).map(|keys| (*column, keys));
         let input = ScanInput {
             table,

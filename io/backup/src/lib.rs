@@ -22,7 +22,6 @@ mod transfer;
 mod written;
 
 use std::collections::BTreeMap;
-use std::io::Read;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -270,11 +269,14 @@ impl<'a> Place<'a> {
     }
 
     fn copy_segment(&self, segment: &BackupFile<'_>) -> Result<()> {
-        let unread = |e: std::io::Error| self.failed(format!("{}: {e}", segment.path().display()));
-        let mut from = std::fs::File::open(segment.path()).map_err(unread)?;
+        let file = segment.open()?;
+        let mut left = file.bytes();
         self.upload(&self.path(&["segments", &segment.name]), segment.length, &mut |length| {
-            let mut part = vec![0; length as usize];
-            from.read_exact(&mut part).map_err(unread)?;
+            let part = left.split_off(..left.len().min(length as usize)).unwrap_or_default().to_vec();
+            // The object appears with its last part, and may replace one that earlier backups need.
+            if left.is_empty() {
+                file.confirm()?;
+            }
             Ok(part)
         })
     }

@@ -277,7 +277,7 @@ impl Transaction {
         if addresses.is_empty() {
             return Ok(RecordBatch::new_empty(table.def.schema()).columns().to_vec());
         }
-        let reads = Reads::of(&table);
+        let reads = Reads::of_scan(&table);
         let mut order: Vec<(u64, usize)> = addresses.iter().copied().zip(0..).collect();
         order.sort_unstable();
         let every: Vec<u32> = (0..table.def.columns.len() as u32).collect();

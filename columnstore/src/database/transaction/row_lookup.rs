@@ -16,7 +16,7 @@ impl Transaction {
     /// [`Error::Conflict`] if a row is missing; storage errors.
     pub fn locate(&self, name: &str, batch: &RecordBatch) -> Result<Vec<u64>> {
         let table = self.existing(name)?;
-        let reads = Reads::of(&table);
+        let reads = Reads::of_scan(&table);
         let columns = canonical_columns(&table.def, batch, RowNames::default())?;
         let converter = RowConverter::new(columns.iter().map(|c| SortField::new(c.data_type().clone())).collect())?;
         let sought = converter.convert_columns(&columns)?;

@@ -83,13 +83,16 @@ pub(crate) fn failed() -> u64 {
 }
 
 impl FileBytes {
+    pub(crate) fn is_mapped(&self) -> bool {
+        self.map.is_some()
+    }
+
     /// [`crate::Error::Io`] if the disk could not read a page that has some of these bytes, since as many pages had failed in all files.
     pub(crate) fn check(&self, path: &Path, bytes: &Range<u64>, since: u64) -> Result<()> {
         let Some(map) = self.map.as_ref().filter(|_| failed() > since) else { return Ok(()) };
-        map.slot.unreadable(bytes, since).map_or(Ok(()), |byte| {
-            let why = "; restart to retry the read, or recover from a replica or a backup";
-            Err(io_error(path)(io::Error::other(format!("disk read error at byte {byte}{why}"))))
-        })
+        map.slot
+            .unreadable(bytes, since)
+            .map_or(Ok(()), |byte| Err(io_error(path)(io::Error::other(format!("disk read error at byte {byte}")))))
     }
 }
 

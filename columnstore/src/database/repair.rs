@@ -1,0 +1,184 @@
+//! Online verification of segments, and the exchange of healthy data between copies.
+//!
+//! Copies of a partition have identical files, so one file replaces another. Copies of a REFERENCE table have the same rows, but
+//! not always in the same files, so the whole table may have to be replaced.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use roaring::RoaringBitmap;
+
+use super::Database;
+use crate::catalog::Catalog;
+use crate::error::corrupt;
+use crate::log::{Change, SegmentEntry};
+use crate::segment::{FileFingerprint, Segment};
+use crate::table::{Partition, Stored, Table};
+use crate::{Error, Result};
+
+/// A check returns to its caller after this time, so that it can be cancelled.
+const CHECK_SLICE: Duration = Duration::from_millis(100);
+
+/// The result of [`Database::check_segments`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CheckedSegments {
+    /// What was wrong with each file that is healthy now.
+    pub repaired: Vec<String>,
+    /// The same for files that could not be repaired.
+    pub damaged: Vec<String>,
+    /// The ID with which to continue, if segments are left.
+    pub next: Option<u64>,
+}
+
+impl CheckedSegments {
+    /// Calls `check` with the ID to begin at until no segment is left, and combines the results.
+    ///
+    /// # Errors
+    /// The first of `check`.
+    pub fn collect<E>(mut check: impl FnMut(u64) -> std::result::Result<Self, E>) -> std::result::Result<Self, E> {
+        let mut all = check(0)?;
+        while let Some(first) = all.next {
+            let part = check(first)?;
+            all.repaired.extend(part.repaired);
+            all.damaged.extend(part.damaged);
+            all.next = part.next.filter(|next| *next > first);
+        }
+        Ok(all)
+    }
+}
+
+impl Database {
+    /// Verifies and repairs segments of one table or of all, in the order of their IDs from `first` on, for a short time.
+    #[must_use]
+    pub fn check_segments(&self, table: Option<&str>, first: u64) -> CheckedSegments {
+        let catalog = self.catalog();
+        let mut segments: Vec<&Arc<Segment>> = match table {
+            Some(name) => catalog.table(name).into_iter().flat_map(|table| table.segments()).collect(),
+            None => catalog.segments().collect(),
+        };
+        segments.retain(|segment| segment.id() >= first);
+        segments.sort_unstable_by_key(|segment| segment.id());
+        let (began, mut checked) = (Instant::now(), CheckedSegments::default());
+        for segment in segments {
+            match segment.file().check() {
+                Ok((_, repaired)) => checked.repaired.extend(repaired),
+                Err(error) => checked.damaged.push(error.to_string()),
+            }
+            if began.elapsed() >= CHECK_SLICE {
+                checked.next = Some(segment.id() + 1);
+                break;
+            }
+        }
+        checked
+    }
+
+    /// Up to `most` bytes of a segment file, for the repair of another copy. The file is verified if `offset` is 0. It is not
+    /// repaired, because two copies would wait for each other.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if there is no such file that is healthy; [`Error::Io`].
+    pub fn read_segment(&self, file: FileFingerprint, offset: u64, most: usize) -> Result<Vec<u8>> {
+        let catalog = self.catalog();
+        let mut same = catalog.segments().filter(|segment| segment.fingerprint() == file).map(|segment| segment.file());
+        let healthy = same.find(|file| match offset {
+            0 => file.verify().inspect_err(|error| file.note_damaged(error)).is_ok(),
+            _ => !file.is_damaged(),
+        });
+        healthy.ok_or_else(|| Error::Invalid("no healthy copy of the file is here".into()))?.read_part(offset, most)
+    }
+
+    /// The tables that are known to have a damaged file.
+    #[must_use]
+    pub fn damaged_tables(&self) -> Vec<Arc<Table>> {
+        let mut tables = self.tables();
+        tables.retain(|table| table.segments().any(|segment| segment.file().is_damaged()));
+        tables
+    }
+
+    /// A manifest with the newest state of one table, for [`Database::replace_table`].
+    ///
+    /// # Errors
+    /// [`Error::NoSuchTable`]; [`Error::InDoubt`] if a prepared transaction changes the table.
+    pub fn table_manifest(&self, name: &str) -> Result<Vec<u8>> {
+        let catalog = self.catalog();
+        let (next_table_id, next_segment_id) = (catalog.next_table_id, catalog.next_segment_id);
+        let tables = [(name.to_lowercase(), Arc::clone(settled(&catalog, name)?))].into();
+        Catalog { tables, next_table_id, next_segment_id, ..Catalog::new(Arc::clone(&self.files)) }.encode(0)
+    }
+
+    /// Replaces the rows of a table of one partition with those of another copy, in one commit. `manifest` and `fetch` call
+    /// [`Database::table_manifest`] and [`Database::read_segment`] there.
+    ///
+    /// Both copies must take part in every transaction, which is prepared on both before it commits on either. So the other copy has
+    /// all commits that were here before the call. If no row is deleted here meanwhile, equal row counts prove equal rows.
+    ///
+    /// # Errors
+    /// A retryable one if the table changed meanwhile; those of the functions; [`Error::Corrupt`], [`Error::Io`].
+    pub fn replace_table<E: From<Error>>(
+        self: &Arc<Self>,
+        name: &str,
+        manifest: impl FnOnce() -> std::result::Result<Vec<u8>, E>,
+        fetch: impl Fn(FileFingerprint) -> std::result::Result<Vec<u8>, E>,
+    ) -> std::result::Result<(), E> {
+        let table = Arc::clone(settled(&self.catalog(), name)?);
+        let (other, _) = Catalog::decode(&manifest()?, &self.files).map_err(|what| corrupt(self.root(), &what))?;
+        let other = other.named(name)?;
+        let changed = || Error::Conflict(format!("table '{name}' was changed"));
+        let shape = |table: &Table| (table.rows(), table.def.version(), table.def.column_numbers().to_vec());
+        let is_same = shape(&table) == shape(other) && table.def.columns == other.def.columns;
+        let ([ours], [theirs], true) = (&table.partitions[..], &other.partitions[..], is_same) else {
+            return Err(changed().into());
+        };
+        let mut segments = Vec::new();
+        for stored in &theirs.segments {
+            segments.push(self.import_segment(&table, stored, &fetch(stored.segment.fingerprint())?)?);
+        }
+        if theirs.memory.rows() > 0 {
+            let (written, _) = self.write_segments(&table, 0, &theirs.memory.live(u64::MAX)?.0)?;
+            segments.extend(written.iter().map(|segment| SegmentEntry::of(segment, RoaringBitmap::new())));
+        }
+        self.commit(|head| {
+            let now = settled(&head.catalog, name)?;
+            if now.id != table.id || now.def != table.def || !has_only_grown(ours, &now.partitions[0]) {
+                return Err(changed());
+            }
+            let removed = table.segments().map(|segment| segment.id()).collect();
+            Ok((vec![Change::Rewrite { table: table.id, partition: 0, through: ours.memory.next(), removed, segments }], ()))
+        })?;
+        for segment in table.segments() {
+            segment.set_delete_on_drop(true);
+            segment.file().note_repaired();
+        }
+        Ok(())
+    }
+
+    /// Stores and verifies a segment of another copy under a new ID.
+    fn import_segment(&self, table: &Table, stored: &Stored, bytes: &[u8]) -> Result<SegmentEntry> {
+        let deleted = stored.deleted.as_deref().cloned().unwrap_or_default();
+        let (id, _) = self.new_segment(table.id, 0)?;
+        let entry = SegmentEntry { id, segment: None, ..SegmentEntry::of(&stored.segment, deleted) };
+        let segment = self.files.stored(&table.def, table.id, 0, &entry).segment;
+        // The commit clears this.
+        segment.set_delete_on_drop(true);
+        segment.file().store(bytes)?;
+        Ok(SegmentEntry { segment: Some(segment), ..entry })
+    }
+}
+
+/// A table that no prepared transaction changes.
+fn settled<'a>(catalog: &'a Catalog, name: &str) -> Result<&'a Arc<Table>> {
+    let table = catalog.named(name)?;
+    if catalog.is_prepared(table.id, 0) {
+        return Err(Error::InDoubt(format!("a transaction on table '{name}' is about to commit")));
+    }
+    Ok(table)
+}
+
+/// Whether no row was deleted or moved.
+fn has_only_grown(before: &Partition, now: &Partition) -> bool {
+    let state = |stored: &Stored| (stored.segment.id(), stored.deleted_rows());
+    let Some((kept, added)) = now.segments.split_at_checked(before.segments.len()) else { return false };
+    kept.iter().map(state).eq(before.segments.iter().map(state))
+        && added.iter().all(|stored| stored.deleted.is_none())
+        && (before.memory.first(), before.memory.deleted()) == (now.memory.first(), now.memory.deleted())
+}

@@ -1,0 +1,107 @@
+//! An open segment file, and the detection of changes under its mapping.
+//!
+//! A column is verified on first use. After that, a reader compares the file's [`FileStamp`], and verifies the mapping again if it
+//! differs. Readers borrow columns without a lock, so a repair does not replace an [`Opened`] but appends a successor.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{LazyLock, OnceLock};
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use super::file::SegmentFile;
+use super::footer::{ColumnFooter, decode_footer};
+use super::{Column, FileFingerprint};
+use crate::Result;
+use crate::disk::{Disk, FileBytes, FileStamp};
+use crate::error::corrupt;
+
+/// Monotonic time in nanoseconds, never 0.
+pub(crate) fn ticks() -> u64 {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed().as_nanos() as u64 + 1
+}
+
+pub(super) struct Opened {
+    pub file: SegmentFile,
+    pub rows: u64,
+    pub footers: Vec<ColumnFooter>,
+    pub columns: Vec<OnceLock<Column>>,
+    /// The columns whose mapped bytes no longer match their checksums.
+    changed: Vec<AtomicBool>,
+    /// The stamp for which `changed` is valid. Locked while the mapping is verified.
+    stamp: Mutex<Option<FileStamp>>,
+    /// When the stamp was last compared, in [`ticks`].
+    compared: AtomicU64,
+    /// Scans that began at or before this time may have read changed bytes.
+    tainted: AtomicU64,
+    pub successor: OnceLock<Box<Opened>>,
+}
+
+impl Opened {
+    /// Verifies the ends and the footer of a file. `stamp` was taken before the file was mapped.
+    pub fn new(path: &Path, bytes: FileBytes, expected: FileFingerprint, stamp: Option<FileStamp>) -> Result<Opened> {
+        let file = SegmentFile::open(path, bytes, expected)?;
+        let (rows, footers) = decode_footer(file.footer()).map_err(|what| corrupt(path, &what))?;
+        let (columns, changed) = footers.iter().map(|_| (OnceLock::new(), AtomicBool::new(false))).unzip();
+        let (compared, tainted, successor) = Default::default();
+        Ok(Opened { file, rows, footers, columns, changed, stamp: Mutex::new(stamp), compared, tainted, successor })
+    }
+
+    /// Verifies every byte of the file.
+    pub fn verify(&self, path: &Path) -> Result<()> {
+        let verified = self.file.verify(self.footers.iter().map(ColumnFooter::blobs));
+        // A read error explains the mismatch.
+        self.file.check_since(path, 0)?;
+        verified.map_err(|what| corrupt(path, &what))
+    }
+
+    /// Whether all columns can be opened: correct checksums do not prove that.
+    pub fn is_usable(&self) -> bool {
+        self.footers.iter().all(|footer| Column::open(&self.file, footer, self.rows as usize).is_ok())
+    }
+
+    pub fn is_changed(&self, column: usize) -> bool {
+        self.changed.get(column).is_some_and(|changed| changed.load(Ordering::SeqCst))
+    }
+
+    pub fn compared(&self) -> u64 {
+        self.compared.load(Ordering::Acquire)
+    }
+
+    /// Whether a scan that began at this time may have read changed bytes.
+    pub fn taints(&self, began: u64) -> bool {
+        self.tainted.load(Ordering::Acquire) >= began
+    }
+
+    /// Verifies the mapping if the stamp of the file differs. A file that was only touched, replaced or unlinked passes.
+    pub fn compare_stamp(&self, disk: &dyn Disk, path: &Path) {
+        let (now, stamp) = (ticks(), disk.stamp(path));
+        let mut known = self.stamp.lock();
+        if *known != stamp {
+            self.find_changes();
+            *known = stamp;
+        }
+        self.compared.fetch_max(now, Ordering::AcqRel);
+    }
+
+    /// Verifies the mapping, whatever the stamp of the file is.
+    pub fn verify_mapping(&self) {
+        if self.file.is_mapped() {
+            let _verifying = self.stamp.lock();
+            self.find_changes();
+        }
+    }
+
+    fn find_changes(&self) {
+        for (at, footer) in self.footers.iter().enumerate().filter(|(at, _)| !self.is_changed(*at)) {
+            if footer.blobs().into_iter().any(|blob| blob.length > 0 && self.file.blob(blob, "").is_err()) {
+                self.changed[at].store(true, Ordering::SeqCst);
+                if self.columns[at].get().is_some() {
+                    self.tainted.fetch_max(self.compared(), Ordering::AcqRel);
+                }
+            }
+        }
+    }
+}
