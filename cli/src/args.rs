@@ -27,7 +27,7 @@ pub use backups::BackupsCommand;
 pub use certificates::CertificatesArgs;
 pub use load::{FileArgs, LoadArgs};
 #[cfg(feature = "cluster")]
-pub use nodes::{AdminArgs, ClusterCommand, CoordinatorArgs, LeafArgs, LogFormat, LogLevel, NodeArgs};
+pub use nodes::{AdminArgs, ClusterCommand, CoordinatorArgs, LeafArgs, LogFormat, LogLevel, NodeArgs, ScrubArgs};
 #[cfg(feature = "cluster")]
 pub use serve::ServeArgs;
 

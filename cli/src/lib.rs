@@ -28,6 +28,8 @@ pub mod output;
 mod progress;
 #[cfg(feature = "cluster")]
 mod samples;
+#[cfg(feature = "cluster")]
+mod scrubbing;
 mod shell;
 mod statements;
 

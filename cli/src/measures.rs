@@ -2,12 +2,15 @@
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
-pub(crate) const COUNTERS: [(&str, &str); 7] = [
+pub(crate) const COUNTERS: [(&str, &str); 10] = [
     ("stoa_statements_total", "Client statements finished on this coordinator, by outcome."),
     ("stoa_read_restarts_total", "Queries that restarted with a later snapshot because a leaf had a newer commit."),
     ("stoa_lookups_total", "Point queries that this leaf answered directly, without query fragments."),
     ("stoa_fragments_total", "Query fragments finished on this leaf, by outcome."),
     ("stoa_sent_bytes_total", "Bytes of row data sent by query fragments on this leaf."),
+    ("stoa_file_errors_total", "Segment files that were found to be damaged or unreadable."),
+    ("stoa_repaired_files_total", "Segment files that were repaired from another copy."),
+    ("stoa_scrubbed_bytes_total", "Bytes of segment files verified by the scrubber."),
     ("stoa_connections_total", "Connections accepted by this node."),
     ("stoa_connections_refused_total", "Connections refused or closed because of a connection limit."),
 ];
@@ -17,7 +20,7 @@ pub(crate) const HISTOGRAMS: [(&str, &str); 2] = [
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];
 
-pub(crate) const GAUGES: [(&str, &str); 28] = [
+pub(crate) const GAUGES: [(&str, &str); 29] = [
     ("stoa_build_info", "Always 1; the label holds the Stoa version."),
     ("stoa_queries_running", "Queries running on this node."),
     ("stoa_queries_waiting", "Queries queued on this node."),
@@ -44,6 +47,7 @@ pub(crate) const GAUGES: [(&str, &str); 28] = [
     ("stoa_replica_lag_records", "Maximum replication lag per database, in log records."),
     ("stoa_leaf_silence_seconds", "Time since a coordinator last contacted this leaf."),
     ("stoa_leaf_partitions", "Partition copies (masters and replicas) on this leaf."),
+    ("stoa_damaged_files", "Segment files that are damaged or unreadable and not yet repaired."),
     ("stoa_leaf_bytes", "Size of the table data on this leaf."),
     ("process_start_time_seconds", "Process start time, in seconds since the Unix epoch."),
 ];

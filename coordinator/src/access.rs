@@ -163,6 +163,7 @@ impl AuthContext<'_> {
             }
             Statement::RenameTables(pairs) => self.check_renames(pairs),
             Statement::DropTemporaryTable { .. } => Ok(()),
+            Statement::CheckTable { tables } => tables.iter().try_for_each(|table| self.check_table(Privilege::Select, table)),
             Statement::Optimize { table, .. } => self.check_table(Privilege::Alter, table),
             Statement::Begin { .. } | Statement::Commit | Statement::Rollback | Statement::Savepoint(_) => Ok(()),
             Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),

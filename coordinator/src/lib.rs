@@ -17,6 +17,7 @@ mod processes;
 mod service;
 mod statements;
 mod supervision;
+mod verification;
 
 pub use admin::ClusterAdmin;
 pub use cluster::Cluster;

@@ -22,6 +22,7 @@ use stoa_rpc::replication::{Orders, Report};
 use crate::admin::ClusterAdmin;
 use crate::admin::fencing::{Monitor, SAMPLE_PERIOD, watch_clocks};
 use crate::cluster::Shared;
+use crate::verification::{DropChecks, repair_peers};
 
 /// How often a leaf is asked.
 const BEAT: Duration = Duration::from_millis(200);
@@ -43,6 +44,7 @@ pub struct Supervision {
     /// Copies that jobs bring up to date, and since when.
     copying: Mutex<BTreeMap<Place, Instant>>,
     pub(crate) monitor: Monitor,
+    pub(crate) drop_checks: DropChecks,
 }
 
 /// Database, partition and leaf of a copy.
@@ -91,6 +93,7 @@ impl Supervision {
             version: catalog.version,
             processed,
             copies,
+            repair_peers: repair_peers(&catalog, leaf),
             catalog: keep.unwrap_or_default(),
             ..Orders::default()
         })
@@ -458,13 +461,16 @@ impl Watch {
             let in_sync = |ordinal: u32, leaf: NodeId| in_sync(&catalog, &reports, name, ordinal, leaf);
             let mut moves = moves(&catalog, name, &steps, &in_sync);
             let reported = |ordinal: u32| database.partitions[ordinal as usize].copies.master == Some(master);
-            moves.changes.retain(|change| reported(change.partition));
+            let is_safe =
+                |change: &_| self.supervision().drop_checks.allow(&self.shared.leaves, &catalog, change, &moves.dropped);
+            moves.changes.retain(|change| reported(change.partition) && is_safe(change));
+            moves.dropped.retain(|(ordinal, _)| moves.changes.iter().any(|change| change.partition == *ordinal));
             if moves.changes.is_empty() {
                 continue;
             }
             admin.decide(&Command::SetPartitions(moves.changes.clone()))?;
             decisions::of_changes(&catalog, &moves.changes).iter().for_each(log);
-            for (ordinal, leaf) in moves.dropped.into_iter().filter(|(ordinal, _)| reported(*ordinal)) {
+            for (ordinal, leaf) in moves.dropped {
                 self.drop_copy(&catalog, name, ordinal, leaf);
             }
         }

@@ -20,6 +20,8 @@ pub struct Orders {
     pub processed: (u64, u64),
     /// Every copy that the leaf is to have.
     pub copies: Vec<CopyOrder>,
+    /// The other online leaves, from which damaged files are repaired; empty if this one is not online.
+    pub repair_peers: Vec<String>,
     /// A version that the leaf reported as its own and that no catalog has had; 0: none.
     pub supersedes: u64,
     /// The coordinator's logical clock; 0: not sent, and neither are `peers` and `fault`.
@@ -72,6 +74,8 @@ pub struct Report {
     pub version: u64,
     /// Its copies.
     pub copies: Vec<CopyReport>,
+    /// Warnings about damaged and recently repaired files.
+    pub damage: Vec<String>,
     /// Free bytes of the disk that its data is on; `None`: not known.
     pub free: Option<u64>,
     /// Bytes a second at which it makes new copies on other leaves; 0: not known.

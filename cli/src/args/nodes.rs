@@ -75,6 +75,17 @@ pub struct NodeArgs {
     pub insecure_metrics: bool,
 }
 
+/// Background verification of segment files.
+#[derive(Debug, Args)]
+pub struct ScrubArgs {
+    /// Rate limit for verifying segment files in the background, in bytes per second; 0 disables scrubbing
+    #[arg(long, value_name = "BYTES", env = "STOA_SCRUB_RATE", default_value = "16MiB", value_parser = parse_bytes)]
+    pub scrub_rate: usize,
+    /// Time after which the scrubber verifies an unchanged file again, in seconds
+    #[arg(long, value_name = "SECONDS", env = "STOA_SCRUB_INTERVAL", default_value_t = 86400)]
+    pub scrub_interval: u32,
+}
+
 /// `stoa leaf`.
 #[derive(Debug, Args)]
 pub struct LeafArgs {
@@ -87,6 +98,9 @@ pub struct LeafArgs {
     /// Rate limit for copying partitions to other leaves, in bytes per second, e.g. 100MiB [default: unlimited]
     #[arg(long, value_name = "BYTES", env = "STOA_COPY_RATE", value_parser = parse_bytes)]
     pub copy_rate: Option<usize>,
+    /// Options of the scrubber.
+    #[command(flatten)]
+    pub scrub: ScrubArgs,
     /// Directory that file queries may read, under the same path as on the coordinators; can be repeated
     #[arg(long, value_name = "DIR", env = "STOA_FILES", value_delimiter = ',')]
     pub files: Vec<PathBuf>,

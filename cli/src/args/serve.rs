@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::BoolishValueParser;
 
-use super::EngineArgs;
+use super::{EngineArgs, ScrubArgs};
 
 /// `stoa serve`.
 #[derive(Debug, Args)]
@@ -28,6 +28,9 @@ pub struct ServeArgs {
     /// Maximum number of connections
     #[arg(long, value_name = "N", env = "STOA_CONNECTIONS", default_value_t = 1024)]
     pub connections: usize,
+    /// Options of the scrubber.
+    #[command(flatten)]
+    pub scrub: ScrubArgs,
     /// Grace period at shutdown before running statements are cancelled, in seconds
     #[arg(long, value_name = "SECONDS", env = "STOA_SHUTDOWN_TIMEOUT", default_value_t = 10.0, value_parser = super::nodes::parse_seconds)]
     pub shutdown_timeout: f64,

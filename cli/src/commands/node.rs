@@ -20,7 +20,7 @@ use crate::engine::Setup as EngineSetup;
 use crate::hangup::renew_certificates;
 use crate::machine::Machine;
 use crate::operations::{Pages, Watched, log, recorder, signals, wind_down};
-use crate::{Error, Result};
+use crate::{Error, Result, scrubbing};
 
 /// How long a heartbeat may take; a leaf that misses one is asked again.
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -33,13 +33,19 @@ impl Watched for Leaf {
     fn health(&self) -> std::result::Result<Vec<String>, String> {
         let silent = self.silence().filter(|silent| *silent >= CUT_OFF);
         let what = |silent: Duration| format!("no coordinator has contacted this leaf for {} s", silent.as_secs());
-        Ok(silent.map(what).into_iter().chain(self.fault().map(|fault| format!("this leaf has a fault: {fault}"))).collect())
+        Ok(silent
+            .map(what)
+            .into_iter()
+            .chain(self.integrity().warnings())
+            .chain(self.fault().map(|fault| format!("this leaf has a fault: {fault}")))
+            .collect())
     }
 
     fn record(&self) {
         if let Some(silent) = self.silence() {
             metrics::gauge!("stoa_leaf_silence_seconds").set(silent.as_secs_f64());
         }
+        scrubbing::record(self.integrity());
         let databases = self.status().unwrap_or_default();
         let partitions: usize = databases.iter().map(|database| database.ordinals.len()).sum();
         metrics::gauge!("stoa_leaf_partitions").set(partitions as f64);
@@ -130,6 +136,7 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     let peers = LeafPool::new(Io::start("stoa-peers")?, security.clone()).with_silence(args.node.leaf_silence());
     let copies = LeafPool::new(Io::start("stoa-copies")?, security.clone()).with_silence(args.node.leaf_silence());
     let leaf = Arc::new(Leaf::open(&args.node.data, setup, peers, copies)?);
+    let _scrubbed = scrubbing::start(&args.scrub, leaf.clone(), leaf.integrity())?;
     let admission = leaf.admission().clone();
     args.node.limit_temporary(admission.memory());
     let listener = serve_leaf(&io, &args.node.listen, &security, args.node.limits(), leaf.clone())?;

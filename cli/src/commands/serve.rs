@@ -14,7 +14,7 @@ use crate::hangup::renew_certificates;
 use crate::machine::Machine;
 use crate::operations::{recorder, signals, wind_down};
 use crate::samples::{self, ServedDirectory};
-use crate::{Error, Result};
+use crate::{Error, Result, scrubbing};
 
 /// Runs the command.
 ///
@@ -34,6 +34,8 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     let (machine, store) = (Machine::watch(engine.directory())?, engine.store().clone());
     let measured = Arc::new(ServedDirectory { handle, machine, store });
     samples::take(&measured)?;
+    let database = engine.store().database();
+    let _scrubbed = scrubbing::start(&args.scrub, Arc::new(database.clone()), &database.options().integrity)?;
     let (io, connections) = (Io::start("stoa-io")?, Arc::new(Connections::default()));
     let password = &args.engine.password;
     let backend = Arc::new(Directory::new(engine.store().clone(), password).with_files_below(&args.files));

@@ -64,6 +64,7 @@ mod python_client;
 mod rebalance;
 mod recover;
 mod reference;
+mod repair;
 mod restart;
 mod s3;
 mod serve;

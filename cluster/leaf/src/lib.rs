@@ -31,6 +31,7 @@ mod partition;
 mod query;
 mod read_clock;
 mod received;
+mod repair;
 mod replication;
 mod routes;
 mod runner;
@@ -46,14 +47,14 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use stoa_columnstore::{Clock, Options, lock_file};
+use stoa_columnstore::{Clock, Integrity, Options, lock_file};
 use stoa_exec::{Admission, AdmissionLimits, Settings};
 use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::leaf::{
     Change, DatabaseStatus, Delivery, Freshness, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, MergeStatus,
-    OptimizeHow, QuerySetup, StorageRequest, TransactionSetup,
+    OptimizeHow, QuerySetup, SegmentFindings, SegmentRequest, StorageRequest, TransactionSetup,
 };
 use stoa_rpc::replication::{FedCopy, Holdings, NodeInfo, Orders, Position, Report};
 use stoa_rpc::{Failure, FailureKind, LeafPool, PeerPool, Result};
@@ -100,6 +101,8 @@ pub struct Leaf {
     runner: Arc<Runner>,
     /// Leads to the other copies of partitions.
     sender: Arc<ReplicaSender>,
+    repair: Arc<repair::Peers>,
+    integrity: Integrity,
     /// Another one after every start.
     incarnation: u64,
     heard: Mutex<Heard>,
@@ -137,13 +140,28 @@ impl Leaf {
         peers.set_directory(identity.clone());
         copies.set_directory(identity.clone());
         let clock = ReadClock::new(setup.storage.clock.get_or_insert_with(|| Arc::new(Clock::steady())).clone());
+        let sender = Arc::new(ReplicaSender { peers: copies, pace: Pace::new(setup.copy_rate) });
+        let repair = repair::Peers::new(directory.join("databases"), sender.clone());
+        let integrity = Integrity::with_source(repair.clone());
+        setup.storage.integrity = integrity.clone();
         let databases = Databases::open(&directory.join("databases"), &setup.storage)?;
         let kept = CatalogBackup::open(directory, setup.storage.fsync);
-        let sender = Arc::new(ReplicaSender { peers: copies, pace: Pace::new(setup.copy_rate) });
         let runner = Arc::new(Runner::new(directory, setup, peers)?);
         // Later than that of any process that had the directory before.
         let incarnation = now().max(1);
-        Ok(Leaf { identity, databases, runner, sender, incarnation, heard: Mutex::default(), clock, kept, _lock: lock })
+        Ok(Leaf {
+            identity,
+            databases,
+            runner,
+            sender,
+            repair,
+            integrity,
+            incarnation,
+            heard: Mutex::default(),
+            clock,
+            kept,
+            _lock: lock,
+        })
     }
 
     /// Tells the leaf where it listens. If the address is new, the leaf announces it to the coordinators that it remembers.
@@ -294,6 +312,18 @@ impl LeafService for Leaf {
         listing::metrics(names)
     }
 
+    fn read_segment(&self, request: SegmentRequest) -> Result<Vec<u8>> {
+        self.serve_segment(&request)
+    }
+
+    fn reference_manifest(&self, database: &str, table: &str) -> Result<Vec<u8>> {
+        self.serve_reference_manifest(database, table)
+    }
+
+    fn check_segments(&self, database: &str, ordinal: u32, table: Option<&str>, first: u64) -> Result<SegmentFindings> {
+        self.check_copy(database, ordinal, table, first)
+    }
+
     fn has_files(&self, share: &[u8]) -> Result<bool> {
         Ok(stoa_files::read_share(share, self.runner.files()).is_ok())
     }
@@ -315,6 +345,7 @@ impl LeafService for Leaf {
         if orders.version >= heard.version.max(1) || supersedes {
             let (incarnation, sequence) = orders.processed;
             let processed = if incarnation == self.incarnation { sequence } else { 0 };
+            self.repair.follow(orders);
             self.databases.order(orders, processed, &self.sender);
             heard.version = orders.version;
             if orders.timestamp > 0 {
@@ -327,7 +358,7 @@ impl LeafService for Leaf {
         }
         heard.at = Some(Instant::now());
         heard.sequence += 1;
-        let copies = self.databases.report(heard.sequence);
+        let (copies, damage) = (self.with_read_failures(self.databases.report(heard.sequence)), self.integrity.warnings());
         let (free, rate, kept) = (self.databases.free(), self.sender.pace.rate(), self.kept.version());
         let (incarnation, sequence, version, time) = (self.incarnation, heard.sequence, heard.version, now());
         let (reference_changed, oldest, queries) = (heard.reference_changed.max(1), self.runner.oldest(), self.runner.running());
@@ -339,6 +370,7 @@ impl LeafService for Leaf {
             sequence,
             version,
             copies,
+            damage,
             free,
             rate,
             kept,

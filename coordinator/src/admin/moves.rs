@@ -111,6 +111,10 @@ impl ClusterAdmin {
                 // It was done, and a replica has fallen behind since, as that of a new master does for a short time.
                 self.decide(&Command::SetJob { database: name.to_owned(), job: Some(job) })?;
             }
+            if let Some(obstacle) = self.supervision.drop_checks.obstacle(name, &self.supervision.reports()) {
+                self.decide(&Command::SetJob { database: name.to_owned(), job: None })?;
+                return Err(Error::Invalid(obstacle));
+            }
             if cancel.check().is_err() {
                 let how = format!("monitor it with SHOW REBALANCE STATUS ON {name}, or stop it with CANCEL REBALANCE ON {name}");
                 return Err(Error::Invalid(format!("the operation continues in the background: {how}")));
@@ -144,6 +148,7 @@ impl ClusterAdmin {
                     })?;
                 }
             }
+            crate::verification::check_removal(&self.leaves, &self.catalog(), (id, address), cancel)?;
         }
         let _changing = self.changing.lock();
         let before = self.catalog();

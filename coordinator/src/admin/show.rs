@@ -50,7 +50,8 @@ fn details(leaf: &Leaf, reply: &stoa_rpc::Result<Probe<Report>>, kept_out: &BTre
     let failed = reply.answer.copies.iter().find(|copy| !copy.failure.is_empty());
     let failed =
         failed.map(|copy| format!("the copy of partition {} of '{}' is failing: {}", copy.ordinal, copy.database, copy.failure));
-    let all: Vec<String> = reply.answer.free.and_then(room).into_iter().chain(failed).chain(apart).collect();
+    let all: Vec<String> =
+        reply.answer.free.and_then(room).into_iter().chain(failed).chain(reply.answer.damage.clone()).chain(apart).collect();
     all.join("; ")
 }
 

@@ -7,7 +7,7 @@ use stoa_catalog::{Command, Definition, Privilege, Scope};
 use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
 use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, Result,
-    RetryLimit, Rows, Sequences, Store, Transaction, existing, writable,
+    RetryLimit, Rows, Sequences, Store, TableCheck, Transaction, existing, writable,
 };
 use stoa_exec::{
     CancelToken, FoundResult, Profile, Progress, QueryResult, ResultSink, SmallQuery, Tables, TemporarySpace, stream_query,
@@ -299,6 +299,13 @@ impl Store for Cluster {
         })?;
         self.shared.summaries.forget(&self.database);
         Ok(())
+    }
+
+    fn check_table(&self, table: &str, cancel: &CancelToken) -> Result<TableCheck> {
+        if let Some((other, table)) = self.elsewhere(table) {
+            return other.check_table(table, cancel);
+        }
+        crate::verification::check_table(&self.shared, &self.database, &*existing(self, table)?, cancel)
     }
 
     fn optimize(&self, table: &str, how: Optimize) -> Result<()> {

@@ -30,6 +30,8 @@ pub(super) enum Subject {
     Replicas(String),
     /// Copies of a database on a leaf cannot do what they are to.
     Copies(NodeId, String),
+    /// A leaf has damaged files, or has just repaired one.
+    Damage(NodeId),
     /// A leaf has little room.
     Disk(NodeId),
     /// A node's clock is apart from the one here.
@@ -137,6 +139,9 @@ fn of_leaves(catalog: &Catalog, standing: &Standing, add: &mut dyn FnMut(Subject
         of_clock(*id, &node_name, reply.ahead, add);
         if let Some(what) = reply.answer.free.and_then(room) {
             add(Subject::Disk(*id), format!("{node_name}: {what}"));
+        }
+        if !reply.answer.damage.is_empty() {
+            add(Subject::Damage(*id), format!("{node_name}: {}", reply.answer.damage.join("; ")));
         }
         let mut failed: BTreeMap<&String, (Vec<u32>, &String)> = BTreeMap::new();
         for copy in reply.answer.copies.iter().filter(|copy| !copy.failure.is_empty()) {

@@ -32,6 +32,8 @@ const CHARTS = [
   ["Rows between nodes, a second", rates("stoa_sent_bytes_total"), bytes, true],
   ["Log records that replicas lack", values("stoa_replica_lag_records"), brief, true],
   ["Free disk", values("stoa_disk_free_bytes"), bytes],
+  ["Damaged files", values("stoa_damaged_files"), brief],
+  ["Repaired files", values("stoa_repaired_files_total"), brief, true],
 ];
 
 export function metrics(main, { user }) {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_admin::AdminCommand;
 use stoa_columnstore::{
-    AlterTable, Database, MergeStatus, Options, RowNames, Savepoint, SchemaChange, Snapshot, StorageListing, StorageRequest,
-    Table, TableDef, TableWriter,
+    AlterTable, CheckedSegments, Database, MergeStatus, Options, RowNames, Savepoint, SchemaChange, Snapshot, StorageListing,
+    StorageRequest, Table, TableDef, TableWriter,
 };
 use stoa_exec::{
     Answer, CancelToken, ExternalTable, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink,
@@ -20,7 +20,9 @@ use stoa_sql::Optimize;
 use crate::databases::{self, Names};
 use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
 use crate::session::{PlanBasis, Plans, Sequences, repair_interrupted_ddl};
-use crate::{Error, FileTables, History, NodeRows, Outcome, Result, Rows, Store, Transaction, admin, information_schema};
+use crate::{
+    Error, FileTables, History, NodeRows, Outcome, Result, Rows, Store, TableCheck, Transaction, admin, information_schema,
+};
 
 /// One data directory, and the threads and the memory that queries over it may use.
 #[derive(Clone)]
@@ -297,6 +299,12 @@ impl Store for Embedded {
 
     fn truncate(&self, table: &str, _: &CancelToken) -> Result<()> {
         Ok(self.database.truncate_table(&self.names.kept(table))?)
+    }
+
+    fn check_table(&self, table: &str, cancel: &CancelToken) -> Result<TableCheck> {
+        crate::existing(self, table)?;
+        let check = |first| cancel.check().map(|()| self.database.check_segments(Some(&self.names.kept(table)), first));
+        Ok(TableCheck { errors: CheckedSegments::collect(check)?.damaged, ..TableCheck::default() })
     }
 
     fn optimize(&self, table: &str, how: Optimize) -> Result<()> {

@@ -53,4 +53,4 @@ pub use session::{
     Session, check_modifiable, definition, is_sequence, is_temporary, sql_type_name, text_table,
 };
 pub use stoa_error::count;
-pub use store::{NodeRows, Rows, Store, Transaction, existing};
+pub use store::{NodeRows, Rows, Store, TableCheck, Transaction, existing};

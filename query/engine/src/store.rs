@@ -256,6 +256,14 @@ pub trait Store: Send + Sync {
     /// If there is no such table, or it cannot be written.
     fn optimize(&self, table: &str, how: Optimize) -> Result<()>;
 
+    /// Verifies the files of all copies of a table, and repairs those that have a healthy copy.
+    ///
+    /// # Errors
+    /// If there is no such table, or the statement is cancelled. Damage is not an error.
+    fn check_table(&self, _table: &str, _cancel: &CancelToken) -> Result<TableCheck> {
+        Ok(TableCheck { incomplete: true, ..TableCheck::default() })
+    }
+
     /// How each partition of each table stands.
     ///
     /// # Errors
@@ -282,6 +290,17 @@ pub trait Store: Send + Sync {
     fn insert_rows(&self) -> usize {
         1 << 16
     }
+}
+
+/// The findings of [`Store::check_table`].
+#[derive(Clone, Debug, Default)]
+pub struct TableCheck {
+    /// Files that were repaired, and copies that could not be checked.
+    pub warnings: Vec<String>,
+    /// Files that remain damaged.
+    pub errors: Vec<String>,
+    /// No copy of some partition could be checked.
+    pub incomplete: bool,
 }
 
 /// Rows that a node has for a table of `information_schema`, in columns with the names that these have there.

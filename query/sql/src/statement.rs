@@ -119,6 +119,11 @@ pub enum Statement {
         /// What is done to it.
         how: Optimize,
     },
+    /// `CHECK TABLE`.
+    CheckTable {
+        /// The tables.
+        tables: Vec<String>,
+    },
     /// `BEGIN`, `START TRANSACTION`.
     Begin {
         /// `READ ONLY`: it refuses changes.
@@ -218,7 +223,7 @@ impl Statement {
             }
             Statement::CreateView { name, .. } | Statement::CreateTemporaryView { name, .. } => vec![name],
             Statement::Describe { name } => vec![name],
-            Statement::DropTemporaryTable { names, .. } => names.iter_mut().collect(),
+            Statement::DropTemporaryTable { names, .. } | Statement::CheckTable { tables: names } => names.iter_mut().collect(),
             Statement::RenameTables(pairs) => pairs.iter_mut().flat_map(|(from, to)| [from, to]).collect(),
             Statement::CreateSequence(sequence) => vec![&mut sequence.name],
             Statement::Insert(Insert { table, .. })
@@ -288,6 +293,7 @@ impl Statement {
             | Statement::Commit
             | Statement::Rollback
             | Statement::Savepoint(_)
+            | Statement::CheckTable { .. }
             | Statement::ShowMergeStatus { .. }
             | Statement::ShowTables
             | Statement::Show(_)

@@ -1,14 +1,11 @@
 //! A master feeds the other copies of its partition: a thread for each.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read;
-use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use stoa_columnstore::{Database, LogRecord, Replication};
+use stoa_columnstore::{Database, LogRecord, Replication, SegmentFile};
 use stoa_rpc::replication::{FedCopy, FedReport, MANIFEST, Position, Record};
 use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
 
@@ -264,7 +261,7 @@ impl Session<'_> {
         let pace = |bytes: u64| if paced { self.pace(bytes) } else { Ok(()) };
         for record in records {
             for file in record.files() {
-                self.send_file(copy, &file.name, &file.path, piece, &mut |bytes| pace(bytes))?;
+                self.send_file(copy, &file, piece, &mut |bytes| pace(bytes))?;
             }
             let (lsn, term) = (record.lsn, record.term);
             let parts = record.body.len().div_ceil(piece).max(1);
@@ -311,7 +308,7 @@ impl Session<'_> {
         copy.begin_copy()?;
         let mut done = 0;
         for file in &files {
-            self.send_file(copy, &file.name, &file.path, pace.piece(), &mut |bytes| {
+            self.send_file(copy, file, pace.piece(), &mut |bytes| {
                 done += bytes;
                 progress(done);
                 self.pace(bytes)
@@ -329,25 +326,20 @@ impl Session<'_> {
         Ok(copy.finish_copy()?.lsn)
     }
 
-    /// Sends a file in pieces. `sent` is called after each, and its error ends the copy.
+    /// Verifies a file and sends it in pieces. `sent` is called after each, and its error ends the copy.
     fn send_file(
         &self,
         copy: &dyn FedCopy,
-        name: &str,
-        path: &Path,
+        file: &SegmentFile,
         piece: usize,
         sent: &mut dyn FnMut(u64) -> Result<()>,
     ) -> Result<()> {
-        let failed = |e: std::io::Error| Failure::new(FailureKind::Fatal, format!("{}: {e}", path.display()));
-        let mut file = File::open(path).map_err(failed)?;
-        loop {
-            let mut part = Vec::with_capacity(piece);
-            let read = file.by_ref().take(piece as u64).read_to_end(&mut part).map_err(failed)?;
-            copy.file(name, part, read < piece)?;
-            sent(read as u64)?;
-            if read < piece {
-                return Ok(());
-            }
+        let verified = file.open()?;
+        let mut parts = verified.bytes().chunks(piece).peekable();
+        while let Some(part) = parts.next() {
+            copy.file(&file.name, part.to_vec(), parts.peek().is_none())?;
+            sent(part.len() as u64)?;
         }
+        Ok(())
     }
 }

@@ -12,6 +12,7 @@ use super::messages::{
     read_decision, read_entered, read_loading, read_merge_status, read_statistics, read_status, write_change, write_resolution,
     write_storage_request,
 };
+use super::repair::{SegmentFindings, SegmentRequest, call_failed, read_findings, read_part};
 use super::{
     Acknowledgement, Beginning, Change, DatabaseStatus, Delivery, FragmentRequest, Freshness, InDoubt, LeafQuery, LeafService,
     LeafTransaction, Load, MergeStatus, OptimizeHow, QuerySetup, SmallOutput, StorageRequest, TransactionSetup,
@@ -402,6 +403,43 @@ impl LeafService for RemoteLeaf {
             let mut request = leaf.metrics_request();
             request.get().set_names(&names[..])?;
             read_listing(request.send().promise.await.map_err(newer_call)?.get()?.get_result()?)
+        })
+    }
+
+    fn read_segment(&self, wanted: SegmentRequest) -> Result<Vec<u8>> {
+        let liveness = self.liveness();
+        self.open.remote.call(LONG, move |leaf| async move {
+            let mut request = leaf.read_segment_request();
+            request.get().set_database(&wanted.database);
+            request.get().set_ordinal(wanted.ordinal);
+            request.get().set_length(wanted.length);
+            request.get().set_checksum(wanted.checksum);
+            request.get().set_offset(wanted.offset);
+            let read = async { read_part(request.send().promise.await.map_err(call_failed)?.get()?.get_result()?) };
+            liveness(leaf).while_answering("it sends a file", read).await
+        })
+    }
+
+    fn reference_manifest(&self, database: &str, table: &str) -> Result<Vec<u8>> {
+        let (database, table) = (database.to_owned(), table.to_owned());
+        self.open.remote.call(self.silence, move |leaf| async move {
+            let mut request = leaf.reference_manifest_request();
+            request.get().set_database(&database);
+            request.get().set_table(&table);
+            read_part(request.send().promise.await.map_err(call_failed)?.get()?.get_result()?)
+        })
+    }
+
+    fn check_segments(&self, database: &str, ordinal: u32, table: Option<&str>, first: u64) -> Result<SegmentFindings> {
+        let (database, table, liveness) = (database.to_owned(), table.unwrap_or_default().to_owned(), self.liveness());
+        self.open.remote.call(LONG, move |leaf| async move {
+            let mut request = leaf.check_segments_request();
+            request.get().set_database(&database);
+            request.get().set_ordinal(ordinal);
+            request.get().set_table(&table);
+            request.get().set_first(first);
+            let check = async { read_findings(request.send().promise.await.map_err(call_failed)?.get()?.get_result()?) };
+            liveness(leaf).while_answering("it verifies files", check).await
         })
     }
 

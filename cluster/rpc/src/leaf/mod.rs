@@ -3,6 +3,7 @@
 pub(crate) mod client;
 mod delivery;
 pub(crate) mod messages;
+mod repair;
 pub(crate) mod server;
 
 use std::sync::Arc;
@@ -16,6 +17,7 @@ pub use crate::query::{
 use crate::replication::{FedCopy, Holdings, NodeInfo, Orders, Position, Report};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
+pub use repair::{SegmentFindings, SegmentRequest};
 pub use stoa_replication::REFERENCE;
 
 /// A leaf.
@@ -172,6 +174,30 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If it does not answer.
     fn metrics(&self, names: &[String]) -> Result<Vec<u8>>;
+
+    /// The next bytes of a segment file, from a copy in any role.
+    ///
+    /// # Errors
+    /// If no healthy file with this fingerprint is here.
+    fn read_segment(&self, _request: SegmentRequest) -> Result<Vec<u8>> {
+        Err(repair::unsupported())
+    }
+
+    /// A manifest with the newest state of a REFERENCE table.
+    ///
+    /// # Errors
+    /// If the table is not here, or may be out of date.
+    fn reference_manifest(&self, _database: &str, _table: &str) -> Result<Vec<u8>> {
+        Err(repair::unsupported())
+    }
+
+    /// Verifies and repairs some segments of one table of a copy, or of all tables, in the order of their IDs from `first` on.
+    ///
+    /// # Errors
+    /// If the copy is not here. Damage is not an error.
+    fn check_segments(&self, _database: &str, _ordinal: u32, _table: Option<&str>, _first: u64) -> Result<SegmentFindings> {
+        Err(repair::unsupported())
+    }
 
     /// Whether all files of a share, a message of `files.capnp`, are here as the caller knows them, below folders whose files the leaf reads.
     ///

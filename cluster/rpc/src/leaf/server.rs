@@ -12,6 +12,7 @@ use super::messages::{
     read_change, read_resolution, read_storage_request, write_decision, write_entered, write_loading, write_merge_status,
     write_received, write_statistics, write_status,
 };
+use super::repair::{SegmentRequest, write_findings, write_part};
 use super::{Delivery, Freshness, LeafService, Load};
 use crate::admission::{Handshake, Role};
 use crate::backup::messages as backup_messages;
@@ -245,6 +246,42 @@ impl leaf::Server for LeafServer {
         let (service, names) = (self.service.clone(), read_texts(params.get()?.get_names()?)?);
         write_listing(blocking(move || service.metrics(&names)).await, results.get().init_result());
         Ok(())
+    }
+
+    async fn read_segment(
+        self: Rc<Self>,
+        params: leaf::ReadSegmentParams,
+        mut results: leaf::ReadSegmentResults,
+    ) -> capnp::Result<()> {
+        let (service, params) = (self.service.clone(), params.get()?);
+        let (database, ordinal, offset) = (params.get_database()?.to_string()?, params.get_ordinal(), params.get_offset());
+        let request = SegmentRequest { database, ordinal, length: params.get_length(), checksum: params.get_checksum(), offset };
+        // Queries wait for it, and may occupy all ordinary threads.
+        write_part(urgent(move || service.read_segment(request)).await, results.get().init_result());
+        Ok(())
+    }
+
+    async fn reference_manifest(
+        self: Rc<Self>,
+        params: leaf::ReferenceManifestParams,
+        mut results: leaf::ReferenceManifestResults,
+    ) -> capnp::Result<()> {
+        let (service, params) = (self.service.clone(), params.get()?);
+        let (database, table) = (params.get_database()?.to_string()?, params.get_table()?.to_string()?);
+        write_part(blocking(move || service.reference_manifest(&database, &table)).await, results.get().init_result());
+        Ok(())
+    }
+
+    async fn check_segments(
+        self: Rc<Self>,
+        params: leaf::CheckSegmentsParams,
+        mut results: leaf::CheckSegmentsResults,
+    ) -> capnp::Result<()> {
+        let (service, params) = (self.service.clone(), params.get()?);
+        let (database, ordinal, first) = (params.get_database()?.to_string()?, params.get_ordinal(), params.get_first());
+        let table = Some(params.get_table()?.to_string()?).filter(|table| !table.is_empty());
+        let findings = blocking(move || service.check_segments(&database, ordinal, table.as_deref(), first)).await;
+        write_findings(findings, results.get().init_result())
     }
 
     async fn has_files(self: Rc<Self>, params: leaf::HasFilesParams, mut results: leaf::HasFilesResults) -> capnp::Result<()> {

@@ -69,6 +69,9 @@ pub(super) fn read_record(from: record::Reader<'_>) -> capnp::Result<Record> {
 
 pub(super) fn write_orders(from: &Orders, mut to: orders::Builder<'_>) -> capnp::Result<()> {
     to.set_version(from.version);
+    if !from.repair_peers.is_empty() {
+        to.set_repair_peers(&from.repair_peers[..])?;
+    }
     to.set_supersedes(from.supersedes);
     if let Some(roster) = &from.roster {
         write_roster(roster, to.reborrow().init_roster())?;
@@ -95,6 +98,7 @@ pub(crate) fn read_orders(from: orders::Reader<'_>) -> capnp::Result<Orders> {
         processed: (from.get_incarnation(), from.get_sequence()),
         timestamp: from.get_timestamp(),
         peers: read_texts(from.get_peers()?)?,
+        repair_peers: read_texts(from.get_repair_peers()?)?,
         fault: from.get_fault()?.to_string()?,
         copies,
         supersedes,
@@ -139,6 +143,10 @@ pub(crate) fn write_heartbeat(outcome: Result<Report>, to: heartbeat::Builder<'_
     to.set_incarnation(report.incarnation);
     to.set_sequence(report.sequence);
     to.set_version(report.version);
+    if !report.damage.is_empty() {
+        let mut damage = to.reborrow().init_damage(report.damage.len() as u32);
+        (0u32..).zip(&report.damage).for_each(|(i, text)| damage.set(i, text));
+    }
     // 0 stands for an unknown size: a full disk has 1.
     to.set_free(report.free.map_or(0, |free| free.max(1)));
     to.set_rate(report.rate);
@@ -166,6 +174,7 @@ pub(super) fn read_heartbeat(from: heartbeat::Reader<'_>) -> Result<Report> {
         sequence: from.get_sequence(),
         version: from.get_version(),
         copies: from.get_copies()?.iter().map(read_copy).collect::<capnp::Result<_>>()?,
+        damage: read_texts(from.get_damage()?)?,
         free: Some(from.get_free()).filter(|free| *free > 0),
         rate: from.get_rate(),
         kept: from.get_kept(),
@@ -320,6 +329,7 @@ mod tests {
             processed: (4, 5),
             copies,
             supersedes: 6,
+            repair_peers: vec!["d:4".into()],
             timestamp: 8,
             peers: vec!["b:1".into()],
             fault: "why".into(),
@@ -350,6 +360,7 @@ mod tests {
             sequence: 2,
             version: 3,
             copies: [CopyRole::None, CopyRole::Master, CopyRole::Replica].map(copy).into(),
+            damage: vec!["a file".into()],
             free: Some(4),
             rate: 5,
             kept: 6,

@@ -6,6 +6,7 @@
 mod alter;
 mod cast_errors;
 mod change;
+mod check_table;
 mod consumer;
 mod create;
 mod databases;
@@ -407,6 +408,7 @@ impl Session {
             Statement::Savepoint(savepoint) => done(open::savepoint(self, savepoint)?),
             Statement::Truncate { table } => done(ddl::truncate(self, table, cancel)?),
             Statement::Optimize { table, how } => done(ddl::optimize(self, table, *how)?),
+            Statement::CheckTable { tables } => check_table::run(self, tables, cancel),
             Statement::ShowMergeStatus { table } => ddl::show_merge_status(self, table.as_deref()),
             Statement::Alter(alter) => done(alter::alter_table(self, alter, cancel)?),
             Statement::SetTimeZone { zone } => self.set_time_zone(zone).and_then(|()| done(format!("time zone is {zone}"))),

@@ -29,10 +29,10 @@ impl Session {
         let database = self.store.database_name();
         cluster.set_temporary_tables(self.temporary.names(database).into_iter().map(|(_, internal)| internal).collect());
         let mut resolved = statement.clone();
-        if let Some(name) = resolved_at_execution(&mut resolved)
-            && let Some(internal) = self.sources().name(database, name)
-        {
-            *name = internal;
+        for name in resolved_at_execution(&mut resolved) {
+            if let Some(internal) = self.sources().name(database, name) {
+                *name = internal;
+            }
         }
         self.with_fresh_catalog(|| cluster.check(&resolved))
     }
@@ -44,8 +44,8 @@ impl Session {
     }
 }
 
-/// The table name that execution looks up among the temporary tables first. All other names are checked as written.
-fn resolved_at_execution(statement: &mut Statement) -> Option<&mut String> {
+/// The table names that execution looks up among the temporary tables first. All other names are checked as written.
+fn resolved_at_execution(statement: &mut Statement) -> Vec<&mut String> {
     match statement {
         Statement::Insert(Insert { table, .. })
         | Statement::Update(Update { table, .. })
@@ -53,8 +53,9 @@ fn resolved_at_execution(statement: &mut Statement) -> Option<&mut String> {
         | Statement::Merge(Merge { table, .. })
         | Statement::Copy(Copy::From(CopyFrom { table, .. }))
         | Statement::Show(Show { table: Some(table), .. })
-        | Statement::Describe { name: table } => Some(table),
-        Statement::CreateTable(CreateTable { like: Some(like), .. }) => Some(&mut like.table),
-        _ => None,
+        | Statement::Describe { name: table } => vec![table],
+        Statement::CreateTable(CreateTable { like: Some(like), .. }) => vec![&mut like.table],
+        Statement::CheckTable { tables } => tables.iter_mut().collect(),
+        _ => vec![],
     }
 }

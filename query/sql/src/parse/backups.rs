@@ -50,9 +50,12 @@ pub(super) fn show(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 /// `CHECK BACKUPS IN 'place'`, `CHECK BACKUP 'name' IN 'place'`.
 pub(super) fn check(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
+    if cursor.take("TABLE") || cursor.take("TABLES") {
+        return super::maintenance::check_table(cursor);
+    }
     let all = cursor.take("BACKUPS");
     if !all && !cursor.take("BACKUP") {
-        return Err(cursor.error("expected BACKUPS or BACKUP"));
+        return Err(cursor.error("expected TABLE, BACKUPS or BACKUP"));
     }
     let backup = if all { String::new() } else { quoted(&mut cursor, "the name of a backup")? };
     let place = place(&mut cursor)?;
@@ -168,7 +171,7 @@ mod tests {
             ("RESTORE DATABASE d AS FROM 'b'", "expected"),
             ("RESTORE DATABASE d FROM 'b' IN", "expected a path in quotes"),
             ("SHOW BACKUPS", "expected IN"),
-            ("CHECK TABLE t", "expected BACKUPS or BACKUP"),
+            ("CHECK t", "expected TABLE, BACKUPS or BACKUP"),
             ("DROP BACKUP 'a'", "expected IN"),
             ("DROP BACKUPS IN 'b'", "expected KEEP"),
             ("DROP BACKUPS IN 'b' KEEP x", "expected a number"),

@@ -95,6 +95,18 @@ pub(super) fn optimize(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     Ok(Statement::Optimize { table, how })
 }
 
+/// `CHECK TABLE t [, ...] [option ...]`, after TABLE. MySQL's options are accepted; every check reads all bytes.
+pub(super) fn check_table(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+    const OPTIONS: [&str; 5] = ["QUICK", "FAST", "MEDIUM", "EXTENDED", "CHANGED"];
+    let mut tables = vec![cursor.table()?];
+    while cursor.take_token(&Token::Comma) {
+        tables.push(cursor.table()?);
+    }
+    while OPTIONS.iter().any(|option| cursor.take(option)) || cursor.take_two("FOR", "UPGRADE") {}
+    cursor.expect_end()?;
+    Ok(Statement::CheckTable { tables })
+}
+
 /// `SHOW COLUMNAR MERGE STATUS [FOR t]`, behind COLUMNAR.
 pub(super) fn merge_status(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.expect("MERGE")?;

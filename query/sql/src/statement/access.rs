@@ -32,6 +32,7 @@ impl Statement {
             Statement::Query(_)
             | Statement::Explain { .. }
             | Statement::Copy(Copy::To { .. })
+            | Statement::CheckTable { .. }
             | Statement::ShowMergeStatus { .. }
             | Statement::ShowTables
             | Statement::Show(_)

@@ -40,6 +40,7 @@ kinds! {
     Admin: Statement::Admin { .. },
     Begin: Statement::Begin { .. },
     Savepoint: Statement::Savepoint { .. },
+    CheckTable: Statement::CheckTable { .. },
     ShowMergeStatus: Statement::ShowMergeStatus { .. },
     Show: Statement::Show { .. },
     Describe: Statement::Describe { .. },

@@ -1,0 +1,162 @@
+//! Damaged segment files are repaired from other copies, and never spread.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use stoa_columnstore::{CopyReceiver, Database, Options};
+
+use crate::binary::{fails, files, stoa};
+use crate::faults::{flip_bit, truncate};
+use crate::nodes::{Cluster, text};
+use crate::operations::{log, page, pages, value};
+
+const SUMS: &str = "SELECT count(*), sum(id), sum(v) FROM t";
+const CREATE: &str = "TABLE t (id BIGINT, v BIGINT)";
+
+/// Adds a segment that is large enough to be mapped.
+fn fill(from: u32) -> String {
+    let rows = format!("SELECT i, i * i * i % 1000000007 FROM generate_series({from}, {from} + 19999) g(i)");
+    format!("INSERT INTO t {rows}; OPTIMIZE TABLE t FLUSH")
+}
+
+/// A cluster of two leaves with one partition; the node numbers of its master and its replica.
+fn start(scrub_rate: &str) -> (Cluster, usize, usize) {
+    let variables = [("STOA_METRICS", "127.0.0.1:0"), ("STOA_SCRUB_RATE", scrub_rate), ("STOA_SCRUB_INTERVAL", "1")];
+    let cluster = Cluster::start_with(1, 2, &variables);
+    cluster.ok("DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 1 REDUNDANCY 2");
+    cluster.wait_for_replicas(1);
+    let first_leads = cluster.ok("SHOW PARTITIONS").contains(&format!("{},Master", cluster.address(1).replace(':', ",")));
+    if first_leads { (cluster, 1, 2) } else { (cluster, 2, 1) }
+}
+
+/// A segment file and its original content.
+struct File(PathBuf, Vec<u8>);
+
+impl File {
+    fn all(cluster: &Cluster, node: usize) -> Vec<File> {
+        let mut paths = files(&cluster.data(node), "segment");
+        paths.sort();
+        paths.into_iter().filter_map(|path| Some(File(path.clone(), fs::read(path).ok()?))).collect()
+    }
+
+    fn flip(&self) {
+        flip_bit(&self.0, |length| length / 2);
+    }
+
+    fn is_healthy(&self) -> bool {
+        fs::read(&self.0).is_ok_and(|bytes| bytes == self.1)
+    }
+}
+
+fn wait(what: &str, condition: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !condition() {
+        assert!(began.elapsed() < Duration::from_secs(60), "{what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+#[test]
+fn statements_repair_what_they_read_and_moves_keep_the_healthy_copy() {
+    let (cluster, master, replica) = start("0");
+    cluster.ok(&format!("CREATE {CREATE}; {}; {}", fill(0), fill(20_000)));
+    let (expected, ours, theirs) = (cluster.ok(SUMS), File::all(&cluster, master), File::all(&cluster, replica));
+    theirs[1].flip();
+    for damage in [File::flip, |file: &File| truncate(&file.0, |length| length / 3)] {
+        damage(&ours[0]);
+        assert!(cluster.ok(&format!("BEGIN; {SUMS}; COMMIT")).contains(&expected));
+        assert!(ours[0].is_healthy());
+    }
+    let leaf = format!("leaf{master}");
+    assert!(log(&cluster, &leaf).contains("repaired a damaged file"));
+    assert_eq!(value(&page(&pages(&cluster, &leaf), "GET /metrics").1, "stoa_repaired_files_total"), 2.0);
+
+    fs::remove_file(&ours[0].0).unwrap();
+    let report = cluster.ok("CHECK TABLE t");
+    assert!(report.matches("repaired from").count() == 2 && report.ends_with("stoa.t,check,status,OK\n"), "{report}");
+    assert!(ours.iter().chain(&theirs).all(File::is_healthy));
+
+    ours[1].flip();
+    cluster.ok("OPTIMIZE TABLE t FULL");
+    assert_eq!(cluster.ok(SUMS), expected);
+
+    let merged = File::all(&cluster, replica).pop().unwrap();
+    merged.flip();
+    cluster.ok(&format!("REMOVE LEAF '{}'", cluster.address(master)));
+    assert!(merged.is_healthy());
+    assert_eq!(cluster.ok(SUMS), expected);
+}
+
+#[test]
+fn the_scrubber_repairs_replicas_and_reports_what_has_no_healthy_copy() {
+    let (cluster, master, replica) = start("16MiB");
+    cluster.ok(&format!("CREATE {CREATE}; {}; CREATE TABLE u (a INT)", fill(0)));
+    let (expected, ours, theirs) = (cluster.ok(SUMS), &File::all(&cluster, master)[0], &File::all(&cluster, replica)[0]);
+    // Padding, which no checksum covers.
+    flip_bit(&theirs.0, |_| 40);
+    wait("the replica is repaired", || theirs.is_healthy());
+
+    cluster.signal(replica, "STOP");
+    ours.flip();
+    theirs.flip();
+    cluster.signal(replica, "CONT");
+    cluster.fails(SUMS, "no online leaf has a healthy copy");
+    cluster.fails("OPTIMIZE TABLE t FULL", "is damaged");
+    assert!(cluster.ok("CHECK TABLE t, u").ends_with("stoa.t,check,error,Corrupt\nstoa.u,check,status,OK\n"));
+    assert!(cluster.ok("SHOW LEAVES").contains("1 damaged or unreadable file"));
+    for node in ["coordinator1", "leaf1"] {
+        wait(node, || page(&pages(&cluster, node), "GET /health").1.contains("1 damaged or unreadable file"));
+    }
+    cluster.fails(&format!("REMOVE LEAF '{}'", cluster.address(master)), "is damaged");
+
+    fs::write(&theirs.0, &theirs.1).unwrap();
+    wait("the master is repaired", || ours.is_healthy());
+    assert_eq!(cluster.ok(SUMS), expected);
+}
+
+#[test]
+fn reference_tables_are_repaired_even_if_their_files_differ() {
+    let (cluster, master, replica) = start("0");
+    cluster.ok(&format!("CREATE REFERENCE {CREATE}; {}", fill(0)));
+    let (expected, file) = (cluster.ok(SUMS), &File::all(&cluster, master)[0]);
+    file.flip();
+    assert_eq!(cluster.ok(SUMS), expected);
+    assert!(file.is_healthy());
+
+    // A leaf that has missed a change gets all rows in one new segment.
+    let other = cluster.address(replica);
+    cluster.ok(&format!("DETACH LEAF '{other}'; {}; ATTACH LEAF '{other}'", fill(20_000)));
+    cluster.ok("DELETE FROM t WHERE id % 100 = 0; INSERT INTO t VALUES (-1, 5)");
+    let expected = cluster.ok(SUMS);
+    file.flip();
+    assert_eq!(cluster.ok(SUMS), expected);
+    wait("the damaged file is removed", || !file.0.exists());
+    cluster.ok("UPDATE t SET v = v WHERE id < 10");
+    cluster.stop();
+    cluster.start_again();
+    assert_eq!(cluster.ok(SUMS), expected);
+}
+
+#[test]
+fn damage_of_the_only_copy_is_neither_copied_nor_backed_up() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    let run = |sql: &str| {
+        stoa(&["sql", "--data", data.to_str().unwrap(), "--format", "csv", "-c", sql])
+            .env("STOA_PARTITIONS", "1")
+            .output()
+            .unwrap()
+    };
+    assert!(run(&format!("CREATE {CREATE}; {}", fill(0))).status.success());
+    flip_bit(&files(&data, "segment")[0], |length| length / 2);
+    assert!(text(&run("CHECK TABLE t")).contains("stoa.t,check,error,Corrupt"));
+    fails(&run(&format!("BACKUP DATABASE stoa TO '{}'", folder.path().join("backup").display())), "is damaged");
+
+    let database = Database::open(&data, Options::default()).unwrap();
+    let file = database.copy_source().files().remove(0);
+    assert!(file.open().is_err());
+    let mut receiver = CopyReceiver::begin(&folder.path().join("copy"), false).unwrap().file(&file.name).unwrap();
+    receiver.write(&fs::read(&file.path).unwrap()).unwrap();
+    assert!(receiver.finish().is_err());
+}
