@@ -30,7 +30,12 @@ const READERS: usize = 16;
 /// # Errors
 /// If this process logs already.
 pub fn log(node: &NodeArgs) -> Result<()> {
-    let level = match node.log_level {
+    log_at(node.log_level, node.log_format)
+}
+
+/// As [`log`], for a server without logging options.
+pub(crate) fn log_at(level: LogLevel, format: LogFormat) -> Result<()> {
+    let level = match level {
         LogLevel::Error => LevelFilter::ERROR,
         LogLevel::Warn => LevelFilter::WARN,
         LogLevel::Info => LevelFilter::INFO,
@@ -43,7 +48,7 @@ pub fn log(node: &NodeArgs) -> Result<()> {
     // A failed write would be reported with `eprintln!`, which panics on the same closed pipe.
     let lines = lines.log_internal_errors(false);
     let registry = tracing_subscriber::registry();
-    let begun = match node.log_format {
+    let begun = match format {
         LogFormat::Text => registry.with(lines.with_filter(targets)).try_init(),
         LogFormat::Json => registry.with(lines.json().with_filter(targets)).try_init(),
     };

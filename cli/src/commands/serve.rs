@@ -8,11 +8,11 @@ use stoa_rpc::{Io, Limits, Security, Tls, TlsFiles, serve_mysql};
 use stoa_server::{Connections, Directory, Server, Sharing};
 
 use super::{console, flight};
-use crate::args::ServeArgs;
+use crate::args::{LogFormat, LogLevel, ServeArgs};
 use crate::engine::Engine;
 use crate::hangup::renew_certificates;
 use crate::machine::Machine;
-use crate::operations::{recorder, signals, wind_down};
+use crate::operations::{log_at, recorder, signals, wind_down};
 use crate::samples::{self, ServedDirectory};
 use crate::{Error, Result, scrubbing};
 
@@ -25,6 +25,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         let what = "stoa serve requires a data directory: in a cluster, clients connect to the coordinators";
         return Err(Error::Invalid(what.into()));
     }
+    log_at(LogLevel::Warn, LogFormat::Text)?;
     let files = TlsFiles { cert: args.tls_cert.clone(), key: args.tls_key.clone(), ca: None };
     let security = Security::default().with(Tls::load(&files)?);
     renew_certificates(&security.tls)?;

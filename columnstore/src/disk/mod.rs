@@ -8,6 +8,7 @@ pub(crate) mod mapped;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 
 use arrow::buffer::{Buffer, MutableBuffer};
 
@@ -19,6 +20,8 @@ pub use crate::disk::mapped::FileBytes;
 const PIECE: usize = 1 << 20;
 /// Smaller files are read instead of mapped: that takes less memory, and the number of maps of a process is limited.
 const SMALL: u64 = 1 << 14;
+/// File times advance with the kernel's timer tick, which is at most this long.
+const CTIME_RESOLUTION: Duration = Duration::from_millis(10);
 
 /// Metadata that changes when a file is written or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +30,8 @@ pub struct FileStamp {
     length: u64,
     /// The ctime, in seconds and nanoseconds.
     changed: (i64, i64),
+    /// When the stamp was taken, if the ctime is so recent that another write could share it. Such a stamp equals no other.
+    racy: Option<Duration>,
 }
 
 /// Where files are.
@@ -185,7 +190,9 @@ impl Disk for LocalDisk {
     fn stamp(&self, path: &Path) -> Option<FileStamp> {
         use std::os::unix::fs::MetadataExt;
         let file = fs::metadata(path).ok()?;
-        Some(FileStamp { inode: file.ino(), length: file.len(), changed: (file.ctime(), file.ctime_nsec()) })
+        let ctime = Duration::new(file.ctime().max(0) as u64, file.ctime_nsec() as u32);
+        let racy = UNIX_EPOCH.elapsed().ok().filter(|now| now.abs_diff(ctime) < CTIME_RESOLUTION);
+        Some(FileStamp { inode: file.ino(), length: file.len(), changed: (file.ctime(), file.ctime_nsec()), racy })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
