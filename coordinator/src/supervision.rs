@@ -21,6 +21,7 @@ use stoa_rpc::replication::{Orders, Report};
 
 use crate::admin::ClusterAdmin;
 use crate::admin::fencing::{Monitor, SAMPLE_PERIOD, watch_clocks};
+use crate::admin::stale_reference::EXCLUSION_DELAY;
 use crate::cluster::Shared;
 use crate::verification::{DropChecks, repair_peers};
 
@@ -360,6 +361,11 @@ impl Watch {
             known.report = report.clone();
             (known.new_term.is_some_and(|at| at.elapsed() < NEW_TERM), known.whole == report.incarnation)
         };
+        match self.shared.admin.compare_reference(&self.leaves, id) {
+            Ok(true) => {}
+            Ok(false) => return,
+            Err(error) => return tracing::debug!(leaf = address, %error, "cannot compare REFERENCE tables"),
+        }
         let state = || self.shared.admin.catalog().leaves.get(&id).map(|leaf| leaf.state);
         if state() == Some(LeafState::Offline) {
             self.let_return(id, address);
@@ -420,6 +426,7 @@ impl Watch {
     /// Changes the catalog as a report wants it.
     fn deal_with(&self, id: NodeId, report: &Report, renewed: bool) -> Result<()> {
         let admin = &self.shared.admin;
+        let report = &admin.watermarks.lock().screen(&admin.catalog(), report);
         if !decisions::commands(&admin.catalog(), id, report).is_empty() {
             admin.confirm()?;
             for command in decisions::commands(&admin.catalog(), id, report) {
@@ -427,6 +434,9 @@ impl Watch {
                 let lines = decisions::of_command(&admin.catalog(), &command);
                 if new_term && renewed {
                     continue;
+                }
+                if matches!(command, Command::FallBehind { .. }) {
+                    std::thread::sleep(EXCLUSION_DELAY);
                 }
                 match admin.decide(&command) {
                     Ok(()) => lines.iter().for_each(log),
@@ -471,7 +481,9 @@ impl Watch {
             admin.decide(&Command::SetPartitions(moves.changes.clone()))?;
             decisions::of_changes(&catalog, &moves.changes).iter().for_each(log);
             for (ordinal, leaf) in moves.dropped {
-                self.drop_copy(&catalog, name, ordinal, leaf);
+                if decisions::is_superseded(&catalog, &reports, name, ordinal, leaf) {
+                    self.drop_copy(&catalog, name, ordinal, leaf);
+                }
             }
         }
         Ok(())

@@ -2,7 +2,11 @@
 
 mod identity;
 
+mod history;
+
 use std::time::Duration;
+
+pub use history::{CopyHistory, LeaseRequest, ReferenceCommit, ReferenceState, orphan_database, orphan_name};
 
 pub use identity::{FeatureLevel, Identity, Mismatch, NodeInfo, Roster};
 

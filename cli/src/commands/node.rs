@@ -38,6 +38,7 @@ impl Watched for Leaf {
             .into_iter()
             .chain(self.integrity().warnings())
             .chain(self.fault().map(|fault| format!("this leaf has a fault: {fault}")))
+            .chain(self.copy_warnings())
             .collect())
     }
 

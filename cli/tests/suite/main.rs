@@ -66,6 +66,7 @@ mod recover;
 mod reference;
 mod repair;
 mod restart;
+mod rolled_back;
 mod s3;
 mod serve;
 mod small_disk;

@@ -8,10 +8,12 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 use stoa_columnstore::{Database, Options, TableDef, decode_definition, encode_definition};
 use stoa_rpc::leaf::{DatabaseStatus, InDoubt, MergeStatus, OptimizeHow, REFERENCE};
-use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders};
+use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders, ReferenceState, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
 
-use crate::partition::{Home, Partition, bytes, parse_folder};
+use crate::orphans::{Orphans, is_damage};
+use crate::partition::{Home, Partition, bytes, folder, io, parse_folder};
+use crate::reference::ReferenceTracker;
 use crate::replication::{ReplicaSender, is_lost, report_lost, sent};
 use crate::tables::Tables;
 use crate::whole::WholeTables;
@@ -31,6 +33,9 @@ pub(crate) struct Databases {
     lost: Mutex<Vec<CopyOrder>>,
     /// Copies that are to be here and could not be made, and why.
     unmade: Mutex<BTreeMap<(String, u32), String>>,
+    /// Copies that could not be opened: folder and error. They stay in place until another copy is the master.
+    damaged: Mutex<BTreeMap<(String, u32), (PathBuf, String)>>,
+    orphans: Arc<Orphans>,
     /// The tables of the last queries.
     whole: Arc<WholeTables>,
 }
@@ -39,6 +44,7 @@ pub(crate) struct Databases {
 #[derive(Clone)]
 pub(crate) struct Parts {
     pub reference: Arc<Database>,
+    pub tracker: Arc<ReferenceTracker>,
     partitions: BTreeMap<u32, Arc<Partition>>,
 }
 
@@ -54,37 +60,80 @@ impl Databases {
             open: RwLock::default(),
             lost: Mutex::default(),
             unmade: Mutex::default(),
+            damaged: Mutex::default(),
+            orphans: Arc::new(Orphans::open(root.with_file_name("orphans"))),
             whole: Arc::default(),
         };
         for name in names(root)? {
-            let home = databases.home(&name);
-            let mut newest: BTreeMap<u32, u64> = BTreeMap::new();
-            let found = names(&home.folder)?;
-            for (ordinal, generation) in found.iter().filter_map(|name| parse_folder(name)) {
-                newest.entry(ordinal).and_modify(|n| *n = generation.max(*n)).or_insert(generation);
-            }
-            // Copies that took another's place, or were not whole when the leaf ended.
-            for left in found.iter().filter(|name| *name != REFERENCE_FOLDER) {
-                if parse_folder(left).is_none_or(|(ordinal, generation)| newest[&ordinal] != generation) {
-                    std::fs::remove_dir_all(home.folder.join(left)).map_err(|e| io(&home.folder, &e))?;
-                }
-            }
-            let open = |(ordinal, generation): (u32, u64)| Ok((ordinal, Partition::open(&home, ordinal, generation)?));
-            let partitions = newest.into_iter().map(open).collect::<Result<_>>()?;
-            let reference = databases.directory(&home.folder.join(REFERENCE_FOLDER))?;
-            databases.open.write().insert(name, Parts { reference, partitions });
+            let parts = databases.reopen(&databases.home(&name))?;
+            databases.open.write().insert(name, parts);
         }
         Ok(databases)
     }
 
+    /// Opens the copies of a database that are on disk, except damaged ones.
+    fn reopen(&self, home: &Home) -> Result<Parts> {
+        let remove = |folder: &Path| std::fs::remove_dir_all(folder).map_err(|e| io(folder, &e));
+        let (database, found) = (&home.database, names(&home.folder)?);
+        let unfinished = found.iter().filter(|name| name.strip_suffix(".part").and_then(parse_folder).is_some());
+        unfinished.map(|name| home.folder.join(name)).try_for_each(|folder| remove(&folder))?;
+        let mut generations: Vec<(u32, u64)> = found.iter().filter_map(|name| parse_folder(name)).collect();
+        generations.sort_unstable();
+        let mut partitions = BTreeMap::new();
+        for (ordinal, generation) in generations.into_iter().rev() {
+            let (folder, replaced) = (folder(home, ordinal, generation), partitions.contains_key(&ordinal));
+            if replaced {
+                remove(&folder)?;
+            } else if self.damage(database, ordinal).is_some() {
+                self.orphans.adopt(&folder, database, ordinal, "the copy that replaced it is damaged")?;
+            } else {
+                match Partition::open(home, ordinal, generation) {
+                    Err(error) if is_damage(&error) => {
+                        tracing::error!(database, ordinal, %error, "cannot open the copy of a partition");
+                        self.damaged.lock().insert((database.clone(), ordinal), (folder, error.to_string()));
+                    }
+                    opened => drop(partitions.insert(ordinal, opened?)),
+                }
+            }
+        }
+        let folder = home.folder.join(REFERENCE_FOLDER);
+        let reference = match Database::open(&folder, self.options.clone()) {
+            // An unknown version is damage only if other copies open. Otherwise a newer release wrote them all.
+            Err(error @ stoa_columnstore::Error::Version { .. }) if partitions.is_empty() => return Err(error.into()),
+            Err(error) if is_damage(&error) => {
+                // The leader finds the tables missing and copies them from another leaf.
+                self.orphans.adopt(&folder, database, REFERENCE, &error.to_string())?;
+                self.directory(&folder)?
+            }
+            opened => opened?,
+        };
+        Ok(Parts { tracker: ReferenceTracker::new(&reference, true), reference, partitions })
+    }
+
+    /// Makes room for new copies in place of the damaged ones that are not masters.
+    fn set_damaged_aside(&self, orders: &Orders) {
+        self.damaged.lock().retain(|(name, ordinal), (folder, why)| {
+            let order = orders.copies.iter().find(|order| (&order.database, order.ordinal) == (name, *ordinal));
+            order.is_some_and(|order| order.role != RoleOrder::Replica)
+                || self.orphans.adopt(folder, name, *ordinal, why).is_err()
+        });
+    }
+
+    /// Why a copy could not be opened.
+    fn damage(&self, name: &str, ordinal: u32) -> Option<String> {
+        self.damaged.lock().get(&(name.to_owned(), ordinal)).map(|(_, why)| why.clone())
+    }
+
     fn home(&self, name: &str) -> Home {
-        Home { database: name.to_owned(), folder: self.root.join(name), options: self.options.clone() }
+        let (options, orphans) = (self.options.clone(), self.orphans.clone());
+        Home { database: name.to_owned(), folder: self.root.join(name), options, orphans }
     }
 
     /// Applies the orders for every copy. They were made when the report `processed` had been dealt with.
     pub fn order(&self, orders: &Orders, processed: u64, sender: &Arc<ReplicaSender>) {
         let (mut lost, mut unmade, mut news) = (Vec::new(), BTreeMap::new(), BTreeMap::<_, Vec<String>>::new());
         let before = self.unmade.lock().clone();
+        self.set_damaged_aside(orders);
         for order in &orders.copies {
             let copy = self.parts(&order.database).map(|parts| parts.partitions.get(&order.ordinal).cloned());
             let position = copy.as_ref().ok().and_then(|copy| copy.as_ref()).map(|copy| copy.database().position().lsn);
@@ -93,7 +142,7 @@ impl Databases {
                 continue;
             }
             match copy.and_then(|copy| copy.map_or_else(|| self.made(&order.database, order.ordinal), Ok)) {
-                Ok(copy) => copy.order(order, processed, sender),
+                Ok(copy) => copy.order(order, orders.version, processed, sender),
                 Err(failure) => {
                     let place = (order.database.clone(), order.ordinal);
                     if before.get(&place) != Some(&failure.message) {
@@ -109,6 +158,7 @@ impl Databases {
         }
         (*self.lost.lock(), *self.unmade.lock()) = (lost, unmade);
         for (name, parts) in &*self.open.read() {
+            parts.tracker.ordered(orders.version, processed > 0);
             for (ordinal, copy) in &parts.partitions {
                 if !orders.copies.iter().any(|order| (&order.database, order.ordinal) == (name, *ordinal)) {
                     copy.give_up();
@@ -119,6 +169,9 @@ impl Databases {
 
     /// A copy of a partition, which was not there.
     fn made(&self, name: &str, ordinal: u32) -> Result<Arc<Partition>> {
+        if let Some(why) = self.damage(name, ordinal) {
+            return Err(Failure::new(FailureKind::Fatal, why));
+        }
         self.create(name, &[ordinal])?;
         let missing =
             || Failure::new(FailureKind::Retryable, format!("partition {ordinal} of '{name}' does not exist on this leaf"));
@@ -133,8 +186,29 @@ impl Databases {
         // Heartbeats drive it: a partition without writes does not keep old states either.
         copies.iter().map(|copy| copy.database()).chain(references).for_each(|database| database.prune_snapshots());
         self.whole.prune();
-        let lost: Vec<CopyReport> = self.lost.lock().iter().map(report_lost).collect();
-        copies.iter().map(|copy| copy.report(number)).chain(lost).collect()
+        let explain = |lost: CopyReport| match self.damage(&lost.database, lost.ordinal) {
+            Some(failure) => CopyReport { failure, ..lost },
+            None => lost,
+        };
+        let lost: Vec<CopyReport> = self.lost.lock().iter().map(report_lost).map(explain).collect();
+        copies.iter().map(|copy| copy.report(number)).chain(lost).chain(self.orphans.report()).collect()
+    }
+
+    /// The damaged copies and those that were set aside, a line each.
+    pub fn warnings(&self) -> Vec<String> {
+        let damaged: Vec<String> =
+            self.damaged.lock().values().map(|(_, why)| format!("a copy cannot be opened: {why}")).collect();
+        damaged.into_iter().chain(self.orphans.report().iter().map(|orphan| format!("a copy was {}", orphan.failure))).collect()
+    }
+
+    /// How current the REFERENCE tables of each database are.
+    pub fn reference_states(&self) -> Vec<ReferenceState> {
+        self.open.read().iter().map(|(name, parts)| parts.tracker.state(name)).collect()
+    }
+
+    /// A copy of a partition, if it is here.
+    pub fn find(&self, name: &str, ordinal: u32) -> Option<Arc<Partition>> {
+        self.open.read().get(name)?.partitions.get(&ordinal).cloned()
     }
 
     /// Every copy with its tables, those of REFERENCE tables included.
@@ -172,6 +246,7 @@ impl Databases {
 
     /// Gives a copy up, if the catalog does not have it.
     pub fn drop_partition(&self, name: &str, ordinal: u32) -> Result<()> {
+        self.orphans.remove(name, ordinal)?;
         let mut open = self.open.write();
         let Some(parts) = open.get_mut(name) else { return Ok(()) };
         let Some(copy) = parts.partitions.get(&ordinal) else { return Ok(()) };
@@ -197,9 +272,11 @@ impl Databases {
         }
         let mut open = self.open.write();
         let folder = self.root.join(name);
-        let mut parts = match open.get(name) {
-            Some(parts) => parts.clone(),
-            None => Parts { reference: self.directory(&folder.join(REFERENCE_FOLDER))?, partitions: BTreeMap::new() },
+        let mut parts = if let Some(parts) = open.get(name) {
+            parts.clone()
+        } else {
+            let reference = self.directory(&folder.join(REFERENCE_FOLDER))?;
+            Parts { tracker: ReferenceTracker::new(&reference, false), reference, partitions: BTreeMap::new() }
         };
         let home = self.home(name);
         let before = (open.contains_key(name), parts.partitions.len());
@@ -226,6 +303,7 @@ impl Databases {
     pub fn drop_database(&self, name: &str) -> Result<()> {
         check_name(name)?;
         let mut open = self.open.write();
+        self.damaged.lock().retain(|(database, _), _| database != name);
         if let Some(parts) = open.remove(name) {
             parts.partitions.values().for_each(|copy| copy.end());
         }
@@ -334,6 +412,7 @@ impl Databases {
     /// The tables of a database over some of its partitions, in the snapshot of a timestamp; 0: in the newest.
     pub fn tables(&self, name: &str, ordinals: &[u32], timestamp: u64) -> Result<Tables> {
         let parts = self.parts(name)?;
+        parts.tracker.wait_until_compared()?;
         let at = |database: &Database| Ok(database.snapshot_at(timestamp, CATCH_UP)?);
         let partition = |ordinal: &u32| at(&*parts.get(name, *ordinal)?);
         let partitions = ordinals.iter().map(partition).collect::<Result<_>>()?;
@@ -356,7 +435,7 @@ impl Parts {
 
     /// Every data directory that takes changes, with its ordinal.
     fn all(&self) -> impl Iterator<Item = (u32, Arc<Database>)> {
-        let masters = self.partitions.iter().filter_map(|(ordinal, copy)| Some((*ordinal, copy.master().ok()?)));
+        let masters = self.partitions.iter().filter_map(|(ordinal, copy)| Some((*ordinal, copy.if_master().ok()??)));
         masters.chain([(REFERENCE, self.reference.clone())])
     }
 
@@ -396,8 +475,4 @@ fn names(folder: &Path) -> Result<Vec<String>> {
         }
     }
     Ok(names)
-}
-
-fn io(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(FailureKind::Fatal, format!("{}: {error}", path.display()))
 }

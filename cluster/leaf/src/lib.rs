@@ -6,6 +6,7 @@
 //! DIR/catalog                            the last catalog that the coordinators gave it to keep
 //! DIR/databases/<database>/<ordinal>/    a data directory for each copy of a partition; `<ordinal>-<n>` when it was replaced
 //! DIR/databases/<database>/reference/    one for the leaf's copy of the REFERENCE tables
+//! DIR/orphans/                           copies that were set aside
 //! ```
 //!
 //! A partition is a data directory of its own, so that it can be made, dropped, copied and moved without the others. To a query the
@@ -26,15 +27,18 @@ mod identity_file;
 mod links;
 mod listing;
 mod load;
+mod orphans;
 mod outbox;
 mod partition;
 mod query;
 mod read_clock;
 mod received;
+mod reference;
 mod repair;
 mod replication;
 mod routes;
 mod runner;
+mod state_file;
 mod tables;
 mod transaction;
 mod whole;
@@ -54,9 +58,9 @@ use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::leaf::{
     Change, DatabaseStatus, Delivery, Freshness, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, MergeStatus,
-    OptimizeHow, QuerySetup, SegmentFindings, SegmentRequest, StorageRequest, TransactionSetup,
+    OptimizeHow, QuerySetup, REFERENCE, SegmentFindings, SegmentRequest, StorageRequest, TransactionSetup,
 };
-use stoa_rpc::replication::{FedCopy, Holdings, NodeInfo, Orders, Position, Report};
+use stoa_rpc::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report};
 use stoa_rpc::{Failure, FailureKind, LeafPool, PeerPool, Result};
 
 use catalog_backup::CatalogBackup;
@@ -66,8 +70,10 @@ use identity::LeafIdentity;
 use links::Links;
 pub use partition::parse_folder;
 pub use read_clock::ReadClock;
-pub use replication::{FedCopies, is_lost, report_lost};
-use replication::{Pace, Receiving, ReplicaSender};
+pub use replication::{
+    Divergence, Election, FedCopies, Fork, LEASE, Lineage, PROMISE, Promises, Verdict, is_lost, report_behind, report_lost,
+};
+use replication::{Pace, Receiving, Renewals, ReplicaSender};
 use runner::Runner;
 
 /// After so many heartbeats without a timestamp, the coordinators are of a release that sends none.
@@ -133,14 +139,14 @@ impl Leaf {
     /// partitions.
     ///
     /// # Errors
-    /// If another process has it, or a partition in it cannot be read.
+    /// If another process has it, or a partition in it cannot be opened for another reason than damage.
     pub fn open(directory: &Path, mut setup: Setup, peers: LeafPool, copies: LeafPool) -> Result<Leaf> {
         let lock = lock(directory)?;
         let identity = LeafIdentity::open(directory, setup.storage.fsync)?;
         peers.set_directory(identity.clone());
         copies.set_directory(identity.clone());
         let clock = ReadClock::new(setup.storage.clock.get_or_insert_with(|| Arc::new(Clock::steady())).clone());
-        let sender = Arc::new(ReplicaSender { peers: copies, pace: Pace::new(setup.copy_rate) });
+        let sender = Arc::new(ReplicaSender { peers: copies, pace: Pace::new(setup.copy_rate), renewals: Renewals::default() });
         let repair = repair::Peers::new(directory.join("databases"), sender.clone());
         let integrity = Integrity::with_source(repair.clone());
         setup.storage.integrity = integrity.clone();
@@ -197,6 +203,12 @@ impl Leaf {
             let later = |newest: u64, ordinal: &u32| Ok(newest.max(parts.get(database, *ordinal)?.timestamp()));
             ordinals.iter().try_fold(parts.reference.timestamp(), later)
         })
+    }
+
+    /// The copies that cannot be opened or were set aside as orphans, a line each.
+    #[must_use]
+    pub fn copy_warnings(&self) -> Vec<String> {
+        self.databases.warnings()
     }
 
     /// Ends the queries that are here.
@@ -277,10 +289,17 @@ impl LeafService for Leaf {
     fn begin_transaction(&self, mut setup: TransactionSetup) -> Result<Arc<dyn LeafTransaction>> {
         setup.timestamp = self.read_timestamp(&setup.database, &setup.ordinals, setup.freshness, setup.timestamp)?;
         let parts = self.databases.parts(&setup.database)?;
+        // The leader's own transaction, which refills the REFERENCE tables, has no timestamp and must not wait for the leader.
+        if setup.blind || setup.timestamp != 0 || !setup.ordinals.is_empty() {
+            parts.tracker.wait_until_compared()?;
+        }
         Ok(Arc::new(transaction::Transaction::begin(setup, &parts, &self.runner)?))
     }
 
     fn resolve(&self, database: &str, ordinal: u32, transaction: u64, commit: Option<u64>) -> Result<()> {
+        if let (REFERENCE, Some(timestamp)) = (ordinal, commit) {
+            return self.databases.parts(database)?.tracker.commit(transaction, timestamp);
+        }
         self.databases.partition(database, ordinal)?.resolve(transaction, commit).map_err(Failure::from)
     }
 
@@ -385,6 +404,19 @@ impl LeafService for Leaf {
         let copy = self.databases.copy(database, ordinal)?;
         let (feeder, position) = copy.feed(term)?;
         Ok((Arc::new(Receiving::new(copy, feeder)), position))
+    }
+
+    fn renew_leases(&self, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {
+        let copy = |request: &LeaseRequest| self.databases.find(&request.database, request.ordinal);
+        Ok(requests.iter().map(|request| copy(request).is_some_and(|copy| copy.answer_lease(request))).collect())
+    }
+
+    fn copy_history(&self, database: &str, ordinal: u32) -> Result<CopyHistory> {
+        Ok(self.databases.find(database, ordinal).map(|copy| copy.history()).unwrap_or_default())
+    }
+
+    fn reference_states(&self) -> Result<Vec<ReferenceState>> {
+        Ok(self.databases.reference_states())
     }
 
     fn drop_partition(&self, database: &str, ordinal: u32) -> Result<()> {

@@ -1,5 +1,7 @@
 //! A copy of a partition: its data directory, and what it is to the other copies.
 
+mod promotion;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,10 +12,14 @@ use stoa_columnstore::{CopyReceiver, Database, Durability, Options};
 use stoa_rpc::replication::{CopyOrder, CopyReport, CopyRole, Position, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
 
-use crate::replication::{ReplicaSender, Shipping, Target, sent};
+use crate::orphans::Orphans;
+use crate::replication::{Election, Lineage, Promises, ReplicaSender, Shipping, Verdict, report_behind, sent, uptime};
+use promotion::{Grants, read_lineage};
 
 /// How often the files of a copy are counted for reports.
 const RECOUNT: Duration = Duration::from_secs(1);
+/// Why a copy that its master cannot continue is kept.
+const DIVERGED: &str = "it may hold acknowledged writes that its master lacks";
 
 /// Where the copies of a database are on this leaf, and how data directories are opened.
 #[derive(Clone)]
@@ -21,6 +27,7 @@ pub(crate) struct Home {
     pub database: String,
     pub folder: PathBuf,
     pub options: Options,
+    pub orphans: Arc<Orphans>,
 }
 
 /// A copy of a partition.
@@ -29,6 +36,7 @@ pub(crate) struct Partition {
     ordinal: u32,
     current: RwLock<Arc<Database>>,
     state: Mutex<State>,
+    grants: Mutex<Grants>,
 }
 
 struct State {
@@ -44,6 +52,11 @@ struct State {
     not_taken: String,
     /// Bytes of its files beside the segments, and when they were counted.
     beside: Option<(Instant, u64)>,
+    lineage: Lineage,
+    /// It cannot have been rolled back: this process created it, or has seen it in sync or as the master.
+    verified: bool,
+    /// It was not in the catalog, and has not been in sync since.
+    abandoned: bool,
 }
 
 /// What a copy is.
@@ -52,6 +65,8 @@ enum Role {
     None {
         given_up: bool,
     },
+    /// It is to be the master, and its term has not begun.
+    Candidate(Election),
     Master(Arc<Shipping>),
     Replica,
 }
@@ -74,7 +89,7 @@ fn beside(database: &Database) -> u64 {
 }
 
 /// The folder of a generation of a copy.
-fn folder(home: &Home, ordinal: u32, generation: u64) -> PathBuf {
+pub(crate) fn folder(home: &Home, ordinal: u32, generation: u64) -> PathBuf {
     let name = if generation == 0 { ordinal.to_string() } else { format!("{ordinal}-{generation}") };
     home.folder.join(name)
 }
@@ -103,8 +118,12 @@ impl State {
 
 impl Partition {
     /// Opens a generation of a copy, or makes an empty one.
-    pub fn open(home: &Home, ordinal: u32, generation: u64) -> Result<Arc<Partition>> {
-        let database = Database::open(folder(home, ordinal, generation), home.options.clone())?;
+    pub fn open(home: &Home, ordinal: u32, generation: u64) -> stoa_columnstore::Result<Arc<Partition>> {
+        let folder = folder(home, ordinal, generation);
+        let reopened = folder.exists();
+        let database = Database::open(&folder, home.options.clone())?;
+        let promises = if reopened { Promises::after_restart(database.position().term, uptime()) } else { Promises::default() };
+        let grants = Mutex::new(Grants { promises, ..Grants::default() });
         let role = Role::None { given_up: false };
         let state = State {
             generation,
@@ -114,8 +133,11 @@ impl Partition {
             failure: String::new(),
             not_taken: String::new(),
             beside: None,
+            lineage: read_lineage(&folder),
+            verified: !reopened,
+            abandoned: false,
         };
-        Ok(Arc::new(Partition { home: home.clone(), ordinal, current: RwLock::new(database), state: Mutex::new(state) }))
+        Ok(Arc::new(Partition { home: home.clone(), ordinal, current: RwLock::new(database), state: Mutex::new(state), grants }))
     }
 
     /// The data directory, whatever the copy is.
@@ -123,17 +145,31 @@ impl Partition {
         self.current.read().clone()
     }
 
-    /// The data directory of the master.
+    /// The data directory of the master, which holds a lease.
     pub fn master(&self) -> Result<Arc<Database>> {
-        self.if_master()?.ok_or_else(|| self.elsewhere())
+        let (shipping, database) = self.serving()?.ok_or_else(|| self.elsewhere())?;
+        shipping.wait_for_lease()?;
+        Ok(database)
     }
 
-    /// The data directory if this copy is the master; `None` if another is.
+    /// The data directory if this copy is the master, with or without a lease; `None` if another is.
     pub fn if_master(&self) -> Result<Option<Arc<Database>>> {
+        Ok(self.serving()?.map(|(_, database)| database))
+    }
+
+    fn serving(&self) -> Result<Option<(Arc<Shipping>, Arc<Database>)>> {
         let state = self.state.lock();
         match &state.role {
-            Role::Master(shipping) if state.failure.is_empty() && shipping.serves() => Ok(Some(self.database())),
+            Role::Master(shipping) if state.failure.is_empty() && shipping.serves() => {
+                Ok(Some((shipping.clone(), self.database())))
+            }
             Role::Replica | Role::None { given_up: true } => Ok(None),
+            Role::Candidate(election) => {
+                let Verdict::Wait(other) = election.verdict(uptime()) else { return Err(self.elsewhere()) };
+                let what = format!("{} is waiting for leaf {other}, which may have a more complete copy", self.name());
+                let way_out = "start that leaf, or use REMOVE LEAF with FORCE if it is permanently lost";
+                Err(Failure::new(FailureKind::Retryable, format!("{what}: {way_out}")))
+            }
             _ => Err(self.elsewhere()),
         }
     }
@@ -149,7 +185,7 @@ impl Partition {
     /// The transactions that are in doubt here and that no other copy resolves.
     pub fn in_doubt(&self) -> Vec<(u64, u32)> {
         match &self.state.lock().role {
-            Role::Master(_) | Role::None { given_up: false } => self.database().in_doubt(),
+            Role::Master(_) | Role::Candidate(_) | Role::None { given_up: false } => self.database().in_doubt(),
             Role::Replica | Role::None { given_up: true } => vec![],
         }
     }
@@ -162,8 +198,8 @@ impl Partition {
         Failure::new(FailureKind::Retryable, format!("this leaf is not the master of {}", self.name()))
     }
 
-    /// Applies the order for the copy; `processed` is the number of the last report that was dealt with.
-    pub fn order(&self, order: &CopyOrder, processed: u64, sender: &Arc<ReplicaSender>) {
+    /// Applies the order for the copy, from a `version` of the catalog; `processed` is the number of the last report that was dealt with.
+    pub fn order(self: &Arc<Self>, order: &CopyOrder, version: u64, processed: u64, sender: &Arc<ReplicaSender>) {
         let term = order.term;
         let mut state = self.state.lock();
         if term < state.term && !matches!(state.role, Role::None { .. }) {
@@ -171,38 +207,25 @@ impl Partition {
         }
         let database = self.database();
         database.set_durability(if order.asynchronous { Durability::Async } else { Durability::Sync });
-        let done = match &order.role {
-            RoleOrder::Replica => {
+        let repeated = std::mem::replace(&mut state.term, term) == term;
+        self.grants.lock().promises.fence(term);
+        self.note_in_sync(&mut state);
+        match (&order.role, &state.role) {
+            (RoleOrder::Replica, _) => {
                 self.become_replica(&mut state, "another copy is the master now");
-                database.become_replica()
+                state.failure = database.become_replica().err().map(|e| e.to_string()).unwrap_or_default();
             }
-            RoleOrder::Master { in_sync, feed } => {
-                let known = if let Role::Master(shipping) = &state.role { Some(shipping.clone()) } else { None };
-                match known.filter(|shipping| shipping.term() == term && state.failure.is_empty()) {
-                    Some(shipping) => {
-                        shipping.keep(in_sync, feed, processed);
-                        Ok(())
-                    }
-                    None => {
-                        let (name, sender) = (self.home.database.clone(), sender.clone());
-                        let target = Target { database: name, ordinal: self.ordinal, term, sender };
-                        let shipping = Shipping::new(target, database.position().lsn);
-                        if let Role::Master(before) = std::mem::replace(&mut state.role, Role::Master(shipping.clone())) {
-                            before.end("a new term began");
-                        }
-                        shipping.keep(in_sync, feed, 0);
-                        let done = database.become_master(term, shipping.clone());
-                        if done.is_ok() {
-                            shipping.begin(&database);
-                            tracing::info!(database = self.home.database, ordinal = self.ordinal, term, "master");
-                        }
-                        done
-                    }
+            (RoleOrder::Master { in_sync, feed }, Role::Master(shipping)) if repeated && state.failure.is_empty() => {
+                shipping.keep(in_sync, feed, processed);
+            }
+            (RoleOrder::Master { in_sync, feed }, role) => {
+                // Only the first master of a new or restored database is verified before it has had a role.
+                if state.verified && matches!(role, Role::None { .. }) && database.position().term == 0 {
+                    self.set_lineage(&mut state, Lineage { origin: version, fork: None });
                 }
+                self.campaign(&mut state, repeated, (in_sync, feed), sender);
             }
-        };
-        state.term = term;
-        state.failure = done.err().map(|e| e.to_string()).unwrap_or_default();
+        }
     }
 
     /// The catalog has no such copy here.
@@ -210,12 +233,14 @@ impl Partition {
         let mut state = self.state.lock();
         self.become_replica(&mut state, "this copy is no longer in the catalog");
         state.role = Role::None { given_up: true };
+        state.abandoned = true;
     }
 
     /// Ends being the master.
     fn become_replica(&self, state: &mut State, why: &str) {
         if let Role::Master(shipping) = std::mem::replace(&mut state.role, Role::Replica) {
             shipping.end(why);
+            state.verified &= shipping.behind().is_none();
             if let Err(error) = self.database().become_replica() {
                 state.failure = error.to_string();
             }
@@ -232,13 +257,16 @@ impl Partition {
     pub fn report(&self, number: u64) -> CopyReport {
         let mut state = self.state.lock();
         let database = self.database();
-        let (role, fed) = match &state.role {
-            Role::None { .. } => (CopyRole::None, vec![]),
-            Role::Replica => (CopyRole::Replica, vec![]),
-            Role::Master(shipping) => (CopyRole::Master, shipping.report(number)),
+        let (role, (of_role, fed)) = match &state.role {
+            Role::None { .. } => (CopyRole::None, (String::new(), vec![])),
+            Role::Replica => (CopyRole::Replica, (state.not_taken.clone(), vec![])),
+            Role::Candidate(election) => (CopyRole::Master, election.report(uptime())),
+            Role::Master(shipping) => match shipping.behind() {
+                Some(ahead) => (CopyRole::Master, report_behind(&ahead)),
+                None => (CopyRole::Master, (String::new(), shipping.report(number))),
+            },
         };
-        let not_taken = if role == CopyRole::Replica { state.not_taken.clone() } else { String::new() };
-        let failure = if state.failure.is_empty() { database.log_failure().unwrap_or(not_taken) } else { state.failure.clone() };
+        let failure = if state.failure.is_empty() { database.log_failure().unwrap_or(of_role) } else { state.failure.clone() };
         let bytes = segments(&database) + state.beside(&database);
         let (term, position) = (state.term, sent(database.position()));
         CopyReport { database: self.home.database.clone(), ordinal: self.ordinal, term, role, position, failure, fed, bytes }
@@ -250,8 +278,8 @@ impl Partition {
         let refused = |what: String| Err(Failure::new(FailureKind::Retryable, what));
         match &state.role {
             Role::None { .. } => return refused(format!("{} is waiting for a role assignment on this leaf", self.name())),
-            Role::Master(shipping) if shipping.term() >= term => {
-                return refused(format!("this leaf is the master of {} in term {}", self.name(), shipping.term()));
+            Role::Master(_) | Role::Candidate(_) if state.term >= term => {
+                return refused(format!("this leaf is the master of {} in term {}", self.name(), state.term));
             }
             _ if term < state.term => {
                 return refused(format!("{} has a master of term {}, not {term}", self.name(), state.term));
@@ -261,6 +289,11 @@ impl Partition {
         self.become_replica(&mut state, "another copy is the master of a later term");
         state.term = term;
         state.feeder += 1;
+        {
+            let mut grants = self.grants.lock();
+            grants.promises.fence(term);
+            (grants.follows, grants.in_sync) = (false, None);
+        }
         let database = self.database();
         database.become_replica()?;
         Ok((state.feeder, sent(database.position())))
@@ -271,6 +304,7 @@ impl Partition {
         let mut state = self.state.lock();
         self.check_feeder(&state, feeder)?;
         let changed = change(&self.database());
+        self.grants.lock().follows = changed.is_ok();
         state.not_taken = changed.as_ref().err().map(ToString::to_string).unwrap_or_default();
         changed
     }
@@ -295,19 +329,38 @@ impl Partition {
         let mut state = self.state.lock();
         self.check_feeder(&state, feeder)?;
         let (old, next) = (folder(&self.home, self.ordinal, state.generation), state.generation + 1);
-        let new = folder(&self.home, self.ordinal, next);
-        fs::rename(unfinished(&self.home, self.ordinal, next), &new).map_err(|e| io(&new, &e))?;
+        let (received, new) = (unfinished(&self.home, self.ordinal, next), folder(&self.home, self.ordinal, next));
+        // Decided before the rename, after which a restart would delete the old generation.
+        let end = sent(self.database().position());
+        if end.lsn > 0 && state.lineage.must_keep(end, sent(Database::open(&received, self.home.options.clone())?.position())) {
+            self.home.orphans.adopt(&old, &self.home.database, self.ordinal, DIVERGED)?;
+        }
+        fs::rename(received, &new).map_err(|e| io(&new, &e))?;
         if self.home.options.fsync {
             let synced = fs::File::open(&self.home.folder).and_then(|folder| folder.sync_all());
             synced.map_err(|e| io(&self.home.folder, &e))?;
         }
-        let database = Database::open(&new, self.home.options.clone())?;
-        database.become_replica()?;
-        state.generation = next;
-        *self.current.write() = database.clone();
+        self.open_next_generation(&mut state)?;
         // Queries that still read it have its files open.
         let _ = fs::remove_dir_all(&old);
-        Ok(sent(database.position()))
+        Ok(sent(self.database().position()))
+    }
+
+    /// Keeps the copy as an orphan, and continues with an empty one.
+    pub fn set_aside(&self, feeder: u64) -> Result<()> {
+        let mut state = self.state.lock();
+        self.check_feeder(&state, feeder)?;
+        self.home.orphans.adopt(self.database().root(), &self.home.database, self.ordinal, DIVERGED)?;
+        self.open_next_generation(&mut state)
+    }
+
+    fn open_next_generation(&self, state: &mut State) -> Result<()> {
+        let database = Database::open(folder(&self.home, self.ordinal, state.generation + 1), self.home.options.clone())?;
+        database.become_replica()?;
+        state.generation += 1;
+        state.lineage = Lineage::default();
+        *self.current.write() = database;
+        Ok(())
     }
 
     /// Removes the copy, if the catalog does not have it.
@@ -325,12 +378,15 @@ impl Partition {
 
     /// The database goes: nothing waits for the copies elsewhere any more.
     pub fn end(&self) {
-        if let Role::Master(shipping) = &self.state.lock().role {
-            shipping.end("the database was dropped");
+        let mut state = self.state.lock();
+        match &state.role {
+            Role::Master(shipping) => shipping.end("the database was dropped"),
+            Role::Candidate(_) => state.role = Role::None { given_up: true },
+            _ => {}
         }
     }
 }
 
-fn io(path: &Path, error: &std::io::Error) -> Failure {
+pub(crate) fn io(path: &Path, error: &std::io::Error) -> Failure {
     Failure::new(FailureKind::Fatal, format!("{}: {error}", path.display()))
 }

@@ -129,7 +129,7 @@ impl ClusterAdmin {
         unknown.iter().all(|(id, _)| upgraded.contains(id))
     }
 
-    fn wait_for(&self, version: u64, limit: Duration) {
+    pub(super) fn wait_for(&self, version: u64, limit: Duration) {
         let began = Instant::now();
         loop {
             let (now, left) = (self.catalog().version, limit.saturating_sub(began.elapsed()));

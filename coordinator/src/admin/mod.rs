@@ -18,6 +18,7 @@ mod recover;
 mod reference;
 mod restore;
 mod show;
+pub(crate) mod stale_reference;
 mod steps;
 mod users;
 mod warnings;
@@ -28,6 +29,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
+use stoa_catalog::decisions::Watermarks;
 use stoa_catalog::placement::{GROUPS, PlacementKind};
 use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, LeafState, NodeId, Partition};
 use stoa_engine::{DdlLocks, Error, Result, count};
@@ -51,6 +53,9 @@ pub struct ClusterAdmin {
     /// The default number of partitions for each leaf.
     partitions_per_leaf: u32,
     supervision: Supervision,
+    /// What leaves have reported while this coordinator led.
+    pub(crate) watermarks: Mutex<Watermarks>,
+    catalog_lease: Mutex<stale_reference::CatalogLease>,
     /// How often jobs were cancelled here.
     cancels: AtomicU64,
     /// Held while the cluster is changed.
@@ -81,6 +86,8 @@ impl ClusterAdmin {
             processes,
             partitions_per_leaf: cores,
             supervision: Supervision::default(),
+            watermarks: Mutex::default(),
+            catalog_lease: Mutex::default(),
             cancels: AtomicU64::new(0),
             changing: Mutex::default(),
             giving: Mutex::default(),

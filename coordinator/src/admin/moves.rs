@@ -13,7 +13,7 @@ use stoa_catalog::{Command, Job, Leaf, LeafState, NodeId};
 use stoa_engine::{Error, Outcome, Result, count, text_table};
 use stoa_exec::CancelToken;
 use stoa_rpc::leaf::LeafService;
-use stoa_rpc::replication::{Orders, Report};
+use stoa_rpc::replication::{CopyReport, Orders, Report};
 
 use super::joining::COPY_LIMIT;
 use super::probes::unasked;
@@ -274,15 +274,20 @@ impl ClusterAdmin {
     pub(super) fn clear_orphans(&self, explain: bool) -> Result<Outcome> {
         let catalog = self.catalog();
         let mut rows = Vec::new();
-        for (id, report) in self.ask_reports(is_online) {
+        let reports = self.ask_reports(is_online);
+        for (&id, report) in &reports {
             let Some(leaf) = catalog.leaves.get(&id) else { continue };
             for copy in &report.copies {
-                let database = catalog.databases.get(&copy.database);
+                let name = copy.set_aside_from().unwrap_or(&copy.database);
+                let database = catalog.databases.get(name);
                 let partition = database.and_then(|database| database.partitions.get(copy.ordinal as usize));
-                if partition.is_some_and(|p| p.copies.all().any(|other| other == id)) || self.is_claimed(&copy.database) {
+                let assigned = partition.is_some_and(|p| p.copies.all().any(|other| other == id));
+                if assigned && copy.set_aside_from().is_none() || self.is_claimed(&copy.database) {
                     continue;
                 }
-                let online = |master: NodeId| catalog.leaves.get(&master).is_some_and(|l| l.state == LeafState::Online);
+                let fails =
+                    |other: &CopyReport| other.database == name && other.ordinal == copy.ordinal && !other.failure.is_empty();
+                let online = |master: NodeId| reports.get(&master).is_some_and(|report| !report.copies.iter().any(fails));
                 let last = partition.is_some_and(|p| !p.copies.master.is_some_and(online));
                 let done = match (last, explain) {
                     (true, _) => "kept: the partition has no master that is online".to_owned(),
@@ -293,7 +298,7 @@ impl ClusterAdmin {
                     }
                 };
                 let (host, port) = super::show::parts(&leaf.address);
-                rows.push([host, port, format!("{}_{}", copy.database, copy.ordinal), copy.bytes.to_string(), done]);
+                rows.push([host, port, super::show::copy_name(&copy.database, copy.ordinal), copy.bytes.to_string(), done]);
             }
         }
         text_table(&["Host", "Port", "Database_Name", "Bytes", "Status"], &rows)

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use stoa_catalog::{Catalog, Leaf, LeafState, NodeId, Partition, Scope, ranges};
 use stoa_engine::{Outcome, Result, text_table};
+use stoa_rpc::leaf::REFERENCE;
 use stoa_rpc::peer::PeerStatus;
-use stoa_rpc::replication::{CopyReport, CopyRole, Report};
+use stoa_rpc::replication::{CopyReport, CopyRole, Report, orphan_database};
 
 use super::probes::{Majority, Probe};
 use super::{ClusterAdmin, view_of};
@@ -180,7 +181,7 @@ impl ClusterAdmin {
             for ((database, ordinal), (metadata, there)) in copies_of(&catalog, *id, report) {
                 let position = there.map(|copy| format!("{}:{}", copy.position.term, copy.position.lsn)).unwrap_or_default();
                 let details = there.map(|copy| copy.failure.clone()).unwrap_or_default();
-                let name = format!("{database}_{ordinal}");
+                let name = copy_name(&database, ordinal);
                 let (master_host, master_port) = address_of(acting.get(&(&*database, ordinal))).unwrap_or_default();
                 let partition = catalog.databases.get(&database).and_then(|d| d.partitions.get(ordinal as usize));
                 let expected = partition.and_then(|p| p.copies.master);
@@ -236,6 +237,12 @@ fn masters(reports: &BTreeMap<NodeId, Report>) -> BTreeMap<(&str, u32), NodeId> 
         *found = (*found).max((copy.term, id));
     }
     masters.into_iter().map(|(partition, (_, id))| (partition, id)).collect()
+}
+
+/// The name under which a reported copy is listed.
+pub(super) fn copy_name(database: &str, ordinal: u32) -> String {
+    let database = orphan_database(database).unwrap_or(database);
+    if ordinal == REFERENCE { format!("{database}_reference") } else { format!("{database}_{ordinal}") }
 }
 
 /// What a copy is, beside the role that the catalog gives it.

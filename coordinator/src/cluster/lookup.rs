@@ -15,6 +15,9 @@ impl Cluster {
             return None;
         }
         let database = routing::narrowed(self.readable().ok()?, query);
+        if routing::reads_reference(query) {
+            self.shared.admin.confirm_reference(Some(&database)).ok()?;
+        }
         let mut readers = database.readers().ok()?;
         let (address, ordinals) = readers.pop_first().filter(|_| readers.is_empty())?;
         let (leaf, shared) = (self.shared.leaves.leaf(&address).ok()?, &self.shared);

@@ -86,6 +86,9 @@ impl Shared {
         progress: &Progress,
         run: impl FnOnce(&dyn Fragments) -> stoa_exec::Result<Profile>,
     ) -> Result<Profile> {
+        if routing::reads_reference(query) {
+            self.admin.confirm_reference(within.is_none().then_some(&*database))?;
+        }
         if query.reads_elsewhere() || within.is_some_and(|within| !within.is_on(&database.name)) {
             let databases = QueryOnDatabases::new(&database, within, (query, files), self)?;
             progress.follow(databases.how_far());

@@ -32,6 +32,8 @@ pub(super) enum Subject {
     Copies(NodeId, String),
     /// A leaf has damaged files, or has just repaired one.
     Damage(NodeId),
+    /// A leaf has set copies aside.
+    Orphans(NodeId),
     /// A leaf has little room.
     Disk(NodeId),
     /// A node's clock is apart from the one here.
@@ -143,8 +145,12 @@ fn of_leaves(catalog: &Catalog, standing: &Standing, add: &mut dyn FnMut(Subject
         if !reply.answer.damage.is_empty() {
             add(Subject::Damage(*id), format!("{node_name}: {}", reply.answer.damage.join("; ")));
         }
+        if reply.answer.copies.iter().any(|copy| copy.set_aside_from().is_some()) {
+            let what = "keeps damaged or diverged copies as orphans, which may hold acknowledged writes";
+            add(Subject::Orphans(*id), format!("{node_name} {what}: see EXPLAIN CLEAR ORPHAN DATABASES"));
+        }
         let mut failed: BTreeMap<&String, (Vec<u32>, &String)> = BTreeMap::new();
-        for copy in reply.answer.copies.iter().filter(|copy| !copy.failure.is_empty()) {
+        for copy in reply.answer.copies.iter().filter(|copy| !copy.failure.is_empty() && copy.set_aside_from().is_none()) {
             failed.entry(&copy.database).or_insert((vec![], &copy.failure)).0.push(copy.ordinal);
         }
         for (database, (mut ordinals, failure)) in failed {

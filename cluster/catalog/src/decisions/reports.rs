@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stoa_replication::{CopyOrder, CopyReport, CopyRole, FedState, Report, RoleOrder};
+use stoa_replication::{CopyOrder, CopyReport, CopyRole, FedReport, FedState, Report, RoleOrder};
 
 use crate::placement::Copies;
 use crate::{Catalog, Command, Leaf, LeafState, NodeId, Partition, PartitionChange};
@@ -130,6 +130,11 @@ fn taking_over(catalog: &Catalog, partition: &Partition, leaf: NodeId, report: &
 /// The copies of a partition after a report of its master, which knew a version of the catalog.
 fn after(catalog: &Catalog, redundancy: u8, partition: &Partition, report: &CopyReport, version: u64) -> Copies {
     let mut copies = partition.copies.clone();
+    let mut ahead = report.fed.iter().filter(|fed| fed.failure == FedReport::AHEAD).filter_map(|fed| catalog.leaf(&fed.address));
+    if let Some((ahead, _)) = ahead.find(|(id, _)| copies.all().any(|copy| copy == *id)) {
+        // The most complete copy leads, even a spare or one whose leaf is still rejoining. The others count again once they have caught up.
+        return Copies { master: Some(ahead), replicas: vec![], spares: copies.all().filter(|copy| *copy != ahead).collect() };
+    }
     if report.failure.is_empty() && copies.master.is_some_and(|master| may_lead(catalog, master)) {
         // The master goes on without those that were lost before it was heard of.
         let lost = |id: &NodeId| catalog.leaves.get(id).is_some_and(|l| l.state != LeafState::Online && l.left <= version);

@@ -1,8 +1,11 @@
 //! Which copies a master waits for: pure, so that it can be simulated.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use stoa_rpc::replication::{CopyOrder, CopyReport, CopyRole, FedReport, FedState, RoleOrder};
+
+use super::LEASE;
 
 /// A copy that lacks no more than so many records is waited for: it would not catch up with writers that do not wait.
 const CLOSE: u64 = 256;
@@ -58,6 +61,8 @@ struct Copy {
     copied: (u64, u64),
     /// Bytes that the last try had copied when it failed.
     reached: u64,
+    /// When the lease that it granted expires.
+    lease: Duration,
 }
 
 impl Copy {
@@ -72,6 +77,7 @@ impl Copy {
             failure: String::new(),
             copied: (0, 0),
             reached: 0,
+            lease: Duration::ZERO,
         }
     }
 
@@ -123,6 +129,42 @@ impl FedCopies {
     #[must_use]
     pub fn counts(&self, address: &str) -> bool {
         self.copies.get(address).is_some_and(|copy| copy.must)
+    }
+
+    /// Whether a copy that counts has come back with fewer records than it had. It must not be fed before the catalog knows.
+    #[must_use]
+    pub fn has_lost(&self, address: &str, lsn: u64) -> bool {
+        self.copies.get(address).is_some_and(|copy| copy.must && lsn < copy.acknowledged.max(1))
+    }
+
+    /// Whether a copy has every acknowledged write.
+    #[must_use]
+    pub fn is_in_sync(&self, address: &str) -> bool {
+        self.copies.get(address).is_some_and(|copy| copy.must && copy.state == FedState::InSync)
+    }
+
+    /// Whether there are other copies and all of them are in sync.
+    #[must_use]
+    pub fn all_in_sync(&self) -> bool {
+        !self.copies.is_empty() && self.copies.keys().all(|address| self.is_in_sync(address))
+    }
+
+    /// A copy has granted the lease that was requested at `sent`.
+    pub fn granted(&mut self, address: &str, sent: Duration) {
+        if let Some(copy) = self.copies.get_mut(address) {
+            copy.lease = copy.lease.max(sent + LEASE);
+        }
+    }
+
+    /// Whether no other copy can have become the master by `now`.
+    #[must_use]
+    pub fn has_lease(&self, now: Duration) -> bool {
+        self.expired(now).is_none()
+    }
+
+    /// A copy that can be promoted and whose grant does not cover `now`.
+    pub(super) fn expired(&self, now: Duration) -> Option<&String> {
+        self.copies.iter().find(|(_, copy)| copy.must && copy.lease <= now).map(|(address, _)| address)
     }
 
     /// Whether a commit up to a record may be acknowledged.

@@ -7,15 +7,23 @@
 //! - A new master answers once every copy in sync has what it had: before that another one may be chosen.
 //! - A copy that counts as in sync stops counting only once the catalog has it as such.
 //! - A copy takes records only from the master of the latest term that it has seen.
+//! - A master overwrites no copy that may hold acknowledged writes that it lacks ([`election`]).
+//! - A master serves only while no successor can ([`lease`]).
 
 mod copies;
+mod election;
+mod lease;
 mod pace;
 mod receiving;
+mod renewal;
 mod shipping;
 
 pub use copies::{FedCopies, is_lost, report_lost};
+pub use election::{Divergence, Election, Fork, Lineage, Verdict, report_behind};
+pub use lease::{LEASE, PROMISE, Promises};
 pub(crate) use pace::Pace;
 pub(crate) use receiving::Receiving;
+pub(crate) use renewal::{Renewals, uptime};
 pub(crate) use shipping::{ReplicaSender, Shipping, Target};
 
 use stoa_columnstore::Position as LogPosition;

@@ -44,6 +44,9 @@ impl FedCopy for Receiving {
         if state.replacement.is_some() {
             return Err(refused("log records arrived before the initial copy was complete"));
         }
+        if records.is_empty() {
+            self.partition.caught_up(self.feeder);
+        }
         let mut whole = Vec::with_capacity(records.len());
         for Record { lsn, term, body, more } in records {
             if state.partial.len() + body.len() > MAX_RECORD_BYTES {
@@ -91,6 +94,10 @@ impl FedCopy for Receiving {
             }
             Ok(())
         })
+    }
+
+    fn set_aside(&self) -> Result<()> {
+        self.partition.set_aside(self.feeder)
     }
 
     fn begin_copy(&self) -> Result<()> {

@@ -1,16 +1,18 @@
 //! A master feeds the other copies of its partition: a thread for each.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use stoa_columnstore::{Database, LogRecord, Replication, SegmentFile};
-use stoa_rpc::replication::{FedCopy, FedReport, MANIFEST, Position, Record};
+use stoa_rpc::replication::{CopyHistory, FedCopy, FedReport, LeaseRequest, MANIFEST, Position, Record};
 use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
 
 use super::copies::FedCopies;
-use super::{CHUNK, Pace, received};
+use super::{CHUNK, Divergence, Lineage, Pace, Renewals, received, uptime};
+use crate::databases::CATCH_UP;
 
 /// Records that are read from the log at once.
 const BATCH: usize = 4 << 20;
@@ -25,6 +27,7 @@ const QUIET: u32 = 5;
 pub(crate) struct ReplicaSender {
     pub peers: LeafPool,
     pub pace: Pace,
+    pub renewals: Renewals,
 }
 
 /// Of which partition a master feeds the copies.
@@ -41,6 +44,8 @@ pub(crate) struct Shipping {
     target: Target,
     state: Mutex<State>,
     changed: Condvar,
+    /// See [`LeaseRequest::holder`].
+    holder: u64,
 }
 
 struct State {
@@ -52,18 +57,18 @@ struct State {
     last_thread: u64,
     /// Why this copy is not the master any more.
     over: Option<String>,
+    lineage: Lineage,
+    /// The more complete copy for which it stepped down.
+    behind: Option<String>,
 }
 
 impl Shipping {
     /// For the master of a term whose log ends with a record.
-    pub fn new(target: Target, head: u64) -> Arc<Shipping> {
+    pub fn new(target: Target, head: u64, lineage: Lineage) -> Arc<Shipping> {
         let (log, copies) = (Weak::new(), FedCopies::new(head));
-        let state = State { log, copies, threads: BTreeMap::new(), last_thread: 0, over: None };
-        Arc::new(Shipping { target, state: Mutex::new(state), changed: Condvar::new() })
-    }
-
-    pub fn term(&self) -> u64 {
-        self.target.term
+        let state = State { log, copies, threads: BTreeMap::new(), last_thread: 0, over: None, lineage, behind: None };
+        let holder = RandomState::new().hash_one(head).max(1);
+        Arc::new(Shipping { target, state: Mutex::new(state), changed: Condvar::new(), holder })
     }
 
     /// The data directory is there to be read.
@@ -76,13 +81,82 @@ impl Shipping {
 
     /// Whether queries may read what is here.
     pub fn serves(&self) -> bool {
-        self.state.lock().copies.serves()
+        let mut state = self.state.lock();
+        state.over.is_none() && state.copies.serves()
+    }
+
+    /// Waits briefly until it is certain that this copy was the master when the call began. Any later grant proves that, however slow.
+    pub fn wait_for_lease(&self) -> Result<()> {
+        let now = uptime();
+        let mut state = self.state.lock();
+        if !state.copies.has_lease(now) {
+            MutexGuard::unlocked(&mut state, || self.target.sender.renewals.wake());
+            self.changed.wait_while_for(&mut state, |state| state.over.is_none() && !state.copies.has_lease(now), CATCH_UP);
+        }
+        let silent = || state.copies.expired(now).map(|address| format!("leaf {address} has not renewed it"));
+        let Some(why) = state.over.clone().or_else(silent) else { return Ok(()) };
+        let Target { database, ordinal, .. } = &self.target;
+        Err(Failure::new(
+            FailureKind::Retryable,
+            format!("the master of partition {ordinal} of '{database}' has no lease: {why}"),
+        ))
+    }
+
+    /// The next request to a copy, if it is still fed.
+    pub fn lease_request(&self, address: &str) -> Option<LeaseRequest> {
+        let state = self.state.lock();
+        state.copies.has(address).then(|| LeaseRequest {
+            database: self.target.database.clone(),
+            ordinal: self.target.ordinal,
+            term: self.target.term,
+            holder: self.holder,
+            release: state.over.is_some(),
+            in_sync: state.copies.is_in_sync(address),
+            origin: state.lineage.origin,
+        })
+    }
+
+    /// A copy has granted the lease that was requested at `sent`.
+    pub fn granted(&self, address: &str, sent: Duration) {
+        let mut state = self.state.lock();
+        let expired = !state.copies.has_lease(uptime());
+        state.copies.granted(address, sent);
+        if expired {
+            self.changed.notify_all();
+        }
+    }
+
+    /// The more complete copy for which this master stepped down.
+    pub fn behind(&self) -> Option<String> {
+        self.state.lock().behind.clone()
+    }
+
+    /// Forgets the fork once the other copies are in sync. Returns whether they are.
+    pub fn close_fork(&self) -> bool {
+        let mut state = self.state.lock();
+        let closes = state.over.is_none() && state.copies.all_in_sync();
+        state.lineage.fork.take_if(|_| closes);
+        closes
+    }
+
+    /// Decides about a copy that cannot be continued. Stepping down shares the lock with commits, so none is acknowledged in between.
+    fn judge(&self, address: &str, history: &CopyHistory) -> Divergence {
+        let mut state = self.state.lock();
+        let divergence = state.lineage.judge(state.copies.head(), history);
+        if divergence == Divergence::Yield {
+            let Target { database, ordinal, .. } = &self.target;
+            tracing::warn!("partition {ordinal} of '{database}' is behind the copy on leaf {address}, which takes over");
+            (state.behind, state.over) = (Some(address.to_owned()), Some("another copy is more complete".to_owned()));
+            self.changed.notify_all();
+        }
+        divergence
     }
 
     /// This copy is not the master any more: commits that wait fail.
     pub fn end(&self, why: &str) {
         self.state.lock().over.get_or_insert_with(|| why.to_owned());
         self.changed.notify_all();
+        self.target.sender.renewals.wake();
     }
 
     /// Keeps to orders that were made when this leaf's report of the number `processed` had been dealt with.
@@ -198,9 +272,20 @@ impl Replication for Shipping {
     }
 }
 
+/// Treats damaged log records as truncated ones: a full copy is made from memory and segments, and does not need them.
+fn unless_damaged<T: Default>(read: stoa_columnstore::Result<T>) -> Result<T> {
+    match read {
+        Err(error @ stoa_columnstore::Error::Corrupt { .. }) => {
+            tracing::warn!(%error, "cannot read the log for a replica: sending a full copy");
+            Ok(T::default())
+        }
+        read => Ok(read?),
+    }
+}
+
 /// A copy while the connection to it stands.
 struct Session<'a> {
-    shipping: &'a Shipping,
+    shipping: &'a Arc<Shipping>,
     log: Arc<Database>,
     address: &'a str,
     thread: u64,
@@ -214,16 +299,25 @@ struct Session<'a> {
 impl Session<'_> {
     fn run(&mut self) -> Result<()> {
         let Target { database, ordinal, term, sender } = &self.shipping.target;
-        let (copy, position) = sender.peers.leaf(self.address)?.feed(database, *ordinal, *term)?;
+        let leaf = sender.peers.leaf(self.address)?;
+        let (copy, position) = leaf.feed(database, *ordinal, *term)?;
         let copy = &*copy;
-        if position.lsn == 0 && self.shipping.counts(self.address) {
+        if self.shipping.state.lock().copies.has_lost(self.address, position.lsn) {
             return Err(Failure::new(FailureKind::Fatal, format!("{} has lost its data", self.address)));
         }
-        let known = self.log.has(received(position))?;
+        let known = unless_damaged(self.log.has(received(position)))?;
+        if !known && position.lsn > 0 {
+            match self.shipping.judge(self.address, &leaf.copy_history(database, *ordinal)?) {
+                Divergence::Replace => {}
+                Divergence::SetAside => copy.set_aside()?,
+                Divergence::Yield => return Ok(()),
+            }
+        }
+        sender.keep_lease(self.address, self.shipping)?;
         self.paced = if position.lsn == 0 { self.log.position().lsn } else { 0 };
         let mut at = if known { position.lsn } else { self.replace_copy(copy)? };
         while self.shipping.wants(self.address, self.thread) {
-            match self.log.records_after(at, BATCH)? {
+            match unless_damaged(self.log.records_after(at, BATCH))? {
                 None => at = self.replace_copy(copy)?,
                 Some(records) if records.is_empty() => {
                     // Also finds out whether it is still there.

@@ -29,7 +29,7 @@ use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello, w
 use crate::query::client::{RemoteQuery, start};
 use crate::query::messages::{read_begun, read_ran, write_fragment, write_outputs, write_setup};
 use crate::replication::client as replication_client;
-use crate::replication::{FedCopy, Holdings, Orders, Position, Report};
+use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, history};
 use crate::transaction::client::RemoteTransaction;
 use crate::transaction::messages as transaction_messages;
 use crate::{Failure, Io, Result, RowOrigin, Running, Security};
@@ -463,6 +463,19 @@ impl LeafService for RemoteLeaf {
     fn feed(&self, database: &str, ordinal: u32, term: u64) -> Result<(Arc<dyn FedCopy>, Position)> {
         let (io, liveness, which) = (self.open.remote.io().clone(), self.liveness(), (database.to_owned(), ordinal, term));
         self.open.remote.call(self.silence, move |leaf| replication_client::feed(io, leaf.clone(), liveness(leaf), which))
+    }
+
+    fn renew_leases(&self, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {
+        self.open.remote.call(self.silence, move |leaf| history::renew_leases(leaf, requests))
+    }
+
+    fn copy_history(&self, database: &str, ordinal: u32) -> Result<CopyHistory> {
+        let database = database.to_owned();
+        self.open.remote.call(self.silence, move |leaf| history::copy_history(leaf, database, ordinal))
+    }
+
+    fn reference_states(&self) -> Result<Vec<ReferenceState>> {
+        self.open.remote.call(self.silence, history::reference_states)
     }
 
     fn drop_partition(&self, database: &str, ordinal: u32) -> Result<()> {

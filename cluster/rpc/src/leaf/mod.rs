@@ -14,7 +14,7 @@ pub use crate::query::{
     Awaited, Filter, FilterMembers, FragmentRequest, Freshness, LeafQuery, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination,
     RunProfile, SmallOutput,
 };
-use crate::replication::{FedCopy, Holdings, NodeInfo, Orders, Position, Report};
+use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
 pub use repair::{SegmentFindings, SegmentRequest};
@@ -219,6 +219,30 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If the copy has a master of a later term, or is none that is fed.
     fn feed(&self, database: &str, ordinal: u32, term: u64) -> Result<(Arc<dyn FedCopy>, Position)>;
+
+    /// Renews or releases the leases of masters whose other copies are here. Returns which were granted.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    fn renew_leases(&self, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {
+        Ok(vec![true; requests.len()])
+    }
+
+    /// How complete the copy of a partition is, whatever its role; the default if there is none.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    fn copy_history(&self, database: &str, ordinal: u32) -> Result<CopyHistory> {
+        Ok(self.holdings()?.history(database, ordinal))
+    }
+
+    /// How current the REFERENCE tables of each database are.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    fn reference_states(&self) -> Result<Vec<ReferenceState>> {
+        Ok(vec![])
+    }
 
     /// Gives a copy of a partition up: its files go. Nothing happens if there is none.
     ///

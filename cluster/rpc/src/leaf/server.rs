@@ -23,6 +23,7 @@ use crate::listen::{Limits, Listener, listen};
 use crate::messages::{read_hello, read_origin, read_texts, write_done, write_listing};
 use crate::query::messages::{read_outputs, read_setup, write_begun, write_ran};
 use crate::query::server::{self as query_server, QueryOfCall, QueryServer};
+use crate::replication::history;
 use crate::replication::messages as replication_messages;
 use crate::replication::server::FedCopyServer;
 use crate::transaction::messages as transaction_messages;
@@ -306,6 +307,36 @@ impl leaf::Server for LeafServer {
         let fed = fed.map(|(copy, position)| (new_client(FedCopyServer::new(copy)), position));
         replication_messages::write_fed(fed, results.get().init_result());
         Ok(())
+    }
+
+    async fn renew_leases(
+        self: Rc<Self>,
+        params: leaf::RenewLeasesParams,
+        mut results: leaf::RenewLeasesResults,
+    ) -> capnp::Result<()> {
+        let (service, requests) = (self.service.clone(), history::read_lease_requests(params.get()?)?);
+        let granted = urgent(move || service.renew_leases(requests)).await?;
+        results.get().set_granted(&granted[..])
+    }
+
+    async fn copy_history(
+        self: Rc<Self>,
+        params: leaf::CopyHistoryParams,
+        mut results: leaf::CopyHistoryResults,
+    ) -> capnp::Result<()> {
+        let params = params.get()?;
+        let (service, database, ordinal) = (self.service.clone(), params.get_database()?.to_string()?, params.get_ordinal());
+        history::write_history(urgent(move || service.copy_history(&database, ordinal)).await?, results.get());
+        Ok(())
+    }
+
+    async fn reference_states(
+        self: Rc<Self>,
+        _: leaf::ReferenceStatesParams,
+        mut results: leaf::ReferenceStatesResults,
+    ) -> capnp::Result<()> {
+        let service = self.service.clone();
+        history::write_reference_states(&urgent(move || service.reference_states()).await?, results.get())
     }
 
     async fn drop_partition(

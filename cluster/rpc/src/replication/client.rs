@@ -8,7 +8,7 @@ use super::messages::{read_fed, read_heartbeat, read_holdings, read_stands, writ
 use super::{FedCopy, Holdings, Orders, Position, Record, Report};
 use crate::connection::{LONG, Remote};
 use crate::liveness::Liveness;
-use crate::messages::read_done;
+use crate::messages::{newer_call, read_done};
 use crate::{Io, Result};
 
 /// A copy on another leaf, and that leaf.
@@ -73,6 +73,12 @@ impl FedCopy for RemoteCopy {
             request.get().set_data(&data);
             request.get().set_last(last);
             read_done(request.send().promise.await?.get()?.get_result()?)
+        })
+    }
+
+    fn set_aside(&self) -> Result<()> {
+        self.call(|copy| async move {
+            read_done(copy.set_aside_request().send().promise.await.map_err(newer_call)?.get()?.get_result()?)
         })
     }
 

@@ -12,13 +12,13 @@ use crate::identity::{read_roster, write_roster};
 use crate::messages::{read_data, read_texts, write_data};
 use crate::{Failure, Result};
 
-fn write_position(from: Position, mut to: position::Builder<'_>) {
+pub(super) fn write_position(from: Position, mut to: position::Builder<'_>) {
     to.set_lsn(from.lsn);
     to.set_term(from.term);
     to.set_checksum(from.checksum);
 }
 
-fn read_position(from: position::Reader<'_>) -> Position {
+pub(super) fn read_position(from: position::Reader<'_>) -> Position {
     Position { lsn: from.get_lsn(), term: from.get_term(), checksum: from.get_checksum() }
 }
 

@@ -1,14 +1,16 @@
 //! Replication: orders from the leader, reports to it, and records of logs from masters to replicas.
 
 pub(crate) mod client;
+pub(crate) mod history;
 pub(crate) mod messages;
 pub(crate) mod server;
 
-use crate::Result;
+use crate::{Failure, FailureKind, Result};
 
 pub use stoa_replication::{
-    CopyOrder, CopyReport, CopyRole, FailingLink, FeatureLevel, FedReport, FedState, HeldCopy, Holdings, Identity, Mismatch,
-    NodeInfo, Orders, Position, Report, RoleOrder, Roster,
+    CopyHistory, CopyOrder, CopyReport, CopyRole, FailingLink, FeatureLevel, FedReport, FedState, HeldCopy, Holdings, Identity,
+    LeaseRequest, Mismatch, NodeInfo, Orders, Position, ReferenceCommit, ReferenceState, Report, RoleOrder, Roster,
+    orphan_database, orphan_name,
 };
 
 /// A record of a log, or a part of one.
@@ -40,6 +42,14 @@ pub trait FedCopy: Send + Sync {
     /// # Errors
     /// As [`FedCopy::write`].
     fn file(&self, name: &str, data: Vec<u8>, last: bool) -> Result<()>;
+
+    /// The copy becomes an orphan, and an empty one takes its place.
+    ///
+    /// # Errors
+    /// As [`FedCopy::write`]; and if its leaf cannot keep orphans.
+    fn set_aside(&self) -> Result<()> {
+        Err(Failure::new(FailureKind::Fatal, "this copy cannot be set aside"))
+    }
 
     /// From now on files are those of a new copy, [`MANIFEST`] the last of them.
     ///

@@ -41,6 +41,11 @@ impl fed_copy::Server for FedCopyServer {
         Ok(())
     }
 
+    async fn set_aside(self: Rc<Self>, _: fed_copy::SetAsideParams, mut results: fed_copy::SetAsideResults) -> capnp::Result<()> {
+        write_done(self.call(|copy| copy.set_aside()).await, results.get().init_result());
+        Ok(())
+    }
+
     async fn copy_anew(self: Rc<Self>, _: fed_copy::CopyAnewParams, mut results: fed_copy::CopyAnewResults) -> capnp::Result<()> {
         write_done(self.call(|copy| copy.begin_copy()).await, results.get().init_result());
         Ok(())

@@ -1,0 +1,126 @@
+//! Leaves that return with less than they had, and masters that were deposed: no acknowledged write is lost, and no read is stale.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use crate::faults::{DiskSnapshot, Link, truncate};
+use crate::nodes::{Cluster, Node, text};
+
+const TABLES: &str = "CREATE TABLE t (a BIGINT, SHARD KEY (a)); CREATE REFERENCE TABLE r (a BIGINT)";
+const INSERT: &str = "INSERT INTO t SELECT * FROM generate_series(1, 20)";
+const COUNT: &str = "SELECT count(*) AS n FROM t";
+
+fn wait(what: &str, condition: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !condition() {
+        assert!(began.elapsed() < Duration::from_secs(60), "timed out waiting for {what}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+fn orphans(cluster: &Cluster) -> usize {
+    cluster.ok("EXPLAIN CLEAR ORPHAN DATABASES").matches("stoa_").count()
+}
+
+/// Two leaves with 40 rows, and a snapshot of the first from when there were 20.
+fn with_snapshot(variables: &[(&str, &str)]) -> (Cluster, DiskSnapshot) {
+    let cluster = Cluster::start_with(1, 2, variables);
+    cluster.wait_for_replicas(2);
+    cluster.ok(&format!("{TABLES}; {INSERT}"));
+    let snapshot = DiskSnapshot::take(&cluster.data(1));
+    cluster.ok(INSERT);
+    (cluster, snapshot)
+}
+
+fn start_node(cluster: &Cluster, node: usize) -> Node {
+    let (kind, data) = (if node == 0 { "coordinator" } else { "leaf" }, cluster.data(node));
+    let log = cluster.path().join(format!("again{node}.log"));
+    Node::start(cluster, &[kind, "--data", data.to_str().unwrap(), "--listen", &cluster.address(node)], &log)
+}
+
+#[test]
+fn the_most_complete_copy_leads() {
+    let (cluster, snapshot) = with_snapshot(&[]);
+    cluster.ok("INSERT INTO r VALUES (1); CREATE TABLE later AS SELECT * FROM t");
+    cluster.stop();
+    snapshot.roll_back();
+    cluster.start_again();
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM t, r, later"), "n\n1600\n");
+    assert_eq!(orphans(&cluster), 0);
+    cluster.ok(INSERT);
+    cluster.wait_for_replicas(2);
+    cluster.signal(2, "KILL");
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM t, r, later"), "n\n2400\n");
+}
+
+#[test]
+fn a_complete_copy_that_returns_late_leads_or_becomes_an_orphan() {
+    for writes in [false, true] {
+        let (cluster, snapshot) = with_snapshot(&[]);
+        cluster.signal_all(&[0, 1, 2], "KILL");
+        snapshot.roll_back();
+        let _early = [1, 0].map(|node| start_node(&cluster, node));
+        wait("the first leaf", || text(&cluster.sql(COUNT)) == "n\n20\n");
+        if writes {
+            cluster.ok("DELETE FROM t");
+        }
+        let _late = start_node(&cluster, 2);
+        cluster.wait_for_replicas(2);
+        assert_eq!((&*cluster.ok(COUNT), orphans(&cluster)), if writes { ("n\n0\n", 2) } else { ("n\n40\n", 0) });
+    }
+}
+
+#[test]
+fn a_copy_of_a_dropped_database_does_not_lead() {
+    let cluster = Cluster::start(2);
+    let create = "CREATE DATABASE d PARTITIONS 2; USE d; CREATE TABLE t (a BIGINT, SHARD KEY (a))";
+    cluster.ok(&format!("{create}; {INSERT}; {INSERT}; {INSERT}"));
+    let stamped = || (0..4).all(|n| cluster.data(1 + n / 2).join(format!("databases/d/{}/lineage", n % 2)).exists());
+    wait("the first origin", stamped);
+    let snapshot = DiskSnapshot::take(&cluster.data(1));
+    cluster.ok(&format!("DROP DATABASE d; {create}; {INSERT}"));
+    wait("the second origin", stamped);
+    cluster.stop();
+    snapshot.roll_back();
+    cluster.start_again();
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM d.t"), "n\n20\n");
+}
+
+#[test]
+fn copies_that_cannot_be_opened_are_set_aside_and_refilled() {
+    let (cluster, _) = with_snapshot(&[]);
+    cluster.ok("INSERT INTO r VALUES (1)");
+    cluster.stop();
+    for copy in fs::read_dir(cluster.data(1).join("databases/stoa")).unwrap() {
+        truncate(&copy.unwrap().path().join("manifest"), |_| 0);
+    }
+    cluster.start_again();
+    cluster.ok(INSERT);
+    cluster.wait_for_replicas(2);
+    assert_eq!(orphans(&cluster), 3);
+    cluster.ok("CLEAR ORPHAN DATABASES");
+    assert_eq!(fs::read_dir(cluster.data(1).join("orphans")).unwrap().count(), 0);
+    cluster.signal(2, "KILL");
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM t, r"), "n\n60\n");
+}
+
+#[test]
+fn a_leaf_and_a_coordinator_that_are_cut_off_serve_nothing_stale() {
+    let cluster = Cluster::with_faults(3, 2, &[("STOA_RETRY_SECONDS", "1")]);
+    let run = |node: usize, sql: &str| cluster.command_at(&cluster.address(node), &["sql", "-c", sql]).output().unwrap();
+    cluster.ok(&format!("CREATE DATABASE d PARTITIONS 1; USE d; {TABLES}"));
+    wait("the replica", || cluster.ok("SHOW PARTITIONS ON d").contains("Slave"));
+    let first_leads = cluster.ok("SHOW PARTITIONS ON d").contains(&format!("{},Master", cluster.address(3).replace(':', ",")));
+    let (master, replica) = if first_leads { (3, 4) } else { (4, 3) };
+    wait("the third coordinator", || run(2, "USE d; SELECT * FROM t, r").status.success());
+    for inside in [2, master] {
+        for outside in [0, 1, replica] {
+            cluster.set_link(inside, outside, Link::Reset);
+        }
+    }
+    for (table, why) in [("t", "has no lease"), ("r", "cannot confirm")] {
+        wait("a write", || run(0, &format!("USE d; INSERT INTO {table} VALUES (1)")).status.success());
+        let read = run(2, &format!("USE d; SELECT * FROM {table}"));
+        assert!(!read.status.success() && text(&read).contains(why), "{}", text(&read));
+    }
+}

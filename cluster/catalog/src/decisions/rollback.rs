@@ -1,0 +1,74 @@
+//! What the leader remembers to recognize a leaf whose disk was rolled back.
+
+use std::collections::BTreeMap;
+
+use stoa_replication::{CopyReport, CopyRole, FedReport, FedState, ReferenceCommit, ReferenceState, Report};
+
+use crate::{Catalog, NodeId};
+
+/// The progress that leaves have reported to this coordinator. It is not in the catalog, because it changes with every commit.
+#[derive(Clone, Debug, Default)]
+pub struct Watermarks {
+    /// The last LSN that a master and an in-sync copy both had, by database and ordinal.
+    partitions: BTreeMap<(String, u32), u64>,
+    reference: BTreeMap<NodeId, Vec<ReferenceState>>,
+}
+
+impl Watermarks {
+    /// Notes a report, and returns the part of it to decide on. A master that has lost replicated records is left out while it waits for an
+    /// in-sync copy, so that the catalog does not let it continue without that copy.
+    pub fn screen(&mut self, catalog: &Catalog, report: &Report) -> Report {
+        self.partitions.retain(|(database, _), _| catalog.databases.contains_key(database));
+        let mut report = report.clone();
+        report.copies.retain(|copy| {
+            let partition = catalog.databases.get(&copy.database).and_then(|d| d.partitions.get(copy.ordinal as usize));
+            if copy.role != CopyRole::Master || partition.is_none_or(|partition| partition.term != copy.term) {
+                return true;
+            }
+            let key = (copy.database.clone(), copy.ordinal);
+            if let Some(lsn) = copy.fed.iter().filter(|fed| fed.state == FedState::InSync).map(|fed| fed.lsn).min() {
+                self.partitions.insert(key, lsn.min(copy.position.lsn));
+                return true;
+            }
+            let waits = copy.fed.iter().any(|fed| fed.failure == FedReport::UNCOMPARED);
+            !waits || self.partitions.get(&key).is_none_or(|lsn| copy.position.lsn >= *lsn)
+        });
+        report
+    }
+
+    /// Notes the state of a leaf's REFERENCE tables.
+    pub fn note_reference(&mut self, leaf: NodeId, states: Vec<ReferenceState>) {
+        self.reference.insert(leaf, states);
+    }
+
+    /// Whether the REFERENCE tables of every online leaf other than `leaf` have been noted.
+    #[must_use]
+    pub fn knows_others(&self, catalog: &Catalog, leaf: NodeId) -> bool {
+        catalog.leaves.keys().all(|id| *id == leaf || !catalog.is_online(*id) || self.reference.contains_key(id))
+    }
+
+    /// By database, the last commit to REFERENCE tables on the other leaves from which `leaf` could get them.
+    #[must_use]
+    pub fn reference_commits(&self, catalog: &Catalog, leaf: NodeId) -> BTreeMap<String, ReferenceCommit> {
+        let is_source = |id: &NodeId| *id != leaf && catalog.leaves.get(id).is_some_and(|other| !other.behind);
+        let states = self.reference.iter().filter(|(id, _)| is_source(id)).flat_map(|(_, states)| states);
+        let mut commits = BTreeMap::new();
+        for state in states.filter(|state| catalog.databases.contains_key(&state.database)) {
+            let last = commits.entry(state.database.clone()).or_insert(state.last);
+            *last = state.last.max(*last);
+        }
+        commits
+    }
+}
+
+/// Whether a job may delete the copy on a leaf. A spare with data that its master has not examined may hold acknowledged writes.
+#[must_use]
+pub fn is_superseded(catalog: &Catalog, reports: &BTreeMap<NodeId, Report>, name: &str, ordinal: u32, leaf: NodeId) -> bool {
+    let partition = catalog.databases.get(name).and_then(|database| database.partitions.get(ordinal as usize));
+    let (Some(partition), Some(node)) = (partition, catalog.leaves.get(&leaf)) else { return false };
+    let copy = |id: NodeId| reports.get(&id)?.copies.iter().find(|copy| copy.database == name && copy.ordinal == ordinal);
+    let follows = |master: &CopyReport| master.fed.iter().any(|fed| fed.address == node.address && fed.lsn > 0);
+    partition.copies.roles().any(|role| role == leaf)
+        || partition.copies.master.and_then(copy).is_some_and(follows)
+        || copy(leaf).is_some_and(|copy| copy.position.lsn == 0)
+}

@@ -1,0 +1,38 @@
+//! Small files beside a copy's log: little-endian 64-bit words, followed by their complements as a check.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+
+/// The words of a file; `None` if it is missing or empty, as an unsynced file can be after a crash.
+pub(crate) fn read<const N: usize>(path: &Path) -> io::Result<Option<[u64; N]>> {
+    let bytes = match fs::read(path) {
+        Ok(bytes) if !bytes.is_empty() => bytes,
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => return Ok(None),
+    };
+    let mut found = bytes.as_chunks::<8>().0.iter().copied().map(u64::from_le_bytes);
+    let words: [u64; N] = std::array::from_fn(|_| found.next().unwrap_or(0));
+    if encode(&words) == bytes { Ok(Some(words)) } else { Err(io::Error::other("the file is damaged")) }
+}
+
+/// Replaces a file atomically. A failure is only logged, because a leaf with a full disk must still serve reads.
+pub(crate) fn write(path: &Path, words: &[u64], fsync: bool) {
+    let replace = || {
+        let temporary = path.with_extension("new");
+        let mut file = File::create(&temporary)?;
+        file.write_all(&encode(words))?;
+        if fsync {
+            file.sync_all()?;
+        }
+        fs::rename(&temporary, path)?;
+        path.parent().filter(|_| fsync).map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    };
+    if let Err(error) = replace() {
+        tracing::warn!(%error, "could not write {}", path.display());
+    }
+}
+
+fn encode(words: &[u64]) -> Vec<u8> {
+    words.iter().copied().chain(words.iter().map(|word| !word)).flat_map(u64::to_le_bytes).collect()
+}

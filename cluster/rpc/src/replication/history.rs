@@ -1,0 +1,101 @@
+//! Calls and messages for leases and for comparing copies. Each call has a fallback for leaves that do not implement it.
+
+use stoa_schema::leaf_capnp::leaf;
+
+use super::client::holdings;
+use super::messages::{read_position, write_position};
+use super::{CopyHistory, LeaseRequest, ReferenceCommit, ReferenceState};
+use crate::Result;
+
+/// `None` if the leaf does not have the call.
+fn implemented<T>(reply: capnp::Result<T>) -> capnp::Result<Option<T>> {
+    match reply {
+        Err(error) if error.kind == capnp::ErrorKind::Unimplemented => Ok(None),
+        reply => reply.map(Some),
+    }
+}
+
+/// An older leaf makes no promises, so reaching it counts as a grant.
+pub(crate) async fn renew_leases(leaf: leaf::Client, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {
+    let mut call = leaf.renew_leases_request();
+    let mut list = call.get().init_requests(requests.len() as u32);
+    for (i, request) in (0u32..).zip(&requests) {
+        let mut to = list.reborrow().get(i);
+        to.set_database(&request.database);
+        to.set_ordinal(request.ordinal);
+        to.set_term(request.term);
+        to.set_holder(request.holder);
+        to.set_release(request.release);
+        to.set_in_sync(request.in_sync);
+        to.set_origin(request.origin);
+    }
+    let Some(reply) = implemented(call.send().promise.await)? else { return Ok(vec![true; requests.len()]) };
+    Ok(reply.get()?.get_granted()?.iter().collect())
+}
+
+pub(crate) fn read_lease_requests(from: leaf::renew_leases_params::Reader<'_>) -> capnp::Result<Vec<LeaseRequest>> {
+    let requests = from.get_requests()?.iter().map(|from| {
+        Ok(LeaseRequest {
+            database: from.get_database()?.to_string()?,
+            ordinal: from.get_ordinal(),
+            term: from.get_term(),
+            holder: from.get_holder(),
+            release: from.get_release(),
+            in_sync: from.get_in_sync(),
+            origin: from.get_origin(),
+        })
+    });
+    requests.collect()
+}
+
+pub(crate) async fn copy_history(leaf: leaf::Client, database: String, ordinal: u32) -> Result<CopyHistory> {
+    let mut call = leaf.copy_history_request();
+    call.get().set_database(&database);
+    call.get().set_ordinal(ordinal);
+    let Some(reply) = implemented(call.send().promise.await)? else {
+        return Ok(holdings(leaf).await?.history(&database, ordinal));
+    };
+    let from = reply.get()?;
+    Ok(CopyHistory { position: read_position(from.get_position()?), origin: from.get_origin(), abandoned: from.get_abandoned() })
+}
+
+pub(crate) fn write_history(from: CopyHistory, mut to: leaf::copy_history_results::Builder<'_>) {
+    to.set_origin(from.origin);
+    to.set_abandoned(from.abandoned);
+    write_position(from.position, to.init_position());
+}
+
+pub(crate) async fn reference_states(leaf: leaf::Client) -> Result<Vec<ReferenceState>> {
+    let Some(reply) = implemented(leaf.reference_states_request().send().promise.await)? else { return Ok(vec![]) };
+    let states = reply.get()?.get_states()?.iter().map(|from| {
+        let (timestamp, transaction) = (from.get_timestamp(), from.get_transaction());
+        Ok(ReferenceState {
+            database: from.get_database()?.to_string()?,
+            last: ReferenceCommit { timestamp, transaction, version: from.get_commit_version() },
+            version: from.get_version(),
+            in_doubt: from.get_in_doubt()?.iter().collect(),
+            reopened: from.get_reopened(),
+            waiting: from.get_waiting(),
+        })
+    });
+    Ok(states.collect::<capnp::Result<_>>()?)
+}
+
+pub(crate) fn write_reference_states(
+    from: &[ReferenceState],
+    to: leaf::reference_states_results::Builder<'_>,
+) -> capnp::Result<()> {
+    let mut list = to.init_states(from.len() as u32);
+    for (i, state) in (0u32..).zip(from) {
+        let mut to = list.reborrow().get(i);
+        to.set_database(&state.database);
+        to.set_timestamp(state.last.timestamp);
+        to.set_transaction(state.last.transaction);
+        to.set_commit_version(state.last.version);
+        to.set_version(state.version);
+        to.set_in_doubt(&state.in_doubt[..])?;
+        to.set_reopened(state.reopened);
+        to.set_waiting(state.waiting);
+    }
+    Ok(())
+}

@@ -1,0 +1,127 @@
+//! Keeps queries away from outdated copies of REFERENCE tables, which have no master and no replica to grant a lease.
+//!
+//! - A leaf whose disk was rolled back lacks a commit that the others have. The leader takes it out, and it gets a new copy.
+//! - Writes continue without a leaf only after the catalog has excluded it, so only a coordinator with an outdated catalog would read there.
+//!   A coordinator therefore holds a short lease on its list of online leaves, which the leader waits out. A majority of the coordinators
+//!   renews it. So do all the leaves together, because one of them learns of an exclusion before any write depends on it.
+
+use std::time::{Duration, Instant};
+
+use stoa_catalog::{Catalog, Command, LeafState, NodeId};
+use stoa_engine::{Error, Result};
+use stoa_rpc::LeafPool;
+use stoa_rpc::leaf::LeafService;
+
+use super::ClusterAdmin;
+use super::moves::is_online;
+use super::probes::Majority;
+use super::reference::reference_tables;
+use crate::cluster::Database;
+
+/// How long a coordinator relies on a confirmation. It is short because it adds to the failover time of writes.
+const LEASE: Duration = Duration::from_millis(50);
+/// How long the leader waits before it lets writes continue without a leaf.
+pub(crate) const EXCLUSION_DELAY: Duration = Duration::from_millis(75);
+/// How long other coordinators may take to answer.
+const ANSWER: Duration = Duration::from_millis(500);
+
+/// The last confirmation of this coordinator's list of online leaves.
+#[derive(Default)]
+pub(super) struct CatalogLease {
+    /// When it was requested, and whether it succeeded.
+    last: Option<(Instant, bool)>,
+    /// The coordinators that gave it. They are asked first, so that one that hangs delays only one renewal.
+    witnesses: Vec<String>,
+}
+
+impl ClusterAdmin {
+    /// Takes a leaf out if its REFERENCE tables were rolled back. Returns false while the leaf has to wait for that decision.
+    pub(crate) fn compare_reference(&self, leaves: &LeafPool, id: NodeId) -> Result<bool> {
+        let catalog = self.catalog();
+        let any = catalog.databases.values().flat_map(reference_tables).next().is_some();
+        let Some(leaf) = catalog.leaves.get(&id).filter(|leaf| any && !leaf.behind) else { return Ok(true) };
+        // Read before the leaf's state, so that a concurrent commit is not mistaken for a lost one.
+        let (commits, complete) = {
+            let watermarks = self.watermarks.lock();
+            (watermarks.reference_commits(&catalog, id), watermarks.knows_others(&catalog, id))
+        };
+        let states = leaves.leaf(&leaf.address)?.reference_states()?;
+        let waiting = states.iter().any(|state| state.waiting);
+        let lost = states.iter().any(|state| commits.get(&state.database).is_some_and(|commit| state.lacks(commit)));
+        self.watermarks.lock().note_reference(id, states);
+        if lost {
+            if is_online(leaf) {
+                self.decide(&Command::TakeOut { address: leaf.address.clone(), state: LeafState::Offline })?;
+            }
+            self.decide(&Command::FallBehind { address: leaf.address.clone() })?;
+            tracing::warn!(leaf = leaf.address, "leaf restarted with outdated REFERENCE tables: copying them from other leaves");
+        }
+        Ok(!lost && (complete || !waiting))
+    }
+
+    /// Checks that no leaf has been excluded without this coordinator's knowledge, nor since the view of a query was taken.
+    pub(crate) fn confirm_reference(&self, view: Option<&Database>) -> Result<()> {
+        if self.catalog().coordinators.len() < 2 {
+            return Ok(());
+        }
+        if !self.holds_catalog_lease() {
+            return Err(Error::retryable(
+                "cannot confirm that the REFERENCE tables are current: \
+                 this coordinator reaches neither a majority of the coordinators nor all leaves",
+            ));
+        }
+        match view {
+            Some(view) if self.database(&view.name)?.leaves != view.leaves => {
+                Err(Error::retryable("the set of online leaves has changed: try again"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn holds_catalog_lease(&self) -> bool {
+        let arrived = Instant::now();
+        let mut lease = self.catalog_lease.lock();
+        if let Some((_, held)) = lease.last.filter(|(requested, _)| arrived < *requested + LEASE) {
+            return held;
+        }
+        let requested = Instant::now();
+        let held = self.majority() != Majority::Lost && self.coordinators_confirm(&mut lease.witnesses) || self.leaves_confirm();
+        lease.last = Some((requested, held));
+        held
+    }
+
+    /// Whether this coordinator's catalog is as new as those of a majority.
+    fn coordinators_confirm(&self, witnesses: &mut Vec<String>) -> bool {
+        let catalog = self.catalog();
+        let others = catalog.coordinators.iter().filter(|(id, _)| id.0 != self.node());
+        let others: Vec<String> = others.map(|(_, other)| other.address.clone()).collect();
+        let needed = catalog.coordinators.len() / 2;
+        witnesses.retain(|witness| others.contains(witness));
+        for asked in [std::mem::take(witnesses), others] {
+            let answers = self.ask_peers(asked, ANSWER, |peer| peer.status()).into_iter();
+            let versions: Vec<(String, u64)> = answers.filter_map(|(address, status)| Some((address, status?.version))).collect();
+            if versions.len() >= needed {
+                let newest = versions.iter().map(|(_, version)| *version).max().unwrap_or(0);
+                *witnesses = versions.into_iter().take(needed).map(|(address, _)| address).collect();
+                self.wait_for(newest, ANSWER);
+                return self.catalog().version >= newest;
+            }
+        }
+        false
+    }
+
+    /// Whether every online leaf answers, and none knows a catalog that excludes one of them.
+    fn leaves_confirm(&self) -> bool {
+        let catalog = self.catalog();
+        let agrees = |leaf: &dyn LeafService| {
+            let version = leaf.heartbeat(&std::sync::Arc::default())?.version;
+            if (1..=catalog.version).contains(&version) {
+                return Ok(true);
+            }
+            let Ok(kept) = serde_json::from_slice::<Catalog>(&leaf.holdings()?.catalog) else { return Ok(false) };
+            let same = catalog.leaves.keys().all(|id| kept.is_online(*id) || !catalog.is_online(*id));
+            Ok(kept.version >= version && (same || kept.version <= catalog.version))
+        };
+        self.ask_leaves(is_online, agrees).iter().all(|(_, _, answer)| matches!(answer, Ok(true)))
+    }
+}
