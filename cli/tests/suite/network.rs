@@ -101,6 +101,12 @@ impl Network {
         ip(&format!("-n {} link set to{node} down", self.hub())).unwrap();
     }
 
+    /// Starts or stops dropping the packets from one node to another, by sending them to an unused hardware address.
+    pub fn drop_packets(&self, from: usize, to: usize, drop: bool) {
+        let (verb, target) = if drop { ("replace", " lladdr 02:00:00:00:00:01 nud permanent") } else { ("del", "") };
+        ip(&format!("-n {} neigh {verb} 10.77.0.{} dev net{target}", self.node(from), to + 1)).unwrap();
+    }
+
     pub fn reconnect(&self, node: usize) {
         ip(&format!("-n {} link set to{node} up", self.hub())).unwrap();
     }
@@ -124,17 +130,15 @@ impl Network {
 
     /// Starts a node with a folder of its own in this one, or on a disk, and waits until it listens.
     pub fn start(&self, node: usize, kind: &str, folder: &Path, disk: Option<&SmallDisk>, more: &[&str]) -> Running {
-        let (own, address) = (folder.join(node.to_string()), self.address(node));
-        let (data, log) = (disk.map_or(own.clone(), |_| own.join("data")), own.with_extension("log"));
-        let errors = File::options().create(true).append(true).open(&log).unwrap();
-        let all = [&[kind, "--data", data.to_str().unwrap(), "--listen", &address, "--insecure"], more].concat();
-        let enter = disk.map(SmallDisk::enter).unwrap_or_default();
-        let mut process = self.command(Some(node), enter, &all).stdout(Stdio::piped()).stderr(errors).spawn().unwrap();
-        let mut line = String::new();
-        BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        let running = Running(process);
-        assert!(line.contains(" listening on "), "{line}{}", fs::read_to_string(&log).unwrap_or_default());
-        running
+        let own = folder.join(node.to_string());
+        Running::start(self.node_command(node, kind, &own, disk).args(more), &own.with_extension("log"))
+    }
+
+    /// The command that serves a folder at the address of `node`.
+    pub fn node_command(&self, node: usize, kind: &str, own: &Path, disk: Option<&SmallDisk>) -> Command {
+        let data = disk.map_or(own.to_owned(), |_| own.join("data"));
+        let args = [kind, "--data", data.to_str().unwrap(), "--listen", &self.address(node), "--insecure"];
+        self.command(Some(node), disk.map(SmallDisk::enter).unwrap_or_default(), &args)
     }
 
     /// Starts coordinators first, then leaves, of one cluster, with an empty database `stoa`: where it is reached, and its nodes.
@@ -202,6 +206,27 @@ impl Drop for Network {
 pub struct Running(pub Child);
 
 impl Running {
+    /// Starts a node and waits until it listens.
+    pub fn start(command: &mut Command, log: &Path) -> Running {
+        let errors = File::options().create(true).append(true).open(log).unwrap();
+        let mut running = Running(command.stdout(Stdio::piped()).stderr(errors).spawn().unwrap());
+        let mut line = String::new();
+        BufReader::new(running.0.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        assert!(line.contains(" listening on "), "{line}{}", fs::read_to_string(log).unwrap_or_default());
+        running
+    }
+
+    /// Stops the process, and waits until none of its threads runs.
+    pub fn freeze(&self) {
+        self.signal("STOP");
+        let runs = |task: fs::DirEntry| fs::read_to_string(task.path().join("stat")).is_ok_and(|stat| !stat.contains(") T "));
+        let began = Instant::now();
+        while fs::read_dir(format!("/proc/{}/task", self.0.id())).unwrap().flatten().any(runs) {
+            assert!(began.elapsed().as_secs() < u64::from(MOST), "the process does not stop");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+
     pub fn signal(&self, signal: &str) {
         let sent = Command::new("kill").arg(format!("-{signal}")).arg(self.0.id().to_string()).status().unwrap();
         assert!(sent.success());

@@ -44,9 +44,14 @@ impl SmallDisk {
         vec!["nsenter".to_owned(), "--mount".to_owned(), format!("--target={}", self.holder.id())]
     }
 
-    fn ballast(&self) -> PathBuf {
+    /// Its path for this process.
+    pub fn outside_path(&self) -> PathBuf {
         let root = PathBuf::from(format!("/proc/{}/root", self.holder.id()));
-        root.join(self.path.strip_prefix("/").unwrap()).join("ballast")
+        root.join(self.path.strip_prefix("/").unwrap())
+    }
+
+    fn ballast(&self) -> PathBuf {
+        self.outside_path().join("ballast")
     }
 
     /// Leaves no room.

@@ -1,0 +1,160 @@
+//! The nodes of the chaos test.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use rand::Rng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+
+use super::{COORDINATORS, LEAVES, LIMIT, NODES, PARTITIONS};
+use crate::faults::{Control, Link, preload_library};
+use crate::network::{Network, Running};
+use crate::small_disk::SmallDisk;
+
+/// Megabytes of a leaf's disk.
+const DISK: u32 = 96;
+
+/// Coordinators, then leaves.
+pub struct Nodes<'a> {
+    pub network: &'a Network,
+    folder: &'a Path,
+    pub running: Vec<Running>,
+    /// Only leaves have one, and only where mounting is permitted.
+    pub disks: Vec<Option<SmallDisk>>,
+    /// Each node's host in the network, which determines its address.
+    pub hosts: Vec<usize>,
+}
+
+impl<'a> Nodes<'a> {
+    pub fn start(network: &'a Network, folder: &'a Path) -> Nodes<'a> {
+        let disk = |node: usize| SmallDisk::new(&folder.join(node.to_string()), DISK);
+        let disks = (0..NODES).map(|node| if network.cuts() && node >= COORDINATORS { disk(node) } else { None }).collect();
+        let mut nodes = Nodes { network, folder, running: vec![], disks, hosts: (0..NODES).collect() };
+        nodes.running.push(nodes.spawn(0, &["--bootstrap"]));
+        for node in 1..COORDINATORS {
+            nodes.running.push(nodes.spawn(node, &["--join", &network.address(0)]));
+        }
+        for node in COORDINATORS..NODES {
+            nodes.running.push(nodes.spawn(node, &[]));
+            nodes.sql(&format!("ADD LEAF '{}'", network.address(node))).unwrap();
+        }
+        nodes.sql(&format!("DROP DATABASE IF EXISTS stoa; CREATE DATABASE stoa PARTITIONS {PARTITIONS} REDUNDANCY 2")).unwrap();
+        nodes.sql("CREATE DATABASE other PARTITIONS 4 REDUNDANCY 1").unwrap();
+        nodes
+    }
+
+    pub fn sql(&self, sql: &str) -> Result<String, String> {
+        self.network.sql(&self.network.addresses(COORDINATORS), sql)
+    }
+
+    /// Repeats a statement until it succeeds.
+    pub fn retry(&self, sql: &str) -> String {
+        let began = Instant::now();
+        loop {
+            match self.sql(sql) {
+                Ok(reply) => return reply,
+                Err(error) => assert!(began.elapsed() < LIMIT, "{sql}: {error}"),
+            }
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    fn own_folder(&self, node: usize) -> PathBuf {
+        self.folder.join(node.to_string())
+    }
+
+    /// The data directory of a node.
+    pub fn data(&self, node: usize) -> PathBuf {
+        self.disks[node].as_ref().map_or_else(|| self.own_folder(node), |disk| disk.outside_path().join("data"))
+    }
+
+    pub fn control(&self, node: usize) -> Control {
+        Control::of(&self.own_folder(node))
+    }
+
+    fn spawn(&self, node: usize, arguments: &[&str]) -> Running {
+        let (kind, own) = (if node < COORDINATORS { "coordinator" } else { "leaf" }, self.own_folder(node));
+        let mut command = self.network.node_command(self.hosts[node], kind, &own, self.disks[node].as_ref());
+        command.args(arguments).env("LD_PRELOAD", preload_library()).env("FAULT_CONTROL", own.with_extension("faults"));
+        Running::start(&mut command, &own.with_extension("log"))
+    }
+
+    pub fn start_again(&mut self, node: usize) {
+        self.running[node] = self.spawn(node, &[]);
+    }
+
+    pub fn kill(&mut self, node: usize) {
+        let process = &mut self.running[node].0;
+        assert_eq!(process.try_wait().unwrap(), None, "node {node} has crashed");
+        process.kill().unwrap();
+        process.wait().unwrap();
+    }
+
+    /// Cuts or restores the link between two nodes.
+    pub fn set_link(&self, one: usize, other: usize, link: Link) {
+        for (from, to) in [(one, other), (other, one)] {
+            if self.network.cuts() {
+                self.network.drop_packets(self.hosts[from], self.hosts[to], link != Link::Up);
+            } else {
+                self.control(from).set_link(&self.network.address(self.hosts[to]), link);
+            }
+        }
+    }
+
+    /// A counter that grows while a node sends into a cut link.
+    pub fn undelivered(&self, node: usize) -> u64 {
+        if !self.network.cuts() {
+            return self.control(node).blocked_calls();
+        }
+        let counters = fs::read_to_string(format!("/proc/{}/net/snmp", self.running[node].0.id())).unwrap();
+        let mut tcp = counters.lines().filter(|line| line.starts_with("Tcp:")).map(str::split_whitespace);
+        let column = tcp.next().unwrap().position(|name| name == "RetransSegs").unwrap();
+        tcp.next().unwrap().nth(column).unwrap().parse().unwrap()
+    }
+
+    /// All nodes stop at once, and come back in any order, each after a pause.
+    pub fn rest(&mut self, random: &mut StdRng, apart: Duration) {
+        (0..self.running.len()).for_each(|node| self.kill(node));
+        let mut order: Vec<usize> = (0..self.running.len()).collect();
+        order.shuffle(random);
+        for node in order {
+            std::thread::sleep(apart.mul_f64(random.random()));
+            eprintln!("node {node} is back");
+            self.start_again(node);
+        }
+    }
+
+    /// One that was away may not know yet which leaf has which master.
+    pub fn wait_for_coordinators(&self) {
+        self.network.wait_for(&self.network.addresses(COORDINATORS), "SHOW AGGREGATORS", ",online,", COORDINATORS, LIMIT);
+    }
+
+    pub fn wait_until_whole(&self) {
+        self.wait_for_coordinators();
+        let all = self.network.addresses(COORDINATORS);
+        self.network.wait_for(&all, "SHOW LEAVES", ",online,", LEAVES, LIMIT);
+        self.network.wait_for(&all, "SHOW PARTITIONS", ",Slave,", PARTITIONS, LIMIT);
+    }
+
+    /// Waits until every copy has every commit. The catalog may not know of a recent fault yet; a write to all copies reveals it.
+    pub fn wait_until_redundant(&self) {
+        self.retry("UPDATE probes SET n = n + 1; UPDATE reference_probe SET n = n + 1");
+        self.wait_until_whole();
+    }
+
+    /// The last lines of all logs.
+    pub fn logs(&self) -> String {
+        let tail = |node: usize| {
+            let text = fs::read_to_string(self.folder.join(format!("{node}.log"))).unwrap_or_default();
+            let lines: Vec<&str> = text.lines().collect();
+            format!(
+                "node {node} at {}:\n{}\n",
+                self.network.address(self.hosts[node]),
+                lines[lines.len().saturating_sub(25)..].join("\n")
+            )
+        };
+        (0..NODES).map(tail).collect()
+    }
+}
