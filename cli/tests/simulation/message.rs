@@ -1,87 +1,66 @@
 //! The messages between nodes.
 
-use stoa_catalog::NodeId;
-use stoa_columnstore::{LogRecord, Position};
-use stoa_rpc::replication::{Orders, Report};
+use std::time::Duration;
 
-/// A message on its way.
+use stoa_catalog::NodeId;
+use stoa_columnstore::Position;
+use stoa_rpc::replication::{CopyHistory, LeaseRequest, Orders, Report};
+
+use crate::storage::Shipment;
+
+/// A message between two machines.
 #[derive(Clone)]
-pub enum Message {
-    Orders {
-        leader: u64,
-        to: NodeId,
-        orders: Orders,
-    },
-    Report {
-        leader: u64,
-        from: NodeId,
-        report: Report,
-    },
-    /// The master of a term wants to feed a copy.
-    Open {
-        from: NodeId,
-        to: NodeId,
-        partition: u32,
-        term: u64,
-        session: u64,
-    },
-    Opened {
-        from: NodeId,
-        to: NodeId,
-        partition: u32,
-        session: u64,
-        position: Position,
-    },
-    /// Records behind a number; or a whole log that takes the place of the copy's.
-    Feed {
-        from: NodeId,
-        to: NodeId,
-        partition: u32,
-        session: u64,
-        after: u64,
-        records: Vec<LogRecord>,
-        full: bool,
-    },
-    Fed {
-        from: NodeId,
-        to: NodeId,
-        partition: u32,
-        session: u64,
-        lsn: u64,
-    },
-    /// Another feeds the copy.
-    Refused {
-        from: NodeId,
-        to: NodeId,
-        partition: u32,
-        session: u64,
-    },
+pub struct Message {
+    pub from: NodeId,
+    pub to: NodeId,
+    pub body: Body,
 }
 
-impl Message {
-    /// The leaf that it goes to.
-    pub fn receiver(&self) -> Option<NodeId> {
-        match self {
-            Message::Orders { to, .. }
-            | Message::Open { to, .. }
-            | Message::Opened { to, .. }
-            | Message::Feed { to, .. }
-            | Message::Fed { to, .. }
-            | Message::Refused { to, .. } => Some(*to),
-            Message::Report { .. } => None,
-        }
-    }
+#[derive(Clone)]
+pub enum Body {
+    Orders(Heartbeat, Orders),
+    Report(Heartbeat, Report),
+    Request(Call, Request),
+    Reply(Call, Reply),
+}
 
-    /// The leaf that it comes from.
-    pub fn sender(&self) -> Option<NodeId> {
-        match self {
-            Message::Report { from, .. }
-            | Message::Open { from, .. }
-            | Message::Opened { from, .. }
-            | Message::Feed { from, .. }
-            | Message::Fed { from, .. }
-            | Message::Refused { from, .. } => Some(*from),
-            Message::Orders { .. } => None,
-        }
-    }
+/// What a leader remembers of a heartbeat until its reply.
+#[derive(Clone, Copy)]
+pub struct Heartbeat {
+    pub leader: u64,
+    /// The leaf that it expects at the address.
+    pub leaf: NodeId,
+    pub sent: Duration,
+}
+
+/// What a master or candidate remembers of a call until its reply.
+#[derive(Clone)]
+pub struct Call {
+    pub partition: u32,
+    pub address: String,
+    pub tenure: u64,
+    pub session: u64,
+    pub sent: Duration,
+}
+
+#[derive(Clone)]
+pub enum Request {
+    History,
+    Lease(LeaseRequest),
+    /// Opens a session for the master of a term.
+    Open(u64),
+    Append(Shipment),
+    /// Replaces the copy with a whole log.
+    Replace(Shipment),
+}
+
+#[derive(Clone)]
+pub enum Reply {
+    History(CopyHistory),
+    Granted,
+    Opened(Position, CopyHistory),
+    /// The copy has the records up to this LSN.
+    Fed(u64),
+    /// The session has ended.
+    Refused,
 }

@@ -1,55 +1,70 @@
-//! REFERENCE tables, of which each leaf has all changes or takes no part; and leaves that come back for it.
+//! REFERENCE tables, modelled as a count of changes. A leaf has all of them or takes no part.
 
 use stoa_catalog::{Command, LeafState, NodeId};
+use stoa_rpc::replication::{ReferenceCommit, ReferenceState};
 
-use crate::{World, address};
+use crate::events::Event;
+use crate::world::{DATABASE, LEAVES, World};
 
 impl World {
-    fn is_online(&self, leaf: NodeId) -> bool {
-        self.catalog.leaves[&leaf].state == LeafState::Online
+    pub fn serves_reference(&self, leaf: NodeId) -> bool {
+        self.catalog.is_online(leaf) && self.leaves[&leaf].process.compared
     }
 
-    /// A client changes them: every leaf takes part that has missed nothing.
+    pub fn check_reference(&self, leaf: NodeId) {
+        assert_eq!(self.leaves[&leaf].stored.reference, Some(self.reference), "stale REFERENCE tables on {leaf:?}");
+    }
+
+    /// A client changes them on every leaf that has missed nothing.
     pub fn change_reference(&mut self) {
-        let counts: Vec<NodeId> = self.catalog.leaves.iter().filter(|(_, leaf)| !leaf.behind).map(|(id, _)| *id).collect();
-        if !counts.iter().all(|leaf| self.is_online(*leaf)) {
-            // It waits, and a leaf is notified.
-            if let Some(online) = counts.into_iter().find(|leaf| self.is_online(*leaf) && self.leaves[leaf].up) {
-                let leaf = self.leaf(online);
-                leaf.reference_changed = leaf.version + 1;
+        let current: Vec<NodeId> = LEAVES.into_iter().filter(|leaf| !self.catalog.leaves[leaf].behind).collect();
+        if current.iter().all(|leaf| self.serves_reference(*leaf)) {
+            for leaf in current {
+                self.check_reference(leaf);
+                self.leaf(leaf).stored.reference = Some(self.reference + 1);
             }
-        } else if counts.iter().all(|leaf| self.leaves[leaf].up && self.leaves[leaf].reference.is_some()) {
             self.reference += 1;
-            let all = self.reference;
-            counts.into_iter().for_each(|leaf| self.leaf(leaf).reference = Some(all));
+        } else if let Some(online) = current.into_iter().find(|leaf| self.serves_reference(*leaf)) {
+            // The client waits, and a leaf reports the attempt.
+            let process = &mut self.leaf(online).process;
+            process.reference_changed = process.version + 1;
         }
     }
 
-    /// Whether a leaf that is online was restarted without its disk: it is taken out then.
-    pub fn has_lost_reference(&mut self, leaf: NodeId) -> bool {
-        let lost = self.is_online(leaf) && self.leaves[&leaf].reference.is_none();
-        if lost {
-            self.change(&Command::TakeOut { address: address(leaf), state: LeafState::Offline });
-            self.change(&Command::FallBehind { address: address(leaf) });
+    /// Takes out a leaf that has lost changes. Returns whether its report may be processed.
+    pub fn compare_reference(&mut self, id: NodeId) -> bool {
+        if self.catalog.leaves[&id].behind {
+            return true;
         }
-        lost
+        let (leaf, watermarks) = (&self.leaves[&id], &mut self.leader.watermarks);
+        let changes = leaf.stored.reference.unwrap_or(0);
+        let last = ReferenceCommit { timestamp: changes, transaction: changes, version: 1 };
+        let state = ReferenceState { database: DATABASE.into(), last, version: 1, reopened: true, ..ReferenceState::default() };
+        let outdated = watermarks.reference_commits(&self.catalog, id).values().any(|commit| state.lacks(commit));
+        watermarks.note_reference(id, vec![state]);
+        if leaf.stored.reference.is_some() {
+            if !outdated {
+                return leaf.process.compared || watermarks.knows_others(&self.catalog, id);
+            }
+            self.record(Event::OutdatedReference, id);
+        }
+        self.take_out(id);
+        self.change(&Command::FallBehind { address: self.address(id) });
+        false
     }
 
-    /// A leaf that is off line answers: it takes part if it has missed nothing, or another leaf can send it what it missed.
-    pub fn come_back(&mut self, leaf: NodeId) {
-        if self.leaves[&leaf].reference.is_none() {
-            self.change(&Command::FallBehind { address: address(leaf) });
+    /// An offline leaf answers. It returns unless it is fenced, or has missed changes that no other leaf can send.
+    pub fn rejoin(&mut self, leaf: NodeId) -> bool {
+        let fencing = &self.leader.fencing;
+        if !fencing.is_informed(&self.catalog) || fencing.keeps_out(&self.catalog, leaf).is_some() {
+            return false;
         }
         if self.catalog.leaves[&leaf].behind {
-            let gives =
-                |other: &NodeId| self.is_online(*other) && self.leaves[other].up && self.leaves[other].reference.is_some();
-            if !self.catalog.leaves.keys().any(gives) {
-                return;
-            }
-            self.change(&Command::Receive { address: address(leaf) });
-            self.leaf(leaf).reference = Some(self.reference);
+            let Some(source) = LEAVES.into_iter().find(|other| self.serves_reference(*other)) else { return false };
+            self.change(&Command::Receive { address: self.address(leaf) });
+            self.leaf(leaf).stored.reference = self.leaves[&source].stored.reference;
         }
-        assert_eq!(self.leaves[&leaf].reference, Some(self.reference), "{leaf:?} lacks changes of REFERENCE tables");
-        self.change(&Command::SetLeafState { address: address(leaf), state: LeafState::Online });
+        self.change(&Command::SetLeafState { address: self.address(leaf), state: LeafState::Online });
+        true
     }
 }
