@@ -2,7 +2,7 @@
 
 python3 benches/failover.py STOA SCRATCH [RUNS]: STOA is the program, SCRATCH a folder that is not there yet.
 A cluster of three coordinators and two leaves with REDUNDANCY 2, then (as root) one of one coordinator and two leaves in network
-namespaces; two clients insert numbered rows all the time.
+namespaces; two clients insert numbered rows all the time. Exits with an error if rows are lost or doubled, or a median exceeds LIMITS.
 """
 import os
 import pathlib
@@ -14,8 +14,11 @@ import time
 
 from cluster import Apart, Cluster
 
-CHECK = "SELECT count(*) AS n, sum(id) AS s FROM fixed"
+# Writes to every partition and reads it.
+CHECK = "UPDATE fixed SET writes = writes + 1 WHERE id < 64; SELECT count(*) AS n, sum(id) AS s FROM fixed"
 ANSWER = "n,s\n1000,499500\n"
+LIMITS = {"leaf killed": 1.5, "leaf frozen": 4.0}  # seconds
+violations: list[str] = []
 
 
 def leader(cluster):
@@ -24,7 +27,11 @@ def leader(cluster):
 
 
 def all_there(cluster):
-    cluster.whole(2)
+    cluster.whole(cluster.sql("SHOW PARTITIONS").count(",Master,"))
+    while ",offline," in cluster.sql("SHOW LEAVES"):
+        time.sleep(0.05)
+    # A leaf without masters would need no failover.
+    cluster.sql("REBALANCE PARTITIONS ON stoa")
     while cluster.sql("SHOW AGGREGATORS").count("online") < len(cluster.coordinators):
         time.sleep(0.05)
 
@@ -41,12 +48,14 @@ def measure(cluster, what, runs, fault, mend, ask, answer):
         mend(mark)
     times.sort()
     print(f"{what}: {runs} runs, median {statistics.median(times):.2f} s, worst {times[-1]:.2f} s", flush=True)
+    if what in LIMITS and statistics.median(times) > LIMITS[what]:
+        violations.append(f"{what}: slower than {LIMITS[what]} s")
 
 
 def under_load(cluster, faults):
     """Two clients insert numbered rows while faults happen; what was acknowledged must be there once."""
-    cluster.sql("CREATE TABLE fixed (id BIGINT PRIMARY KEY); CREATE TABLE rows (id BIGINT PRIMARY KEY)")
-    cluster.sql("INSERT INTO fixed VALUES " + ", ".join(f"({i})" for i in range(1000)))
+    cluster.sql("CREATE TABLE fixed (id BIGINT PRIMARY KEY, writes BIGINT); CREATE TABLE rows (id BIGINT PRIMARY KEY)")
+    cluster.sql("INSERT INTO fixed VALUES " + ", ".join(f"({i}, 0)" for i in range(1000)))
     ended, acknowledged, failed = threading.Event(), [], []
 
     def write(first):
@@ -71,6 +80,8 @@ def under_load(cluster, faults):
     there = [int(line) for line in cluster.sql("SELECT id FROM rows").split()[1:]]
     lost, doubled = set(acknowledged) - set(there), len(there) - len(set(there))
     print(f"{len(acknowledged)} rows acknowledged, {len(lost)} lost, {doubled} doubled; {len(failed)} statements failed")
+    if lost or doubled:
+        violations.append("rows were lost or doubled")
     for error in failed[:3]:
         print(error.strip())
 
@@ -99,8 +110,10 @@ def main():
         measure(cluster, "leading coordinator killed, a statement that changes the catalog", runs,
                 lambda _: send(leader(cluster), signal.SIGKILL), start, change, "one\n1\n")
 
-    under_load(cluster, faults)
-    cluster.stop()
+    try:
+        under_load(cluster, faults)
+    finally:
+        cluster.stop()
     if os.geteuid():
         print("leaf cut off: not measured, network namespaces need root")
         return
@@ -113,3 +126,4 @@ def main():
 
 
 main()
+sys.exit("; ".join(violations) or None)
