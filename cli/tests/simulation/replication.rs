@@ -24,9 +24,10 @@ impl World {
     /// Sends the next requests of all copies on a leaf.
     pub fn call_peers(&mut self, from: NodeId, sessions: Sessions) {
         let (sent, new_session, mut calls) = (self.time.now(), self.unique(), Vec::new());
-        for (partition, copy) in &mut self.leaf(from).copies {
+        let leaf = self.leaf(from);
+        for (partition, copy) in &mut leaf.copies {
             copy.try_to_lead(sent);
-            for (address, session, request) in copy.requests(sessions, new_session) {
+            for (address, session, request) in copy.requests(sessions, new_session, &leaf.process.roster.leaves) {
                 calls.push((Call { partition: *partition, address, tenure: copy.tenure, session, sent }, request));
             }
         }
@@ -94,12 +95,11 @@ impl World {
 
 impl Copy {
     /// The next requests, each with its address and session.
-    fn requests(&mut self, sessions: Sessions, new_session: u64) -> Vec<(String, u64, Request)> {
+    fn requests(&mut self, sessions: Sessions, new_session: u64, leaves: &[(u64, String)]) -> Vec<(String, u64, Request)> {
         let release = |holder| Request::Lease(LeaseRequest { holder, release: true, ..LeaseRequest::default() });
         let mut requests: Vec<_> = self.releases.drain(..).map(|(address, holder)| (address, 0, release(holder))).collect();
         if let Role::Candidate(election) = &self.role {
-            let (in_sync, feed) = election.copies();
-            let awaited = in_sync.iter().chain(feed).filter(|address| election.awaits(address));
+            let awaited = leaves.iter().map(|(_, address)| address).filter(|address| election.awaits(address));
             requests.extend(awaited.map(|address| (address.clone(), 0, Request::History)));
         }
         let Role::Master(master) = &mut self.role else { return requests };

@@ -69,6 +69,11 @@ fn inject_rounds(nemesis: &mut Nemesis<'_, '_>, seconds: u64, failed: &dyn Fn() 
             nemesis.inject(*fault, time);
             *injected.entry(*fault).or_default() += 1;
             std::thread::sleep(time / 5);
+            // Failovers leave some leaves without masters.
+            if round > 0 && nemesis.random.random_bool(0.25) {
+                nemesis.nodes.wait_until_whole();
+                nemesis.nodes.retry("REBALANCE PARTITIONS ON stoa");
+            }
         }
         if failed() {
             return;
