@@ -26,9 +26,9 @@ impl World {
         }
         self.finish_job(Job::Rebalance);
         if self.chance(0.5) {
-            self.lose_both_copies()
+            self.lose_both_copies();
         } else {
-            self.restart_all()
+            self.restart_all();
         }
         self.recover();
     }
