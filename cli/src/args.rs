@@ -113,6 +113,9 @@ pub struct EngineArgs {
     /// Disk space limit for spill files in the data directory [default: free space minus 1GiB]
     #[arg(long, global = true, value_name = "BYTES", env = "STOA_TEMP_LIMIT", value_parser = parse_bytes)]
     pub temp_limit: Option<usize>,
+    /// How long UNDROP can recover dropped tables and databases of a data directory: seconds, or e.g. 30m, 12h, 7d; 0 deletes them at once
+    #[arg(long, global = true, value_name = "PERIOD", env = "STOA_DROP_RETENTION", default_value = "1d", value_parser = stoa_engine::parse_retention)]
+    pub drop_retention: std::time::Duration,
     /// Number of worker threads [default: one per core]
     #[arg(long, global = true, value_name = "N", env = "STOA_THREADS")]
     pub threads: Option<usize>,

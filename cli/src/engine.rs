@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use stoa_columnstore::{Database, Options, TableDef};
 use stoa_engine::{Embedded, Rows, Session};
@@ -58,7 +59,7 @@ impl Engine {
         let mut setup = Setup::from_env();
         setup.memory_limit = args.memory_limit.unwrap_or(setup.memory_limit);
         setup.threads = args.threads.unwrap_or(setup.threads).max(1);
-        let engine = Engine::with_setup(args.data(), &setup)?;
+        let engine = Engine::with_retention(args.data(), &setup, args.drop_retention)?;
         args.temp_limit.iter().for_each(|limit| engine.limit_temporary(*limit as u64));
         Ok(engine)
     }
@@ -73,8 +74,13 @@ impl Engine {
     /// # Errors
     /// If it cannot be read or made, another process uses it, or another version wrote it.
     pub fn with_setup(directory: &Path, setup: &Setup) -> Result<Engine> {
+        Engine::with_retention(directory, setup, stoa_engine::DEFAULT_DROP_RETENTION)
+    }
+
+    fn with_retention(directory: &Path, setup: &Setup, drop_retention: Duration) -> Result<Engine> {
         let (storage, settings) = (setup.storage.clone(), setup.settings.clone());
-        let store = Arc::new(Embedded::open(directory, storage, settings, setup.threads, setup.memory_limit)?);
+        let store = Embedded::open(directory, storage, settings, setup.threads, setup.memory_limit)?;
+        let store = Arc::new(store.with_drop_retention(drop_retention));
         let session = Session::new(store.clone());
         Ok(Engine { store, session, directory: directory.to_owned(), threads: setup.threads })
     }
@@ -158,7 +164,7 @@ impl Engine {
     /// Bytes of all segments.
     #[must_use]
     pub fn bytes_on_disk(&self) -> u64 {
-        self.database().tables().iter().map(|t| t.bytes_on_disk()).sum()
+        self.database().tables().iter().filter(|t| !t.def.is_dropped()).map(|t| t.bytes_on_disk()).sum()
     }
 
     /// Names of tables and views.

@@ -10,7 +10,9 @@ use parking_lot::Mutex;
 use stoa_admin::{AdminCommand, UserCommand};
 use stoa_catalog::{Catalog, Privilege, Scope};
 use stoa_plan::names::TableName;
-use stoa_sql::{AlterTable, ColumnDef, Computed, Copy, CreateTable, Merge, OnDuplicate, Show, Shown, Statement};
+use stoa_sql::{
+    AlterTable, ColumnDef, Computed, Copy, CreateTable, DroppedKind, Merge, OnDuplicate, Recycle, Show, Shown, Statement,
+};
 
 use stoa_engine::{Error, Result, SequenceAccess, is_temporary};
 use stoa_server::sha1_digest;
@@ -175,13 +177,26 @@ impl AuthContext<'_> {
             // What they do with files is checked when these are opened.
             Statement::Copy(Copy::To { .. }) | Statement::DescribeFile(_) => Ok(()),
             Statement::Admin(command) => self.check_command(command),
+            Statement::Recycle(statement) => self.check_recycle(statement),
+        }
+    }
+
+    /// The privileges on an object in the recycle bin are checked when it has been found.
+    fn check_recycle(&self, statement: &Recycle) -> Result<()> {
+        match statement {
+            Recycle::DropTables { names, .. } => names.iter().try_for_each(|name| self.check_table(Privilege::Drop, name)),
+            Recycle::DropDatabase { name, .. } => self.check(Privilege::Drop, &Scope::Database(name.clone())),
+            Recycle::Undrop { object, .. } if object.kind == DroppedKind::Table => {
+                self.check(Privilege::Create, &self.place(&object.name))
+            }
+            Recycle::Undrop { .. } | Recycle::Purge(_) | Recycle::Show(_) => Ok(()),
         }
     }
 
     /// Whether a table or view of this name exists.
     fn exists(&self, name: &str) -> bool {
         let TableName { database, table: name } = TableName::decode(name);
-        let (database, key) = (self.catalog.database(database.unwrap_or(self.database)), name.to_lowercase());
+        let (database, key) = (self.catalog.resolve(database.unwrap_or(self.database)), name.to_lowercase());
         database.is_ok_and(|database| database.tables.contains_key(&key) || database.views.contains_key(&key))
     }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use stoa_engine::{Result, Store, repair_interrupted_ddl, roll_back_abandoned_ddl};
 
-use crate::access::CLUSTER;
 use crate::cluster::{Cluster, Shared};
 
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -27,9 +26,9 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
         }
         if let Some(pending) = pending.as_mut().filter(|_| is_due) {
             for database in shared.admin.catalog().databases.keys() {
-                succeeded(database, roll_back_abandoned_ddl(&Cluster::named(database, CLUSTER, shared)));
+                succeeded(database, roll_back_abandoned_ddl(&Cluster::internal(database, shared)));
             }
-            pending.retain(|database| !succeeded(database, repair(Cluster::named(database, CLUSTER, shared))));
+            pending.retain(|database| !succeeded(database, repair(Cluster::internal(database, shared))));
         }
         if is_due {
             // The answers are remembered, for DDL while a coordinator is down.

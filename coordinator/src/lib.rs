@@ -8,6 +8,7 @@ mod admin;
 pub mod cluster;
 mod ddl_recovery;
 mod directory;
+mod expiry;
 mod membership;
 mod mysql;
 mod observer;

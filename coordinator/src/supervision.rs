@@ -172,6 +172,8 @@ impl Supervisor {
         let watch = Watch { shared: shared.clone(), leaves: Arc::new(leaves), timeouts, ended: ended.clone() };
         thread("stoa-supervisor", move || watch.run())?;
         let (shared, recovery_ended) = (shared.clone(), ended.clone());
+        let (expiry_shared, expiry_ended) = (shared.clone(), recovery_ended.clone());
+        thread("stoa-expiry", move || crate::expiry::run(&expiry_shared, &expiry_ended))?;
         thread("stoa-ddl-recovery", move || crate::ddl_recovery::run(&shared, &recovery_ended))?;
         Ok(Supervisor(ended))
     }

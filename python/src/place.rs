@@ -135,7 +135,11 @@ impl Registry {
             return Ok(directory);
         }
         let Setup { threads, memory_limit, storage } = setup.clone();
-        let store = Arc::new(Embedded::open(path, storage, Settings::from_env(), threads, memory_limit)?);
+        let retention = std::env::var("STOA_DROP_RETENTION")
+            .map_or(Ok(stoa_engine::DEFAULT_DROP_RETENTION), |text| stoa_engine::parse_retention(&text));
+        let retention = retention.map_err(|what| stoa_engine::Error::Invalid(format!("STOA_DROP_RETENTION: {what}")))?;
+        let store =
+            Arc::new(Embedded::open(path, storage, Settings::from_env(), threads, memory_limit)?.with_drop_retention(retention));
         // Without a port, other processes cannot use it as long as this one does.
         let sharing = Io::start("stoa-sharing").ok().and_then(|io| {
             let sharing = Sharing::start(&io, store.clone(), path).ok()?;

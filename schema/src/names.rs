@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 const DATABASE_SEPARATOR: char = '\u{2}';
 const TAG_SEPARATOR: char = '\u{1}';
+const DROPPED_PREFIX: &str = "\u{1}#dropped:";
 
 /// The name of a table, view or sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,8 +45,48 @@ impl<'a> TableName<'a> {
     pub fn is_temporary(self) -> bool {
         match self.local() {
             LocalName::Temporary { .. } | LocalName::Displaced(_) | LocalName::Given(_) => true,
-            LocalName::Permanent(_) | LocalName::Database => false,
+            LocalName::Permanent(_) | LocalName::Database | LocalName::Dropped(_) => false,
         }
+    }
+
+    /// Whether the object or its database is in the recycle bin, where no statement can read or change it.
+    #[must_use]
+    pub fn is_dropped(self) -> bool {
+        DroppedName::decode(self.table).or_else(|| DroppedName::decode(self.database?)).is_some()
+    }
+}
+
+/// The name of a table, sequence or database in the recycle bin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DroppedName<'a> {
+    /// The name that it had.
+    pub name: &'a str,
+    /// When it was dropped, in microseconds since 1970. It increases among objects of one name, even if the clock does not.
+    pub id: u64,
+    /// How long it is kept, in seconds.
+    pub retention: u64,
+}
+
+impl<'a> DroppedName<'a> {
+    /// The name that a key stands for, if it is that of a dropped object.
+    #[must_use]
+    pub fn decode(key: &'a str) -> Option<DroppedName<'a>> {
+        let mut parts = key.strip_prefix(DROPPED_PREFIX)?.splitn(3, ':');
+        let mut number = || parts.next().filter(|digits| !digits.starts_with(['+', '0']))?.parse().ok();
+        let (id, retention) = (number()?, number()?);
+        Some(DroppedName { name: parts.next()?, id, retention })
+    }
+
+    /// Its key. Both numbers must be positive.
+    #[must_use]
+    pub fn encode(self) -> String {
+        format!("{DROPPED_PREFIX}{}:{}:{}", self.id, self.retention, self.name)
+    }
+
+    /// When its retention period ends, in microseconds since 1970.
+    #[must_use]
+    pub fn expires(self) -> u64 {
+        self.id.saturating_add(self.retention.saturating_mul(1_000_000))
     }
 }
 
@@ -67,6 +108,8 @@ pub enum LocalName<'a> {
     Given(&'a str),
     /// The entry of the database itself in a data directory.
     Database,
+    /// A table or sequence in the recycle bin.
+    Dropped(DroppedName<'a>),
 }
 
 impl<'a> LocalName<'a> {
@@ -77,7 +120,7 @@ impl<'a> LocalName<'a> {
             return LocalName::Given(name);
         }
         match key.split_once(TAG_SEPARATOR) {
-            Some(("", number)) => LocalName::Displaced(number),
+            Some(("", number)) => DroppedName::decode(key).map_or(LocalName::Displaced(number), LocalName::Dropped),
             Some((name, tag)) => LocalName::Temporary { name, tag },
             None if key.is_empty() => LocalName::Database,
             None => LocalName::Permanent(key),
@@ -93,6 +136,7 @@ impl<'a> LocalName<'a> {
             LocalName::Displaced(number) => format!("{TAG_SEPARATOR}{number}"),
             LocalName::Given(name) => format!("{name}{TAG_SEPARATOR}"),
             LocalName::Database => String::new(),
+            LocalName::Dropped(name) => name.encode(),
         }
     }
 }

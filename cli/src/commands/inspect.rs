@@ -53,7 +53,7 @@ fn overview(engine: &Engine) -> Result<()> {
         "index",
     ]);
     let mut total = 0;
-    for table in engine.database().tables() {
+    for table in engine.database().tables().into_iter().filter(|table| !table.def.is_dropped()) {
         let mut segments = Vec::new();
         for number in 0..table.partitions.len() {
             segments.extend(table.scanned(number)?.into_iter().map(|scanned| scanned.segment));

@@ -220,7 +220,9 @@ fn shared(
     let memory = MemoryBudget::with_disk(memory_limit, TemporarySpace::new(&node.data));
     node.limit_temporary(&memory);
     Ok(Shared {
-        admin: Arc::new(ClusterAdmin::new(membership.clone(), leaves.clone(), processes.clone())),
+        admin: Arc::new(
+            ClusterAdmin::new(membership.clone(), leaves.clone(), processes.clone()).with_drop_retention(args.drop_retention),
+        ),
         leaves,
         settings: defaults.settings,
         admission: Admission::new(node.queries(), memory),

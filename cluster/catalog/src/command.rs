@@ -45,6 +45,13 @@ pub enum Command {
     Recover(Box<Catalog>),
     /// A database goes with all that is in it.
     DropDatabase(String),
+    /// A database gets another SQL name, and keeps its grants.
+    RenameDatabase {
+        /// Its SQL name until now.
+        from: String,
+        /// The new one.
+        to: String,
+    },
     /// A table is added.
     CreateTable {
         /// The database.

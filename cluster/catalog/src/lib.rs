@@ -9,6 +9,7 @@
 
 mod command;
 mod coordinators;
+mod database_names;
 pub mod decisions;
 mod definition;
 mod features;
@@ -87,8 +88,11 @@ pub struct Partition {
 /// A database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Database {
-    /// Its name as written.
+    /// Its storage name, as written.
     pub name: String,
+    /// Its [SQL name](Database::sql_name), if that differs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alias: Option<String>,
     /// Copies of every partition.
     pub redundancy: u8,
     /// How second copies are spread.
@@ -165,10 +169,8 @@ impl Catalog {
             }
             Command::Recover(catalog) => self.recover(catalog)?,
             Command::AddDatabase(database) => self.add_database(database)?,
-            Command::DropDatabase(name) => {
-                self.databases.remove(&name.to_lowercase()).ok_or_else(|| missing("database", name))?;
-                self.forget_grants(name, None);
-            }
+            Command::DropDatabase(name) => self.drop_database(name)?,
+            Command::RenameDatabase { from, to } => self.rename_database(from, to)?,
             Command::CreateTable { database, definition } => {
                 let name = definition.table().name.clone();
                 let database = self.database_mut(database)?;
@@ -232,7 +234,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// A database, by its name without regard to case.
+    /// A database, by its storage name without regard to case.
     ///
     /// # Errors
     /// If there is none.
@@ -337,6 +339,7 @@ impl Catalog {
         if self.databases.contains_key(&name.to_lowercase()) {
             return Err(CatalogError::Exists { kind: "database", name: name.to_owned() });
         }
+        self.check_free_database(name)?;
         if partitions == 0 || partitions > stoa_columnstore::MAX_PARTITIONS {
             return Err(CatalogError::Partitions(partitions));
         }
@@ -353,9 +356,17 @@ impl Catalog {
             tables: BTreeMap::new(),
             views: BTreeMap::new(),
             job: None,
+            alias: None,
             asynchronous,
         };
         self.databases.insert(name.to_lowercase(), database);
+        Ok(())
+    }
+
+    fn drop_database(&mut self, name: &str) -> Applied {
+        self.database(name)?;
+        self.forget_grants(name, None);
+        self.databases.remove(&name.to_lowercase());
         Ok(())
     }
 
@@ -375,6 +386,7 @@ impl Catalog {
     }
 
     fn add_database(&mut self, database: &Database) -> Applied {
+        self.check_free_database(database.sql_name())?;
         let name = &database.name;
         if self.databases.contains_key(&name.to_lowercase()) {
             return Err(CatalogError::Exists { kind: "database", name: name.clone() });

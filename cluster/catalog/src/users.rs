@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use stoa_columnstore::DroppedName;
 
 use super::{Catalog, CatalogError, missing};
 
@@ -163,12 +164,12 @@ impl Grants {
         !self.everywhere.is_empty()
             || match scope {
                 Scope::Everywhere => !self.databases.is_empty() || !self.tables.is_empty(),
-                Scope::Database(name) => database(name) || tables(name).is_some(),
+                Scope::Database(name) => database(name) || tables(name).is_some_and(|of| of.keys().any(|table| is_live(table))),
                 Scope::Table(name, table) => database(name) || tables(name).is_some_and(|of| of.contains_key(&key(table))),
             }
     }
 
-    /// Everything granted, as (scope, privileges).
+    /// Everything granted outside the recycle bin, as (scope, privileges).
     #[must_use]
     pub fn list(&self) -> Vec<(Scope, BTreeSet<Privilege>)> {
         let mut all = vec![(Scope::Everywhere, self.everywhere.clone())];
@@ -176,9 +177,18 @@ impl Grants {
         for (database, tables) in &self.tables {
             all.extend(tables.iter().map(|(table, set)| (Scope::Table(database.clone(), table.clone()), set.clone())));
         }
+        all.retain(|(scope, _)| match scope {
+            Scope::Everywhere => true,
+            Scope::Database(database) => is_live(database),
+            Scope::Table(database, table) => is_live(database) && is_live(table),
+        });
         all.retain(|(_, privileges)| !privileges.is_empty());
         all
     }
+}
+
+fn is_live(name: &str) -> bool {
+    DroppedName::decode(name).is_none()
 }
 
 /// A user.
@@ -278,6 +288,7 @@ impl Catalog {
 
     /// Grants on a database, or on one table or view of it, go with it: what comes under that name later does not inherit them.
     pub(super) fn forget_grants(&mut self, database: &str, table: Option<&str>) {
+        let database = &self.sql_name(database).to_owned();
         for user in self.users.values_mut() {
             let grants = &mut user.grants;
             match table {
@@ -295,11 +306,20 @@ impl Catalog {
 
     /// Grants on a table stay with it when it gets another name.
     pub(super) fn rename_in_grants(&mut self, database: &str, from: &str, to: &str) {
+        let database = &self.sql_name(database).to_owned();
         for user in self.users.values_mut() {
             let Some(tables) = user.grants.tables.get_mut(&key(database)) else { continue };
             if let Some(granted) = tables.remove(&key(from)) {
                 tables.insert(key(to), granted);
             }
+        }
+    }
+
+    pub(super) fn rename_database_in_grants(&mut self, from: &str, to: &str) {
+        for User { grants, .. } in self.users.values_mut() {
+            let (on_database, on_tables) = (grants.databases.remove(&key(from)), grants.tables.remove(&key(from)));
+            grants.databases.extend(on_database.map(|granted| (key(to), granted)));
+            grants.tables.extend(on_tables.map(|granted| (key(to), granted)));
         }
     }
 
@@ -311,9 +331,9 @@ impl Catalog {
     fn check_scope(&self, scope: &Scope) -> Result {
         match scope {
             Scope::Everywhere => Ok(()),
-            Scope::Database(database) => self.database(database).map(drop),
+            Scope::Database(database) => self.resolve(database).map(drop),
             Scope::Table(database, table) => {
-                let of = self.database(database)?;
+                let of = self.resolve(database)?;
                 let found = of.tables.contains_key(&key(table)) || of.views.contains_key(&key(table));
                 if found { Ok(()) } else { Err(missing("table or view", table)) }
             }

@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use stoa_schema::names::TableName;
 
 use super::Database;
 use super::insert::RecordBudget;
@@ -17,6 +19,7 @@ use crate::disk::{Disk, LocalDisk};
 use crate::error::{corrupt, io_error};
 use crate::log::{Change, SegmentEntry};
 use crate::segment::{Segment, VerifiedFile};
+use crate::table::{Partition, Table};
 use crate::{Error, Result};
 
 /// Reads a file of a backup, by its name there and its length, and passes its bytes on in pieces.
@@ -118,19 +121,19 @@ fn name(segment: &Segment) -> String {
 }
 
 /// Writes the file of a segment from a backup and verifies it; errors name the file as it is called in the backup.
-fn fetch_segment(disk: &dyn Disk, segment: &Segment, fsync: bool, fetch: &mut FetchFile<'_>) -> Result<()> {
-    let (path, name) = (segment.path(), name(segment));
+fn fetch_segment(disk: &dyn Disk, name: &str, segment: &Segment, fsync: bool, fetch: &mut FetchFile<'_>) -> Result<()> {
+    let path = segment.path();
     if let Some(folder) = path.parent() {
         disk.create_folder(folder).map_err(io_error(folder))?;
     }
     let file = disk.create(path).map_err(io_error(path))?;
-    fetch(&name, segment.fingerprint().length, &mut |bytes| file.append(bytes).map_err(io_error(path)))?;
+    fetch(name, segment.fingerprint().length, &mut |bytes| file.append(bytes).map_err(io_error(path)))?;
     if fsync {
         file.sync().map_err(io_error(path))?;
     }
     drop(file);
     segment.verify().map_err(|error| match error {
-        Error::Corrupt { what, .. } => corrupt(Path::new(&name), &what),
+        Error::Corrupt { what, .. } => corrupt(Path::new(name), &what),
         other => other,
     })
 }
@@ -179,7 +182,7 @@ impl BackupSegment {
     pub fn check(self, fetch: &mut FetchFile<'_>) -> Result<()> {
         // The downloaded file is deleted afterwards.
         self.0.set_delete_on_drop(true);
-        fetch_segment(&LocalDisk, &self.0, false, fetch)
+        fetch_segment(&LocalDisk, &self.name(), &self.0, false, fetch)
     }
 }
 
@@ -188,14 +191,26 @@ fn decode(manifest: &[u8], files: &Arc<Files>) -> Result<Catalog> {
     decoded.map(|(catalog, _)| catalog).map_err(|what| corrupt(Path::new("manifest"), &what))
 }
 
+fn without_dropped(catalog: &Catalog) -> Catalog {
+    let mut catalog = catalog.clone();
+    catalog.tables.retain(|_, table| !table.def.is_dropped());
+    catalog.views.retain(|name, _| !TableName::decode(name).is_dropped());
+    catalog
+}
+
+fn is_empty(catalog: &Catalog) -> bool {
+    let live = without_dropped(catalog);
+    live.tables.is_empty() && live.views.is_empty()
+}
+
 impl Database {
-    /// The newest published state, for a backup.
+    /// The newest published state without the recycle bin, for a backup.
     ///
     /// # Errors
     /// [`Error::Io`] if it cannot be synced.
     pub fn backup_source(&self) -> Result<BackupSource> {
         self.sync()?;
-        Ok(BackupSource { catalog: self.catalog() })
+        Ok(BackupSource { catalog: Arc::new(without_dropped(&self.catalog())) })
     }
 
     /// Restores the tables and views of a backup, all or none; returns the number of tables.
@@ -204,37 +219,52 @@ impl Database {
     /// [`Error::Invalid`] if there are tables or views already; [`Error::Corrupt`] if a file is not what it was, by its name in the backup,
     /// which is `manifest` for the manifest; those of `fetch`; [`Error::Io`].
     pub fn restore(self: &Arc<Self>, manifest: &[u8], fetch: &mut FetchFile<'_>) -> Result<usize> {
-        if !self.is_empty() {
+        if !is_empty(&self.catalog()) {
             let way_out = "restore into an empty data directory";
             return Err(Error::Invalid(format!("{} already has tables or views: {way_out}", self.root().display())));
         }
-        let catalog = decode(manifest, self.files())?;
-        for table in catalog.tables.values() {
-            for (number, part) in table.partitions.iter().enumerate() {
-                for stored in &part.segments {
-                    // Cleared by the commit.
-                    stored.segment.set_delete_on_drop(true);
-                    fetch_segment(&*self.files().disk, &stored.segment, self.options.fsync, fetch)?;
-                }
-                if self.options.fsync && !part.segments.is_empty() {
-                    self.sync_partition(table.id, number)?;
-                }
+        let mut catalog = decode(manifest, self.files())?;
+        // IDs are part of the file names in a backup, so they change only if tables in the recycle bin may have them.
+        let renumbers = !self.catalog().tables.is_empty();
+        let reserve = |next: &AtomicU64, count: u64| {
+            if renumbers {
+                return next.fetch_add(count, Ordering::Relaxed);
             }
+            next.fetch_max(count, Ordering::Relaxed);
+            0
+        };
+        let offsets =
+            (reserve(&self.next_table_id, catalog.next_table_id), reserve(&self.next_segment_id, catalog.next_segment_id));
+        for table in catalog.tables.values_mut() {
+            *table = Arc::new(self.fetch_table(table, offsets, fetch)?);
         }
-        // Raised before the commit, which may write rows in memory to new segments.
-        self.next_table_id.fetch_max(catalog.next_table_id, Ordering::Relaxed);
-        self.next_segment_id.fetch_max(catalog.next_segment_id, Ordering::Relaxed);
         let changes = self.changes_of(&catalog)?;
-        self.commit(|head| match head.catalog.tables.is_empty() && head.catalog.views.is_empty() {
+        self.commit(|head| match is_empty(&head.catalog) {
             true => Ok((changes, ())),
             false => Err(Error::Conflict("a table was created".into())),
         })?;
         Ok(catalog.tables.len())
     }
 
-    fn is_empty(&self) -> bool {
-        let catalog = self.catalog();
-        catalog.tables.is_empty() && catalog.views.is_empty()
+    /// Fetches the segments of a table; `offsets` are added to its ID and to theirs.
+    fn fetch_table(&self, table: &Table, offsets: (u64, u64), fetch: &mut FetchFile<'_>) -> Result<Table> {
+        let (id, mut partitions) = (table.id + offsets.0, vec![]);
+        for (number, part) in table.partitions.iter().enumerate() {
+            let mut part = Partition::clone(part);
+            for stored in &mut part.segments {
+                let (name, entry) = (name(&stored.segment), SegmentEntry::of(&stored.segment, Default::default()));
+                let entry = SegmentEntry { id: entry.id + offsets.1, segment: None, ..entry };
+                stored.segment = self.files().stored(&table.def, id, number, &entry).segment;
+                // Cleared by the commit.
+                stored.segment.set_delete_on_drop(true);
+                fetch_segment(&*self.files().disk, &name, &stored.segment, self.options.fsync, fetch)?;
+            }
+            if self.options.fsync && !part.segments.is_empty() {
+                self.sync_partition(id, number)?;
+            }
+            partitions.push(Arc::new(part));
+        }
+        Ok(Table::new(id, Arc::clone(&table.def), partitions))
     }
 
     /// The changes that lead from the empty state to this one.

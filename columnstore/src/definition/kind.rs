@@ -31,6 +31,12 @@ impl TableDef {
         self
     }
 
+    /// See [`TableName::is_dropped`].
+    #[must_use]
+    pub fn is_dropped(&self) -> bool {
+        TableName::decode(&self.name).is_dropped()
+    }
+
     /// See [`TableName::is_temporary`]. Any kind can be temporary.
     #[must_use]
     pub fn is_temporary(&self) -> bool {

@@ -2,12 +2,12 @@
 
 use stoa_admin::AdminCommand;
 use stoa_catalog::Job;
-use stoa_engine::{Origin, Outcome, Result, manage_backups};
+use stoa_engine::{Origin, Outcome, Result, drop_database, manage_backups};
 use stoa_exec::CancelToken;
 
 use super::ClusterAdmin;
 use crate::access::AuthContext;
-use crate::cluster::{Shared, backup};
+use crate::cluster::{Cluster, Shared, backup};
 
 /// A name that was given, or else the one of the session.
 fn or<'a>(name: &'a str, session: &'a str) -> &'a str {
@@ -37,16 +37,16 @@ impl ClusterAdmin {
             self.restore(database, or(new_name, database), from, cancel)
         };
         let done = match command {
-            AdminCommand::CreateDatabase { name, if_not_exists: true, .. } if self.catalog().database(name).is_ok() => {
+            AdminCommand::CreateDatabase { name, if_not_exists: true, .. } if self.catalog().resolve(name).is_ok() => {
                 format!("database {name} already exists, skipping")
             }
             AdminCommand::CreateDatabase { name, partitions, redundancy, asynchronous, .. } => {
                 self.create_database(name, *partitions, *redundancy, *asynchronous)?
             }
-            AdminCommand::DropDatabase { name, if_exists: true } if self.catalog().database(name).is_err() => {
+            AdminCommand::DropDatabase { name, if_exists: true } if self.catalog().resolve(name).is_err() => {
                 format!("database {name} does not exist, skipping")
             }
-            AdminCommand::DropDatabase { name, .. } => self.drop_database(name)?,
+            AdminCommand::DropDatabase { name, .. } => drop_database(&Cluster::named(name, auth.user, shared), name)?,
             AdminCommand::AddLeaf { address, group } => {
                 self.add_leaf(shared, address, Some(*group).filter(|group| *group > 0))?
             }

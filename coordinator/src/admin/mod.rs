@@ -52,6 +52,8 @@ pub struct ClusterAdmin {
     processes: Arc<Processes>,
     /// The default number of partitions for each leaf.
     partitions_per_leaf: u32,
+    /// How long dropped tables and databases are kept.
+    pub(crate) drop_retention: Duration,
     supervision: Supervision,
     /// What leaves have reported while this coordinator led.
     pub(crate) watermarks: Mutex<Watermarks>,
@@ -85,6 +87,7 @@ impl ClusterAdmin {
             leaves,
             processes,
             partitions_per_leaf: cores,
+            drop_retention: stoa_engine::DEFAULT_DROP_RETENTION,
             supervision: Supervision::default(),
             watermarks: Mutex::default(),
             catalog_lease: Mutex::default(),
@@ -97,6 +100,12 @@ impl ClusterAdmin {
             clones: Mutex::default(),
             seen: Mutex::default(),
         }
+    }
+
+    /// Sets how long the tables and databases that this coordinator drops can be recovered; zero deletes them at once.
+    #[must_use]
+    pub fn with_drop_retention(self, drop_retention: Duration) -> ClusterAdmin {
+        ClusterAdmin { drop_retention, ..self }
     }
 
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
@@ -153,9 +162,19 @@ impl ClusterAdmin {
     }
 
     /// Claims the name of a database that is to be made, as [`ClusterAdmin::claim`] does that of a table.
-    fn claim_database(&self, name: &str) -> Result<Claim> {
+    pub(crate) fn claim_database(&self, name: &str) -> Result<Claim> {
         let free = |_| Error::retryable(format!("database '{name}' is being created by another statement"));
         self.claim(name, "").map_err(free)
+    }
+
+    /// Chooses the storage name of a new database, and claims both of its names.
+    fn claim_new_database(&self, name: &str) -> Result<(String, Vec<Claim>)> {
+        let mut claims = vec![self.claim_database(name)?];
+        let stored = self.catalog().new_storage_name(name).map_err(invalid)?;
+        if stored != name {
+            claims.push(self.claim_database(&stored)?);
+        }
+        Ok((stored, claims))
     }
 
     /// Whether a database is being made: on the leaves it may be there already.
@@ -166,18 +185,21 @@ impl ClusterAdmin {
     /// Makes a database; without partitions or copies, 0, it has those that are usual.
     fn create_database(&self, name: &str, partitions: u32, redundancy: u8, asynchronous: bool) -> Result<String> {
         self.raise_feature_level();
-        let _claim = self.claim_database(name)?;
+        let (stored, _claims) = self.claim_new_database(name)?;
         let _changing = self.changing.lock();
         let leaves = self.catalog().leaves.values().filter(|leaf| leaf.state == LeafState::Online).count();
         let usual = self.partitions_per_leaf.saturating_mul(leaves.max(1) as u32);
         let partitions = if partitions == 0 { usual } else { partitions };
         let redundancy = if redundancy == 0 { usual_redundancy(&self.catalog()) } else { redundancy };
         let placement = usual_placement(&self.catalog());
-        let command = Command::CreateDatabase { name: name.to_owned(), partitions, redundancy, placement, asynchronous };
+        let mut command = Command::CreateDatabase { name: stored.clone(), partitions, redundancy, placement, asynchronous };
+        if stored != name {
+            command = Command::Batch(vec![command, Command::RenameDatabase { from: stored.clone(), to: name.to_owned() }]);
+        }
         let mut planned = Catalog::clone(&self.catalog());
         planned.apply(&command).map_err(invalid)?;
-        let placed = view(&planned, planned.database(name).map_err(invalid)?);
-        let key = name.to_lowercase();
+        let placed = view(&planned, planned.database(&stored).map_err(invalid)?);
+        let key = stored.to_lowercase();
         let placement = placed.placement()?;
         for address in &placed.leaves {
             let leaf = self.leaves.leaf(address)?;
@@ -213,20 +235,27 @@ impl ClusterAdmin {
         }
     }
 
-    fn drop_database(&self, name: &str) -> Result<String> {
+    /// Deletes a live or dropped database, by its SQL name.
+    pub(crate) fn purge_database(&self, name: &str) -> Result<()> {
         let _changing = self.changing.lock();
+        let name = &self.catalog().resolve_any(name).map_err(invalid)?.name.clone();
         let leaves = view_of(&self.catalog(), name)?.leaves;
         self.membership.change(&Command::DropDatabase(name.to_owned()))?;
         for address in leaves {
             // A leaf that cannot do it now keeps files that are not in the catalog: CREATE DATABASE removes them.
             let _ = self.leaves.leaf(&address).and_then(|leaf| leaf.change(Change::DropDatabase(name.to_lowercase())));
         }
-        Ok(format!("database {name} dropped"))
+        Ok(())
     }
 }
 
 impl ClusterAdmin {
-    /// A database as it is now.
+    /// The database that a name in a statement refers to.
+    pub(crate) fn resolve(&self, name: &str) -> Result<Arc<cluster::Database>> {
+        self.database(&self.catalog().resolve(name).map_err(invalid)?.name)
+    }
+
+    /// A database as it is now, by its storage name.
     ///
     /// # Errors
     /// If there is none of this name.
@@ -275,7 +304,7 @@ fn usual_placement(catalog: &Catalog) -> PlacementKind {
     if leaves.all(|leaf| leaf.pair.is_some_and(online)) { PlacementKind::Paired } else { PlacementKind::LoadBalanced }
 }
 
-fn invalid(error: impl Into<CatalogError>) -> Error {
+pub(crate) fn invalid(error: impl Into<CatalogError>) -> Error {
     let error = error.into();
     Error::Known(error.cause(), error.to_string())
 }
@@ -295,6 +324,7 @@ fn view(catalog: &Catalog, database: &CatalogDatabase) -> cluster::Database {
     };
     cluster::Database {
         name: database.name.to_lowercase(),
+        sql_name: database.sql_name().to_lowercase(),
         masters: database.partitions.iter().map(|p| p.copies.master.as_ref().and_then(online)).collect(),
         away: (0u32..).zip(&database.partitions).filter_map(away).collect(),
         leaves: catalog.leaves.keys().filter_map(online).collect(),

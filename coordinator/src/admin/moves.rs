@@ -72,14 +72,14 @@ impl ClusterAdmin {
     fn describe_steps(&self, job: Job, name: &str, steps: usize) -> String {
         let single = self.catalog().database(name).is_ok_and(|database| database.redundancy < 2);
         let none = if single && job == Job::RestoreRedundancy { ", as it has REDUNDANCY 1" } else { "" };
-        format!("{name}: {}{none}", count(steps, "step"))
+        format!("{}: {}{none}", self.catalog().sql_name(name), count(steps, "step"))
     }
 
     pub(super) fn databases_named(&self, database: Option<&str>) -> Result<Vec<String>> {
         let catalog = self.catalog();
         match database {
-            Some(name) => catalog.database(name).map(|database| vec![database.name.clone()]).map_err(invalid),
-            None => Ok(catalog.databases.values().map(|database| database.name.clone()).collect()),
+            Some(name) => catalog.resolve(name).map(|database| vec![database.name.clone()]).map_err(invalid),
+            None => Ok(catalog.live_databases().map(|(_, database)| database.name.clone()).collect()),
         }
     }
 
@@ -116,6 +116,7 @@ impl ClusterAdmin {
                 return Err(Error::Invalid(obstacle));
             }
             if cancel.check().is_err() {
+                let name = database.sql_name();
                 let how = format!("monitor it with SHOW REBALANCE STATUS ON {name}, or stop it with CANCEL REBALANCE ON {name}");
                 return Err(Error::Invalid(format!("the operation continues in the background: {how}")));
             }
@@ -125,11 +126,18 @@ impl ClusterAdmin {
 
     pub(super) fn cancel_move(&self, database: Option<&str>) -> Result<String> {
         let mut cancelled = Vec::new();
-        for name in self.databases_named(database)? {
+        let catalog = self.catalog();
+        let dropped = catalog.databases.values().filter(|found| database.is_none() && found.dropped().is_some());
+        for name in self.databases_named(database)?.into_iter().chain(dropped.map(|found| found.name.clone())) {
             if self.catalog().database(&name).is_ok_and(|database| database.job.is_some()) {
                 self.cancels.fetch_add(1, Ordering::Relaxed);
                 self.decide(&Command::SetJob { database: name.clone(), job: None })?;
-                cancelled.push(name);
+                cancelled.push(
+                    catalog
+                        .database(&name)
+                        .map_or(&*name, |found| found.dropped().map_or(found.sql_name(), |dropped| dropped.name))
+                        .to_owned(),
+                );
             }
         }
         Ok(if cancelled.is_empty() { "nothing was running".to_owned() } else { format!("cancelled on {}", cancelled.join(", ")) })
@@ -141,11 +149,17 @@ impl ClusterAdmin {
         let (id, leaf) = catalog.leaf(address).ok_or_else(|| Error::Invalid(format!("leaf {address} does not exist")))?;
         if !force && leaf.state == LeafState::Online {
             for (name, database) in &catalog.databases {
-                if database.partitions.iter().any(|p| p.copies.all().any(|copy| copy == id)) {
-                    self.run_job(name, Job::Drain(id), cancel).map_err(|error| {
-                        let what = format!("leaf {address} has partitions of database '{name}' that cannot be moved");
-                        Error::Invalid(format!("{what}: {error}. Use FORCE to discard them"))
-                    })?;
+                // A dropped database may expire meanwhile.
+                if database.partitions.iter().any(|p| p.copies.all().any(|copy| copy == id))
+                    && let Err(error) = self.run_job(name, Job::Drain(id), cancel)
+                    && self.catalog().database(name).is_ok()
+                {
+                    let (kind, name, remedy) = match database.dropped() {
+                        Some(dropped) => ("dropped database", dropped.name, "PURGE DATABASE"),
+                        None => ("database", database.sql_name(), "FORCE"),
+                    };
+                    let what = format!("leaf {address} has partitions of {kind} '{name}' that cannot be moved");
+                    return Err(Error::Invalid(format!("{what}: {error}. Use {remedy} to discard them")));
                 }
             }
             crate::verification::check_removal(&self.leaves, &self.catalog(), (id, address), cancel)?;
@@ -193,7 +207,8 @@ impl ClusterAdmin {
         let catalog = self.catalog();
         let (id, _) = catalog.leaf(address).ok_or_else(|| Error::Invalid(format!("leaf {address} does not exist")))?;
         let online = |id: &NodeId| catalog.is_online(*id);
-        for (name, database) in &catalog.databases {
+        for (_, database) in catalog.live_databases() {
+            let name = database.sql_name();
             let alone = |p: &stoa_catalog::Partition| p.copies.master == Some(id) && !p.copies.replicas.iter().any(online);
             if let Some(partition) = database.partitions.iter().position(alone).filter(|_| !force) {
                 let way_out = format!("RESTORE REDUNDANCY ON {name} first, or use FORCE");

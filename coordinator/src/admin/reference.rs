@@ -15,15 +15,14 @@ use stoa_catalog::{Catalog, Command, Database, Definition, Leaf, NodeId};
 use stoa_columnstore::{TableDef, decode_definition, encode_definition};
 use stoa_engine::{Error, Result, RetryLimit, Session};
 use stoa_exec::CancelToken;
-use stoa_rpc::FailureKind;
 use stoa_rpc::ipc::{one_chunk, write_chunks};
 use stoa_rpc::leaf::{Change, LeafService, NumberedRows, REFERENCE, TransactionSetup};
 use stoa_rpc::replication::Holdings;
+use stoa_rpc::{Cause, FailureKind};
 use stoa_sql::quote_identifier;
 
 use super::ClusterAdmin;
 use super::moves::is_online;
-use crate::access::CLUSTER;
 use crate::cluster::{Cluster, Shared};
 
 /// For how long a table is read again when leaves fail: others may be needed that cannot come back meanwhile.
@@ -99,12 +98,17 @@ impl ClusterAdmin {
     fn give_held(&self, shared: &Shared, address: &str, leaf: &dyn LeafService) -> Result<()> {
         let shared = &Shared { retry_limit: READ_AGAIN, ..shared.clone() };
         for (name, database) in &self.catalog().databases {
-            let cluster = Cluster::named(name, CLUSTER, shared);
+            let cluster = Cluster::internal(name, shared);
+            // Dropping a table that no leaf has any more lets leaves join again.
+            let failed = |table: &TableDef, error: Error| match is_live(database, table) || error.cause() != Cause::NoTable {
+                true => Err(not_copied(database, table, &error)),
+                false => Ok(()),
+            };
             for table in reference_tables(database) {
-                cluster.send_definition(table).map_err(|error| not_copied(database, table, &error))?;
+                cluster.send_definition(table).or_else(|error| failed(table, error))?;
             }
             for table in reference_tables(database) {
-                copy(shared, name, table, (address, leaf)).map_err(|error| not_copied(database, table, &error))?;
+                copy(shared, name, table, (address, leaf)).or_else(|error| failed(table, error))?;
             }
         }
         Ok(())
@@ -123,6 +127,10 @@ impl ClusterAdmin {
 
 pub(super) fn reference_tables(database: &Database) -> impl Iterator<Item = &Arc<TableDef>> {
     database.tables.values().map(Definition::table).filter(|table| table.reference)
+}
+
+fn is_live(database: &Database, table: &TableDef) -> bool {
+    database.dropped().is_none() && !table.is_dropped()
 }
 
 /// Transactions that are about to commit, or in doubt, are not so for long.
@@ -156,7 +164,7 @@ fn has_tables(catalog: &Catalog, held: &Holdings) -> bool {
         let there: Vec<TableDef> = there.collect();
         let is_held =
             |def: &TableDef, held: &TableDef| def.continues(held) || held.name.to_lowercase() == def.name.to_lowercase();
-        reference_tables(database).all(|def| there.iter().any(|held| is_held(def, held)))
+        reference_tables(database).filter(|def| is_live(database, def)).all(|def| there.iter().any(|held| is_held(def, held)))
     })
 }
 
@@ -165,7 +173,7 @@ fn has_tables(catalog: &Catalog, held: &Holdings) -> bool {
 /// What an earlier try sent may arrive late, that of a coordinator too which led before. Each try is of a later version of the table: the
 /// leaf has that first, and refuses what is of another one.
 fn copy(shared: &Shared, database: &str, def: &TableDef, (address, leaf): (&str, &dyn LeafService)) -> Result<()> {
-    let session = Session::new(Arc::new(Cluster::open(database, CLUSTER, shared)?));
+    let session = Session::new(Arc::new(Cluster::internal(database, shared)));
     let all = session.query(&format!("SELECT * FROM {}", quote_identifier(&def.name)), &CancelToken::default())?;
     let now = shared.admin.database(database)?.tables.get(&def.name.to_lowercase()).map(|now| now.version());
     if now != Some(def.version()) {

@@ -21,23 +21,24 @@ impl ClusterAdmin {
         let cancelled = || cancel.check().is_err();
         let place = Place::open(from.place, false, &cancelled)?;
         let (backup, definitions) = Definitions::find(&place, from, database)?;
-        if self.catalog().database(name).is_ok() {
+        if self.catalog().resolve(name).is_ok() {
             let way_out = format!("DROP DATABASE {name}, or RESTORE DATABASE {database} AS another name");
             return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists: {way_out}")));
         }
-        let _claim = self.claim_database(name)?;
-        let planned = planned(&self.catalog(), name, &definitions)?;
+        let (stored, _claims) = self.claim_new_database(name)?;
+        let planned =
+            Database { alias: (stored != name).then(|| name.to_owned()), ..planned(&self.catalog(), &stored, &definitions)? };
         let from = BackupPlace { place: from.place.to_owned(), name: backup.clone() };
         let made = self.make_from(&planned, &from, cancel).and_then(|addresses| self.show_restored(&planned, &from, addresses));
         let addresses = match made {
             Ok(addresses) => addresses,
             Err(error) => {
-                self.give_up_on_leaves(name);
+                self.give_up_on_leaves(&stored);
                 return Err(error);
             }
         };
         self.order(&addresses)?;
-        self.wait_for_replicas(&name.to_lowercase());
+        self.wait_for_replicas(&stored.to_lowercase());
         let (tables, partitions, redundancy) = (planned.tables.len(), planned.partitions.len(), planned.redundancy);
         let (tables, partitions) = (count(tables, "table"), count(partitions, "partition"));
         Ok(format!("backup {backup}: {tables} restored to database {name}: {partitions}, redundancy {redundancy}"))

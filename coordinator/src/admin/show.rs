@@ -10,7 +10,7 @@ use stoa_rpc::peer::PeerStatus;
 use stoa_rpc::replication::{CopyReport, CopyRole, Report, orphan_database};
 
 use super::probes::{Majority, Probe};
-use super::{ClusterAdmin, view_of};
+use super::{ClusterAdmin, invalid};
 use crate::access::AuthContext;
 use crate::observer::{FAILED_DISK, clock, room};
 
@@ -131,20 +131,26 @@ impl ClusterAdmin {
         let row = |d: &stoa_catalog::Database| {
             let durability = if d.asynchronous { "async" } else { "sync" };
             let (offline, single) = (ranges(&catalog.offline(d)), ranges(&catalog.without_replica(d)));
-            [d.name.clone(), d.partitions.len().to_string(), d.redundancy.to_string(), durability.to_owned(), offline, single]
+            [
+                d.sql_name().to_owned(),
+                d.partitions.len().to_string(),
+                d.redundancy.to_string(),
+                durability.to_owned(),
+                offline,
+                single,
+            ]
         };
-        let seen = catalog.databases.values().filter(|d| auth.sees(&Scope::Database(d.name.clone())));
-        let rows: Vec<[String; 6]> = seen.map(row).collect();
+        let seen = catalog.live_databases().map(|(_, d)| d).filter(|d| auth.sees(&Scope::Database(d.sql_name().to_owned())));
+        let mut rows: Vec<[String; 6]> = seen.map(row).collect();
+        rows.sort_by_key(|row| row[0].to_lowercase());
         let columns = ["Database", "Partitions", "Redundancy", "Durability", "Offline_Partitions", "Partitions_Without_Replica"];
         text_table(&columns, &rows)
     }
 
     pub(super) fn show_partitions(&self, database: &str) -> Result<Outcome> {
         let catalog = self.catalog();
-        view_of(&catalog, database)?;
         let mut rows = Vec::new();
-        for (ordinal, partition) in catalog.databases.get(&database.to_lowercase()).iter().flat_map(|d| &d.partitions).enumerate()
-        {
+        for (ordinal, partition) in catalog.resolve(database).map_err(invalid)?.partitions.iter().enumerate() {
             // A master on a lost leaf serves no queries; the leaf is named, as its return brings the partition back.
             let role = |id| if catalog.is_online(id) { "Master" } else { "Offline" };
             let master = partition.copies.master.map(|id| (id, role(id)));
@@ -179,9 +185,12 @@ impl ClusterAdmin {
             let (host, port) = parts(&leaf.address);
             let report = reports.get(id);
             for ((database, ordinal), (metadata, there)) in copies_of(&catalog, *id, report) {
+                if catalog.database(&database).is_ok_and(|found| found.dropped().is_some()) {
+                    continue;
+                }
                 let position = there.map(|copy| format!("{}:{}", copy.position.term, copy.position.lsn)).unwrap_or_default();
                 let details = there.map(|copy| copy.failure.clone()).unwrap_or_default();
-                let name = copy_name(&database, ordinal);
+                let name = copy_name(catalog.sql_name(&database), ordinal);
                 let (master_host, master_port) = address_of(acting.get(&(&*database, ordinal))).unwrap_or_default();
                 let partition = catalog.databases.get(&database).and_then(|d| d.partitions.get(ordinal as usize));
                 let expected = partition.and_then(|p| p.copies.master);

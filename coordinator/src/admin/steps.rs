@@ -23,11 +23,21 @@ impl ClusterAdmin {
                 let [action, ordinal, host, port, phase] = described(&catalog, &step);
                 let bytes = bytes(&reports, found, &name.to_lowercase(), &step);
                 let time = estimate(&reports, bytes);
-                rows.push([name.clone(), action, ordinal, host, port, phase, time, bytes.to_string(), String::new()]);
+                rows.push([
+                    found.sql_name().to_owned(),
+                    action,
+                    ordinal,
+                    host,
+                    port,
+                    phase,
+                    time,
+                    bytes.to_string(),
+                    String::new(),
+                ]);
             }
             for warning in [warnings::offline(&catalog, found), warnings::unused(&catalog, found)].into_iter().flatten() {
                 let [ordinal, host, port, phase, time, bytes] = [const { String::new() }; 6];
-                rows.push([name.clone(), "WARNING".to_owned(), ordinal, host, port, phase, time, bytes, warning]);
+                rows.push([found.sql_name().to_owned(), "WARNING".to_owned(), ordinal, host, port, phase, time, bytes, warning]);
             }
         }
         let columns = [
@@ -69,7 +79,20 @@ impl ClusterAdmin {
                 let time = fed.and_then(|_| self.supervision().copied_for(&key, step.partition, step.target));
                 let time = time.unwrap_or_default().as_millis().to_string();
                 let (status, copied, total) = (status.to_owned(), copied.to_string(), total.to_string());
-                rows.push([name.clone(), action, ordinal, host, port, phase, status, time, left, copied, total, reason]);
+                rows.push([
+                    found.sql_name().to_owned(),
+                    action,
+                    ordinal,
+                    host,
+                    port,
+                    phase,
+                    status,
+                    time,
+                    left,
+                    copied,
+                    total,
+                    reason,
+                ]);
             }
         }
         let columns = [

@@ -9,7 +9,7 @@ use super::ClusterAdmin;
 /// Partitions of a database that are off line, and what brings them back.
 pub(super) fn offline(catalog: &Catalog, database: &Database) -> Option<String> {
     let offline = catalog.offline(database);
-    let what = || format!("{} offline: {}", partitions_are(&offline, &database.name), catalog.way_back(database, &offline));
+    let what = || format!("{} offline: {}", partitions_are(&offline, database.sql_name()), catalog.way_back(database, &offline));
     (!offline.is_empty()).then(what)
 }
 
@@ -20,8 +20,8 @@ pub(super) fn unused(catalog: &Catalog, database: &Database) -> Option<String> {
     let other = GROUPS.into_iter().find(|group| *group != first.group).unwrap_or_default();
     let addresses: Vec<&str> = unused.iter().map(|leaf| leaf.address.as_str()).collect();
     let (leaves, get) = if addresses.len() == 1 { ("leaf", "has no pair and gets") } else { ("leaves", "have no pairs and get") };
-    let way_out = format!("ADD LEAF ... INTO GROUP {other}, and REBALANCE PARTITIONS ON {}", database.name);
-    Some(format!("{leaves} {} {get} no partitions of '{}': {way_out}", addresses.join(", "), database.name))
+    let way_out = format!("ADD LEAF ... INTO GROUP {other}, and REBALANCE PARTITIONS ON {}", database.sql_name());
+    Some(format!("{leaves} {} {get} no partitions of '{}': {way_out}", addresses.join(", "), database.sql_name()))
 }
 
 impl ClusterAdmin {
@@ -48,7 +48,7 @@ impl ClusterAdmin {
             let were = before.database(&database.name).ok().and_then(|database| offline(before, database));
             offline(&now, database).filter(|are| Some(are) != were.as_ref())
         };
-        let all = now.databases.values().filter_map(lost);
+        let all = now.live_databases().map(|(_, database)| database).filter_map(lost);
         all.fold(done, |done, warning| format!("{done}. Warning: {warning}"))
     }
 }

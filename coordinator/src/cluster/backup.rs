@@ -35,9 +35,9 @@ struct OneLeaf {
 
 /// Copies a database to a place; what was done, for people.
 pub(crate) fn backup(shared: &Shared, name: &str, to: &str, full: bool, cancel: &CancelToken) -> Result<String> {
-    shared.admin.database(name)?;
+    let name = &shared.admin.resolve(name)?.name.clone();
     // A leaf that was away when a table was altered may not have the new definition.
-    Cluster::named(name, crate::access::CLUSTER, shared).send_definitions();
+    Cluster::internal(name, shared).send_definitions();
     let cancelled = || cancel.check().is_err();
     let place = Place::open(to, true, &cancelled)?;
     let mut frozen = shared.retry_limit.retry(cancel, || freeze(shared, name))?;
@@ -67,12 +67,13 @@ fn freeze(shared: &Shared, name: &str) -> Result<Frozen> {
     let before = shared.admin.catalog();
     let database = before.database(name).map_err(|e| Error::Invalid(e.to_string()))?;
     let mut asked = shared.admin.database(name)?.placement()?;
-    if database.tables.values().any(|definition| definition.table().reference)
+    let definitions = Definitions::of(database);
+    if definitions.tables.iter().any(|definition| definition.table().reference)
         && let Some(ordinals) = asked.values_mut().next()
     {
         ordinals.push(REFERENCE);
     }
-    let tables: Vec<Vec<u8>> = database.tables.values().map(|definition| encode_definition(definition.table())).collect();
+    let tables: Vec<Vec<u8>> = definitions.tables.iter().map(|definition| encode_definition(definition.table())).collect();
     let asked: Vec<(String, Vec<u32>)> = asked.into_iter().collect();
     let begun = in_parallel(&asked, |(address, ordinals)| {
         let setup = BackupSetup { database: name.to_lowercase(), ordinals: ordinals.clone(), tables: tables.clone() };
@@ -89,7 +90,7 @@ fn freeze(shared: &Shared, name: &str) -> Result<Frozen> {
         return Err(Error::retryable(what));
     }
     let committed = committed(&leaves)?;
-    Ok(Frozen { leaves, committed, definitions: Definitions::of(database) })
+    Ok(Frozen { leaves, committed, definitions })
 }
 
 /// Whether a database still has the same masters and definitions.

@@ -11,8 +11,10 @@ use stoa_engine::{Error, Result};
 /// One database in one version of the catalog.
 #[derive(Clone, Debug, Default)]
 pub struct Database {
-    /// Its name.
+    /// Its storage name.
     pub name: String,
+    /// Its name in statements, in lower case.
+    pub sql_name: String,
     /// The address of the master of each partition, by ordinal; `None` where it is offline.
     pub masters: Vec<Option<String>>,
     /// The leaves with copies of partitions that are offline, by ordinal.
@@ -114,6 +116,6 @@ impl Database {
             none if none.is_empty() => "no leaf has a copy: DROP DATABASE, and load it again".to_owned(),
             leaves => format!("copies are on {leaves}: start the offline leaves (see SHOW LEAVES)"),
         };
-        Error::retryable(format!("{what} of database '{}' is offline; {way_out}", self.name))
+        Error::retryable(format!("{what} of database '{}' is offline; {way_out}", self.sql_name))
     }
 }

@@ -22,7 +22,13 @@ impl Cluster {
     /// The same for a session on another database.
     pub(super) fn on(&self, database: &str) -> Cluster {
         let client_transactions = self.client_transactions.clone();
-        Cluster { client_transactions, principal: self.principal.clone(), ..Cluster::named(database, &self.user, &self.shared) }
+        let internal = self.internal && database == self.database;
+        Cluster {
+            internal,
+            client_transactions,
+            principal: self.principal.clone(),
+            ..Cluster::named(database, &self.user, &self.shared)
+        }
     }
 
     /// The database that a name is of and the plain name there; `None`: this one.
@@ -51,9 +57,10 @@ impl Cluster {
 
     /// The outcome of a statement that may have changed any database.
     pub(crate) fn outcome(&self, transactions: &[u64], cancel: &CancelToken) -> Result<StatementOutcome> {
-        let mut outcome = self.shared.outcome(&self.database, transactions, cancel)?;
+        let own = self.storage_name()?;
+        let mut outcome = self.shared.outcome(&own, transactions, cancel)?;
         let catalog = self.shared.admin.catalog();
-        for database in catalog.databases.keys().filter(|name| **name != self.database) {
+        for (database, _) in catalog.live_databases().filter(|(name, _)| **name != own) {
             if outcome == StatementOutcome::Committed {
                 break;
             }
@@ -117,7 +124,7 @@ impl<'a> QueryOnDatabases<'a> {
             if all.contains_key(&name.map(str::to_owned)) {
                 continue;
             }
-            let mut database = name.map_or_else(|| Ok(home.clone()), |name| shared.admin.database(name))?;
+            let mut database = name.map_or_else(|| Ok(home.clone()), |name| shared.admin.resolve(name))?;
             let within = within.filter(|within| within.is_on(&database.name));
             let is_one = query.scans().iter().all(|scan| scan.name().database == name);
             let shards = query.scans().iter().any(|scan| scan.name().database == name && !scan.reference);

@@ -21,6 +21,7 @@ mod profiles;
 mod queries;
 mod read_time;
 mod reader;
+mod recycle_bin;
 mod reference;
 mod routing;
 mod schema;
@@ -50,6 +51,7 @@ pub use database::Database;
 pub(crate) use fragments::{at, in_parallel};
 pub use in_doubt::{Transactions, Watch};
 pub use numbers::QueryNumbers;
+pub(crate) use recycle_bin::delete_purged_tables;
 pub use statistics::Summaries;
 
 /// How often a table is altered or dropped on a leaf while transactions are about to commit.
@@ -58,6 +60,8 @@ const CHANGE_TRIES: u32 = 100;
 /// A database of a cluster.
 pub struct Cluster {
     database: String,
+    /// `database` is a storage name, and tables in the recycle bin can be read.
+    internal: bool,
     user: String,
     principal: Arc<Principal>,
     shared: Shared,
@@ -105,7 +109,7 @@ impl Cluster {
     /// # Errors
     /// If there is none.
     pub fn open(database: &str, user: &str, shared: &Shared) -> Result<Cluster> {
-        shared.admin.database(database)?;
+        shared.admin.resolve(database)?;
         Ok(Cluster::named(database, user, shared))
     }
 
@@ -114,7 +118,12 @@ impl Cluster {
     pub fn named(database: &str, user: &str, shared: &Shared) -> Cluster {
         let client_transactions = Arc::new(ClientTransactions::new(&shared.transactions));
         let (database, user, there) = (database.to_lowercase(), user.to_owned(), Mutex::default());
-        Cluster { database, user, principal: Arc::default(), shared: shared.clone(), client_transactions, there }
+        Cluster { database, internal: false, user, principal: Arc::default(), shared: shared.clone(), client_transactions, there }
+    }
+
+    /// A live or dropped database by its storage name, for the cluster's own work.
+    pub(crate) fn internal(stored: &str, shared: &Shared) -> Cluster {
+        Cluster { internal: true, ..Cluster::named(stored, crate::access::CLUSTER, shared) }
     }
 
     /// The same database for the session of a principal.
@@ -148,7 +157,17 @@ impl Cluster {
     }
 
     fn view(&self) -> Result<Arc<Database>> {
-        self.shared.admin.database(&self.database)
+        if self.internal { self.shared.admin.database(&self.database) } else { self.shared.admin.resolve(&self.database) }
+    }
+
+    /// The name of the database on the leaves and in catalog commands.
+    fn storage_name(&self) -> Result<String> {
+        Ok(self.view()?.name.clone())
+    }
+
+    /// A table of this database, which may be in the recycle bin.
+    fn stored_table(&self, name: &str) -> Option<Arc<TableDef>> {
+        self.view().ok()?.tables.get(&self.key(name)).cloned()
     }
 
     /// A definition of a later version than any that a table of its name has had.
@@ -158,7 +177,7 @@ impl Cluster {
 
     /// Sends the leaves the definition of a table. A leaf that does not answer gets it with the next statement that uses the table there.
     pub(crate) fn send_definition(&self, def: &TableDef) -> Result<()> {
-        let change = Change::AlterTable { database: self.database.clone(), definition: encode_definition(def) };
+        let change = Change::AlterTable { database: self.storage_name()?, definition: encode_definition(def) };
         Ok(self.on_leaves(&self.view()?.leaves, &change)?)
     }
 
@@ -188,16 +207,16 @@ impl Cluster {
             return Err(stoa_columnstore::Error::AlreadyExists(def.name.clone()).into());
         }
         if def.reference {
-            database = self.shared.ready_for_reference(&self.database)?;
+            database = self.shared.ready_for_reference(&database.name)?;
         } else {
             // It is made by the master of every partition; what the others have comes from there.
             database.placement()?;
         }
         self.send_renamed(&def.name)?;
         // A table of an earlier try may have another definition.
-        self.on_leaves(&database.leaves, &Change::DropTable { database: self.database.clone(), table: def.name.clone() })?;
+        self.on_leaves(&database.leaves, &Change::DropTable { database: database.name.clone(), table: def.name.clone() })?;
         let definition = encode_definition(def);
-        self.on_leaves(&database.leaves, &Change::CreateTable { database: self.database.clone(), definition })?;
+        self.on_leaves(&database.leaves, &Change::CreateTable { database: database.name.clone(), definition })?;
         let now = self.view()?;
         if def.reference && now.reference != database.reference {
             return Err(Error::retryable(format!(

@@ -70,9 +70,11 @@ impl Shared {
         self.admin.catch_up(0);
         let may_have_moved = |scan: &Scan| {
             let TableName { database, table } = scan.name();
-            let database = self.admin.database(database.unwrap_or(&home.name)).ok();
+            let database = database.map_or_else(|| self.admin.database(&home.name), |name| self.admin.resolve(name)).ok();
             let def = database.as_ref().and_then(|database| database.tables.get(&table.to_lowercase()));
-            !scan.is_external() && def.is_none_or(|def| def.identity() != 0 || !def.former_names().is_empty())
+            !scan.is_external()
+                && !scan.name().is_dropped()
+                && def.is_none_or(|def| def.identity() != 0 || !def.former_names().is_empty())
         };
         let kind = if query.scans().into_iter().any(may_have_moved) { FailureKind::Altered } else { failure.kind };
         Error::Node(Failure { kind, ..failure })

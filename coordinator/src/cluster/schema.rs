@@ -3,11 +3,12 @@
 //! Plans and rows carry the version of their definition. A leaf that has another one refuses them, and the statement sends the definitions
 //! again and retries. So a change is never seen in part, even if the leader dies before it reaches every leaf.
 
-use stoa_catalog::{Catalog, CatalogError, Command, Definition};
+use stoa_catalog::{Catalog, CatalogError, Command, Definition, FeatureLevel};
 use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
 use stoa_engine::{Error, Result, Store, renamed_change};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{LocalName, TableName};
+use stoa_rpc::Cause;
 use stoa_rpc::leaf::Change;
 
 use super::Cluster;
@@ -27,17 +28,20 @@ impl Cluster {
         // Tables that are renamed together give up all of their names first.
         let (mut commands, mut later) = (vec![], vec![]);
         for (home, change) in &changes {
+            let database = &home.storage_name()?;
             match change {
+                // A replaced table leaves its catalog entry to its successor.
+                SchemaChange::Alter { table, def } if def.is_dropped() && home.state(table) == TableState::Renaming => {
+                    let definition = Definition::new(without_former_names(def, version));
+                    later.push(Command::CreateTable { database: database.clone(), definition });
+                }
                 SchemaChange::Alter { table, def } if table.name != def.name && home.state(table) == TableState::Renaming => {
                     let aside = TableDef { name: LocalName::Displaced(&def.identity().to_string()).encode(), ..def.clone() };
                     let aside = aside.succeeding(&table.name, version);
-                    // Leaves find it by its identity, and its former names may belong to other tables now.
-                    let mut renamed = def.clone().succeeding(&def.name, version + 1);
-                    def.former_names().iter().for_each(|name| renamed.forget_name(name));
-                    later.push(home.redefinition(&aside.table_version(), renamed));
-                    commands.push(home.redefinition(table, aside));
+                    later.push(redefinition(database, &aside.table_version(), without_former_names(def, version + 1)));
+                    commands.push(redefinition(database, table, aside));
                 }
-                change => commands.extend(home.commands(change, version)),
+                change => commands.extend(commands_of(database, &home.as_replacement(change, &changes), version)),
             }
         }
         let divisible = later.is_empty();
@@ -61,7 +65,7 @@ impl Cluster {
         } else {
             renamed_change(change, &|name| TableName::decode(name).table.to_owned())
         };
-        let is_stale = |table: &&TableVersion| home.table(&table.name).is_none_or(|now| now.version() != table.version);
+        let is_stale = |table: &&TableVersion| home.stored_table(&table.name).is_none_or(|now| now.version() != table.version);
         if let Some(stale) = change.tables().find(is_stale) {
             return Err(stoa_columnstore::Error::Altered(stale.name.clone()).into());
         }
@@ -74,7 +78,13 @@ impl Cluster {
 
     /// Checks that the leaves can follow a change, and frees a table's new name on them.
     fn prepare_leaves(&self, change: &SchemaChange) -> Result<Option<Claim>> {
-        let Some((table, def)) = change.redefined().filter(|(table, def)| def.is_locked() || table.name != def.name) else {
+        if let Some(purged) = change.dropped().and_then(|table| self.stored_table(&table.name)).filter(|def| def.is_dropped()) {
+            // A leaf that missed the drop still has it under its former name.
+            let _ = self.send_definition(&purged);
+        }
+        let needs_leaves =
+            |(table, def): &(&TableVersion, &TableDef)| !def.is_dropped() && (def.is_locked() || table.name != def.name);
+        let Some((table, def)) = change.redefined().filter(needs_leaves) else {
             return Ok(None);
         };
         let claim = self.shared.admin.claim(&self.database, &def.name)?;
@@ -101,25 +111,13 @@ impl Cluster {
         Ok(Some(claim))
     }
 
-    /// A replaced table keeps its catalog entry, and with it its grants.
-    fn commands(&self, change: &SchemaChange, version: u64) -> Vec<Command> {
-        let drop = |table: &TableVersion| Command::DropTable { database: self.database.clone(), table: table.name.clone() };
-        match change {
-            SchemaChange::Drop(table) => vec![drop(table)],
-            SchemaChange::DropView(name) => vec![Command::DropView { database: self.database.clone(), name: name.clone() }],
-            SchemaChange::Alter { table, def } => vec![self.redefinition(table, def.clone().succeeding(&table.name, version))],
-            SchemaChange::Replace { table, staged, def } => {
-                vec![drop(staged), self.redefinition(table, def.clone().succeeding(&staged.name, version))]
-            }
-        }
-    }
-
-    fn redefinition(&self, table: &TableVersion, def: TableDef) -> Command {
-        let (database, before, is_renamed) = (self.database.clone(), table.version, table.name != def.name);
-        let definition = Definition::new(def);
-        match is_renamed {
-            true => Command::RenameTable { database, from: table.name.clone(), before, definition },
-            false => Command::AlterTable { database, before, definition },
+    /// To the catalog, taking the name of a table that moves to the recycle bin is a replacement.
+    fn as_replacement(&self, change: &SchemaChange, all: &[Placed]) -> SchemaChange {
+        let SchemaChange::Alter { table: staged, def } = change else { return change.clone() };
+        let mut others = all.iter().filter(|(home, _)| home.database == self.database).filter_map(|(_, other)| other.redefined());
+        match others.find(|(table, other)| other.is_dropped() && self.key(&table.name) == self.key(&def.name)) {
+            Some((table, _)) => SchemaChange::Replace { table: table.clone(), staged: staged.clone(), def: def.clone() },
+            None => change.clone(),
         }
     }
 
@@ -131,7 +129,7 @@ impl Cluster {
             CatalogError::Stale(what) => Error::retryable(what),
             error => Error::Known(error.cause(), error.to_string()),
         })?;
-        if commands.len() > 1 && admin.all_apply_batches() {
+        if commands.len() > 1 && (catalog.feature_level >= FeatureLevel::V1 || admin.all_apply_batches()) {
             return admin.change(&Command::Batch(commands));
         }
         if !divisible {
@@ -144,7 +142,7 @@ impl Cluster {
 
     /// Sends a committed change to the leaves. Only a lock has to reach them now.
     fn deliver(&self, change: &SchemaChange) -> Result<()> {
-        let def = change.redefined().and_then(|(_, def)| self.table(&def.name));
+        let def = change.redefined().and_then(|(_, def)| self.stored_table(&def.name));
         let send = || {
             def.as_ref().map_or(Ok(()), |def| self.send_definition(def))?;
             change.dropped().map_or(Ok(()), |table| self.drop_on_leaves(&table.name))
@@ -155,7 +153,7 @@ impl Cluster {
         if let Err(error) = send() {
             tracing::warn!(table = change.name(), %error, "a leaf missed a schema change, and will receive it when the table is used");
         }
-        self.shared.summaries.forget(&self.database);
+        self.storage_name().iter().for_each(|database| self.shared.summaries.forget(database));
         Ok(())
     }
 
@@ -172,12 +170,52 @@ impl Cluster {
         if self.table(name).is_some() {
             return Ok(());
         }
-        Ok(self.on_leaves(&self.view()?.leaves, &Change::DropTable { database: self.database.clone(), table: name.to_owned() })?)
+        Ok(self.on_leaves(&self.view()?.leaves, &Change::DropTable { database: self.storage_name()?, table: name.to_owned() })?)
     }
 
     /// Sends the leaves the definition of a table that had a name, before another one gets it.
     pub(super) fn send_renamed(&self, name: &str) -> Result<()> {
         let database = self.view()?;
-        database.tables.values().filter(|table| table.was_called(name)).try_for_each(|table| self.send_definition(table))
+        for table in database.tables.values().filter(|table| table.was_called(name)) {
+            // A partition that kept it under that name would lose its rows.
+            if !table.reference {
+                database.placement()?;
+            }
+            match self.on_all_masters(|| self.send_definition(table)) {
+                // It was dropped because it was lost, or has just been purged.
+                Err(error) if table.is_dropped() && error.cause() == Cause::NoTable => {}
+                sent => sent?,
+            }
+        }
+        Ok(())
     }
+}
+
+/// A replaced table keeps its catalog entry, and with it its grants.
+fn commands_of(database: &str, change: &SchemaChange, version: u64) -> Vec<Command> {
+    let drop = |table: &TableVersion| Command::DropTable { database: database.to_owned(), table: table.name.clone() };
+    match change {
+        SchemaChange::Drop(table) => vec![drop(table)],
+        SchemaChange::DropView(name) => vec![Command::DropView { database: database.to_owned(), name: name.clone() }],
+        SchemaChange::Alter { table, def } => vec![redefinition(database, table, def.clone().succeeding(&table.name, version))],
+        SchemaChange::Replace { table, staged, def } => {
+            vec![drop(staged), redefinition(database, table, def.clone().succeeding(&staged.name, version))]
+        }
+    }
+}
+
+fn redefinition(database: &str, table: &TableVersion, def: TableDef) -> Command {
+    let (database, before, is_renamed) = (database.to_owned(), table.version, table.name != def.name);
+    let definition = Definition::new(def);
+    match is_renamed {
+        true => Command::RenameTable { database, from: table.name.clone(), before, definition },
+        false => Command::AlterTable { database, before, definition },
+    }
+}
+
+/// Leaves find such a table by its identity, and its former names may belong to other tables now.
+fn without_former_names(def: &TableDef, version: u64) -> TableDef {
+    let mut renamed = def.clone().succeeding(&def.name, version);
+    def.former_names().iter().for_each(|name| renamed.forget_name(name));
+    renamed
 }

@@ -33,7 +33,7 @@ impl Cluster {
                 request.partitions.as_ref().is_none_or(|wanted| wanted.contains(&ordinal))
             };
             let question = leaf::StorageRequest {
-                database: self.database.clone(),
+                database: database.name.clone(),
                 ordinals: ordinals.iter().copied().filter(is_wanted).collect(),
                 detail: match request.detail {
                     StorageDetail::Columns => leaf::StorageDetail::Columns,

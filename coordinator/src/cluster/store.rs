@@ -6,8 +6,8 @@ use stoa_admin::AdminCommand;
 use stoa_catalog::{Command, Definition, Privilege, Scope};
 use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
 use stoa_engine::{
-    ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, Result,
-    RetryLimit, Rows, Sequences, Store, TableCheck, Transaction, existing, writable,
+    ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
+    RecycleBin, Result, RetryLimit, Rows, Sequences, Store, TableCheck, Transaction, existing, writable,
 };
 use stoa_exec::{
     CancelToken, FoundResult, Profile, Progress, QueryResult, ResultSink, SmallQuery, Tables, TemporarySpace, stream_query,
@@ -27,7 +27,7 @@ impl Store for Cluster {
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
         match self.elsewhere(name) {
             Some((other, name)) => other.table(name).map(|def| self.seen(&def, &other.database)),
-            None => self.view().ok()?.tables.get(&self.key(name)).cloned(),
+            None => self.stored_table(name).filter(|def| self.internal || !def.is_dropped()),
         }
     }
 
@@ -37,8 +37,10 @@ impl Store for Cluster {
 
     fn databases(&self) -> Vec<String> {
         let auth = self.auth();
-        let all = auth.catalog.databases.keys();
-        all.filter(|name| auth.sees(&Scope::Database((*name).clone()))).cloned().collect()
+        let all = auth.catalog.live_databases().map(|(_, database)| database.sql_name().to_lowercase());
+        let mut visible: Vec<String> = all.filter(|name| auth.sees(&Scope::Database(name.clone()))).collect();
+        visible.sort();
+        visible
     }
 
     fn grants(&self) -> Vec<Granted> {
@@ -63,7 +65,7 @@ impl Store for Cluster {
         if name.eq_ignore_ascii_case("information_schema") {
             return Ok(Arc::new(self.on(name)));
         }
-        self.shared.admin.database(name)?;
+        self.shared.admin.resolve(name)?;
         let (auth, scope) = (self.auth(), Scope::Database(name.to_owned()));
         if !auth.sees(&scope) {
             auth.check(Privilege::Select, &scope)?;
@@ -80,7 +82,9 @@ impl Store for Cluster {
     }
 
     fn tables(&self) -> Vec<Arc<TableDef>> {
-        self.view().map(|database| database.tables.values().cloned().collect()).unwrap_or_default()
+        self.view()
+            .map(|database| database.tables.values().filter(|def| !def.is_dropped()).cloned().collect())
+            .unwrap_or_default()
     }
 
     fn views(&self) -> Vec<(String, String)> {
@@ -111,8 +115,8 @@ impl Store for Cluster {
         let _claim = self.shared.admin.claim(&self.database, &def.name)?;
         let _steady = def.reference.then(|| self.shared.admin.steady());
         // What a try leaves on the leaves, the next one removes.
-        self.shared.retry_limit.retry(&CancelToken::default(), || self.create_on_leaves(&def))?;
-        self.shared.admin.change(&Command::CreateTable { database: self.database.clone(), definition: Definition::new(def) })
+        let database = self.shared.retry_limit.retry(&CancelToken::default(), || self.create_on_leaves(&def))?;
+        self.shared.admin.change(&Command::CreateTable { database: database.name.clone(), definition: Definition::new(def) })
     }
 
     fn create_table_rows(&self, def: TableDef) -> Result<Box<dyn Rows>> {
@@ -138,7 +142,7 @@ impl Store for Cluster {
             return other.create_view(name, sql, or_replace);
         }
         let (name, sql) = (name.to_owned(), sql.to_owned());
-        self.shared.admin.change(&Command::CreateView { database: self.database.clone(), name, sql, or_replace })
+        self.shared.admin.change(&Command::CreateView { database: self.storage_name()?, name, sql, or_replace })
     }
 
     fn drop_view(&self, name: &str, if_exists: bool) -> Result<()> {
@@ -148,10 +152,14 @@ impl Store for Cluster {
         if if_exists && !self.view()?.views.contains_key(&name.to_lowercase()) {
             return Ok(());
         }
-        self.shared.admin.change(&Command::DropView { database: self.database.clone(), name: name.to_owned() })
+        self.shared.admin.change(&Command::DropView { database: self.storage_name()?, name: name.to_owned() })
     }
 
     fn cluster(&self) -> Option<&dyn ClusterStore> {
+        Some(self)
+    }
+
+    fn recycle_bin(&self) -> Option<&dyn RecycleBin> {
         Some(self)
     }
 
@@ -243,7 +251,7 @@ impl Store for Cluster {
             let def = database.tables.get(&self.key(table)).cloned();
             let def = def.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(table.to_owned()))?;
             if def.reference {
-                database = self.shared.ready_for_reference(&self.database)?;
+                database = self.shared.ready_for_reference(&database.name)?;
             }
             Ok((database, def))
         };
@@ -297,7 +305,7 @@ impl Store for Cluster {
             transaction.truncate(&def)?;
             Box::new(transaction).commit(cancel)
         })?;
-        self.shared.summaries.forget(&self.database);
+        self.shared.summaries.forget(&self.storage_name()?);
         Ok(())
     }
 
@@ -305,7 +313,7 @@ impl Store for Cluster {
         if let Some((other, table)) = self.elsewhere(table) {
             return other.check_table(table, cancel);
         }
-        crate::verification::check_table(&self.shared, &self.database, &*existing(self, table)?, cancel)
+        crate::verification::check_table(&self.shared, &self.storage_name()?, &*existing(self, table)?, cancel)
     }
 
     fn optimize(&self, table: &str, how: Optimize) -> Result<()> {
@@ -318,8 +326,9 @@ impl Store for Cluster {
             Optimize::Full => OptimizeHow::Full,
             Optimize::Flush => OptimizeHow::Flush,
         };
-        in_parallel(&self.view()?.leaves, |address| {
-            self.shared.leaves.leaf(address)?.optimize(&self.database, &def.name, how).map_err(|e| at(address, e))
+        let database = self.view()?;
+        in_parallel(&database.leaves, |address| {
+            self.shared.leaves.leaf(address)?.optimize(&database.name, &def.name, how).map_err(|e| at(address, e))
         })?;
         Ok(())
     }
@@ -328,7 +337,7 @@ impl Store for Cluster {
     fn merge_status(&self) -> Result<Vec<MergeStatus>> {
         let database = self.view()?;
         let asked = in_parallel(&database.leaves, |address| {
-            self.shared.leaves.leaf(address)?.merge_status(&self.database).map_err(|e| at(address, e))
+            self.shared.leaves.leaf(address)?.merge_status(&database.name).map_err(|e| at(address, e))
         })?;
         let mut all = Vec::new();
         for (number, (address, partitions)) in database.leaves.iter().zip(asked).enumerate() {
@@ -349,7 +358,7 @@ impl Store for Cluster {
                 });
             }
         }
-        all.retain(|one| database.tables.contains_key(&one.table.to_lowercase()));
+        all.retain(|one| database.tables.get(&one.table.to_lowercase()).is_some_and(|def| !def.is_dropped()));
         all.sort_by_key(|one| (one.table.to_lowercase(), one.partition));
         Ok(all)
     }

@@ -190,7 +190,7 @@ impl ClusterTransaction {
     fn def(&self, table: &str) -> Result<Arc<TableDef>> {
         let own = match TableName::decode(table) {
             TableName { database: None, .. } if self.home.name == self.database().name => table,
-            TableName { database: Some(database), table: own } if database == self.database().name => own,
+            TableName { database: Some(database), table: own } if database == self.database().sql_name => own,
             _ => return Err(one_database(table)),
         };
         let find = |database: &Database| database.tables.get(&own.to_lowercase()).cloned();
@@ -301,7 +301,7 @@ impl Transaction for ClusterTransaction {
             return Ok(());
         }
         let own = &mut self.participants;
-        self.home = if own.is_on(name) { own.database.clone() } else { self.shared.admin.database(name)? };
+        self.home = if own.database.sql_name == name { own.database.clone() } else { self.shared.admin.resolve(name)? };
         if own.open.get_mut().is_empty() {
             own.database = self.home.clone();
         }

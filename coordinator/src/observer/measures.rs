@@ -23,7 +23,9 @@ impl Observer {
             let count = catalog.leaves.values().filter(|leaf| leaf.state == state).count();
             gauge!("stoa_leaves", "state" => name).set(count as f64);
         }
-        let all = |of: &dyn Fn(&stoa_catalog::Database) -> usize| catalog.databases.values().map(of).sum::<usize>() as f64;
+        let all = |of: &dyn Fn(&stoa_catalog::Database) -> usize| {
+            catalog.live_databases().map(|(_, database)| of(database)).sum::<usize>() as f64
+        };
         gauge!("stoa_partitions").set(all(&|database| database.partitions.len()));
         gauge!("stoa_partitions_offline").set(all(&|database| catalog.offline(database).len()));
         gauge!("stoa_partitions_without_replica").set(all(&|database| catalog.without_replica(database).len()));
@@ -45,11 +47,15 @@ impl Observer {
         let reports: Vec<&Report> = standing.leaves.values().flatten().map(|reply| &reply.answer).collect();
         let found = sizes(&reports);
         let mut measured = self.measured.lock();
-        measured.extend(catalog.databases.keys().cloned());
+        measured.extend(catalog.live_databases().map(|(_, database)| database.sql_name().to_lowercase()));
         for name in &*measured {
             // A database that was dropped has nothing.
-            let Size { bytes, lag } =
-                found.get(name).filter(|_| catalog.databases.contains_key(name)).copied().unwrap_or_default();
+            let Size { bytes, lag } = catalog
+                .resolve(name)
+                .ok()
+                .and_then(|database| found.get(&database.name.to_lowercase()))
+                .copied()
+                .unwrap_or_default();
             gauge!("stoa_database_bytes", "database" => name.clone()).set(bytes as f64);
             gauge!("stoa_replica_lag_records", "database" => name.clone()).set(lag as f64);
         }

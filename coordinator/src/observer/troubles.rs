@@ -162,14 +162,15 @@ fn of_leaves(catalog: &Catalog, standing: &Standing, add: &mut dyn FnMut(Subject
 }
 
 fn of_databases(catalog: &Catalog, add: &mut dyn FnMut(Subject, String)) {
-    for (key, database) in &catalog.databases {
+    for (key, database) in catalog.live_databases() {
         let (offline, single) = (catalog.offline(database), catalog.without_replica(database));
         if !offline.is_empty() {
-            let text = format!("{} offline: {}", partitions_are(&offline, &database.name), catalog.way_back(database, &offline));
+            let text =
+                format!("{} offline: {}", partitions_are(&offline, database.sql_name()), catalog.way_back(database, &offline));
             add(Subject::Offline(key.clone()), text);
         }
         if !single.is_empty() {
-            add(Subject::Replicas(key.clone()), format!("{} without a replica", partitions_are(&single, &database.name)));
+            add(Subject::Replicas(key.clone()), format!("{} without a replica", partitions_are(&single, database.sql_name())));
         }
     }
 }

@@ -6,13 +6,14 @@ use stoa_admin::AdminCommand;
 use stoa_columnstore::Database;
 use stoa_exec::CancelToken;
 
-use crate::{Error, Outcome, Result, databases, text_table};
+use crate::{Embedded, Error, Outcome, Result, databases, drop_database, text_table};
 
 const NO_CLUSTER: &str = "this statement requires a cluster, not a data directory: use --connect HOST:PORT";
 const NO_USERS: &str = "users are not supported on a data directory: connect to a cluster with --connect HOST:PORT";
 
 /// Runs a command on a data directory.
-pub(crate) fn administer(database: &Arc<Database>, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
+pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
+    let database = store.database();
     match command {
         AdminCommand::Backup { .. } | AdminCommand::Restore { .. } | AdminCommand::Backups(_) => {
             backups(database, command, cancel)
@@ -20,7 +21,10 @@ pub(crate) fn administer(database: &Arc<Database>, command: &AdminCommand, cance
         AdminCommand::CreateDatabase { name, if_not_exists, .. } => {
             Ok(Outcome::Done(databases::create(database, name, *if_not_exists)?))
         }
-        AdminCommand::DropDatabase { name, if_exists } => Ok(Outcome::Done(databases::drop(database, name, *if_exists)?)),
+        AdminCommand::DropDatabase { name, if_exists: true } if !databases::all(database).contains(&name.to_lowercase()) => {
+            Ok(Outcome::Done(format!("database {name} does not exist, skipping")))
+        }
+        AdminCommand::DropDatabase { name, .. } => Ok(Outcome::Done(drop_database(store, name)?)),
         AdminCommand::Databases => {
             let names: Vec<[String; 1]> = databases::all(database).into_iter().map(|name| [name]).collect();
             text_table(&["Database"], &names)

@@ -106,10 +106,10 @@ impl Definitions {
     pub fn of(database: &stoa_catalog::Database) -> Definitions {
         Definitions {
             version: VERSION,
-            database: database.name.clone(),
+            database: database.sql_name().to_owned(),
             partitions: database.partitions.len() as u32,
             redundancy: database.redundancy,
-            tables: database.tables.values().cloned().collect(),
+            tables: database.tables.values().filter(|definition| !definition.table().is_dropped()).cloned().collect(),
             views: database.views.values().cloned().collect(),
             asynchronous: database.asynchronous,
             bytes: None,

@@ -7,9 +7,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stoa_columnstore::{Computed, Database, SchemaChange, TableDef, TableVersion};
+use stoa_columnstore::{Computed, Database, SchemaChange, TableDef, TableState, TableVersion};
 use stoa_error::Cause;
-use stoa_plan::names::{LocalName, TableName, qualified};
+use stoa_plan::names::{DroppedName, LocalName, TableName, qualified};
 
 use crate::{Error, Result};
 
@@ -83,7 +83,8 @@ impl Names {
     /// The name of a table of the home, that is kept under `name`.
     pub fn own<'n>(&self, name: &'n str) -> Option<&'n str> {
         let TableName { database, table } = TableName::decode(name);
-        (*database.unwrap_or(FIRST) == *self.home && LocalName::decode(table) != LocalName::Database).then_some(table)
+        let is_hidden = || matches!(LocalName::decode(table), LocalName::Database | LocalName::Dropped(_));
+        (*database.unwrap_or(FIRST) == *self.home && !is_hidden()).then_some(table)
     }
 
     pub fn kept_def(&self, def: TableDef) -> TableDef {
@@ -99,6 +100,11 @@ impl Names {
 
 /// The databases of a directory, in lower case.
 pub(crate) fn all(database: &Database) -> BTreeSet<String> {
+    stored(database).into_iter().filter(|name| DroppedName::decode(name).is_none()).collect()
+}
+
+/// The same, including those in the recycle bin.
+pub(crate) fn stored(database: &Database) -> BTreeSet<String> {
     let tables = database.tables();
     let tables = tables.iter().filter_map(|table| TableName::decode(table.name()).database.map(str::to_owned));
     let views = database.views().into_iter().filter_map(|(name, _)| TableName::decode(&name).database.map(str::to_owned));
@@ -119,6 +125,9 @@ pub(crate) fn check_view_name(kept: &str) -> Result<()> {
     if name.database.is_some() && name.local() == LocalName::Database {
         return Err(Error::Invalid("a view needs a name".into()));
     }
+    if name.database.and_then(DroppedName::decode).is_some() {
+        return Err(stoa_columnstore::Error::NoSuchTable(kept.to_owned()).into());
+    }
     Ok(())
 }
 
@@ -128,35 +137,64 @@ pub(crate) fn missing(name: &str) -> Error {
 
 /// CREATE DATABASE.
 pub(crate) fn create(database: &Arc<Database>, name: &str, if_not_exists: bool) -> Result<String> {
+    if if_not_exists && all(database).contains(&name.to_lowercase()) {
+        return Ok(format!("database {name} already exists, skipping"));
+    }
+    check_new_name(database, name)?;
+    database.create_view(&qualified(name, &LocalName::Database.encode()), "SELECT 1", true)?;
+    Ok(format!("database {name} created"))
+}
+
+fn check_new_name(database: &Database, name: &str) -> Result<()> {
     if all(database).contains(&name.to_lowercase()) {
-        if if_not_exists {
-            return Ok(format!("database {name} already exists, skipping"));
-        }
         return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists")));
     }
     if name.trim().is_empty() || name.contains(char::is_control) || name.eq_ignore_ascii_case("information_schema") {
         return Err(Error::Invalid(format!("invalid database name {name:?}")));
     }
-    database.create_view(&qualified(name, &LocalName::Database.encode()), "SELECT 1", true)?;
-    Ok(format!("database {name} created"))
+    Ok(())
 }
 
-/// DROP DATABASE, in one commit.
-pub(crate) fn drop(database: &Arc<Database>, name: &str, if_exists: bool) -> Result<String> {
+/// The key of a database that may be dropped or renamed.
+fn removable(database: &Database, name: &str) -> Result<String> {
     let key = name.to_lowercase();
-    if !all(database).contains(&key) {
-        return if if_exists { Ok(format!("database {name} does not exist, skipping")) } else { Err(missing(name)) };
-    }
     if key == FIRST {
         return Err(Error::Invalid(format!(
             "cannot drop the default database '{FIRST}' of a data directory: DROP its tables instead"
         )));
     }
+    if stored(database).contains(&key) { Ok(key) } else { Err(missing(name)) }
+}
+
+/// Deletes a database, in one commit.
+pub(crate) fn purge(database: &Arc<Database>, name: &str) -> Result<()> {
+    let key = removable(database, name)?;
     let is_of = |kept: &str| TableName::decode(kept).database == Some(&key);
     let tables = database.tables().into_iter().map(|table| SchemaChange::Drop(table.def.table_version()));
     let views = database.views().into_iter().map(|(view, _)| SchemaChange::DropView(view));
-    database.commit_schema(&tables.chain(views).filter(|change| is_of(change.name())).collect::<Vec<_>>())?;
-    Ok(format!("database {name} dropped"))
+    Ok(database.commit_schema(&tables.chain(views).filter(|change| is_of(change.name())).collect::<Vec<_>>())?)
+}
+
+/// Renames a database and drops its temporary tables, in one commit.
+pub(crate) fn rename(database: &Arc<Database>, from: &str, to: &str) -> Result<()> {
+    let key = removable(database, from)?;
+    if DroppedName::decode(to).is_none() {
+        check_new_name(database, to)?;
+    }
+    let is_of = |kept: &str| TableName::decode(kept).database == Some(&key);
+    let moved = |kept: &str| if is_of(kept) { qualified(to, TableName::decode(kept).table) } else { kept.to_owned() };
+    let change = |def: &TableDef| match def.is_temporary() {
+        true => SchemaChange::Drop(def.table_version()),
+        false => SchemaChange::Alter { table: def.table_version(), def: renamed(def, &moved).with_state(TableState::Live) },
+    };
+    let mut changes: Vec<_> =
+        database.tables().iter().filter(|table| is_of(table.name())).map(|table| change(&table.def)).collect();
+    let mut views = vec![];
+    for (name, text) in database.views().into_iter().filter(|(name, _)| is_of(name)) {
+        views.push((moved(&name), text));
+        changes.push(SchemaChange::DropView(name));
+    }
+    Ok(database.commit_schema_with_views(&changes, &views)?)
 }
 
 #[cfg(test)]

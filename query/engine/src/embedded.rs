@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_admin::AdminCommand;
@@ -19,6 +20,7 @@ use stoa_sql::Optimize;
 
 use crate::databases::{self, Names};
 use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
+use crate::recycle_bin::{DEFAULT_DROP_RETENTION, ExpiryThread, RecycleBin};
 use crate::session::{PlanBasis, Plans, Sequences, repair_interrupted_ddl};
 use crate::{
     Error, FileTables, History, NodeRows, Outcome, Result, Rows, Store, TableCheck, Transaction, admin, information_schema,
@@ -33,7 +35,9 @@ pub struct Embedded {
     history: Arc<History>,
     sequences: Arc<Sequences>,
     ddl_locks: Arc<DdlLocks>,
-    names: Names,
+    pub(crate) names: Names,
+    pub(crate) drop_retention: Duration,
+    _expiry: Option<Arc<ExpiryThread>>,
 }
 
 /// Threads, and what a query may use.
@@ -87,7 +91,8 @@ impl Embedded {
             .map_err(|e| Error::Invalid(format!("cannot start {threads} threads: {e}")))?;
         let workers = Workers { pool: Arc::new(pool), settings, memory_limit, space: TemporarySpace::new(database.root()) };
         let (plans, history, sequences, ddl_locks, names) = Default::default();
-        let store = Embedded { database, workers, plans, history, sequences, ddl_locks, names };
+        let drop_retention = DEFAULT_DROP_RETENTION;
+        let store = Embedded { database, workers, plans, history, sequences, ddl_locks, names, drop_retention, _expiry: None };
         for name in store.databases() {
             let home: Arc<dyn Store> = Arc::new(store.on(&name));
             roll_back_abandoned_ddl(&*home)?;
@@ -97,7 +102,13 @@ impl Embedded {
         for table in store.database.tables().iter().filter(|table| table.def.is_temporary()) {
             store.database.drop_table(table.name(), true)?;
         }
-        Ok(store)
+        Ok(Embedded { _expiry: Some(Arc::new(ExpiryThread::start(store.clone())?)), ..store })
+    }
+
+    /// Sets how long the tables and databases that are dropped from now on can be recovered; zero deletes them at once.
+    #[must_use]
+    pub fn with_drop_retention(self, drop_retention: Duration) -> Embedded {
+        Embedded { drop_retention, ..self }
     }
 
     fn on(&self, database: &str) -> Embedded {
@@ -137,7 +148,10 @@ impl Embedded {
 
 impl Store for Embedded {
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
-        self.database.table(&self.names.kept(name)).map(|table| self.names.seen_def(&table.def))
+        self.database
+            .table(&self.names.kept(name))
+            .filter(|table| !table.def.is_dropped())
+            .map(|table| self.names.seen_def(&table.def))
     }
 
     fn tables(&self) -> Vec<Arc<TableDef>> {
@@ -201,6 +215,10 @@ impl Store for Embedded {
     fn drop_view(&self, name: &str, if_exists: bool) -> Result<()> {
         self.database.drop_view(&self.names.kept(name), if_exists)?;
         Ok(())
+    }
+
+    fn recycle_bin(&self) -> Option<&dyn RecycleBin> {
+        Some(self)
     }
 
     fn plans(&self) -> &Plans {
@@ -336,7 +354,7 @@ impl Store for Embedded {
         match command {
             AdminCommand::ProcessList => self.history.show_running(),
             AdminCommand::KillQuery { query } => self.history.kill(*query),
-            command => admin::administer(&self.database, command, cancel),
+            command => admin::administer(self, command, cancel),
         }
     }
 

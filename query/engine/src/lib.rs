@@ -23,6 +23,7 @@ mod given_tables;
 mod history;
 mod information_schema;
 mod memory;
+mod recycle_bin;
 #[cfg(feature = "backup")]
 mod remote;
 mod retry;
@@ -46,6 +47,7 @@ pub use given_tables::GivenTable;
 pub use history::{History, PROCESS_COLUMNS, StatementCounts, error_without_password, has_password, without_password};
 pub use information_schema::{ClientProcess, Clients, Granted};
 pub use memory::available_memory;
+pub use recycle_bin::{DEFAULT_DROP_RETENTION, Dropped, Expiry, RecycleBin, drop_database, parse_retention};
 pub use retry::{RetryLimit, wait};
 pub use session::repair_interrupted_ddl;
 pub use session::{

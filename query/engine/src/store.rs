@@ -15,7 +15,7 @@ use stoa_sql::Optimize;
 use crate::activity::Listed;
 use crate::retry::RetryLimit;
 use crate::session::{PlanBasis, Plans, Sequences};
-use crate::{ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, Result};
+use crate::{ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, RecycleBin, Result};
 
 /// Tables and views, and what runs queries over them.
 pub trait Store: Send + Sync {
@@ -83,6 +83,11 @@ pub trait Store: Send + Sync {
 
     /// What the store has besides if it is a cluster.
     fn cluster(&self) -> Option<&dyn ClusterStore> {
+        None
+    }
+
+    /// Its dropped tables and databases, which all other methods omit; `None` if it keeps none.
+    fn recycle_bin(&self) -> Option<&dyn RecycleBin> {
         None
     }
 

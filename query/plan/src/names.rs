@@ -2,7 +2,7 @@
 //!
 //! Names are relative to the session: only those of other databases are qualified.
 
-pub use stoa_schema::names::{LocalName, TableName, has_reserved_character, shown, without_tags};
+pub use stoa_schema::names::{DroppedName, LocalName, TableName, has_reserved_character, shown, without_tags};
 
 use crate::{Node, Plan, Query, Scan};
 
@@ -89,6 +89,7 @@ mod tests {
             ("d\u{2}t\u{1}1f", Some("d"), LocalName::Temporary { name: "t", tag: "1f" }, true),
             ("t\u{1}1f_id_seq\u{1}2a", None, LocalName::Temporary { name: "t", tag: "1f_id_seq\u{1}2a" }, true),
             ("\u{1}7", None, LocalName::Displaced("7"), true),
+            ("\u{1}#dropped:7:60:a:b", None, LocalName::Dropped(DroppedName { name: "a:b", id: 7, retention: 60 }), false),
             ("t\u{1}", None, LocalName::Given("t"), true),
         ] {
             let name = TableName::decode(key);

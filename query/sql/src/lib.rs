@@ -56,7 +56,7 @@ pub use prepared::{PreparedStatement, internal_statement, prepare};
 pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
 pub use shape::Shape;
 pub use source::{Source, SourceBuf};
-pub use statement::{Access, Assignment, SessionList, Setting};
+pub use statement::{Access, Assignment, DroppedKind, DroppedObject, Recycle, SessionList, Setting};
 pub use statement::{
     Alter, AlterTable, BitmapIndex, Check, ColumnDef, Computed, Copy, CopyFrom, CreateSequence, CreateTable, Delete, FileOptions,
     FileTable, Ignored, Insert, Like, Merge, NewKey, OfSession, OnDuplicate, Optimize, QueryText, Savepoint, Show, ShowFilter,

@@ -4,6 +4,7 @@ mod access;
 mod change;
 mod copy;
 mod limit;
+mod recycle;
 mod session;
 mod show;
 mod text;
@@ -16,6 +17,7 @@ use crate::{SqlError, TableColumn, TableInfo};
 pub use access::Access;
 pub use change::{Alter, AlterTable, Delete, Insert, Merge, NewKey, OnDuplicate, Optimize, Update};
 pub use copy::{Copy, CopyFrom, FileOptions, FileTable};
+pub use recycle::{DroppedKind, DroppedObject, Recycle};
 pub use session::{Assignment, OfSession, SessionList, Setting};
 pub use show::{Show, ShowFilter, Shown};
 pub use text::QueryText;
@@ -174,6 +176,8 @@ pub enum Statement {
     Session(OfSession),
     /// A command that administers a cluster, its users or its backups.
     Admin(AdminCommand),
+    /// A statement about the recycle bin.
+    Recycle(Recycle),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -226,6 +230,7 @@ impl Statement {
             Statement::DropTemporaryTable { names, .. } | Statement::CheckTable { tables: names } => names.iter_mut().collect(),
             Statement::RenameTables(pairs) => pairs.iter_mut().flat_map(|(from, to)| [from, to]).collect(),
             Statement::CreateSequence(sequence) => vec![&mut sequence.name],
+            Statement::Recycle(statement) => statement.table_names_mut(),
             Statement::Insert(Insert { table, .. })
             | Statement::Update(Update { table, .. })
             | Statement::Delete(Delete { table, .. })
@@ -278,6 +283,7 @@ impl Statement {
             | Statement::Truncate { .. }
             | Statement::Alter(_) => true,
             Statement::Admin(command) => command.effect() == Effect::Catalog,
+            Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
             Statement::Query(_)
             | Statement::CreateTemporaryView { .. }
             | Statement::Explain { .. }

@@ -343,7 +343,8 @@ impl Transaction {
         }
         for (id, changed) in self.pending() {
             let name = changed.table.name();
-            let now = head.catalog.table_of(*id).ok_or_else(|| Error::NoSuchTable(name.into()))?;
+            let now = head.catalog.table_of(*id).filter(|now| now.def.is_dropped() == changed.table.def.is_dropped());
+            let now = now.ok_or_else(|| Error::NoSuchTable(name.into()))?;
             now.def.check_writable()?;
             if now.def != changed.table.def {
                 return Err(Error::Conflict(format!("table '{name}' was altered")));

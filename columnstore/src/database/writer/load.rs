@@ -56,7 +56,8 @@ impl Load {
             newest.check_free(table.name())?;
             changes.push(Change::CreateTable { id: table.id, def: Arc::clone(&table.def) });
         } else {
-            let now = newest.table_of(table.id).ok_or_else(|| Error::NoSuchTable(table.name().into()))?;
+            let now = newest.table_of(table.id).filter(|now| now.def.is_dropped() == table.def.is_dropped());
+            let now = now.ok_or_else(|| Error::NoSuchTable(table.name().into()))?;
             now.def.check_writable()?;
             if !now.def.accepts_rows_of(&table.def) {
                 return Err(Error::Altered(table.name().into()));

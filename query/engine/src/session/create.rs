@@ -131,7 +131,7 @@ fn publish(
     }
     let staged = transaction.stage_table(&def, replaced.as_deref())?;
     let rows = fill.map_or(Ok(0), |fill| load(session, store.rows(&staged)?, fill))?;
-    transaction.commit()?;
+    transaction.commit_with(ddl::Disposal::Recycle)?;
     Ok(rows)
 }
 

@@ -180,15 +180,28 @@ pub(super) fn column_def(c: &stoa_sql::ColumnDef) -> ColumnDef {
     }
 }
 
+/// What becomes of a dropped table.
+#[derive(Clone, Copy)]
+pub(super) enum Disposal {
+    Recycle,
+    Purge,
+}
+
 /// Drops tables and their sequences, all or none.
-pub(super) fn drop_tables(store: &dyn Store, names: &[String], if_exists: bool, cancel: &CancelToken) -> Result<String> {
+pub(super) fn drop_tables(
+    store: &dyn Store,
+    names: &[String],
+    if_exists: bool,
+    disposal: Disposal,
+    cancel: &CancelToken,
+) -> Result<String> {
     let mut transaction = SchemaTransaction::begin(store, &names.iter().map(String::as_str).collect::<Vec<_>>(), cancel)?;
     for name in names.iter().filter(|name| !if_exists || store.table(name).is_some()) {
         let def = Operation::Drop.target(store, name)?;
         transaction.drop_table(&def);
         sequences::sequences_of(&def).try_for_each(|sequence| transaction.drop_owned_sequence(&def, sequence))?;
     }
-    transaction.commit()?;
+    transaction.commit_with(disposal)?;
     Ok(format!("table {} dropped", names.join(", ")))
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::{TableDef, TableKind};
 use stoa_error::Cause;
-use stoa_plan::names::{shown, without_tags};
+use stoa_plan::names::{TableName, shown, without_tags};
 use stoa_sql::SqlError;
 
 use super::is_temporary;
@@ -70,5 +70,6 @@ pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
         TableKind::Table => true,
         TableKind::Sequence { .. } => false,
     });
-    is_relation && !is_temporary(name) && store.cluster().is_none_or(|cluster| cluster.lists(name))
+    let is_hidden = is_temporary(name) || TableName::decode(name).is_dropped();
+    is_relation && !is_hidden && store.cluster().is_none_or(|cluster| cluster.lists(name))
 }

@@ -33,6 +33,7 @@ mod plans;
 mod prepared;
 mod privileges;
 mod recorded;
+mod recycle;
 mod repair;
 mod replay_safety;
 mod returning;
@@ -379,7 +380,10 @@ impl Session {
             Statement::Explain { query, analyze, json } => explain::run(self, query, (*analyze, *json), cancel),
             Statement::CreateTable(table) => done(ddl::created(self, table, &create::create_table(self, table, cancel)?)),
             Statement::CreateTableAs { table, query } => done(create::create_table_as(self, table, query, cancel)?),
-            Statement::DropTable { names, if_exists } => done(ddl::drop_tables(&*self.store, names, *if_exists, cancel)?),
+            Statement::DropTable { names, if_exists } => {
+                done(ddl::drop_tables(&*self.store, names, *if_exists, ddl::Disposal::Recycle, cancel)?)
+            }
+            Statement::Recycle(statement) => recycle::run(self, statement, cancel),
             Statement::DropTemporaryTable { .. } => return self.dispatch(statement, "", cancel, progress, out),
             Statement::RenameTables(pairs) => done(alter::rename_tables(self, pairs, cancel)?),
             Statement::CreateView { name, if_not_exists: true, .. } if self.store.view(name).is_some() => {

@@ -11,8 +11,10 @@ use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
 use stoa_sql::CreateSequence;
 
+use super::ddl::Disposal;
 use super::{sequences, temporary};
 use crate::ddl_locks::{DdlGuard, roll_back};
+use crate::recycle_bin::dropped_keys;
 use crate::{Result, Store, existing, renamed};
 
 /// See the module.
@@ -92,7 +94,11 @@ impl<'s> SchemaTransaction<'s> {
 
     /// A free name for the sequence of a column.
     pub fn sequence_name(&self, table: &str, column: &str) -> String {
-        let plain = format!("{table}_{column}_seq");
+        self.free_name(format!("{table}_{column}_seq"))
+    }
+
+    /// The name itself if it is free, and otherwise with a number.
+    pub fn free_name(&self, plain: String) -> String {
         let mut names = std::iter::once(plain.clone()).chain((1..).map(|number: u32| format!("{plain}{number}")));
         names.find(|name| self.check_free(name).is_ok()).unwrap_or(plain)
     }
@@ -129,7 +135,12 @@ impl<'s> SchemaTransaction<'s> {
     }
 
     /// Makes all changes visible.
-    pub fn commit(mut self) -> Result<()> {
+    pub fn commit(self) -> Result<()> {
+        self.commit_with(Disposal::Purge)
+    }
+
+    /// As [`SchemaTransaction::commit`]; `disposal` applies to the tables and sequences that are dropped or replaced.
+    pub fn commit_with(mut self, disposal: Disposal) -> Result<()> {
         let published =
             |name: &str| self.staged.iter().find(|staged| staged.hidden == name).map_or(name, |staged| &staged.name).to_owned();
         let mut changes = std::mem::take(&mut self.changes);
@@ -147,7 +158,36 @@ impl<'s> SchemaTransaction<'s> {
             SchemaChange::Alter { def, .. } | SchemaChange::Replace { def, .. } if !sequences::is_sequence(def) => 1,
             _ => 2,
         });
+        if matches!(disposal, Disposal::Recycle) {
+            changes = self.recycle(changes)?;
+        }
         if changes.is_empty() { Ok(()) } else { self.store.commit_schema(changes) }
+    }
+
+    /// Turns the deletions of permanent tables into renames to the recycle bin.
+    fn recycle(&mut self, changes: Vec<SchemaChange>) -> Result<Vec<SchemaChange>> {
+        let dropped = changes.iter().filter_map(SchemaChange::dropped).map(|table| table.name.as_str());
+        let names: Vec<&str> = dropped.filter(|name| !temporary::is_temporary(name)).collect();
+        let Some(keys) = self.store.recycle_bin().and_then(|bin| dropped_keys(bin, &names)) else { return Ok(changes) };
+        let key = |name: &str| names.iter().position(|dropped| same_name(dropped, name)).map_or(name, |at| &keys[at]).to_owned();
+        let mut renames = vec![];
+        for change in &changes {
+            if change.dropped().is_none() || !names.contains(&change.name()) {
+                renames.push(change.clone());
+                continue;
+            }
+            let mut old = existing(self.store, change.name())?;
+            if let Some((staged, def)) = change.redefined() {
+                // A leaf deletes a table whose name another one takes, unless it is in this state.
+                if self.store.cluster().is_some() {
+                    old = self.lock(&old, TableState::Renaming)?;
+                }
+                renames.push(SchemaChange::Alter { table: staged.clone(), def: def.clone() });
+            }
+            renames
+                .push(SchemaChange::Alter { table: old.table_version(), def: renamed(&old, &key).with_state(TableState::Live) });
+        }
+        Ok(renames)
     }
 }
 

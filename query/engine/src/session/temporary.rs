@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use stoa_columnstore::TableDef;
 use stoa_exec::CancelToken;
 use stoa_plan::names::{LocalName, TableName, qualified};
-use stoa_sql::{Dialect, OfSession, QueryText, Statement, quote_identifier};
+use stoa_sql::{Dialect, OfSession, QueryText, Recycle, Statement, quote_identifier};
 
 use super::{Outcome, Session, create, databases, ddl, kinds};
 use crate::{Error, Result, Store, writable};
@@ -52,7 +52,9 @@ pub(super) fn unique_number() -> u64 {
 pub(super) fn is_temporary_ddl(statement: &Statement) -> bool {
     match statement {
         Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => is_temporary(&table.name),
-        Statement::DropTable { names, .. } => names.iter().all(|name| is_temporary(name)),
+        Statement::DropTable { names, .. } | Statement::Recycle(Recycle::DropTables { names, .. }) => {
+            names.iter().all(|name| is_temporary(name))
+        }
         _ => false,
     }
 }
@@ -66,7 +68,7 @@ fn drop_text(hidden: &[String]) -> String {
 fn discard(store: &dyn Store, hidden: String) {
     let (names, cancel) = ([hidden], CancelToken::default());
     if matches!(store.cluster().map_or(Ok(None), |cluster| cluster.forward(&drop_text(&names), &cancel)), Ok(None)) {
-        let _ = ddl::drop_tables(store, &names, true, &cancel);
+        let _ = ddl::drop_tables(store, &names, true, ddl::Disposal::Purge, &cancel);
     }
 }
 
@@ -217,7 +219,9 @@ impl Resolver<'_> {
                     _ => self.add(&mut table.name),
                 }
             }
-            Statement::DropTable { names, .. } | Statement::DropTemporaryTable { names, .. } => {
+            Statement::DropTable { names, .. }
+            | Statement::Recycle(Recycle::DropTables { names, .. })
+            | Statement::DropTemporaryTable { names, .. } => {
                 let written = names.iter_mut().map(|name| self.resolve(name)).collect::<Result<Vec<_>>>()?;
                 written.iter().flatten().for_each(|name| self.remove(name));
                 Ok(())

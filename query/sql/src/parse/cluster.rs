@@ -43,7 +43,7 @@ fn is_async(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
     if cursor.take("ASYNC") { Ok(true) } else { Err(cursor.error("expected SYNC or ASYNC")) }
 }
 
-/// `DROP DATABASE [IF EXISTS] d [CASCADE]`, behind DROP DATABASE. What it has is dropped in any case.
+/// `DROP DATABASE [IF EXISTS] d [CASCADE] [PURGE]`, behind DROP DATABASE. What it has is dropped in any case.
 pub(super) fn drop_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     let if_exists = cursor.take("IF");
     if if_exists {
@@ -51,6 +51,9 @@ pub(super) fn drop_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlErro
     }
     let name = cursor.name()?;
     cursor.take("CASCADE");
+    if cursor.take("PURGE") {
+        return super::recycle::end(&cursor, crate::Recycle::DropDatabase { name, if_exists });
+    }
     cursor.expect_end()?;
     Ok(Statement::Admin(AdminCommand::DropDatabase { name, if_exists }))
 }

@@ -16,6 +16,7 @@ mod ignored;
 pub(crate) mod insert;
 mod maintenance;
 pub(crate) mod merge;
+mod recycle;
 mod sequence;
 mod session;
 mod set;
@@ -29,7 +30,7 @@ use stoa_admin::quote_identifier;
 use stoa_error::Cause;
 
 use crate::token::{self, Lines, on_deep_stack};
-use crate::{Access, QueryText, Source, SqlError, Statement, rewrite, variables};
+use crate::{Access, QueryText, Recycle, Source, SqlError, Statement, rewrite, variables};
 use cursor::Cursor;
 pub use session::with_arguments;
 pub use table_names::rename_tables;
@@ -123,6 +124,7 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
         "PROFILE" => Ok(Statement::Explain { analyze: true, json: false, query: query(&tokens[1..], lines)? }),
         "CREATE" => create(cursor, lines),
         "DROP" => drop(cursor),
+        "UNDROP" | "PURGE" => recycle::undrop_or_purge(cursor),
         "INSERT" | "DELETE" if cursor::is_word(tokens.get(2).map(|token| &token.token), "SQLITE_SEQUENCE") => {
             Ok(session::done("numbers go on behind the largest one"))
         }
@@ -231,7 +233,9 @@ fn is_change(word: &str) -> bool {
     ["INSERT", "REPLACE", "UPDATE", "DELETE", "MERGE"].contains(&word)
 }
 
-const STATEMENTS: [&str; 45] = [
+const STATEMENTS: [&str; 47] = [
+    "UNDROP",
+    "PURGE",
     "SUMMARIZE",
     "PREPARE",
     "EXECUTE",
@@ -441,6 +445,9 @@ fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     // Views stay: one whose table is not there is an error where it is read.
     if !cursor.take("CASCADE") {
         cursor.take("RESTRICT");
+    }
+    if !view && cursor.take("PURGE") && !temporary {
+        return recycle::end(&cursor, Recycle::DropTables { names, if_exists });
     }
     cursor.expect_end()?;
     if temporary {

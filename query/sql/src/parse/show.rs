@@ -9,7 +9,7 @@ use crate::token::Lines;
 use crate::{Show, ShowFilter, Shown, SqlError, Statement};
 
 const SHOWN: &str = "TABLES, COLUMNS FROM table, INDEX FROM table, CREATE TABLE, DATABASES, TABLE STATUS, USERS, GRANTS, PROCESSLIST, \
-                     COLUMNAR MERGE STATUS, and in a cluster LEAVES, AGGREGATORS, PARTITIONS, CLUSTER STATUS, REBALANCE STATUS";
+                     DROPPED, COLUMNAR MERGE STATUS, and in a cluster LEAVES, AGGREGATORS, PARTITIONS, CLUSTER STATUS, REBALANCE STATUS";
 
 /// The words of each list; of two, the second one may be several.
 const LISTS: [(&[&str], Shown); 22] = [
@@ -41,6 +41,9 @@ pub(super) fn show(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statemen
     cursor.next();
     if cursor.take("GRANTS") {
         return users::show_grants(cursor);
+    }
+    if cursor.take("DROPPED") {
+        return super::recycle::show(cursor);
     }
     if cursor.take("USERS") {
         cursor.expect_end()?;

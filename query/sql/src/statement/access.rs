@@ -4,7 +4,7 @@
 
 use stoa_admin::Effect;
 
-use crate::{Copy, OfSession, Statement};
+use crate::{Copy, OfSession, Recycle, Statement};
 
 /// What a statement does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +57,9 @@ impl Statement {
             | Statement::RenameTables(_)
             | Statement::DropTemporaryTable { .. }
             | Statement::Optimize { .. } => Access::Ddl,
+            Statement::Recycle(Recycle::Show(_)) => Access::Read,
+            Statement::Recycle(Recycle::DropTables { .. }) => Access::Ddl,
+            Statement::Recycle(_) => Access::Admin,
             Statement::Admin(command) => match command.effect() {
                 Effect::None => Access::Read,
                 Effect::Outside | Effect::Catalog => Access::Admin,

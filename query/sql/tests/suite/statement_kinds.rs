@@ -38,6 +38,7 @@ kinds! {
     CreateSequence: Statement::CreateSequence { .. },
     DropSequence: Statement::DropSequence { .. },
     Admin: Statement::Admin { .. },
+    Recycle: Statement::Recycle { .. },
     Begin: Statement::Begin { .. },
     Savepoint: Statement::Savepoint { .. },
     CheckTable: Statement::CheckTable { .. },

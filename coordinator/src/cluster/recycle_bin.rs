@@ -1,0 +1,106 @@
+//! The recycle bin of a cluster. Dropped objects stay in the catalog with their grants, so their copies fail over and move like others.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stoa_catalog::{Catalog, Command, FeatureLevel, Privilege, Scope};
+use stoa_columnstore::{SchemaChange, TableDef, decode_definition};
+use stoa_engine::{Dropped, Error, RecycleBin, Result, Store};
+use stoa_rpc::leaf::Change;
+
+use super::{Cluster, Shared};
+use crate::admin::invalid;
+
+impl RecycleBin for Cluster {
+    fn retention(&self) -> Duration {
+        let admin = &self.shared.admin;
+        if admin.catalog().feature_level >= FeatureLevel::V1 { admin.drop_retention } else { Duration::ZERO }
+    }
+
+    fn entries(&self) -> Vec<Dropped> {
+        let mut entries = vec![];
+        for database in self.shared.admin.catalog().databases.values() {
+            if database.dropped().is_some() {
+                entries.push(Dropped::Database(database.sql_name().to_owned()));
+            } else {
+                let dropped = database.tables.values().filter(|definition| definition.table().is_dropped());
+                entries.extend(dropped.map(|definition| Dropped::Table(self.seen(definition.table(), database.sql_name()))));
+            }
+        }
+        entries
+    }
+
+    fn database_bytes(&self, key: &str) -> u64 {
+        self.shared.admin.catalog().resolve_any(key).map_or(0, |database| {
+            let cluster = Cluster::internal(&database.name, &self.shared);
+            database.tables.keys().map(|table| cluster.bytes(table)).sum()
+        })
+    }
+
+    fn rename_database(&self, from: &str, to: &str) -> Result<()> {
+        let (admin, auth) = (&self.shared.admin, self.auth());
+        let database = auth.catalog.resolve_any(from).map_err(invalid)?;
+        if let Some(dropped) = database.dropped() {
+            check_name(to)?;
+            // Under another name, a view of another user might expose its rows.
+            let keeps_name = dropped.name.eq_ignore_ascii_case(to);
+            if !keeps_name {
+                auth.check(Privilege::Select, &Scope::Everywhere)?;
+            }
+            if !keeps_name || !auth.may(Privilege::Create, &Scope::Database(from.to_owned())) {
+                auth.check(Privilege::Create, &Scope::Everywhere)?;
+            }
+        }
+        let _claim = admin.claim_database(to)?;
+        // Excludes a purge, which identifies the database by its storage name.
+        let steady = admin.steady();
+        admin.change(&Command::RenameDatabase { from: from.to_owned(), to: to.to_owned() })?;
+        drop(steady);
+        let cluster = Cluster::internal(&database.name, &self.shared);
+        let update = |def: &Arc<TableDef>| match def.is_temporary() && database.dropped().is_none() {
+            true => cluster.commit_changes(&[SchemaChange::Drop(def.table_version())]),
+            false => cluster.send_definition(def),
+        };
+        if let Err(error) = cluster.tables().iter().try_for_each(update) {
+            tracing::debug!(database = database.name, %error, "a leaf will receive the definitions when the tables are used");
+        }
+        Ok(())
+    }
+
+    fn purge_database(&self, name: &str) -> Result<()> {
+        self.shared.admin.purge_database(name)
+    }
+}
+
+/// The rule that leaves apply to the name of a new database.
+fn check_name(name: &str) -> Result<()> {
+    if name.len() <= 64
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+        && !name.eq_ignore_ascii_case("information_schema")
+    {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!("invalid database name '{name}': use letters, digits and underscores, at most 64")))
+}
+
+/// Deletes the purged tables that a leaf still has because it was unreachable. Only the leader calls it.
+pub(crate) fn delete_purged_tables(shared: &Shared, address: &str) -> Result<()> {
+    let leaf = shared.leaves.leaf(address)?;
+    let held = leaf.holdings()?;
+    // A table gets its name in the recycle bin after the catalog has it, so the catalog must be read second.
+    shared.admin.confirm()?;
+    let catalog = shared.admin.catalog();
+    for copy in &held.copies {
+        let tables = copy.tables.iter().filter_map(|table| decode_definition(table).ok());
+        for def in tables.filter(|def| is_purged(&catalog, &copy.database, def)) {
+            leaf.change(Change::DropTable { database: copy.database.clone(), table: def.name })?;
+        }
+    }
+    Ok(())
+}
+
+fn is_purged(catalog: &Catalog, database: &str, held: &TableDef) -> bool {
+    let is_same = |def: &TableDef| def.name == held.name || def.was_called(&held.name) || def.continues(held);
+    held.is_dropped()
+        && catalog.database(database).is_ok_and(|database| !database.tables.values().any(|known| is_same(known.table())))
+}
