@@ -72,6 +72,8 @@ interface Admin {
   grants @33 (user :Text) -> (result :Listing);                 # empty: of the session's
   # SHOW CLUSTER NODES. Since version 1.9.
   clusterNodes @38 () -> (result :Listing);
+  # RESTORE TABLE. Empty `newDatabase` and `newName`: those in the backup; empty `backup`: the latest. Since version 1.9.
+  restoreTable @39 (database :Text, table :Text, newDatabase :Text, newName :Text, place :Text, backup :Text) -> (result :Said);
 }
 
 struct Said {

@@ -48,6 +48,10 @@ impl AdminCommand {
                 given(database, DATABASE)?;
                 given(place, PLACE)?;
             }
+            AdminCommand::Backups(BackupsCommand::RestoreTable { table, place, .. }) => {
+                given(table, "the name of a table")?;
+                given(place, PLACE)?;
+            }
             AdminCommand::Backups(BackupsCommand::Drop { place, backup, .. }) => {
                 given(backup, "the name of a backup")?;
                 given(place, PLACE)?;

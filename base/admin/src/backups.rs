@@ -28,6 +28,21 @@ pub enum BackupsCommand {
         /// The backup.
         backup: String,
     },
+    /// `RESTORE TABLE`.
+    RestoreTable {
+        /// The database in the backup; empty: the session's.
+        database: String,
+        /// The table in the backup.
+        table: String,
+        /// The database of the restored table; empty: `database`.
+        new_database: String,
+        /// The name of the restored table; empty: `table`.
+        new_name: String,
+        /// The place.
+        place: String,
+        /// The backup; empty: the latest.
+        backup: String,
+    },
     /// `DROP BACKUP`.
     Drop {
         /// The place.
@@ -58,6 +73,18 @@ impl BackupsCommand {
             BackupsCommand::Restore { database, new_name, place, backup } => {
                 let new_name = if new_name.is_empty() { String::new() } else { format!(" AS {}", quote_identifier(new_name)) };
                 format!("RESTORE DATABASE{}{new_name} FROM {} IN {}", named(database), text(backup), text(place))
+            }
+            BackupsCommand::RestoreTable { database, table, new_database, new_name, place, backup } => {
+                let qualified = |database: &str, table: &str| match database {
+                    "" => quote_identifier(table),
+                    database => format!("{}.{}", quote_identifier(database), quote_identifier(table)),
+                };
+                let target = match (new_database.as_str(), new_name.as_str()) {
+                    ("", "") => String::new(),
+                    (database, name) => format!(" AS {}", qualified(database, if name.is_empty() { table } else { name })),
+                };
+                let backup = if backup.is_empty() { String::new() } else { format!("{} IN ", text(backup)) };
+                format!("RESTORE TABLE {}{target} FROM {backup}{}", qualified(database, table), text(place))
             }
             BackupsCommand::Drop { place, backup, force } => {
                 format!("DROP BACKUP {} IN {}{}", text(backup), text(place), if_set(*force, " FORCE"))

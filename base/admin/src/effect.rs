@@ -49,7 +49,7 @@ impl AdminCommand {
             AdminCommand::Backups(command) => match command {
                 BackupsCommand::List { .. } | BackupsCommand::Check { .. } => Effect::None,
                 BackupsCommand::Drop { .. } | BackupsCommand::DropOld { .. } => Effect::Outside,
-                BackupsCommand::Restore { .. } => Effect::Catalog,
+                BackupsCommand::Restore { .. } | BackupsCommand::RestoreTable { .. } => Effect::Catalog,
             },
             AdminCommand::User(command) => match command {
                 UserCommand::List | UserCommand::Grants { .. } => Effect::None,

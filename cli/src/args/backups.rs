@@ -32,6 +32,26 @@ pub enum BackupsCommand {
         #[arg(long = "as", value_name = "NAME")]
         new_name: Option<String>,
     },
+    /// Restore one table from a backup
+    RestoreTable {
+        /// Name of the database in the backup
+        #[arg(value_name = "DATABASE")]
+        of: String,
+        /// Name of the table in the backup
+        table: String,
+        /// Backup location: a directory or s3://BUCKET/PREFIX
+        #[arg(long, value_name = "LOCATION")]
+        from: String,
+        /// Name of the backup to restore [default: the latest]
+        #[arg(long, value_name = "NAME")]
+        backup: Option<String>,
+        /// Name of the restored table [default: the original name]
+        #[arg(long = "as", value_name = "NAME")]
+        new_name: Option<String>,
+        /// Database of the restored table [default: the original database]
+        #[arg(long, value_name = "DATABASE")]
+        into: Option<String>,
+    },
     /// List the backups in a location
     Backups {
         /// Backup location: a directory or s3://BUCKET/PREFIX

@@ -74,6 +74,17 @@ fn backups_call(command: &BackupsCommand) -> Call {
                 Some(backup) => Call::Backups(Backups::Restore { database, new_name, place: from.clone(), backup }),
             }
         }
+        BackupsCommand::RestoreTable { of, table, from, backup, new_name, into } => {
+            let [new_database, new_name, backup] = [into, new_name, backup].map(|name| name.clone().unwrap_or_default());
+            Call::Backups(Backups::RestoreTable {
+                database: of.clone(),
+                table: table.clone(),
+                new_database,
+                new_name,
+                place: from.clone(),
+                backup,
+            })
+        }
         BackupsCommand::Backups { place } => Call::Backups(Backups::List { place: place.clone() }),
         BackupsCommand::CheckBackups { place, backup } => {
             Call::Backups(Backups::Check { place: place.clone(), backup: backup.clone().unwrap_or_default() })

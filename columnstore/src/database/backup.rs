@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use arrow::array::ArrayRef;
 use stoa_schema::names::TableName;
 
 use super::Database;
@@ -19,7 +20,7 @@ use crate::disk::{Disk, LocalDisk};
 use crate::error::{corrupt, io_error};
 use crate::log::{Change, SegmentEntry};
 use crate::segment::{Segment, VerifiedFile};
-use crate::table::{Partition, Table};
+use crate::table::{Partition, Stored, Table};
 use crate::{Error, Result};
 
 /// Reads a file of a backup, by its name there and its length, and passes its bytes on in pieces.
@@ -186,6 +187,63 @@ impl BackupSegment {
     }
 }
 
+/// Rows of a segment that [`BackupTable`] decodes at once.
+const BATCH_ROWS: usize = 1 << 14;
+
+/// Reads the rows of one table of a backup. It keeps one segment file at a time.
+pub struct BackupTable {
+    def: Arc<TableDef>,
+    /// The unread segments, last first.
+    segments: Vec<Stored>,
+    /// The next row of the last one.
+    row: usize,
+    memory: Vec<Vec<ArrayRef>>,
+}
+
+impl BackupTable {
+    /// Finds a table in a manifest. Its files are downloaded to the folder `scratch`.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`] if the manifest is damaged.
+    pub fn open(manifest: &[u8], name: &str, scratch: &Path) -> Result<Option<BackupTable>> {
+        let catalog = decode(manifest, &Arc::new(Files::new(Arc::new(LocalDisk), scratch.to_path_buf())))?;
+        let Some(table) = catalog.table(name) else { return Ok(None) };
+        let segments = table.partitions.iter().flat_map(|part| &part.segments).rev().cloned().collect();
+        let in_memory = table.partitions.iter().filter(|part| part.memory.rows() > 0);
+        let memory = in_memory.map(|part| Ok(part.memory.live(u64::MAX)?.0)).collect::<Result<_>>()?;
+        Ok(Some(BackupTable { def: Arc::clone(&table.def), segments, row: 0, memory }))
+    }
+
+    /// Its definition.
+    #[must_use]
+    pub fn definition(&self) -> &Arc<TableDef> {
+        &self.def
+    }
+
+    /// The columns of its next rows, of which there may be none; `None` at the end.
+    ///
+    /// # Errors
+    /// As [`BackupSegment::check`].
+    pub fn read(&mut self, fetch: &mut FetchFile<'_>) -> Result<Option<Vec<ArrayRef>>> {
+        let Some(Stored { segment, deleted }) = self.segments.last() else { return Ok(self.memory.pop()) };
+        if self.row == 0 {
+            BackupSegment(Arc::clone(segment)).check(fetch)?;
+        }
+        let (first, rows) = (self.row, BATCH_ROWS.min(segment.rows() - self.row));
+        let live: Option<Vec<u32>> =
+            deleted.as_ref().map(|deleted| (0..rows as u32).filter(|row| !deleted.contains(first as u32 + row)).collect());
+        let columns = (0..self.def.columns.len())
+            .map(|ordinal| segment.values(ordinal, first, rows, live.as_deref()))
+            .collect::<Result<_>>()?;
+        self.row += rows;
+        if self.row == segment.rows() {
+            self.segments.pop();
+            self.row = 0;
+        }
+        Ok(Some(columns))
+    }
+}
+
 fn decode(manifest: &[u8], files: &Arc<Files>) -> Result<Catalog> {
     let decoded = Catalog::decode(manifest, files);
     decoded.map(|(catalog, _)| catalog).map_err(|what| corrupt(Path::new("manifest"), &what))
@@ -273,7 +331,7 @@ impl Database {
         for table in catalog.tables.values() {
             changes.push(Change::CreateTable { id: table.id, def: Arc::clone(&table.def) });
             for (partition, part) in table.partitions.iter().enumerate() {
-                let entry = |stored: &crate::table::Stored| {
+                let entry = |stored: &Stored| {
                     SegmentEntry::of(
                         &stored.segment,
                         stored.deleted.as_ref().map(|deleted| (**deleted).clone()).unwrap_or_default(),

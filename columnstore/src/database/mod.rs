@@ -60,7 +60,7 @@ use log_tail::LogTail;
 use snapshots::SnapshotHistory;
 use tasks::Maintenance;
 
-pub use backup::{BackupContents, BackupFile, BackupSegment, BackupSource, FetchFile};
+pub use backup::{BackupContents, BackupFile, BackupSegment, BackupSource, BackupTable, FetchFile};
 pub use commit_pause::CommitPause;
 pub use copy::{CopyReceiver, CopySource, FileReceiver, SegmentFile};
 pub use head::Replication;

@@ -18,6 +18,7 @@ mod credentials;
 mod location;
 mod remote;
 mod remove;
+mod table;
 mod transfer;
 mod written;
 
@@ -288,8 +289,7 @@ impl<'a> Place<'a> {
     pub fn restore(&self, database: &Arc<Database>, (backup, file): (&str, &str)) -> Result<usize> {
         let missing = || self.failed(format!("backup {backup}: file '{file}' was not found by this node"));
         let manifest = self.read(backup, file)?.ok_or_else(missing)?;
-        let restored = self.fetching(|fetch| database.restore(&manifest, fetch))?;
-        restored.map_err(|error| self.in_place(error, (backup, file)))
+        self.with_segments((backup, file), |fetch| database.restore(&manifest, fetch))
     }
 
     /// Runs what fetches segments; a failure of this place comes out as what it is.

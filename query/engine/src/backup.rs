@@ -39,12 +39,12 @@ pub fn summary(name: &str, copied: stoa_backup::Copied) -> String {
 }
 
 impl Origin<'_> {
-    fn failed(&self, what: &str) -> Error {
+    pub(crate) fn failed(&self, what: &str) -> Error {
         Error::Invalid(format!("backup location '{}': {what}", self.place))
     }
 
     /// The backups that it may be, the newest first: whole ones.
-    fn candidates(&self, place: &Place<'_>) -> Result<Vec<Backup>> {
+    pub(crate) fn candidates(&self, place: &Place<'_>) -> Result<Vec<Backup>> {
         let mut all = place.backups()?;
         if let Some(name) = self.backup {
             all.retain(|backup| backup.name == name);

@@ -31,6 +31,7 @@ pub fn manage_backups(command: &BackupsCommand, cancel: &CancelToken, restore: &
         BackupsCommand::Restore { database, new_name, place, backup } => {
             Ok(Outcome::Done(restore(database, new_name, Origin { place, backup: Some(backup) })?))
         }
+        BackupsCommand::RestoreTable { .. } => Err(Error::Invalid("RESTORE TABLE must run in a session".into())),
         BackupsCommand::Drop { place, backup, force } => {
             let removed = open(place)?.remove(&BTreeSet::from([backup.clone()]), *force)?;
             Ok(Outcome::Done(done(&removed)))

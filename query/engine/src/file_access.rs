@@ -112,6 +112,7 @@ fn backup_place(command: &mut AdminCommand) -> Option<&mut String> {
             let (BackupsCommand::List { place }
             | BackupsCommand::Check { place, .. }
             | BackupsCommand::Restore { place, .. }
+            | BackupsCommand::RestoreTable { place, .. }
             | BackupsCommand::Drop { place, .. }
             | BackupsCommand::DropOld { place, .. }) = command;
             Some(place)

@@ -203,6 +203,11 @@ commands! {
     text drop_backups drop_backups_request (DropBackupsParams, DropBackupsResults)
         [AdminCommand::Backups(BackupsCommand::DropOld { place, keep, days })]
         place: text set_place get_place, keep: plain set_keep get_keep, days: plain set_days get_days;
+    text restore_table restore_table_request (RestoreTableParams, RestoreTableResults)
+        [AdminCommand::Backups(BackupsCommand::RestoreTable { database, table, new_database, new_name, place, backup })]
+        database: text set_database get_database, table: text set_table get_table,
+        new_database: text set_new_database get_new_database, new_name: text set_new_name get_new_name,
+        place: text set_place get_place, backup: text set_backup get_backup;
     text recover recover_request (RecoverParams, RecoverResults)
         [AdminCommand::Recover { leaves }]
         leaves: texts set_leaves get_leaves;

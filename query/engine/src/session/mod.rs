@@ -36,6 +36,8 @@ mod recorded;
 mod recycle;
 mod repair;
 mod replay_safety;
+#[cfg(feature = "backup")]
+mod restore;
 mod returning;
 mod rules;
 mod schema;
@@ -404,6 +406,9 @@ impl Session {
             Statement::DescribeFile(file) => files::describe(self, file),
             Statement::DescribeQuery(query) => ddl::describe_query(self, query),
             Statement::Copy(copy) => done(files::copy(self, copy, cancel)?),
+            #[cfg(feature = "backup")]
+            Statement::Admin(command) => restore::administer(self, &self.access.confine(command)?, cancel),
+            #[cfg(not(feature = "backup"))]
             Statement::Admin(command) => self.store.administer(&self.access.confine(command)?, cancel),
             Statement::Update(update) => change::update(self, update, cancel),
             Statement::Delete(delete) => change::delete(self, delete, cancel),

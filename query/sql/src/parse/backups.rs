@@ -2,6 +2,7 @@
 
 use sqlparser::tokenizer::Token;
 use stoa_admin::{AdminCommand, BackupsCommand};
+use stoa_plan::names::TableName;
 
 use super::cluster::number;
 use super::cursor::Cursor;
@@ -27,6 +28,9 @@ pub(super) fn backup(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 /// `RESTORE [DATABASE] [d [AS new]] FROM ['backup' IN] 'place'`.
 pub(super) fn restore(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
+    if cursor.take("TABLE") {
+        return restore_table(cursor);
+    }
     let database = database(&mut cursor, &["FROM"])?;
     let new_name = if !database.is_empty() && cursor.take("AS") { cursor.name()? } else { String::new() };
     cursor.expect("FROM")?;
@@ -39,6 +43,27 @@ pub(super) fn restore(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     };
     cursor.expect_end()?;
     Ok(Statement::Admin(command))
+}
+
+/// `RESTORE TABLE [d.]t [AS [e.]new] FROM ['backup' IN] 'place'`, after TABLE.
+fn restore_table(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+    let (database, table) = table_name(&mut cursor)?;
+    let (new_database, new_name) = if cursor.take("AS") { table_name(&mut cursor)? } else { Default::default() };
+    cursor.expect("FROM")?;
+    let first = quoted(&mut cursor, "a path")?;
+    let (backup, place) = if cursor.take("IN") { (first, quoted(&mut cursor, "a path")?) } else { (String::new(), first) };
+    end(&cursor, BackupsCommand::RestoreTable { database, table, new_database, new_name, place, backup })
+}
+
+/// A database, which may be empty, and a table.
+fn table_name(cursor: &mut Cursor<'_>) -> Result<(String, String), SqlError> {
+    let (start, name) = (cursor.clone(), cursor.table()?);
+    let TableName { database, table } = TableName::decode(&name);
+    if table.is_empty() {
+        Err(start.error("expected a name"))
+    } else {
+        Ok((database.unwrap_or_default().to_owned(), table.to_owned()))
+    }
 }
 
 /// `SHOW BACKUPS IN 'place'`, behind BACKUPS.
