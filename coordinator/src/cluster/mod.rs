@@ -170,6 +170,11 @@ impl Cluster {
         self.view().ok()?.tables.get(&self.key(name)).cloned()
     }
 
+    fn is_rebalancing(&self) -> bool {
+        self.view()
+            .is_ok_and(|view| self.shared.admin.catalog().database(&view.name).is_ok_and(|database| database.job.is_some()))
+    }
+
     /// A definition of a later version than any that a table of its name has had.
     fn newest(&self, def: TableDef) -> TableDef {
         def.with_version(self.shared.admin.catalog().version + 1)
@@ -211,6 +216,10 @@ impl Cluster {
         } else {
             // It is made by the master of every partition; what the others have comes from there.
             database.placement()?;
+        }
+        if self.is_rebalancing() {
+            // A new master skips the table until it knows its role.
+            self.shared.admin.order(&database.leaves)?;
         }
         self.send_renamed(&def.name)?;
         // A table of an earlier try may have another definition.

@@ -147,10 +147,12 @@ impl Cluster {
             def.as_ref().map_or(Ok(()), |def| self.send_definition(def))?;
             change.dropped().map_or(Ok(()), |table| self.drop_on_leaves(&table.name))
         };
+        let send_to_all = || self.shared.retry_limit.retry(&CancelToken::default(), || self.on_all_masters(send));
         if def.as_ref().is_some_and(|def| def.is_locked()) {
-            return self.shared.retry_limit.retry(&CancelToken::default(), || self.on_all_masters(send));
+            return send_to_all();
         }
-        if let Err(error) = send() {
+        let sent = if self.is_rebalancing() { send_to_all() } else { send() };
+        if let Err(error) = sent {
             tracing::warn!(table = change.name(), %error, "a leaf missed a schema change, and will receive it when the table is used");
         }
         self.storage_name().iter().for_each(|database| self.shared.summaries.forget(database));

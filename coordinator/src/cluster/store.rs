@@ -125,8 +125,9 @@ impl Store for Cluster {
         }
         let def = self.newest(def);
         let claim = self.shared.admin.claim(&self.database, &def.name)?;
-        let database = self.create_on_leaves(&def)?;
-        let rows = ClusterRows::begin(database, Arc::new(def), &self.shared, &self.client_transactions)?;
+        let begin =
+            || ClusterRows::begin(self.create_on_leaves(&def)?, Arc::new(def.clone()), &self.shared, &self.client_transactions);
+        let rows = self.shared.retry_limit.retry(&CancelToken::default(), begin)?;
         Ok(Box::new(rows.creating(self.shared.admin.clone(), claim)))
     }
 

@@ -130,7 +130,8 @@ fn publish(
         def = def.with_computed(ordinal, Some(Computed::Numbered { sequence, zero }));
     }
     let staged = transaction.stage_table(&def, replaced.as_deref())?;
-    let rows = fill.map_or(Ok(0), |fill| load(session, store.rows(&staged)?, fill))?;
+    let open = || store.retry_limit().retry(&session.cancel_token(), || store.rows(&staged));
+    let rows = fill.map_or(Ok(0), |fill| load(session, open()?, fill))?;
     transaction.commit_with(ddl::Disposal::Recycle)?;
     Ok(rows)
 }

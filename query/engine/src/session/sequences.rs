@@ -82,10 +82,14 @@ pub(super) fn create(store: &dyn Store, def: TableDef, sequence: &CreateSequence
     let first = first.ok_or_else(|| Error::Invalid(format!("the START value of sequence '{}' is too low", def.name)))?;
     let row = [("last_value", first), ("increment_by", sequence.increment), ("max_value", sequence.max)];
     let row = row.map(|(name, value)| (name, Arc::new(Int64Array::from(vec![value])) as ArrayRef));
-    let mut rows = store.create_table_rows(def)?;
-    rows.push(&RecordBatch::try_from_iter(row).map_err(stoa_exec::Error::from)?)?;
-    rows.finish()?;
-    Ok(())
+    let (row, mut tries) = (RecordBatch::try_from_iter(row).map_err(stoa_exec::Error::from)?, store.retry_limit().tries());
+    loop {
+        let mut rows = store.create_table_rows(def.clone())?;
+        match rows.push(&row).and_then(|()| rows.finish()) {
+            Ok(_) => return Ok(()),
+            Err(error) => tries.after(error, &CancelToken::default())?,
+        }
+    }
 }
 
 /// CREATE SEQUENCE.

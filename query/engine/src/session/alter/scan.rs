@@ -68,7 +68,7 @@ impl Scan<'_> {
         let (plan, rules) = (self.plan(&query, RowSelection::All, &output)?, Rules::of(&pending));
         let not_null: Vec<usize> = draft.new_not_null().filter(|ordinal| pending.computed(*ordinal).is_none()).collect();
         let copy = || {
-            let (mut rows, mut names) = (session.store.rows(staged)?, RowNames::default());
+            let (mut rows, mut names) = (session.store.rows(staged).map_err(Error::after_delivery)?, RowNames::default());
             let mut take = |mut batch: RecordBatch| {
                 if let Some(ordinal) = not_null.iter().find(|ordinal| batch.column(**ordinal).logical_null_count() > 0) {
                     return Err(has_nulls(&draft.def, *ordinal));
