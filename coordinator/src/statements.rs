@@ -69,10 +69,10 @@ impl Statements {
         metrics::histogram!("stoa_statement_seconds").record(took.as_secs_f64());
         match &outcome {
             Err(failure) if failure.kind == FailureKind::Denied => {
-                tracing::info!(sql = line(sql), ?took, error = %failure, "{word}");
+                tracing::info!(sql = line(sql), ?took, error = %printable(&failure.to_string()), "{word}");
             }
             Err(failure) => {
-                let error = error_without_password(sql, failure.to_string());
+                let error = printable(&error_without_password(sql, failure.to_string()));
                 tracing::info!(sql = line(sql), ?took, %error, "{word}");
             }
             Ok(()) if took > self.slow => tracing::warn!(sql = line(sql), ?took, "slow statement"),
@@ -90,5 +90,10 @@ fn ends_transaction(sql: &str) -> bool {
 
 /// A text as one line of a log.
 fn line(sql: &str) -> String {
-    cut(without_password(sql), SHOWN).replace(['\n', '\r', '\t'], " ")
+    cut(printable(&without_password(sql)), SHOWN)
+}
+
+/// A text without line breaks and the credentials of URLs.
+fn printable(text: &str) -> String {
+    stoa_sql::redact_urls(text).replace(|c: char| c.is_control() || c.is_whitespace(), " ")
 }

@@ -25,6 +25,12 @@ pub struct ServeArgs {
     /// Directory (read and write) or URL prefix (read only) that SQL may access; also restricts backup locations; can be repeated
     #[arg(long, value_name = "DIR", env = "STOA_FILES", value_delimiter = ',')]
     pub files: Vec<PathBuf>,
+    /// Minimum level of messages logged to standard error
+    #[arg(long, value_enum, env = "STOA_LOG_LEVEL", default_value_t = LogLevel::Info)]
+    pub log_level: LogLevel,
+    /// Log format
+    #[arg(long, value_enum, env = "STOA_LOG_FORMAT", default_value_t = LogFormat::Text)]
+    pub log_format: LogFormat,
     /// Maximum number of connections
     #[arg(long, value_name = "N", env = "STOA_CONNECTIONS", default_value_t = 1024)]
     pub connections: usize,

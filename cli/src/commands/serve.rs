@@ -8,7 +8,7 @@ use stoa_rpc::{Io, Limits, Security, Tls, TlsFiles, serve_mysql};
 use stoa_server::{Connections, Directory, Server, Sharing};
 
 use super::{console, flight};
-use crate::args::{LogFormat, LogLevel, ServeArgs};
+use crate::args::ServeArgs;
 use crate::engine::Engine;
 use crate::hangup::renew_certificates;
 use crate::machine::Machine;
@@ -25,7 +25,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         let what = "stoa serve requires a data directory: in a cluster, clients connect to the coordinators";
         return Err(Error::Invalid(what.into()));
     }
-    log_at(LogLevel::Warn, LogFormat::Text)?;
+    log_at(args.log_level, args.log_format)?;
     let files = TlsFiles { cert: args.tls_cert.clone(), key: args.tls_key.clone(), ca: None };
     let security = Security::default().with(Tls::load(&files)?);
     renew_certificates(&security.tls)?;

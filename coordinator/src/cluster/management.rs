@@ -79,6 +79,10 @@ impl ClusterStore for Cluster {
         self.shared.admin.forward(&statement, cancel)
     }
 
+    fn is_forwarded(&self) -> bool {
+        self.principal.is_forwarded()
+    }
+
     fn is_leader(&self) -> bool {
         self.shared.admin.leads() && self.shared.admin.confirm().is_ok()
     }

@@ -88,6 +88,11 @@ pub trait ClusterStore {
     /// Those of the statement, or that there is no leader.
     fn forward(&self, sql: &str, cancel: &CancelToken) -> Result<Option<(Outcome, Option<u64>)>>;
 
+    /// Whether the session runs a statement that another coordinator has forwarded.
+    fn is_forwarded(&self) -> bool {
+        false
+    }
+
     /// Whether this coordinator is the leader, and so runs DDL itself.
     fn is_leader(&self) -> bool;
 

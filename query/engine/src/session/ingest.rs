@@ -115,7 +115,17 @@ impl Session {
         let mut rows = 0;
         let mut run = || {
             let is_leader = self.store.cluster().is_none_or(crate::ClusterStore::is_leader);
-            rows = if is_leader { create::create_filled(&own, create, fill)? } else { own.create_staged(create, fill, cancel)? };
+            rows = if is_leader {
+                let result = create::create_filled(&own, create, fill);
+                self.log_ddl(
+                    &statement,
+                    &create_text(create, if create.or_replace { "OR REPLACE TABLE" } else { "TABLE" }),
+                    &result,
+                );
+                result?
+            } else {
+                own.create_staged(create, fill, cancel)?
+            };
             Ok(())
         };
         if self.in_transaction() { open::between(self, &statement, cancel, run) } else { run() }?;
@@ -124,9 +134,7 @@ impl Session {
 
     /// Creates and fills a temporary table, which no other session sees meanwhile.
     fn create_temporary(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
-        let columns: Vec<_> =
-            create.columns.iter().map(|column| format!("{} {}", quote_identifier(&column.name), column.sql_type)).collect();
-        self.run_ddl(&format!("CREATE TEMPORARY TABLE {} ({})", quote_identifier(&create.name), columns.join(", ")), cancel)?;
+        self.run_ddl(&create_text(create, "TEMPORARY TABLE"), cancel)?;
         self.append(&create.name, fill).inspect_err(|_| self.discard_temporary(&create.name))
     }
 
@@ -156,6 +164,12 @@ impl Session {
     fn run_ddl(&self, sql: &str, cancel: &CancelToken) -> Result<()> {
         self.run_all(sql, cancel, &Progress::default(), &mut Out::new(&mut |_| Ok(())))
     }
+}
+
+fn create_text(create: &CreateTable, kind: &str) -> String {
+    let columns: Vec<_> =
+        create.columns.iter().map(|column| format!("{} {}", quote_identifier(&column.name), column.sql_type)).collect();
+    format!("CREATE {kind} {} ({})", quote_identifier(&create.name), columns.join(", "))
 }
 
 impl Ingest {

@@ -11,6 +11,7 @@ mod consumer;
 mod create;
 mod databases;
 mod ddl;
+mod ddl_log;
 mod diagnostics;
 mod explain;
 #[cfg(test)]
@@ -199,7 +200,7 @@ impl Session {
         let (text, statement) = (command.sql(), Statement::Admin(command));
         let mut given = Outcome::Done(String::new());
         let session = self.here();
-        session.with_replan(cancel, || {
+        let result = session.with_replan(cancel, || {
             let mut each = |outcome| {
                 match (outcome, &mut given) {
                     (Outcome::More(more), Outcome::Rows { batches, .. }) => batches.extend(more),
@@ -208,8 +209,9 @@ impl Session {
                 Ok(())
             };
             session.dispatch(&statement, &text, cancel, &Progress::default(), &mut Out::new(&mut each))
-        })?;
-        Ok(given)
+        });
+        session.log_ddl(&statement, &text, &result);
+        result.map(|()| given)
     }
 
     /// Runs one query.

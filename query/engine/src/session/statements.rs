@@ -150,7 +150,11 @@ impl Session {
         let limit = self.state.lock().variables.effective.select_limit.filter(|_| access == Access::Read);
         match (&statement, limit) {
             (Statement::Query(query), Some(limit)) if !query.has_limit()? => out.limited(limit, run)?,
-            _ => run(out)?,
+            _ => {
+                let result = run(out);
+                session.log_ddl(&statement, text, &result);
+                result?;
+            }
         }
         if let Statement::Query(query) = &statement
             && let Some(count) = query.found_rows_query()
