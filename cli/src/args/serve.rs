@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::BoolishValueParser;
 
-use super::{EngineArgs, ScrubArgs};
+use super::{EngineArgs, LogFormat, LogLevel, ScrubArgs};
 
 /// `stoa serve`.
 #[derive(Debug, Args)]

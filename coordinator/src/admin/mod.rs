@@ -170,6 +170,7 @@ impl ClusterAdmin {
     /// Chooses the storage name of a new database, and claims both of its names.
     fn claim_new_database(&self, name: &str) -> Result<(String, Vec<Claim>)> {
         let mut claims = vec![self.claim_database(name)?];
+        self.catalog().database(name).map_or(Ok(()), |holder| self.purge_if_empty(holder))?;
         let stored = self.catalog().new_storage_name(name).map_err(invalid)?;
         if stored != name {
             claims.push(self.claim_database(&stored)?);
@@ -233,6 +234,12 @@ impl ClusterAdmin {
         while Instant::now() < until && self.catalog().databases.get(database).is_some_and(|d| d.partitions.iter().any(behind)) {
             std::thread::sleep(Duration::from_millis(10));
         }
+    }
+
+    /// A dropped database without contents is not worth keeping when its storage name or one of its leaves is needed.
+    fn purge_if_empty(&self, database: &CatalogDatabase) -> Result<()> {
+        let is_empty = database.tables.is_empty() && database.views.is_empty();
+        if is_empty && database.dropped().is_some() { self.purge_database(database.sql_name()) } else { Ok(()) }
     }
 
     /// Deletes a live or dropped database, by its SQL name.

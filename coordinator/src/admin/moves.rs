@@ -147,6 +147,7 @@ impl ClusterAdmin {
     pub(super) fn remove_leaf(&self, address: &str, force: bool, cancel: &CancelToken) -> Result<String> {
         let catalog = self.catalog();
         let (id, leaf) = catalog.leaf(address).ok_or_else(|| Error::Invalid(format!("leaf {address} does not exist")))?;
+        catalog.databases.values().try_for_each(|database| self.purge_if_empty(database))?;
         if !force && leaf.state == LeafState::Online {
             for (name, database) in &catalog.databases {
                 // A dropped database may expire meanwhile.
