@@ -184,7 +184,7 @@ fn work(cluster: &Cluster, [leader, follower]: [&Watched; 2]) {
     let place = backups.to_str().unwrap();
     sql(
         follower,
-        &format!("BACKUP DATABASE other TO '{place}'; RESTORE DATABASE other AS again FROM '{place}'; DROP DATABASE again"),
+        &format!("BACKUP DATABASE other TO '{place}'; RESTORE DATABASE other AS again FROM '{place}'; DROP DATABASE again PURGE"),
     );
     for admin in [&["status"][..], &["leaves"], &["coordinators"], &["databases"], &["partitions", "other"], &["processes"]] {
         ok(cluster, &follower.to, &[&["admin"], admin].concat());
@@ -243,7 +243,7 @@ fn damaged_messages_harm_no_other_client() {
     }
 
     // One of those with the secret may have dropped a database, even on the leaves alone. Each node serves.
-    let fresh = "DROP DATABASE IF EXISTS other; DROP DATABASE IF EXISTS stoa; CREATE DATABASE stoa PARTITIONS 4";
+    let fresh = "DROP DATABASE IF EXISTS other PURGE; DROP DATABASE IF EXISTS stoa PURGE; CREATE DATABASE stoa PARTITIONS 4";
     ok(&cluster, &leader.to, &["sql", "-c", fresh]);
     for coordinator in [&leader, &follower] {
         let asked = ok(&cluster, &coordinator.node.address, &["sql", "--format", "csv", "-c", "SELECT 1 AS one"]);

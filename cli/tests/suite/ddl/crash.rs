@@ -12,9 +12,10 @@ use super::disk::FaultyDisk;
 use super::{ok, run};
 
 const SETUP: &str = "CREATE TABLE t (id SERIAL, a INT DEFAULT 1, b TEXT); INSERT INTO t (a, b) VALUES (10, '1'), (20, '2');
-    CREATE TABLE u AS SELECT 5 AS x; CREATE VIEW v AS SELECT 1; CREATE VIEW w AS SELECT 2";
+    CREATE TABLE u AS SELECT 5 AS x; CREATE VIEW v AS SELECT 1; CREATE VIEW w AS SELECT 2;
+    CREATE TABLE gone (id SERIAL); DROP TABLE gone; CREATE DATABASE d; CREATE TABLE d.t (a INT)";
 
-const STATEMENTS: [&str; 14] = [
+const STATEMENTS: [&str; 17] = [
     "CREATE TABLE n (id SERIAL, other SERIAL)",
     "CREATE TABLE n AS SELECT * FROM t",
     "CREATE OR REPLACE TABLE t (id SERIAL, z DATE)",
@@ -27,6 +28,9 @@ const STATEMENTS: [&str; 14] = [
     "ALTER TABLE u MODIFY x BIGINT NOT NULL AUTO_INCREMENT",
     "RENAME TABLE t TO n, u TO t, n TO u",
     "DROP TABLE t, u",
+    "UNDROP TABLE gone",
+    "PURGE TABLE gone",
+    "DROP DATABASE d",
     "DROP VIEW v, w",
     "TRUNCATE t",
 ];
@@ -52,6 +56,8 @@ fn contents(session: &Session) -> Vec<String> {
         assert_eq!(def.state(), TableState::Live);
         all.extend(ok(session, &format!("SHOW CREATE TABLE {0}; SELECT * FROM {0} ORDER BY 1", def.name)));
     }
+    all.extend(session.store().databases());
+    all.push(session.store().recycle_bin().unwrap().entries().len().to_string());
     all
 }
 

@@ -7,6 +7,7 @@ mod crash;
 #[path = "../../../../columnstore/tests/model/disk.rs"]
 mod disk;
 mod model;
+mod recycle_bin;
 mod repair;
 
 use std::path::Path;
