@@ -93,7 +93,7 @@ fn warn(machine: &Weak<Machine>) {
             match room {
                 _ if room == before => {}
                 Room::None => {
-                    tracing::error!(%folder, free, "the disk is full: writes fail until space is freed, for example with PURGE DROPPED")
+                    tracing::error!(%folder, free, "the disk is full: writes fail until space is freed, for example with PURGE DROPPED");
                 }
                 Room::Little => tracing::warn!(%folder, free, "disk space is low: writes will fail when the disk is full"),
                 Room::Enough => tracing::info!(%folder, free, "disk space is available again"),

@@ -102,7 +102,7 @@ impl<'p> Source<'p> {
                 found.map(|(table, _)| names.seen_def(table.definition()))
             }
             Contents::Cluster(all) => {
-                all.tables.iter().map(|known| known.table()).find(|def| same_name(&def.name, table)).cloned()
+                all.tables.iter().map(stoa_catalog::Definition::table).find(|def| same_name(&def.name, table)).cloned()
             }
         };
         found.ok_or_else(|| self.missing(table))

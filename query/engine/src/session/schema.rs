@@ -112,7 +112,7 @@ impl<'s> SchemaTransaction<'s> {
         self.check_free(&name)?;
         let replaces = self.dropping(&name).and_then(|at| self.changes.remove(at).dropped().cloned());
         let staged = self.hide(sequences::definition(&name, true), replaces);
-        sequences::create(self.store, staged, options)?;
+        sequences::create(self.store, &staged, options)?;
         Ok(name)
     }
 

@@ -77,7 +77,7 @@ pub(super) fn definition(name: &str, owned: bool) -> TableDef {
 }
 
 /// Creates the table of a sequence with its row.
-pub(super) fn create(store: &dyn Store, def: TableDef, sequence: &CreateSequence) -> Result<()> {
+pub(super) fn create(store: &dyn Store, def: &TableDef, sequence: &CreateSequence) -> Result<()> {
     let first = sequence.start.unwrap_or(1).checked_sub(sequence.increment);
     let first = first.ok_or_else(|| Error::Invalid(format!("the START value of sequence '{}' is too low", def.name)))?;
     let row = [("last_value", first), ("increment_by", sequence.increment), ("max_value", sequence.max)];
@@ -98,7 +98,7 @@ pub(super) fn create_statement(session: &Session, sequence: &CreateSequence) -> 
     if sequence.if_not_exists && session.store.table(&sequence.name).is_some_and(|def| is_sequence(&def)) {
         return Ok(format!("sequence {} already exists, skipping", sequence.name));
     }
-    create(&*session.store, definition(&sequence.name, false), sequence)?;
+    create(&*session.store, &definition(&sequence.name, false), sequence)?;
     Ok(format!("sequence {} created", sequence.name))
 }
 
