@@ -200,8 +200,10 @@ impl Leaf {
     fn read_timestamp(&self, database: &str, ordinals: &[u32], freshness: Freshness, timestamp: u64) -> Result<u64> {
         self.clock.admit(freshness, timestamp, || {
             let parts = self.databases.parts(database)?;
-            let later = |newest: u64, ordinal: &u32| Ok(newest.max(parts.get(database, *ordinal)?.timestamp()));
-            ordinals.iter().try_fold(parts.reference.timestamp(), later)
+            let later = |newest: u64, ordinal: &u32| {
+                Ok(newest.max(parts.get(database, *ordinal)?.settled_timestamp(databases::CATCH_UP)?))
+            };
+            ordinals.iter().try_fold(parts.reference.settled_timestamp(databases::CATCH_UP)?, later)
         })
     }
 

@@ -1,6 +1,7 @@
 //! The logical clock of a leaf, and the timestamps at which it lets coordinators read.
 //!
-//! A commit is published on its leaves before it is acknowledged. A read therefore misses no acknowledged commit if nothing newer than its
+//! A commit is published on its leaves before it is acknowledged, or else has been in doubt for so long that reads wait for it.
+//! A read therefore misses no acknowledged commit if nothing newer than its
 //! timestamp is published when it arrives, or if its timestamp is later than a reading of this clock taken after the read began.
 
 use std::sync::{Arc, OnceLock};
@@ -39,7 +40,7 @@ impl ReadClock {
         }
     }
 
-    /// The timestamp at which to serve a read. `newest` returns the latest commit timestamp of the partitions that it reads.
+    /// The timestamp at which to serve a read. `newest` returns the latest `Database::settled_timestamp` of its partitions.
     ///
     /// # Errors
     /// If the read needs a later timestamp, which is in [`Failure::oldest`].
@@ -47,7 +48,7 @@ impl ReadClock {
         let predates_startup = self.synchronized.get().map_or(freshness != Freshness::Unchecked, |since| timestamp < *since);
         match freshness {
             _ if timestamp == 0 => Ok(0),
-            Freshness::Latest => Ok(self.exchange(timestamp)),
+            Freshness::Latest => newest().map(|_| self.exchange(timestamp)),
             _ if predates_startup => Err(Error::SnapshotExpired { oldest: self.clock.tick() }.into()),
             Freshness::Checked if newest()? > timestamp => {
                 let failure = Failure::new(FailureKind::Retryable, "the snapshot may be missing a recent commit");

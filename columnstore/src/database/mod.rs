@@ -241,6 +241,14 @@ impl Database {
         self.snapshots.timestamp()
     }
 
+    /// A timestamp at which every acknowledged commit is visible. Waits up to `timeout` for transactions that have long been in doubt.
+    ///
+    /// # Errors
+    /// [`Error::InDoubt`] if one of them stays in doubt.
+    pub fn settled_timestamp(&self, timeout: Duration) -> Result<u64> {
+        self.snapshots.settled_timestamp(timeout)
+    }
+
     /// Drops expired snapshots.
     pub fn prune_snapshots(&self) {
         self.snapshots.prune();

@@ -24,6 +24,9 @@ use crate::{Error, Result};
 /// Maximum number of retained snapshots, whatever their age.
 const MAX_SNAPSHOTS: usize = 4096;
 
+/// Microseconds after which a prepared transaction may have been acknowledged without being resolved here. Coordinators wait twice as long.
+const OVERDUE: u64 = 500_000;
+
 /// The published states of a data directory.
 pub(super) struct SnapshotHistory {
     versions: Mutex<Versions>,
@@ -49,6 +52,8 @@ struct PendingTransaction {
     earliest: u64,
     /// Whether its commit is in the log, which fixes its position in the order.
     logged: bool,
+    /// From when it may have been acknowledged ([`Clock::elapsed`]).
+    overdue: u64,
 }
 
 struct LoggedCommit {
@@ -106,6 +111,18 @@ impl SnapshotHistory {
     /// The commit timestamp of the newest state.
     pub fn timestamp(&self) -> u64 {
         self.versions.lock().newest().0
+    }
+
+    /// The same, after waiting up to `timeout` for the prepared transactions that may have been acknowledged already.
+    pub fn settled_timestamp(&self, timeout: Duration) -> Result<u64> {
+        let (now, deadline) = (self.clock.elapsed(), Instant::now() + timeout);
+        let mut versions = self.versions.lock();
+        while let Some((&transaction, _)) = versions.pending.iter().find(|(_, pending)| pending.overdue <= now) {
+            if self.changed.wait_until(&mut versions, deadline).timed_out() {
+                return Err(Error::InDoubt(format!("the outcome of transaction {transaction} is not known yet")));
+            }
+        }
+        Ok(versions.newest().0)
     }
 
     /// The state at a timestamp. Waits up to `timeout` for transactions that may commit at or before it.
@@ -167,7 +184,9 @@ impl SnapshotHistory {
     pub fn prepare(&self, transaction: u64) -> u64 {
         let mut versions = self.versions.lock();
         let earliest = self.clock.tick();
-        versions.pending.insert(transaction, PendingTransaction { earliest, logged: false });
+        versions
+            .pending
+            .insert(transaction, PendingTransaction { earliest, logged: false, overdue: self.clock.elapsed() + OVERDUE });
         earliest
     }
 
@@ -178,7 +197,7 @@ impl SnapshotHistory {
         self.clock.observe(prepared);
         let timestamp = self.clock.tick();
         // Registered first: from here on reads wait for it, and later prepares get later bounds.
-        versions.pending.insert(transaction, PendingTransaction { earliest: timestamp, logged: false });
+        versions.pending.insert(transaction, PendingTransaction { earliest: timestamp, logged: false, overdue: u64::MAX });
         let turn = self.wait_for_earlier(&mut versions, transaction, timestamp, timeout);
         if turn.is_ok() {
             versions.decided.insert(transaction, timestamp);
@@ -228,7 +247,7 @@ impl SnapshotHistory {
     /// Notes that the commit of a distributed transaction is in the log, with the state after it.
     pub fn log_commit(&self, transaction: u64, timestamp: u64, catalog: &Arc<Catalog>) {
         let mut versions = self.versions.lock();
-        let new = PendingTransaction { earliest: timestamp, logged: true };
+        let new = PendingTransaction { earliest: timestamp, logged: true, overdue: u64::MAX };
         versions.pending.entry(transaction).or_insert(new).logged = true;
         versions.logged.push_back(LoggedCommit { transaction, timestamp, catalog: Arc::clone(catalog) });
         self.changed.notify_all();
@@ -274,7 +293,7 @@ impl SnapshotHistory {
         let mut versions = self.versions.lock();
         let now = self.clock.tick();
         let newest = Arc::clone(&versions.newest().1);
-        let pending = |transaction: &u64| (*transaction, PendingTransaction { earliest: now, logged: false });
+        let pending = |transaction: &u64| (*transaction, PendingTransaction { earliest: now, logged: false, overdue: 0 });
         versions.pending = newest.prepared.keys().map(pending).collect();
         versions.logged.clear();
         versions.decided.clear();

@@ -145,7 +145,12 @@ impl<'a> QueryOnDatabases<'a> {
             Some(within) if all.values().any(|leaves| !within.is_on(&leaves.database.name)) => Some(within.pin()?),
             None if all.len() > 1 => {
                 let readers: Vec<_> = all.values().filter_map(|leaves| leaves.database.readers().ok()).collect();
-                Some(Arc::new(ReadTime::pinned(&shared.clock, &shared.leaves, readers.iter().flat_map(BTreeMap::keys))))
+                let deciders = all.values().flat_map(|leaves| leaves.database.serving());
+                Some(Arc::new(ReadTime::pinned(
+                    &shared.clock,
+                    &shared.leaves,
+                    readers.iter().flat_map(BTreeMap::keys).chain(deciders),
+                )))
             }
             _ => None,
         };

@@ -144,7 +144,8 @@ impl<'a> QueryOnLeaves<'a> {
                 clock.observe(refusal.oldest());
                 // The first attempt may still be running on other leaves.
                 self.number.store(numbers.next(admin.node()), Ordering::Relaxed);
-                begin_at(&ReadTime::pinned(clock, leaves, placement.keys()))
+                // Any master may have decided a transaction that is still in doubt on the leaves of the query.
+                begin_at(&ReadTime::pinned(clock, leaves, placement.keys().chain(self.database.serving())))
             }
             begun => begun,
         }

@@ -15,6 +15,9 @@ use super::in_doubt::master;
 
 /// The pause between two calls to a partition that does not answer and must.
 pub(super) const ASK: Duration = Duration::from_millis(100);
+/// A commit that is still in doubt somewhere is acknowledged only after this time. By then reads wait for it there, whatever their timestamps
+/// ([`stoa_columnstore::Database::settled_timestamp`]).
+pub(super) const IN_DOUBT_DELAY: Duration = Duration::from_secs(1);
 /// How many partitions are asked at once for a client: when a coordinator is lost all of its clients ask.
 const AT_ONCE: usize = 8;
 
@@ -65,7 +68,9 @@ impl Shared {
         })?;
         let outcome = match (committed.into_inner(), silent.into_iter().flatten().next()) {
             (Some((transaction, timestamp)), _) => {
-                self.resolve(database, &[transaction], Some(timestamp));
+                if !self.resolve(database, &[transaction], Some(timestamp)) {
+                    std::thread::sleep(IN_DOUBT_DELAY);
+                }
                 StatementOutcome::Committed
             }
             (None, None) => {
@@ -86,24 +91,27 @@ impl Shared {
     }
 
     /// Resolves transactions on all partitions that may have prepared them. Those that do not answer are resolved later
-    /// ([`super::in_doubt`]).
-    fn resolve(&self, database: &str, transactions: &[u64], commit: Option<u64>) {
-        let Ok(now) = self.admin.database(database) else { return };
+    /// ([`super::in_doubt`]). Returns whether all answered.
+    fn resolve(&self, database: &str, transactions: &[u64], commit: Option<u64>) -> bool {
+        let Ok(now) = self.admin.database(database) else { return false };
         let masters = (0u32..).zip(&now.masters).filter_map(|(ordinal, master)| Some((master.clone()?, ordinal)));
         let copies = now.leaves.iter().map(|address| (address.clone(), REFERENCE));
         let places: Vec<(String, u32)> = masters.chain(copies).collect();
         let some: Vec<&[(String, u32)]> = places.chunks(places.len().div_ceil(AT_ONCE).max(1)).collect();
         let resolved = in_parallel(&some, |some| {
+            let mut all = true;
             for ((address, ordinal), transaction) in some.iter().flat_map(|place| transactions.iter().map(move |t| (place, *t))) {
                 let leaf = self.leaves.leaf(address);
                 if let Err(failure) = leaf.and_then(|leaf| leaf.resolve(database, *ordinal, transaction, commit)) {
                     tracing::debug!(transaction, ordinal, %failure, "a transaction was not resolved in a partition");
+                    all = false;
                 }
             }
-            Ok(())
+            Ok(all)
         });
-        if let Err(failure) = resolved {
+        if let Err(failure) = &resolved {
             tracing::warn!(%failure, "transactions were not resolved in all partitions");
         }
+        resolved.is_ok_and(|all| !all.contains(&false)) && now.masters.iter().all(Option::is_some)
     }
 }

@@ -15,7 +15,7 @@ use stoa_rpc::{Failure, FailureKind};
 
 use super::{ClusterTransaction, Place};
 use crate::cluster::fragments::{at, in_parallel};
-use crate::cluster::outcome::ASK;
+use crate::cluster::outcome::{ASK, IN_DOUBT_DELAY};
 
 impl ClusterTransaction {
     /// Commits on all partitions that were changed, or on none.
@@ -116,6 +116,7 @@ impl ClusterTransaction {
             }
         }
         if !places.is_empty() {
+            std::thread::sleep(IN_DOUBT_DELAY.saturating_sub(began.elapsed()));
             let (transaction, left) = (self.participants.number, places.len());
             tracing::warn!(
                 transaction,
