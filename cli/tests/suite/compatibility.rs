@@ -70,6 +70,18 @@ fn directories_and_backups_open() {
 }
 
 #[test]
+fn single_tables_are_restored_from_backups() {
+    let fixture = Fixture::unpack();
+    let query = "SELECT * FROM typed ORDER BY id; SELECT * FROM orders JOIN sizes USING (size) ORDER BY id";
+    let expected = fixture.output(["--data", "flushed"], "csv", query);
+    for place in ["backup", "cluster-backup"] {
+        let restore = ["typed", "orders", "sizes"].map(|table| format!("RESTORE TABLE {table} FROM '{place}'")).join(";");
+        let sql = format!("{restore}; INSERT INTO orders (note) VALUES ('new'); {query}");
+        assert_eq!(fixture.output(["--data", &format!("from-{place}")], "csv", &sql), expected);
+    }
+}
+
+#[test]
 fn interrupted_ddl_is_repaired() {
     let fixture = Fixture::unpack();
     let sql = "INSERT INTO t (a) VALUES (1); SELECT * EXCLUDE (id) FROM t ORDER BY id;
