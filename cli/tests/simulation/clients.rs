@@ -13,6 +13,9 @@ use crate::replication::Sessions;
 use crate::storage::{Operation, Rows, rows};
 use crate::world::{COORDINATORS, DATABASE, PARTITIONS, World};
 
+/// A coordinator acknowledges a decided write after this time, even if a participant has not applied it.
+const RESOLVE_WAIT: Duration = Duration::from_secs(1);
+
 pub struct Coordinator {
     pub clock: Clock,
     pub catalog: Catalog,
@@ -26,6 +29,8 @@ pub struct Clients {
     distributed: Vec<(u64, [u32; 2])>,
     /// The next phases of distributed writes, each with its partition.
     phases: VecDeque<(u32, Operation)>,
+    /// Decided writes, each with its participant and the time at which it is acknowledged.
+    decided: BTreeMap<u64, (u32, Duration)>,
     read: Option<Read>,
 }
 
@@ -105,7 +110,7 @@ impl World {
             let Some((operation, commit)) = copy.finished() else { continue };
             events.trace.push(format!("{:.2?} {operation:?} on partition {partition} of {id:?}: {commit:?}", self.time.now()));
             match operation {
-                Operation::Insert { write } => {
+                Operation::Insert { write } | Operation::Resolve { write, commit: Some(_) } => {
                     clients.acknowledged[partition as usize].insert(write);
                     if self.faulty {
                         events.count(Event::WriteDuringFaults);
@@ -116,7 +121,8 @@ impl World {
                     clients.phases.push_back((decider, decide));
                 }
                 Operation::Decide { write, participant, .. } | Operation::AskOutcome { write, participant } => {
-                    if commit.is_some() && clients.acknowledged[participant as usize].insert(write) {
+                    if commit.is_some() {
+                        clients.decided.entry(write).or_insert((participant, self.time.now() + RESOLVE_WAIT));
                         clients.acknowledged[partition as usize].insert(write);
                         events.count(Event::DistributedWrite);
                     }
@@ -159,7 +165,8 @@ impl World {
         let master =
             |partition| leaf.copies.get(partition).filter(|copy| copy.serves(self.time.now())).map(|copy| &*copy.database);
         let masters: Vec<&Database> = partitions.iter().map(master).collect::<Option<_>>()?;
-        let admitted = leaf.clock.admit(freshness, at, || Ok(masters.iter().map(|master| master.timestamp()).max().unwrap()));
+        let newest = || masters.iter().try_fold(0, |newest, master| Ok(master.settled_timestamp(Duration::ZERO)?.max(newest)));
+        let admitted = leaf.clock.admit(freshness, at, newest);
         Some(admitted.and_then(|at| masters.iter().map(|master| Ok(rows(&master.snapshot_at(at, Duration::ZERO)?))).collect()))
     }
 
@@ -181,6 +188,9 @@ impl World {
     }
 
     pub fn read_through_coordinator(&mut self) {
+        for (write, (participant, _)) in self.clients.decided.extract_if(.., |_, (_, due)| *due <= self.time.now()) {
+            self.clients.acknowledged[participant as usize].insert(write);
+        }
         let Some(mut read) = self.clients.read.take().or_else(|| self.begin_read()) else { return };
         let (leaf, partitions) = &read.plan[read.visited];
         match self.read_on_leaf(*leaf, partitions, read.freshness, read.timestamp) {
@@ -191,7 +201,10 @@ impl World {
             Some(Err(failure)) if failure.oldest() > 0 && read.plan.iter().all(|(leaf, _)| self.leaves[leaf].process.up) => {
                 let clock = &self.coordinators[&read.coordinator].clock;
                 let sent = clock.tick();
-                read.plan.iter().for_each(|(leaf, _)| clock.observe(self.leaves[leaf].clock.exchange(sent)));
+                let deciders = (0..PARTITIONS).filter_map(|partition| self.route(read.coordinator, partition));
+                for leaf in read.plan.iter().map(|(leaf, _)| *leaf).chain(deciders) {
+                    clock.observe(self.leaves[&leaf].clock.exchange(sent));
+                }
                 (read.freshness, read.timestamp, read.visited) = (Freshness::Pinned, clock.tick(), 0);
                 self.events.count(Event::RestartedRead);
             }
