@@ -11,27 +11,31 @@ const READ: &str = "SHOW VARIABLES WHERE Variable_name IN \
     ('autocommit', 'disabled_optimizers', 'sql_mode', 'sql_select_limit', 'time_zone', 'transaction_read_only')";
 
 /// The names and values of the variables that have an effect.
-pub(crate) struct Settings(Vec<Vec<String>>);
+pub(crate) struct Settings(Vec<(String, String)>);
 
 impl Settings {
     /// Asks a session for its settings. Servers without session variables return an error.
     pub fn of(session: &SessionClient) -> Result<Settings> {
-        rows(session, READ).map(Settings)
+        let pairs = rows(session, READ)?.into_iter().filter_map(|row| <[String; 2]>::try_from(row).ok());
+        Ok(Settings(pairs.map(Into::into).collect()))
     }
 
     pub fn apply(&self, session: &SessionClient) -> Result<()> {
-        for row in &self.0 {
-            let [name, value] = row.as_slice() else { continue };
-            let outcome = session.prepare(&format!("SET {name} = ?")).and_then(|set| {
-                set.execute(&[Parameter::String(value.clone())], &mut Outputs::new(&mut |_| Ok(())), &Cancelled::default())
-            });
-            // A coordinator of another release may not know these passes, which must not prevent the failover.
-            if name != "disabled_optimizers" {
-                outcome?;
-            }
-        }
-        Ok(())
+        let (passes, others): (Vec<_>, Vec<_>) = self.0.iter().partition(|(name, _)| name == "disabled_optimizers");
+        // A coordinator of another release may not know these passes, which must not prevent the failover.
+        let _ = set(session, &passes);
+        set(session, &others)
     }
+}
+
+fn set(session: &SessionClient, variables: &[&(String, String)]) -> Result<()> {
+    if variables.is_empty() {
+        return Ok(());
+    }
+    let (assignments, values): (Vec<_>, Vec<_>) =
+        variables.iter().map(|(name, value)| (format!("{name} = ?"), Parameter::String(value.clone()))).unzip();
+    let statement = session.prepare(&format!("SET {}", assignments.join(", ")))?;
+    statement.execute(&values, &mut Outputs::new(&mut |_| Ok(())), &Cancelled::default())
 }
 
 /// The last column of a query's result, as strings.
