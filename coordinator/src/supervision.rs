@@ -264,6 +264,7 @@ impl Watch {
                         tracing::debug!(leaf = leaf.address, %failure, "heartbeat failed");
                         let mut known = self.supervision().known.lock();
                         let known = known.entry(id).or_insert_with(Known::new);
+                        known.kept_out = None;
                         if began.elapsed() < AT_ONCE {
                             known.refused.get_or_insert(began);
                         }
