@@ -44,6 +44,7 @@ fn run(seed: u64) -> (Events, Option<String>) {
     let failure = catch_unwind(AssertUnwindSafe(|| world.run())).err().map(|panic| {
         world.trace_state();
         let why = panic.downcast_ref::<String>().map_or("panic", String::as_str);
+        eprintln!("seed {seed} failed");
         format!("STOA_SIMULATION_SEED={seed} STOA_SIMULATION_SEEDS=1: {why}")
     });
     (world.events, failure)

@@ -35,6 +35,8 @@ const LIMIT: Duration = Duration::from_secs(150);
 /// Milliseconds that a fault lasts in the first round, and in later ones, where it can outlast every timeout.
 const BRIEF: Range<u64> = 250..750;
 const LONG: Range<u64> = 50..7000;
+/// Parts of the log messages with which the cluster responds to faults.
+const RESPONSES: [&str; 6] = ["marked offline", "is fenced", "repaired", "orphan", "is behind the copy", "outdated REFERENCE"];
 const ARCHIVE_QUERY: &str = "SELECT sum(id * value) AS s FROM archive";
 
 fn create_tables(nodes: &Nodes<'_>) {
@@ -104,6 +106,9 @@ fn run(nodes: &mut Nodes<'_>, seed: u64, seconds: u64) {
     }
     clients.check();
     assert_eq!(nodes.retry(ARCHIVE_QUERY), archive);
+    let logs: String = (0..NODES).map(|node| nodes.log(node)).collect();
+    assert!(!logs.contains("panicked"), "a node panicked");
+    println!("log messages: {:?}", RESPONSES.map(|response| (response, logs.matches(response).count())));
 }
 
 fn number(variable: &str) -> Option<u64> {
@@ -116,12 +121,13 @@ fn nothing_is_lost_whatever_fails() {
     let seed = number("STOA_CHAOS_SEED").unwrap_or(SEED);
     let how = format!("STOA_CHAOS_SEED={seed} STOA_CHAOS_SECONDS={seconds}");
     eprintln!("{how}");
-    // Without namespaces no node is isolated from the clients and no disk fills up.
-    let network = Network::new("x", NODES).unwrap_or_else(|| Network::on_loopback(NODES));
-    let folder = tempfile::tempdir().unwrap();
-    let mut nodes = Nodes::start(&network, folder.path());
+    let network = Network::on_loopback(NODES);
+    let mut folder = tempfile::tempdir().unwrap();
+    let path = folder.path().to_owned();
+    let mut nodes = Nodes::start(&network, &path);
     if let Err(why) = catch_unwind(AssertUnwindSafe(|| run(&mut nodes, seed, seconds))) {
         let why = why.downcast_ref::<String>().cloned().unwrap_or_else(|| "a client found it".to_owned());
-        panic!("{how}: {why}\n{}", nodes.logs());
+        folder.disable_cleanup(true);
+        panic!("{how}: {why}\n{}The full logs are in {}", nodes.logs(), path.display());
     }
 }

@@ -1,7 +1,6 @@
 //! Fault injection for the nodes of a test: damaged files, rolled-back disks, swapped addresses, clock jumps and cut links.
 //!
 //! Clocks and links are changed inside one process, by the preload library `faults.c`. The machine is not affected.
-#![allow(dead_code, reason = "the regression tests follow")]
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -101,12 +101,6 @@ impl Network {
         ip(&format!("-n {} link set to{node} down", self.hub())).unwrap();
     }
 
-    /// Starts or stops dropping the packets from one node to another, by sending them to an unused hardware address.
-    pub fn drop_packets(&self, from: usize, to: usize, drop: bool) {
-        let (verb, target) = if drop { ("replace", " lladdr 02:00:00:00:00:01 nud permanent") } else { ("del", "") };
-        ip(&format!("-n {} neigh {verb} 10.77.0.{} dev net{target}", self.node(from), to + 1)).unwrap();
-    }
-
     pub fn reconnect(&self, node: usize) {
         ip(&format!("-n {} link set to{node} up", self.hub())).unwrap();
     }

@@ -1,6 +1,6 @@
 //! The clients of the chaos test, and the invariants that they check.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -58,19 +58,27 @@ pub struct Clients<'a> {
     reads: [AtomicU64; COORDINATORS],
     /// The most rows that any reader has seen.
     seen: AtomicU64,
+    /// How often statements failed, by message without its numbers.
+    errors: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Clients<'_> {
     pub fn new(network: &Network) -> Clients<'_> {
-        let (ended, rows, transfers, rates, reads, seen) = Default::default();
-        Clients { network, ended, rows, transfers, rates, reads, seen }
+        let (ended, rows, transfers, rates, reads, seen, errors) = Default::default();
+        Clients { network, ended, rows, transfers, rates, reads, seen, errors }
     }
 
     /// A statement through the coordinators, of which this client asks one first.
     fn sql(&self, client: usize, sql: &str) -> Result<String, String> {
         let addresses: Vec<String> = (0..COORDINATORS).map(|n| self.network.address((client + n) % COORDINATORS)).collect();
-        let reply = self.network.sql(&addresses.join(","), sql);
-        if reply.is_err() {
+        self.sql_through(&addresses.join(","), sql)
+    }
+
+    fn sql_through(&self, addresses: &str, sql: &str) -> Result<String, String> {
+        let reply = self.network.sql(addresses, sql);
+        if let Err(error) = &reply {
+            let message = error.trim().lines().last().unwrap_or_default().replace(char::is_numeric, "");
+            *self.errors.lock().unwrap().entry(message).or_default() += 1;
             std::thread::sleep(Duration::from_millis(50));
         }
         reply
@@ -99,7 +107,7 @@ impl Clients<'_> {
 
     /// The single row of a query, unless it fails.
     fn query<const N: usize>(&self, coordinator: usize, sql: &str) -> Option<[u64; N]> {
-        let reply = self.network.sql(&self.network.address(coordinator), sql).ok()?;
+        let reply = self.sql_through(&self.network.address(coordinator), sql).ok()?;
         let numbers: Vec<u64> = reply.split([',', '\n']).filter_map(|n| n.parse().ok()).collect();
         Some(numbers.try_into().unwrap_or_else(|_| panic!("{sql}: {reply}")))
     }
@@ -175,6 +183,7 @@ impl Clients<'_> {
                 std::thread::sleep(Duration::from_millis(50));
             }
             self.ended.store(true, Ordering::Relaxed);
+            println!("errors: {:#?}", self.errors.lock().unwrap());
             done.unwrap_or_else(|why| resume_unwind(why));
         });
         assert!(self.rows.count() > ENOUGH && self.transfers.count() > ENOUGH, "the clients hardly wrote anything");

@@ -27,7 +27,7 @@ pub enum Target {
 pub enum Fault {
     Kill(Target),
     Freeze(Target),
-    /// The node is unreachable, also for clients.
+    /// Only clients reach the node.
     Isolate(Target),
     ClockJump(Target),
     /// The node cannot reach one leaf.
@@ -47,7 +47,7 @@ impl Fault {
         let mut all = vec![Fault::Split, Fault::BitFlip, Fault::Truncation, Fault::Rollback, Fault::AddressSwap];
         for target in [Target::Leaf, Target::Coordinator] {
             all.extend([Fault::Kill(target), Fault::Freeze(target), Fault::ClockJump(target), Fault::CutLink(target)]);
-            all.extend(nodes.network.cuts().then_some(Fault::Isolate(target)));
+            all.push(Fault::Isolate(target));
         }
         all.extend(nodes.disks[COORDINATORS..].iter().all(Option::is_some).then_some(Fault::FullDisk));
         all
@@ -85,11 +85,7 @@ impl Nemesis<'_, '_> {
                 sleep(time);
                 nodes.running[node].signal("CONT");
             }
-            Fault::Isolate(_) => {
-                nodes.network.cut(nodes.hosts[node]);
-                sleep(time);
-                nodes.network.reconnect(nodes.hosts[node]);
-            }
+            Fault::Isolate(_) => self.cut_until_felt(time, |_| (0..NODES).partition(|other| *other == node)),
             Fault::FullDisk => {
                 let disk = nodes.disks[node].as_ref().unwrap();
                 disk.fill();
@@ -132,11 +128,12 @@ impl Nemesis<'_, '_> {
         let began = Instant::now();
         loop {
             let (left, right) = choose(self);
-            eprintln!("  between {left:?} and {right:?}");
+            let cut = *[Link::Silent, Link::Silent, Link::Reset].choose(&mut self.random).unwrap();
+            eprintln!("  {cut:?} between {left:?} and {right:?}");
             let set = |link| left.iter().for_each(|a| right.iter().for_each(|b| self.nodes.set_link(*a, *b, link)));
-            let undelivered = || left.iter().chain(&right).map(|node| self.nodes.undelivered(*node)).sum::<u64>();
+            let undelivered = || left.iter().chain(&right).map(|node| self.nodes.control(*node).blocked_calls()).sum::<u64>();
             let before = undelivered();
-            set(Link::Silent);
+            set(cut);
             sleep(time);
             set(Link::Up);
             if undelivered() > before {

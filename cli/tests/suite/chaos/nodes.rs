@@ -30,7 +30,7 @@ pub struct Nodes<'a> {
 impl<'a> Nodes<'a> {
     pub fn start(network: &'a Network, folder: &'a Path) -> Nodes<'a> {
         let disk = |node: usize| SmallDisk::new(&folder.join(node.to_string()), DISK);
-        let disks = (0..NODES).map(|node| if network.cuts() && node >= COORDINATORS { disk(node) } else { None }).collect();
+        let disks = (0..NODES).map(|node| if node >= COORDINATORS { disk(node) } else { None }).collect();
         let mut nodes = Nodes { network, folder, running: vec![], disks, hosts: (0..NODES).collect() };
         nodes.running.push(nodes.spawn(0, &["--bootstrap"]));
         for node in 1..COORDINATORS {
@@ -95,23 +95,8 @@ impl<'a> Nodes<'a> {
     /// Cuts or restores the link between two nodes.
     pub fn set_link(&self, one: usize, other: usize, link: Link) {
         for (from, to) in [(one, other), (other, one)] {
-            if self.network.cuts() {
-                self.network.drop_packets(self.hosts[from], self.hosts[to], link != Link::Up);
-            } else {
-                self.control(from).set_link(&self.network.address(self.hosts[to]), link);
-            }
+            self.control(from).set_link(&self.network.address(self.hosts[to]), link);
         }
-    }
-
-    /// A counter that grows while a node sends into a cut link.
-    pub fn undelivered(&self, node: usize) -> u64 {
-        if !self.network.cuts() {
-            return self.control(node).blocked_calls();
-        }
-        let counters = fs::read_to_string(format!("/proc/{}/net/snmp", self.running[node].0.id())).unwrap();
-        let mut tcp = counters.lines().filter(|line| line.starts_with("Tcp:")).map(str::split_whitespace);
-        let column = tcp.next().unwrap().position(|name| name == "RetransSegs").unwrap();
-        tcp.next().unwrap().nth(column).unwrap().parse().unwrap()
     }
 
     /// All nodes stop at once, and come back in any order, each after a pause.
@@ -144,16 +129,17 @@ impl<'a> Nodes<'a> {
         self.wait_until_whole();
     }
 
+    pub fn log(&self, node: usize) -> String {
+        fs::read_to_string(self.own_folder(node).with_extension("log")).unwrap_or_default()
+    }
+
     /// The last lines of all logs.
     pub fn logs(&self) -> String {
         let tail = |node: usize| {
-            let text = fs::read_to_string(self.folder.join(format!("{node}.log"))).unwrap_or_default();
+            let text = self.log(node);
             let lines: Vec<&str> = text.lines().collect();
-            format!(
-                "node {node} at {}:\n{}\n",
-                self.network.address(self.hosts[node]),
-                lines[lines.len().saturating_sub(25)..].join("\n")
-            )
+            let address = self.network.address(self.hosts[node]);
+            format!("node {node} at {address}:\n{}\n", lines[lines.len().saturating_sub(25)..].join("\n"))
         };
         (0..NODES).map(tail).collect()
     }
