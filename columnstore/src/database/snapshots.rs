@@ -9,9 +9,10 @@
 //!   transaction, and distributed commits enter the log in timestamp order ([`SnapshotHistory::log_commit`]).
 //!
 //! Timestamps are not persisted. After a restart or a change of role the current state gets a new timestamp, and readers with an older one
-//! start again.
+//! start again. A decider then reports that timestamp for its earlier commits, so participants distrust late commit timestamps.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -45,6 +46,10 @@ struct Versions {
     logged: VecDeque<LoggedCommit>,
     /// Commit timestamps of the transactions that this directory decided.
     decided: BTreeMap<u64, u64>,
+    /// The timestamp at which this history began.
+    start: u64,
+    /// Unreadable timestamps: the previous master of a decider may have shown a commit at them that has a later timestamp here.
+    uncertain: Vec<Range<u64>>,
 }
 
 struct PendingTransaction {
@@ -82,6 +87,7 @@ impl Versions {
         while self.snapshots.len() > 1 && (self.snapshots[1].2 < before || self.snapshots.len() > MAX_SNAPSHOTS) {
             self.snapshots.pop_front();
         }
+        self.uncertain.retain(|range| range.end > self.snapshots[0].0);
     }
 }
 
@@ -92,6 +98,8 @@ impl SnapshotHistory {
             pending: BTreeMap::new(),
             logged: VecDeque::new(),
             decided: BTreeMap::new(),
+            start: 0,
+            uncertain: Vec::new(),
         };
         let history = SnapshotHistory { versions: Mutex::new(versions), changed: Condvar::new(), clock, retention };
         history.reset();
@@ -138,6 +146,9 @@ impl SnapshotHistory {
             if self.changed.wait_until(&mut versions, deadline).timed_out() {
                 return Err(Error::InDoubt(format!("the outcome of transaction {transaction} is not known yet")));
             }
+        }
+        if let Some(range) = versions.uncertain.iter().find(|range| range.contains(&timestamp)) {
+            return Err(Error::SnapshotExpired { oldest: range.end });
         }
         let found = versions.snapshots.iter().rev().find(|(committed, ..)| *committed <= timestamp);
         let expired = Error::SnapshotExpired { oldest: versions.snapshots[0].0 };
@@ -215,7 +226,12 @@ impl SnapshotHistory {
         self.clock.observe(timestamp);
         if let Some(pending) = versions.pending.get_mut(&transaction).filter(|pending| !pending.logged) {
             // The exact timestamp replaces the lower bound, which releases reads below it.
-            pending.earliest = pending.earliest.max(timestamp);
+            let earliest = pending.earliest;
+            pending.earliest = earliest.max(timestamp);
+            // A failover of the decider takes longer than this.
+            if timestamp > earliest.saturating_add(OVERDUE) {
+                versions.uncertain.push(earliest..timestamp);
+            }
             self.changed.notify_all();
         }
         self.wait_for_earlier(&mut versions, transaction, timestamp, timeout)
@@ -262,10 +278,11 @@ impl SnapshotHistory {
         self.changed.notify_all();
     }
 
-    /// The commit timestamp of a transaction that this directory decided, or, if that is forgotten, a later one. The answer is
-    /// stable: otherwise two transactions that are resolved in turns could each wait for the other.
+    /// The commit timestamp of a transaction that this directory decided, or, if that is forgotten, the start of the history: every
+    /// reader sees the commit here. The answer is stable: otherwise two transactions that are resolved in turns could each wait for the other.
     pub fn commit_timestamp(&self, transaction: u64) -> u64 {
-        *self.versions.lock().decided.entry(transaction).or_insert_with(|| self.clock.tick())
+        let versions = self.versions.lock();
+        versions.decided.get(&transaction).copied().unwrap_or(versions.start)
     }
 
     /// Drops the timestamps of decisions.
@@ -297,6 +314,7 @@ impl SnapshotHistory {
         versions.pending = newest.prepared.keys().map(pending).collect();
         versions.logged.clear();
         versions.decided.clear();
+        versions.start = now;
         versions.snapshots = VecDeque::from([(now, newest, self.clock.elapsed())]);
         self.changed.notify_all();
     }

@@ -181,3 +181,23 @@ fn transactions_with_forgotten_timestamps_are_resolved() {
     }
     assert_eq!((other.in_doubt(), ids(&other.snapshot())), (vec![], BTreeSet::from([7, 8, 9])));
 }
+
+#[test]
+fn reads_are_not_torn_when_the_decider_forgets_the_timestamp() {
+    let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let [decider, other] = folders.each_ref().map(|folder| create(folder.path()));
+    let prepared = adds(&other, 1).prepare(7, 0).unwrap();
+    let before_failover = adds(&decider, 1).commit_deciding(7, prepared).unwrap();
+    assert_eq!(seen(&decider, before_failover), BTreeSet::from([1]));
+    drop(decider);
+
+    let clock = Arc::new(Clock::steady());
+    clock.observe(before_failover + 1_000_000);
+    let decider = Database::open(folders[0].path(), Options { clock: Some(clock.clone()), ..options(64) }).unwrap();
+    let after_failover = clock.tick();
+    assert_eq!(seen(&decider, after_failover), BTreeSet::from([1]));
+    other.resolve(7, decider.outcome(7).unwrap()).unwrap();
+    assert_eq!(seen(&other, after_failover), BTreeSet::from([1]));
+    assert!(matches!(other.snapshot_at(before_failover, TIMEOUT).map(drop), Err(Error::SnapshotExpired { .. })));
+    assert_eq!(seen(&other, prepared - 1), BTreeSet::new());
+}
