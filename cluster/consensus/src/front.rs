@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -40,6 +41,7 @@ pub struct Consensus {
     catalog: Arc<Published>,
     /// Held while the members change.
     pub(super) changing: Arc<tokio::sync::Mutex<()>>,
+    yielding: AtomicBool,
     runtime: Handle,
     thread: Mutex<Option<Running>>,
 }
@@ -77,7 +79,8 @@ impl Consensus {
         let raft = start.recv().map_err(|_| ConsensusError::Stopped)?.map_err(|error| failed(&error))?;
         let (thread, changing) = (Mutex::new(Some(Running { stop, thread })), Arc::default());
         handle.spawn(end_joint(raft.clone(), Arc::clone(&changing), options.change_timeout));
-        Ok(Consensus { id: id.0, address: address.to_owned(), options, raft, catalog, changing, runtime: handle, thread })
+        let (address, yielding) = (address.to_owned(), AtomicBool::new(false));
+        Ok(Consensus { id: id.0, address, options, raft, catalog, changing, yielding, runtime: handle, thread })
     }
 
     /// This node's number.
@@ -155,6 +158,10 @@ impl Consensus {
         use openraft::error::CheckIsLeaderError;
         let deadline = Instant::now() + self.options.change_timeout;
         loop {
+            // A confirmation is a heartbeat, which would postpone the election.
+            if self.yielding.load(Ordering::Relaxed) {
+                return Err(ConsensusError::NotLeader { leader: None });
+            }
             let raft = self.raft.clone();
             let confirmed = self.run(self.options.change_timeout, async move { raft.ensure_linearizable().await })?;
             match confirmed {
@@ -186,6 +193,7 @@ impl Consensus {
 
     /// While set, this node sends no heartbeats as the leader, so that another one is elected.
     pub fn set_yielding(&self, yielding: bool) {
+        self.yielding.store(yielding, Ordering::Relaxed);
         self.raft.runtime_config().heartbeat(!yielding);
     }
 
