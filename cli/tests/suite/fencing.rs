@@ -126,6 +126,16 @@ fn nodes_with_wrong_clocks_are_fenced_and_return() {
 }
 
 #[test]
+fn the_only_coordinator_keeps_serving_with_a_wrong_clock() {
+    let cluster = start(1, &[]);
+    cluster.control(0).shift_clock(-HOUR_MILLIS);
+    wait_for(&cluster, "coordinator1", "health", "is still online, but its clock");
+    let client = cluster.client();
+    run(&client, "UPDATE t SET v = 1; CREATE TABLE u AS SELECT * FROM t");
+    assert_eq!(number(&client, "SELECT sum(v) FROM u"), 20);
+}
+
+#[test]
 fn a_broken_link_within_a_pair_fails_one_leaf_over() {
     let cluster = start(1, &[("STOA_LEAF_SILENCE", "3"), ("STOA_RETRY_SECONDS", "90")]);
     let client = cluster.client();

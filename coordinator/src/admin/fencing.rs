@@ -1,7 +1,8 @@
 //! Feeds [`Fencing`] with clock samples and reports, and fences this coordinator if its own clock is wrong.
 //!
 //! Every coordinator measures for itself, so this needs no leader, and a new leader already knows the faults. A statement starts only if
-//! the wall clock has not jumped since the majority confirmed it: `now()`, backups and dropped tables never get the time of a jump.
+//! the wall clock has not jumped since the majority confirmed it: `now()`, backups and dropped tables do not get the time of a jump.
+//! The exception is a cluster in which no coordinator has a correct clock: it keeps serving.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -38,7 +39,10 @@ struct OwnClock {
     max_offset: Option<Duration>,
     /// The wall clock at the epoch, by the last sample, if that is trusted.
     trusted: Option<i128>,
+    /// Why this coordinator is fenced.
     fault: Option<String>,
+    /// The clock is wrong, but no other coordinator can take over.
+    tolerated: bool,
 }
 
 impl Default for Monitor {
@@ -98,10 +102,10 @@ impl ClusterAdmin {
         own.max_offset.is_none_or(|limit| own.trusted.is_some_and(|trusted| trusted.abs_diff(at_epoch) <= limit.as_micros()))
     }
 
-    /// Waits until the wall clock is trusted. Fails if this coordinator is fenced instead.
+    /// Waits until the wall clock is trusted or tolerated. Fails if this coordinator is fenced instead.
     pub(crate) fn wait_for_clock(&self) -> Result<()> {
         let mut began = None;
-        while !self.clock_is_trusted() {
+        while !self.clock_is_trusted() && !self.monitor().own.read().tolerated {
             self.monitor().check()?;
             if began.get_or_insert_with(Instant::now).elapsed() > VERDICT_TIMEOUT {
                 return Err(Failure::new(FailureKind::Retryable, "this coordinator is fenced: its clock cannot be verified"));
@@ -132,20 +136,22 @@ impl ClusterAdmin {
         let verdicts = monitor.verdicts(catalog);
         // A sample during which the thread was suspended agrees with too much.
         let (trusted, fault) = (verdicts.is_trusted(id, now) && now - before < CHECK_PERIOD, verdicts.clock_fault(id));
-        let has_successor = catalog.coordinators.keys().any(|other| verdicts.is_trusted(*other, now));
+        let tolerated = fault.is_some() && !verdicts.is_fenced(catalog, id);
+        let fault = fault.filter(|_| !tolerated);
         drop(verdicts);
         if trusted {
             on_trusted(wall);
         }
         if let Ok(consensus) = self.membership.consensus() {
-            consensus.set_yielding(fault.is_some() && has_successor);
+            consensus.set_yielding(fault.is_some());
         }
         let mut own = monitor.own.write();
         match (&own.fault, &fault) {
             (None, Some(fault)) => tracing::warn!("this coordinator is fenced and refuses statements: {fault}"),
-            (Some(_), None) => tracing::info!("the clock is within bounds again: this coordinator accepts statements"),
+            (Some(_), None) => tracing::info!("this coordinator is no longer fenced and accepts statements"),
             _ => {}
         }
+        own.tolerated = tolerated;
         (own.trusted, own.fault) = (trusted.then(|| i128::from(wall) - now.as_micros() as i128), fault);
     }
 }

@@ -37,7 +37,7 @@ impl Observer {
     fn record_fencing(&self, catalog: &Catalog) {
         let verdicts = self.admin.monitor().verdicts(catalog);
         let nodes = || catalog.coordinators.keys().chain(catalog.leaves.keys()).copied();
-        let fenced = nodes().filter(|node| !catalog.is_online(*node) && verdicts.fault(catalog, *node).is_some());
+        let fenced = nodes().filter(|node| verdicts.is_fenced(catalog, *node));
         gauge!("stoa_nodes_fenced").set(fenced.count() as f64);
         gauge!("stoa_clocks_out_of_bounds").set(nodes().filter_map(|node| verdicts.clock_fault(node)).count() as f64);
         gauge!("stoa_links_broken").set(verdicts.broken_links() as f64);

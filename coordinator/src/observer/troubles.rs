@@ -94,15 +94,14 @@ fn of_coordinators(catalog: &Catalog, standing: &Standing, majority: Majority, a
 
 /// The nodes with a wrong clock or a broken link.
 pub(super) fn of_fencing(catalog: &Catalog, verdicts: &Fencing) -> Vec<Trouble> {
-    let coordinators = catalog
-        .coordinators
-        .iter()
-        .filter_map(|(id, node)| Some((*id, format!("coordinator {} is fenced: {}", node.address, verdicts.clock_fault(*id)?))));
-    let leaves = catalog.leaves.iter().filter_map(|(id, leaf)| {
-        let state = if leaf.state == LeafState::Online { "is still online, but" } else { "is fenced:" };
-        Some((*id, format!("leaf {} {state} {}", leaf.address, verdicts.fault(catalog, *id)?)))
+    let coordinators = catalog.coordinators.iter().map(|(id, node)| (*id, "coordinator", &node.address));
+    let leaves = catalog.leaves.iter().map(|(id, leaf)| (*id, "leaf", &leaf.address));
+    let troubles = coordinators.chain(leaves).filter_map(|(id, kind, address)| {
+        let fault = verdicts.fault(catalog, id)?;
+        let state = if verdicts.is_fenced(catalog, id) { "is fenced:" } else { "is still online, but" };
+        Some(Trouble { subject: Subject::Fencing(id), text: format!("{kind} {address} {state} {fault}") })
     });
-    coordinators.chain(leaves).map(|(id, text)| Trouble { subject: Subject::Fencing(id), text }).collect()
+    troubles.collect()
 }
 
 fn of_clock(id: NodeId, node_name: &str, ahead: Option<f64>, add: &mut dyn FnMut(Subject, String)) {

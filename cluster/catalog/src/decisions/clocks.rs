@@ -99,10 +99,12 @@ impl Clocks {
         self.verdicts.get(&node).is_some_and(|verdict| verdict.outvoted_since.is_some())
     }
 
+    /// Whether a node responds and no majority disputes its clock.
+    pub fn is_undisputed(&self, node: NodeId) -> bool {
+        self.verdicts.get(&node).is_some_and(|verdict| verdict.fenced.is_none() && verdict.outvoted_since.is_none())
+    }
+
     pub fn is_trusted(&self, node: NodeId, now: Duration) -> bool {
-        self.verdicts.get(&node).is_some_and(|verdict| {
-            let settled = verdict.unconfirmed_since.is_none_or(|since| now >= since + SETTLE);
-            settled && verdict.fenced.is_none() && verdict.outvoted_since.is_none()
-        })
+        self.is_undisputed(node) && self.verdicts[&node].unconfirmed_since.is_none_or(|since| now >= since + SETTLE)
     }
 }

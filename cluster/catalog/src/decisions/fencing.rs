@@ -81,6 +81,17 @@ impl Fencing {
         self.clocks.fault(node)
     }
 
+    /// Whether a node is out of service for a fault. Coordinators keep serving if none with a correct clock can take their clients.
+    #[must_use]
+    pub fn is_fenced(&self, catalog: &Catalog, node: NodeId) -> bool {
+        let is_out = if catalog.coordinators.contains_key(&node) {
+            catalog.coordinators.keys().any(|other| self.clocks.is_undisputed(*other))
+        } else {
+            !catalog.is_online(node)
+        };
+        is_out && self.fault(catalog, node).is_some()
+    }
+
     /// Whether the last sample of a node's wall clock may be relied on.
     #[must_use]
     pub fn is_trusted(&self, node: NodeId, now: Duration) -> bool {
