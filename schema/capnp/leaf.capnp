@@ -122,11 +122,16 @@ interface Leaf {
   renewLeases @30 (requests :List(LeaseRequest)) -> (granted :List(Bool));
 
   # How complete the copy of a partition is, whatever its role; all zero: there is none. `origin`: the catalog version at which its
-  # database was created, 0 if unknown. `abandoned`: it was an orphan, and must not lead. Since version 1.9.
-  copyHistory @31 (database :Text, ordinal :UInt32) -> (position :Position, origin :UInt64, abandoned :Bool);
+  # database was created, 0 if unknown. `abandoned`: it was an orphan, and must not lead. `epoch`: the catalog version at which a
+  # master that led without a comparison last gained a replica. Since version 1.9.
+  copyHistory @31 (database :Text, ordinal :UInt32) -> (position :Position, origin :UInt64, abandoned :Bool, epoch :UInt64);
 
   # The last commit to the REFERENCE tables of each database. Since version 1.9.
   referenceStates @32 () -> (states :List(ReferenceState));
+
+  # The REFERENCE tables are about to be replaced by those of a leaf in these states. Tables with a commit that the source lacks are kept
+  # as an orphan. Since version 1.9.
+  followReference @33 (sources :List(ReferenceState)) -> (result :Done);
 }
 
 # All rows that a fragment on one leaf has for another leaf.
@@ -368,6 +373,7 @@ struct LeaseRequest {
   release @4 :Bool;                # the master has stepped down
   inSync @5 :Bool;                 # the copy has every acknowledged write
   origin @6 :UInt64;               # as in copyHistory
+  epoch @7 :UInt64;                # likewise
 }
 
 struct ReferenceState {
@@ -379,6 +385,7 @@ struct ReferenceState {
   inDoubt @5 :List(UInt64);
   reopened @6 :Bool;               # the tables were found on disk when the leaf started
   waiting @7 :Bool;                # the leaf does not serve them until a report has been dealt with
+  gaps @8 :List(UInt64);           # pairs of timestamps: of the last commit before a restart, and of the first after it
 }
 
 struct Fed {
