@@ -9,7 +9,8 @@
 //!   transaction, and distributed commits enter the log in timestamp order ([`SnapshotHistory::log_commit`]).
 //!
 //! Timestamps are not persisted. After a restart or a change of role the current state gets a new timestamp, and readers with an older one
-//! start again. A decider then reports that timestamp for its earlier commits, so participants distrust late commit timestamps.
+//! start again. A decider then reports that timestamp for its earlier commits. It is odd and exact commit timestamps are even, so
+//! participants can tell that it is only an upper bound.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -206,7 +207,8 @@ impl SnapshotHistory {
     pub fn decide(&self, transaction: u64, prepared: u64, timeout: Duration) -> Result<u64> {
         let mut versions = self.versions.lock();
         self.clock.observe(prepared);
-        let timestamp = self.clock.tick();
+        let timestamp = self.clock.tick().next_multiple_of(2);
+        self.clock.observe(timestamp);
         // Registered first: from here on reads wait for it, and later prepares get later bounds.
         versions.pending.insert(transaction, PendingTransaction { earliest: timestamp, logged: false, overdue: u64::MAX });
         let turn = self.wait_for_earlier(&mut versions, transaction, timestamp, timeout);
@@ -228,8 +230,8 @@ impl SnapshotHistory {
             // The exact timestamp replaces the lower bound, which releases reads below it.
             let earliest = pending.earliest;
             pending.earliest = earliest.max(timestamp);
-            // A failover of the decider takes longer than this.
-            if timestamp > earliest.saturating_add(OVERDUE) {
+            // Older releases decide at odd timestamps too, but sooner than a failover takes.
+            if !timestamp.is_multiple_of(2) && timestamp > earliest.saturating_add(OVERDUE) {
                 versions.uncertain.push(earliest..timestamp);
             }
             self.changed.notify_all();
@@ -308,7 +310,8 @@ impl SnapshotHistory {
     /// Starts a new history: the newest state and all prepared transactions get the current time.
     pub fn reset(&self) {
         let mut versions = self.versions.lock();
-        let now = self.clock.tick();
+        let now = self.clock.tick() | 1;
+        self.clock.observe(now);
         let newest = Arc::clone(&versions.newest().1);
         let pending = |transaction: &u64| (*transaction, PendingTransaction { earliest: now, logged: false, overdue: 0 });
         versions.pending = newest.prepared.keys().map(pending).collect();
