@@ -6,10 +6,14 @@ use parking_lot::Mutex;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, Copied, FrozenPartition, LeafBackup};
 use stoa_rpc::leaf::{
     Change, DatabaseStatus, Delivery, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, MergeStatus, OptimizeHow,
-    QuerySetup, StorageRequest, TransactionSetup,
+    QuerySetup, SegmentFindings, SegmentRequest, StorageRequest, TransactionSetup,
 };
-use stoa_rpc::replication::{FedCopy, Holdings, Orders, Position, Record, Report};
+use stoa_rpc::replication::{
+    CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, Record, ReferenceState, Report,
+};
 use stoa_rpc::{Failure, FailureKind, Result, RowOrigin};
+
+use crate::relayed;
 
 /// See the module.
 #[derive(Clone, Default)]
@@ -93,7 +97,39 @@ impl LeafService for Scribe {
     }
 
     fn heartbeat(&self, orders: &Arc<Orders>) -> Result<Report> {
-        self.note(orders)
+        self.note(orders).map(|()| relayed::report())
+    }
+
+    fn node_info(&self) -> NodeInfo {
+        relayed::NODE
+    }
+
+    fn exchange_clocks(&self, timestamp: u64) -> Box<dyn FnOnce() -> Result<u64>> {
+        Box::new(move || Ok(timestamp + 1))
+    }
+
+    fn read_segment(&self, request: SegmentRequest) -> Result<Vec<u8>> {
+        self.note(request).map(|()| vec![5, 6])
+    }
+
+    fn reference_manifest(&self, database: &str, table: &str) -> Result<Vec<u8>> {
+        self.note((database, table)).and_then(|()| Err(relayed::failure()))
+    }
+
+    fn check_segments(&self, database: &str, ordinal: u32, table: Option<&str>, first: u64) -> Result<SegmentFindings> {
+        self.note((database, ordinal, table, first)).map(|()| relayed::findings())
+    }
+
+    fn renew_leases(&self, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {
+        self.note(requests).map(|()| vec![false, true])
+    }
+
+    fn copy_history(&self, database: &str, ordinal: u32) -> Result<CopyHistory> {
+        self.note((database, ordinal)).map(|()| relayed::HISTORY)
+    }
+
+    fn reference_states(&self) -> Result<Vec<ReferenceState>> {
+        Ok(relayed::reference_states())
     }
 
     fn feed(&self, database: &str, ordinal: u32, term: u64) -> Result<(Arc<dyn FedCopy>, Position)> {

@@ -6,5 +6,6 @@ mod leaves;
 mod messages;
 mod previous_minor;
 mod raw;
+mod relayed;
 mod sessions;
 mod silence;

@@ -23,12 +23,15 @@ fn system(stream: TcpStream, side: Side, offer: Option<Client>) -> RpcSystem<Sid
 
 /// Connects and does something with what the other side offers.
 pub fn talk<C: FromClientHook, T>(address: &str, work: impl AsyncFnOnce(C) -> T) -> T {
-    LocalSet::new().block_on(&runtime(), async {
-        let mut system = system(TcpStream::connect(address).await.unwrap(), Side::Client, None);
-        let gate = system.bootstrap(Side::Server);
-        tokio::task::spawn_local(system);
-        work(gate).await
-    })
+    LocalSet::new().block_on(&runtime(), async { work(connect(address).await).await })
+}
+
+/// Connects on the current runtime and returns what the other side offers.
+pub async fn connect<C: FromClientHook>(address: &str) -> C {
+    let mut system = system(TcpStream::connect(address).await.unwrap(), Side::Client, None);
+    let gate = system.bootstrap(Side::Server);
+    tokio::task::spawn_local(system);
+    gate
 }
 
 /// Offers something on a port, until the process ends; its address.
