@@ -25,6 +25,11 @@ fn start_leaf(cluster: &Cluster, data: &Path, address: &str) -> Node {
     Node::start(cluster, &["leaf", "--data", data.to_str().unwrap(), "--listen", address], &data.with_extension("log"))
 }
 
+fn start_coordinator(cluster: &Cluster, name: &str, options: &[&str]) -> Node {
+    let data = cluster.path().join(name);
+    Node::start(cluster, &[&["coordinator", "--data", data.to_str().unwrap()], options].concat(), &data.with_extension("log"))
+}
+
 #[track_caller]
 fn wait_for_text(read: impl Fn() -> String, expected: &str) {
     let began = Instant::now();
@@ -81,6 +86,31 @@ fn a_leaf_announces_its_new_address_and_a_clone_stays_out() {
     drop(moved);
     cluster.ok(&attach);
     wait_for_address(&cluster, 2, &clone.address);
+}
+
+#[test]
+fn a_leaf_returns_to_an_address_that_another_leaf_used_meanwhile() {
+    let cluster = cluster(2);
+    cluster.signal(1, "KILL");
+    cluster.signal(2, "KILL");
+    let visitor = start_leaf(&cluster, &cluster.data(1), &cluster.address(2));
+    wait_for_file(&cluster, "leaf1/identity", &format!("registered {}\n", visitor.address));
+    drop(visitor);
+    let moved = start_leaf(&cluster, &cluster.data(1), ANY_PORT);
+    wait_for_address(&cluster, 2, &moved.address);
+    let returned = start_leaf(&cluster, &cluster.data(2), &cluster.address(2));
+    wait_for_address(&cluster, 3, &returned.address);
+    assert_eq!(cluster.ok(COUNT), "n\n100\n");
+}
+
+#[test]
+fn a_coordinator_without_a_majority_does_not_block_recover() {
+    let cluster = cluster(1);
+    let _survivor = start_coordinator(&cluster, "survivor", &["--listen", ANY_PORT, "--join", &cluster.address(0)]);
+    cluster.signal(0, "KILL");
+    let new = start_coordinator(&cluster, "new", &["--listen", ANY_PORT, "--bootstrap"]);
+    let recover = format!("RECOVER FROM LEAVES '{}'", cluster.address(1));
+    wait_for_text(|| text(&cluster.command_at(&new.address, &["sql", "-c", &recover]).output().unwrap()), "recovered");
 }
 
 #[test]
@@ -155,9 +185,7 @@ fn recover_recognizes_moved_leaves_and_those_that_return_later() {
     let cluster = cluster(2);
     cluster.stop();
     let _swapped = start_leaf(&cluster, &cluster.data(1), &cluster.address(2));
-    let data = cluster.path().join("new");
-    let args = ["coordinator", "--data", data.to_str().unwrap(), "--listen", &cluster.address(0), "--bootstrap"];
-    let _coordinator = Node::start(&cluster, &args, &data.with_extension("log"));
+    let _coordinator = start_coordinator(&cluster, "new", &["--listen", &cluster.address(0), "--bootstrap"]);
     cluster.ok(&format!("RECOVER FROM LEAVES '{}'", cluster.address(2)));
     assert_eq!(cluster.ok(COUNT), "n\n100\n");
     wait_for_address(&cluster, 4, &cluster.address(2));

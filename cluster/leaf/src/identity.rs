@@ -87,15 +87,17 @@ impl LeafIdentity {
         Ok(())
     }
 
-    /// Records the listening address. If the leaf may have moved, a thread announces it until the first orders arrive.
+    /// Records the listening address. A thread announces the leaf until the first orders arrive, even at its old address, which the
+    /// catalog may have dropped meanwhile.
     pub fn announce(self: &Arc<Self>, listen: SocketAddr, pool: PeerPool) -> Result<()> {
         let file = self.current.read().clone();
-        if self.listen.set(listen).is_err() || !may_have_moved(&file, listen) {
+        if self.listen.set(listen).is_err() || file.identity.cluster == 0 {
             return Ok(());
         }
         pool.set_directory(self.clone());
         let identity = self.clone();
-        let run = move || identity.keep_announcing(&listen.to_string(), &pool, &file.coordinators);
+        let address = if may_have_moved(&file, listen) { listen.to_string() } else { file.registered };
+        let run = move || identity.keep_announcing(&address, &pool, &file.coordinators);
         let spawned = std::thread::Builder::new().name("stoa-announce".into()).spawn(run);
         spawned.map(drop).map_err(|error| Failure::new(FailureKind::Fatal, format!("cannot start a thread: {error}")))
     }
@@ -107,16 +109,18 @@ impl LeafIdentity {
             if !self.leaves.read().is_empty() {
                 return;
             }
-            let announced = pool.peer(coordinator).and_then(|peer| match peer.status()?.leader.as_str() {
-                "" => Ok(()),
-                leader => pool.peer(leader)?.announce(address),
+            let leader = pool.peer(coordinator).and_then(|peer| match peer.status()?.leader.as_str() {
+                "" => Err(Failure::new(FailureKind::Retryable, "the cluster has no leader")),
+                leader => pool.peer(leader),
             });
-            let Err(failure) = announced else { continue };
-            // A clone must not take over later, when the original restarts.
-            if failure.kind == FailureKind::User {
-                tracing::warn!(%failure, "the cluster rejected the address of this leaf");
-                return;
-            }
+            let failure = match leader.map(|leader| leader.announce(address)) {
+                Ok(Ok(())) => continue,
+                // A clone must not take over later, when the original restarts.
+                Ok(Err(failure)) if failure.kind == FailureKind::User => {
+                    return tracing::warn!(%failure, "the cluster rejected the address of this leaf");
+                }
+                Ok(Err(failure)) | Err(failure) => failure,
+            };
             if logged.insert(coordinator, failure.message.clone()).as_ref() != Some(&failure.message) {
                 tracing::info!(coordinator, %failure, "cannot announce the address of this leaf yet");
             }
@@ -127,11 +131,10 @@ impl LeafIdentity {
 /// Whether the registered address may no longer lead to this leaf. A host name is expected to follow its machine.
 fn may_have_moved(file: &IdentityFile, listen: SocketAddr) -> bool {
     let before = file.listen.parse::<SocketAddr>().ok();
-    let unchanged = match file.registered.parse::<SocketAddr>() {
-        Ok(_) => before == Some(listen) && !listen.ip().is_unspecified(),
-        Err(_) => before.is_some_and(|before| before.port() == listen.port()),
-    };
-    file.identity.cluster != 0 && !unchanged
+    match file.registered.parse::<SocketAddr>() {
+        Ok(_) => before != Some(listen) || listen.ip().is_unspecified(),
+        Err(_) => before.is_none_or(|before| before.port() != listen.port()),
+    }
 }
 
 impl NodeDirectory for LeafIdentity {

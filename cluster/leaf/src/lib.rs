@@ -377,7 +377,10 @@ impl LeafService for Leaf {
                 self.kept.keep(orders.version, orders.catalog.clone());
             }
         }
-        heard.at = Some(Instant::now());
+        // Clock samples also come from removed and leaderless coordinators, which must not block RECOVER or ADD LEAF.
+        if orders.version > 0 || orders.timestamp == 0 {
+            heard.at = Some(Instant::now());
+        }
         heard.sequence += 1;
         let (copies, damage) = (self.with_read_failures(self.databases.report(heard.sequence)), self.integrity.warnings());
         let (free, rate, kept) = (self.databases.free(), self.sender.pace.rate(), self.kept.version());

@@ -72,6 +72,11 @@ impl ClusterAdmin {
             Verdict::Duplicate(id) if self.reclaim_id(&catalog, id, leaf)? => self.move_leaf(&catalog, id, address),
             Verdict::Duplicate(id) => {
                 let process = incarnation()?;
+                let registered = self.leaves.leaf(&catalog.leaves[&id].address)?.heartbeat(&Arc::default())?;
+                if registered.incarnation == process {
+                    // A leaf with several network interfaces announced another one.
+                    return if confirmed { Err(duplicate(id)) } else { Ok(()) };
+                }
                 if self.clones.lock().insert(address.to_owned(), process) != Some(process) {
                     tracing::warn!(node = id.0, address, "ignoring a second leaf with the ID of a running one");
                 }
