@@ -181,6 +181,29 @@ fn lost_identity_files_are_restored_unless_the_owner_is_ambiguous() {
 }
 
 #[test]
+fn a_swap_before_the_cluster_has_ids_can_be_undone() {
+    let cluster = Cluster::start(1);
+    cluster.stop();
+    let _coordinator = start_coordinator(&cluster, "new", &["--listen", &cluster.address(0), "--bootstrap"]);
+    let start = |name: &str, address: &str| start_leaf(&cluster, &cluster.path().join(name), address);
+    let leaves = ["a", "b", "absent"].map(|name| start(name, ANY_PORT));
+    let [a, b, absent] = leaves.each_ref().map(|leaf| leaf.address.clone());
+    cluster.ok(&format!("ADD LEAF '{a}'; ADD LEAF '{b}'; ADD LEAF '{absent}'; DETACH LEAF '{absent}'"));
+    // A stopped node holds the feature level back.
+    let [first, second, third] = leaves;
+    drop(third);
+    cluster.ok("CREATE DATABASE stoa PARTITIONS 2 REDUNDANCY 1");
+    cluster.ok("CREATE TABLE t AS SELECT i FROM generate_series(1, 100) g(i)");
+    drop((first, second));
+    let swapped = [start("a", &b), start("b", &a)];
+    wait_for(&cluster, "SHOW LEAVES", "has the partitions of another leaf");
+    drop(swapped);
+    let _restored = [start("a", &a), start("b", &b), start("absent", &absent)];
+    wait_for(&cluster, COUNT, "n\n100\n");
+    wait_for(&cluster, "SHOW CLUSTER NODES", ",1,1\n");
+}
+
+#[test]
 fn recover_recognizes_moved_leaves_and_those_that_return_later() {
     let cluster = cluster(2);
     cluster.stop();

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use stoa_rpc::identity::{NodeDirectory, refusal};
-use stoa_rpc::replication::{FeatureLevel, Mismatch, NodeInfo, Roster};
+use stoa_rpc::leaf::REFERENCE;
+use stoa_rpc::replication::{CopyOrder, FeatureLevel, HeldCopy, Mismatch, NodeInfo, Roster};
 use stoa_rpc::{Failure, FailureKind, PeerPool, Result};
 
 use crate::identity_file::IdentityFile;
@@ -52,6 +53,23 @@ impl LeafIdentity {
             leaves: RwLock::default(),
             stored: Mutex::new(Stored { file, failing: false }),
         }))
+    }
+
+    /// Until the cluster has an ID, a leaf takes the node ID of its address. It declines if it lacks ordered partitions and has others
+    /// instead, because the ID would make a swap of addresses permanent.
+    pub fn check_unbound(&self, roster: &Roster, ordered: &[CopyOrder], held: impl FnOnce() -> Vec<HeldCopy>) -> Result<()> {
+        let (found, expected) = (self.local().identity, roster.recipient);
+        if found.cluster != 0 || found.node == expected.node {
+            return Ok(());
+        }
+        let held = held();
+        let same = |order: &CopyOrder, copy: &HeldCopy| order.database == copy.database && order.ordinal == copy.ordinal;
+        let is_unexpected = |copy: &&HeldCopy| copy.ordinal != REFERENCE && !ordered.iter().any(|order| same(order, copy));
+        let mut missing = ordered.iter().filter(|order| !held.iter().any(|copy| same(order, copy)));
+        if missing.any(|order| held.iter().filter(is_unexpected).any(|copy| copy.database == order.database)) {
+            return Err(refusal("this leaf", Mismatch::Node { expected, found }));
+        }
+        Ok(())
     }
 
     /// Checks that orders are meant for this leaf, and applies their roster unless they are outdated.

@@ -352,6 +352,7 @@ impl LeafService for Leaf {
     fn heartbeat(&self, orders: &Arc<Orders>) -> Result<Report> {
         let mut heard = self.heard.lock();
         if let Some(roster) = &orders.roster {
+            self.identity.check_unbound(roster, &orders.copies, || self.databases.held())?;
             self.identity.accept(roster, orders.version < heard.version)?;
         }
         // Before the orders apply: the history of a new master must begin after the commits of the old one.

@@ -51,7 +51,9 @@ impl ClusterAdmin {
         self.confirm()?;
         let (catalog, identity) = (self.catalog(), leaf.node_info().identity);
         if catalog.feature_level < FeatureLevel::V1 && identity.cluster == 0 {
-            return Ok(());
+            let hint = format!("start it at its former address, or run ATTACH LEAF '{address}'");
+            let misplaced = Error::retryable(format!("the node at {address} has the partitions of another leaf: {hint}"));
+            return if confirmed { self.assign_id(address) } else { Err(misplaced) };
         }
         let holdings = if identity.node == 0 { leaf.holdings()? } else { Holdings::default() };
         let seen = Sighting { address, identity, holdings: &holdings, confirmed };
