@@ -99,7 +99,7 @@ impl Opened {
             if footer.blobs().into_iter().any(|blob| blob.length > 0 && self.file.blob(blob, "").is_err()) {
                 self.changed[at].store(true, Ordering::SeqCst);
                 if self.columns[at].get().is_some() {
-                    self.tainted.fetch_max(self.compared(), Ordering::AcqRel);
+                    self.tainted.fetch_max(self.compared().max(1), Ordering::AcqRel);
                 }
             }
         }

@@ -9,6 +9,9 @@ use crate::disk::mapped::failed;
 use crate::segment::ticks;
 use crate::{Result, Table};
 
+/// A streaming query checks its files again after this many times the duration of the last check, which bounds their cost to 1%.
+const CHECK_SPACING: u64 = 100;
+
 /// The reads of a query, from its start. Clones share the tables.
 #[derive(Clone)]
 pub struct Reads {
@@ -21,8 +24,8 @@ pub struct Reads {
 struct Tables {
     /// Each table, with the time at which its scan began. Lookups have none.
     all: Vec<(Arc<Table>, Option<u64>)>,
-    /// The number of failed pages when the scans were last checked.
-    scans_checked: Option<u64>,
+    /// The number of failed pages when the scans were last checked, and when the next check is due, in [`ticks`].
+    scans_checked: Option<(u64, u64)>,
 }
 
 impl Default for Reads {
@@ -62,7 +65,7 @@ impl Reads {
         tables.scans_checked = None;
     }
 
-    /// To be called after the tables were read and before results are returned. Further calls are free while no disk fails.
+    /// To be called after the tables were read and before results are returned. Further calls are cheap while no disk fails.
     ///
     /// # Errors
     /// If results may be computed from unreadable or changed bytes; retryable if the file is repaired.
@@ -70,19 +73,33 @@ impl Reads {
         self.check_tables(false)
     }
 
+    /// As [`Reads::check`], when nothing more is read.
+    ///
+    /// # Errors
+    /// As [`Reads::check`].
+    pub fn finish(&self) -> Result<()> {
+        self.check_tables(true)?;
+        self.tables.lock().all.retain(|(_, began)| began.is_none());
+        Ok(())
+    }
+
     fn check_tables(&self, last: bool) -> Result<()> {
         let (mut tables, failed) = (self.tables.lock(), failed());
+        let now = tables.all.iter().any(|(_, began)| began.is_some()).then(ticks);
+        let due = now.filter(|now| last || tables.scans_checked.is_none_or(|(known, due)| known != failed || *now >= due));
         for (table, began) in &tables.all {
             let mut files = table.segments().map(|segment| segment.file());
             match began {
-                Some(began) if last || tables.scans_checked != Some(failed) => {
+                Some(began) if due.is_some() => {
                     files.try_for_each(|file| file.check_scan(*began, self.since))?;
                 }
                 None if failed != self.since => files.try_for_each(|file| file.check_reads(self.since))?,
                 _ => {}
             }
         }
-        tables.scans_checked = Some(failed);
+        if let Some(began) = due {
+            tables.scans_checked = Some((failed, began + (ticks() - began) * CHECK_SPACING));
+        }
         Ok(())
     }
 

@@ -98,7 +98,7 @@ fn deliver(query: &Query, exec: &Executor<'_>, flow: &Flow<'_>, sink: &mut Resul
     })?;
     match ran {
         Ran::Whole(schema, batches, _reserved) => {
-            exec.reads.check()?;
+            exec.reads.finish()?;
             (sink.take)(&schema, batches)
         }
         Ran::Later(pipeline) => {
