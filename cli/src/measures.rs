@@ -8,9 +8,9 @@ pub(crate) const COUNTERS: [(&str, &str); 10] = [
     ("stoa_lookups_total", "Point queries that this leaf answered directly, without query fragments."),
     ("stoa_fragments_total", "Query fragments finished on this leaf, by outcome."),
     ("stoa_sent_bytes_total", "Bytes of row data sent by query fragments on this leaf."),
-    ("stoa_file_errors_total", "Segment files that were found to be damaged or unreadable."),
-    ("stoa_repaired_files_total", "Segment files that were repaired from another copy."),
-    ("stoa_scrubbed_bytes_total", "Bytes of segment files verified by the scrubber."),
+    ("stoa_file_errors_total", "Files that were found to be damaged or unreadable."),
+    ("stoa_repaired_files_total", "Files that were repaired."),
+    ("stoa_scrubbed_bytes_total", "Bytes verified by the scrubber."),
     ("stoa_connections_total", "Connections accepted by this node."),
     ("stoa_connections_refused_total", "Connections refused or closed because of a connection limit."),
 ];
@@ -47,7 +47,7 @@ pub(crate) const GAUGES: [(&str, &str); 29] = [
     ("stoa_replica_lag_records", "Maximum replication lag per database, in log records."),
     ("stoa_leaf_silence_seconds", "Time since a coordinator last contacted this leaf."),
     ("stoa_leaf_partitions", "Partition copies (masters and replicas) on this leaf."),
-    ("stoa_damaged_files", "Segment files that are damaged or unreadable and not yet repaired."),
+    ("stoa_damaged_files", "Files that are damaged or unreadable and not yet repaired."),
     ("stoa_leaf_bytes", "Size of the table data on this leaf."),
     ("process_start_time_seconds", "Process start time, in seconds since the Unix epoch."),
 ];

@@ -70,7 +70,7 @@ pub(crate) fn check_table(shared: &Shared, database: &str, def: &TableDef, cance
                 if copies(ordinal).is_none_or(|copies| !copies.spares.contains(&id)) {
                     unchecked.remove(&ordinal);
                 }
-                found.warnings.extend(checked.repaired.iter().map(|what| format!("{place}: repaired from another copy: {what}")));
+                found.warnings.extend(checked.repaired.iter().map(|what| format!("{place}: repaired: {what}")));
                 found.errors.extend(checked.damaged.iter().map(|what| format!("{place}: {what}")));
             }
             Err(failure) => found.warnings.push(format!("{place}: not checked: {failure}")),

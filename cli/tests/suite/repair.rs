@@ -1,10 +1,11 @@
-//! Damaged segment files are repaired from other copies, and never spread.
+//! Damaged files are repaired, and never spread.
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use stoa_columnstore::{CopyReceiver, Database, Options};
+use stoa_columnstore::{CopyReceiver, Database, Options, Reads};
 
 use crate::binary::{fails, files, stoa};
 use crate::faults::{flip_bit, truncate};
@@ -49,7 +50,7 @@ impl File {
     }
 }
 
-fn wait(what: &str, condition: impl Fn() -> bool) {
+pub fn wait(what: &str, condition: impl Fn() -> bool) {
     let began = Instant::now();
     while !condition() {
         assert!(began.elapsed() < Duration::from_secs(60), "{what}");
@@ -74,7 +75,7 @@ fn statements_repair_what_they_read_and_moves_keep_the_healthy_copy() {
 
     fs::remove_file(&ours[0].0).unwrap();
     let report = cluster.ok("CHECK TABLE t");
-    assert!(report.matches("repaired from").count() == 2 && report.ends_with("stoa.t,check,status,OK\n"), "{report}");
+    assert!(report.matches("repaired: ").count() == 2 && report.ends_with("stoa.t,check,status,OK\n"), "{report}");
     assert!(ours.iter().chain(&theirs).all(File::is_healthy));
 
     ours[1].flip();
@@ -149,7 +150,16 @@ fn damage_of_the_only_copy_is_neither_copied_nor_backed_up() {
             .unwrap()
     };
     assert!(run(&format!("CREATE {CREATE}; {}", fill(0))).status.success());
-    flip_bit(&files(&data, "segment")[0], |length| length / 2);
+    {
+        // A streaming scan notices a change before it ends.
+        let (database, reads) = (Database::open(&data, Options::default()).unwrap(), Reads::default());
+        let table = database.table("t").unwrap();
+        reads.add_scan(&table);
+        let segment = table.segments().next().unwrap();
+        assert!(segment.column(0).is_ok() && segment.column(1).is_ok() && reads.check().is_ok());
+        flip_bit(segment.path(), |length| length / 2);
+        wait("the scan fails", || reads.check().is_err());
+    }
     assert!(text(&run("CHECK TABLE t")).contains("stoa.t,check,error,Corrupt"));
     fails(&run(&format!("BACKUP DATABASE stoa TO '{}'", folder.path().join("backup").display())), "is damaged");
 
@@ -159,4 +169,57 @@ fn damage_of_the_only_copy_is_neither_copied_nor_backed_up() {
     let mut receiver = CopyReceiver::begin(&folder.path().join("copy"), false).unwrap().file(&file.name).unwrap();
     receiver.write(&fs::read(&file.path).unwrap()).unwrap();
     assert!(receiver.finish().is_err());
+}
+
+#[test]
+fn unreadable_files_are_replaced_or_read_from_memory() {
+    let (cluster, master, _) = start("0");
+    cluster.ok(&format!("CREATE TABLE t (id BIGINT PRIMARY KEY, v BIGINT); {}", fill(0)));
+    let lookups = "SELECT v FROM t WHERE id = 19000; ".repeat(5);
+    let (expected, found, file) = (cluster.ok(SUMS), cluster.ok(&lookups), &File::all(&cluster, master)[0]);
+    // The mapping of a truncated file raises SIGBUS, as a bad sector does.
+    truncate(&file.0, |_| 0);
+    assert_eq!(cluster.ok(&lookups), found);
+    assert!(file.is_healthy());
+
+    // A directory can be neither read nor replaced.
+    truncate(&file.0, |_| 0);
+    fs::remove_file(&file.0).unwrap();
+    fs::create_dir(&file.0).unwrap();
+    assert_eq!(cluster.ok(SUMS), expected);
+    assert!(cluster.ok("CHECK TABLE t").contains("cannot store its replacement"));
+    fs::remove_dir(&file.0).unwrap();
+    wait("the file is stored", || file.is_healthy());
+}
+
+#[test]
+fn check_table_repairs_manifests_and_logs_and_can_be_cancelled() {
+    let (cluster, master, replica) = start("0");
+    cluster.ok(&format!("CREATE {CREATE}"));
+    let damages: [fn(PathBuf); 4] = [
+        |copy| flip_bit(&copy.join("manifest"), |length| length / 2),
+        |copy| fs::remove_file(copy.join("stoa.version")).unwrap(),
+        |copy| flip_bit(files(&copy, "log").iter().max().unwrap(), |_| 50),
+        |copy| truncate(files(&copy, "log").iter().max().unwrap(), |_| 0),
+    ];
+    for damage in damages {
+        // Rows in memory would cause a checkpoint after some time.
+        cluster.ok("INSERT INTO t VALUES (1, 2); OPTIMIZE TABLE t FLUSH");
+        for node in [master, replica] {
+            damage(File::all(&cluster, node)[0].0.ancestors().nth(4).unwrap().to_owned());
+        }
+        let report = cluster.ok("CHECK TABLE t");
+        assert!(report.matches("repaired: ").count() == 2 && report.ends_with("status,OK\n"), "{report}");
+    }
+    cluster.signal_all(&[master, replica], "KILL");
+    cluster.start_again();
+    assert!(cluster.ok(SUMS).ends_with("\n4,4,8\n"));
+
+    let long = format!("CHECK TABLE t{}", ",t".repeat(50_000));
+    let check = cluster.command(&["sql", "-c", &long]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    wait("the check begins", || {
+        let running = cluster.ok("SELECT id FROM information_schema.PROCESSLIST WHERE info LIKE 'CHECK%'");
+        running.lines().nth(1).map(|id| cluster.ok(&format!("KILL QUERY {id}"))).is_some()
+    });
+    fails(&check.wait_with_output().unwrap(), "cancelled");
 }

@@ -5,8 +5,10 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use crate::binary::stoa;
+use crate::binary::{files, stoa};
+use crate::faults::flip_bit;
 use crate::nodes::text;
+use crate::repair::wait;
 
 struct Server {
     child: Child,
@@ -15,8 +17,11 @@ struct Server {
 }
 
 fn serve(data: &Path) -> Server {
-    let mut command = stoa(&["serve", "--mysql-listen", "127.0.0.1:0", "--data"]);
-    let mut child = command.arg(data).stdout(Stdio::piped()).spawn().unwrap();
+    start(&mut stoa(&["serve"]), data)
+}
+
+fn start(command: &mut Command, data: &Path) -> Server {
+    let mut child = command.args(["--mysql-listen", "127.0.0.1:0", "--data"]).arg(data).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(child.stdout.take().unwrap());
     let mut line = String::new();
     output.read_line(&mut line).unwrap();
@@ -67,4 +72,20 @@ fn a_port_for_other_machines_needs_tls_and_a_password() {
     let refused = stoa(&["serve", "--mysql-listen", "0.0.0.0:0", "--data"]).arg(folder.path()).output().unwrap();
     let why = "reachable from other machines without authentication and TLS";
     assert!(!refused.status.success() && text(&refused).contains(why), "{}", text(&refused));
+}
+
+#[test]
+fn the_scrubber_reports_a_damaged_segment_and_repairs_the_manifest() {
+    let folder = tempfile::tempdir().unwrap();
+    let (data, log) = (folder.path().join("data"), folder.path().join("log"));
+    let server = start(stoa(&["serve", "--scrub-interval", "1"]).stderr(std::fs::File::create(&log).unwrap()), &data);
+    sql(&data, "CREATE TABLE t (a INT); INSERT INTO t VALUES (1); OPTIMIZE TABLE t FLUSH");
+    for path in [&files(&data, "segment")[0], &data.join("manifest")] {
+        flip_bit(path, |length| length / 2);
+    }
+    for line in [".segment is damaged", "repaired a damaged file with a checkpoint"] {
+        wait(line, || std::fs::read_to_string(&log).unwrap().contains(line));
+    }
+    server.stop();
+    assert!(sql(&data, "CHECK TABLE t").contains("error,Corrupt"));
 }

@@ -171,7 +171,11 @@ impl Leaf {
                 checked.repaired.push("the table had damaged files".to_owned());
             }
         }
-        if !Arc::ptr_eq(&copy, &self.any_copy(database, ordinal)?) {
+        let is_in_use = || self.any_copy(database, ordinal).is_ok_and(|now| Arc::ptr_eq(&copy, &now));
+        if checked.next.is_none() {
+            checked.add(copy.check_log(is_in_use));
+        }
+        if !is_in_use() {
             return Err(retryable("the copy was replaced during the check"));
         }
         let CheckedSegments { repaired, damaged, next } = checked;

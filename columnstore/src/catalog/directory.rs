@@ -17,7 +17,7 @@ use crate::{Error, Result, log};
 pub const FORMAT_VERSION: u32 = 3;
 const OLDEST_VERSION: u32 = 1;
 
-const VERSION_FILE: &str = "stoa.version";
+pub(crate) const VERSION_FILE: &str = "stoa.version";
 const VERSION_TEMPORARY: &str = "stoa.version.new";
 const LOCK_FILE: &str = "LOCK";
 /// The error of some file systems when a folder is synced.
@@ -87,7 +87,7 @@ pub(crate) fn write_version(disk: &dyn Disk, root: &Path, fsync: bool) -> Result
 }
 
 /// The format version, if there is one; one that cannot be read is an error.
-fn version(disk: &dyn Disk, root: &Path) -> Result<Option<u32>> {
+pub(crate) fn version(disk: &dyn Disk, root: &Path) -> Result<Option<u32>> {
     let path = root.join(VERSION_FILE);
     let text = match disk.read(&path) {
         Ok(text) => text,

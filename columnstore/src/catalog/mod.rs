@@ -5,7 +5,7 @@
 
 pub(crate) mod check;
 pub(crate) mod directory;
-mod manifest;
+pub(crate) mod manifest;
 mod prepared;
 pub(crate) mod recovery;
 pub(crate) mod segment_changes;

@@ -18,6 +18,7 @@ mod forward;
 mod group_commit;
 mod head;
 mod insert;
+mod log_check;
 mod log_tail;
 mod maintenance;
 mod merge_policy;

@@ -19,7 +19,7 @@ use crate::{Error, Result};
 /// A check returns to its caller after this time, so that it can be cancelled.
 const CHECK_SLICE: Duration = Duration::from_millis(100);
 
-/// The result of [`Database::check_segments`].
+/// The result of [`Database::check_segments`] or [`Database::check_log`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckedSegments {
     /// What was wrong with each file that is healthy now.
@@ -39,11 +39,16 @@ impl CheckedSegments {
         let mut all = check(0)?;
         while let Some(first) = all.next {
             let part = check(first)?;
-            all.repaired.extend(part.repaired);
-            all.damaged.extend(part.damaged);
             all.next = part.next.filter(|next| *next > first);
+            all.add(part);
         }
         Ok(all)
+    }
+
+    /// Adds the findings of another check.
+    pub fn add(&mut self, other: CheckedSegments) {
+        self.repaired.extend(other.repaired);
+        self.damaged.extend(other.damaged);
     }
 }
 

@@ -182,14 +182,19 @@ impl Database {
             if start > first + records.len() as u64 {
                 return Ok(None);
             }
-            log::read_file(&path, &file, start, &mut |record| {
+            let read = log::read_file(&path, &file, start, &mut |record| {
                 if record.lsn == first + records.len() as u64 && record.lsn <= end && (bytes < most || records.is_empty()) {
                     bytes += record.body.len();
                     let (lsn, term, checksum) = (record.lsn, record.term, record.checksum);
                     records.push(LogRecord { lsn, term, body: record.body.into(), checksum, segments: vec![] });
                 }
                 Ok(())
-            })?;
+            });
+            if let Err(error) = read {
+                // A new copy is made from the state in memory, which is intact.
+                self.files.integrity.note_damaged(&self.files.root, &error);
+                return Ok(None);
+            }
         }
         for record in &mut records {
             match self.segments_of(&catalog, record)? {

@@ -1,13 +1,16 @@
-//! The scrubber: one thread per node that verifies segment files at a limited rate, and retries repairs that failed.
+//! The scrubber: one thread per node that verifies files at a limited rate, and retries repairs that failed.
 //!
 //! A file is due if this process has not verified it yet, if its stamp has changed, or if its last verification is too old. Changed
-//! files come first. The others come in random order, so that neither restarts nor a stream of new files starve any.
+//! segments come first. The others come in random order, so that neither restarts nor a stream of new files starve any.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use super::Database;
+use crate::disk::FileStamp;
 use crate::options::integrity::Integrity;
 use crate::segment::Segment;
 
@@ -19,6 +22,10 @@ const SEARCH_INTERVAL: (Duration, Duration) = (Duration::from_secs(5), Duration:
 const REPAIR_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 /// A small file costs a seek, and is charged as this many bytes.
 const MIN_CHARGE: u64 = 64 << 10;
+/// The longest interval for segments that statements read: silent damage in those gives wrong results until it is found.
+const READ_INTERVAL: Duration = Duration::from_secs(60);
+/// Bytes per second spent on one log that keeps changing.
+const LOG_RATE: u64 = 64 << 10;
 
 /// The data directories of a node.
 pub trait Scrubbed: Send + Sync {
@@ -45,7 +52,14 @@ pub struct Scrubber {
 }
 
 /// A file to verify. It keeps neither its directory open nor a merged segment on disk.
-type Due = (Weak<Database>, Weak<Segment>);
+enum Due {
+    Segment(Weak<Database>, Weak<Segment>),
+    /// The manifest and the log.
+    Log(Weak<Database>),
+}
+
+/// When the log of each directory was last verified, and its stamps at that time.
+type VerifiedLogs = BTreeMap<PathBuf, (Instant, Vec<FileStamp>)>;
 
 impl Scrubber {
     /// Starts the thread, which ends when `node` is dropped. `integrity` is that of the node's directories.
@@ -58,7 +72,7 @@ impl Scrubber {
     }
 
     fn run(self, node: &Weak<dyn Scrubbed>, integrity: &Integrity) {
-        let (mut due, mut backoff) = (Vec::new(), REPAIR_BACKOFF.0);
+        let (mut due, mut logs, mut backoff) = (Vec::new(), VerifiedLogs::new(), REPAIR_BACKOFF.0);
         let [mut next_read, mut next_repair] = [Instant::now(); 2];
         let mut next_search = Instant::now() + SEARCH_INTERVAL.0.min(self.interval);
         while let Some(node) = node.upgrade() {
@@ -66,15 +80,16 @@ impl Scrubber {
                 (next_repair, backoff) = (Instant::now(), REPAIR_BACKOFF.0);
             }
             if integrity.counts().damaged > 0 && Instant::now() >= next_repair {
-                repair(&*node);
+                repair(&*node, integrity);
                 (next_repair, backoff) = (Instant::now() + backoff, REPAIR_BACKOFF.1.min(backoff * 2));
             }
             if self.rate > 0 && Instant::now() >= next_search {
-                let all = segments(&*node);
-                next_search = Instant::now() + SEARCH_INTERVAL.0.min(self.interval) + SEARCH_INTERVAL.1 * all.len() as u32;
-                due = self.due(all);
+                let all = node.directories();
+                let files: usize = all.iter().map(|database| database.catalog().segments().count()).sum();
+                next_search = Instant::now() + SEARCH_INTERVAL.0.min(self.interval) + SEARCH_INTERVAL.1 * files as u32;
+                due = self.due(&all, &mut logs);
             }
-            if let Some(bytes) = due.pop_if(|_| Instant::now() >= next_read).and_then(|file| scrub(&*node, &file)) {
+            if let Some(bytes) = due.pop_if(|_| Instant::now() >= next_read).and_then(|file| scrub(&*node, &file, &mut logs)) {
                 integrity.note_scrubbed(bytes);
                 next_read = Instant::now() + Duration::from_secs_f64(bytes.max(MIN_CHARGE) as f64 / self.rate as f64);
             }
@@ -84,44 +99,82 @@ impl Scrubber {
     }
 
     /// The files that are due, the most urgent last.
-    fn due(self, all: Vec<Due>) -> Vec<Due> {
-        let random = RandomState::new();
-        let ranked = |file: Due| {
-            let segment = file.1.upgrade().filter(|segment| !segment.file().is_damaged())?;
-            let (age, changed) = segment.file().last_verification().unwrap_or((self.interval, false));
-            (changed || age >= self.interval).then(|| ((changed, random.hash_one(segment.path())), file))
-        };
-        let mut due: Vec<_> = all.into_iter().filter_map(ranked).collect();
+    fn due(self, directories: &[Arc<Database>], logs: &mut VerifiedLogs) -> Vec<Due> {
+        let (random, mut known, mut due) = (RandomState::new(), std::mem::take(logs), Vec::new());
+        for database in directories {
+            logs.extend(known.remove_entry(database.root()));
+            if logs.get(database.root()).is_none_or(|(at, stamps)| self.is_log_due(database, at.elapsed(), stamps)) {
+                due.push(((false, random.hash_one(database.root())), Due::Log(Arc::downgrade(database))));
+            }
+            for segment in database.catalog().segments().filter(|segment| !segment.file().is_damaged()) {
+                let (age, changed) = segment.file().last_verification().unwrap_or((self.interval, false));
+                if changed || age >= self.interval || (age >= READ_INTERVAL && segment.file().was_read_within(age)) {
+                    let file = Due::Segment(Arc::downgrade(database), Arc::downgrade(segment));
+                    due.push(((changed, random.hash_one(segment.path())), file));
+                }
+            }
+        }
         due.sort_unstable_by_key(|(rank, _)| *rank);
         due.into_iter().map(|(_, file)| file).collect()
     }
+
+    fn is_log_due(self, database: &Database, age: Duration, verified: &[FileStamp]) -> bool {
+        age >= self.interval || (age.as_secs() >= size(verified) / LOG_RATE && database.log_stamps() != verified)
+    }
 }
 
-fn segments(node: &dyn Scrubbed) -> Vec<Due> {
-    let mut all = Vec::new();
-    for database in node.directories() {
-        all.extend(database.catalog().segments().map(|segment| (Arc::downgrade(&database), Arc::downgrade(segment))));
-    }
-    all
+fn size(files: &[FileStamp]) -> u64 {
+    files.iter().map(|file| file.length).sum()
+}
+
+/// A directory may have been removed since it was listed.
+fn is_in_use(node: &dyn Scrubbed, database: &Arc<Database>) -> bool {
+    node.directories().iter().any(|open| Arc::ptr_eq(open, database))
 }
 
 /// Verifies and repairs a file that still exists; returns its size.
-fn scrub(node: &dyn Scrubbed, (database, segment): &Due) -> Option<u64> {
-    let segment = segment.upgrade()?;
-    let is_suspect = segment.file().is_damaged() || segment.file().verify().is_err();
-    // The directory may have been removed since the file was listed.
-    if is_suspect
-        && node.directories().iter().any(|open| Arc::as_ptr(open) == database.as_ptr())
+fn scrub(node: &dyn Scrubbed, file: &Due, logs: &mut VerifiedLogs) -> Option<u64> {
+    match file {
+        Due::Segment(database, segment) => {
+            let segment = segment.upgrade()?;
+            if segment.file().verify().is_err() {
+                repair_segment(node, &database.upgrade()?, &segment);
+            }
+            Some(segment.bytes_on_disk())
+        }
+        Due::Log(database) => {
+            let database = database.upgrade()?;
+            let stamps = database.log_stamps();
+            let bytes = size(&stamps);
+            check_log(node, &database);
+            logs.insert(database.root().to_path_buf(), (Instant::now(), stamps));
+            Some(bytes)
+        }
+    }
+}
+
+fn repair_segment(node: &dyn Scrubbed, database: &Arc<Database>, segment: &Segment) {
+    if is_in_use(node, database)
         && let Err(error) = segment.file().check()
     {
         tracing::debug!(%error, "cannot repair a file");
     }
-    Some(segment.bytes_on_disk())
 }
 
-fn repair(node: &dyn Scrubbed) {
-    for file in segments(node).iter().filter(|(_, segment)| segment.upgrade().is_some_and(|s| s.file().is_damaged())) {
-        scrub(node, file);
+fn check_log(node: &dyn Scrubbed, database: &Arc<Database>) {
+    for error in database.check_log(|| is_in_use(node, database)).damaged {
+        tracing::debug!(%error, "cannot repair a file");
+    }
+}
+
+fn repair(node: &dyn Scrubbed, integrity: &Integrity) {
+    for database in node.directories() {
+        for segment in database.catalog().segments().filter(|segment| segment.file().is_damaged()) {
+            repair_segment(node, &database, segment);
+        }
+        if integrity.is_damaged(database.root()) {
+            check_log(node, &database);
+        }
     }
     node.repair_tables();
 }

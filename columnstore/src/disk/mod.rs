@@ -27,7 +27,7 @@ const CTIME_RESOLUTION: Duration = Duration::from_millis(10);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileStamp {
     inode: u64,
-    length: u64,
+    pub(crate) length: u64,
     /// The ctime, in seconds and nanoseconds.
     changed: (i64, i64),
     /// When the stamp was taken, if the ctime is so recent that another write could share it. Such a stamp equals no other.

@@ -101,7 +101,7 @@ impl Integrity {
         let state = self.0.state.lock();
         let damaged = |first| format!("{}: {first}", count(state.damaged.len(), "damaged or unreadable file"));
         let recent = state.last_repair.iter().filter(|(at, _)| at.elapsed() < REPAIR_NOTICE);
-        let repaired = recent.map(|(_, what)| format!("repaired a file from another copy: {what}"));
+        let repaired = recent.map(|(_, what)| what.clone());
         state.damaged.values().take(1).map(damaged).chain(repaired).collect()
     }
 
@@ -118,17 +118,21 @@ impl Integrity {
     }
 
     pub(crate) fn note_damaged(&self, path: &Path, error: &Error) {
-        tracing::warn!(%error, "found a damaged or unreadable file");
-        let mut state = self.0.state.lock();
-        state.damaged.insert(path.to_path_buf(), error.to_string());
-        state.counts.detected += 1;
-        self.request_repair();
+        if self.0.state.lock().damaged.insert(path.to_path_buf(), error.to_string()).is_none() {
+            tracing::warn!(%error, "found a damaged or unreadable file");
+            self.0.state.lock().counts.detected += 1;
+            self.request_repair();
+        }
     }
 
-    pub(crate) fn note_repaired(&self, path: &Path) {
-        tracing::warn!(path = %path.display(), "repaired a damaged file from another copy");
+    pub(crate) fn is_damaged(&self, path: &Path) -> bool {
+        self.0.state.lock().damaged.contains_key(path)
+    }
+
+    pub(crate) fn note_repaired(&self, path: &Path, how: &str) {
+        tracing::warn!(path = %path.display(), "repaired a damaged file {how}");
         let mut state = self.0.state.lock();
-        state.last_repair = state.damaged.remove(path).map(|what| (Instant::now(), what));
+        state.last_repair = state.damaged.remove(path).map(|what| (Instant::now(), format!("repaired a file {how}: {what}")));
         state.counts.repaired += 1;
     }
 

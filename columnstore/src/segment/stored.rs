@@ -66,8 +66,8 @@ struct Health {
     stamp_needed: AtomicU64,
     /// The file is listed in the [`Integrity`].
     damaged: AtomicBool,
-    /// When the file was last verified as a whole, and its stamp at that time.
-    verified: Mutex<Option<(Instant, Option<FileStamp>)>>,
+    /// When the file was last verified as a whole, in [`ticks`], and its stamp at that time.
+    verified: Mutex<Option<(u64, Option<FileStamp>)>>,
     /// Locked during a repair.
     repair: Mutex<RepairState>,
 }
@@ -263,12 +263,17 @@ impl StoredSegment {
     /// Time since the file was last verified, and whether its stamp has changed since. `None`: it never was.
     pub(crate) fn last_verification(&self) -> Option<(Duration, bool)> {
         let (at, stamp) = (*self.health.verified.lock())?;
-        Some((at.elapsed(), stamp != self.stamp()))
+        Some((Duration::from_nanos(ticks() - at), stamp != self.stamp()))
+    }
+
+    /// Whether a statement has read the file's mapping within this time.
+    pub(crate) fn was_read_within(&self, time: Duration) -> bool {
+        self.current().is_some_and(|opened| opened.compared() > ticks().saturating_sub(time.as_nanos() as u64))
     }
 
     /// Opens the file again and verifies every byte.
     pub(crate) fn verify(&self) -> Result<VerifiedFile> {
-        *self.health.verified.lock() = Some((Instant::now(), self.stamp()));
+        *self.health.verified.lock() = Some((ticks(), self.stamp()));
         let file = VerifiedFile { path: self.path.clone(), opened: self.open()? };
         file.confirm().map(|()| file)
     }
@@ -407,7 +412,7 @@ impl StoredSegment {
 
     pub(crate) fn note_repaired(&self) {
         if let Some(home) = self.home().filter(|_| self.health.damaged.swap(false, Ordering::Relaxed)) {
-            home.integrity.note_repaired(&self.path);
+            home.integrity.note_repaired(&self.path, "from another copy");
         }
     }
 

@@ -322,7 +322,10 @@ impl Store for Embedded {
     fn check_table(&self, table: &str, cancel: &CancelToken) -> Result<TableCheck> {
         crate::existing(self, table)?;
         let check = |first| cancel.check().map(|()| self.database.check_segments(Some(&self.names.kept(table)), first));
-        Ok(TableCheck { errors: CheckedSegments::collect(check)?.damaged, ..TableCheck::default() })
+        let mut checked = CheckedSegments::collect(check)?;
+        checked.add(self.database.check_log(|| true));
+        let warnings = checked.repaired.iter().map(|what| format!("repaired: {what}")).collect();
+        Ok(TableCheck { warnings, errors: checked.damaged, ..TableCheck::default() })
     }
 
     fn optimize(&self, table: &str, how: Optimize) -> Result<()> {
