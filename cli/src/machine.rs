@@ -92,9 +92,7 @@ fn warn(machine: &Weak<Machine>) {
             let (room, folder) = (Room::of(free, before), machine.data.display());
             match room {
                 _ if room == before => {}
-                Room::None => {
-                    tracing::error!(%folder, free, "the disk is full: writes fail until space is freed, for example with PURGE DROPPED");
-                }
+                Room::None => tracing::error!(%folder, free, "the disk is full: writes fail until space is freed"),
                 Room::Little => tracing::warn!(%folder, free, "disk space is low: writes will fail when the disk is full"),
                 Room::Enough => tracing::info!(%folder, free, "disk space is available again"),
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use stoa_catalog::{Catalog, Command, FeatureLevel, Privilege, Scope};
 use stoa_columnstore::{SchemaChange, TableDef, decode_definition};
 use stoa_engine::{Dropped, Error, RecycleBin, Result, Store};
-use stoa_rpc::leaf::Change;
+use stoa_rpc::leaf::{Change, REFERENCE};
 
 use super::{Cluster, Shared};
 use crate::admin::invalid;
@@ -28,6 +28,12 @@ impl RecycleBin for Cluster {
             }
         }
         entries
+    }
+
+    fn free_space(&self) -> Option<u64> {
+        let (catalog, reports) = (self.shared.admin.catalog(), self.shared.admin.supervision().reports());
+        let online = reports.iter().filter(|(id, _)| catalog.is_online(**id)).map(|(_, report)| report);
+        online.filter(|report| report.copies.iter().any(|copy| copy.ordinal != REFERENCE)).filter_map(|report| report.free).min()
     }
 
     fn database_bytes(&self, key: &str) -> u64 {

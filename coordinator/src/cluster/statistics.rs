@@ -59,7 +59,7 @@ impl Summaries {
         let known = self.lately.lock().get(&database.name).cloned();
         if let Some(asked) = &known
             && Instant::now() < asked.until
-            && (asked.failed || database.tables.keys().all(|name| asked.tables.contains_key(name)))
+            && (asked.failed || database.tables.iter().all(|(name, def)| asked.tables.contains_key(name) || def.is_dropped()))
         {
             return asked.clone();
         }

@@ -57,6 +57,12 @@ impl TemporarySpace {
         self.used.load(Ordering::Relaxed)
     }
 
+    /// Free bytes of the disk, if they are known.
+    #[must_use]
+    pub fn disk_free(&self) -> Option<u64> {
+        fs4::available_space(&self.folder).ok()
+    }
+
     fn failed(&self, error: &io::Error) -> Error {
         Error::Disk(format!("cannot write to {}: {error}", self.folder.display()))
     }

@@ -1,15 +1,19 @@
 //! The recycle bin of a data directory.
 
+use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use stoa_plan::names::{DroppedName, TableName};
 
-use super::{Dropped, Expiry, RecycleBin, expiry, wall_clock};
-use crate::{Embedded, Error, Result, databases};
+use super::expiry::{CONFIRMATION, EXPIRED};
+use super::{Dropped, Expiry, RecycleBin, objects, purge_automatically, wall_clock};
+use crate::{Embedded, Error, Result, Store, databases};
 
 const INTERVAL: Duration = Duration::from_millis(500);
+/// Holds the wall clock time at which an earlier process found expired objects.
+const CLOCK_FILE: &str = "expiry";
 
 impl RecycleBin for Embedded {
     fn retention(&self) -> Duration {
@@ -26,6 +30,10 @@ impl RecycleBin for Embedded {
             .collect()
     }
 
+    fn free_space(&self) -> Option<u64> {
+        self.temporary_space()?.disk_free()
+    }
+
     fn database_bytes(&self, key: &str) -> u64 {
         let tables = self.database().tables().into_iter();
         tables.filter(|table| TableName::decode(table.name()).database == Some(key)).map(|table| table.bytes_on_disk()).sum()
@@ -40,19 +48,35 @@ impl RecycleBin for Embedded {
     }
 }
 
+/// A process that runs one statement has no time to confirm the wall clock, so it leaves its reading to a later process.
+/// Retention periods that are shorter than the confirmation need none.
+fn expire_at_open(store: &Embedded) {
+    let (path, now, objects) = (store.database().root().join(CLOCK_FILE), wall_clock(), objects(store));
+    let earlier = fs::read_to_string(&path).ok().and_then(|text| text.parse::<u64>().ok()).filter(|time| *time <= now);
+    let confirmed = earlier.filter(|time| Duration::from_micros(now - time) >= CONFIRMATION);
+    let overdue = objects.iter().filter(|object| object.name().expires() <= now);
+    let (expired, unconfirmed): (Vec<_>, Vec<_>) = overdue.partition(|object| {
+        object.name().retention <= CONFIRMATION.as_secs() || confirmed.is_some_and(|time| object.name().expires() <= time)
+    });
+    purge_automatically(store, &expired, EXPIRED);
+    // Without the file, objects only stay longer.
+    if unconfirmed.is_empty() {
+        let _ = fs::remove_file(path);
+    } else if earlier.is_none() || confirmed.is_some() {
+        let _ = fs::write(path, now.to_string());
+    }
+}
+
 /// Purges expired objects until it is dropped, which releases the data directory at once.
 pub(crate) struct ExpiryThread(Arc<Mutex<Option<Embedded>>>);
 
 impl ExpiryThread {
     pub fn start(store: Embedded) -> Result<ExpiryThread> {
-        // A process that runs one statement has no time to confirm the wall clock.
-        store
-            .entries()
-            .iter()
-            .filter(|entry| entry.name().expires() <= wall_clock())
-            .for_each(|entry| expiry::purge(&store, entry));
+        let mut expiry = Expiry::default();
+        expire_at_open(&store);
+        expiry.tick(&store, true);
         let shared = Arc::new(Mutex::new(Some(store)));
-        let (thread, mut expiry) = (ExpiryThread(shared.clone()), Expiry::default());
+        let thread = ExpiryThread(shared.clone());
         let run = move || loop {
             std::thread::sleep(INTERVAL);
             match &*shared.lock() {

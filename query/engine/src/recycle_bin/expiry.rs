@@ -6,19 +6,22 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use stoa_plan::names::{DroppedName, shown};
+use stoa_plan::names::DroppedName;
 
-use super::{Dropped, original_key, wall_clock};
-use crate::Store;
+use super::{RecycleBin, limits, objects, purge_automatically, wall_clock};
 
-const CONFIRMATION: Duration = Duration::from_secs(600);
+pub(super) const EXPIRED: &str = "its retention period has ended";
+pub(super) const CONFIRMATION: Duration = Duration::from_secs(600);
 /// An object that is younger when it is first seen does not need the wall clock.
 const RECENT: Duration = Duration::from_secs(60);
+/// How long purged files may take to show as free space.
+const SETTLING: Duration = Duration::from_secs(3);
 
 /// The timers of the objects in a recycle bin.
 #[derive(Default)]
 pub struct Expiry {
     timers: HashMap<String, Timer>,
+    freed_space: Option<Instant>,
 }
 
 struct Timer {
@@ -39,27 +42,21 @@ impl Timer {
 }
 
 impl Expiry {
-    /// Updates the timers, and purges the expired objects if `may_purge`. Call it about once per second.
-    pub fn tick(&mut self, store: &dyn Store, may_purge: bool) {
-        let entries = store.recycle_bin().map(super::RecycleBin::entries).unwrap_or_default();
+    /// Updates the timers. If `may_purge`, purges the objects that have expired or exceed a limit. Call it about once per second.
+    pub fn tick(&mut self, bin: &dyn RecycleBin, may_purge: bool) {
         let (now, wall, mut previous) = (Instant::now(), wall_clock(), std::mem::take(&mut self.timers));
-        for entry in entries {
-            let mut timer = previous.remove(entry.key()).unwrap_or_else(|| Timer::new(entry.name(), now, wall));
-            if timer.has_expired(entry.name(), now, wall) && may_purge {
-                purge(store, &entry);
-            }
-            self.timers.insert(entry.key().to_owned(), timer);
+        let (expired, kept): (Vec<_>, Vec<_>) = objects(bin).into_iter().partition(|object| {
+            let timer = previous.remove(object.key()).unwrap_or_else(|| Timer::new(object.name(), now, wall));
+            self.timers.entry(object.key().to_owned()).or_insert(timer).has_expired(object.name(), now, wall)
+        });
+        if !may_purge || self.timers.is_empty() {
+            return;
         }
-    }
-}
-
-/// A failure is retried at the next tick.
-pub(super) fn purge(store: &dyn Store, entry: &Dropped) {
-    let Some(bin) = store.recycle_bin() else { return };
-    let (object, id) = (shown(&original_key(entry.key())).into_owned(), entry.name().id);
-    match entry.purge(store, bin) {
-        Ok(()) => tracing::info!(object, id, "purged from the recycle bin after its retention period"),
-        Err(error) => tracing::debug!(object, id, error = error.to_string(), "could not purge an expired object"),
+        purge_automatically(bin, &expired.iter().collect::<Vec<_>>(), EXPIRED);
+        limits::limit_count(bin, &kept);
+        if self.freed_space.is_none_or(|time| time.elapsed() > SETTLING) && limits::limit_space(bin, 0) {
+            self.freed_space = Some(Instant::now());
+        }
     }
 }
 

@@ -5,14 +5,17 @@
 
 mod directory;
 mod expiry;
+mod limits;
 
+use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use stoa_columnstore::{SchemaChange, TableDef};
-use stoa_plan::names::{DroppedName, TableName};
+use stoa_plan::names::{DroppedName, TableName, shown};
 
-use crate::{Result, Store};
+use crate::{Result, Store, is_sequence};
 pub(crate) use directory::ExpiryThread;
 pub use expiry::Expiry;
 
@@ -20,14 +23,17 @@ pub use expiry::Expiry;
 pub const DEFAULT_DROP_RETENTION: Duration = Duration::from_secs(24 * 3600);
 
 /// The dropped objects of a store.
-pub trait RecycleBin {
+pub trait RecycleBin: Store {
     /// How long an object that is dropped now is kept; zero disables the recycle bin.
     fn retention(&self) -> Duration;
 
     /// The dropped databases, and the dropped tables and sequences of all other databases, regardless of privileges.
     fn entries(&self) -> Vec<Dropped>;
 
-    /// Bytes on disk of a dropped database.
+    /// Free bytes of the fullest disk that holds data, if they are known.
+    fn free_space(&self) -> Option<u64>;
+
+    /// Bytes on disk of a live or dropped database.
     fn database_bytes(&self, key: &str) -> u64;
 
     /// Renames a database into or out of the recycle bin, in one commit.
@@ -65,11 +71,56 @@ impl Dropped {
         DroppedName::decode(name).unwrap_or(DroppedName { name, id: 0, retention: u64::MAX })
     }
 
-    fn purge(&self, store: &dyn Store, bin: &dyn RecycleBin) -> Result<()> {
+    pub(crate) fn bytes(&self, bin: &dyn RecycleBin) -> u64 {
         match self {
-            Dropped::Table(def) => store.commit_schema(vec![SchemaChange::Drop(def.table_version())]),
-            Dropped::Database(key) => bin.purge_database(key),
+            Dropped::Table(def) => bin.bytes(&def.name),
+            Dropped::Database(key) => bin.database_bytes(key),
         }
+    }
+
+    fn table(&self) -> Option<&TableDef> {
+        match self {
+            Dropped::Table(def) => Some(def),
+            Dropped::Database(_) => None,
+        }
+    }
+}
+
+/// The dropped tables and databases, the latest first. Sequences go with their tables.
+fn objects(bin: &dyn RecycleBin) -> Vec<Dropped> {
+    let mut entries = bin.entries();
+    entries.retain(|entry| !entry.table().is_some_and(is_sequence));
+    entries.sort_by_cached_key(|entry| Reverse(entry.name().id));
+    entries
+}
+
+/// Deletes objects, and the dropped sequences that no other dropped table uses.
+pub(crate) fn purge(bin: &dyn RecycleBin, objects: &[&Dropped]) -> Result<()> {
+    let (entries, keys): (_, HashSet<&str>) = (bin.entries(), objects.iter().map(|object| object.key()).collect());
+    let others = || entries.iter().filter_map(Dropped::table).filter(|def| !keys.contains(def.name.as_str()));
+    let used: HashSet<&str> =
+        others().flat_map(|def| (0..def.columns.len()).filter_map(move |ordinal| def.computed(ordinal)?.sequence())).collect();
+    let unused = others().filter(|def| is_sequence(def) && !used.contains(def.name.as_str()));
+    let tables = objects.iter().filter_map(|object| object.table()).chain(unused);
+    let changes: Vec<_> = tables.map(|def| SchemaChange::Drop(def.table_version())).collect();
+    if !changes.is_empty() {
+        bin.commit_schema(changes)?;
+    }
+    objects.iter().filter(|object| object.table().is_none()).try_for_each(|database| bin.purge_database(database.key()))
+}
+
+/// Purges objects and logs why. After a failure, the next check finds them again.
+fn purge_automatically(bin: &dyn RecycleBin, objects: &[&Dropped], reason: &str) {
+    if objects.is_empty() {
+        return;
+    }
+    if let Err(error) = purge(bin, objects) {
+        tracing::debug!(error = error.to_string(), "could not purge the recycle bin");
+        return;
+    }
+    for entry in objects {
+        let (object, id) = (shown(&original_key(entry.key())).into_owned(), entry.name().id);
+        tracing::info!(object, id, "purged from the recycle bin: {reason}");
     }
 }
 
@@ -79,9 +130,13 @@ pub(crate) fn original_key(key: &str) -> String {
     TableName { database, table: DroppedName::decode(table).map_or(table, |dropped| dropped.name) }.encode()
 }
 
-/// The keys that objects get if they are dropped now; `None` if the recycle bin is disabled.
-pub(crate) fn dropped_keys(bin: &dyn RecycleBin, keys: &[&str]) -> Option<Vec<String>> {
+/// The keys that objects get if they are dropped now; `None` if the recycle bin is disabled or has no room for their `bytes`.
+pub(crate) fn dropped_keys(bin: &dyn RecycleBin, keys: &[&str], bytes: impl Fn(&str) -> u64) -> Option<Vec<String>> {
     let retention = Some(bin.retention().as_secs()).filter(|seconds| *seconds > 0 && !keys.is_empty())?;
+    if !limits::admit(bin, || keys.iter().map(|key| bytes(key)).sum()) {
+        tracing::warn!(object = &*shown(&keys.join(", ")), "disk space is low: dropping without the recycle bin");
+        return None;
+    }
     let names: Vec<String> = keys.iter().map(|key| TableName::decode(key).table.to_lowercase()).collect();
     let entries = bin.entries();
     let earlier = entries.iter().map(Dropped::name).filter(|dropped| names.contains(&dropped.name.to_lowercase()));
@@ -101,7 +156,7 @@ pub fn drop_database(bin: &dyn RecycleBin, name: &str) -> Result<String> {
     if TableName::decode(name).is_dropped() {
         return Err(crate::databases::missing(name));
     }
-    match dropped_keys(bin, &[&name.to_lowercase()]).as_deref() {
+    match dropped_keys(bin, &[&name.to_lowercase()], |key| bin.database_bytes(key)).as_deref() {
         Some([key]) => bin.rename_database(name, key)?,
         _ => bin.purge_database(name)?,
     }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use arrow::temporal_conversions::timestamp_us_to_datetime;
 use stoa_admin::AdminCommand;
-use stoa_columnstore::{SchemaChange, TableDef};
+use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
@@ -13,7 +13,7 @@ use stoa_sql::{DroppedKind, DroppedObject, Recycle, Statement};
 use super::schema::{SchemaTransaction, same_name};
 use super::sequences::{is_sequence, sequences_of};
 use super::{Outcome, Session, ddl, expressions, text_table};
-use crate::recycle_bin::original_key;
+use crate::recycle_bin::{original_key, purge};
 use crate::{Dropped, Error, RecycleBin, Result, count, renamed};
 
 pub(super) fn run(session: &Session, statement: &Recycle, cancel: &CancelToken) -> Result<Outcome> {
@@ -126,19 +126,7 @@ impl Contents<'_> {
     }
 
     fn purge(&self, entries: &[&Dropped]) -> Result<String> {
-        let mut tables = vec![];
-        for entry in entries {
-            match entry {
-                Dropped::Table(table) => tables.extend(self.sequences(table).chain([&**table]).map(TableDef::table_version)),
-                Dropped::Database(key) => self.bin.purge_database(key)?,
-            }
-        }
-        // Tables may share a sequence.
-        tables.sort_by(|a, b| a.name.cmp(&b.name));
-        tables.dedup();
-        if !tables.is_empty() {
-            self.session.store.commit_schema(tables.into_iter().map(SchemaChange::Drop).collect())?;
-        }
+        purge(self.bin, entries)?;
         Ok(format!("{} purged", count(entries.len(), "object")))
     }
 
@@ -150,11 +138,9 @@ impl Contents<'_> {
         };
         let row = |entry: &Dropped| {
             let (name, key) = (entry.name(), entry.key());
-            let (kind, database, bytes) = match entry {
-                Dropped::Table(_) => {
-                    ("TABLE", TableName::decode(key).database.unwrap_or(store.database_name()), store.bytes(key))
-                }
-                Dropped::Database(_) => ("DATABASE", name.name, self.bin.database_bytes(key)),
+            let (kind, database) = match entry {
+                Dropped::Table(_) => ("TABLE", TableName::decode(key).database.unwrap_or(store.database_name())),
+                Dropped::Database(_) => ("DATABASE", name.name),
             };
             [
                 name.name.into(),
@@ -163,7 +149,7 @@ impl Contents<'_> {
                 name.id.to_string(),
                 time(name.id),
                 time(name.expires()),
-                bytes.to_string(),
+                entry.bytes(self.bin).to_string(),
             ]
         };
         let rows: Vec<_> = self.visible(kind).into_iter().map(row).collect();

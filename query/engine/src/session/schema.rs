@@ -168,7 +168,9 @@ impl<'s> SchemaTransaction<'s> {
     fn recycle(&mut self, changes: Vec<SchemaChange>) -> Result<Vec<SchemaChange>> {
         let dropped = changes.iter().filter_map(SchemaChange::dropped).map(|table| table.name.as_str());
         let names: Vec<&str> = dropped.filter(|name| !temporary::is_temporary(name)).collect();
-        let Some(keys) = self.store.recycle_bin().and_then(|bin| dropped_keys(bin, &names)) else { return Ok(changes) };
+        let Some(keys) = self.store.recycle_bin().and_then(|bin| dropped_keys(bin, &names, |name| bin.bytes(name))) else {
+            return Ok(changes);
+        };
         let key = |name: &str| names.iter().position(|dropped| same_name(dropped, name)).map_or(name, |at| &keys[at]).to_owned();
         let mut renames = vec![];
         for change in &changes {
