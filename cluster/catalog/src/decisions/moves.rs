@@ -52,7 +52,7 @@ pub fn steps(catalog: &Catalog, database: &Database, job: Job) -> Result<Vec<Ste
         Job::RestoreRedundancy => placement::restore_redundancy(&current, database.redundancy, &leaves),
         Job::Rebalance | Job::Drain(_) => placement::rebalance(&current, database.redundancy, database.placement, &leaves),
         Job::RebalanceFull => {
-            let others = catalog.databases.values().filter(|other| other.name != database.name);
+            let others = catalog.databases.values().filter(|other| other.name != database.name && other.dropped().is_none());
             let others = Others::of(others.flat_map(|other| &other.partitions).map(|partition| &partition.copies));
             placement::rebalance_beside(&current, database.redundancy, database.placement, &leaves, &others)
         }
