@@ -380,7 +380,7 @@ fn a_table_whose_creation_is_killed_is_whole_or_not_there() {
             let segments: usize = engine.database().tables().iter().map(|table| table.segments().count()).sum();
             assert_eq!(segments, files(&data, "segment").len(), "files that no table has");
             if found.is_some() {
-                run(&engine, "DROP TABLE made").unwrap();
+                run(&engine, "DROP TABLE made PURGE").unwrap();
                 done += 1;
             }
             if done == 2 {

@@ -175,7 +175,7 @@ fn the_leader_sends_rows_back() {
     cluster.ok("CREATE DATABASE gone PARTITIONS 4 REDUNDANCY 1");
     // The database is dropped while a leaf is away, which has its partitions still when it is back.
     kill(&cluster, 3);
-    cluster.ok("DROP DATABASE gone");
+    cluster.ok("DROP DATABASE gone PURGE");
     cluster.start_again();
     let port = leaf.rsplit_once(':').unwrap().1;
     let began = Instant::now();

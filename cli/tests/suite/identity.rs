@@ -150,7 +150,7 @@ fn a_leaf_of_another_cluster_is_refused_until_it_is_removed_there() {
     theirs.start_again();
     assert_eq!(theirs.ok(COUNT), "n\n100\n");
 
-    theirs.ok(&format!("DROP DATABASE stoa; REMOVE LEAF '{}'", theirs.address(1)));
+    theirs.ok(&format!("DROP DATABASE stoa PURGE; REMOVE LEAF '{}'", theirs.address(1)));
     theirs.signal(1, "KILL");
     let added = start_leaf(&ours, &theirs.data(1), ANY_PORT);
     ours.ok(&format!("ADD LEAF '{0}'; REMOVE LEAF '{0}'; ADD LEAF '{0}'", added.address));

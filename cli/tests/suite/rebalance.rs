@@ -68,7 +68,7 @@ pub fn wait_for_status(show: &dyn Fn(&str) -> String, status: &str) -> Vec<Row> 
 }
 
 /// A leaf that is no part of the cluster yet, with the folder and the log of this name.
-fn new_leaf(cluster: &Cluster, name: &str) -> Node {
+pub fn new_leaf(cluster: &Cluster, name: &str) -> Node {
     let data = cluster.path().join(name);
     let args = ["leaf", "--data", data.to_str().unwrap(), "--listen", "127.0.0.1:0"];
     Node::start(cluster, &args, &cluster.path().join(format!("{name}.log")))

@@ -78,7 +78,7 @@ fn a_copy_of_a_dropped_database_does_not_lead() {
     let stamped = || (0..4).all(|n| cluster.data(1 + n / 2).join(format!("databases/d/{}/lineage", n % 2)).exists());
     wait("the first origin", stamped);
     let snapshot = DiskSnapshot::take(&cluster.data(1));
-    cluster.ok(&format!("DROP DATABASE d; {create}; {INSERT}"));
+    cluster.ok(&format!("DROP DATABASE d PURGE; {create}; {INSERT}"));
     wait("the second origin", stamped);
     cluster.stop();
     snapshot.roll_back();

@@ -7,6 +7,7 @@ use stoa_client::Cancelled;
 
 use crate::coordinators::leader;
 use crate::nodes::{Cluster, kill_rounds, text};
+use crate::rebalance::new_leaf;
 
 #[test]
 fn temporary_tables_and_grants_through_a_follower() {
@@ -68,4 +69,33 @@ fn tables_survive_the_death_of_the_leader() {
         let check = "UPDATE a SET x = x; UPDATE b SET x = x; SELECT (SELECT sum(x) FROM a) + (SELECT sum(x) FROM b) AS s";
         assert_eq!(cluster.ok(check), "s\n5555\n", "round {round}");
     }
+}
+
+#[test]
+fn ddl_succeeds_while_masters_move() {
+    let cluster = Cluster::start(2);
+    cluster.ok(
+        "DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 8; CREATE TABLE t AS SELECT x FROM generate_series(1, 100) g(x)",
+    );
+    let added = ["third", "fourth"].map(|name| new_leaf(&cluster, name));
+    cluster.ok(&format!("ADD LEAF '{}'; ADD LEAF '{}'", added[0].address, added[1].address));
+    let moves =
+        format!("REBALANCE PARTITIONS ON stoa; REMOVE LEAF '{}'; REMOVE LEAF '{}'", cluster.address(1), cluster.address(2));
+    let scripts = [
+        "CREATE TABLE a AS SELECT * FROM t; SELECT sum(x) FROM a; DROP TABLE a PURGE",
+        "CREATE TABLE b AS SELECT * FROM t; DROP TABLE b; UNDROP TABLE b; SELECT sum(x) FROM b; DROP TABLE b",
+        "CREATE OR REPLACE TABLE c AS SELECT * FROM t; ALTER TABLE c ADD id SERIAL; SELECT sum(x) FROM c",
+    ];
+    let (cluster, moved) = (&cluster, &std::sync::OnceLock::new());
+    std::thread::scope(|scope| {
+        for sql in scripts {
+            scope.spawn(move || {
+                while moved.get().is_none() {
+                    assert!(cluster.ok(sql).contains("5050"), "{sql}");
+                }
+            });
+        }
+        let output = moved.get_or_init(|| cluster.sql(&moves));
+        assert!(output.status.success(), "{}", text(output));
+    });
 }

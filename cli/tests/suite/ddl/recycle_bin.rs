@@ -7,10 +7,13 @@ use stoa_engine::{Embedded, Session};
 use stoa_exec::Settings;
 
 use super::{embedded_and_on_leaves, ok, open, options, run, table_names};
-use crate::binary::files;
+use crate::binary::{files, stoa};
 use crate::coordinators::leader;
+use crate::faults::{Control, preload_library};
+use crate::full_disk::SmallNode;
 use crate::nodes::{Cluster, text};
 use crate::operations::log;
+use crate::small_disk::SmallDisk;
 
 const FILLED: &str = "CREATE TABLE t AS SELECT x FROM generate_series(1, 100) g(x); OPTIMIZE TABLE t FLUSH";
 
@@ -47,6 +50,61 @@ fn a_data_directory_keeps_each_table_for_its_own_period() {
     }
     assert_eq!(ok(&open(folder.path()), "UNDROP TABLE t; SELECT sum(x) FROM t; DROP TABLE t PURGE"), ["5050"]);
     assert!(files(folder.path(), "segment").is_empty());
+}
+
+#[test]
+fn opening_a_data_directory_during_a_clock_jump_purges_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    let sql = |sql: &str| {
+        let mut command = stoa(&["sql", "--format", "csv", "-c", sql, "--data"]);
+        text(&command.arg(&data).env("LD_PRELOAD", preload_library()).output().unwrap())
+    };
+    sql("CREATE TABLE t (a INT); DROP TABLE t");
+    for (hours, is_kept) in [(48, true), (48, true), (0, true), (49, true), (50, false)] {
+        Control::of(&data).shift_clock(hours * 3_600_000);
+        assert_eq!(sql("SHOW DROPPED").contains("t,TABLE"), is_kept, "after {hours} hours");
+    }
+}
+
+#[test]
+fn only_the_latest_versions_of_a_name_are_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = open(folder.path());
+    for version in 0..25 {
+        ok(&session, &format!("CREATE OR REPLACE TABLE t (id SERIAL, a INT); INSERT INTO t (a) VALUES ({version})"));
+    }
+    wait_until(|| session.store().recycle_bin().unwrap().entries().len() == 2 * 20);
+    assert_eq!(ok(&session, "UNDROP TABLE t AS u; SELECT a FROM u"), ["23"]);
+}
+
+/// Drops more data than a disk of 16 MiB holds, and then drops a table to free the full disk.
+fn drop_on_a_small_disk(disk: &SmallDisk, sql: &dyn Fn(&str)) {
+    let load = "CREATE OR REPLACE TABLE t AS SELECT random() AS x FROM generate_series(1, 200000)";
+    for _ in 0..14 {
+        sql(load);
+    }
+    disk.fill();
+    sql("DROP TABLE t");
+    wait_until(|| files(&disk.outside_path(), "segment").len() <= 1);
+    sql(load);
+}
+
+#[test]
+fn dropped_tables_do_not_fill_a_data_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::new(&folder.path().join("small"), 16) else { return };
+    let session = open(&disk.outside_path().join("data"));
+    drop_on_a_small_disk(&disk, &|sql| drop(ok(&session, sql)));
+}
+
+#[test]
+fn dropped_tables_do_not_fill_a_leaf() {
+    let cluster = Cluster::start(1);
+    let Some(leaf) = SmallNode::leaf(&cluster, "small", 16) else { return };
+    cluster.ok(&format!("DROP DATABASE stoa; REMOVE LEAF '{}'; ADD LEAF '{}'", cluster.address(1), leaf.address()));
+    cluster.ok("CREATE DATABASE stoa PARTITIONS 1");
+    drop_on_a_small_disk(&leaf.disk, &|sql| drop(cluster.ok(sql)));
 }
 
 #[test]

@@ -78,6 +78,14 @@ fn backups() -> Vec<AdminCommand> {
         restore(String::new(), String::new()),
         BackupsCommand::Drop { place: place(), backup: name(), force: false },
         BackupsCommand::Drop { place: place(), backup: name(), force: true },
+        BackupsCommand::RestoreTable {
+            database: "d".into(),
+            table: name(),
+            new_database: "e".into(),
+            new_name: name(),
+            place: place(),
+            backup: name(),
+        },
         BackupsCommand::DropOld { place: place(), keep: 3, days: false },
         BackupsCommand::DropOld { place: place(), keep: 30, days: true },
     ]
