@@ -47,6 +47,7 @@ pub use index::bitmap_index::ValueIndex;
 pub use index::frequent::Frequent;
 pub use index::sketch::{CoarseSketch, Sketch};
 pub use index::zone::{Verdict, Zone};
+pub use log::last_write::last_logged_write;
 pub use options::integrity::{FileFingerprint, Integrity, IntegrityCounts, NO_HEALTHY_COPY, RepairSource};
 pub use options::merge_throttle::MergeThrottle;
 pub use options::{Durability, MAX_RECORD_BYTES, MAX_SEGMENT_ROWS, Options};

@@ -19,6 +19,7 @@ mod service;
 mod statements;
 mod supervision;
 mod verification;
+mod watermark_file;
 
 pub use admin::ClusterAdmin;
 pub use cluster::Cluster;
@@ -29,3 +30,4 @@ pub use processes::Processes;
 pub use service::{Coordinator, DEFAULT_DATABASE};
 pub use stoa_catalog::decisions::LeafTimeouts;
 pub use supervision::Supervisor;
+pub use watermark_file::WatermarkFile;

@@ -14,6 +14,8 @@ pub struct CopyHistory {
     pub origin: u64,
     /// It was not in the catalog for a while, so it may belong to a dropped database.
     pub abandoned: bool,
+    /// The catalog version at which a master that led without a comparison last gained a replica. Copies inherit it when they are in sync.
+    pub epoch: u64,
 }
 
 impl CopyHistory {
@@ -25,14 +27,20 @@ impl CopyHistory {
         }
         self.position.is_after(other.position)
     }
+
+    /// Whether this copy has been away since the log of another may have been rolled back. Their positions are then not comparable.
+    #[must_use]
+    pub fn missed_epoch_of(&self, other: &CopyHistory) -> bool {
+        self.origin == other.origin && self.epoch < other.epoch
+    }
 }
 
 impl Holdings {
-    /// The history of a copy, as far as its position tells.
+    /// The history of a copy, as far as its position tells. Older leaves do not record epochs, so none counts as missed.
     #[must_use]
     pub fn history(&self, database: &str, ordinal: u32) -> CopyHistory {
         let copy = self.copies.iter().find(|copy| copy.database == database && copy.ordinal == ordinal);
-        CopyHistory { position: copy.map(|copy| copy.position).unwrap_or_default(), ..CopyHistory::default() }
+        CopyHistory { position: copy.map(|copy| copy.position).unwrap_or_default(), epoch: u64::MAX, ..CopyHistory::default() }
     }
 }
 
@@ -61,6 +69,8 @@ pub struct LeaseRequest {
     pub in_sync: bool,
     /// See [`CopyHistory::origin`].
     pub origin: u64,
+    /// See [`CopyHistory::epoch`].
+    pub epoch: u64,
 }
 
 /// A commit to the REFERENCE tables of a database. Unlike a log position, it is the same on every leaf.
@@ -89,6 +99,8 @@ pub struct ReferenceState {
     pub reopened: bool,
     /// The leaf does not serve them until one of its reports has been dealt with.
     pub waiting: bool,
+    /// For recent restarts, the timestamps of the last commit before and the first after. A commit in between was lost.
+    pub gaps: Vec<[u64; 2]>,
 }
 
 impl ReferenceState {
@@ -98,6 +110,14 @@ impl ReferenceState {
     pub fn lacks(&self, commit: &ReferenceCommit) -> bool {
         let known = self.last.transaction == commit.transaction || self.in_doubt.contains(&commit.transaction);
         self.reopened && !known && self.last.timestamp < commit.timestamp && (1..=commit.version).contains(&self.version)
+    }
+
+    /// Whether a commit of another leaf may be missing here, even if there were later ones.
+    #[must_use]
+    pub fn may_have_lost(&self, commit: &ReferenceCommit) -> bool {
+        let ends_before = (self.reopened || self.last.timestamp > 0) && self.last.timestamp < commit.timestamp;
+        let skipped = self.gaps.iter().any(|[before, after]| *before < commit.timestamp && commit.timestamp < *after);
+        (ends_before || skipped) && self.last.transaction != commit.transaction && !self.in_doubt.contains(&commit.transaction)
     }
 }
 

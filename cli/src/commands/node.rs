@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use stoa_consensus::Options;
 use stoa_coordinator::cluster::{Shared, Watch};
-use stoa_coordinator::{ClusterAdmin, Coordinator, LeafTimeouts, Membership, MySqlBackend, Observer, Processes, Supervisor};
+use stoa_coordinator::{
+    ClusterAdmin, Coordinator, LeafTimeouts, Membership, MySqlBackend, Observer, Processes, Supervisor, WatermarkFile,
+};
 use stoa_engine::RetryLimit;
 use stoa_exec::{Admission, AdmissionLimits, MemoryBudget, TemporarySpace};
 use stoa_leaf::{Leaf, Setup};
@@ -173,6 +175,7 @@ pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
     let _transactions = Watch::start(&shared)?;
     let heartbeats = LeafPool::new(Io::start("stoa-heartbeats")?, security.clone()).with_silence(HEARTBEAT);
     let max_offset = Duration::from_secs_f64(args.max_clock_offset);
+    let _watermarks = WatermarkFile::open(&shared, &args.node.data)?;
     let _supervisor = Supervisor::with_max_clock_offset(&shared, heartbeats, args.leaf_timeouts(), max_offset)?;
     let observer = Observer::start(&shared)?;
     let slow = Duration::from_secs_f64(args.node.slow_query);

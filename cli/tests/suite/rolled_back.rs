@@ -53,21 +53,63 @@ fn the_most_complete_copy_leads() {
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM t, r, later"), "n\n2400\n");
 }
 
+/// Restarts only the rolled-back leaf, under a coordinator that does not know better.
+fn roll_back_unnoticed(cluster: &Cluster, snapshot: &DiskSnapshot) -> [Node; 2] {
+    cluster.signal_all(&[0, 1, 2], "KILL");
+    snapshot.roll_back();
+    let _ = fs::remove_file(cluster.data(0).join("watermarks"));
+    let nodes = [1, 0].map(|node| start_node(cluster, node));
+    wait("the first leaf", || text(&cluster.sql(COUNT)) == "n\n20\n");
+    nodes
+}
+
+#[test]
+fn a_rolled_back_copy_waits_after_a_restart_of_the_coordinator() {
+    let (cluster, snapshot) = with_snapshot(&[]);
+    cluster.stop();
+    snapshot.roll_back();
+    let _early = [1, 0].map(|node| start_node(&cluster, node));
+    wait("the failover", || text(&cluster.sql("SHOW LEAVES")).contains(",offline,"));
+    std::thread::scope(|scope| {
+        let read = scope.spawn(|| cluster.ok(COUNT));
+        // Long enough for the first leaf to answer if it did not wait.
+        std::thread::sleep(Duration::from_secs(3));
+        let _late = start_node(&cluster, 2);
+        assert_eq!(read.join().unwrap(), "n\n40\n");
+    });
+}
+
 #[test]
 fn a_complete_copy_that_returns_late_leads_or_becomes_an_orphan() {
     for writes in [false, true] {
         let (cluster, snapshot) = with_snapshot(&[]);
-        cluster.signal_all(&[0, 1, 2], "KILL");
-        snapshot.roll_back();
-        let _early = [1, 0].map(|node| start_node(&cluster, node));
-        wait("the first leaf", || text(&cluster.sql(COUNT)) == "n\n20\n");
+        cluster.ok("INSERT INTO r VALUES (1)");
+        let _early = roll_back_unnoticed(&cluster, &snapshot);
         if writes {
-            cluster.ok("DELETE FROM t");
+            cluster.ok("DELETE FROM t; INSERT INTO r VALUES (2)");
         }
         let _late = start_node(&cluster, 2);
         cluster.wait_for_replicas(2);
-        assert_eq!((&*cluster.ok(COUNT), orphans(&cluster)), if writes { ("n\n0\n", 2) } else { ("n\n40\n", 0) });
+        assert_eq!((&*cluster.ok(COUNT), orphans(&cluster)), if writes { ("n\n0\n", 3) } else { ("n\n40\n", 0) });
+        assert_eq!(cluster.ok("SELECT a FROM r"), if writes { "a\n2\n" } else { "a\n1\n" });
     }
+}
+
+#[test]
+fn a_spare_replaces_a_damaged_master_only_if_it_has_all_writes() {
+    let cluster = Cluster::start_with(1, 2, &[("STOA_RETRY_SECONDS", "2")]);
+    for name in ["idle", "busy"] {
+        cluster.ok(&format!("CREATE DATABASE {name} PARTITIONS 1; USE {name}; {TABLES}; {INSERT}"));
+    }
+    cluster.signal(2, "KILL");
+    wait("a write", || cluster.sql(&format!("USE idle; {COUNT}; USE busy; {INSERT}")).status.success());
+    cluster.signal(1, "KILL");
+    for name in ["idle", "busy"] {
+        truncate(&cluster.data(1).join(format!("databases/{name}/0/manifest")), |_| 0);
+    }
+    let _leaves = [1, 2].map(|node| start_node(&cluster, node));
+    wait("the spare", || text(&cluster.sql("SELECT count(*) AS n FROM idle.t")) == "n\n20\n");
+    assert!(!cluster.sql("SELECT * FROM busy.t").status.success());
 }
 
 #[test]

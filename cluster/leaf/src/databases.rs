@@ -11,6 +11,7 @@ use stoa_rpc::leaf::{DatabaseStatus, InDoubt, MergeStatus, OptimizeHow, REFERENC
 use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders, ReferenceState, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
 
+use crate::damaged::DamagedCopy;
 use crate::orphans::{Orphans, is_damage};
 use crate::partition::{Home, Partition, bytes, folder, io, parse_folder};
 use crate::reference::ReferenceTracker;
@@ -33,9 +34,9 @@ pub(crate) struct Databases {
     lost: Mutex<Vec<CopyOrder>>,
     /// Copies that are to be here and could not be made, and why.
     unmade: Mutex<BTreeMap<(String, u32), String>>,
-    /// Copies that could not be opened: folder and error. They stay in place until another copy is the master.
-    damaged: Mutex<BTreeMap<(String, u32), (PathBuf, String)>>,
-    orphans: Arc<Orphans>,
+    /// Copies that could not be opened. They stay in place until another copy is the master.
+    damaged: Mutex<BTreeMap<(String, u32), DamagedCopy>>,
+    pub orphans: Arc<Orphans>,
     /// The tables of the last queries.
     whole: Arc<WholeTables>,
 }
@@ -90,7 +91,7 @@ impl Databases {
                 match Partition::open(home, ordinal, generation) {
                     Err(error) if is_damage(&error) => {
                         tracing::error!(database, ordinal, %error, "cannot open the copy of a partition");
-                        self.damaged.lock().insert((database.clone(), ordinal), (folder, error.to_string()));
+                        self.damaged.lock().insert((database.clone(), ordinal), DamagedCopy::new(folder, error.to_string()));
                     }
                     opened => drop(partitions.insert(ordinal, opened?)),
                 }
@@ -111,17 +112,20 @@ impl Databases {
     }
 
     /// Makes room for new copies in place of the damaged ones that are not masters.
-    fn set_damaged_aside(&self, orders: &Orders) {
-        self.damaged.lock().retain(|(name, ordinal), (folder, why)| {
+    fn set_damaged_aside(&self, orders: &Orders, sender: &Arc<ReplicaSender>) {
+        self.damaged.lock().retain(|(name, ordinal), copy| {
             let order = orders.copies.iter().find(|order| (&order.database, order.ordinal) == (name, *ordinal));
-            order.is_some_and(|order| order.role != RoleOrder::Replica)
-                || self.orphans.adopt(folder, name, *ordinal, why).is_err()
+            if let Some(order @ CopyOrder { role: RoleOrder::Master { feed, .. }, .. }) = order {
+                copy.find_successor(order, feed, sender);
+                return true;
+            }
+            self.orphans.adopt(&copy.folder, name, *ordinal, &copy.error).is_err()
         });
     }
 
     /// Why a copy could not be opened.
     fn damage(&self, name: &str, ordinal: u32) -> Option<String> {
-        self.damaged.lock().get(&(name.to_owned(), ordinal)).map(|(_, why)| why.clone())
+        self.damaged.lock().get(&(name.to_owned(), ordinal)).map(|copy| copy.error.clone())
     }
 
     fn home(&self, name: &str) -> Home {
@@ -133,7 +137,7 @@ impl Databases {
     pub fn order(&self, orders: &Orders, processed: u64, sender: &Arc<ReplicaSender>) {
         let (mut lost, mut unmade, mut news) = (Vec::new(), BTreeMap::new(), BTreeMap::<_, Vec<String>>::new());
         let before = self.unmade.lock().clone();
-        self.set_damaged_aside(orders);
+        self.set_damaged_aside(orders, sender);
         for order in &orders.copies {
             let copy = self.parts(&order.database).map(|parts| parts.partitions.get(&order.ordinal).cloned());
             let position = copy.as_ref().ok().and_then(|copy| copy.as_ref()).map(|copy| copy.database().position().lsn);
@@ -186,8 +190,8 @@ impl Databases {
         // Heartbeats drive it: a partition without writes does not keep old states either.
         copies.iter().map(|copy| copy.database()).chain(references).for_each(|database| database.prune_snapshots());
         self.whole.prune();
-        let explain = |lost: CopyReport| match self.damage(&lost.database, lost.ordinal) {
-            Some(failure) => CopyReport { failure, ..lost },
+        let explain = |lost: CopyReport| match self.damaged.lock().get(&(lost.database.clone(), lost.ordinal)) {
+            Some(copy) => copy.explain(lost),
             None => lost,
         };
         let lost: Vec<CopyReport> = self.lost.lock().iter().map(report_lost).map(explain).collect();
@@ -197,7 +201,7 @@ impl Databases {
     /// The damaged copies and those that were set aside, a line each.
     pub fn warnings(&self) -> Vec<String> {
         let damaged: Vec<String> =
-            self.damaged.lock().values().map(|(_, why)| format!("a copy cannot be opened: {why}")).collect();
+            self.damaged.lock().values().map(|copy| format!("a copy cannot be opened: {}", copy.error)).collect();
         damaged.into_iter().chain(self.orphans.report().iter().map(|orphan| format!("a copy was {}", orphan.failure))).collect()
     }
 

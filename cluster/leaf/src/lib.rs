@@ -19,6 +19,7 @@
 mod backup;
 mod catalog_backup;
 mod chain;
+mod damaged;
 mod databases;
 mod destination;
 mod files;
@@ -423,6 +424,12 @@ impl LeafService for Leaf {
 
     fn reference_states(&self) -> Result<Vec<ReferenceState>> {
         Ok(self.databases.reference_states())
+    }
+
+    fn follow_reference(&self, sources: Vec<ReferenceState>) -> Result<()> {
+        let follow =
+            |source: &ReferenceState| self.databases.parts(&source.database)?.tracker.follow(source, &self.databases.orphans);
+        sources.iter().try_for_each(follow)
     }
 
     fn drop_partition(&self, database: &str, ordinal: u32) -> Result<()> {

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use stoa_columnstore::Error;
+use stoa_columnstore::{CopyReceiver, Database, Error};
 use stoa_rpc::Result;
 use stoa_rpc::replication::{CopyReport, orphan_database, orphan_name};
 
@@ -51,6 +51,19 @@ impl Orphans {
         sizes.insert((name, ordinal), size(&to));
         let sync = |folder: &Path| fs::File::open(folder).and_then(|file| file.sync_all()).map_err(|error| io(folder, &error));
         self.root.ancestors().take(2).chain(from.parent()).try_for_each(sync)
+    }
+
+    /// Keeps the current state of a data directory that stays in use.
+    pub fn adopt_copy(&self, of: &Database, database: &str, ordinal: u32, why: &str) -> Result<()> {
+        let (source, folder) = (of.copy_source(), self.root.join(format!("{database}.part")));
+        let copy = CopyReceiver::begin(&folder, of.options().fsync)?;
+        for file in source.files() {
+            let mut receiver = copy.file(&file.name)?;
+            receiver.write(file.open()?.bytes())?;
+            receiver.finish()?;
+        }
+        copy.finish(&source.manifest()?)?;
+        self.adopt(&folder, database, ordinal, why)
     }
 
     /// Lists the orphans, except those that an operator has moved away.

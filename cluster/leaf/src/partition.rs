@@ -14,7 +14,8 @@ use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::orphans::Orphans;
 use crate::replication::{Election, Lineage, Promises, ReplicaSender, Shipping, Verdict, report_behind, sent, uptime};
-use promotion::{Grants, read_lineage};
+use promotion::Grants;
+pub(crate) use promotion::read_lineage;
 
 /// How often the files of a copy are counted for reports.
 const RECOUNT: Duration = Duration::from_secs(1);
@@ -209,7 +210,7 @@ impl Partition {
         database.set_durability(if order.asynchronous { Durability::Async } else { Durability::Sync });
         let repeated = std::mem::replace(&mut state.term, term) == term;
         self.grants.lock().promises.fence(term);
-        self.note_in_sync(&mut state);
+        self.note_in_sync(&mut state, version);
         match (&order.role, &state.role) {
             (RoleOrder::Replica, _) => {
                 self.become_replica(&mut state, "another copy is the master now");
@@ -221,7 +222,7 @@ impl Partition {
             (RoleOrder::Master { in_sync, feed }, role) => {
                 // Only the first master of a new or restored database is verified before it has had a role.
                 if state.verified && matches!(role, Role::None { .. }) && database.position().term == 0 {
-                    self.set_lineage(&mut state, Lineage { origin: version, fork: None });
+                    self.set_lineage(&mut state, Lineage { origin: version, ..Lineage::default() });
                 }
                 self.campaign(&mut state, repeated, (in_sync, feed), sender);
             }

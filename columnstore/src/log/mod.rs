@@ -12,6 +12,7 @@
 //! incomplete record at the end of the last file (a torn write) was never acknowledged, and is truncated. Elsewhere it is damage,
 //! which a later record proves that states the broken one as synced.
 
+pub(crate) mod last_write;
 mod record;
 
 use std::io;

@@ -107,6 +107,9 @@ impl ClusterAdmin {
             for table in reference_tables(database) {
                 cluster.send_definition(table).or_else(|error| failed(table, error))?;
             }
+            if reference_tables(database).next().is_some() {
+                self.announce_refill(name, leaf)?;
+            }
             for table in reference_tables(database) {
                 copy(shared, name, table, (address, leaf)).or_else(|error| failed(table, error))?;
             }

@@ -11,12 +11,13 @@ use stoa_catalog::{Catalog, Command, LeafState, NodeId};
 use stoa_engine::{Error, Result};
 use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::LeafService;
+use stoa_rpc::replication::Report;
 
 use super::ClusterAdmin;
 use super::moves::is_online;
 use super::probes::Majority;
 use super::reference::reference_tables;
-use crate::cluster::Database;
+use crate::cluster::{Database, in_parallel};
 
 /// How long a coordinator relies on a confirmation. It is short because it adds to the failover time of writes.
 const LEASE: Duration = Duration::from_millis(50);
@@ -34,18 +35,29 @@ pub(super) struct CatalogLease {
     witnesses: Vec<String>,
 }
 
+fn has_reference(catalog: &Catalog) -> bool {
+    catalog.databases.values().flat_map(reference_tables).next().is_some()
+}
+
 impl ClusterAdmin {
     /// Takes a leaf out if its REFERENCE tables were rolled back. Returns false while the leaf has to wait for that decision.
     pub(crate) fn compare_reference(&self, leaves: &LeafPool, id: NodeId) -> Result<bool> {
         let catalog = self.catalog();
-        let any = catalog.databases.values().flat_map(reference_tables).next().is_some();
-        let Some(leaf) = catalog.leaves.get(&id).filter(|leaf| any && !leaf.behind) else { return Ok(true) };
-        // Read before the leaf's state, so that a concurrent commit is not mistaken for a lost one.
-        let (commits, complete) = {
+        let Some(leaf) = catalog.leaves.get(&id).filter(|leaf| has_reference(&catalog) && !leaf.behind) else { return Ok(true) };
+        let read = || -> Result<_> {
+            // Read before the leaf's state, so that a concurrent commit is not mistaken for a lost one.
             let watermarks = self.watermarks.lock();
-            (watermarks.reference_commits(&catalog, id), watermarks.knows_others(&catalog, id))
+            let (commits, complete) = (watermarks.reference_commits(&catalog, id), watermarks.knows_others(&catalog, id));
+            drop(watermarks);
+            Ok((commits, complete, leaves.leaf(&leaf.address)?.reference_states()?))
         };
-        let states = leaves.leaf(&leaf.address)?.reference_states()?;
+        let (mut commits, mut complete, mut states) = read()?;
+        if states.iter().any(|state| state.waiting) {
+            // The last heartbeats of the other leaves may precede their last commits. Those that do not answer keep their watermarks.
+            let others: Vec<_> = catalog.leaves.iter().filter(|(other, leaf)| **other != id && !leaf.behind).collect();
+            let _ = in_parallel(&others, |&(other, leaf)| self.note_reference(leaves, *other, &leaf.address));
+            (commits, complete, states) = read()?;
+        }
         let waiting = states.iter().any(|state| state.waiting);
         let lost = states.iter().any(|state| commits.get(&state.database).is_some_and(|commit| state.lacks(commit)));
         self.watermarks.lock().note_reference(id, states);
@@ -57,6 +69,30 @@ impl ClusterAdmin {
             tracing::warn!(leaf = leaf.address, "leaf restarted with outdated REFERENCE tables: copying them from other leaves");
         }
         Ok(!lost && (complete || !waiting))
+    }
+
+    fn note_reference(&self, leaves: &LeafPool, id: NodeId, address: &str) -> stoa_rpc::Result<()> {
+        let states = leaves.leaf(address)?.reference_states()?;
+        self.watermarks.lock().note_reference(id, states);
+        Ok(())
+    }
+
+    /// Updates the watermarks from a report without deciding on it.
+    pub(crate) fn note_progress(&self, leaves: &LeafPool, id: NodeId, report: &Report) {
+        let catalog = self.catalog();
+        self.watermarks.lock().screen(&catalog, report);
+        if let Some(leaf) = catalog.leaves.get(&id).filter(|_| has_reference(&catalog)) {
+            let _ = self.note_reference(leaves, id, &leaf.address);
+        }
+    }
+
+    /// Tells a leaf which state is about to replace the REFERENCE tables of a database.
+    pub(super) fn announce_refill(&self, database: &str, leaf: &dyn LeafService) -> Result<()> {
+        let mut states = Vec::new();
+        for (_, _, answer) in self.ask_leaves(is_online, |source| source.reference_states()) {
+            states.extend(answer?.into_iter().filter(|state| state.database == database));
+        }
+        Ok(leaf.follow_reference(states.into_iter().max_by_key(|state| state.last).into_iter().collect())?)
     }
 
     /// Checks that no leaf has been excluded without this coordinator's knowledge, nor since the view of a query was taken.

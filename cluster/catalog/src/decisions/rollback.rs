@@ -1,50 +1,61 @@
-//! What the leader remembers to recognize a leaf whose disk was rolled back.
+//! What coordinators remember to recognize a leaf whose disk was rolled back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use stoa_replication::{CopyReport, CopyRole, FedReport, FedState, ReferenceCommit, ReferenceState, Report};
 
 use crate::{Catalog, NodeId};
 
 /// The progress that leaves have reported to this coordinator. It is not in the catalog, because it changes with every commit.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Watermarks {
     /// The last LSN that a master and an in-sync copy both had, by database and ordinal.
-    partitions: BTreeMap<(String, u32), u64>,
-    reference: BTreeMap<NodeId, Vec<ReferenceState>>,
+    partitions: BTreeMap<String, BTreeMap<u32, u64>>,
+    /// The fields of the last [`ReferenceCommit`], by leaf and database.
+    reference: BTreeMap<NodeId, BTreeMap<String, [u64; 3]>>,
+    /// The leaves whose REFERENCE tables this process has noted.
+    #[serde(skip)]
+    heard: BTreeSet<NodeId>,
 }
 
 impl Watermarks {
     /// Notes a report, and returns the part of it to decide on. A master that has lost replicated records is left out while it waits for an
     /// in-sync copy, so that the catalog does not let it continue without that copy.
     pub fn screen(&mut self, catalog: &Catalog, report: &Report) -> Report {
-        self.partitions.retain(|(database, _), _| catalog.databases.contains_key(database));
+        self.partitions.retain(|database, _| catalog.databases.contains_key(database));
+        self.reference.retain(|leaf, commits| {
+            commits.retain(|database, _| catalog.databases.contains_key(database));
+            catalog.leaves.contains_key(leaf)
+        });
         let mut report = report.clone();
         report.copies.retain(|copy| {
             let partition = catalog.databases.get(&copy.database).and_then(|d| d.partitions.get(copy.ordinal as usize));
             if copy.role != CopyRole::Master || partition.is_none_or(|partition| partition.term != copy.term) {
                 return true;
             }
-            let key = (copy.database.clone(), copy.ordinal);
+            let known = self.partitions.entry(copy.database.clone()).or_default();
             if let Some(lsn) = copy.fed.iter().filter(|fed| fed.state == FedState::InSync).map(|fed| fed.lsn).min() {
-                self.partitions.insert(key, lsn.min(copy.position.lsn));
+                known.insert(copy.ordinal, lsn.min(copy.position.lsn));
                 return true;
             }
             let waits = copy.fed.iter().any(|fed| fed.failure == FedReport::UNCOMPARED);
-            !waits || self.partitions.get(&key).is_none_or(|lsn| copy.position.lsn >= *lsn)
+            !waits || known.get(&copy.ordinal).is_none_or(|lsn| copy.position.lsn >= *lsn)
         });
         report
     }
 
     /// Notes the state of a leaf's REFERENCE tables.
     pub fn note_reference(&mut self, leaf: NodeId, states: Vec<ReferenceState>) {
-        self.reference.insert(leaf, states);
+        let entry = |ReferenceState { database, last, .. }| (database, [last.timestamp, last.transaction, last.version]);
+        self.reference.insert(leaf, states.into_iter().map(entry).collect());
+        self.heard.insert(leaf);
     }
 
     /// Whether the REFERENCE tables of every online leaf other than `leaf` have been noted.
     #[must_use]
     pub fn knows_others(&self, catalog: &Catalog, leaf: NodeId) -> bool {
-        catalog.leaves.keys().all(|id| *id == leaf || !catalog.is_online(*id) || self.reference.contains_key(id))
+        catalog.leaves.keys().all(|id| *id == leaf || !catalog.is_online(*id) || self.heard.contains(id))
     }
 
     /// By database, the last commit to REFERENCE tables on the other leaves from which `leaf` could get them.
@@ -53,9 +64,9 @@ impl Watermarks {
         let is_source = |id: &NodeId| *id != leaf && catalog.leaves.get(id).is_some_and(|other| !other.behind);
         let states = self.reference.iter().filter(|(id, _)| is_source(id)).flat_map(|(_, states)| states);
         let mut commits = BTreeMap::new();
-        for state in states.filter(|state| catalog.databases.contains_key(&state.database)) {
-            let last = commits.entry(state.database.clone()).or_insert(state.last);
-            *last = state.last.max(*last);
+        for (database, &[timestamp, transaction, version]) in states.filter(|(name, _)| catalog.databases.contains_key(*name)) {
+            let last: &mut ReferenceCommit = commits.entry(database.clone()).or_default();
+            *last = ReferenceCommit { timestamp, transaction, version }.max(*last);
         }
         commits
     }

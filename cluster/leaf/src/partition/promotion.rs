@@ -22,21 +22,21 @@ pub(super) struct Grants {
     pub promises: Promises,
     /// The copy has taken a write from its current master.
     pub follows: bool,
-    /// The origin of a master that has since found the copy in sync.
-    pub in_sync: Option<u64>,
+    /// The lineage of a master that has since found the copy in sync.
+    pub in_sync: Option<Lineage>,
 }
 
 /// Reads the lineage of the copy in a folder. If it is unreadable, any diverging copy is kept.
-pub(super) fn read_lineage(folder: &Path) -> Lineage {
+pub(crate) fn read_lineage(folder: &Path) -> Lineage {
     match state_file::read(&folder.join(LINEAGE)) {
         Ok(None) => Lineage::default(),
-        Ok(Some([origin, term, lsn, unchanged])) => {
+        Ok(Some([origin, epoch, term, lsn, unchanged])) => {
             let fork = Fork { position: Position { lsn, term, checksum: 0 }, unchanged };
-            Lineage { origin, fork: (unchanged != u64::MAX).then_some(fork) }
+            Lineage { origin, epoch, fork: (unchanged != u64::MAX).then_some(fork) }
         }
         Err(error) => {
             tracing::warn!(%error, "could not read {}", folder.join(LINEAGE).display());
-            Lineage { origin: 0, fork: Some(Fork { position: Position::default(), unchanged: 0 }) }
+            Lineage { origin: 0, epoch: 0, fork: Some(Fork { position: Position::default(), unchanged: 0 }) }
         }
     }
 }
@@ -53,7 +53,7 @@ impl Partition {
         let mut grants = self.grants.lock();
         let granted = grants.promises.answer(request, uptime());
         if granted && request.in_sync && grants.follows {
-            grants.in_sync = Some(request.origin);
+            grants.in_sync = Some(Lineage { origin: request.origin, epoch: request.epoch, fork: None });
         }
         granted
     }
@@ -65,15 +65,15 @@ impl Partition {
     }
 
     /// Ends the doubts about a copy that is in sync with another.
-    pub(super) fn note_in_sync(&self, state: &mut State) {
+    pub(super) fn note_in_sync(&self, state: &mut State, version: u64) {
         let as_replica = self.grants.lock().in_sync.take();
-        let origin = match &state.role {
-            Role::Master(shipping) => shipping.close_fork().then_some(state.lineage.origin),
+        let lineage = match &state.role {
+            Role::Master(shipping) => shipping.close_fork(version),
             _ => as_replica,
         };
-        if let Some(origin) = origin {
+        if let Some(lineage) = lineage {
             (state.verified, state.abandoned) = (true, false);
-            self.set_lineage(state, Lineage { origin, fork: None });
+            self.set_lineage(state, lineage);
         }
     }
 
@@ -82,7 +82,7 @@ impl Partition {
             let Fork { position, unchanged } =
                 lineage.fork.unwrap_or(Fork { position: Position::default(), unchanged: u64::MAX });
             let fsync = self.home.options.fsync && lineage.fork.is_some();
-            let words = [lineage.origin, position.term, position.lsn, unchanged];
+            let words = [lineage.origin, lineage.epoch, position.term, position.lsn, unchanged];
             state_file::write(&self.database().root().join(LINEAGE), &words, fsync);
         }
     }

@@ -28,6 +28,8 @@ pub struct Fork {
 pub struct Lineage {
     /// See [`CopyHistory::origin`].
     pub origin: u64,
+    /// See [`CopyHistory::epoch`].
+    pub epoch: u64,
     /// Cleared once the copy is in sync with another.
     pub fork: Option<Fork>,
 }
@@ -48,7 +50,18 @@ impl Lineage {
     #[must_use]
     pub fn history(&self, end: Position) -> CopyHistory {
         let position = self.fork.filter(|fork| end.lsn <= fork.unchanged && end.lsn >= fork.position.lsn);
-        CopyHistory { position: position.map_or(end, |fork| fork.position), origin: self.origin, abandoned: false }
+        CopyHistory {
+            position: position.map_or(end, |fork| fork.position),
+            origin: self.origin,
+            abandoned: false,
+            epoch: self.epoch,
+        }
+    }
+
+    /// The lineage of a master whose copies are in sync at a catalog version. Copies that are away remain suspect through the epoch.
+    #[must_use]
+    pub fn close(self, version: u64) -> Lineage {
+        Lineage { epoch: self.fork.map_or(self.epoch, |_| version), fork: None, ..self }
     }
 
     /// The lineage to store before the record of `term` is appended at `end`; `forks` as in [`Verdict::Lead`].
@@ -66,9 +79,11 @@ impl Lineage {
     /// What this master, whose last record is `head`, does with a copy that it cannot continue.
     #[must_use]
     pub fn judge(&self, head: u64, other: &CopyHistory) -> Divergence {
-        let is_behind =
-            |fork: &Fork| other.is_ahead_of(&CopyHistory { position: fork.position, origin: self.origin, abandoned: false });
-        match self.fork.filter(is_behind) {
+        let own = self.history(self.fork.map(|fork| fork.position).unwrap_or_default());
+        if other.missed_epoch_of(&own) {
+            return Divergence::SetAside;
+        }
+        match self.fork.filter(|_| other.is_ahead_of(&own)) {
             None => Divergence::Replace,
             Some(fork) if head <= fork.unchanged && !other.abandoned => Divergence::Yield,
             Some(_) => Divergence::SetAside,
@@ -156,7 +171,8 @@ impl Election {
     pub fn verdict(&self, now: Duration) -> Verdict {
         let Some(own) = &self.own else { return Verdict::Lead { forks: false } };
         let ahead = || self.answers.iter().filter(|(_, other)| other.is_ahead_of(own));
-        let eligible = ahead().filter(|(address, other)| !other.abandoned || self.in_sync.contains(address));
+        let eligible =
+            ahead().filter(|(address, other)| !(other.abandoned || other.missed_epoch_of(own)) || self.in_sync.contains(address));
         if let Some((address, _)) = eligible.reduce(|best, next| if next.1.is_ahead_of(best.1) { next } else { best }) {
             return Verdict::Yield(address.clone());
         }
@@ -197,7 +213,7 @@ mod tests {
     use super::*;
 
     fn at(term: u64, lsn: u64) -> CopyHistory {
-        CopyHistory { position: Position { lsn, term, checksum: 0 }, origin: 5, abandoned: false }
+        CopyHistory { position: Position { lsn, term, checksum: 0 }, origin: 5, ..CopyHistory::default() }
     }
 
     #[test]
@@ -211,6 +227,14 @@ mod tests {
             election.answer("b", other);
             assert_eq!(election.verdict(PATIENCE), *verdict);
         }
+    }
+
+    #[test]
+    fn a_copy_that_was_away_during_a_fork_is_kept() {
+        let lineage = |forks| Lineage { origin: 5, ..Lineage::default() }.begin(2, at(1, 10).position, forks).close(7);
+        assert_eq!(lineage(true).judge(99, &at(1, 11)), Divergence::SetAside);
+        assert_eq!(lineage(true).judge(99, &CopyHistory { epoch: 7, ..at(2, 50) }), Divergence::Replace);
+        assert_eq!(lineage(false).judge(99, &at(1, 11)), Divergence::Replace);
     }
 
     #[test]

@@ -113,6 +113,7 @@ impl Shipping {
             release: state.over.is_some(),
             in_sync: state.copies.is_in_sync(address),
             origin: state.lineage.origin,
+            epoch: state.lineage.epoch,
         })
     }
 
@@ -131,12 +132,13 @@ impl Shipping {
         self.state.lock().behind.clone()
     }
 
-    /// Forgets the fork once the other copies are in sync. Returns whether they are.
-    pub fn close_fork(&self) -> bool {
+    /// Closes the fork if the other copies are in sync at a catalog version, and returns the lineage then.
+    pub fn close_fork(&self, version: u64) -> Option<Lineage> {
         let mut state = self.state.lock();
-        let closes = state.over.is_none() && state.copies.all_in_sync();
-        state.lineage.fork.take_if(|_| closes);
-        closes
+        (state.over.is_none() && state.copies.all_in_sync()).then(|| {
+            state.lineage = state.lineage.close(version);
+            state.lineage
+        })
     }
 
     /// Decides about a copy that cannot be continued. Stepping down shares the lock with commits, so none is acknowledged in between.

@@ -478,6 +478,10 @@ impl LeafService for RemoteLeaf {
         self.open.remote.call(self.silence, history::reference_states)
     }
 
+    fn follow_reference(&self, sources: Vec<ReferenceState>) -> Result<()> {
+        self.open.remote.call(LONG, move |leaf| history::follow_reference(leaf, sources))
+    }
+
     fn drop_partition(&self, database: &str, ordinal: u32) -> Result<()> {
         let database = database.to_owned();
         self.open.remote.call(LONG, move |leaf| async move {

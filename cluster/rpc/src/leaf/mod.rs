@@ -244,6 +244,15 @@ pub trait LeafService: Send + Sync {
         Ok(vec![])
     }
 
+    /// Announces that the REFERENCE tables will be replaced by those of a leaf in these states. Tables with a commit that their source
+    /// lacks are kept as an orphan.
+    ///
+    /// # Errors
+    /// If the orphan cannot be written.
+    fn follow_reference(&self, _sources: Vec<ReferenceState>) -> Result<()> {
+        Ok(())
+    }
+
     /// Gives a copy of a partition up: its files go. Nothing happens if there is none.
     ///
     /// # Errors

@@ -336,7 +336,18 @@ impl leaf::Server for LeafServer {
         mut results: leaf::ReferenceStatesResults,
     ) -> capnp::Result<()> {
         let service = self.service.clone();
-        history::write_reference_states(&urgent(move || service.reference_states()).await?, results.get())
+        let states = urgent(move || service.reference_states()).await?;
+        history::write_reference_states(&states, results.get().init_states(states.len() as u32))
+    }
+
+    async fn follow_reference(
+        self: Rc<Self>,
+        params: leaf::FollowReferenceParams,
+        mut results: leaf::FollowReferenceResults,
+    ) -> capnp::Result<()> {
+        let (service, sources) = (self.service.clone(), history::read_reference_states(params.get()?.get_sources()?)?);
+        write_done(blocking(move || service.follow_reference(sources)).await, results.get().init_result());
+        Ok(())
     }
 
     async fn drop_partition(

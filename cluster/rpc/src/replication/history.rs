@@ -1,11 +1,13 @@
 //! Calls and messages for leases and for comparing copies. Each call has a fallback for leaves that do not implement it.
 
-use stoa_schema::leaf_capnp::leaf;
+use capnp::struct_list;
+use stoa_schema::leaf_capnp::{leaf, reference_state};
 
 use super::client::holdings;
 use super::messages::{read_position, write_position};
 use super::{CopyHistory, LeaseRequest, ReferenceCommit, ReferenceState};
 use crate::Result;
+use crate::messages::read_done;
 
 /// `None` if the leaf does not have the call.
 fn implemented<T>(reply: capnp::Result<T>) -> capnp::Result<Option<T>> {
@@ -28,6 +30,7 @@ pub(crate) async fn renew_leases(leaf: leaf::Client, requests: Vec<LeaseRequest>
         to.set_release(request.release);
         to.set_in_sync(request.in_sync);
         to.set_origin(request.origin);
+        to.set_epoch(request.epoch);
     }
     let Some(reply) = implemented(call.send().promise.await)? else { return Ok(vec![true; requests.len()]) };
     Ok(reply.get()?.get_granted()?.iter().collect())
@@ -43,6 +46,7 @@ pub(crate) fn read_lease_requests(from: leaf::renew_leases_params::Reader<'_>) -
             release: from.get_release(),
             in_sync: from.get_in_sync(),
             origin: from.get_origin(),
+            epoch: from.get_epoch(),
         })
     });
     requests.collect()
@@ -56,18 +60,36 @@ pub(crate) async fn copy_history(leaf: leaf::Client, database: String, ordinal: 
         return Ok(holdings(leaf).await?.history(&database, ordinal));
     };
     let from = reply.get()?;
-    Ok(CopyHistory { position: read_position(from.get_position()?), origin: from.get_origin(), abandoned: from.get_abandoned() })
+    Ok(CopyHistory {
+        position: read_position(from.get_position()?),
+        origin: from.get_origin(),
+        abandoned: from.get_abandoned(),
+        epoch: from.get_epoch(),
+    })
 }
 
 pub(crate) fn write_history(from: CopyHistory, mut to: leaf::copy_history_results::Builder<'_>) {
     to.set_origin(from.origin);
+    to.set_epoch(from.epoch);
     to.set_abandoned(from.abandoned);
     write_position(from.position, to.init_position());
 }
 
 pub(crate) async fn reference_states(leaf: leaf::Client) -> Result<Vec<ReferenceState>> {
     let Some(reply) = implemented(leaf.reference_states_request().send().promise.await)? else { return Ok(vec![]) };
-    let states = reply.get()?.get_states()?.iter().map(|from| {
+    Ok(read_reference_states(reply.get()?.get_states()?)?)
+}
+
+pub(crate) async fn follow_reference(leaf: leaf::Client, sources: Vec<ReferenceState>) -> Result<()> {
+    let mut call = leaf.follow_reference_request();
+    write_reference_states(&sources, call.get().init_sources(sources.len() as u32))?;
+    let Some(reply) = implemented(call.send().promise.await)? else { return Ok(()) };
+    read_done(reply.get()?.get_result()?)
+}
+
+pub(crate) fn read_reference_states(list: struct_list::Reader<'_, reference_state::Owned>) -> capnp::Result<Vec<ReferenceState>> {
+    let states = list.iter().map(|from| {
+        let gaps: Vec<u64> = from.get_gaps()?.iter().collect();
         let (timestamp, transaction) = (from.get_timestamp(), from.get_transaction());
         Ok(ReferenceState {
             database: from.get_database()?.to_string()?,
@@ -76,16 +98,16 @@ pub(crate) async fn reference_states(leaf: leaf::Client) -> Result<Vec<Reference
             in_doubt: from.get_in_doubt()?.iter().collect(),
             reopened: from.get_reopened(),
             waiting: from.get_waiting(),
+            gaps: gaps.as_chunks().0.to_vec(),
         })
     });
-    Ok(states.collect::<capnp::Result<_>>()?)
+    states.collect()
 }
 
 pub(crate) fn write_reference_states(
     from: &[ReferenceState],
-    to: leaf::reference_states_results::Builder<'_>,
+    mut list: struct_list::Builder<'_, reference_state::Owned>,
 ) -> capnp::Result<()> {
-    let mut list = to.init_states(from.len() as u32);
     for (i, state) in (0u32..).zip(from) {
         let mut to = list.reborrow().get(i);
         to.set_database(&state.database);
@@ -96,6 +118,9 @@ pub(crate) fn write_reference_states(
         to.set_in_doubt(&state.in_doubt[..])?;
         to.set_reopened(state.reopened);
         to.set_waiting(state.waiting);
+        if !state.gaps.is_empty() {
+            to.set_gaps(state.gaps.as_flattened())?;
+        }
     }
     Ok(())
 }

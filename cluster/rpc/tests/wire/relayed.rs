@@ -22,7 +22,8 @@ use crate::raw::{connect, serve};
 
 pub const NODE: NodeInfo =
     NodeInfo { identity: Identity { cluster: 1, node: 2 }, level: FeatureLevel::BASE, supported: FeatureLevel(3) };
-pub const HISTORY: CopyHistory = CopyHistory { position: Position { lsn: 1, term: 2, checksum: 3 }, origin: 4, abandoned: true };
+pub const HISTORY: CopyHistory =
+    CopyHistory { position: Position { lsn: 1, term: 2, checksum: 3 }, origin: 4, abandoned: true, epoch: 0 };
 
 pub fn report() -> Report {
     let links = vec![FailingLink { address: "a:1".into(), duration: Duration::from_millis(2), failures: 3 }];
@@ -40,6 +41,7 @@ pub fn findings() -> SegmentFindings {
 pub fn reference_states() -> Vec<ReferenceState> {
     let last = ReferenceCommit { timestamp: 1, transaction: 2, version: 3 };
     let state = |reopened: bool| ReferenceState {
+        gaps: vec![],
         database: "d".into(),
         last,
         version: 4,
@@ -133,6 +135,7 @@ fn calls_and_results_arrive_as_golden_messages() {
     received(&("d", 1, Some("t"), 2));
 
     let lease = |release: bool| LeaseRequest {
+        epoch: 0,
         database: "d".into(),
         ordinal: 1,
         term: 2,
