@@ -187,9 +187,12 @@ impl Database {
         let (lsn, term, checksum) = (head.catalog.sequence, head.catalog.term, head.catalog.checksum);
         let mut tail = self.log_tail.lock();
         tail.position = position(&head.catalog);
-        if let Role::Master(replication) = &head.role {
+        // A master that begins a new term is between roles, and its tail must not have a gap.
+        if matches!(head.role, Role::Master(_)) || !tail.records.is_empty() {
             tail.push(LogRecord { lsn, term, body: body.into(), checksum, segments: segments.cloned().collect() });
-            drop(tail);
+        }
+        drop(tail);
+        if let Role::Master(replication) = &head.role {
             replication.written(lsn);
         }
     }

@@ -142,6 +142,18 @@ fn eventually(master: &Arc<Database>, done: impl Fn() -> bool) {
 }
 
 #[test]
+fn a_master_ships_the_record_of_its_next_term() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (master, replica) = (open(folders[0].path()), open(folders[1].path()));
+    let link = Link::from(&master, &replica, 1);
+    master.create_table(wide_table("wide")).unwrap();
+    link.cut.store(true, Ordering::Relaxed);
+    insert(&master, 0, 1).unwrap_err();
+    Link::from(&master, &replica, 2).feed();
+    assert_eq!(replica.position(), master.position());
+}
+
+#[test]
 fn a_replica_follows_whatever_happens() {
     let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (master, replica) = (open(one.path()), open(two.path()));
