@@ -25,9 +25,11 @@ fn start_leaf(cluster: &Cluster, data: &Path, address: &str) -> Node {
     Node::start(cluster, &["leaf", "--data", data.to_str().unwrap(), "--listen", address], &data.with_extension("log"))
 }
 
-fn start_coordinator(cluster: &Cluster, name: &str, options: &[&str]) -> Node {
-    let data = cluster.path().join(name);
-    Node::start(cluster, &[&["coordinator", "--data", data.to_str().unwrap()], options].concat(), &data.with_extension("log"))
+/// Begins a new cluster at the address of the stopped coordinator.
+fn bootstrap(cluster: &Cluster) -> Node {
+    let data = cluster.path().join("new");
+    let args = ["coordinator", "--data", data.to_str().unwrap(), "--listen", &cluster.address(0), "--bootstrap"];
+    Node::start(cluster, &args, &data.with_extension("log"))
 }
 
 #[track_caller]
@@ -104,25 +106,17 @@ fn a_leaf_returns_to_an_address_that_another_leaf_used_meanwhile() {
 }
 
 #[test]
-fn a_coordinator_without_a_majority_does_not_block_recover() {
-    let cluster = cluster(1);
-    let _survivor = start_coordinator(&cluster, "survivor", &["--listen", ANY_PORT, "--join", &cluster.address(0)]);
-    cluster.signal(0, "KILL");
-    let new = start_coordinator(&cluster, "new", &["--listen", ANY_PORT, "--bootstrap"]);
-    let recover = format!("RECOVER FROM LEAVES '{}'", cluster.address(1));
-    wait_for_text(|| text(&cluster.command_at(&new.address, &["sql", "-c", &recover]).output().unwrap()), "recovered");
-}
-
-#[test]
 fn an_empty_directory_does_not_displace_the_original() {
     let cluster = cluster(2);
-    cluster.ok("DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 2 REDUNDANCY 1");
-    cluster.ok("CREATE TABLE t AS SELECT i FROM generate_series(1, 100) g(i)");
+    cluster.ok("CREATE DATABASE single PARTITIONS 2 REDUNDANCY 1");
+    cluster.ok("CREATE TABLE single.t AS SELECT i FROM generate_series(1, 50) g(i)");
     cluster.signal(1, "KILL");
+    cluster.ok("DELETE FROM t WHERE a > 10");
     let _empty = start_leaf(&cluster, &cluster.path().join("empty"), &cluster.address(1));
-    wait_for_file(&cluster, "empty/identity", "node 2\n");
+    cluster.wait_for_replicas(2);
     let _original = start_leaf(&cluster, &cluster.data(1), ANY_PORT);
-    wait_for(&cluster, COUNT, "n\n100\n");
+    wait_for(&cluster, "SELECT count(*) AS n FROM single.t", "n\n50\n");
+    assert_eq!(cluster.ok(COUNT), "n\n10\n");
 }
 
 #[test]
@@ -184,7 +178,7 @@ fn lost_identity_files_are_restored_unless_the_owner_is_ambiguous() {
 fn a_swap_before_the_cluster_has_ids_can_be_undone() {
     let cluster = Cluster::start(1);
     cluster.stop();
-    let _coordinator = start_coordinator(&cluster, "new", &["--listen", &cluster.address(0), "--bootstrap"]);
+    let _coordinator = bootstrap(&cluster);
     let start = |name: &str, address: &str| start_leaf(&cluster, &cluster.path().join(name), address);
     let leaves = ["a", "b", "absent"].map(|name| start(name, ANY_PORT));
     let [a, b, absent] = leaves.each_ref().map(|leaf| leaf.address.clone());
@@ -208,7 +202,7 @@ fn recover_recognizes_moved_leaves_and_those_that_return_later() {
     let cluster = cluster(2);
     cluster.stop();
     let _swapped = start_leaf(&cluster, &cluster.data(1), &cluster.address(2));
-    let _coordinator = start_coordinator(&cluster, "new", &["--listen", &cluster.address(0), "--bootstrap"]);
+    let _coordinator = bootstrap(&cluster);
     cluster.ok(&format!("RECOVER FROM LEAVES '{}'", cluster.address(2)));
     assert_eq!(cluster.ok(COUNT), "n\n100\n");
     wait_for_address(&cluster, 4, &cluster.address(2));

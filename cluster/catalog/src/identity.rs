@@ -112,14 +112,18 @@ fn identify_empty(catalog: &Catalog, id: NodeId, probe: &dyn Fn(&str) -> Option<
     }
 }
 
-/// Whether a [`Verdict::Duplicate`] is the original directory of leaf `id`, and the registered one only a still empty replacement.
+/// Whether a [`Verdict::Duplicate`] is the original directory of leaf `id`: it has a partition that the registered replacement lacks, and
+/// every partition of the replacement has an online master elsewhere.
 #[must_use]
 pub fn reclaims_id(catalog: &Catalog, id: NodeId, duplicate: &Holdings, registered: &Holdings) -> bool {
-    let is_own_data = |copy: &HeldCopy| {
-        copy.position.lsn > 0
-            && partition_of(catalog, copy).is_some_and(|partition| partition.copies.all().any(|leaf| leaf == id))
+    let own_data = |copy: &HeldCopy| {
+        partition_of(catalog, copy).filter(|partition| copy.position.lsn > 0 && partition.copies.all().any(|leaf| leaf == id))
     };
-    duplicate.copies.iter().any(is_own_data) && !registered.copies.iter().any(is_own_data)
+    let is_missing = |copy: &HeldCopy| registered.history(&copy.database, copy.ordinal).position.lsn == 0;
+    let is_led_elsewhere =
+        |partition: &Partition| partition.copies.master.is_some_and(|leaf| leaf != id && catalog.is_online(leaf));
+    duplicate.copies.iter().any(|copy| own_data(copy).is_some() && is_missing(copy))
+        && registered.copies.iter().filter_map(own_data).all(is_led_elsewhere)
 }
 
 fn partition_of<'a>(catalog: &'a Catalog, copy: &HeldCopy) -> Option<&'a Partition> {

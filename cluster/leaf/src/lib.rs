@@ -379,7 +379,7 @@ impl LeafService for Leaf {
                 self.kept.keep(orders.version, orders.catalog.clone());
             }
         }
-        // Clock samples also come from removed and leaderless coordinators, which must not block RECOVER or ADD LEAF.
+        // Clock samples also come from removed coordinators. ADD LEAF must not take them for orders of another cluster.
         if orders.version > 0 || orders.timestamp == 0 {
             heard.at = Some(Instant::now());
         }

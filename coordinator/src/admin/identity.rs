@@ -89,7 +89,7 @@ impl ClusterAdmin {
         }
     }
 
-    /// Takes an ID away from an empty replacement if `duplicate` is the original. Returns whether it did.
+    /// Takes an ID away from a replacement if `duplicate` is the original. Returns whether it did.
     fn reclaim_id(&self, catalog: &Catalog, id: NodeId, duplicate: &dyn LeafService) -> Result<bool> {
         self.leaves.inspect(&catalog.leaves[&id].address, |registered| {
             let has_id = catalog.leaf_with(registered.node_info().identity) == Some(id);

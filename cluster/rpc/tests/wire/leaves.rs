@@ -128,6 +128,10 @@ impl LeafService for Scribe {
         self.note((database, ordinal)).map(|()| relayed::HISTORY)
     }
 
+    fn follow_reference(&self, sources: Vec<ReferenceState>) -> Result<()> {
+        self.note(sources)
+    }
+
     fn reference_states(&self) -> Result<Vec<ReferenceState>> {
         Ok(relayed::reference_states())
     }

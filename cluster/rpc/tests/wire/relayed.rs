@@ -23,7 +23,7 @@ use crate::raw::{connect, serve};
 pub const NODE: NodeInfo =
     NodeInfo { identity: Identity { cluster: 1, node: 2 }, level: FeatureLevel::BASE, supported: FeatureLevel(3) };
 pub const HISTORY: CopyHistory =
-    CopyHistory { position: Position { lsn: 1, term: 2, checksum: 3 }, origin: 4, abandoned: true, epoch: 0 };
+    CopyHistory { position: Position { lsn: 1, term: 2, checksum: 3 }, origin: 4, abandoned: true, epoch: 5 };
 
 pub fn report() -> Report {
     let links = vec![FailingLink { address: "a:1".into(), duration: Duration::from_millis(2), failures: 3 }];
@@ -41,7 +41,7 @@ pub fn findings() -> SegmentFindings {
 pub fn reference_states() -> Vec<ReferenceState> {
     let last = ReferenceCommit { timestamp: 1, transaction: 2, version: 3 };
     let state = |reopened: bool| ReferenceState {
-        gaps: vec![],
+        gaps: vec![[6, 7]],
         database: "d".into(),
         last,
         version: 4,
@@ -110,6 +110,7 @@ impl leaf::Server for Relay {
     relay!(renew_leases, renew_leases_request, RenewLeasesParams, RenewLeasesResults, "leaf-renew-leases");
     relay!(copy_history, copy_history_request, CopyHistoryParams, CopyHistoryResults, "leaf-copy-history");
     relay!(reference_states, reference_states_request, ReferenceStatesParams, ReferenceStatesResults, "leaf-reference-states");
+    relay!(follow_reference, follow_reference_request, FollowReferenceParams, FollowReferenceResults, "leaf-follow-reference");
 }
 
 #[test]
@@ -135,7 +136,7 @@ fn calls_and_results_arrive_as_golden_messages() {
     received(&("d", 1, Some("t"), 2));
 
     let lease = |release: bool| LeaseRequest {
-        epoch: 0,
+        epoch: 5,
         database: "d".into(),
         ordinal: 1,
         term: 2,
@@ -150,6 +151,8 @@ fn calls_and_results_arrive_as_golden_messages() {
     assert_eq!(leaf.copy_history("d", 1), Ok(HISTORY));
     received(&("d", 1));
     assert_eq!(leaf.reference_states(), Ok(reference_states()));
+    assert_eq!(leaf.follow_reference(reference_states()), Ok(()));
+    received(&reference_states());
 }
 
 #[test]
