@@ -9,7 +9,7 @@ use stoa_columnstore::{CopyReceiver, Database, Options, Reads};
 
 use crate::binary::{fails, files, stoa};
 use crate::faults::{flip_bit, truncate};
-use crate::nodes::{Cluster, text};
+use crate::nodes::{Cluster, Node, text};
 use crate::operations::{log, page, pages, value};
 
 const SUMS: &str = "SELECT count(*), sum(id), sum(v) FROM t";
@@ -29,6 +29,17 @@ fn start(scrub_rate: &str) -> (Cluster, usize, usize) {
     cluster.wait_for_replicas(1);
     let first_leads = cluster.ok("SHOW PARTITIONS").contains(&format!("{},Master", cluster.address(1).replace(':', ",")));
     if first_leads { (cluster, 1, 2) } else { (cluster, 2, 1) }
+}
+
+/// Adds a leaf to each availability group, so that either of the first two can be removed.
+fn add_leaves(cluster: &Cluster) -> [Node; 2] {
+    [1, 2].map(|group| {
+        let data = cluster.path().join(format!("added{group}"));
+        let args = ["leaf", "--data", data.to_str().unwrap(), "--listen", "127.0.0.1:0"];
+        let leaf = Node::start(cluster, &args, &data.with_extension("log"));
+        cluster.ok(&format!("ADD LEAF '{}' INTO GROUP {group}", leaf.address));
+        leaf
+    })
 }
 
 /// A segment file and its original content.
@@ -82,10 +93,11 @@ fn statements_repair_what_they_read_and_moves_keep_the_healthy_copy() {
     cluster.ok("OPTIMIZE TABLE t FULL");
     assert_eq!(cluster.ok(SUMS), expected);
 
-    let merged = File::all(&cluster, replica).pop().unwrap();
+    let merged = File::all(&cluster, master).pop().unwrap();
+    let _added = add_leaves(&cluster);
     merged.flip();
     cluster.ok(&format!("REMOVE LEAF '{}'", cluster.address(master)));
-    assert!(merged.is_healthy());
+    assert_eq!(cluster.ok("CHECK TABLE t").lines().nth(1), Some("stoa.t,check,status,OK"));
     assert_eq!(cluster.ok(SUMS), expected);
 }
 
@@ -109,6 +121,7 @@ fn the_scrubber_repairs_replicas_and_reports_what_has_no_healthy_copy() {
     for node in ["coordinator1", "leaf1"] {
         wait(node, || page(&pages(&cluster, node), "GET /health").1.contains("1 damaged or unreadable file"));
     }
+    let _added = add_leaves(&cluster);
     cluster.fails(&format!("REMOVE LEAF '{}'", cluster.address(master)), "is damaged");
 
     fs::write(&theirs.0, &theirs.1).unwrap();
@@ -161,7 +174,7 @@ fn damage_of_the_only_copy_is_neither_copied_nor_backed_up() {
         wait("the scan fails", || reads.check().is_err());
     }
     assert!(text(&run("CHECK TABLE t")).contains("stoa.t,check,error,Corrupt"));
-    fails(&run(&format!("BACKUP DATABASE stoa TO '{}'", folder.path().join("backup").display())), "is damaged");
+    fails(&run(&format!("BACKUP DATABASE TO '{}'", folder.path().join("backup").display())), "is damaged");
 
     let database = Database::open(&data, Options::default()).unwrap();
     let file = database.copy_source().files().remove(0);
