@@ -5,6 +5,7 @@
 //! the faults; their timing relative to the clients differs from run to run.
 
 mod clients;
+mod connection;
 mod nemesis;
 mod nodes;
 
@@ -93,7 +94,7 @@ fn inject_rounds(nemesis: &mut Nemesis<'_, '_>, seconds: u64, failed: &dyn Fn() 
 fn run(nodes: &mut Nodes<'_>, seed: u64, seconds: u64) {
     create_tables(nodes);
     let (clients, archive) = (Clients::new(nodes.network), nodes.retry(ARCHIVE_QUERY));
-    let mut nemesis = Nemesis { nodes, random: StdRng::seed_from_u64(seed), archive: archive.clone() };
+    let mut nemesis = Nemesis { nodes, random: StdRng::seed_from_u64(seed), archive: archive.clone(), damaged: 0 };
     clients.run(|| inject_rounds(&mut nemesis, seconds, &|| clients.ended.load(Ordering::Relaxed)));
     nodes.wait_until_redundant();
     clients.check();
@@ -108,6 +109,7 @@ fn run(nodes: &mut Nodes<'_>, seed: u64, seconds: u64) {
     assert_eq!(nodes.retry(ARCHIVE_QUERY), archive);
     let logs: String = (0..NODES).map(|node| nodes.log(node)).collect();
     assert!(!logs.contains("panicked"), "a node panicked");
+    assert!(logs.contains("repaired"), "no file was repaired");
     println!("log messages: {:?}", RESPONSES.map(|response| (response, logs.matches(response).count())));
 }
 

@@ -14,7 +14,7 @@ use crate::nodes::{not_tested, text};
 use crate::ports::Reserved;
 use crate::small_disk::SmallDisk;
 
-const SECRET: &str = "a secret of this test";
+pub const SECRET: &str = "a secret of this test";
 /// Seconds that a statement of a client takes at most, whatever happens.
 const MOST: u32 = 150;
 

@@ -6,11 +6,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use super::connection::Connection;
 use super::{ACCOUNTS, AMOUNT, COORDINATORS, LIMIT};
 use crate::network::Network;
 
 /// So many changes of a kind at least are acknowledged.
 const ENOUGH: usize = 5;
+/// The pause between the statements of a client, which leaves CPU time for recovery.
+const PAUSE: Duration = Duration::from_millis(30);
 
 /// Changes of a kind, by their numbers.
 #[derive(Default)]
@@ -29,7 +32,7 @@ impl Changes {
     /// Those that are there; what was acknowledged must be, once.
     fn check(&self, what: &str, listed: &str) -> BTreeSet<u64> {
         let mut there = BTreeSet::new();
-        for number in listed.lines().skip(1).map(|line| line.parse().unwrap()) {
+        for number in listed.lines().map(|line| line.parse().unwrap()) {
             assert!(there.insert(number), "{what} {number} is there twice");
         }
         let (acknowledged, open) = (self.acknowledged.lock().unwrap(), self.open.lock().unwrap());
@@ -68,16 +71,10 @@ impl Clients<'_> {
         Clients { network, ended, rows, transfers, rates, reads, seen, errors }
     }
 
-    /// A statement through the coordinators, of which this client asks one first.
-    fn sql(&self, client: usize, sql: &str) -> Result<String, String> {
-        let addresses: Vec<String> = (0..COORDINATORS).map(|n| self.network.address((client + n) % COORDINATORS)).collect();
-        self.sql_through(&addresses.join(","), sql)
-    }
-
-    fn sql_through(&self, addresses: &str, sql: &str) -> Result<String, String> {
-        let reply = self.network.sql(addresses, sql);
+    fn sql(&self, connection: &Connection, sql: &str) -> Result<String, String> {
+        let reply = connection.sql(sql);
         if let Err(error) = &reply {
-            let message = error.trim().lines().last().unwrap_or_default().replace(char::is_numeric, "");
+            let message = error.replace(char::is_numeric, "");
             *self.errors.lock().unwrap().entry(message).or_default() += 1;
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -85,34 +82,37 @@ impl Clients<'_> {
     }
 
     fn write(&self, client: usize, changes: &Changes, statement: impl Fn(u64) -> String) {
+        let connection = Connection::new(self.network, (0..COORDINATORS).map(|n| (client + n) % COORDINATORS));
         while !self.ended.load(Ordering::Relaxed) {
             let number = changes.next.fetch_add(1, Ordering::Relaxed);
-            let done = self.sql(client, &statement(number)).is_ok();
+            let done = self.sql(&connection, &statement(number)).is_ok();
             let kept = if done { &changes.acknowledged } else { &changes.open };
             kept.lock().unwrap().insert(number);
+            std::thread::sleep(PAUSE);
         }
     }
 
     /// Reads through one coordinator only, even if it is cut off or has the wrong time.
     fn read(&self, coordinator: usize) {
+        let connection = Connection::new(self.network, [coordinator]);
         while !self.ended.load(Ordering::Relaxed) {
             for read in [Self::read_rows, Self::read_accounts, Self::read_last_row, Self::read_rates] {
-                if read(self, coordinator).is_some() {
+                if read(self, &connection).is_some() {
                     self.reads[coordinator].fetch_add(1, Ordering::Relaxed);
                 }
-                std::thread::sleep(Duration::from_millis(20));
+                std::thread::sleep(PAUSE);
             }
         }
     }
 
     /// The single row of a query, unless it fails.
-    fn query<const N: usize>(&self, coordinator: usize, sql: &str) -> Option<[u64; N]> {
-        let reply = self.sql_through(&self.network.address(coordinator), sql).ok()?;
+    fn query<const N: usize>(&self, coordinator: &Connection, sql: &str) -> Option<[u64; N]> {
+        let reply = self.sql(coordinator, sql).ok()?;
         let numbers: Vec<u64> = reply.split([',', '\n']).filter_map(|n| n.parse().ok()).collect();
         Some(numbers.try_into().unwrap_or_else(|_| panic!("{sql}: {reply}")))
     }
 
-    fn read_rows(&self, coordinator: usize) -> Option<()> {
+    fn read_rows(&self, coordinator: &Connection) -> Option<()> {
         let (sure, seen) = (self.rows.count() as u64, self.seen.load(Ordering::SeqCst));
         let [count, distinct] = self.query(coordinator, "SELECT count(*) AS n, count(DISTINCT id) AS d FROM rows")?;
         assert_eq!(count, distinct, "duplicate rows");
@@ -122,14 +122,14 @@ impl Clients<'_> {
     }
 
     /// A point lookup needs only one master, so a deposed one could answer it.
-    fn read_last_row(&self, coordinator: usize) -> Option<()> {
+    fn read_last_row(&self, coordinator: &Connection) -> Option<()> {
         let id = *self.rows.acknowledged.lock().unwrap().last()?;
         let count = self.query(coordinator, &format!("SELECT count(*) AS n FROM rows WHERE id = {id}"))?;
         assert_eq!(count, [1], "stale read of row {id} through {coordinator}");
         Some(())
     }
 
-    fn read_accounts(&self, coordinator: usize) -> Option<()> {
+    fn read_accounts(&self, coordinator: &Connection) -> Option<()> {
         let sure = self.transfers.count() as u64;
         let sql = "SELECT sum(amount) AS s, count(*) AS n, (SELECT count(*) FROM transfers) AS t FROM accounts";
         let [sum, accounts, transfers] = self.query(coordinator, sql)?;
@@ -139,7 +139,7 @@ impl Clients<'_> {
     }
 
     /// Every account is joined with the rates on its own leaf. Without the join, any one leaf answers.
-    fn read_rates(&self, coordinator: usize) -> Option<()> {
+    fn read_rates(&self, coordinator: &Connection) -> Option<()> {
         let sure = self.rates.count() as u64;
         let [alone] = self.query(coordinator, "SELECT count(*) AS n FROM rates")?;
         assert!(alone > sure, "stale read through {coordinator}: {alone} rates after {sure} were acknowledged");
@@ -193,7 +193,8 @@ impl Clients<'_> {
 
     /// Everything that was acknowledged is there, once.
     pub fn check(&self) {
-        let ok = |sql: &str| self.sql(0, sql).unwrap_or_else(|reply| panic!("{sql}: {reply}"));
+        let connection = Connection::new(self.network, 0..COORDINATORS);
+        let ok = |sql: &str| connection.sql(sql).unwrap_or_else(|reply| panic!("{sql}: {reply}"));
         self.rows.check("row", &ok("SELECT id FROM rows"));
         self.rates.check("rate", &ok("SELECT id FROM rates WHERE id >= 0"));
         let mut accounts = vec![AMOUNT; ACCOUNTS as usize];
@@ -203,6 +204,6 @@ impl Clients<'_> {
         }
         let line = |(id, amount): (usize, &u64)| format!("{id},{}\n", *amount as i64);
         let expected: String = accounts.iter().enumerate().map(line).collect();
-        assert_eq!(ok("SELECT id, amount FROM accounts ORDER BY id"), format!("id,amount\n{expected}"));
+        assert_eq!(ok("SELECT id, amount FROM accounts ORDER BY id"), expected);
     }
 }

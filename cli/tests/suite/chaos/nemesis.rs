@@ -16,6 +16,9 @@ use crate::faults::{DiskSnapshot, Link, flip_bit, truncate};
 
 /// Clock offsets in milliseconds, within the bound and beyond it.
 const CLOCK_JUMPS: [i64; 6] = [200, -200, 10_000, -10_000, 3_600_000, -3_600_000];
+/// The kinds of files that are damaged in turn, and whether their leaf keeps running.
+const DAMAGE: [(&str, bool); 6] =
+    [("archive", true), ("log", false), ("segment", false), ("manifest", false), ("log", true), ("manifest", true)];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Target {
@@ -66,6 +69,8 @@ pub struct Nemesis<'a, 'n> {
     pub random: StdRng,
     /// The correct result of [`ARCHIVE_QUERY`].
     pub archive: String,
+    /// The number of files damaged so far.
+    pub damaged: usize,
 }
 
 impl Nemesis<'_, '_> {
@@ -143,13 +148,15 @@ impl Nemesis<'_, '_> {
         }
     }
 
-    /// Damages a segment of a running leaf, or a segment, log or manifest of a stopped one.
+    /// Damages a file of a leaf, and waits for its repair.
     fn damage(&mut self, fault: Fault, node: usize) {
         self.nodes.wait_until_redundant();
         let database = self.nodes.data(node).join("databases/stoa");
-        let (kind, running) =
-            *[("archive", true), ("segment", false), ("log", false), ("manifest", false)].choose(&mut self.random).unwrap();
-        if !running {
+        let (kind, running) = DAMAGE[self.damaged % DAMAGE.len()];
+        self.damaged += 1;
+        if running {
+            self.nodes.running[node].freeze();
+        } else {
             self.nodes.kill(node);
         }
         let candidates = victims(&database, kind);
@@ -163,14 +170,15 @@ impl Nemesis<'_, '_> {
         } else {
             truncate(path, |_| offset);
         }
-        if !running {
+        if running {
+            self.nodes.running[node].signal("CONT");
+        } else {
             self.nodes.start_again(node);
         }
         assert_eq!(self.nodes.retry(ARCHIVE_QUERY), self.archive, "wrong result from a damaged file");
         self.nodes.wait_until_redundant();
         let tables = ["archive", "rows", "transfers", "accounts", "rates", "probes", "reference_probe"];
-        let checks = tables.map(|table| format!("CHECK TABLE {table}")).join("; ");
-        self.nodes.network.wait_for(&self.nodes.network.addresses(COORDINATORS), &checks, ",OK", tables.len(), LIMIT);
+        self.nodes.wait_for(&format!("CHECK TABLE {}", tables.join(", ")), ",OK", tables.len());
     }
 
     /// Takes a snapshot of a leaf's disk, commits to all its copies, and restarts it from the snapshot.

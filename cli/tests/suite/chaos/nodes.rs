@@ -8,6 +8,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
+use super::connection::Connection;
 use super::{COORDINATORS, LEAVES, LIMIT, NODES, PARTITIONS};
 use crate::faults::{Control, Link, preload_library};
 use crate::network::{Network, Running};
@@ -20,6 +21,7 @@ const DISK: u32 = 96;
 pub struct Nodes<'a> {
     pub network: &'a Network,
     folder: &'a Path,
+    connection: Connection,
     pub running: Vec<Running>,
     /// Only leaves have one, and only where mounting is permitted.
     pub disks: Vec<Option<SmallDisk>>,
@@ -31,7 +33,8 @@ impl<'a> Nodes<'a> {
     pub fn start(network: &'a Network, folder: &'a Path) -> Nodes<'a> {
         let disk = |node: usize| SmallDisk::new(&folder.join(node.to_string()), DISK);
         let disks = (0..NODES).map(|node| if node >= COORDINATORS { disk(node) } else { None }).collect();
-        let mut nodes = Nodes { network, folder, running: vec![], disks, hosts: (0..NODES).collect() };
+        let connection = Connection::new(network, 0..COORDINATORS);
+        let mut nodes = Nodes { network, folder, connection, running: vec![], disks, hosts: (0..NODES).collect() };
         nodes.running.push(nodes.spawn(0, &["--bootstrap"]));
         for node in 1..COORDINATORS {
             nodes.running.push(nodes.spawn(node, &["--join", &network.address(0)]));
@@ -51,11 +54,16 @@ impl<'a> Nodes<'a> {
 
     /// Repeats a statement until it succeeds.
     pub fn retry(&self, sql: &str) -> String {
+        self.wait_for(sql, "", 0)
+    }
+
+    /// Repeats a statement until its result contains a text at least `times` times.
+    pub fn wait_for(&self, sql: &str, text: &str, times: usize) -> String {
         let began = Instant::now();
         loop {
-            match self.sql(sql) {
-                Ok(reply) => return reply,
-                Err(error) => assert!(began.elapsed() < LIMIT, "{sql}: {error}"),
+            match self.connection.sql(sql) {
+                Ok(reply) if reply.matches(text).count() >= times => return reply,
+                reply => assert!(began.elapsed() < LIMIT, "{sql}: {reply:?}"),
             }
             std::thread::sleep(Duration::from_millis(100));
         }
@@ -113,14 +121,13 @@ impl<'a> Nodes<'a> {
 
     /// One that was away may not know yet which leaf has which master.
     pub fn wait_for_coordinators(&self) {
-        self.network.wait_for(&self.network.addresses(COORDINATORS), "SHOW AGGREGATORS", ",online,", COORDINATORS, LIMIT);
+        self.wait_for("SHOW AGGREGATORS", ",online,", COORDINATORS);
     }
 
     pub fn wait_until_whole(&self) {
         self.wait_for_coordinators();
-        let all = self.network.addresses(COORDINATORS);
-        self.network.wait_for(&all, "SHOW LEAVES", ",online,", LEAVES, LIMIT);
-        self.network.wait_for(&all, "SHOW PARTITIONS", ",Slave,", PARTITIONS, LIMIT);
+        self.wait_for("SHOW LEAVES", ",online,", LEAVES);
+        self.wait_for("SHOW PARTITIONS", ",Slave,", PARTITIONS);
     }
 
     /// Waits until every copy has every commit. The catalog may not know of a recent fault yet; a write to all copies reveals it.
