@@ -212,6 +212,26 @@ fn recover_recognizes_moved_leaves_and_those_that_return_later() {
 }
 
 #[test]
+fn lost_coordinators_cannot_take_over_a_recovered_cluster() {
+    let cluster = Cluster::with(3, 1);
+    cluster.stop();
+    let _nodes = [start_leaf(&cluster, &cluster.data(3), &cluster.address(3)), bootstrap(&cluster)];
+    cluster.ok(&format!("RECOVER FROM LEAVES '{}'", cluster.address(3)));
+    let lost = [1, 2].map(|node| {
+        let (data, address) = (cluster.data(node), cluster.address(node));
+        Node::start(
+            &cluster,
+            &["coordinator", "--data", data.to_str().unwrap(), "--listen", &address],
+            &data.with_extension("log"),
+        )
+    });
+    let their_leaves = || text(&cluster.command_at(&lost[0].address, &["admin", "leaves"]).output().unwrap());
+    wait_for_text(their_leaves, "offline");
+    assert_eq!(cluster.ok(&format!("CREATE TABLE t AS SELECT 1 AS a; {COUNT}")), "n\n1\n");
+    assert_eq!(cluster.ok("SHOW CLUSTER NODES").lines().count(), 3);
+}
+
+#[test]
 fn the_level_waits_for_every_node_and_then_excludes_older_ones() {
     use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId};
     use stoa_rpc::replication::{Identity, NodeInfo};

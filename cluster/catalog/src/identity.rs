@@ -71,7 +71,7 @@ pub fn identify(catalog: &Catalog, seen: &Sighting<'_>, probe: &dyn Fn(&str) -> 
 
 fn refuse_foreign(catalog: &Catalog, found: u64) -> Option<Verdict> {
     let expected = catalog.cluster_id;
-    (found != 0 && found != expected).then(|| Verdict::Refuse(Mismatch::Cluster { expected, found }.to_string()))
+    (found != 0 && !catalog.has_had_id(found)).then(|| Verdict::Refuse(Mismatch::Cluster { expected, found }.to_string()))
 }
 
 /// A directory without an ID is at the address of leaf `id`. It is empty, older than IDs, or has lost its identity files.
@@ -143,12 +143,19 @@ impl Catalog {
         NodeInfo::new(self.identity(node), self.feature_level)
     }
 
+    /// Whether this is the cluster's ID, or was before a RECOVER.
+    #[must_use]
+    pub fn has_had_id(&self, cluster: u64) -> bool {
+        cluster == self.cluster_id || self.former_ids.contains(&cluster)
+    }
+
     /// The leaf that a data directory belongs to.
     #[must_use]
     pub fn leaf_with(&self, identity: Identity) -> Option<NodeId> {
         let stored = NodeId(identity.node);
-        let id = self.renumbered.get(&stored).copied().unwrap_or(stored);
-        ([0, self.cluster_id].contains(&identity.cluster) && self.leaves.contains_key(&id)).then_some(id)
+        let is_current = [0, self.cluster_id].contains(&identity.cluster);
+        let id = self.renumbered.get(&stored).copied().or(is_current.then_some(stored))?;
+        ((is_current || self.has_had_id(identity.cluster)) && self.leaves.contains_key(&id)).then_some(id)
     }
 
     /// The roster for the orders of a leaf.

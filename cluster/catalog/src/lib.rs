@@ -138,6 +138,9 @@ pub struct Catalog {
     /// The cluster's random ID; 0 below [`FeatureLevel::V1`].
     #[serde(default)]
     pub cluster_id: u64,
+    /// The cluster's IDs before each RECOVER. Leaves that still have one may return; coordinators may not.
+    #[serde(default)]
+    pub former_ids: Vec<u64>,
     /// The current IDs of leaves by the IDs that they had before a RECOVER.
     #[serde(default)]
     pub renumbered: BTreeMap<NodeId, NodeId>,

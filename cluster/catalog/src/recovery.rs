@@ -59,7 +59,8 @@ pub fn recover(current: &Catalog, held: &BTreeMap<String, Holdings>) -> (Catalog
     recover_identified(current, held, &BTreeMap::new())
 }
 
-/// As [`recover`], with the identities of the leaves by address. They must be distinct and of one cluster, whose ID is kept.
+/// As [`recover`], with the identities of the leaves by address. They must be distinct and of one cluster. The result has the
+/// cluster ID of `current`.
 #[must_use]
 pub fn recover_identified(
     current: &Catalog,
@@ -122,7 +123,9 @@ fn newest(held: &BTreeMap<String, Holdings>, findings: &mut Vec<Finding>) -> Opt
 fn readdressed(mut catalog: Catalog, nodes: &BTreeMap<String, NodeInfo>, findings: &mut Vec<Finding>) -> Catalog {
     catalog.coordinators.clear();
     for (address, node) in nodes.iter().filter(|(_, node)| node.identity.cluster != 0) {
-        catalog.cluster_id = node.identity.cluster;
+        if !catalog.has_had_id(node.identity.cluster) {
+            replace_id(&mut catalog, node.identity.cluster);
+        }
         catalog.feature_level = catalog.feature_level.max(node.level);
         catalog.last_node = catalog.last_node.max(node.identity.node);
         if let Some(id) = catalog.leaf_with(node.identity).filter(|id| catalog.leaves[id].address != *address)
@@ -132,6 +135,11 @@ fn readdressed(mut catalog: Catalog, nodes: &BTreeMap<String, NodeInfo>, finding
         }
     }
     catalog
+}
+
+fn replace_id(catalog: &mut Catalog, id: u64) {
+    catalog.former_ids.extend(Some(catalog.cluster_id).filter(|former| *former != 0));
+    catalog.cluster_id = id;
 }
 
 /// A catalog of other coordinators, with numbers of nodes that were never used.
@@ -160,9 +168,7 @@ fn renumbered(mut catalog: Catalog, current: &Catalog) -> Catalog {
     let earlier = catalog.renumbered.iter().filter_map(|(former, id)| Some((*former, *ids.get(id)?)));
     catalog.renumbered = earlier.chain(ids.clone()).collect();
     catalog.feature_level = catalog.feature_level.max(current.feature_level);
-    if catalog.cluster_id == 0 {
-        catalog.cluster_id = current.cluster_id;
-    }
+    replace_id(&mut catalog, current.cluster_id);
     catalog.version = catalog.version.max(current.version);
     catalog
 }

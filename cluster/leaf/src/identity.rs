@@ -112,7 +112,7 @@ impl LeafIdentity {
         if self.listen.set(listen).is_err() || file.identity.cluster == 0 {
             return Ok(());
         }
-        pool.set_directory(self.clone());
+        // The pool stays anonymous because RECOVER changes the cluster ID. The leader connects back to check the identity.
         let identity = self.clone();
         let address = if may_have_moved(&file, listen) { listen.to_string() } else { file.registered };
         let run = move || identity.keep_announcing(&address, &pool, &file.coordinators);

@@ -16,9 +16,14 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for the reply of another coordinator.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A random ID: the standard library seeds its hashers from the operating system.
+pub(super) fn new_cluster_id() -> u64 {
+    RandomState::new().hash_one(0u8).max(1)
+}
+
 impl ClusterAdmin {
     /// Raises the level when possible, until `ended` is set. A cluster without databases keeps its level, so that it can still be
-    /// assembled from two releases, or take over the ID of a lost cluster in RECOVER.
+    /// assembled from two releases.
     pub(crate) fn watch_feature_level(&self, ended: &AtomicBool) {
         while !ended.load(Ordering::Relaxed) {
             if self.leads() && !self.catalog().databases.is_empty() {
@@ -48,11 +53,9 @@ impl ClusterAdmin {
         // Every leaf stores its node ID before IDs become binding.
         self.order(&leaves)?;
         self.confirm()?;
-        // The standard library seeds its hashers from the operating system.
-        let cluster_id = RandomState::new().hash_one(self.membership.address()).max(1);
         {
             let _changing = self.changing.lock();
-            self.decide(&Command::RaiseLevel { level, cluster_id, last_node: catalog.last_node })?;
+            self.decide(&Command::RaiseLevel { level, cluster_id: new_cluster_id(), last_node: catalog.last_node })?;
         }
         tracing::info!("raised the cluster feature level to {level}");
         self.order(&leaves)

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stoa_catalog::recovery::{Finding, recover_identified};
-use stoa_catalog::{Catalog, Command};
+use stoa_catalog::{Catalog, Command, FeatureLevel};
 use stoa_engine::{Error, Outcome, Result, count, text_table};
-use stoa_rpc::replication::NodeInfo;
+use stoa_rpc::replication::{Holdings, NodeInfo};
 
 use super::ClusterAdmin;
+use super::feature_level::new_cluster_id;
 use super::show::parts;
 
 /// A leaf that got orders within this time has a coordinator.
@@ -48,23 +49,28 @@ impl ClusterAdmin {
             held.insert(address.clone(), holdings);
             nodes.insert(address.clone(), node);
         }
-        check_identities(&current, &nodes)?;
-        Ok(recover_identified(&current, &held, &nodes))
+        check_identities(&held, &nodes)?;
+        let (mut catalog, findings) = recover_identified(&current, &held, &nodes);
+        // With the former ID, lost coordinators that return could append their Raft log to this one.
+        if catalog.cluster_id == 0 && catalog.feature_level >= FeatureLevel::V1 {
+            catalog.cluster_id = new_cluster_id();
+        }
+        Ok((catalog, findings))
     }
 }
 
-/// The leaves must be distinct nodes of one cluster, and the coordinators must be able to take its ID.
-fn check_identities(current: &Catalog, nodes: &BTreeMap<String, NodeInfo>) -> Result<()> {
+/// The leaves must be distinct nodes of one cluster.
+fn check_identities(held: &BTreeMap<String, Holdings>, nodes: &BTreeMap<String, NodeInfo>) -> Result<()> {
+    let catalogs = || held.values().filter_map(|held| serde_json::from_slice::<Catalog>(&held.catalog).ok());
+    let related = |a: u64, b: u64| a == b || catalogs().any(|kept| kept.has_had_id(a) && kept.has_had_id(b));
     let identified: Vec<_> =
         nodes.iter().map(|(address, node)| (address, node.identity)).filter(|(_, id)| id.cluster != 0).collect();
     for (at, (address, id)) in identified.iter().enumerate() {
-        if let Some((other, known)) = identified[..at].iter().find(|(_, known)| known.cluster != id.cluster || known == id) {
+        if let Some((other, known)) =
+            identified[..at].iter().find(|(_, known)| !related(known.cluster, id.cluster) || known == id)
+        {
             let what = if known == id { "have the same node ID" } else { "belong to different clusters" };
             return Err(Error::Invalid(format!("leaves {other} and {address} {what}")));
-        }
-        // Coordinators would refuse each other while only some of them have applied a change of the ID.
-        if current.coordinators.len() > 1 && ![0, id.cluster].contains(&current.cluster_id) {
-            return Err(Error::Invalid(format!("leaf {address} belongs to another cluster: recover it with new coordinators")));
         }
     }
     Ok(())
