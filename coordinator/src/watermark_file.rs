@@ -59,7 +59,7 @@ fn sample(shared: &Shared) {
     let online: Vec<_> = catalog.leaves.iter().filter(|(_, leaf)| leaf.state == LeafState::Online).collect();
     let _ = in_parallel(&online, |&(id, leaf)| {
         let report = shared.leaves.leaf(&leaf.address)?.heartbeat(&Arc::default())?;
-        shared.admin.note_progress(&shared.leaves, *id, &report);
+        shared.admin.note_progress(*id, &report);
         Ok(())
     });
 }

@@ -221,7 +221,7 @@ impl Partition {
             }
             (RoleOrder::Master { in_sync, feed }, role) => {
                 // Only the first master of a new or restored database is verified before it has had a role.
-                if state.verified && matches!(role, Role::None { .. }) && database.position().term == 0 {
+                if state.verified && matches!(role, Role::None { .. }) && term == 1 && state.lineage.origin == 0 {
                     self.set_lineage(&mut state, Lineage { origin: version, ..Lineage::default() });
                 }
                 self.campaign(&mut state, repeated, (in_sync, feed), sender);

@@ -78,11 +78,11 @@ impl ClusterAdmin {
     }
 
     /// Updates the watermarks from a report without deciding on it.
-    pub(crate) fn note_progress(&self, leaves: &LeafPool, id: NodeId, report: &Report) {
+    pub(crate) fn note_progress(&self, id: NodeId, report: &Report) {
         let catalog = self.catalog();
         self.watermarks.lock().screen(&catalog, report);
         if let Some(leaf) = catalog.leaves.get(&id).filter(|_| has_reference(&catalog)) {
-            let _ = self.note_reference(leaves, id, &leaf.address);
+            let _ = self.note_reference(&self.leaves, id, &leaf.address);
         }
     }
 

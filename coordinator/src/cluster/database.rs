@@ -67,10 +67,8 @@ impl Database {
         if !placement.is_empty() {
             return Ok(placement);
         }
-        // It refuses what it is not the master of: one that is out of date does not answer.
-        let (home, masters) = (self.home()?, (0u32..).zip(&self.masters));
-        let own = masters.filter(|(_, master)| master.as_ref() == Some(home)).map(|(ordinal, _)| ordinal);
-        Ok(BTreeMap::from([(home.clone(), own.collect())]))
+        // Its partitions may be unavailable. The coordinator's lease on the catalog rules out an outdated leaf.
+        Ok(BTreeMap::from([(self.home()?.clone(), vec![])]))
     }
 
     /// REFERENCE tables can be changed.

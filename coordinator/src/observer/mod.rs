@@ -72,7 +72,11 @@ fn observe(observer: &Weak<Observer>) {
     let mut known = BTreeMap::new();
     while let Some(observer) = observer.upgrade() {
         let standing = Arc::new(observer.admin.ask_around());
-        *observer.standing.lock() = standing;
+        *observer.standing.lock() = standing.clone();
+        // A coordinator needs the watermarks as soon as it becomes the leader.
+        for (id, probe) in standing.leaves.iter().filter(|_| !observer.admin.leads()) {
+            probe.iter().for_each(|probe| observer.admin.note_progress(*id, &probe.answer));
+        }
         let (leads, found) = (observer.admin.leads(), observer.found());
         drop(observer);
         // The leader logs lost leaves when it takes them out.
