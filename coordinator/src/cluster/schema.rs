@@ -47,6 +47,9 @@ impl Cluster {
         let divisible = later.is_empty();
         commands.append(&mut later);
         self.propose(&catalog, commands, divisible)?;
+        if changes.iter().any(|(_, change)| matches!(change, SchemaChange::DropView(_))) {
+            self.shared.admin.wait_for_followers();
+        }
         changes.iter().try_for_each(|(home, change)| home.deliver(change))
     }
 

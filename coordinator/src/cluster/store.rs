@@ -143,7 +143,11 @@ impl Store for Cluster {
             return other.create_view(name, sql, or_replace);
         }
         let (name, sql) = (name.to_owned(), sql.to_owned());
-        self.shared.admin.change(&Command::CreateView { database: self.storage_name()?, name, sql, or_replace })
+        self.shared.admin.change(&Command::CreateView { database: self.storage_name()?, name, sql, or_replace })?;
+        if or_replace {
+            self.shared.admin.wait_for_followers();
+        }
+        Ok(())
     }
 
     fn drop_view(&self, name: &str, if_exists: bool) -> Result<()> {
