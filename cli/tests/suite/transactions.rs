@@ -194,6 +194,8 @@ fn what_is_in_doubt_becomes_what_was_decided() {
         assert!(began.elapsed() < Duration::from_secs(60), "{:?}", decides.outcome("single", decider, 3));
         std::thread::sleep(Duration::from_millis(50));
     }
+    // Waits until the restarted leaf serves.
+    query("SELECT count(*) FROM t");
     assert_eq!(begin(&*decides, decider, 3).commit(decider, true, prepared).unwrap_err().kind, FailureKind::Conflict);
     assert_eq!(query("SELECT a, count(*) AS n FROM t GROUP BY a"), "a,n\n1,2\n");
     // What comes from outside and does not fit is refused.
