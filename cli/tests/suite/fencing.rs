@@ -79,6 +79,13 @@ fn reads_see_acknowledged_commits_whatever_their_timestamps() {
         run(&reader, "COMMIT");
     }
 
+    for round in 0..20 {
+        run(&writer, &format!("CREATE OR REPLACE VIEW w AS SELECT {round} AS v"));
+        assert_eq!(number(&reader, "SELECT v FROM w"), round);
+    }
+    run(&writer, "DROP VIEW w");
+    assert!(reader.query("SELECT v FROM w").is_err());
+
     // Under continuous writes a query is never torn, and restarts at most once.
     let restarts = || value(&page(&pages(&cluster, "coordinator2"), "GET /metrics").1, "stoa_read_restarts_total");
     let before = restarts();
@@ -150,4 +157,11 @@ fn a_broken_link_within_a_pair_fails_one_leaf_over() {
     }
     assert_eq!(number(&client, "SELECT sum(v) FROM t"), 40);
     assert_eq!(log(&cluster, "coordinator1").matches("leaf is fenced: marked offline").count(), 2);
+}
+
+#[test]
+fn a_follower_reports_a_leaf_that_it_cannot_reach() {
+    let cluster = start(2, &[("STOA_FAILOVER_REFUSED", "60"), ("STOA_FAILOVER_SILENT", "60")]);
+    cluster.set_link(1, 2, Link::Reset);
+    wait_for(&cluster, "coordinator2", "health", &format!("cannot reach leaf {}", cluster.address(2)));
 }

@@ -4,6 +4,7 @@
 //! the wall clock has not jumped since the majority confirmed it: `now()`, backups and dropped tables do not get the time of a jump.
 //! The exception is a cluster in which no coordinator has a correct clock: it keeps serving.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -25,12 +26,16 @@ pub(crate) const SAMPLE_PERIOD: Duration = Duration::from_secs(1);
 const CHECK_PERIOD: Duration = Duration::from_millis(100);
 /// How long a statement waits for the verdict after a jump or a start.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(10);
+/// After so many failed heartbeats in a row, over at least as many seconds, a leaf counts as unreachable.
+const MISSES: u64 = 5;
 
 /// The observations of one coordinator.
 pub(crate) struct Monitor {
     epoch: Instant,
     fencing: Mutex<Fencing>,
     own: RwLock<OwnClock>,
+    /// Since when and how often the heartbeats of a leaf have failed.
+    misses: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
 }
 
 #[derive(Default)]
@@ -47,7 +52,7 @@ struct OwnClock {
 
 impl Default for Monitor {
     fn default() -> Monitor {
-        Monitor { epoch: Instant::now(), fencing: Mutex::default(), own: RwLock::default() }
+        Monitor { epoch: Instant::now(), fencing: Mutex::default(), own: RwLock::default(), misses: Mutex::default() }
     }
 }
 
@@ -80,7 +85,21 @@ impl Monitor {
             self.fencing.lock().heard(id, &report, sent, self.epoch.elapsed());
             Ok(report)
         });
-        reply.inspect_err(|_| self.fencing.lock().missed(id))
+        if reply.is_ok() {
+            self.misses.lock().remove(&id);
+        } else {
+            self.fencing.lock().missed(id);
+            self.misses.lock().entry(id).or_insert((Instant::now(), 0)).1 += 1;
+        }
+        reply
+    }
+
+    /// The addresses of the online leaves that this coordinator cannot reach.
+    pub fn unreachable<'a>(&self, catalog: &'a Catalog) -> Vec<(NodeId, &'a str)> {
+        let mut misses = self.misses.lock();
+        misses.retain(|id, _| catalog.is_online(*id));
+        let lasting = misses.iter().filter(|(_, (since, count))| since.elapsed().as_secs().min(*count) >= MISSES);
+        lasting.filter_map(|(id, _)| Some((*id, catalog.leaves.get(id)?.address.as_str()))).collect()
     }
 
     /// Fails if this coordinator is fenced.

@@ -40,12 +40,14 @@ pub(super) enum Subject {
     Clock(NodeId),
     /// A node has a fault for which it is fenced, if it can be spared.
     Fencing(NodeId),
+    /// This coordinator cannot reach an online leaf.
+    Unreachable(NodeId),
 }
 
 impl Subject {
     /// Whether every coordinator sees it for itself; the others are for the one that leads.
     pub fn is_of_coordinators(&self) -> bool {
-        matches!(self, Subject::Majority | Subject::Coordinator(_) | Subject::Clock(_))
+        matches!(self, Subject::Majority | Subject::Coordinator(_) | Subject::Clock(_) | Subject::Unreachable(_))
     }
 
     /// Whether statements fail until an operator acts, if it does not end soon.
@@ -102,6 +104,11 @@ pub(super) fn of_fencing(catalog: &Catalog, verdicts: &Fencing) -> Vec<Trouble> 
         Some(Trouble { subject: Subject::Fencing(id), text: format!("{kind} {address} {state} {fault}") })
     });
     troubles.collect()
+}
+
+pub(super) fn of_unreachable((id, address): (NodeId, &str)) -> Trouble {
+    let text = format!("this coordinator cannot reach leaf {address}: statements that need it fail here");
+    Trouble { subject: Subject::Unreachable(id), text }
 }
 
 fn of_clock(id: NodeId, node_name: &str, ahead: Option<f64>, add: &mut dyn FnMut(Subject, String)) {
