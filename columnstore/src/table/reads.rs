@@ -58,9 +58,13 @@ impl Reads {
 
     /// Adds a table that is scanned. The files that the scan uses are checked for changes before and after it.
     pub fn add_scan(&self, table: &Arc<Table>) {
+        let mut tables = self.tables.lock();
+        // A query opens a scan per partition, and per iteration of a recursive CTE.
+        if tables.all.iter().any(|(known, began)| began.is_some() && Arc::ptr_eq(known, table)) {
+            return;
+        }
         let began = ticks();
         table.segments().for_each(|segment| segment.file().begin_scan(began));
-        let mut tables = self.tables.lock();
         tables.all.push((Arc::clone(table), Some(began)));
         tables.scans_checked = None;
     }
@@ -110,5 +114,24 @@ impl Reads {
     pub fn checked<T, E: From<crate::Error>>(&self, result: std::result::Result<T, E>) -> std::result::Result<T, E> {
         self.check_tables(true)?;
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::DataType;
+
+    use super::*;
+    use crate::definition::{BitmapIndex, ColumnDef, TableDef};
+
+    #[test]
+    fn the_scans_of_a_table_share_one_check() {
+        let (name, ty, sql_type) = ("c".into(), DataType::Int64, "BIGINT".into());
+        let columns = vec![ColumnDef { name, ty, nullable: true, bitmap_index: BitmapIndex::Auto, sql_type }];
+        let def = Arc::new(TableDef { name: "t".into(), columns, partitions: 2, ..TableDef::default() });
+        let table = Arc::new(Table::new(0, def, vec![]));
+        let reads = Reads::of_scan(&table);
+        reads.add_scan(&table);
+        assert_eq!(reads.tables.lock().all.len(), 1);
     }
 }

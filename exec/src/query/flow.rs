@@ -142,8 +142,8 @@ impl<'a, 'b> Delivery<'a, 'b> {
 
     pub fn part(&mut self, rows: &Rows) -> Result<bool> {
         let batches = output_batches(self.output, rows, &self.ctx.cancel)?;
-        self.reads.check()?;
         if let Some(schema) = &self.schema {
+            self.reads.check()?;
             (self.take)(schema, with_schema(schema, batches)?)?;
             return Ok(true);
         }
@@ -152,6 +152,7 @@ impl<'a, 'b> Delivery<'a, 'b> {
         if self.memory.bytes() + bytes <= HELD {
             self.memory.grow(bytes)?;
         } else {
+            self.reads.check()?;
             // Whether a NULL comes is only known at the end.
             let schema = output_schema(self.output, |_| true);
             (self.take)(&schema, with_schema(&schema, std::mem::take(&mut self.held))?)?;
@@ -165,6 +166,7 @@ impl<'a, 'b> Delivery<'a, 'b> {
         if self.has_begun() {
             return Ok(());
         }
+        self.reads.finish()?;
         let held = std::mem::take(&mut self.held);
         let schema = output_schema(self.output, |i| held.iter().any(|b| b.columns[i].null_count() > 0));
         (self.take)(&schema, with_schema(&schema, held)?)
