@@ -15,7 +15,7 @@ use stoa_rpc::replication::Roster;
 
 use super::identity::assign;
 use super::moves::{is_online, retry_until_online};
-use super::reference::{has_all, not_for_long, reference_tables};
+use super::reference::{has_all, has_dropped, is_same_table, not_for_long, reference_tables};
 use super::{ClusterAdmin, invalid};
 use crate::cluster::Shared;
 
@@ -130,7 +130,7 @@ impl ClusterAdmin {
         if leaf.behind {
             return Ok(false);
         }
-        if !self.is_whole(address)? {
+        if !self.is_whole(address)? || !has_dropped(&catalog, &self.leaves.leaf(address)?.holdings()?) {
             self.decide(&Command::FallBehind { address: address.to_owned() })?;
             return Ok(false);
         }
@@ -176,7 +176,7 @@ impl ClusterAdmin {
             for held in copy.tables.iter().filter_map(|table| decode_definition(table).ok()) {
                 let (database, table) = (copy.database.clone(), held.name.clone());
                 // The table may have been published or renamed, or replaced with a sharded one.
-                let continued = reference_tables(known).find(|def| def.continues(&held));
+                let continued = reference_tables(known).find(|def| is_same_table(def, &held));
                 match continued.or_else(|| known.tables.get(&table.to_lowercase()).map(stoa_catalog::Definition::table)) {
                     None => leaf.change(Change::DropTable { database, table }).map_err(|failure| not_for_long(failure.into()))?,
                     // With a transaction in doubt the change would wait for it: the leaf gets the definition when the table is used.

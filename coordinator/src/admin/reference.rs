@@ -159,15 +159,29 @@ pub(super) fn has_all(catalog: &Catalog, held: &Holdings) -> bool {
     catalog.databases.keys().all(knows) && has_tables(catalog, held)
 }
 
-/// Whether a leaf has every REFERENCE table that there is.
+/// Whether a leaf has every REFERENCE table outside the recycle bin.
 fn has_tables(catalog: &Catalog, held: &Holdings) -> bool {
+    holds(catalog, held, is_live)
+}
+
+/// Whether a leaf has every REFERENCE table in the recycle bin.
+pub(super) fn has_dropped(catalog: &Catalog, held: &Holdings) -> bool {
+    holds(catalog, held, |database, table| !is_live(database, table))
+}
+
+/// Whether a table on a leaf is this one, possibly from before it was published or dropped.
+pub(super) fn is_same_table(def: &TableDef, held: &TableDef) -> bool {
+    def.continues(held) || (def.is_dropped() && def.was_called(&held.name))
+}
+
+fn holds(catalog: &Catalog, held: &Holdings, is_wanted: fn(&Database, &TableDef) -> bool) -> bool {
     catalog.databases.iter().all(|(name, database)| {
         let copies = held.copies.iter().filter(|copy| (&copy.database, copy.ordinal) == (name, REFERENCE));
         let there = copies.flat_map(|copy| &copy.tables).filter_map(|table| decode_definition(table).ok());
         let there: Vec<TableDef> = there.collect();
         let is_held =
-            |def: &TableDef, held: &TableDef| def.continues(held) || held.name.to_lowercase() == def.name.to_lowercase();
-        reference_tables(database).filter(|def| is_live(database, def)).all(|def| there.iter().any(|held| is_held(def, held)))
+            |def: &TableDef, held: &TableDef| is_same_table(def, held) || held.name.to_lowercase() == def.name.to_lowercase();
+        reference_tables(database).filter(|def| is_wanted(database, def)).all(|def| there.iter().any(|held| is_held(def, held)))
     })
 }
 

@@ -8,8 +8,8 @@ use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
 use stoa_engine::{Error, Result, Store, renamed_change};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{LocalName, TableName};
-use stoa_rpc::Cause;
 use stoa_rpc::leaf::Change;
+use stoa_rpc::{Cause, Failure, FailureKind};
 
 use super::Cluster;
 use crate::admin::Claim;
@@ -46,7 +46,12 @@ impl Cluster {
         }
         let divisible = later.is_empty();
         commands.append(&mut later);
-        self.propose(&catalog, commands, divisible)?;
+        let proposed = self.propose(&catalog, commands, divisible);
+        if let Err(Error::Invalid(_)) = proposed {
+            // It was refused. If a joining leaf has raised the version of a REFERENCE table, the statement is planned again.
+            changes.iter().try_for_each(|(home, change)| home.place(change).map(drop))?;
+        }
+        proposed?;
         if changes.iter().any(|(_, change)| matches!(change, SchemaChange::DropView(_))) {
             self.shared.admin.wait_for_followers();
         }
@@ -129,7 +134,7 @@ impl Cluster {
     fn propose(&self, catalog: &Catalog, commands: Vec<Command>, divisible: bool) -> Result<()> {
         let (admin, mut trial) = (&self.shared.admin, catalog.clone());
         commands.iter().try_for_each(|command| trial.apply(command)).map_err(|error| match error {
-            CatalogError::Stale(what) => Error::retryable(what),
+            CatalogError::Stale(what) => Failure::new(FailureKind::Altered, what).into(),
             error => Error::Known(error.cause(), error.to_string()),
         })?;
         if commands.len() > 1 && (catalog.feature_level >= FeatureLevel::V1 || admin.all_apply_batches()) {

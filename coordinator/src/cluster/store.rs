@@ -113,9 +113,12 @@ impl Store for Cluster {
         }
         let def = self.newest(def);
         let _claim = self.shared.admin.claim(&self.database, &def.name)?;
-        let _steady = def.reference.then(|| self.shared.admin.steady());
         // What a try leaves on the leaves, the next one removes.
-        let database = self.shared.retry_limit.retry(&CancelToken::default(), || self.create_on_leaves(&def))?;
+        let (database, _steady) = self.shared.retry_limit.retry(&CancelToken::default(), || {
+            // Released between tries, which may be waiting for a leaf to join.
+            let steady = def.reference.then(|| self.shared.admin.steady());
+            Ok((self.create_on_leaves(&def)?, steady))
+        })?;
         self.shared.admin.change(&Command::CreateTable { database: database.name.clone(), definition: Definition::new(def) })
     }
 

@@ -78,13 +78,17 @@ fn ddl_succeeds_while_masters_move() {
         "DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 8; CREATE TABLE t AS SELECT x FROM generate_series(1, 100) g(x)",
     );
     let added = ["third", "fourth"].map(|name| new_leaf(&cluster, name));
-    cluster.ok(&format!("ADD LEAF '{}'; ADD LEAF '{}'", added[0].address, added[1].address));
-    let moves =
-        format!("REBALANCE PARTITIONS ON stoa; REMOVE LEAF '{}'; REMOVE LEAF '{}'", cluster.address(1), cluster.address(2));
+    let joins = format!("ADD LEAF '{}'; ADD LEAF '{}'", added[0].address, added[1].address);
+    let moves = format!(
+        "{joins}; REBALANCE PARTITIONS ON stoa; REMOVE LEAF '{}'; REMOVE LEAF '{}'",
+        cluster.address(1),
+        cluster.address(2)
+    );
     let scripts = [
         "CREATE TABLE a AS SELECT * FROM t; SELECT sum(x) FROM a; DROP TABLE a PURGE",
         "CREATE TABLE b AS SELECT * FROM t; DROP TABLE b; UNDROP TABLE b; SELECT sum(x) FROM b; DROP TABLE b",
         "CREATE OR REPLACE TABLE c AS SELECT * FROM t; ALTER TABLE c ADD id SERIAL; SELECT sum(x) FROM c",
+        "CREATE REFERENCE TABLE r (x INT); DROP TABLE r; UNDROP TABLE r; SELECT sum(x) FROM t LEFT JOIN r USING (x); DROP TABLE r PURGE",
     ];
     let (cluster, moved) = (&cluster, &std::sync::OnceLock::new());
     std::thread::scope(|scope| {

@@ -160,6 +160,17 @@ fn dropped_objects_survive_moves_and_failover() {
 }
 
 #[test]
+fn a_leaf_that_missed_the_drop_of_a_reference_table_has_it_after_undrop() {
+    let cluster = Cluster::start(2);
+    for (leaf, meanwhile) in [(1, "DROP TABLE r"), (2, "DROP TABLE r; CREATE TABLE r (b INT)")] {
+        let address = cluster.address(leaf);
+        cluster.ok(&format!("{FILLED}; CREATE REFERENCE TABLE r AS SELECT 7 AS a"));
+        cluster.ok(&format!("DETACH LEAF '{address}'; {meanwhile}; ATTACH LEAF '{address}'; REBALANCE PARTITIONS ON stoa"));
+        assert!(cluster.ok("UNDROP TABLE r AS u; SELECT sum(x * a) FROM t, u; DROP TABLE t, u PURGE").contains("35350"));
+    }
+}
+
+#[test]
 fn the_leader_purges_expired_objects() {
     let cluster = Cluster::start_with(1, 2, &[("STOA_DROP_RETENTION", "1")]);
     cluster.ok(&format!("{FILLED}; DROP TABLE t; CREATE DATABASE d; USE d; {FILLED}; USE stoa; DROP DATABASE d"));
