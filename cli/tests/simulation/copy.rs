@@ -92,15 +92,15 @@ impl Copy {
         self.database.become_replica().unwrap();
     }
 
-    /// Follows an order. `tenure` is a number that no election has had.
-    pub fn order(&mut self, order: &CopyOrder, processed: u64, tenure: u64, now: Duration) {
+    /// Follows an order from a catalog version. `tenure` is a number that no election has had.
+    pub fn order(&mut self, order: &CopyOrder, version: u64, processed: u64, tenure: u64, now: Duration) {
         if order.term < self.term && !matches!(self.role, Role::None) {
             return;
         }
         let repeated = std::mem::replace(&mut self.term, order.term) == order.term;
         self.promises.fence(order.term);
         if self.master().is_some_and(|master| master.gate.change(|fed| fed.all_in_sync())) {
-            self.lineage.fork = None;
+            self.lineage = self.lineage.close(version);
         }
         let RoleOrder::Master { in_sync, feed } = &order.role else { return self.become_replica() };
         match &mut self.role {
@@ -157,7 +157,8 @@ impl Copy {
     pub fn answer_lease(&mut self, request: &LeaseRequest, now: Duration) -> bool {
         let granted = self.promises.answer(request, now);
         if granted && request.in_sync && self.follows {
-            (self.verified, self.abandoned, self.lineage.fork) = (true, false, None);
+            (self.verified, self.abandoned) = (true, false);
+            self.lineage = Lineage { epoch: request.epoch, ..Lineage::default() };
         }
         granted
     }

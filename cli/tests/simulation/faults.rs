@@ -65,7 +65,11 @@ impl World {
     pub fn restart_leader(&mut self) {
         self.trace("new leader");
         self.coordinators.get_mut(&self.leader.node()).unwrap().clock = self.time.new_clock();
+        let stored = serde_json::to_vec(&self.leader.watermarks).unwrap();
         self.leader = Leader::new(self.leader.number + 1);
+        if self.chance(0.5) {
+            self.leader.watermarks = serde_json::from_slice(&stored).unwrap();
+        }
     }
 
     /// Cuts the links from some nodes to others, usually in both directions.

@@ -11,7 +11,7 @@ use crate::events::Event;
 use crate::message::{Body, Heartbeat};
 use crate::world::{COORDINATORS, DATABASE, PARTITIONS, World};
 
-/// What a leader knows besides the catalog. Its successor starts without it.
+/// What a leader knows besides the catalog. Its successor has at most the watermarks.
 #[derive(Default)]
 pub struct Leader {
     pub number: u64,

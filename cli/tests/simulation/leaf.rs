@@ -180,7 +180,7 @@ impl Leaf {
             if is_lost(order, self.copies.get(&order.ordinal).map(|copy| copy.database.position().lsn)) {
                 self.process.lost.push(order.clone());
             } else {
-                self.made(order.ordinal).order(order, processed, tenure, now);
+                self.made(order.ordinal).order(order, orders.version, processed, tenure, now);
             }
         }
         for (partition, copy) in &mut self.copies {

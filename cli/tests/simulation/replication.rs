@@ -108,8 +108,8 @@ impl Copy {
         for address in fed.report(0).into_iter().map(|copy| copy.address) {
             match master.sessions.get(&address).copied() {
                 Some((session, Session::At(lsn))) if sessions != Sessions::Fail => {
-                    let (term, holder, in_sync) = (self.term, self.tenure, fed.is_in_sync(&address));
-                    let lease = Request::Lease(LeaseRequest { term, holder, in_sync, ..LeaseRequest::default() });
+                    let (term, holder, epoch, in_sync) = (self.term, self.tenure, self.lineage.epoch, fed.is_in_sync(&address));
+                    let lease = Request::Lease(LeaseRequest { term, holder, epoch, in_sync, ..LeaseRequest::default() });
                     let records = Shipment::read(&self.database, lsn).map(Request::Append);
                     requests.extend(records.into_iter().chain([lease]).map(|request| (address.clone(), session, request)));
                 }

@@ -137,7 +137,8 @@ impl World {
 
     pub fn step(&mut self) {
         self.time.0.fetch_add(STEP_MICROS, Ordering::Relaxed);
-        for _ in 0..self.random.random_range(0..5) {
+        // Requests are repeated without waiting for replies, so a fixed bandwidth would let the queue grow without bound.
+        for _ in 0..self.random.random_range(0..5 + self.messages.len() / 16) {
             self.deliver();
         }
         let leaf = self.pick(&LEAVES);

@@ -92,6 +92,8 @@ static int blocked(int fd) {
     control->blocked_calls++;
     sockets[fd].stalled = link == SILENT;
     pthread_once(&once, start_resuming);
+    /* A reset is permanent, and reaches the reader and the peer too. */
+    if (link == RESET) shutdown(fd, SHUT_RDWR);
     errno = link == SILENT ? EAGAIN : ECONNRESET;
     return 1;
 }

@@ -140,11 +140,12 @@ impl<'a> Nodes<'a> {
         fs::read_to_string(self.own_folder(node).with_extension("log")).unwrap_or_default()
     }
 
-    /// The last lines of all logs.
+    /// The last lines of all logs, except those about single statements.
     pub fn logs(&self) -> String {
         let tail = |node: usize| {
             let text = self.log(node);
-            let lines: Vec<&str> = text.lines().collect();
+            let lines: Vec<&str> =
+                text.lines().filter(|line| !line.contains("INFO statement") && !line.contains("INFO fragment")).collect();
             let address = self.network.address(self.hosts[node]);
             format!("node {node} at {address}:\n{}\n", lines[lines.len().saturating_sub(25)..].join("\n"))
         };
