@@ -414,3 +414,11 @@ fn a_folder_belongs_to_one_node_and_must_be_readable() {
     let damaged = Consensus::start(folder.path(), NodeId(1), &address(1), port(), options());
     assert!(matches!(damaged.err(), Some(ConsensusError::Storage(_))));
 }
+
+#[test]
+fn a_yielding_leader_is_replaced_despite_confirmations() {
+    let cluster = Cluster::of(3, options());
+    let (_, node) = cluster.leader();
+    node.set_yielding(true);
+    eventually("another node leads", || node.confirm_leader().is_err() && !node.is_leader());
+}
