@@ -99,11 +99,7 @@ impl ClusterAdmin {
         let shared = &Shared { retry_limit: READ_AGAIN, ..shared.clone() };
         for (name, database) in &self.catalog().databases {
             let cluster = Cluster::internal(name, shared);
-            // Dropping a table that no leaf has any more lets leaves join again.
-            let failed = |table: &TableDef, error: Error| match is_live(database, table) || error.cause() != Cause::NoTable {
-                true => Err(not_copied(database, table, &error)),
-                false => Ok(()),
-            };
+            let failed = |table: &TableDef, error: Error| self.after_failed_copy(database, table, &error);
             for table in reference_tables(database) {
                 cluster.send_definition(table).or_else(|error| failed(table, error))?;
             }
@@ -115,6 +111,20 @@ impl ClusterAdmin {
             }
         }
         Ok(())
+    }
+
+    /// Succeeds if a leaf can join without a table that could not be copied.
+    fn after_failed_copy(&self, database: &Database, table: &TableDef, error: &Error) -> Result<()> {
+        let catalog = self.catalog();
+        let mut tables = catalog.database(&database.name).into_iter().flat_map(|now| now.tables.values()).map(Definition::table);
+        match tables.find(|now| now.name.eq_ignore_ascii_case(&table.name) || now.was_called(&table.name) || now.continues(table))
+        {
+            None => Ok(()),
+            Some(now) if now.version() != table.version() => Err(altered_meanwhile(table)),
+            // Dropping a table that no leaf has any more lets leaves join again.
+            Some(_) if !is_live(database, table) && error.cause() == Cause::NoTable => Ok(()),
+            Some(_) => Err(not_copied(database, table, error)),
+        }
     }
 
     /// Ends the copy of REFERENCE tables that an earlier leader began: changes of them go on.
@@ -139,6 +149,10 @@ fn is_live(database: &Database, table: &TableDef) -> bool {
 /// Transactions that are about to commit, or in doubt, are not so for long.
 pub(super) fn not_for_long(error: Error) -> Error {
     if error.is_conflict() { Error::retryable(error.to_string()) } else { error }
+}
+
+fn altered_meanwhile(table: &TableDef) -> Error {
+    Error::retryable(format!("table '{}' was altered while it was being copied: try again", table.name))
 }
 
 /// Why a leaf does not get a REFERENCE table. If no leaf has it any more, the error stays until an operator acts.
@@ -194,7 +208,7 @@ fn copy(shared: &Shared, database: &str, def: &TableDef, (address, leaf): (&str,
     let all = session.query(&format!("SELECT * FROM {}", quote_identifier(&def.name)), &CancelToken::default())?;
     let now = shared.admin.database(database)?.tables.get(&def.name.to_lowercase()).map(|now| now.version());
     if now != Some(def.version()) {
-        return Err(Error::retryable(format!("table '{}' was altered while it was being copied: try again", def.name)));
+        return Err(altered_meanwhile(def));
     }
     // What is in doubt there would keep the table, and is in the rows that it gets if it was committed.
     for one in leaf.in_doubt()?.iter().filter(|one| (one.database.as_str(), one.ordinal) == (database, REFERENCE)) {
