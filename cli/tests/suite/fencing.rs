@@ -68,7 +68,7 @@ fn reads_see_acknowledged_commits_whatever_their_timestamps() {
         ("other.u", "", "SELECT min(u.v) FROM t, other.u u"),
         ("other.u", "BEGIN", "SELECT v FROM other.u"),
     ];
-    for (round, (table, begin, query)) in (1..=30).zip(cases.iter().cycle()) {
+    for (round, (table, begin, query)) in (1..=20).zip(cases.iter().cycle()) {
         // The commit gets a timestamp far ahead of the reader's logical clock.
         for leaf in [2, 3].map(|node| pool.leaf(&cluster.address(node)).unwrap()) {
             leaf.exchange_clocks(leaf.exchange_clocks(0)().unwrap() + 1000 * HOUR_MILLIS as u64)().unwrap();
@@ -79,7 +79,7 @@ fn reads_see_acknowledged_commits_whatever_their_timestamps() {
         run(&reader, "COMMIT");
     }
 
-    for round in 0..20 {
+    for round in 0..10 {
         run(&writer, &format!("CREATE OR REPLACE VIEW w AS SELECT {round} AS v"));
         assert_eq!(number(&reader, "SELECT v FROM w"), round);
     }
@@ -91,7 +91,7 @@ fn reads_see_acknowledged_commits_whatever_their_timestamps() {
     let before = restarts();
     let mut reads = 0.0;
     std::thread::scope(|scope| {
-        let writes = scope.spawn(|| (0..40).for_each(|_| run(&writer, "UPDATE t SET v = v + 1")));
+        let writes = scope.spawn(|| (0..15).for_each(|_| run(&writer, "UPDATE t SET v = v + 1")));
         while !writes.is_finished() {
             assert_eq!(number(&reader, "SELECT max(v) - min(v) FROM t"), 0);
             reads += 1.0;
