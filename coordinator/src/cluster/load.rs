@@ -258,6 +258,12 @@ impl Rows for ClusterRows {
             other => other,
         })?;
         if let Some((admin, _claim)) = creates {
+            // A joining leaf gets only the tables that are in the catalog.
+            let _steady = def.reference.then(|| admin.steady());
+            let is_loaded = |leaf: &String| loads.iter().any(|(place, _)| place.0 == *leaf);
+            if def.reference && !admin.database(&database)?.leaves.iter().all(is_loaded) {
+                return Err(Error::retryable(format!("a leaf joined while '{}' was being created: try again", def.name)));
+            }
             let definition = Definition::new(TableDef::clone(&def));
             admin.change(&Command::CreateTable { database: database.clone(), definition })?;
         }

@@ -88,6 +88,7 @@ fn ddl_succeeds_while_masters_move() {
         "CREATE TABLE a AS SELECT * FROM t; SELECT sum(x) FROM a; DROP TABLE a PURGE",
         "CREATE TABLE b AS SELECT * FROM t; DROP TABLE b; UNDROP TABLE b; SELECT sum(x) FROM b; DROP TABLE b",
         "CREATE OR REPLACE TABLE c AS SELECT * FROM t; ALTER TABLE c ADD id SERIAL; SELECT sum(x) FROM c",
+        "CREATE REFERENCE TABLE q AS SELECT * FROM t; SELECT sum(x) FROM t JOIN q USING (x); DROP TABLE q PURGE",
         "CREATE REFERENCE TABLE r (x INT); SELECT sum(x) FROM t LEFT JOIN r USING (x); DROP TABLE r PURGE",
     ];
     let (cluster, moved) = (&cluster, &std::sync::OnceLock::new());
