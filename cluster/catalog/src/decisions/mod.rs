@@ -20,7 +20,7 @@ pub use fencing::{Fencing, MAX_CLOCK_OFFSET};
 pub use lines::{Line, of_changes, of_command};
 pub use moves::{Moves, Progress, moves, progress, steps};
 pub use reports::{Contact, LeafTimeouts, commands, is_gone, orders};
-pub use rollback::{Watermarks, is_superseded};
+pub use rollback::{Watermarks, awaits_comparison, is_superseded};
 
 /// Whether the copy of a partition on a leaf has everything that its master acknowledged, by the last reports.
 #[must_use]

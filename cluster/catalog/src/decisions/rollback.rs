@@ -83,3 +83,45 @@ pub fn is_superseded(catalog: &Catalog, reports: &BTreeMap<NodeId, Report>, name
         || partition.copies.master.and_then(copy).is_some_and(follows)
         || copy(leaf).is_some_and(|copy| copy.position.lsn == 0)
 }
+
+/// Whether the master has yet to reach the spare on a leaf, as after a promotion. Dropping the spare now would leave a needless orphan.
+#[must_use]
+pub fn awaits_comparison(catalog: &Catalog, reports: &BTreeMap<NodeId, Report>, name: &str, ordinal: u32, leaf: NodeId) -> bool {
+    let partition = catalog.databases.get(name).and_then(|database| database.partitions.get(ordinal as usize));
+    let (Some(report), Some(node)) = (partition.and_then(|p| reports.get(&p.copies.master?)), catalog.leaves.get(&leaf)) else {
+        return false;
+    };
+    let gave_up = |master: &CopyReport| {
+        !master.failure.is_empty() || master.fed.iter().any(|fed| fed.address == node.address && fed.state == FedState::Failed)
+    };
+    let master = report.copies.iter().find(|copy| copy.database == name && copy.ordinal == ordinal);
+    catalog.is_online(leaf) && !master.is_none_or(gave_up) && !is_superseded(catalog, reports, name, ordinal, leaf)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Command;
+    use crate::placement::PlacementKind;
+
+    #[test]
+    fn a_spare_is_dropped_once_its_master_has_compared_it_or_failed_to() {
+        let mut catalog = Catalog::default();
+        for address in ["a:1", "b:1"] {
+            catalog.apply(&Command::AddLeaf { address: address.into(), group: None }).unwrap();
+        }
+        catalog.create_database("d", 1, 2, PlacementKind::Paired, false).unwrap();
+        let copies = &catalog.databases["d"].partitions[0].copies;
+        let (master, spare) = (copies.master.unwrap(), copies.spares[0]);
+        let verdict = |state, lsn| {
+            let fed =
+                FedReport { address: catalog.leaves[&spare].address.clone(), state, lsn, failure: String::new(), copied: (0, 0) };
+            let copy = CopyReport { database: "d".into(), fed: vec![fed], ..CopyReport::default() };
+            let reports = BTreeMap::from([(master, Report { copies: vec![copy], ..Report::default() })]);
+            (awaits_comparison(&catalog, &reports, "d", 0, spare), is_superseded(&catalog, &reports, "d", 0, spare))
+        };
+        assert_eq!(verdict(FedState::Connecting, 0), (true, false));
+        assert_eq!(verdict(FedState::Following, 5), (false, true));
+        assert_eq!(verdict(FedState::Failed, 0), (false, false));
+    }
+}
