@@ -118,11 +118,23 @@ impl World {
         let has_reference = |other: &NodeId| self.leaves[other].stored.reference.is_some() && !self.catalog.leaves[other].behind;
         if LEAVES.iter().all(|leaf| self.leaves[leaf].address == self.address(*leaf))
             && LEAVES.iter().filter(|other| **other != id).any(has_reference)
-            && (0..PARTITIONS).all(survives)
+            && (0..PARTITIONS).all(|ordinal| survives(ordinal) && !self.may_yield_to(id, ordinal))
         {
             self.record(Event::LostDisk, id);
             self.replace_disk(id, &Image::default(), Stored::default());
         }
+    }
+
+    /// Whether a restarted master may have found a leaf's copy ahead of its own. That copy then counts as the only complete one.
+    fn may_yield_to(&self, id: NodeId, ordinal: u32) -> bool {
+        let (copies, copy) = (&self.partition(ordinal).copies, |id| self.leaves[&id].copies.get(&ordinal));
+        let Some(master) = copies.master.filter(|master| *master != id && copies.all().any(|other| other == id)) else {
+            return false;
+        };
+        copy(master).is_none_or(|master| {
+            (!master.verified || master.lineage.fork.is_some())
+                && copy(id).is_none_or(|copy| copy.history().is_ahead_of(&master.history()))
+        })
     }
 
     /// Restarts a leaf with other data.

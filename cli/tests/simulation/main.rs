@@ -44,9 +44,11 @@ fn run(seed: u64) -> (Events, Option<String>) {
     let failure = catch_unwind(AssertUnwindSafe(|| world.run())).err().map(|panic| {
         world.trace_state();
         let why = panic.downcast_ref::<String>().map_or("panic", String::as_str);
-        eprintln!("seed {seed} failed");
         format!("STOA_SIMULATION_SEED={seed} STOA_SIMULATION_SEEDS=1: {why}")
     });
+    if failure.is_some() || seed.is_multiple_of(100) {
+        eprintln!("seed {seed} {}", if failure.is_some() { "failed" } else { "passed" });
+    }
     (world.events, failure)
 }
 

@@ -35,9 +35,16 @@ const AMOUNT: u64 = 1000;
 const LIMIT: Duration = Duration::from_secs(150);
 /// Milliseconds that a fault lasts in the first round, and in later ones, where it can outlast every timeout.
 const BRIEF: Range<u64> = 250..750;
-const LONG: Range<u64> = 50..7000;
+const LONG: Range<u64> = 50..10_000;
 /// Parts of the log messages with which the cluster responds to faults.
-const RESPONSES: [&str; 6] = ["marked offline", "is fenced", "repaired", "orphan", "is behind the copy", "outdated REFERENCE"];
+const RESPONSES: [&str; 6] = [
+    "not responding: marked offline",
+    "fenced: marked offline",
+    "repaired a damaged file",
+    "orphan",
+    "is behind the copy",
+    "outdated REFERENCE",
+];
 const ARCHIVE_QUERY: &str = "SELECT sum(id * value) AS s FROM archive";
 
 fn create_tables(nodes: &Nodes<'_>) {

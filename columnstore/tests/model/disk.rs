@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use arrow::buffer::{Buffer, MutableBuffer};
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
+use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use stoa_columnstore::disk::{Disk, DiskFile};
 
@@ -114,7 +114,7 @@ impl Folder {
         self.pending.clear();
     }
 
-    fn crash(&mut self, rng: &mut StdRng) {
+    fn crash(&mut self, rng: &mut SmallRng) {
         let kept = survival(rng);
         for change in std::mem::take(&mut self.pending) {
             if rng.random_bool(kept) {
@@ -142,7 +142,7 @@ impl Content {
         self.older.clear();
     }
 
-    fn fail_sync(&mut self, rng: &mut StdRng) {
+    fn fail_sync(&mut self, rng: &mut SmallRng) {
         let dirty = self.synced.len() / PAGE..self.bytes.len().div_ceil(PAGE);
         let lost = dirty.filter(|_| rng.random_bool(0.5)).collect::<Vec<_>>();
         self.lost.extend(lost);
@@ -155,7 +155,7 @@ impl Content {
         self.lost.retain(|page| page * PAGE < length);
     }
 
-    fn crash(&mut self, rng: &mut StdRng) {
+    fn crash(&mut self, rng: &mut SmallRng) {
         let mut versions = std::mem::take(&mut self.older);
         versions.push(self.synced.clone());
         versions.push(self.written());
@@ -183,7 +183,7 @@ impl Content {
 }
 
 /// How likely each unsynced thing survives a crash: often all do, or none.
-fn survival(rng: &mut StdRng) -> f64 {
+fn survival(rng: &mut SmallRng) -> f64 {
     [0.0, 0.3, 0.5, 0.7, 1.0][rng.random_range(0..5)]
 }
 
@@ -202,12 +202,12 @@ impl Shared {
         self.syncs_left = self.syncs_left.and_then(|left| left.checked_sub(1));
     }
 
-    fn rng(&mut self, path: &Path) -> StdRng {
+    fn rng(&mut self, path: &Path) -> SmallRng {
         let uses = self.uses.entry(path.to_path_buf()).or_default();
         *uses += 1;
         let mut hasher = DefaultHasher::new();
         (self.seed, path, *uses).hash(&mut hasher);
-        StdRng::seed_from_u64(hasher.finish())
+        SmallRng::seed_from_u64(hasher.finish())
     }
 
     fn find(&self, path: &Path) -> io::Result<u64> {
@@ -336,7 +336,7 @@ impl FaultyDisk {
     }
 
     /// The state, faults and chance of a call on a path.
-    fn call<T>(&self, path: &Path, run: impl FnOnce(&mut Shared, Faults, &mut StdRng) -> io::Result<T>) -> io::Result<T> {
+    fn call<T>(&self, path: &Path, run: impl FnOnce(&mut Shared, Faults, &mut SmallRng) -> io::Result<T>) -> io::Result<T> {
         call(&self.shared, self.process, path, run)
     }
 }
@@ -345,7 +345,7 @@ fn call<T>(
     shared: &Mutex<Shared>,
     process: u64,
     path: &Path,
-    run: impl FnOnce(&mut Shared, Faults, &mut StdRng) -> io::Result<T>,
+    run: impl FnOnce(&mut Shared, Faults, &mut SmallRng) -> io::Result<T>,
 ) -> io::Result<T> {
     let mut shared = shared.lock();
     if shared.process != process {
@@ -356,7 +356,7 @@ fn call<T>(
 }
 
 /// Fails with a probability.
-fn maybe(rng: &mut StdRng, probability: f64, kind: ErrorKind, what: &str) -> io::Result<()> {
+fn maybe(rng: &mut SmallRng, probability: f64, kind: ErrorKind, what: &str) -> io::Result<()> {
     if rng.random_bool(probability) { Err(failure(kind, what)) } else { Ok(()) }
 }
 
@@ -478,7 +478,7 @@ struct FaultyFile {
 }
 
 impl FaultyFile {
-    fn call(&self, run: impl FnOnce(&mut Content, Faults, &mut StdRng) -> io::Result<()>) -> io::Result<()> {
+    fn call(&self, run: impl FnOnce(&mut Content, Faults, &mut SmallRng) -> io::Result<()>) -> io::Result<()> {
         call(&self.shared, self.process, &self.path, |shared, faults, rng| run(shared.content(self.node)?, faults, rng))
     }
 }
@@ -502,7 +502,7 @@ impl DiskFile for FaultyFile {
     }
 
     fn reserve(&self, length: u64) -> bool {
-        let reserve = |content: &mut Content, faults: Faults, rng: &mut StdRng| {
+        let reserve = |content: &mut Content, faults: Faults, rng: &mut SmallRng| {
             maybe(rng, faults.full, ErrorKind::StorageFull, "no space")?;
             // Less than was asked for, so that it is used up.
             content.reserved = (content.bytes.len() + rng.random_range(0..8 * PAGE)).min(length as usize);
