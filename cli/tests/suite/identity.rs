@@ -73,7 +73,8 @@ fn roles_follow_leaves_that_rotate_their_addresses() {
 
 #[test]
 fn a_leaf_announces_its_new_address_and_a_clone_stays_out() {
-    let cluster = cluster(1);
+    let cluster = Cluster::start_with(1, 1, &[("STOA_FAILOVER_REFUSED", "120"), ("STOA_FAILOVER_SILENT", "120")]);
+    cluster.ok("CREATE TABLE t AS SELECT i FROM generate_series(1, 100) g(i)");
     cluster.signal(1, "KILL");
     let copy = cluster.path().join("clone");
     assert!(Command::new("cp").arg("-a").arg(cluster.data(1)).arg(&copy).status().unwrap().success());

@@ -15,7 +15,7 @@ pub struct Sighting<'a> {
     pub identity: Identity,
     /// Its data; needed only if it has no node ID.
     pub holdings: &'a Holdings,
-    /// Whether an operator named it in a statement.
+    /// Whether an operator named it in a statement, or the leaf with its ID has missed several probes.
     pub confirmed: bool,
 }
 

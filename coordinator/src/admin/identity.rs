@@ -1,7 +1,9 @@
 //! Acts on the verdicts of [`identify`]: assigns IDs to leaves and follows them to new addresses.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use stoa_catalog::decisions::LeafTimeouts;
 use stoa_catalog::identity::{Sighting, Verdict, identify, reclaims_id};
 use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId};
 use stoa_engine::{Error, Result};
@@ -56,7 +58,7 @@ impl ClusterAdmin {
             return if confirmed { self.assign_id(address) } else { Err(misplaced) };
         }
         let holdings = if identity.node == 0 { leaf.holdings()? } else { Holdings::default() };
-        let seen = Sighting { address, identity, holdings: &holdings, confirmed };
+        let seen = Sighting { address, identity, holdings: &holdings, confirmed: confirmed || self.has_left(&catalog, identity) };
         let incarnation = || leaf.heartbeat(&Arc::default()).map(|report| report.incarnation);
         let duplicate = |id: NodeId| {
             Error::Invalid(format!("{address} already exists in this cluster as leaf {}", catalog.leaves[&id].address))
@@ -87,6 +89,18 @@ impl ClusterAdmin {
             Verdict::Refuse(why) if confirmed => Err(Error::Invalid(format!("the node at {address} {why}"))),
             Verdict::Refuse(why) => Err(Error::retryable(format!("the node at {address} {why}"))),
         }
+    }
+
+    /// Whether a leaf that is still marked online misses two probes at its registered address. Long failover timeouts give a leaf time to
+    /// restart, and must not delay one that has restarted elsewhere.
+    fn has_left(&self, catalog: &Catalog, identity: Identity) -> bool {
+        let Some(id) = catalog.leaf_with(identity).filter(|id| identity.cluster != 0 && catalog.is_online(*id)) else {
+            return false;
+        };
+        [Duration::ZERO, LeafTimeouts::default().refused].into_iter().all(|delay| {
+            std::thread::sleep(delay);
+            self.identity_at(&catalog.leaves[&id].address).is_none()
+        })
     }
 
     /// Takes an ID away from a replacement if `duplicate` is the original. Returns whether it did.
