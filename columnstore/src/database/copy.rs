@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::Database;
 use super::log_tail::LogRecord;
@@ -86,6 +87,10 @@ impl Database {
     /// # Errors
     /// [`Error::Invalid`] if the name is not that of a segment file, [`Error::Io`].
     pub fn receive_file(&self, name: &str) -> Result<FileReceiver> {
+        if let Some((_, _, segment)) = parse(name) {
+            // This copy may become the master before the record arrives, and must not reuse the file's name then.
+            self.next_segment_id.fetch_max(segment.saturating_add(1), Ordering::Relaxed);
+        }
         FileReceiver::begin(&self.files, name, self.options.fsync)
     }
 }

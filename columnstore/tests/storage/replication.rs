@@ -154,6 +154,28 @@ fn a_master_ships_the_record_of_its_next_term() {
 }
 
 #[test]
+fn a_new_master_does_not_reuse_the_name_of_a_file_without_a_record() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [master, replica] = [0, 1].map(|number| open(folders[number].path()));
+    let link = Link::from(&master, &replica, 1);
+    master.create_table(TableDef { partitions: 1, ..wide_table("wide") }).unwrap();
+    link.cut.store(true, Ordering::Relaxed);
+    let write = |database: &Arc<Database>| {
+        let mut writer = database.writer("wide")?;
+        writer.push(&wide_rows(&wide_table("wide"), 0, 500))?;
+        writer.finish()
+    };
+    write(&master).unwrap_err();
+    let records = master.records_after(replica.position().lsn, 1 << 16).unwrap().unwrap();
+    let file = records.iter().flat_map(LogRecord::files).next().unwrap();
+    let mut receiver = replica.receive_file(&file.name).unwrap();
+    receiver.write(&std::fs::read(&file.path).unwrap()).unwrap();
+    receiver.finish().unwrap();
+    replica.become_master(2, Arc::new(Alone(u64::MAX))).unwrap();
+    write(&replica).unwrap();
+}
+
+#[test]
 fn a_replica_follows_whatever_happens() {
     let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (master, replica) = (open(one.path()), open(two.path()));
