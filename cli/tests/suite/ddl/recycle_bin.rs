@@ -86,8 +86,8 @@ fn drop_on_a_small_disk(disk: &SmallDisk, sql: &dyn Fn(&str)) {
     }
     disk.fill();
     sql("DROP TABLE t");
-    wait_until(|| files(&disk.outside_path(), "segment").len() <= 1);
-    sql(load);
+    wait_until(|| fs4::available_space(disk.outside_path()).unwrap() > 1 << 20);
+    sql("CREATE TABLE u AS SELECT random() AS x FROM generate_series(1, 70000)");
 }
 
 #[test]
