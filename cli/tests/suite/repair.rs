@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use stoa_columnstore::{CopyReceiver, Database, Options, Reads};
 
 use crate::binary::{fails, files, stoa};
@@ -23,7 +25,12 @@ fn fill(from: u32) -> String {
 
 /// A cluster of two leaves with one partition; the node numbers of its master and its replica.
 fn start(scrub_rate: &str) -> (Cluster, usize, usize) {
-    let variables = [("STOA_METRICS", "127.0.0.1:0"), ("STOA_SCRUB_RATE", scrub_rate), ("STOA_SCRUB_INTERVAL", "1")];
+    let variables = [
+        ("STOA_METRICS", "127.0.0.1:0"),
+        ("STOA_SCRUB_RATE", scrub_rate),
+        ("STOA_SCRUB_INTERVAL", "1"),
+        ("STOA_SEGMENT_ROWS", "65536"),
+    ];
     let cluster = Cluster::start_with(1, 2, &variables);
     cluster.ok("DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 1 REDUNDANCY 2");
     cluster.wait_for_replicas(1);
@@ -99,6 +106,23 @@ fn statements_repair_what_they_read_and_moves_keep_the_healthy_copy() {
     cluster.ok(&format!("REMOVE LEAF '{}'", cluster.address(master)));
     assert_eq!(cluster.ok("CHECK TABLE t").lines().nth(1), Some("stoa.t,check,status,OK"));
     assert_eq!(cluster.ok(SUMS), expected);
+}
+
+#[test]
+fn the_replica_takes_over_if_a_file_is_damaged_before_it_is_shipped() {
+    let (cluster, master, _) = start("0");
+    cluster.ok(&format!("CREATE {CREATE}; INSERT INTO t VALUES (1, 2)"));
+    let (expected, client) = (cluster.ok(SUMS), cluster.client());
+    let values: ArrayRef = Arc::new(Int64Array::from_iter_values((0..140_000).map(|n| n * n % 99_991)));
+    let mut load = client.load("t").unwrap();
+    load.push(&RecordBatch::try_from_iter([("id", values.clone()), ("v", values)]).unwrap()).unwrap();
+    let written = || File::all(&cluster, master).into_iter().find(|file| file.1.len() > 100_000);
+    wait("a segment is written", || written().is_some());
+    written().unwrap().flip();
+    load.finish().unwrap_err();
+    assert_eq!(cluster.ok(SUMS), expected);
+    cluster.wait_for_replicas(1);
+    assert!(cluster.ok("CHECK TABLE t").ends_with("stoa.t,check,status,OK\n"));
 }
 
 #[test]

@@ -264,7 +264,7 @@ impl Partition {
             Role::Candidate(election) => (CopyRole::Master, election.report(uptime())),
             Role::Master(shipping) => match shipping.behind() {
                 Some(ahead) => (CopyRole::Master, report_behind(&ahead)),
-                None => (CopyRole::Master, (String::new(), shipping.report(number))),
+                None => (CopyRole::Master, (shipping.failure(), shipping.report(number))),
             },
         };
         let failure = if state.failure.is_empty() { database.log_failure().unwrap_or(of_role) } else { state.failure.clone() };

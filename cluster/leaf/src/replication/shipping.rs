@@ -60,13 +60,16 @@ struct State {
     lineage: Lineage,
     /// The more complete copy for which it stepped down.
     behind: Option<String>,
+    /// The unreadable file for which it stepped down.
+    failure: Option<String>,
 }
 
 impl Shipping {
     /// For the master of a term whose log ends with a record.
     pub fn new(target: Target, head: u64, lineage: Lineage) -> Arc<Shipping> {
         let (log, copies) = (Weak::new(), FedCopies::new(head));
-        let state = State { log, copies, threads: BTreeMap::new(), last_thread: 0, over: None, lineage, behind: None };
+        let state =
+            State { log, copies, threads: BTreeMap::new(), last_thread: 0, over: None, lineage, behind: None, failure: None };
         let holder = RandomState::new().hash_one(head).max(1);
         Arc::new(Shipping { target, state: Mutex::new(state), changed: Condvar::new(), holder })
     }
@@ -130,6 +133,22 @@ impl Shipping {
     /// The more complete copy for which this master stepped down.
     pub fn behind(&self) -> Option<String> {
         self.state.lock().behind.clone()
+    }
+
+    /// Why a replica must take over; empty if none must.
+    pub fn failure(&self) -> String {
+        self.state.lock().failure.clone().unwrap_or_default()
+    }
+
+    /// Steps down if a copy that commits wait for needs an unreadable file. The file's commit was never acknowledged, and dropping that
+    /// copy would leave only the damaged one.
+    fn cannot_send(&self, address: &str, error: &stoa_columnstore::Error) {
+        let mut state = self.state.lock();
+        if state.copies.counts(address) {
+            state.failure = Some(error.to_string());
+            drop(state);
+            self.end("a new segment file is damaged");
+        }
     }
 
     /// Closes the fork if the other copies are in sync at a catalog version, and returns the lineage then.
@@ -430,7 +449,7 @@ impl Session<'_> {
         piece: usize,
         sent: &mut dyn FnMut(u64) -> Result<()>,
     ) -> Result<()> {
-        let verified = file.open()?;
+        let verified = file.open().inspect_err(|error| self.shipping.cannot_send(self.address, error))?;
         let mut parts = verified.bytes().chunks(piece).peekable();
         while let Some(part) = parts.next() {
             copy.file(&file.name, part.to_vec(), parts.peek().is_none())?;
