@@ -8,7 +8,7 @@ use stoa_catalog::{Job, NodeId};
 use crate::events::Event;
 use crate::leader::Leader;
 use crate::leaf::Stored;
-use crate::storage::{Image, rows};
+use crate::storage::{Image, Rows, rows};
 use crate::world::{COORDINATORS, LEAVES, PARTITIONS, World};
 
 /// In microseconds, within the maximum offset and beyond it.
@@ -91,7 +91,9 @@ impl World {
 
     /// Two leaves stop, and will start at each other's address. An empty leaf would be indistinguishable from a replacement.
     fn swap_addresses(&mut self, one: NodeId, other: NodeId) {
-        if one == other || self.leaves.values().any(|leaf| leaf.stored.identity.node == 0) {
+        // CREATE DATABASE returns only after every master has begun its first term.
+        let creating = self.clients.acknowledged.iter().any(Rows::is_empty);
+        if one == other || creating || self.leaves.values().any(|leaf| leaf.stored.identity.node == 0) {
             return;
         }
         self.record(Event::AddressSwap, (one, other));
@@ -162,7 +164,13 @@ impl World {
         let last_used = |bytes: &[u8]| bytes.iter().rposition(|byte| *byte != 0);
         let root = self.leaves[&id].copies[&partition].database.root();
         let files = image.files.iter().filter(|(path, bytes)| path.starts_with(root) && last_used(bytes).is_some());
-        let paths: Vec<PathBuf> = files.map(|(path, _)| path.clone()).filter(|path| !path.ends_with("stoa.version")).collect();
+        let mut paths: Vec<PathBuf> =
+            files.map(|(path, _)| path.clone()).filter(|path| !path.ends_with("stoa.version")).collect();
+        // A segment that has not been shipped yet has no healthy copy.
+        for other in self.partition(partition).copies.roles() {
+            let shipped = self.leaves[&other].copies[&partition].database.copy_source().files();
+            paths.retain(|path| !path.starts_with(root.join("tables")) || shipped.iter().any(|file| path.ends_with(&file.name)));
+        }
         let path = self.pick(&paths);
         let bytes = image.files.get_mut(&path).unwrap();
         let at = self.random.random_range(0..=last_used(bytes).unwrap());

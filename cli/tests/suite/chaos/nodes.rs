@@ -44,7 +44,8 @@ impl<'a> Nodes<'a> {
             nodes.sql(&format!("ADD LEAF '{}'", network.address(node))).unwrap();
         }
         nodes.sql(&format!("DROP DATABASE IF EXISTS stoa; CREATE DATABASE stoa PARTITIONS {PARTITIONS} REDUNDANCY 2")).unwrap();
-        nodes.sql("CREATE DATABASE other PARTITIONS 4 REDUNDANCY 1").unwrap();
+        // On one leaf only, because a leaf with the last copy of a partition is never fenced.
+        nodes.sql("CREATE DATABASE other PARTITIONS 1 REDUNDANCY 1").unwrap();
         nodes
     }
 
