@@ -475,6 +475,11 @@ impl Watch {
             let reported = |ordinal: u32| database.partitions[ordinal as usize].copies.master == Some(master);
             let is_safe =
                 |change: &_| self.supervision().drop_checks.allow(&self.shared.leaves, &catalog, change, &moves.dropped);
+            for &(ordinal, leaf) in &moves.dropped {
+                if decisions::awaits_comparison(&catalog, &reports, name, ordinal, leaf) {
+                    moves.changes.retain(|change| change.partition != ordinal);
+                }
+            }
             moves.changes.retain(|change| reported(change.partition) && is_safe(change));
             moves.dropped.retain(|(ordinal, _)| moves.changes.iter().any(|change| change.partition == *ordinal));
             if moves.changes.is_empty() {
