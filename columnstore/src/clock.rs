@@ -7,7 +7,7 @@
 //! has observed, at the rate of the monotonic clock. Nodes that exchange timestamps thus stay within a network delay of each other.
 
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// The largest timestamp that is accepted: after a larger one the clock could not advance.
@@ -24,6 +24,7 @@ pub struct Clock {
     source: Option<Box<dyn Fn() -> u64 + Send + Sync>>,
     /// How far a steady clock is ahead of its source.
     offset: AtomicU64,
+    legacy_peers: AtomicBool,
 }
 
 impl std::fmt::Debug for Clock {
@@ -53,6 +54,15 @@ impl Clock {
     /// Monotonic microseconds, for ages. Neither the wall clock nor observed timestamps affect them.
     pub(crate) fn elapsed(&self) -> u64 {
         self.source.as_ref().map_or_else(monotonic, |source| source())
+    }
+
+    /// Sets whether the cluster may have nodes before protocol 1.9, which do not mark the commit timestamps that are upper bounds.
+    pub fn set_legacy_peers(&self, present: bool) {
+        self.legacy_peers.store(present, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_legacy_peers(&self) -> bool {
+        self.legacy_peers.load(Ordering::Relaxed)
     }
 
     /// Issues a timestamp, larger than all before it.

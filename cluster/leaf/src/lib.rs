@@ -356,6 +356,7 @@ impl LeafService for Leaf {
             self.identity.check_unbound(roster, &orders.copies, || self.databases.held())?;
             self.identity.accept(roster, orders.version < heard.version)?;
         }
+        self.clock.set_feature_level(self.identity.local().level);
         // Before the orders apply: the history of a new master must begin after the commits of the old one.
         self.clock.exchange(orders.timestamp);
         if heard.sequence == LEGACY_HEARTBEATS {

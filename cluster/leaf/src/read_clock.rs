@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use stoa_columnstore::{Clock, Error};
 use stoa_rpc::leaf::Freshness;
+use stoa_rpc::replication::FeatureLevel;
 use stoa_rpc::{Failure, FailureKind, Result};
 
 /// The clock that all partitions of a leaf share.
@@ -31,6 +32,10 @@ impl ReadClock {
             self.synchronized.get_or_init(|| self.clock.tick());
         }
         self.clock.tick()
+    }
+
+    pub(crate) fn set_feature_level(&self, level: FeatureLevel) {
+        self.clock.set_legacy_peers(level < FeatureLevel::V1);
     }
 
     /// Coordinators before protocol 1.9 send no clock and read at wall clock times, so a leaf that hears only them starts from its own.

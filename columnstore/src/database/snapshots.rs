@@ -231,7 +231,8 @@ impl SnapshotHistory {
             let earliest = pending.earliest;
             pending.earliest = earliest.max(timestamp);
             // Older releases decide at odd timestamps too, but sooner than a failover takes.
-            if !timestamp.is_multiple_of(2) && timestamp > earliest.saturating_add(OVERDUE) {
+            let margin = if self.clock.has_legacy_peers() { OVERDUE } else { 0 };
+            if !timestamp.is_multiple_of(2) && timestamp > earliest.saturating_add(margin) {
                 versions.uncertain.push(earliest..timestamp);
             }
             self.changed.notify_all();

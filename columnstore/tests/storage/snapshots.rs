@@ -192,7 +192,7 @@ fn reads_are_not_torn_when_the_decider_forgets_the_timestamp() {
     drop(decider);
 
     let clock = Arc::new(Clock::steady());
-    clock.observe(before_failover + 1_000_000);
+    clock.observe(before_failover + 1);
     let decider = Database::open(folders[0].path(), Options { clock: Some(clock.clone()), ..options(64) }).unwrap();
     let after_failover = clock.tick();
     assert_eq!(seen(&decider, after_failover), BTreeSet::from([1]));
