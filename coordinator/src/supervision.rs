@@ -6,13 +6,15 @@
 //! moves only to copies that the catalog names: a leaf that is gone loses its roles to replicas that have everything, and a leaf that
 //! is back brings its own copies up to date.
 
+mod jobs;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_catalog::decisions::{self, Contact, LeafTimeouts, Line, MAX_CLOCK_OFFSET, in_sync, is_gone, moves, steps};
+use stoa_catalog::decisions::{self, Contact, LeafTimeouts, Line, MAX_CLOCK_OFFSET, is_gone};
 use stoa_catalog::{Catalog, Command, LeafState, NodeId, Partition};
 use stoa_engine::{Error, Result};
 use stoa_rpc::LeafPool;
@@ -456,77 +458,5 @@ impl Watch {
             known.processed = (report.incarnation, report.sequence);
         }
         Ok(())
-    }
-
-    /// Does what is next for jobs, of partitions whose master has just reported.
-    fn move_copies(&self, master: NodeId) -> Result<()> {
-        let admin = &self.shared.admin;
-        let returns = admin.catalog().leaves.get(&master).is_none_or(|leaf| leaf.state == LeafState::Offline);
-        if returns || admin.catalog().databases.values().all(|database| database.job.is_none()) {
-            return Ok(());
-        }
-        admin.confirm()?;
-        let catalog = admin.catalog();
-        let reports = self.supervision().reports();
-        for (name, database) in &catalog.databases {
-            let Some(Ok(steps)) = database.job.map(|job| steps(&catalog, database, job)) else { continue };
-            let in_sync = |ordinal: u32, leaf: NodeId| in_sync(&catalog, &reports, name, ordinal, leaf);
-            let mut moves = moves(&catalog, name, &steps, &in_sync);
-            let reported = |ordinal: u32| database.partitions[ordinal as usize].copies.master == Some(master);
-            let is_safe =
-                |change: &_| self.supervision().drop_checks.allow(&self.shared.leaves, &catalog, change, &moves.dropped);
-            for &(ordinal, leaf) in &moves.dropped {
-                if decisions::awaits_comparison(&catalog, &reports, name, ordinal, leaf) {
-                    moves.changes.retain(|change| change.partition != ordinal);
-                }
-            }
-            moves.changes.retain(|change| reported(change.partition) && is_safe(change));
-            moves.dropped.retain(|(ordinal, _)| moves.changes.iter().any(|change| change.partition == *ordinal));
-            if moves.changes.is_empty() {
-                continue;
-            }
-            admin.decide(&Command::SetPartitions(moves.changes.clone()))?;
-            decisions::of_changes(&catalog, &moves.changes).iter().for_each(log);
-            for (ordinal, leaf) in moves.dropped {
-                if decisions::is_superseded(&catalog, &reports, name, ordinal, leaf) {
-                    self.drop_copy(&catalog, name, ordinal, leaf);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Has a leaf remove a copy that the catalog does not have any more. If it cannot now, the copy is an orphan.
-    fn drop_copy(&self, catalog: &Catalog, database: &str, ordinal: u32, leaf: NodeId) {
-        let Some(leaf) = catalog.leaves.get(&leaf).map(|leaf| leaf.address.clone()) else { return };
-        let (watch, database) = (self.clone(), database.to_owned());
-        let drop = move || {
-            let dropped = watch
-                .shared
-                .admin
-                .order(std::slice::from_ref(&leaf))
-                .and_then(|()| Ok(watch.leaves.leaf(&leaf)?.drop_partition(&database, ordinal)?));
-            if let Err(error) = dropped {
-                // CLEAR ORPHAN DATABASES lists and removes it.
-                tracing::info!(leaf, database, ordinal, %error, "could not remove an unused copy: it remains as an orphan");
-            }
-        };
-        let _ = thread("stoa-drop", drop);
-    }
-
-    /// Jobs that have nothing left to do are done.
-    fn finish_jobs(&self, catalog: &Catalog) {
-        for (name, database) in &catalog.databases {
-            let Some(job) = database.job else { continue };
-            let left = steps(catalog, database, job);
-            if left.as_ref().is_ok_and(|steps| !steps.is_empty()) {
-                continue;
-            }
-            if let Err(error) = left {
-                tracing::warn!(database = name, %error, "a rebalance cannot continue");
-            }
-            let _deciding = self.supervision().deciding.lock();
-            let _ = self.shared.admin.decide(&Command::SetJob { database: name.clone(), job: None });
-        }
     }
 }

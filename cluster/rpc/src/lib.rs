@@ -48,7 +48,7 @@ pub use flight::{FlightClient, FlightError, FlightReply, FlightResult, FlightRow
 pub use fragments::{Gather, RemoteProgress, Running};
 pub use http::{Page, Pages, serve_pages};
 pub use io::Io;
-pub use leaf::client::LeafPool;
+pub use leaf::client::pool::LeafPool;
 pub use leaf::server::serve_leaf;
 pub use listen::{Limits, Listener};
 pub use messages::RowOrigin;

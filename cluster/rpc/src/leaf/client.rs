@@ -1,13 +1,16 @@
 //! Leaves elsewhere, as the [`LeafService`] that they are.
 
+pub(crate) mod pool;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_replication::{FeatureLevel, Mismatch, NodeInfo};
-use stoa_schema::leaf_capnp::{gate, leaf, load};
+use stoa_replication::{Mismatch, NodeInfo};
+use stoa_schema::leaf_capnp::{gate, leaf};
 
 use super::delivery::RemoteDelivery;
+use super::load::RemoteLoad;
 use super::messages::{
     read_decision, read_entered, read_loading, read_merge_status, read_statistics, read_status, write_change, write_resolution,
     write_storage_request,
@@ -19,20 +22,20 @@ use super::{
 };
 use crate::backup::client as backup_client;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
-use crate::connection::{Connection, Connections, LONG, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
+use crate::connection::{Connection, LONG, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
 use crate::fragments::within;
-use crate::identity::{NodeDirectory, read_node_info, write_node_info};
+use crate::identity::{read_node_info, write_node_info};
 use crate::io::gone;
 use crate::ipc::RowForm;
 use crate::liveness::Liveness;
-use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello, write_origin};
+use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello};
 use crate::query::client::{RemoteQuery, start};
 use crate::query::messages::{read_begun, read_ran, write_fragment, write_outputs, write_setup};
 use crate::replication::client as replication_client;
 use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, history};
 use crate::transaction::client::RemoteTransaction;
 use crate::transaction::messages as transaction_messages;
-use crate::{Failure, Io, Result, RowOrigin, Running, Security};
+use crate::{Failure, Io, Result, Running, Security};
 
 /// The minor version from which on leaves have the call that is a whole query.
 const QUERY: u16 = 1;
@@ -50,62 +53,6 @@ const CHAINS: u16 = 7;
 const FRESHNESS: u16 = 9;
 /// How long a lookup is waited for. Unlike a fragment it cannot be cancelled, and nothing checks its leaf meanwhile.
 const LOOKUP_TIME: Duration = Duration::from_millis(250);
-/// The shortest silence after which a leaf counts as hung.
-const LEAST_SILENCE: Duration = Duration::from_millis(100);
-
-/// Connections to leaves, made when they are first needed and again after they broke.
-pub struct LeafPool {
-    connections: Connections<OpenLeaf>,
-    silence: Duration,
-}
-
-impl LeafPool {
-    /// An empty pool.
-    #[must_use]
-    pub fn new(io: Io, security: Security) -> LeafPool {
-        LeafPool { connections: Connections::new(io, security, SHORT), silence: SHORT }
-    }
-
-    /// The same, for leaves that count as hung when they do not answer for so long: what runs on them then fails. It is no limit on how
-    /// long a query takes; status calls run beside it.
-    #[must_use]
-    pub fn with_silence(self, silence: Duration) -> LeafPool {
-        let silence = silence.max(LEAST_SILENCE);
-        LeafPool { connections: self.connections.with_entry_limit(silence), silence }
-    }
-
-    /// Checks every connection against the identities in `directory` from now on.
-    pub fn set_directory(&self, directory: Arc<dyn NodeDirectory>) {
-        self.connections.set_directory(directory);
-    }
-
-    /// Runs `task` on a temporary connection to whichever leaf is at an address.
-    ///
-    /// # Errors
-    /// If it cannot be reached, has another secret, or does not support the cluster's feature level.
-    pub fn inspect<R>(&self, address: &str, task: impl FnOnce(&dyn LeafService) -> R) -> Result<R> {
-        self.connections.inspect(address, |open| task(&RemoteLeaf { open, silence: self.silence }))
-    }
-
-    /// The cluster's feature level, as far as this node knows.
-    #[must_use]
-    pub fn feature_level(&self) -> FeatureLevel {
-        self.connections.local().level
-    }
-
-    /// Gives up the leaf at an address: what waits for it now fails, and may be tried again elsewhere.
-    pub fn hang_up(&self, address: &str) {
-        self.connections.hang_up(address);
-    }
-
-    /// The leaf at an address.
-    ///
-    /// # Errors
-    /// If it cannot be reached, speaks another version, or has another secret.
-    pub fn leaf(&self, address: &str) -> Result<Arc<dyn LeafService>> {
-        Ok(Arc::new(RemoteLeaf { open: self.connections.get(address)?, silence: self.silence }))
-    }
-}
 
 /// A leaf, and for how long it may not answer.
 struct RemoteLeaf {
@@ -506,52 +453,5 @@ impl LeafService for RemoteLeaf {
 
     fn holdings(&self) -> Result<Holdings> {
         self.open.remote.call(SHORT, replication_client::holdings)
-    }
-}
-
-pub(crate) struct RemoteLoad {
-    remote: Remote<(load::Client, Liveness)>,
-}
-
-impl RemoteLoad {
-    /// Call it on the I/O thread.
-    pub fn new(load: load::Client, io: Io, leaf: Liveness) -> RemoteLoad {
-        RemoteLoad { remote: Remote::new(io, (load, leaf)) }
-    }
-
-    /// Makes a call; a leaf that does not answer status calls meanwhile counts as hung.
-    fn call<F: Future<Output = Result<()>> + 'static>(
-        &self,
-        call: impl FnOnce(load::Client) -> F + Send + 'static,
-    ) -> Result<()> {
-        self.remote.call(LONG, move |(load, leaf)| async move { leaf.while_answering("it is receiving rows", call(load)).await })
-    }
-}
-
-impl Load for RemoteLoad {
-    fn write(&mut self, chunk: Vec<u8>, origin: Option<RowOrigin>) -> Result<()> {
-        self.call(move |load| async move {
-            let mut request = load.write_request();
-            request.get().set_chunk(&chunk);
-            if let Some(origin) = &origin {
-                write_origin(origin, request.get().init_origin())?;
-            }
-            let response = request.send().promise.await?;
-            read_done(response.get()?.get_result()?)
-        })
-    }
-
-    fn prepare(&mut self) -> Result<()> {
-        self.call(|load| async move {
-            let response = load.prepare_request().send().promise.await?;
-            read_done(response.get()?.get_result()?)
-        })
-    }
-
-    fn commit(&mut self) -> Result<()> {
-        self.call(|load| async move {
-            let response = load.commit_request().send().promise.await?;
-            read_done(response.get()?.get_result()?)
-        })
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod client;
 mod delivery;
+pub(crate) mod load;
 pub(crate) mod messages;
 mod repair;
 pub(crate) mod server;

@@ -9,7 +9,7 @@ use stoa_schema::leaf_capnp::transaction;
 use super::messages::{read_chunk, read_committed, read_duplicates, read_prepared, write_rows};
 use super::{LeafTransaction, NumberedRows};
 use crate::connection::{LONG, Remote};
-use crate::leaf::client::RemoteLoad;
+use crate::leaf::load::RemoteLoad;
 use crate::leaf::messages::read_loading;
 use crate::leaf::{LeafQuery, Load};
 use crate::liveness::Liveness;

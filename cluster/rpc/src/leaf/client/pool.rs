@@ -1,0 +1,69 @@
+//! The connection pool for leaves.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stoa_replication::FeatureLevel;
+
+use super::{OpenLeaf, RemoteLeaf};
+use crate::connection::{Connections, SHORT};
+use crate::identity::NodeDirectory;
+use crate::leaf::LeafService;
+use crate::{Io, Result, Security};
+
+/// The shortest silence after which a leaf counts as hung.
+const LEAST_SILENCE: Duration = Duration::from_millis(100);
+
+/// Connections to leaves, made when they are first needed and again after they broke.
+pub struct LeafPool {
+    connections: Connections<OpenLeaf>,
+    silence: Duration,
+}
+
+impl LeafPool {
+    /// An empty pool.
+    #[must_use]
+    pub fn new(io: Io, security: Security) -> LeafPool {
+        LeafPool { connections: Connections::new(io, security, SHORT), silence: SHORT }
+    }
+
+    /// The same, for leaves that count as hung when they do not answer for so long: what runs on them then fails. It is no limit on how
+    /// long a query takes; status calls run beside it.
+    #[must_use]
+    pub fn with_silence(self, silence: Duration) -> LeafPool {
+        let silence = silence.max(LEAST_SILENCE);
+        LeafPool { connections: self.connections.with_entry_limit(silence), silence }
+    }
+
+    /// Checks every connection against the identities in `directory` from now on.
+    pub fn set_directory(&self, directory: Arc<dyn NodeDirectory>) {
+        self.connections.set_directory(directory);
+    }
+
+    /// Runs `task` on a temporary connection to whichever leaf is at an address.
+    ///
+    /// # Errors
+    /// If it cannot be reached, has another secret, or does not support the cluster's feature level.
+    pub fn inspect<R>(&self, address: &str, task: impl FnOnce(&dyn LeafService) -> R) -> Result<R> {
+        self.connections.inspect(address, |open| task(&RemoteLeaf { open, silence: self.silence }))
+    }
+
+    /// The cluster's feature level, as far as this node knows.
+    #[must_use]
+    pub fn feature_level(&self) -> FeatureLevel {
+        self.connections.local().level
+    }
+
+    /// Gives up the leaf at an address: what waits for it now fails, and may be tried again elsewhere.
+    pub fn hang_up(&self, address: &str) {
+        self.connections.hang_up(address);
+    }
+
+    /// The leaf at an address.
+    ///
+    /// # Errors
+    /// If it cannot be reached, speaks another version, or has another secret.
+    pub fn leaf(&self, address: &str) -> Result<Arc<dyn LeafService>> {
+        Ok(Arc::new(RemoteLeaf { open: self.connections.get(address)?, silence: self.silence }))
+    }
+}

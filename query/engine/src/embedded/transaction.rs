@@ -1,0 +1,115 @@
+//! A transaction on a data directory in this process.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch};
+use stoa_columnstore::{RowNames, Savepoint, Table, TableDef};
+use stoa_exec::{CancelToken, ExternalTable, Profile, Progress, ResultSink};
+use stoa_plan::Query;
+
+use super::{Embedded, Workers, commit_error};
+use crate::databases::Names;
+use crate::{FileTables, Result, Store, Transaction};
+
+pub(super) struct EmbeddedTransaction {
+    transaction: stoa_columnstore::Transaction,
+    savepoint: Option<Savepoint>,
+    /// Rows that it added, also those that were undone.
+    rows: u64,
+    /// From this number on, rows are written as segments.
+    segment_threshold_rows: u64,
+    workers: Workers,
+    names: Names,
+    /// What the statement reads besides.
+    files: FileTables,
+}
+
+impl EmbeddedTransaction {
+    pub fn begin(store: &Embedded) -> EmbeddedTransaction {
+        EmbeddedTransaction {
+            transaction: store.database.begin(),
+            savepoint: None,
+            rows: 0,
+            segment_threshold_rows: store.insert_rows() as u64,
+            workers: store.workers.clone(),
+            names: store.names.clone(),
+            files: FileTables::default(),
+        }
+    }
+}
+
+impl Transaction for EmbeddedTransaction {
+    fn use_database(&mut self, name: &str) -> Result<()> {
+        self.names = Names { home: name.into() };
+        Ok(())
+    }
+
+    fn see_files(&mut self, files: &FileTables) {
+        self.files = files.clone();
+    }
+
+    fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
+        self.workers.stream(query, &Seen(&self.transaction, &self.names, &self.files), cancel, progress, sink)
+    }
+
+    fn table(&self, name: &str) -> Option<Arc<TableDef>> {
+        Some(self.names.seen_def(&self.transaction.table(&self.names.kept(name))?.def))
+    }
+
+    fn insert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
+        self.rows += batch.num_rows() as u64;
+        Ok(self.transaction.insert(&self.names.kept(table), batch, RowNames::default())?)
+    }
+
+    fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
+        Ok(self.transaction.duplicates(&self.names.kept(table), batch, RowNames::default())?)
+    }
+
+    fn read(&self, table: &str, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
+        Ok(self.transaction.read(&self.names.kept(table), addresses)?)
+    }
+
+    fn delete(&mut self, table: &str, addresses: &[u64]) -> Result<u64> {
+        Ok(self.transaction.delete(&self.names.kept(table), addresses)?)
+    }
+
+    fn savepoint(&mut self) {
+        self.savepoint = Some(self.transaction.savepoint());
+    }
+
+    fn undo(&mut self) {
+        if let Some(savepoint) = self.savepoint.take() {
+            self.transaction.undo(savepoint);
+        }
+    }
+
+    fn set_savepoint(&mut self, number: u32) {
+        self.transaction.set_savepoint(number);
+    }
+
+    fn undo_to(&mut self, number: u32) {
+        self.transaction.undo_to(number);
+    }
+
+    /// A commit of few rows waits for the disk and for others, together with as many as there are: no worker has to wait for it.
+    fn commit(self: Box<Self>, _: &CancelToken) -> Result<()> {
+        let EmbeddedTransaction { transaction, rows, segment_threshold_rows, workers, .. } = *self;
+        if rows < segment_threshold_rows {
+            return transaction.commit().map_err(commit_error);
+        }
+        workers.pool.install(|| transaction.commit()).map_err(commit_error)
+    }
+}
+
+/// The tables as a transaction sees them, and those of files.
+struct Seen<'a>(&'a stoa_columnstore::Transaction, &'a Names, &'a FileTables);
+
+impl stoa_exec::Storage for Seen<'_> {
+    fn table(&self, name: &str) -> stoa_exec::Result<Arc<Table>> {
+        self.0.table(&self.1.kept(name)).ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
+    }
+
+    fn external(&self, name: &str) -> Option<Arc<dyn ExternalTable>> {
+        self.2.table(name)
+    }
+}
