@@ -12,6 +12,7 @@ use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders, ReferenceSt
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::damaged::DamagedCopy;
+use crate::deletion::delete;
 use crate::orphans::{Orphans, is_damage};
 use crate::partition::{Home, Partition, bytes, folder, io, parse_folder};
 use crate::reference::ReferenceTracker;
@@ -20,6 +21,8 @@ use crate::tables::Tables;
 use crate::whole::WholeTables;
 
 const REFERENCE_FOLDER: &str = "reference";
+/// The name of a folder while it is being deleted.
+const DELETING: &str = "deleting";
 /// How long states stay for queries that come late to see them: longer than it takes a query to begin on all of its leaves.
 const KEEP_STATES: Duration = Duration::from_secs(1);
 /// How long a query waits for transactions in doubt before its coordinator looks again where the partitions are.
@@ -65,6 +68,7 @@ impl Databases {
             orphans: Arc::new(Orphans::open(root.with_file_name("orphans"))),
             whole: Arc::default(),
         };
+        let _ = std::fs::remove_dir_all(root.with_file_name(DELETING));
         for name in names(root)? {
             let parts = databases.reopen(&databases.home(&name))?;
             databases.open.write().insert(name, parts);
@@ -254,7 +258,7 @@ impl Databases {
         let mut open = self.open.write();
         let Some(parts) = open.get_mut(name) else { return Ok(()) };
         let Some(copy) = parts.partitions.get(&ordinal) else { return Ok(()) };
-        copy.remove()?;
+        delete(&copy.unused_folder()?, &self.root.with_file_name(DELETING))?;
         parts.partitions.remove(&ordinal);
         Ok(())
     }
@@ -311,11 +315,7 @@ impl Databases {
         if let Some(parts) = open.remove(name) {
             parts.partitions.values().for_each(|copy| copy.end());
         }
-        let folder = self.root.join(name);
-        match std::fs::remove_dir_all(&folder) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => Err(io(&folder, &e)),
-            _ => Ok(()),
-        }
+        delete(&self.root.join(name), &self.root.with_file_name(DELETING))
     }
 
     /// Makes a table wherever it belongs. Done again with the same definition, it finishes what an earlier try left.

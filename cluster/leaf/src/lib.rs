@@ -6,6 +6,7 @@
 //! DIR/catalog                            the last catalog that the coordinators gave it to keep
 //! DIR/databases/<database>/<ordinal>/    a data directory for each copy of a partition; `<ordinal>-<n>` when it was replaced
 //! DIR/databases/<database>/reference/    one for the leaf's copy of the REFERENCE tables
+//! DIR/deleting/                          a copy or database that is being deleted
 //! DIR/orphans/                           copies that were set aside
 //! ```
 //!
@@ -21,6 +22,7 @@ mod catalog_backup;
 mod chain;
 mod damaged;
 mod databases;
+mod deletion;
 mod destination;
 mod files;
 mod identity;

@@ -364,17 +364,13 @@ impl Partition {
         Ok(())
     }
 
-    /// Removes the copy, if the catalog does not have it.
-    pub fn remove(&self) -> Result<()> {
+    /// The folder of the copy, if the catalog does not have it.
+    pub fn unused_folder(&self) -> Result<PathBuf> {
         let state = self.state.lock();
         if !matches!(state.role, Role::None { given_up: true }) {
             return Err(Failure::new(FailureKind::User, format!("{} is in use on this leaf", self.name())));
         }
-        let folder = folder(&self.home, self.ordinal, state.generation);
-        match fs::remove_dir_all(&folder) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => Err(io(&folder, &e)),
-            _ => Ok(()),
-        }
+        Ok(folder(&self.home, self.ordinal, state.generation))
     }
 
     /// The database goes: nothing waits for the copies elsewhere any more.

@@ -1,0 +1,45 @@
+//! Atomic deletion of folders that may still be open.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use stoa_rpc::Result;
+
+use crate::partition::io;
+
+/// Deletes a folder if it exists. It is first renamed to `scratch`, so that neither a crash nor a running checkpoint or repair leaves part
+/// of it in place.
+pub(crate) fn delete(folder: &Path, scratch: &Path) -> Result<()> {
+    let _ = fs::remove_dir_all(scratch);
+    if fs::rename(folder, scratch).is_ok() {
+        // The next deletion or start removes what remains.
+        let _ = fs::remove_dir_all(scratch);
+        return Ok(());
+    }
+    // The disk is full, or the folder is on another file system.
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(io(folder, &error)),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_is_deleted_while_files_are_added() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = root.path().join("copy");
+        fs::create_dir(&folder).unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(|| (0..20_000).try_for_each(|file| fs::write(folder.join(file.to_string()), "")));
+            while !folder.join("500").exists() {
+                std::thread::yield_now();
+            }
+            delete(&folder, &root.path().join("deleting")).unwrap();
+        });
+        assert!(!folder.exists());
+    }
+}
