@@ -154,6 +154,24 @@ fn the_scrubber_repairs_replicas_and_reports_what_has_no_healthy_copy() {
 }
 
 #[test]
+fn directories_that_are_deleted_under_a_running_leaf_are_repaired() {
+    let (cluster, master, replica) = start("16MiB");
+    cluster.ok(&format!("CREATE {CREATE}; {}; INSERT INTO t VALUES (1, 2)", fill(0)));
+    let expected = cluster.ok(SUMS);
+    for node in [master, replica] {
+        let file = &File::all(&cluster, node)[0];
+        fs::rename(cluster.data(node).join("databases/stoa"), cluster.path().join(format!("deleted{node}"))).unwrap();
+        if node == master {
+            wait("the scrubber repairs the copy", || file.is_healthy());
+        }
+        assert!(cluster.ok("CHECK TABLE t").ends_with("status,OK\n"));
+    }
+    cluster.signal_all(&[master, replica], "KILL");
+    cluster.start_again();
+    assert_eq!(cluster.ok(SUMS), expected);
+}
+
+#[test]
 fn reference_tables_are_repaired_even_if_their_files_differ() {
     let (cluster, master, replica) = start("0");
     cluster.ok(&format!("CREATE REFERENCE {CREATE}; {}", fill(0)));

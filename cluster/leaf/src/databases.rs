@@ -12,7 +12,7 @@ use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders, ReferenceSt
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::damaged::DamagedCopy;
-use crate::deletion::delete;
+use crate::deletion::{delete, recreate};
 use crate::orphans::{Orphans, is_damage};
 use crate::partition::{Home, Partition, bytes, folder, io, parse_folder};
 use crate::reference::ReferenceTracker;
@@ -125,6 +125,18 @@ impl Databases {
             }
             self.orphans.adopt(&copy.folder, name, *ordinal, &copy.error).is_err()
         });
+    }
+
+    /// Creates the folder of a copy again if it was deleted, unless the leaf's whole disk may be gone.
+    pub fn recreate_folder(&self, name: &str, ordinal: u32) {
+        // The lock keeps the copy from being dropped meanwhile.
+        let open = self.open.read();
+        let Some(parts) = open.get(name).filter(|_| self.root.exists()) else { return };
+        if ordinal == REFERENCE {
+            recreate(parts.reference.root());
+        } else if let Some(copy) = parts.partitions.get(&ordinal) {
+            copy.recreate_folder();
+        }
     }
 
     /// Why a copy could not be opened.

@@ -1,4 +1,4 @@
-//! Atomic deletion of folders that may still be open.
+//! Atomic deletion of folders that may still be open, and recovery from a deletion by someone else.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -22,6 +22,23 @@ pub(crate) fn delete(folder: &Path, scratch: &Path) -> Result<()> {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(io(folder, &error)),
         _ => Ok(()),
     }
+}
+
+/// Creates the folder of an open data directory again if it is missing or empty, which lets the repair of its files begin. Returns whether
+/// it did. The `log` folder makes a restart during that repair find a damaged directory instead of a new one.
+pub(crate) fn recreate(root: &Path) -> bool {
+    let is_deleted = match fs::read_dir(root) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    };
+    if !is_deleted || fs::create_dir_all(root.join("log")).is_err() {
+        return false;
+    }
+    tracing::warn!("{} was deleted: repairing its files", root.display());
+    if let Err(error) = root.ancestors().take(3).try_for_each(|folder| fs::File::open(folder)?.sync_all()) {
+        tracing::warn!(%error, "could not sync {}", root.display());
+    }
+    true
 }
 
 #[cfg(test)]

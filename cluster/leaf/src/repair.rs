@@ -162,6 +162,7 @@ impl Leaf {
 
     pub(crate) fn check_copy(&self, database: &str, ordinal: u32, table: Option<&str>, first: u64) -> Result<SegmentFindings> {
         let copy = self.any_copy(database, ordinal)?;
+        self.databases.recreate_folder(database, ordinal);
         let mut checked = copy.check_segments(table, first);
         if ordinal == REFERENCE && !checked.damaged.is_empty() {
             self.repair.replace_tables(database, &copy);
@@ -207,6 +208,9 @@ impl Scrubbed for Leaf {
 
     fn repair_tables(&self) {
         for database in self.databases.status() {
+            for ordinal in database.ordinals.into_iter().chain([REFERENCE]) {
+                self.databases.recreate_folder(&database.name, ordinal);
+            }
             if let Ok(reference) = self.any_copy(&database.name, REFERENCE) {
                 self.repair.replace_tables(&database.name, &reference);
             }

@@ -8,7 +8,7 @@ use stoa_rpc::replication::{CopyHistory, LeaseRequest, Position};
 
 use super::{Partition, Role, State};
 use crate::replication::{Election, Fork, Lineage, Promises, ReplicaSender, Shipping, Target, Verdict, sent, uptime};
-use crate::state_file;
+use crate::{deletion, state_file};
 
 const LINEAGE: &str = "lineage";
 /// How often a copy that does not answer is asked.
@@ -74,6 +74,15 @@ impl Partition {
         if let Some(lineage) = lineage {
             (state.verified, state.abandoned) = (true, false);
             self.set_lineage(state, lineage);
+        }
+    }
+
+    /// Creates the folder and its lineage again if they were deleted. An operator may delete a copy that the catalog does not have.
+    pub fn recreate_folder(&self) {
+        let mut state = self.state.lock();
+        if !matches!(state.role, Role::None { .. }) && deletion::recreate(self.database().root()) {
+            let lineage = std::mem::take(&mut state.lineage);
+            self.set_lineage(&mut state, lineage);
         }
     }
 
