@@ -110,6 +110,9 @@ fn a_spare_replaces_a_damaged_master_only_if_it_has_all_writes() {
     let _leaves = [1, 2].map(|node| start_node(&cluster, node));
     wait("the spare", || text(&cluster.sql("SELECT count(*) AS n FROM idle.t")) == "n\n20\n");
     assert!(!cluster.sql("SELECT * FROM busy.t").status.success());
+    for sql in ["SELECT * FROM busy.t", "CHECK TABLE busy.t"] {
+        wait(sql, || text(&cluster.sql(sql)).contains("cannot be opened"));
+    }
     cluster.ok("USE busy; SELECT * FROM r");
 }
 

@@ -256,7 +256,13 @@ impl Databases {
                 .map_or_else(|| "is not on this leaf yet".to_owned(), |why| format!("could not be created on this leaf: {why}"));
             Failure::new(FailureKind::Retryable, format!("the copy of partition {ordinal} of '{name}' {why}"))
         };
-        self.parts(name)?.partitions.get(&ordinal).cloned().ok_or_else(missing)
+        self.parts(name)?.partitions.get(&ordinal).cloned().ok_or_else(|| self.explain(name, ordinal, missing()))
+    }
+
+    /// Names the damage instead, if that is why a copy is unavailable.
+    fn explain(&self, name: &str, ordinal: u32, failure: Failure) -> Failure {
+        let Some(why) = self.damage(name, ordinal) else { return failure };
+        Failure::new(failure.kind, format!("the copy of partition {ordinal} of '{name}' cannot be opened: {why}"))
     }
 
     /// The data directory of a partition that the catalog does not have here yet, or that of the REFERENCE tables.
@@ -430,7 +436,8 @@ impl Databases {
         let parts = self.parts(name)?;
         parts.tracker.wait_until_compared()?;
         let at = |database: &Database| Ok(database.snapshot_at(timestamp, CATCH_UP)?);
-        let partition = |ordinal: &u32| at(&*parts.get(name, *ordinal)?);
+        let partition =
+            |ordinal: &u32| at(&*parts.get(name, *ordinal).map_err(|failure| self.explain(name, *ordinal, failure))?);
         let partitions = ordinals.iter().map(partition).collect::<Result<_>>()?;
         Ok(Tables::committed(at(&parts.reference)?, partitions, ordinals, (name.to_owned(), self.whole.clone())))
     }
