@@ -172,6 +172,19 @@ fn directories_that_are_deleted_under_a_running_leaf_are_repaired() {
 }
 
 #[test]
+fn a_copy_that_cannot_be_opened_still_provides_its_segments() {
+    let (cluster, master, replica) = start("0");
+    cluster.ok(&format!("CREATE {CREATE}; {}", fill(0)));
+    let (expected, ours, theirs) = (cluster.ok(SUMS), &File::all(&cluster, master)[0], &File::all(&cluster, replica)[0]);
+    cluster.stop();
+    ours.flip();
+    truncate(&theirs.0.ancestors().nth(4).unwrap().join("manifest"), |_| 0);
+    cluster.start_again();
+    wait("the file is repaired", || text(&cluster.sql(SUMS)) == expected);
+    cluster.wait_for_replicas(1);
+}
+
+#[test]
 fn reference_tables_are_repaired_even_if_their_files_differ() {
     let (cluster, master, replica) = start("0");
     cluster.ok(&format!("CREATE REFERENCE {CREATE}; {}", fill(0)));

@@ -139,6 +139,12 @@ impl Databases {
         }
     }
 
+    /// The folders of a partition that are not open: a damaged copy, then orphans.
+    pub fn closed_folders(&self, name: &str, ordinal: u32) -> Vec<PathBuf> {
+        let damaged = self.damaged.lock().get(&(name.to_owned(), ordinal)).map(|copy| copy.folder.clone());
+        damaged.into_iter().chain(self.orphans.folders(name, ordinal)).collect()
+    }
+
     /// Why a copy could not be opened.
     fn damage(&self, name: &str, ordinal: u32) -> Option<String> {
         self.damaged.lock().get(&(name.to_owned(), ordinal)).map(|copy| copy.error.clone())

@@ -37,6 +37,13 @@ impl Orphans {
         self.root.join(format!("{name}.{ordinal}"))
     }
 
+    /// The folders of the orphans of a partition.
+    pub fn folders(&self, database: &str, ordinal: u32) -> Vec<PathBuf> {
+        let sizes = self.sizes.lock();
+        let own = sizes.keys().rev().filter(|(name, of)| orphan_database(name) == Some(database) && *of == ordinal);
+        own.map(|(name, _)| self.folder(name, ordinal)).collect()
+    }
+
     /// Moves the folder of a copy here, unless an earlier attempt did.
     pub fn adopt(&self, from: &Path, database: &str, ordinal: u32, why: &str) -> Result<()> {
         let mut sizes = self.sizes.lock();

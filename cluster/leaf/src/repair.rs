@@ -3,6 +3,8 @@
 //! A file is requested by its fingerprint and verified on arrival, so any leaf is a safe source, whatever the role or age of its copy.
 //! A REFERENCE table whose file no other leaf has is copied as a whole, and only from a leaf that is known to be online.
 
+mod salvage;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -147,9 +149,12 @@ impl Leaf {
     }
 
     pub(crate) fn serve_segment(&self, request: &SegmentRequest) -> Result<Vec<u8>> {
-        let copy = self.any_copy(&request.database, request.ordinal).map_err(|_| no_copy())?;
+        let copy = self.any_copy(&request.database, request.ordinal).map_err(|_| no_copy());
         let file = FileFingerprint { length: request.length, footer_checksum: request.checksum };
-        Ok(copy.read_segment(file, request.offset, PART_BYTES)?)
+        copy.and_then(|copy| copy.read_segment(file, request.offset, PART_BYTES).map_err(Failure::from)).or_else(|failure| {
+            let folders = self.databases.closed_folders(&request.database, request.ordinal);
+            folders.iter().find_map(|folder| salvage::read_part(folder, file, request.offset, PART_BYTES)).ok_or(failure)
+        })
     }
 
     pub(crate) fn serve_reference_manifest(&self, database: &str, table: &str) -> Result<Vec<u8>> {
