@@ -61,8 +61,9 @@ impl Clock {
         self.legacy_peers.store(present, Ordering::Relaxed);
     }
 
+    /// Programs that use the default clock choose commit timestamps freely, as those nodes do.
     pub(crate) fn has_legacy_peers(&self) -> bool {
-        self.legacy_peers.load(Ordering::Relaxed)
+        self.source.is_none() || self.legacy_peers.load(Ordering::Relaxed)
     }
 
     /// Issues a timestamp, larger than all before it.

@@ -15,7 +15,11 @@ use crate::tables::{column, options, read_all};
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn create(folder: &Path) -> Arc<Database> {
-    let setup = Options { default_partitions: 1, keep_snapshots: Duration::from_secs(60), fsync: true, ..options(64) };
+    create_with(folder, None)
+}
+
+fn create_with(folder: &Path, clock: Option<Arc<Clock>>) -> Arc<Database> {
+    let setup = Options { default_partitions: 1, keep_snapshots: Duration::from_secs(60), fsync: true, clock, ..options(64) };
     let database = Database::open(folder, setup).unwrap();
     let columns = vec![column("id", DataType::Int64)];
     database.create_table(TableDef { name: "t".into(), columns, ..TableDef::default() }).unwrap();
@@ -185,7 +189,7 @@ fn transactions_with_forgotten_timestamps_are_resolved() {
 #[test]
 fn reads_are_not_torn_when_the_decider_forgets_the_timestamp() {
     let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let [decider, other] = folders.each_ref().map(|folder| create(folder.path()));
+    let [decider, other] = folders.each_ref().map(|folder| create_with(folder.path(), Some(Arc::new(Clock::steady()))));
     let prepared = adds(&other, 1).prepare(7, 0).unwrap();
     let before_failover = adds(&decider, 1).commit_deciding(7, prepared).unwrap();
     assert_eq!(seen(&decider, before_failover), BTreeSet::from([1]));
