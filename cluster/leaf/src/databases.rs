@@ -266,7 +266,7 @@ impl Databases {
     }
 
     /// Names the damage instead, if that is why a copy is unavailable.
-    fn explain(&self, name: &str, ordinal: u32, failure: Failure) -> Failure {
+    pub fn explain(&self, name: &str, ordinal: u32, failure: Failure) -> Failure {
         let Some(why) = self.damage(name, ordinal) else { return failure };
         Failure::new(failure.kind, format!("the copy of partition {ordinal} of '{name}' cannot be opened: {why}"))
     }

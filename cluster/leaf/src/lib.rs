@@ -204,7 +204,9 @@ impl Leaf {
         self.clock.admit(freshness, timestamp, || {
             let parts = self.databases.parts(database)?;
             let later = |newest: u64, ordinal: &u32| {
-                Ok(newest.max(parts.get(database, *ordinal)?.settled_timestamp(databases::CATCH_UP)?))
+                let copy =
+                    parts.get(database, *ordinal).map_err(|failure| self.databases.explain(database, *ordinal, failure))?;
+                Ok(newest.max(copy.settled_timestamp(databases::CATCH_UP)?))
             };
             ordinals.iter().try_fold(parts.reference.settled_timestamp(databases::CATCH_UP)?, later)
         })
