@@ -70,7 +70,14 @@ impl Leaf {
             process: Process::default(),
             copies: BTreeMap::new(),
             clock: ReadClock::new(Arc::default()),
-            options: Options { default_partitions: 1, keep_snapshots: Duration::from_secs(2), integrity, ..Options::default() },
+            options: Options {
+                default_partitions: 1,
+                keep_snapshots: Duration::from_secs(2),
+                // A flush by real time would not follow from the seed.
+                flush_age: Duration::MAX,
+                integrity,
+                ..Options::default()
+            },
             incarnation: 0,
             open_copies,
         }

@@ -16,8 +16,6 @@ use crate::options::{Durability, Options};
 use crate::table::{Partition, Table};
 use crate::{Error, Result};
 
-/// Longest time that rows stay in memory.
-const FLUSH_AGE: Duration = Duration::from_secs(30);
 /// Interval of syncs with [`Durability::Async`].
 const ASYNC_SYNC_INTERVAL: Duration = Duration::from_millis(100);
 /// Writers flush a table themselves when a partition has this many times the rows that make a flush due.
@@ -316,7 +314,7 @@ fn run(database: &Weak<Database>) {
     loop {
         let Some(database) = database.upgrade() else { return };
         let due = database.maintenance.due.swap(false, Ordering::AcqRel);
-        let aged = state.unflushed_since.is_some_and(|since| since.elapsed() >= FLUSH_AGE);
+        let aged = state.unflushed_since.is_some_and(|since| since.elapsed() >= database.options.flush_age);
         if due || aged || state.next_run.is_some_and(|next| next <= Instant::now()) {
             state.run_due(&database, aged);
         }

@@ -55,6 +55,8 @@ pub struct Options {
     pub eager_maintenance: bool,
     /// When commits of rows are acknowledged; all others are when they are on disk. `STOA_DURABILITY=async`.
     pub durability: Durability,
+    /// Rows in memory are flushed after this time, however few they are.
+    pub flush_age: Duration,
     /// How long superseded snapshots are retained, for queries that read several directories ([`crate::Database::snapshot_at`]).
     pub keep_snapshots: Duration,
     /// The clock of commit timestamps, if several directories share one.
@@ -79,6 +81,7 @@ impl Default for Options {
             checkpoint_bytes: 256 << 20,
             eager_maintenance: false,
             durability: Durability::Sync,
+            flush_age: Duration::from_secs(30),
             keep_snapshots: Duration::ZERO,
             clock: None,
             fsync: true,
@@ -100,6 +103,7 @@ impl Options {
             record_bytes: defaults.record_bytes,
             flush_rows: number("STOA_FLUSH_ROWS").unwrap_or(defaults.flush_rows),
             flush_bytes: defaults.flush_bytes,
+            flush_age: defaults.flush_age,
             merge_bytes: number("STOA_MERGE_BYTES").map_or(defaults.merge_bytes, |n| n as u64),
             merge_throttle: match std::env::var("STOA_MERGE_REST").ok().and_then(|v| v.parse().ok()) {
                 Some(rest) => MergeThrottle::resting(rest),
