@@ -1,13 +1,15 @@
 //! The databases of a leaf: a data directory for each copy of a partition, one for the REFERENCE tables.
 
+mod ddl;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use stoa_columnstore::{Database, Options, TableDef, decode_definition, encode_definition};
-use stoa_rpc::leaf::{DatabaseStatus, InDoubt, MergeStatus, OptimizeHow, REFERENCE};
+use stoa_columnstore::{Database, Options, encode_definition};
+use stoa_rpc::leaf::{DatabaseStatus, InDoubt, MergeStatus, REFERENCE};
 use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders, ReferenceState, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -282,7 +284,7 @@ impl Databases {
         let mut open = self.open.write();
         let Some(parts) = open.get_mut(name) else { return Ok(()) };
         let Some(copy) = parts.partitions.get(&ordinal) else { return Ok(()) };
-        delete(&copy.unused_folder()?, &self.root.with_file_name(DELETING))?;
+        copy.delete_unused(&self.root.with_file_name(DELETING))?;
         parts.partitions.remove(&ordinal);
         Ok(())
     }
@@ -340,64 +342,6 @@ impl Databases {
             parts.partitions.values().for_each(|copy| copy.end());
         }
         delete(&self.root.join(name), &self.root.with_file_name(DELETING))
-    }
-
-    /// Makes a table wherever it belongs. Done again with the same definition, it finishes what an earlier try left.
-    pub fn create_table(&self, name: &str, definition: &[u8]) -> Result<()> {
-        let def = decode_definition(definition)?;
-        let parts = self.parts(name)?;
-        for database in parts.homes(def.reference)? {
-            let own = TableDef { partitions: 1, ..def.clone() };
-            match database.table(&def.name) {
-                Some(table) if *table.def == own => {}
-                _ => drop(database.create_table(own)?),
-            }
-        }
-        Ok(())
-    }
-
-    pub fn drop_table(&self, name: &str, table: &str) -> Result<()> {
-        let (parts, drop) = (self.parts(name)?, |database: &Arc<Database>| database.release_name(table, u64::MAX));
-        let reference = parts.reference.table(table).is_some();
-        drop(&parts.reference)?;
-        match parts.homes(false) {
-            // A REFERENCE table does not wait for masters that are not ready.
-            Err(_) if reference => Ok(()),
-            homes => homes?.iter().try_for_each(drop).map_err(Failure::from),
-        }
-    }
-
-    pub fn truncate_table(&self, name: &str, table: &str) -> Result<()> {
-        let truncate = |database: &Arc<Database>| database.truncate_table(table).map_err(Failure::from);
-        self.homes(name, table)?.iter().try_for_each(truncate)
-    }
-
-    /// Gives a table a later version of its definition wherever it belongs.
-    pub fn alter_table(&self, name: &str, definition: &[u8]) -> Result<()> {
-        let def = decode_definition(definition)?;
-        let alter = |database: &Arc<Database>| database.redefine_table(&def).map_err(Failure::from);
-        let parts = self.parts(name)?;
-        parts.homes(def.reference)?.iter().try_for_each(alter)?;
-        // A REFERENCE table may have taken the name of a sharded one, or the reverse.
-        let others = parts.homes(!def.reference).unwrap_or_default();
-        let mut stale = others.iter().filter(|other| other.table(&def.name).is_some());
-        Ok(stale.try_for_each(|other| other.release_name(&def.name, def.version()))?)
-    }
-
-    /// Flushes or merges a table.
-    pub fn optimize(&self, name: &str, table: &str, how: OptimizeHow) -> Result<()> {
-        let optimize = |database: &Arc<Database>| match how {
-            OptimizeHow::Merge => database.optimize_table(table, false),
-            OptimizeHow::Full => database.optimize_table(table, true),
-            OptimizeHow::Flush => database.flush_table(table),
-        };
-        self.homes(name, table)?.iter().try_for_each(optimize).map_err(Failure::from)
-    }
-
-    /// The data directories that have a part of a table that is there.
-    fn homes(&self, name: &str, table: &str) -> Result<Vec<Arc<Database>>> {
-        let parts = self.parts(name)?;
-        parts.homes(parts.reference.table(table).is_some())
     }
 
     /// How each partition of each table stands.
@@ -466,14 +410,6 @@ impl Parts {
     fn all(&self) -> impl Iterator<Item = (u32, Arc<Database>)> {
         let masters = self.partitions.iter().filter_map(|(ordinal, copy)| Some((*ordinal, copy.if_master().ok()??)));
         masters.chain([(REFERENCE, self.reference.clone())])
-    }
-
-    /// The data directories that have a part of a table and take changes.
-    fn homes(&self, reference: bool) -> Result<Vec<Arc<Database>>> {
-        if reference {
-            return Ok(vec![self.reference.clone()]);
-        }
-        self.partitions.values().filter_map(|copy| copy.if_master().transpose()).collect()
     }
 }
 

@@ -364,13 +364,13 @@ impl Partition {
         Ok(())
     }
 
-    /// The folder of the copy, if the catalog does not have it.
-    pub fn unused_folder(&self) -> Result<PathBuf> {
+    /// Deletes the copy by way of a `scratch` folder, unless it is in the catalog.
+    pub fn delete_unused(&self, scratch: &Path) -> Result<()> {
         let state = self.state.lock();
         if !matches!(state.role, Role::None { given_up: true }) {
             return Err(Failure::new(FailureKind::User, format!("{} is in use on this leaf", self.name())));
         }
-        Ok(folder(&self.home, self.ordinal, state.generation))
+        crate::deletion::delete(&folder(&self.home, self.ordinal, state.generation), scratch)
     }
 
     /// The database goes: nothing waits for the copies elsewhere any more.

@@ -102,20 +102,31 @@ impl Database {
         let mut segments = Vec::with_capacity(pieces.len());
         for rows in &pieces {
             let place = self.new_segment(table.id, partition)?;
-            let (segment, file) = self.build_segment(&table.def, place, &slices(columns, rows))?;
+            let built = self.build_segment(&table.def, place, &slices(columns, rows));
+            let (segment, file) = built.map_err(|error| self.explain_write_error(error))?;
             if self.options.fsync {
                 file.sync().map_err(io_error(segment.path()))?;
             }
             segments.push(segment);
         }
         if self.options.fsync && !segments.is_empty() {
-            self.sync_partition(table.id, partition)?;
+            self.sync_partition(table.id, partition).map_err(|error| self.explain_write_error(error))?;
         }
         Ok((segments, pieces.iter().map(|rows| rows.start).collect()))
     }
 
+    /// Makes an I/O error retryable if this copy is no longer the master: a move may have deleted its folder.
+    pub(crate) fn explain_write_error(&self, error: Error) -> Error {
+        match error {
+            Error::Io { .. } => self.check_master(&self.head.lock()).err().unwrap_or(error),
+            other => other,
+        }
+    }
+
     /// The id and path of a new segment, whose folder exists.
     pub(crate) fn new_segment(&self, table: u64, partition: usize) -> Result<(u64, PathBuf)> {
+        // A former master must not use the IDs of its successor, or recreate its folder after a move.
+        self.check_master(&self.head.lock())?;
         let id = self.next_segment_id.fetch_add(1, Ordering::Relaxed);
         if id >= SEGMENTS {
             // Its row addresses would collide with others.

@@ -343,3 +343,17 @@ fn a_copy_with_a_file_missing_is_none() {
     send(&records, &replica);
     same(&master, &replica);
 }
+
+#[test]
+fn a_load_into_a_moved_copy_is_retryable_and_leaves_no_folder() {
+    let root = tempfile::tempdir().unwrap();
+    let folder = root.path().join("copy");
+    let master = open(&folder);
+    master.create_table(wide_table("wide")).unwrap();
+    let mut writer = master.writer("wide").unwrap();
+    writer.push(&wide_rows(&wide_table("wide"), 0, 10)).unwrap();
+    master.become_replica().unwrap();
+    std::fs::remove_dir_all(&folder).unwrap();
+    assert!(matches!(writer.prepare(), Err(Error::NotMaster(_))));
+    assert!(!folder.exists());
+}

@@ -32,6 +32,8 @@ impl Load {
     pub fn of(writer: TableWriter) -> Result<Load> {
         // What comes first goes last.
         let TableWriter { database, table, creates, rows, prepared: segments, mut flushes, .. } = writer;
+        // The check reads the new files, which a move may have deleted.
+        database.check_master(&database.head.lock())?;
         let now = database.tables().into_iter().find(|now| now.id == table.id);
         let now = now.as_ref().unwrap_or(&table);
         let checked = unique::check(now, &altered(&segments, &table, now), flushes.take_origins())?;

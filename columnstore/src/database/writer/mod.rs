@@ -123,7 +123,7 @@ impl TableWriter {
             }),
         };
         self.failed |= added.is_err();
-        added
+        added.map_err(|error| self.database.explain_write_error(error))
     }
 
     fn add(&mut self, columns: Vec<ArrayRef>, origin: Option<&Origin>) -> Result<()> {
@@ -195,6 +195,10 @@ impl TableWriter {
         if self.failed {
             return Err(Error::Invalid(format!("an earlier write to table '{}' failed", self.table.name())));
         }
+        self.write_remaining().map_err(|error| self.database.explain_write_error(error))
+    }
+
+    fn write_remaining(&mut self) -> Result<()> {
         for partition in 0..self.buffers.len() {
             while self.buffers[partition].rows() > 0 {
                 self.flush(partition)?;
