@@ -1,6 +1,6 @@
 //! The bytes of a segment file: header, blobs, footer, trailer; see docs/format.md.
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use arrow::buffer::Buffer;
@@ -188,6 +188,17 @@ impl SegmentFile {
 pub(crate) fn stated_fingerprint(bytes: &[u8]) -> FileFingerprint {
     let stated = bytes.last_chunk::<TRAILER>().and_then(|trailer| trailer[8..].first_chunk().copied());
     FileFingerprint { length: bytes.len().max(HEADER + TRAILER) as u64, footer_checksum: stated.map_or(0, u64::from_le_bytes) }
+}
+
+impl FileFingerprint {
+    /// The fingerprint that a segment file states in its trailer. The file is not verified.
+    #[must_use]
+    pub fn stated_by(mut file: &std::fs::File) -> Option<FileFingerprint> {
+        let (length, mut trailer) = (file.metadata().ok()?.len(), [0; TRAILER]);
+        file.seek(SeekFrom::Start(length.checked_sub(TRAILER as u64)?)).ok()?;
+        file.read_exact(&mut trailer).ok()?;
+        Some(FileFingerprint { length, ..stated_fingerprint(&trailer) })
+    }
 }
 
 /// The start and end of the footer.

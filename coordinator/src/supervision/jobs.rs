@@ -45,7 +45,7 @@ impl Watch {
         Ok(())
     }
 
-    /// Has a leaf remove a copy that the catalog does not have any more. If it cannot now, the copy is an orphan.
+    /// Tells a leaf to delete a copy that is no longer in the catalog. If that fails, the copy remains as an orphan.
     fn drop_copy(&self, catalog: &Catalog, database: &str, ordinal: u32, leaf: NodeId) {
         let Some(leaf) = catalog.leaves.get(&leaf).map(|leaf| leaf.address.clone()) else { return };
         let (watch, database) = (self.clone(), database.to_owned());

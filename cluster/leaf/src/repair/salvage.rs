@@ -6,9 +6,6 @@ use std::path::Path;
 
 use stoa_columnstore::FileFingerprint;
 
-/// Distance of the footer's checksum from the end of a segment file; see docs/format.md.
-const CHECKSUM_FROM_END: u64 = 24;
-
 /// Up to `most` bytes of the file below `folder` whose trailer states this fingerprint. They are not verified.
 pub(super) fn read_part(folder: &Path, wanted: FileFingerprint, offset: u64, most: usize) -> Option<Vec<u8>> {
     let file = find(folder, wanted)?;
@@ -26,8 +23,6 @@ fn find(folder: &Path, wanted: FileFingerprint) -> Option<File> {
         if metadata.len() != wanted.length {
             return None;
         }
-        let (file, mut checksum) = (File::open(entry.path()).ok()?, [0; 8]);
-        file.read_exact_at(&mut checksum, wanted.length.checked_sub(CHECKSUM_FROM_END)?).ok()?;
-        (u64::from_le_bytes(checksum) == wanted.footer_checksum).then_some(file)
+        File::open(entry.path()).ok().filter(|file| FileFingerprint::stated_by(file) == Some(wanted))
     })
 }
