@@ -58,10 +58,21 @@ struct Table {
   nextColumn @8 :UInt32;     # the number of the next column that is added; 0: columns are numbered by their ordinals
   version @9 :UInt64;        # goes up with every change of the definition
   checks @10 :List(Check);
-  required @11 :UInt64;      # a bit for each feature that readers must know; there is none yet
+  required @11 :UInt64;      # a bit for each feature that readers must know: 1 ttl, 2 indexes
   formerNames @12 :List(Text); # that no other table has now; the last one at the end
   state @13 :TableState;
   identity @14 :UInt64;      # the same on all nodes and across renames; 0: none
+  ttl @15 :Ttl;              # null: rows do not expire
+}
+
+# A row expires when its value of a column plus an interval is in the past.
+struct Ttl {
+  column @0 :UInt32;         # an ordinal
+  count @1 :UInt32;
+  unit @2 :Text;             # SECOND, MINUTE, HOUR, DAY, WEEK, MONTH, QUARTER or YEAR
+  zone @3 :Text;             # the time zone; empty: UTC
+  since @4 :UInt64;          # when it was set or resumed, in microseconds since the Unix epoch
+  paused @5 :Text;           # why expiry is paused; empty: it runs
 }
 
 # The part that a table has in a running DDL statement.
