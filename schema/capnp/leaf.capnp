@@ -485,8 +485,8 @@ struct TransactionBegun {
 interface Transaction {
   # A query that sees what the transaction sees now; `query` is its number.
   query @0 (query :UInt64) -> (result :Begun);
-  # Adds rows.
-  insert @1 (table :Text, ordinal :UInt32, rows :NumberedRows) -> (result :Done);
+  # Adds rows. `keepsKeys` (1.9): they have the unique keys of rows that the statement deleted, so the leaf may skip the key check.
+  insert @1 (table :Text, ordinal :UInt32, rows :NumberedRows, keepsKeys :Bool) -> (result :Done);
   # Deletes rows, all of one partition.
   delete @2 (table :Text, ordinal :UInt32, addresses :List(UInt64)) -> (result :Done);
   # Which of these rows have a unique key that is there.
@@ -512,6 +512,8 @@ interface Transaction {
   setSavepoint @12 (number :UInt32) -> (result :Done);
   # Without a savepoint of the number, to the beginning.
   undoTo @13 (number :UInt32) -> (result :Done);
+  # As `delete`, with the addresses as a 64-bit Roaring bitmap in the portable format. Since 1.9; needs feature level 1.
+  deleteSet @14 (table :Text, ordinal :UInt32, rows :Data) -> (result :Done);
 }
 
 struct NumberedRows {
