@@ -78,6 +78,11 @@ struct Failure {
     unknownCharacterSet @31; # an unsupported character set
     unknownTimeZone @32;     # a time zone that does not exist
     rolledBack @33;          # a node failure rolled the transaction back
+    rowLocked @34;           # another transaction holds a lock that the statement needs
+    rowChanged @35;          # a row that the statement locks was changed after its snapshot
+    lockNotAvailable @36;    # a statement with NOWAIT found a locked row
+    lockTimeout @37;         # a lock wait timed out
+    deadlock @38;            # the transaction is the victim of a deadlock
   }
 }
 

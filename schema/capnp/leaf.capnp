@@ -132,6 +132,9 @@ interface Leaf {
   # The REFERENCE tables are about to be replaced by those of a leaf in these states. Tables with a commit that the source lacks are kept
   # as an orphan. Since version 1.9.
   followReference @33 (sources :List(ReferenceState)) -> (result :Done);
+
+  # The transactions that wait for locks here, for deadlock detection. Since version 1.9.
+  lockWaits @34 (database :Text) -> (result :Done, waits :List(LockWait));
 }
 
 # All rows that a fragment on one leaf has for another leaf.
@@ -514,6 +517,39 @@ interface Transaction {
   undoTo @13 (number :UInt32) -> (result :Done);
   # As `delete`, with the addresses as a 64-bit Roaring bitmap in the portable format. Since 1.9; needs feature level 1.
   deleteSet @14 (table :Text, ordinal :UInt32, rows :Data) -> (result :Done);
+  # Concurrency control. `waiting`: a lock is not granted yet. `skipped`: rows that others have locked. Since version 1.9.
+  lock @15 (request :LockRequest) -> (result :Done, waiting :Bool, skipped :List(UInt64));
+}
+
+struct LockRequest {
+  union {
+    writes @0 :Void;         # later writes lock their rows
+    rows :group {            # locks rows of one partition, without waiting
+      table @1 :Text;
+      ordinal @2 :UInt32;
+      addresses @3 :List(UInt64);
+      skipLocked @4 :Bool;
+    }
+    table @5 :Text;          # requests a table lock, which `wait` acquires
+    wait :group {            # waits for the locks that were refused or requested
+      millis @6 :UInt32;
+      preempt @7 :UInt64;    # the transaction whose reservation yields; 0: none
+    }
+    refresh :group {         # moves to a newer snapshot
+      timestamp @8 :UInt64;
+      freshness @9 :Freshness;
+    }
+    releaseUnused @10 :Void; # releases the locks of statements that were undone
+    validate @11 :List(Text); # checks that no lock was lost and that these tables are unchanged, and keeps them so
+    release @12 :UInt64;     # releases all locks; the commit timestamp, or 0
+  }
+}
+
+# An edge of the wait-for graph.
+struct LockWait {
+  waiter @0 :UInt64;
+  holder @1 :UInt64;
+  reserved @2 :Bool;         # the holder has only reserved the lock, for a statement that it will restart
 }
 
 struct NumberedRows {

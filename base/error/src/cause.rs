@@ -118,4 +118,14 @@ causes! {
     UnknownTimeZone,
     /// A node failure rolled the transaction back.
     RolledBack,
+    /// Another transaction holds a lock that the statement needs.
+    RowLocked,
+    /// A row that the statement locks was changed after its snapshot.
+    RowChanged,
+    /// A statement with NOWAIT found a locked row.
+    LockNotAvailable,
+    /// A lock wait timed out.
+    LockTimeout,
+    /// The transaction is the victim of a deadlock.
+    Deadlock,
 }

@@ -68,6 +68,10 @@ pub enum ErrorCode {
     UnknownVariable = 1193,
     /// Another transaction came first.
     Deadlock = 1213,
+    /// A lock wait timed out.
+    LockTimeout = 1205,
+    /// A statement with NOWAIT found a locked row.
+    LockNotAvailable = 3572,
     /// The user lacks a privilege.
     PrivilegeDenied = 1227,
     /// A variable does not take the value.

@@ -55,7 +55,9 @@ fn of_cause(cause: Cause) -> Option<ErrorCode> {
         Cause::WrongSetting => ErrorCode::WrongValue,
         Cause::UnknownCharacterSet => ErrorCode::UnknownCharacterSet,
         Cause::UnknownTimeZone => ErrorCode::UnknownTimeZone,
-        Cause::RolledBack => ErrorCode::Deadlock,
+        Cause::RolledBack | Cause::RowLocked | Cause::RowChanged | Cause::Deadlock => ErrorCode::Deadlock,
+        Cause::LockTimeout => ErrorCode::LockTimeout,
+        Cause::LockNotAvailable => ErrorCode::LockNotAvailable,
         Cause::NoQuery => ErrorCode::UnknownThread,
     })
 }

@@ -1,6 +1,7 @@
 //! What a session needs of the place where the tables are.
 
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_admin::AdminCommand;
@@ -391,11 +392,67 @@ pub trait Transaction: Send {
     /// Undoes what was done since the savepoint of a number, or everything if there is none.
     fn undo_to(&mut self, number: u32);
 
+    /// Makes later writes lock their rows and keys. They never wait, but fail as [`Transaction::lock_rows`] does.
+    ///
+    /// # Errors
+    /// If the store has no locks.
+    fn lock_writes(&mut self) -> Result<()> {
+        Err(unsupported("row locking"))
+    }
+
+    /// Locks rows without waiting, and returns those that it locked, in the given order.
+    ///
+    /// # Errors
+    /// A conflict with the cause `RowLocked` or `RowChanged`. The caller undoes the statement, calls [`Transaction::wait_for_lock`]
+    /// and restarts the statement.
+    fn lock_rows(&mut self, _table: &str, _addresses: &[u64], _skip_locked: bool) -> Result<Vec<u64>> {
+        Err(unsupported("row locking"))
+    }
+
+    /// Locks all rows of a table that no other transaction has locked. Waits for other table locks.
+    ///
+    /// # Errors
+    /// As [`Transaction::wait_for_lock`].
+    fn lock_table(&mut self, _table: &str, _timeout: Duration, _cancel: &CancelToken) -> Result<()> {
+        Err(unsupported("table locking"))
+    }
+
+    /// Acquires the locks that a statement was refused, and waits until the last changes to their rows are visible.
+    ///
+    /// # Errors
+    /// Cancellation, or the causes `LockTimeout` and `Deadlock`. After a deadlock the transaction must be dropped.
+    fn wait_for_lock(&mut self, _timeout: Duration, _cancel: &CancelToken) -> Result<()> {
+        Err(unsupported("row locking"))
+    }
+
+    /// Stops waiting, and releases the locks that only undone statements needed.
+    fn release_unused_locks(&mut self) {}
+
+    /// Moves to a new snapshot, keeping changes, savepoints and locks.
+    ///
+    /// # Errors
+    /// A conflict if another transaction changed a row that this one changed.
+    fn refresh(&mut self) -> Result<()> {
+        Err(unsupported("READ COMMITTED"))
+    }
+
+    /// Makes the commit of changes fail if a table that is read from now on was modified after the snapshot.
+    ///
+    /// # Errors
+    /// If the store cannot validate reads.
+    fn validate_reads(&mut self) -> Result<()> {
+        Err(unsupported("SERIALIZABLE"))
+    }
+
     /// Makes everything last, and shows it.
     ///
     /// # Errors
     /// If another transaction came first. Nothing has happened then, nor after any other error but [`Error::Unknown`].
     fn commit(self: Box<Self>, cancel: &CancelToken) -> Result<()>;
+}
+
+fn unsupported(feature: &str) -> Error {
+    Error::Known(stoa_error::Cause::NotSupported, format!("{feature} is not supported by this store"))
 }
 
 /// Rows on their way into a table: all or none. Dropped before [`Rows::finish`], nothing of them stays.
