@@ -1,4 +1,4 @@
-# What administers a cluster: every statement that does, as a call. The user of the session needs the same privileges.
+# What administers a cluster: its statements as calls, except those about resource pools. The user of the session needs the same privileges.
 @0xa94c1d6f07e3b852;
 
 using Common = import "common.capnp";

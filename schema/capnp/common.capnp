@@ -83,6 +83,8 @@ struct Failure {
     lockNotAvailable @36;    # a statement with NOWAIT found a locked row
     lockTimeout @37;         # a lock wait timed out
     deadlock @38;            # the transaction is the victim of a deadlock
+    statementTimeout @39;    # the statement exceeded its time limit
+    maxStatementTime @40;    # the same, where the limit is MariaDB's max_statement_time
   }
 }
 

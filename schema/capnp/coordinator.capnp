@@ -186,6 +186,8 @@ struct Process {
   micros @4 :UInt64;         # for which it has run
   done @5 :UInt64;           # morsels that are done, and those of what has begun; 0: not known
   total @6 :UInt64;
+  pool @7 :Text;             # its resource pool; empty: the default pool. Since version 1.9
+  queued @8 :Bool;           # it waits for admission. Since version 1.9
 }
 
 struct Decided {

@@ -445,6 +445,16 @@ struct QuerySetup {
   address @3 :Text;          # by which others know this leaf
   moment @4 :UInt64;         # what is read is as it was then, in microseconds since 1970; 0: as it is now
   freshness @5 :Freshness;
+  limits @6 :QueryLimits;
+}
+
+# The limits of the statement that a query belongs to; 0: no limit. Since version 1.9.
+struct QueryLimits {
+  pool @0 :Text;                     # its resource pool; empty: the default pool
+  memoryPercentage @1 :UInt32;       # of the leaf's memory, for the whole pool
+  queryMemoryPercentage @2 :UInt32;  # of the pool's memory
+  cpuPercentage @3 :UInt32;
+  timeoutMicros @4 :UInt64;          # the time that the statement has left
 }
 
 # How a leaf treats commits after the `moment` of a read. Since version 1.9.
@@ -487,7 +497,7 @@ struct TransactionBegun {
 # Changes of rows, in the order in which they come. What is said to be of an ordinal may be of 0xffffffff, the REFERENCE tables.
 interface Transaction {
   # A query that sees what the transaction sees now; `query` is its number.
-  query @0 (query :UInt64) -> (result :Begun);
+  query @0 (query :UInt64, limits :QueryLimits) -> (result :Begun);
   # Adds rows. `keepsKeys` (1.9): they have the unique keys of rows that the statement deleted, so the leaf may skip the key check.
   insert @1 (table :Text, ordinal :UInt32, rows :NumberedRows, keepsKeys :Bool) -> (result :Done);
   # Deletes rows, all of one partition.

@@ -116,6 +116,10 @@ causes! {
     UnknownCharacterSet,
     /// A time zone that does not exist.
     UnknownTimeZone,
+    /// The statement exceeded its time limit.
+    StatementTimeout,
+    /// The same, where the limit is MariaDB's `max_statement_time`.
+    MaxStatementTime,
     /// A node failure rolled the transaction back.
     RolledBack,
     /// Another transaction holds a lock that the statement needs.

@@ -98,6 +98,10 @@ pub enum ErrorCode {
     InvalidCharacters = 1300,
     /// The query was killed.
     Interrupted = 1317,
+    /// The statement exceeded `max_statement_time`, as in MariaDB.
+    MaxStatementTime = 1969,
+    /// The statement exceeded another time limit.
+    StatementTimeout = 3024,
     /// Division by zero.
     DivisionByZero = 1365,
     /// A text that is no number.
@@ -153,12 +157,12 @@ impl ErrorCode {
             DatabaseAccessDenied | UnknownDatabase | NotAllowed | NotGrouped | Syntax | EmptyQuery | TableAccessDenied
             | PrivilegeDenied | WrongValue | NotSupported | UnknownFunction | UnknownCharacterSet | TooManyStatements => "42000",
             OldClient => "08004",
-            Interrupted => "70100",
+            Interrupted | MaxStatementTime => "70100",
             ReadOnlyTransaction => "25006",
             OutOfMemory => "HY001",
-            DatabaseExists | UnknownTimeZone | DropDatabase | UnknownThread | KillDenied | Unknown | UnknownVariable
-            | ReadOnlyVariable | UnknownStatement | WrongArguments | InsecureTransport | InvalidCharacters | WrongNumber
-            | NoCursor | MalformedPacket | FailedCheck => "HY000",
+            StatementTimeout | DatabaseExists | UnknownTimeZone | DropDatabase | UnknownThread | KillDenied | Unknown
+            | UnknownVariable | ReadOnlyVariable | UnknownStatement | WrongArguments | InsecureTransport | InvalidCharacters
+            | WrongNumber | NoCursor | MalformedPacket | FailedCheck => "HY000",
         }
     }
 }

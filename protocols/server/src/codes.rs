@@ -49,6 +49,8 @@ fn of_cause(cause: Cause) -> Option<ErrorCode> {
         Cause::WrongNumber => ErrorCode::WrongNumber,
         Cause::WrongValue => ErrorCode::WrongDate,
         Cause::NoText => ErrorCode::InvalidCharacters,
+        Cause::StatementTimeout => ErrorCode::StatementTimeout,
+        Cause::MaxStatementTime => ErrorCode::MaxStatementTime,
         Cause::ReadOnly => ErrorCode::ReadOnlyTransaction,
         Cause::UnknownVariable => ErrorCode::UnknownVariable,
         Cause::ReadOnlyVariable => ErrorCode::ReadOnlyVariable,
