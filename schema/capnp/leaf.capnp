@@ -529,6 +529,8 @@ interface Transaction {
   deleteSet @14 (table :Text, ordinal :UInt32, rows :Data) -> (result :Done);
   # Concurrency control. `waiting`: a lock is not granted yet. `skipped`: rows that others have locked. Since version 1.9.
   lock @15 (request :LockRequest) -> (result :Done, waiting :Bool, skipped :List(UInt64));
+  # As Leaf.lookUp, on these partitions as the transaction sees them. Since version 1.9.
+  lookUp @16 (ordinals :List(UInt32), plan :Data) -> (rows :Data);
 }
 
 struct LockRequest {
