@@ -162,7 +162,7 @@ impl ErrorCode {
             OutOfMemory => "HY001",
             StatementTimeout | DatabaseExists | UnknownTimeZone | DropDatabase | UnknownThread | KillDenied | Unknown
             | UnknownVariable | ReadOnlyVariable | UnknownStatement | WrongArguments | InsecureTransport | InvalidCharacters
-            | WrongNumber | NoCursor | MalformedPacket | FailedCheck => "HY000",
+            | WrongNumber | NoCursor | MalformedPacket | FailedCheck | LockTimeout | LockNotAvailable => "HY000",
         }
     }
 }

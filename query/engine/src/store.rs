@@ -444,6 +444,9 @@ pub trait Transaction: Send {
         Err(unsupported("SERIALIZABLE"))
     }
 
+    /// Rolls back. Unlike a drop, this waits until other nodes have released the locks.
+    fn rollback(self: Box<Self>) {}
+
     /// Makes everything last, and shows it.
     ///
     /// # Errors
