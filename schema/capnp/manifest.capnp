@@ -63,6 +63,8 @@ struct Table {
   state @13 :TableState;
   identity @14 :UInt64;      # the same on all nodes and across renames; 0: none
   ttl @15 :Ttl;              # null: rows do not expire
+  indexes @16 :List(UniqueKey); # secondary indexes, which are not unique; `required` has the bit of value 2 if there are any
+  revision @17 :UInt64;      # of the previous definition, if only indexes changed since; 0: version + 1
 }
 
 # A row expires when its value of a column plus an interval is in the past.
