@@ -35,3 +35,4 @@ pub use query::small::SmallQuery;
 pub use query::stream::{FragmentSink, stream_fragment};
 pub use query::{QueryResult, ResultSink, Storage, TakeResult};
 pub use stoa_functions::cast;
+pub use stoa_scheduler as scheduler;

@@ -6,6 +6,8 @@ pub(crate) mod merge_throttle;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stoa_scheduler::Scheduler;
+
 use crate::clock::Clock;
 use crate::definition::MAX_PARTITIONS;
 use integrity::Integrity;
@@ -47,6 +49,8 @@ pub struct Options {
     /// The throttle of background merges, shared by all directories that are opened with a clone of these options.
     /// `STOA_MERGE_REST`.
     pub merge_throttle: MergeThrottle,
+    /// Runs the loads, flushes and merges of all directories that are opened with a clone of these options, and their queries.
+    pub scheduler: Scheduler,
     /// The damaged files of all directories that are opened with a clone of these options, and the source of their repair.
     pub integrity: Integrity,
     /// Size of the log that triggers a checkpoint. `STOA_CHECKPOINT_BYTES`.
@@ -77,6 +81,7 @@ impl Default for Options {
             flush_bytes: 64 << 20,
             merge_bytes: 256 << 20,
             merge_throttle: MergeThrottle::resting(1.0),
+            scheduler: Scheduler::default(),
             integrity: Integrity::default(),
             checkpoint_bytes: 256 << 20,
             eager_maintenance: false,
@@ -109,6 +114,7 @@ impl Options {
                 Some(rest) => MergeThrottle::resting(rest),
                 None => defaults.merge_throttle,
             },
+            scheduler: defaults.scheduler,
             integrity: defaults.integrity,
             checkpoint_bytes: number("STOA_CHECKPOINT_BYTES").map_or(defaults.checkpoint_bytes, |n| n as u64),
             eager_maintenance: std::env::var("STOA_EAGER_MAINTENANCE").is_ok_and(|v| v == "1"),

@@ -4,19 +4,20 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 32] = [
+const LAYERS: [(&str, &[&str]); 33] = [
     ("kernels", &[]),
     ("base/packing", &["kernels"]),
     ("schema", &[]),
     ("base/error", &["schema"]),
     ("base/admin", &[]),
     ("base/replication", &[]),
-    ("columnstore", &["kernels", "schema", "error"]),
+    ("base/scheduler", &[]),
+    ("columnstore", &["kernels", "schema", "error", "scheduler"]),
     ("query/plan", &["kernels", "schema"]),
     ("query/functions", &["kernels", "error", "plan"]),
-    ("io/files", &["kernels", "schema", "error", "plan"]),
+    ("io/files", &["kernels", "schema", "error", "scheduler", "plan"]),
     ("query/sql", &["error", "admin", "plan", "functions"]),
-    ("exec", &["kernels", "error", "columnstore", "plan", "functions", "files"]),
+    ("exec", &["kernels", "error", "scheduler", "columnstore", "plan", "functions", "files"]),
     ("io/backup", &["error", "columnstore"]),
     ("cluster/catalog", &["schema", "error", "replication", "columnstore", "plan"]),
     ("query/engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "catalog"]),
@@ -74,7 +75,7 @@ const RESERVED: [(&str, &[&str]); 8] = [
     ("openraft", &["cluster/consensus"]),
     ("redb", &["cluster/consensus"]),
     ("sqlparser", &["query/sql"]),
-    ("rayon", &["columnstore", "exec", "query/engine", "cluster/leaf", "cli", "datasets", "benches"]),
+    ("rayon", &["base/scheduler", "columnstore", "exec", "query/engine", "cluster/leaf", "cli", "datasets", "benches"]),
     ("async-", &[]),
 ];
 
