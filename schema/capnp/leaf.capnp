@@ -555,6 +555,7 @@ struct LockRequest {
     validate @11 :List(Text); # checks that no lock was lost and that these tables are unchanged, and keeps them so
     release @12 :UInt64;     # releases all locks; the commit timestamp, or 0
   }
+  blocksInserts @13 :Bool;   # for `table`
 }
 
 # An edge of the wait-for graph.

@@ -444,6 +444,11 @@ pub trait Transaction: Send {
         Err(unsupported("SERIALIZABLE"))
     }
 
+    /// The tables that [`Transaction::validate_reads`] has recorded and that the transaction can lock.
+    fn tables_read(&self) -> Vec<String> {
+        vec![]
+    }
+
     /// Rolls back. Unlike a drop, this waits until other nodes have released the locks.
     fn rollback(self: Box<Self>) {}
 
