@@ -58,6 +58,7 @@ pub use table::address::{address_in_partition, partition_of_address};
 pub use table::listing::{StorageDetail, StorageListing, StorageRequest, bound_text};
 pub use table::lookup::{FoundRows, Outcome as LookupOutcome, Wanted};
 pub use table::reads::Reads;
+pub use table::row_set::RowSet;
 pub use table::statistics::{ColumnStatistics, TableStatistics};
 pub use table::{Partition, Scanned, Stored, Table};
 pub use values::sharding::{ShardHasher, partition_of, rows_by_partition, shard_hashes};

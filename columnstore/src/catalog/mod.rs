@@ -14,14 +14,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use roaring::RoaringTreemap;
-
 use crate::definition::TableDef;
 use crate::disk::Disk;
 use crate::log::{Change, InsertedRows, SegmentEntry};
 use crate::options::integrity::Integrity;
 use crate::segment::{Segment, SegmentDisk};
-use crate::table::address::RowLocation;
 use crate::table::{Partition, Stored, Table};
 use crate::{Error, Result};
 use prepared::Prepared;
@@ -171,7 +168,7 @@ impl Catalog {
             }
             Change::Insert { table, partition, rows } => self.insert(*table, *partition, rows),
             Change::Attach { table, partition, segments } => self.attach(*table, *partition, segments),
-            Change::Delete { table, partition, rows } => self.delete(*table, *partition, rows),
+            Change::Delete { table, partition, rows } => self.change(*table, *partition, |part| part.delete(rows)),
             Change::Rewrite { table, partition, through, removed, segments } => {
                 self.attach(*table, *partition, segments)?;
                 self.change(*table, *partition, |part| {
@@ -234,14 +231,6 @@ impl Catalog {
         self.next_segment_id = self.next_segment_id.max(next);
         self.stored += 1;
         Ok(())
-    }
-
-    fn delete(&mut self, table: u64, partition: usize, rows: &RoaringTreemap) -> Result<()> {
-        let places: Vec<RowLocation> = rows.iter().map(|address| RowLocation::of(address).1).collect();
-        self.change(table, partition, |part| match places.iter().find(|place| !part.is_live(**place)) {
-            Some(gone) => Err(Error::Invalid(format!("cannot delete row {gone:?}: it does not exist"))),
-            None => part.delete(&places),
-        })
     }
 
     fn truncate(&mut self, id: u64) -> Result<()> {

@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use arrow::array::ArrayRef;
-
 use super::Catalog;
 use crate::log::{Change, encode_changes};
-use crate::table::keys::SoughtKeys;
-use crate::table::{Partition, Table};
+use crate::table::key_conflict::AddedRows;
+use crate::table::{Partition, Stored, Table};
 use crate::{Error, MAX_RECORD_BYTES, Result};
 
 /// A prepared transaction.
@@ -93,12 +91,8 @@ impl Catalog {
         // A table that the same commit creates is not in this state.
         let Some(table) = self.table_of(id).filter(|table| !table.def.unique_keys.is_empty()) else { return Ok(()) };
         for (_, _, theirs) in self.prepared.values().flat_map(|p| &p.added).filter(|(t, p, _)| (*t, *p) == (id, partition)) {
-            for (number, key) in table.def.unique_keys.iter().enumerate() {
-                for columns in key_columns(table, change, &key.columns)? {
-                    if !SoughtKeys::of_key(columns).find(&table.def, number, theirs)?.is_empty() {
-                        return Err(in_use(table));
-                    }
-                }
+            if AddedRows::all(&added_rows(table, change)?).conflict(AddedRows::all(theirs), &table.def)?.is_some() {
+                return Err(in_use(table));
             }
         }
         Ok(())
@@ -166,18 +160,18 @@ impl Catalog {
     }
 }
 
-/// The key columns of the rows that a change adds.
-fn key_columns(table: &Table, change: &Change, key: &[u32]) -> Result<Vec<Vec<ArrayRef>>> {
+/// The rows that a change adds.
+fn added_rows(table: &Table, change: &Change) -> Result<Partition> {
+    let mut part = Partition::default();
     match change {
-        Change::Insert { rows, .. } => {
-            let columns = rows.columns(&table.def).map_err(Error::Invalid)?;
-            Ok(vec![key.iter().map(|column| Arc::clone(&columns[*column as usize])).collect()])
-        }
+        Change::Insert { rows, .. } => part.memory.push(rows.columns(&table.def).map_err(Error::Invalid)?)?,
         Change::Attach { segments, .. } => {
-            segments.iter().filter_map(|entry| entry.segment.as_ref()).map(|segment| segment.whole(key)).collect()
+            part.segments
+                .extend(segments.iter().filter_map(|entry| Some(Stored::new(entry.segment.clone()?, entry.deleted.clone()))));
         }
-        _ => Ok(vec![]),
+        _ => {}
     }
+    Ok(part)
 }
 
 fn in_use(table: &Table) -> Error {

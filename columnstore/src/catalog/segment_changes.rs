@@ -61,3 +61,19 @@ pub(crate) fn removed_segments(before: &Catalog, change: &Change) -> Vec<Arc<Seg
         _ => vec![],
     }
 }
+
+/// The changes that remove the segments whose last rows `changes` deleted, on the way from one state to the next.
+pub(crate) fn drop_empty_segments(before: &Catalog, changes: &[Change], after: &Catalog) -> Vec<Change> {
+    let applied = changes.iter().flat_map(|change| match change {
+        Change::Resolve { transaction, commit: true } => before.prepared.get(transaction).map_or(&[][..], |p| &p.changes),
+        change => std::slice::from_ref(change),
+    });
+    let removal = |change: &Change| {
+        let Change::Delete { table, partition, .. } = *change else { return None };
+        let segments = after.table_of(table)?.partitions.get(partition)?.segments.iter();
+        // Testing one row is cheaper than counting.
+        let removed: Vec<u64> = segments.filter(|s| s.is_deleted(0) && s.rows() == 0).map(|s| s.segment.id()).collect();
+        (!removed.is_empty()).then(|| Change::Rewrite { table, partition, through: 0, removed, segments: vec![] })
+    };
+    applied.filter_map(removal).collect()
+}

@@ -15,7 +15,7 @@ use super::head::{Head, Role};
 use super::log_tail::{LogRecord, position};
 use crate::catalog::Catalog;
 use crate::catalog::directory::remove_logs;
-use crate::catalog::segment_changes::added_segments;
+use crate::catalog::segment_changes::{added_segments, drop_empty_segments, removed_segments};
 use crate::log::{self, Change, LogWriter, encode_changes};
 use crate::options::Durability;
 use crate::segment::Segment;
@@ -38,18 +38,24 @@ impl Database {
         then: impl FnOnce(&mut Head),
     ) -> Result<T> {
         let waits;
+        let mut emptied = Vec::new();
         let (lsn, failures, value) = {
             let mut head = self.head.lock();
             self.wait_for_pauses(&mut head);
             self.check_master(&head)?;
             self.recover_log(&mut head)?;
-            let (changes, value) = plan(&head)?;
+            let (mut changes, value) = plan(&head)?;
             if changes.is_empty() {
                 return Ok(value);
             }
             head.catalog.check_prepared(&changes)?;
             let mut next = Catalog::clone(&head.catalog);
             changes.iter().try_for_each(|change| next.apply(change))?;
+            for removal in drop_empty_segments(&head.catalog, &changes, &next) {
+                emptied.extend(removed_segments(&next, &removal));
+                next.apply(&removal)?;
+                changes.push(removal);
+            }
             next.sequence += 1;
             let (on_disk, failures) = {
                 let group_commit = self.group_commit.lock();
@@ -72,6 +78,7 @@ impl Database {
         if waits {
             self.wait_committed(lsn, failures)?;
         }
+        emptied.iter().for_each(|segment| segment.set_delete_on_drop(true));
         self.wake_maintenance();
         Ok(value)
     }

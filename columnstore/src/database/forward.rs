@@ -1,6 +1,12 @@
 //! Forwarding addresses of the rows that a flush or merge moved, for transactions with an older snapshot.
 
+use std::sync::Arc;
+
+use roaring::RoaringTreemap;
+
+use crate::table::Table;
 use crate::table::address::RowLocation;
+use crate::table::row_set::segment_addresses;
 
 /// Forwarding addresses: from the locations of the source rows to their new ones.
 pub(crate) struct Forward {
@@ -62,4 +68,35 @@ pub(super) struct SourceSegment {
     pub(super) first: usize,
     /// Its live rows; `None`: all.
     pub(super) live: Option<Vec<u32>>,
+}
+
+/// The addresses of rows after some moves; `None` if one was deleted before it moved. Only rows that moved are visited.
+pub(super) fn forwarded(
+    forwards: &[(u64, Arc<Forward>)],
+    table: &Table,
+    partition: usize,
+    rows: &RoaringTreemap,
+) -> Option<RoaringTreemap> {
+    let (mut rows, ordinal) = (rows.clone(), table.ordinal(partition));
+    let in_memory = |number| RowLocation::Memory(number).address(ordinal);
+    for (_, forward) in forwards.iter().filter(|(_, forward)| (forward.table, forward.partition) == (table.id, partition)) {
+        let Sources { segments, memory, .. } = &forward.sources;
+        let sources = segments.iter().map(|source| segment_addresses(source.id, ordinal));
+        let mut moved = RoaringTreemap::new();
+        for range in sources.chain(std::iter::once(in_memory(memory.0)..in_memory(memory.1))) {
+            if !range.is_empty() && rows.range_cardinality(range.clone()) > 0 {
+                moved.insert_range(range);
+            }
+        }
+        if moved.is_empty() {
+            continue;
+        }
+        moved &= &rows;
+        rows -= &moved;
+        for address in &moved {
+            rows.insert(forward.find(table.id, partition, RowLocation::of(address).1)??.address(ordinal));
+        }
+        rows.optimize();
+    }
+    Some(rows)
 }

@@ -1,11 +1,13 @@
 //! Tables as immutable snapshots: a query sees the rows that were committed when it started.
 
 pub(crate) mod address;
+pub(crate) mod key_conflict;
 pub(crate) mod keys;
 pub(crate) mod listing;
 pub(crate) mod lookup;
 pub(crate) mod memory;
 pub(crate) mod reads;
+pub(crate) mod row_set;
 pub(crate) mod statistics;
 
 use std::sync::{Arc, OnceLock};
@@ -261,26 +263,5 @@ impl Partition {
                 stored.is_some_and(|s| (row as usize) < s.segment.rows() && !s.is_deleted(row))
             }
         }
-    }
-
-    /// Deletes rows that are here.
-    pub(crate) fn delete(&mut self, places: &[RowLocation]) -> Result<()> {
-        let mut segments: std::collections::BTreeMap<u64, RoaringBitmap> = std::collections::BTreeMap::new();
-        let mut memory = Vec::new();
-        for place in places {
-            match *place {
-                RowLocation::Memory(number) => memory.push(number),
-                RowLocation::Segment { id, row } => drop(segments.entry(id).or_default().insert(row)),
-            }
-        }
-        let (own, memory): (Vec<u64>, Vec<u64>) = memory.into_iter().partition(|number| *number >= OWN_ROWS);
-        self.own.delete(own);
-        self.memory.delete(memory);
-        for (id, rows) in segments {
-            let stored = self.segments.iter_mut().find(|s| s.segment.id() == id);
-            let stored = stored.ok_or_else(|| Error::Invalid(format!("cannot delete rows: segment {id} does not exist")))?;
-            *Arc::make_mut(stored.deleted.get_or_insert_default()) |= rows;
-        }
-        Ok(())
     }
 }

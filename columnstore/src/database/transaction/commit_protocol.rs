@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::{Inserted, Transaction};
+use super::Transaction;
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::removed_segments;
 use crate::database::head::Head;
@@ -81,20 +81,19 @@ impl Transaction {
     /// [`Error::NoSuchTable`].
     pub fn truncate(&mut self, name: &str) -> Result<()> {
         let table = self.existing(name)?;
-        let changed = self.change(&table, table.emptied());
-        changed.truncated = true;
-        changed.deleted.iter_mut().for_each(roaring::RoaringTreemap::clear);
+        self.change(&table).truncate();
         Ok(())
     }
 
     /// Ends the transaction. Returns its commit timestamp, or for a prepare the lower bound of that, or 0 if it changed nothing.
-    pub(super) fn commit_as(&self, mode: &CommitMode) -> Result<u64> {
+    pub(super) fn commit_as(mut self, mode: &CommitMode) -> Result<u64> {
         if matches!(mode, CommitMode::Prepare { .. }) {
             self.database.ddl_barrier.wait(&self.changed.keys().copied().chain(self.loads.iter().map(Load::table)));
         }
         let (mut inserted, timeout, began) = (self.inserted()?, self.timeout(), Instant::now());
+        self.validate_early()?;
         loop {
-            let rows: Vec<Inserted> = if timeout.is_zero() { std::mem::take(&mut inserted) } else { inserted.clone() };
+            let rows: Vec<Change> = if timeout.is_zero() { std::mem::take(&mut inserted) } else { inserted.clone() };
             match self.try_commit(mode, rows) {
                 Err(Error::Conflict(_)) if began.elapsed() < timeout => std::thread::sleep(RETRY_INTERVAL),
                 done => return done,
@@ -102,7 +101,7 @@ impl Transaction {
         }
     }
 
-    fn try_commit(&self, mode: &CommitMode, rows: Vec<Inserted>) -> Result<u64> {
+    fn try_commit(&self, mode: &CommitMode, rows: Vec<Change>) -> Result<u64> {
         let snapshots = &self.database.snapshots;
         let decided = match mode {
             CommitMode::Decide { transaction, prepared: prepared @ 1.. } => {

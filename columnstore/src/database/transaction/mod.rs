@@ -6,8 +6,9 @@
 mod commit_protocol;
 mod row_lookup;
 mod two_phase_commit;
+mod write_set;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,7 +16,6 @@ use std::time::Duration;
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use parking_lot::Mutex;
-use roaring::RoaringTreemap;
 use stoa_schema::names::TableName;
 
 use super::Database;
@@ -26,17 +26,17 @@ use crate::catalog::Catalog;
 use crate::definition::TableDef;
 use crate::definition::conform::{RowNumbers, canonical_columns};
 use crate::log::Change;
-use crate::table::address::RowLocation;
+use crate::table::Table;
 use crate::table::keys::{SoughtKeys, read_rows};
-use crate::table::{OWN_ROWS, Partition, Table};
+use crate::table::row_set::RowSet;
 use crate::values::sharding::rows_by_partition;
 use crate::values::sizes::joined;
 use crate::{Error, Reads, Result, in_memory};
 use commit_protocol::CommitMode;
+use write_set::TableChanges;
 
 /// A transaction. It rolls back when it is dropped without [`Transaction::commit`].
 pub struct Transaction {
-    pub(super) database: Arc<Database>,
     number: u64,
     snapshot: Arc<Catalog>,
     /// Temporary tables that were created after the snapshot, as they were when first used. Only its own session changes them.
@@ -47,6 +47,8 @@ pub struct Transaction {
     pub(super) loads: Vec<Load>,
     /// The savepoints that have a number, in ascending order.
     numbered: Vec<(u32, Savepoint)>,
+    /// Dropped last: keeps the directory locked until the files of uncommitted segments are deleted.
+    pub(super) database: Arc<Database>,
 }
 
 /// The changes of a transaction so far, to roll back to.
@@ -54,19 +56,6 @@ pub struct Transaction {
 pub struct Savepoint {
     changed: BTreeMap<u64, TableChanges>,
     loads: usize,
-}
-
-/// Rows that a transaction added to a partition, and the change that adds them.
-pub(super) type Inserted = (usize, Vec<ArrayRef>, Change);
-
-/// The changes of one table, and the table with them applied.
-#[derive(Clone)]
-pub(super) struct TableChanges {
-    table: Arc<Table>,
-    /// The table is truncated, including rows of transactions that commit in between.
-    pub(super) truncated: bool,
-    /// By partition, the addresses of deleted rows, other than the transaction's own.
-    pub(super) deleted: Vec<RoaringTreemap>,
 }
 
 impl Database {
@@ -179,6 +168,16 @@ impl Transaction {
         Ok(batch.num_rows() as u64)
     }
 
+    /// Inserts new versions of rows that the transaction has deleted. Their unique keys must be unchanged, and are not checked.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if a value does not fit.
+    pub fn reinsert<'a>(&mut self, name: &str, batch: &RecordBatch, numbers: impl Into<RowNumbers<'a>>) -> Result<u64> {
+        let table = self.existing(name)?;
+        self.add(&table, &canonical_columns(&table.def, batch, numbers.into().names())?)?;
+        Ok(batch.num_rows() as u64)
+    }
+
     /// The rows of a batch whose unique key exists already: pairs of the row and the address of the existing one.
     ///
     /// # Errors
@@ -226,13 +225,8 @@ impl Transaction {
 
     /// Inserts rows of canonical columns, whose keys were checked.
     fn add(&mut self, table: &Arc<Table>, columns: &[ArrayRef]) -> Result<()> {
-        let mut changed = Table::clone_of(table);
-        for (partition, rows) in split(table, columns) {
-            let rows = taken(columns, rows.as_deref())?;
-            changed = changed.with_partition(partition, |part| part.own.push(rows.into()))?;
-        }
-        self.change(table, changed);
-        Ok(())
+        let parts = split(table, columns).into_iter().map(|(partition, rows)| Ok((partition, taken(columns, rows.as_deref())?)));
+        self.change(table).insert(parts.collect::<Result<_>>()?)
     }
 
     /// Deletes rows by the addresses that a query in this transaction returned; returns their number. Repeated addresses count
@@ -241,31 +235,17 @@ impl Transaction {
     /// # Errors
     /// [`Error::Invalid`] if a row is not there.
     pub fn delete(&mut self, name: &str, addresses: &[u64]) -> Result<u64> {
+        self.delete_set(name, &addresses.iter().copied().collect())
+    }
+
+    /// As [`Transaction::delete`], with one bitmap operation per segment.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if a row is not there.
+    pub fn delete_set(&mut self, name: &str, rows: &RowSet) -> Result<u64> {
         let table = self.existing(name)?;
-        let mut of_partition: BTreeMap<u32, Vec<u64>> = BTreeMap::new();
-        let addresses: HashSet<u64> = addresses.iter().copied().collect();
-        for address in &addresses {
-            of_partition.entry(RowLocation::of(*address).0).or_default().push(*address);
-        }
-        let mut changed = Table::clone_of(&table);
-        let mut of_others = Vec::new();
-        for (ordinal, addresses) in &of_partition {
-            let not_there = || Error::Invalid(format!("table '{name}' has no such row to delete"));
-            let partition = table.partition_of(*ordinal).ok_or_else(not_there)?;
-            let places: Vec<RowLocation> = addresses.iter().map(|address| RowLocation::of(*address).1).collect();
-            if !places.iter().all(|place| table.partitions[partition].is_live(*place)) {
-                return Err(not_there());
-            }
-            changed = changed.with_partition(partition, |part| part.delete(&places))?;
-            let own = |place: &RowLocation| matches!(place, RowLocation::Memory(number) if *number >= OWN_ROWS);
-            let others = addresses.iter().zip(&places).filter(|(_, place)| !own(place));
-            of_others.extend(others.map(|(address, _)| (partition, *address)));
-        }
-        let changed = self.change(&table, changed);
-        for (partition, address) in of_others {
-            changed.deleted[partition].insert(address);
-        }
-        Ok(addresses.len() as u64)
+        self.change(&table).delete(rows)?;
+        Ok(rows.len())
     }
 
     /// Rows by their addresses, in that order: all columns.
@@ -304,12 +284,8 @@ impl Transaction {
         Ok(columns)
     }
 
-    pub(super) fn change(&mut self, before: &Arc<Table>, table: Table) -> &mut TableChanges {
-        let deleted = || vec![RoaringTreemap::new(); before.partitions.len()];
-        let new = || TableChanges { table: Arc::clone(before), truncated: false, deleted: deleted() };
-        let changed = self.changed.entry(before.id).or_insert_with(new);
-        changed.table = Arc::new(table);
-        changed
+    fn change(&mut self, table: &Arc<Table>) -> &mut TableChanges {
+        self.changed.entry(table.id).or_insert_with(|| TableChanges::new(table))
     }
 
     /// Commits: makes the changes durable and publishes them.
@@ -322,72 +298,31 @@ impl Transaction {
     }
 
     /// The inserted rows, as changes.
-    pub(super) fn inserted(&self) -> Result<Vec<Inserted>> {
+    pub(super) fn inserted(&self) -> Result<Vec<Change>> {
         let (mut inserted, mut budget) = (Vec::new(), RecordBudget::new(self.database.options()));
         for (_, changed) in self.pending() {
-            for (partition, part) in changed.table.partitions.iter().enumerate().filter(|(_, part)| part.own.rows() > 0) {
-                let (columns, _) = part.own.live(u64::MAX)?;
-                let change = self.database.insert_change(&changed.table, partition, columns.clone(), &mut budget)?;
-                inserted.push((partition, columns, change));
-            }
+            inserted.extend(changed.inserts(&self.database, &mut budget)?);
         }
         self.database.apply_backpressure(&self.changed.keys().copied().collect::<Vec<_>>())?;
         Ok(inserted)
     }
 
     /// The transaction's changes, rebased on the newest state.
-    pub(super) fn changes(&self, head: &Head, inserted: Vec<Inserted>) -> Result<Vec<Change>> {
+    pub(super) fn changes(&self, head: &Head, inserted: Vec<Change>) -> Result<Vec<Change>> {
         let mut changes = Vec::new();
         for load in &self.loads {
             changes.extend(load.changes(&head.catalog)?);
         }
         for (id, changed) in self.pending() {
-            let name = changed.table.name();
-            let now = head.catalog.table_of(*id).filter(|now| now.def.is_dropped() == changed.table.def.is_dropped());
-            let now = now.ok_or_else(|| Error::NoSuchTable(name.into()))?;
-            now.def.check_writable()?;
-            if now.def != changed.table.def {
-                return Err(Error::Conflict(format!("table '{name}' was altered")));
-            }
+            let (_, deleted) = changed.validate(&head.catalog, &head.forwards)?;
             if changed.truncated {
                 changes.push(Change::TruncateTable(*id));
             }
-            for (partition, rows) in changed.deleted.iter().enumerate().filter(|(_, rows)| !rows.is_empty()) {
-                let rows = moved(head, now, partition, rows)?;
-                changes.push(Change::Delete { table: *id, partition, rows });
-            }
+            let deleted = deleted.into_iter().enumerate().filter(|(_, rows)| !rows.is_empty());
+            changes.extend(deleted.map(|(partition, rows)| Change::Delete { table: *id, partition, rows }));
         }
-        for (partition, columns, change) in inserted {
-            let (Change::Insert { table: id, .. } | Change::Attach { table: id, .. }) = &change else { continue };
-            let now = head.catalog.existing(*id)?;
-            self.check_keys(now, partition, &columns, &changes)?;
-            changes.push(change);
-        }
+        changes.extend(inserted);
         Ok(changes)
-    }
-
-    /// Fails if a live row that this transaction does not delete has a key of the new rows. Only rows since its snapshot are
-    /// checked; the statement has checked the others.
-    fn check_keys(&self, now: &Arc<Table>, partition: usize, columns: &[ArrayRef], changes: &[Change]) -> Result<()> {
-        let seen = self.snapshot.table_of(now.id).map(|table| &table.partitions[partition]);
-        if seen.is_some_and(|seen| Arc::ptr_eq(seen, &now.partitions[partition])) {
-            return Ok(());
-        }
-        let (ordinal, seen, reads) = (now.ordinal(partition), seen.map(|seen| &**seen), Reads::of(now));
-        let deletes = |place: RowLocation| {
-            changes.iter().any(|change| match change {
-                Change::TruncateTable(table) => *table == now.id,
-                Change::Delete { table, rows, .. } => *table == now.id && rows.contains(place.address(ordinal)),
-                _ => false,
-            })
-        };
-        for (number, key) in now.def.unique_keys.iter().enumerate() {
-            let there = SoughtKeys::new(key, columns).find_since(seen, &now.def, number, &now.partitions[partition])?;
-            if there.iter().any(|(_, place)| !deletes(*place)) {
-                return Err(Error::Conflict(format!("a row with the same {} was added to table '{}'", key.name, now.name())));
-            }
-        }
-        reads.check()
     }
 }
 
@@ -440,26 +375,4 @@ fn unit_of(scanned: &[Vec<crate::table::Scanned>], address: u64) -> Option<(usiz
         let within = |unit: &crate::table::Scanned| (unit.address..unit.address + unit.segment.rows() as u64).contains(&address);
         units.iter().position(within).map(|unit| (partition, unit))
     })
-}
-
-/// The current locations of rows that a transaction deletes.
-fn moved(head: &Head, now: &Table, partition: usize, rows: &RoaringTreemap) -> Result<RoaringTreemap> {
-    let part: &Partition = &now.partitions[partition];
-    let conflict = || Error::Conflict(format!("rows of table '{}' were changed", now.name()));
-    let mut moved = RoaringTreemap::new();
-    for address in rows {
-        let mut place = RowLocation::of(address).1;
-        for (_, forward) in &head.forwards {
-            match forward.find(now.id, partition, place) {
-                None => {}
-                Some(Some(there)) => place = there,
-                Some(None) => return Err(conflict()),
-            }
-        }
-        if !part.is_live(place) {
-            return Err(conflict());
-        }
-        moved.insert(place.address(now.ordinal(partition)));
-    }
-    Ok(moved)
 }

@@ -2,12 +2,16 @@
 
 use std::collections::HashMap;
 
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::row::{RowConverter, SortField};
 
 use super::Transaction;
 use crate::definition::conform::{RowNames, canonical_columns};
-use crate::{Error, Reads, Result};
+use crate::index::summary::summarize;
+use crate::{BLOCK_ROWS, Datum, Error, FilterCounters, Predicate, Reads, Result, Table};
+
+/// Takes rows and their addresses; returns whether more are needed.
+type Visit<'a> = dyn FnMut(&[ArrayRef], &[u64]) -> Result<bool> + 'a;
 
 impl Transaction {
     /// The addresses of rows with these values in all columns, a different row for each.
@@ -24,23 +28,72 @@ impl Transaction {
         for row in 0..sought.num_rows() {
             wanted.entry(sought.row(row).data()).or_default().push(row);
         }
-        let mut found = vec![None; sought.num_rows()];
-        for partition in 0..table.partitions.len() {
-            for unit in table.scanned(partition)? {
-                let rows = unit.segment.rows();
-                let read = |ordinal: usize| unit.segment.values(ordinal, 0, rows, None);
-                let values: Vec<ArrayRef> = (0..columns.len()).map(read).collect::<Result<_>>()?;
-                let there = converter.convert_columns(&values)?;
-                let live = |row: &usize| !unit.deleted.as_ref().is_some_and(|deleted| deleted.contains(*row as u32));
-                for row in (0..rows).filter(live) {
-                    if let Some(sought) = wanted.get_mut(there.row(row).data()).and_then(Vec::pop) {
-                        found[sought] = Some(unit.address + row as u64);
-                    }
+        let (mut found, mut missing) = (vec![0; sought.num_rows()], sought.num_rows());
+        let mut visit = |values: &[ArrayRef], addresses: &[u64]| -> Result<bool> {
+            for (row, address) in converter.convert_columns(values)?.iter().zip(addresses) {
+                if let Some(sought) = wanted.get_mut(row.data()).and_then(Vec::pop) {
+                    found[sought] = *address;
+                    missing -= 1;
+                }
+            }
+            Ok(missing > 0)
+        };
+        if table.def.unique_keys.iter().any(|key| key.columns.iter().all(|at| columns[*at as usize].null_count() == 0)) {
+            let mut addresses: Vec<u64> = self.duplicates_of(&table, &columns)?.there.iter().map(|found| found.1).collect();
+            addresses.dedup();
+            visit(&self.read(name, &addresses)?, &addresses)?;
+        } else {
+            scan(&table, &ranges(&columns), &mut visit)?;
+        }
+        reads.check()?;
+        if missing > 0 { Err(Error::Conflict(format!("rows of table '{name}' were changed"))) } else { Ok(found) }
+    }
+}
+
+/// Predicates on integer columns that all of these rows satisfy.
+fn ranges(columns: &[ArrayRef]) -> Vec<(usize, Predicate)> {
+    let range = |(ordinal, column): (usize, &ArrayRef)| {
+        let zone = summarize(column, 0).zone;
+        let (low @ Datum::Int(_), high) = zone.min.zip(zone.max)? else { return None };
+        Some((ordinal, Predicate::Range { low: Some((low, true)), high: Some((high, true)) }))
+    };
+    columns.iter().enumerate().filter(|(_, column)| column.null_count() == 0).filter_map(range).collect()
+}
+
+/// Visits the live rows that satisfy the predicates, one block at a time.
+fn scan(table: &Table, predicates: &[(usize, Predicate)], visit: &mut Visit<'_>) -> Result<()> {
+    for partition in 0..table.partitions.len() {
+        for unit in table.scanned(partition)? {
+            let (segment, deleted) = (&unit.segment, unit.deleted.unwrap_or_default());
+            let mut mask = vec![u64::MAX; segment.rows() / 64];
+            mask.extend((!segment.rows().is_multiple_of(64)).then(|| (1 << (segment.rows() % 64)) - 1));
+            for (ordinal, predicate) in predicates {
+                let column = segment.column(*ordinal)?;
+                column.filter_prepared(
+                    &column.prepare(predicate),
+                    0,
+                    segment.rows(),
+                    &mut mask,
+                    &mut FilterCounters::default(),
+                )?;
+            }
+            for (first, words) in (0..).step_by(BLOCK_ROWS).zip(mask.chunks(BLOCK_ROWS / 64)) {
+                let (rows, mut selection) = (BLOCK_ROWS.min(segment.rows() - first), Vec::new());
+                if !deleted.contains_range(first as u32..(first + rows) as u32) {
+                    stoa_kernels::mask::to_selection(words, &mut selection);
+                    selection.retain(|row| !deleted.contains(first as u32 + row));
+                }
+                if selection.is_empty() {
+                    continue;
+                }
+                let read = |ordinal| segment.values(ordinal, first, rows, Some(&selection));
+                let values: Vec<ArrayRef> = (0..table.def.columns.len()).map(read).collect::<Result<_>>()?;
+                let addresses: Vec<u64> = selection.iter().map(|row| unit.address + first as u64 + u64::from(*row)).collect();
+                if !visit(&values, &addresses)? {
+                    return Ok(());
                 }
             }
         }
-        reads.check()?;
-        let missing = || Error::Conflict(format!("rows of table '{name}' were changed"));
-        found.into_iter().map(|address| address.ok_or_else(missing)).collect()
     }
+    Ok(())
 }

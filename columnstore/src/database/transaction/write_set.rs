@@ -1,0 +1,235 @@
+//! The write set of a transaction: deleted rows as bitmaps, and inserted rows in memory or spilled to uncommitted segments.
+//!
+//! Spilled segments are ordinary segments in the transaction's view of the table, so scans, key checks and deletes need no special
+//! case. Their files are deleted with the last savepoint that holds them, or by crash recovery, unless the commit attaches them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef};
+use roaring::{RoaringBitmap, RoaringTreemap};
+
+use super::Transaction;
+use crate::catalog::Catalog;
+use crate::database::Database;
+use crate::database::forward::{Forward, forwarded};
+use crate::database::insert::RecordBudget;
+use crate::log::{Change, SegmentEntry};
+use crate::segment::sort::sorted;
+use crate::table::address::RowLocation;
+use crate::table::key_conflict::AddedRows;
+use crate::table::memory::MemoryRows;
+use crate::table::row_set::{RowSet, segment_addresses};
+use crate::table::{OWN_ROWS, Partition, Stored, Table};
+use crate::values::sizes::row_bytes;
+use crate::{Error, Reads, Result};
+
+/// The approximate size of a string view, of an entry in a key index, and of a row's position while it is sorted.
+const ENTRY_BYTES: usize = 12;
+/// A transaction that deletes more rows validates them before it takes the commit lock.
+const MANY_ROWS: u64 = 4096;
+
+/// The changes of one table, and the table with them applied.
+#[derive(Clone)]
+pub(in crate::database) struct TableChanges {
+    /// The committed version that the changes apply to.
+    pub(super) base: Arc<Table>,
+    pub(super) table: Arc<Table>,
+    /// The table is truncated, including rows of transactions that commit in between.
+    pub(super) truncated: bool,
+    /// By partition, the addresses of deleted rows, other than the transaction's own.
+    pub(super) deleted: Vec<RoaringTreemap>,
+    /// By partition, the size of the inserted rows in memory.
+    buffered: Vec<usize>,
+    /// The IDs of the uncommitted segments.
+    spilled: BTreeSet<u64>,
+}
+
+impl TableChanges {
+    pub(super) fn new(base: &Arc<Table>) -> TableChanges {
+        TableChanges {
+            base: Arc::clone(base),
+            table: Arc::clone(base),
+            truncated: false,
+            deleted: vec![RoaringTreemap::new(); base.partitions.len()],
+            buffered: vec![0; base.partitions.len()],
+            spilled: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn truncate(&mut self) {
+        *self = TableChanges { table: Arc::new(self.table.emptied()), truncated: true, ..TableChanges::new(&self.base) };
+    }
+
+    /// Inserts rows of canonical columns into partitions, all or none.
+    pub(super) fn insert(&mut self, parts: Vec<(usize, Vec<ArrayRef>)>) -> Result<()> {
+        let mut table = Table::clone_of(&self.table);
+        for (partition, columns) in parts {
+            let entries = 1 + table.def.unique_keys.len() + columns.iter().filter(|c| !c.data_type().is_primitive()).count();
+            self.buffered[partition] += row_bytes(&columns, None) + columns.first().map_or(0, Array::len) * entries * ENTRY_BYTES;
+            Arc::make_mut(&mut table.partitions[partition]).own.push(columns.into())?;
+        }
+        self.table = Arc::new(table);
+        Ok(())
+    }
+
+    /// Deletes rows, all or none. Returns the committed rows among them, by partition.
+    pub(super) fn delete(&mut self, rows: &RowSet) -> Result<Vec<(usize, RoaringTreemap)>> {
+        let missing = || Error::Invalid(format!("table '{}' has no such row to delete", self.table.name()));
+        let (mut table, mut committed) = (Table::clone_of(&self.table), Vec::new());
+        for (ordinal, RowSet(mut rows)) in rows.by_partition() {
+            let partition = table.partition_of(ordinal).ok_or_else(missing)?;
+            rows.optimize();
+            Arc::make_mut(&mut table.partitions[partition]).delete(&rows).map_err(|_| missing())?;
+            rows.remove_range(RowLocation::Memory(OWN_ROWS).address(ordinal)..);
+            for id in &self.spilled {
+                rows.remove_range(segment_addresses(*id, ordinal));
+            }
+            committed.push((partition, rows));
+        }
+        self.table = Arc::new(table);
+        for (partition, rows) in &committed {
+            self.deleted[*partition] |= rows;
+        }
+        Ok(committed)
+    }
+
+    /// Moves the inserted rows of a partition from memory to segments.
+    fn spill(&mut self, database: &Database, partition: usize) -> Result<()> {
+        let own = &self.table.partitions[partition].own;
+        let mut segments = Vec::new();
+        if own.rows() > 0 {
+            let (columns, _) = own.live(u64::MAX)?;
+            let (columns, _) = sorted(columns, &self.table.def)?;
+            (segments, _) = database.write_segments(&self.table, partition, &columns)?;
+        }
+        self.spilled.extend(segments.iter().map(|segment| segment.id()));
+        self.table = Arc::new(self.table.with_partition(partition, |part| {
+            // Numbers are not reused, so a stale address is an error and never another row.
+            part.own = MemoryRows::starting_at(part.own.next());
+            part.segments.retain(|stored| stored.rows() > 0 || !self.spilled.contains(&stored.segment.id()));
+            part.segments.extend(segments.into_iter().map(|segment| Stored::new(segment, RoaringBitmap::new())));
+            Ok(())
+        })?);
+        self.buffered[partition] = 0;
+        Ok(())
+    }
+
+    fn spilled(&self, partition: usize) -> impl Iterator<Item = &Stored> {
+        let segments = if self.spilled.is_empty() { &[][..] } else { &self.table.partitions[partition].segments };
+        segments.iter().filter(|stored| self.spilled.contains(&stored.segment.id()) && stored.rows() > 0)
+    }
+
+    /// The rows that were inserted into a partition.
+    pub(super) fn added(&self, partition: usize) -> Partition {
+        let own = self.table.partitions[partition].own.clone();
+        Partition { segments: self.spilled(partition).cloned().collect(), own, ..Partition::default() }
+    }
+
+    /// The changes that add the inserted rows.
+    pub(super) fn inserts(&self, database: &Database, budget: &mut RecordBudget) -> Result<Vec<Change>> {
+        let entry = |stored: &Stored| SegmentEntry::of(&stored.segment, stored.deleted.as_deref().cloned().unwrap_or_default());
+        let mut changes = Vec::new();
+        for (partition, part) in self.table.partitions.iter().enumerate() {
+            let segments: Vec<SegmentEntry> = self.spilled(partition).map(entry).collect();
+            if !segments.is_empty() {
+                changes.push(Change::Attach { table: self.table.id, partition, segments });
+            }
+            if part.own.rows() > 0 {
+                changes.push(database.insert_change(&self.table, partition, part.own.live(u64::MAX)?.0, budget)?);
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Checks for conflicts with the commits up to a newer state. Returns its table, and the addresses of the deleted rows in it.
+    pub(super) fn validate<'a>(
+        &self,
+        catalog: &'a Catalog,
+        forwards: &[(u64, Arc<Forward>)],
+    ) -> Result<(&'a Arc<Table>, Vec<RoaringTreemap>)> {
+        let name = self.table.name();
+        let now = catalog.table_of(self.table.id).filter(|now| now.def.is_dropped() == self.table.def.is_dropped());
+        let now = now.ok_or_else(|| Error::NoSuchTable(name.into()))?;
+        now.def.check_writable()?;
+        if now.def != self.table.def {
+            return Err(Error::Conflict(format!("table '{name}' was altered")));
+        }
+        let forwards = &forwards[..forwards.partition_point(|(lsn, _)| *lsn <= catalog.sequence)];
+        let validated = |(partition, rows): (usize, &RoaringTreemap)| {
+            let part = &now.partitions[partition];
+            if self.truncated || Arc::ptr_eq(part, &self.base.partitions[partition]) {
+                return Ok(rows.clone());
+            }
+            let rows = forwarded(forwards, now, partition, rows).filter(|rows| part.are_live(rows));
+            let rows = rows.ok_or_else(|| Error::Conflict(format!("rows of table '{name}' were changed")))?;
+            self.check_keys(now, partition, &rows)?;
+            Ok(rows)
+        };
+        Ok((now, self.deleted.iter().enumerate().map(validated).collect::<Result<_>>()?))
+    }
+
+    /// Fails if a row that was committed since `base` has the key of an inserted row. The statements have checked the older rows.
+    fn check_keys(&self, now: &Arc<Table>, partition: usize, deleted: &RoaringTreemap) -> Result<()> {
+        if now.def.unique_keys.is_empty() || self.buffered[partition] == 0 && self.spilled.is_empty() {
+            return Ok(());
+        }
+        let reads = Reads::of(now);
+        reads.add(&self.table);
+        let (since, except) = (Some(&*self.base.partitions[partition]), Some((deleted, now.ordinal(partition))));
+        let (ours, theirs) = (self.added(partition), AddedRows { part: &now.partitions[partition], since, except });
+        if let Some(key) = AddedRows::all(&ours).conflict(theirs, &now.def)? {
+            return Err(Error::Conflict(format!("a row with the same {} was added to table '{}'", key.name, now.name())));
+        }
+        reads.check()
+    }
+
+    /// The same changes on a newer state. Inserted rows keep their addresses.
+    pub(super) fn rebased(&self, catalog: &Catalog, forwards: &[(u64, Arc<Forward>)]) -> Result<TableChanges> {
+        let (now, deleted) = self.validate(catalog, forwards)?;
+        let mut table = Table::clone_of(&self.table);
+        for (partition, rows) in deleted.iter().enumerate() {
+            if !self.truncated && !Arc::ptr_eq(&now.partitions[partition], &self.base.partitions[partition]) {
+                let (mut part, added) = (Partition::clone(&now.partitions[partition]), self.added(partition));
+                part.delete(rows)?;
+                part.segments.extend(added.segments);
+                part.own = added.own;
+                table.partitions[partition] = Arc::new(part);
+            }
+        }
+        let (truncated, buffered, spilled) = (self.truncated, self.buffered.clone(), self.spilled.clone());
+        Ok(TableChanges { base: Arc::clone(now), table: Arc::new(table), truncated, deleted, buffered, spilled })
+    }
+
+    fn is_large(&self) -> bool {
+        !self.spilled.is_empty() || self.deleted.iter().map(RoaringTreemap::len).sum::<u64>() > MANY_ROWS
+    }
+}
+
+impl Transaction {
+    /// The approximate size of the inserted rows that are in memory.
+    #[must_use]
+    pub fn buffered_bytes(&self) -> usize {
+        self.changed.values().flat_map(|changed| &changed.buffered).sum()
+    }
+
+    /// Moves the inserted rows of the partition that buffers the most from memory to uncommitted segments. They get new addresses.
+    ///
+    /// # Errors
+    /// [`Error::Io`]; the rows stay in memory then.
+    pub fn spill(&mut self) -> Result<()> {
+        let largest = |changed: &TableChanges| changed.buffered.iter().copied().zip(0..).max().unwrap_or_default();
+        let Some(changed) = self.changed.values_mut().max_by_key(|changed| largest(changed)) else { return Ok(()) };
+        changed.spill(&self.database, largest(changed).1)
+    }
+
+    /// Rebases large changes on the published state, so that only the commits after it are checked under the commit lock.
+    pub(super) fn validate_early(&mut self) -> Result<()> {
+        for changed in self.changed.values_mut().filter(|changed| changed.is_large() && !changed.table.def.is_temporary()) {
+            let catalog = self.database.catalog();
+            let forwards = self.database.head.lock().forwards.clone();
+            *changed = changed.rebased(&catalog, &forwards)?;
+        }
+        Ok(())
+    }
+}
