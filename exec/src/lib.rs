@@ -11,6 +11,7 @@ pub mod expression;
 mod operators;
 mod pipeline;
 pub mod query;
+pub mod write;
 
 pub use batch::columns::row_bytes;
 pub use batch::{Batch, Bounds, Layout, LayoutColumn};

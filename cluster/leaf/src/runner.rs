@@ -83,6 +83,15 @@ impl Runner {
         self.admission.memory().part(self.setup.query_memory)
     }
 
+    /// The size of inserted rows above which a transaction spills them. Older coordinators keep row addresses across inserts, so
+    /// below feature level 1 it spills only when memory runs out.
+    pub fn spill_threshold(&self) -> usize {
+        if self.peers.feature_level() < stoa_rpc::replication::FeatureLevel::V1 {
+            return usize::MAX;
+        }
+        stoa_exec::write::spill_threshold(self.setup.query_memory.min(self.setup.memory_limit), &self.setup.settings)
+    }
+
     /// Folders whose files queries may read.
     pub fn files(&self) -> &[PathBuf] {
         &self.setup.files

@@ -9,7 +9,9 @@ use std::sync::atomic::Ordering;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
-use stoa_columnstore::{Database, MAX_PARTITIONS, Savepoint, Table, TableWriter, address_in_partition, partition_of_address};
+use stoa_columnstore::{
+    Database, MAX_PARTITIONS, RowSet, Savepoint, Table, TableWriter, address_in_partition, partition_of_address,
+};
 use stoa_exec::Reservation;
 use stoa_rpc::ipc::{one_chunk, read_chunk};
 use stoa_rpc::leaf::{LeafQuery, LeafTransaction, Load, NumberedRows, QuerySetup, REFERENCE, TransactionSetup};
@@ -96,6 +98,10 @@ impl Part {
         if let Stage::Open(state) = &mut *stage { run(state) } else { Err(over()) }
     }
 
+    fn buffered_bytes(&self) -> usize {
+        if let Stage::Open(state) = &*self.stage.lock() { state.transaction.buffered_bytes() } else { 0 }
+    }
+
     fn take(&self) -> Result<State> {
         match std::mem::replace(&mut *self.stage.lock(), Stage::Over) {
             Stage::Waits => State::begin(&self.database, 0),
@@ -154,6 +160,34 @@ impl Transaction {
         self.partitions.values().chain([&self.reference])
     }
 
+    fn add(&self, table: &str, ordinal: u32, rows: NumberedRows, keeps_keys: bool) -> Result<()> {
+        let NumberedRows { chunk, numbers } = rows;
+        let batch = self.batch(chunk, &numbers)?;
+        self.changed(ordinal)?.with(|state| {
+            state.check_rows(table, &batch)?;
+            state.rows += batch.num_rows();
+            if keeps_keys {
+                return state.transaction.reinsert(table, &batch, &numbers[..]).map_err(refused);
+            }
+            let inserted = self.runner.pool.install(|| state.transaction.insert(table, &batch, &numbers[..]));
+            inserted.map_err(refused)
+        })?;
+        self.spill()
+    }
+
+    /// Spills inserted rows, the largest buffer first, until the rest fit in memory.
+    fn spill(&self) -> Result<()> {
+        let mut memory = self.memory.lock();
+        loop {
+            let bytes = self.parts().map(|part| part.buffered_bytes()).sum();
+            if bytes <= self.runner.spill_threshold() && memory.resize(bytes).is_ok() {
+                return Ok(());
+            }
+            let largest = self.parts().max_by_key(|part| part.buffered_bytes()).unwrap_or(&self.reference);
+            largest.with(|state| self.runner.pool.install(|| state.transaction.spill()).map_err(refused))?;
+        }
+    }
+
     /// The one batch of a chunk, with as many numbers as rows.
     fn batch(&self, chunk: Vec<u8>, numbers: &[u32]) -> Result<RecordBatch> {
         let batch = one_batch(chunk)?;
@@ -190,16 +224,24 @@ impl LeafTransaction for Transaction {
     }
 
     fn insert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {
-        let NumberedRows { chunk, numbers } = rows;
-        let batch = self.batch(chunk, &numbers)?;
-        self.memory.lock().grow(stoa_exec::row_bytes(&batch))?;
-        let insert = |state: &mut State| {
-            state.check_rows(table, &batch)?;
-            state.rows += batch.num_rows();
-            let inserted = self.runner.pool.install(|| state.transaction.insert(table, &batch, &numbers[..]));
-            inserted.map_err(refused)
-        };
-        self.changed(ordinal)?.with(insert).map(drop)
+        self.add(table, ordinal, rows, false)
+    }
+
+    fn reinsert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {
+        self.add(table, ordinal, rows, true)
+    }
+
+    fn delete_set(&self, table: &str, ordinal: u32, rows: Vec<u8>) -> Result<()> {
+        RowSet::from_bytes(&rows)?.by_partition().into_iter().try_for_each(|(found, rows)| {
+            if found != if ordinal == REFERENCE { 0 } else { ordinal } {
+                return Err(Failure::new(
+                    FailureKind::User,
+                    format!("rows of partition {found} are not in the specified partition"),
+                ));
+            }
+            let delete = |state: &mut State| state.transaction.delete_set(table, &rows.in_partition(0)).map_err(refused);
+            self.changed(ordinal)?.with(delete).map(drop)
+        })
     }
 
     fn delete(&self, table: &str, ordinal: u32, addresses: &[u64]) -> Result<()> {

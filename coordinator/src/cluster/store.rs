@@ -10,7 +10,8 @@ use stoa_engine::{
     RecycleBin, Result, RetryLimit, Rows, Sequences, Store, TableCheck, Transaction, existing, writable,
 };
 use stoa_exec::{
-    CancelToken, FoundResult, Profile, Progress, QueryResult, ResultSink, SmallQuery, Tables, TemporarySpace, stream_query,
+    CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery, Tables, TemporarySpace,
+    stream_query,
 };
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
@@ -373,6 +374,10 @@ impl Store for Cluster {
 
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
         self.shared.admin.administer(command, &self.shared, &self.auth(), cancel)
+    }
+
+    fn write_context(&self, cancel: &CancelToken) -> QueryContext {
+        self.shared.context(cancel)
     }
 
     fn temporary_space(&self) -> Option<Arc<TemporarySpace>> {

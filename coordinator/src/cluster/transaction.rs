@@ -10,6 +10,7 @@
 
 mod snapshot;
 mod two_phase_commit;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -18,7 +19,7 @@ use std::sync::{Arc, OnceLock};
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use parking_lot::Mutex;
-use stoa_columnstore::{Clock, RowNames, TableDef, conform, partition_of_address};
+use stoa_columnstore::{Clock, RowNames, RowSet, TableDef, conform, partition_of_address};
 use stoa_engine::{Error, FileTables, Result, Transaction, is_temporary};
 use stoa_exec::{CancelToken, Profile, Progress, ResultSink};
 use stoa_plan::Query;
@@ -36,8 +37,8 @@ use snapshot::Snapshot;
 
 /// Rows that one call carries.
 const ROWS_AT_ONCE: usize = 1 << 13;
-/// Addresses that one call carries.
-const ADDRESSES_AT_ONCE: usize = 1 << 20;
+/// Consecutive rows that go to one partition when there is no shard key.
+const ROUND_ROBIN_ROWS: u64 = 1 << 16;
 
 /// The leaves that take part in a transaction.
 pub(super) struct Participants {
@@ -98,6 +99,8 @@ pub(super) struct ClusterTransaction {
     client_transactions: Arc<ClientTransactions>,
     /// What was changed.
     touched: BTreeSet<Place>,
+    /// The number of inserted rows.
+    inserted: u64,
     /// The copies of the REFERENCE tables, once it changes them.
     copies: OnceLock<Vec<Place>>,
     /// A leaf did not go back to where a statement began: all that is left is to roll back.
@@ -134,6 +137,7 @@ impl ClusterTransaction {
             home,
             client_transactions,
             touched: BTreeSet::new(),
+            inserted: 0,
             copies: OnceLock::new(),
             broken: None,
             files: FileTables::default(),
@@ -224,8 +228,9 @@ impl ClusterTransaction {
         let all = || (0..batch.num_rows() as u32).collect::<Vec<u32>>();
         let partitions = self.database().masters.len().max(1);
         if def.shard_key.is_empty() {
-            // All rows of a transaction in one partition: it commits without the others.
-            let ordinal = (self.participants.number % partitions as u64) as u32;
+            // A small transaction stays in one partition and commits without the others. A large one spreads its rows.
+            let turn = if def.unique_keys.is_empty() { self.inserted / ROUND_ROBIN_ROWS } else { 0 };
+            let ordinal = (self.participants.number.wrapping_add(turn) % partitions as u64) as u32;
             return Ok(vec![(self.master(ordinal)?, all())]);
         }
         let parts = placed(def, batch, partitions);
@@ -259,19 +264,6 @@ impl ClusterTransaction {
         }
         let place = |ordinal| if def.reference { self.home() } else { self.master(ordinal) };
         places.into_iter().map(|(ordinal, addresses)| Ok((place(ordinal)?, addresses))).collect()
-    }
-
-    /// Deletes rows of a REFERENCE table: in the copies whose addresses these are not by their values.
-    fn delete_copies(&self, def: &TableDef, home: &Place, addresses: &[u64]) -> Result<()> {
-        let others: Vec<Place> = self.copies()?.into_iter().filter(|copy| copy != home).collect();
-        for addresses in addresses.chunks(ROWS_AT_ONCE).filter(|_| !others.is_empty()) {
-            let chunk = one_chunk(&def.marked(&self.read_from(def, home, addresses)?)?)?;
-            in_parallel(&others, |(address, ordinal)| {
-                let leaf = self.participants.leaf(address)?;
-                leaf.delete_rows(&def.name, *ordinal, chunk.clone()).map_err(|e| at(address, e))
-            })?;
-        }
-        Ok(())
     }
 
     fn usable(&self) -> Result<()> {
@@ -327,23 +319,11 @@ impl Transaction for ClusterTransaction {
     }
 
     fn insert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
-        self.usable()?;
-        let def = self.def(table)?;
-        let all = def.marked(&conform(&def, batch, RowNames::default())?)?;
-        for first in (0..all.num_rows()).step_by(ROWS_AT_ONCE) {
-            let batch = all.slice(first, ROWS_AT_ONCE.min(all.num_rows() - first));
-            let parts: Vec<(Place, Vec<u32>)> = if def.reference {
-                self.copies()?.into_iter().map(|copy| (copy, (0..batch.num_rows() as u32).collect())).collect()
-            } else {
-                self.split(&def, &batch)?
-            };
-            self.touched.extend(parts.iter().map(|(place, _)| place.clone()));
-            in_parallel(&parts, |((address, ordinal), rows)| {
-                let rows = numbered(&batch, rows, first + 1)?;
-                self.participants.leaf(address)?.insert(&def.name, *ordinal, rows).map_err(|e| at(address, e))
-            })?;
-        }
-        Ok(all.num_rows() as u64)
+        self.add(table, batch, false)
+    }
+
+    fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
+        self.add(table, batch, true)
     }
 
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
@@ -385,24 +365,11 @@ impl Transaction for ClusterTransaction {
     }
 
     fn delete(&mut self, table: &str, addresses: &[u64]) -> Result<u64> {
-        self.usable()?;
-        let def = self.def(table)?;
-        let addresses: Vec<u64> = BTreeSet::from_iter(addresses.iter().copied()).into_iter().collect();
-        if addresses.is_empty() {
-            return Ok(0);
-        }
-        let places: Vec<(Place, Vec<(usize, u64)>)> = self.by_place(&def, &addresses)?.into_iter().collect();
-        if def.reference {
-            self.touched.extend(self.copies()?);
-            self.delete_copies(&def, &self.home()?, &addresses)?;
-        }
-        self.touched.extend(places.iter().map(|(place, _)| place.clone()));
-        in_parallel(&places, |((address, ordinal), asked)| {
-            let (leaf, of_leaf) = (self.participants.leaf(address)?, asked.iter().map(|(_, a)| *a).collect::<Vec<u64>>());
-            let delete = |part| leaf.delete(&def.name, *ordinal, part).map_err(|e| at(address, e));
-            of_leaf.chunks(ADDRESSES_AT_ONCE).try_for_each(delete)
-        })?;
-        Ok(addresses.len() as u64)
+        self.remove(table, &addresses.iter().copied().collect())
+    }
+
+    fn delete_set(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
+        self.remove(table, rows)
     }
 
     fn savepoint(&mut self) {

@@ -360,6 +360,10 @@ impl Store for Embedded {
         }
     }
 
+    fn write_context(&self, cancel: &CancelToken) -> QueryContext {
+        self.workers.context(cancel)
+    }
+
     fn temporary_space(&self) -> Option<Arc<TemporarySpace>> {
         Some(self.workers.space.clone())
     }

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_admin::AdminCommand;
-use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
+use stoa_columnstore::{AlterTable, MergeStatus, RowSet, SchemaChange, StorageRequest, Table, TableDef};
 use stoa_exec::{
-    Answer, CancelToken, FoundResult, MetricsHistory, Profile, Progress, QueryResult, ResultSink, SmallQuery, TemporarySpace,
+    Answer, CancelToken, FoundResult, MemoryBudget, MetricsHistory, Profile, Progress, QueryContext, QueryResult, ResultSink,
+    Settings, SmallQuery, TemporarySpace,
 };
 use stoa_plan::distribute::Net;
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
@@ -282,6 +283,16 @@ pub trait Store: Send + Sync {
     /// Those of the command, or that this store has nothing to administer.
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome>;
 
+    /// The settings and the memory budget of a write operator.
+    fn write_context(&self, cancel: &CancelToken) -> QueryContext {
+        QueryContext { settings: Settings::default(), cancel: cancel.clone(), memory: MemoryBudget::new(usize::MAX) }
+    }
+
+    /// Whether scans can yield row addresses as bitmaps ([`stoa_plan::ROW_ADDRESS`]).
+    fn scans_bitmaps(&self) -> bool {
+        false
+    }
+
     /// Disk space for what does not fit memory.
     fn temporary_space(&self) -> Option<Arc<TemporarySpace>> {
         None
@@ -356,7 +367,7 @@ pub trait Transaction: Send {
     /// The definition of a table as the transaction sees it.
     fn table(&self, name: &str) -> Option<Arc<TableDef>>;
 
-    /// Adds rows; columns are matched by position. How many.
+    /// Adds rows; columns are matched by position. How many. Rows that were added before may get new addresses.
     ///
     /// # Errors
     /// If a row does not fit or its unique key is there, naming table, column and row.
@@ -379,6 +390,22 @@ pub trait Transaction: Send {
     /// # Errors
     /// If a row is not there.
     fn delete(&mut self, table: &str, addresses: &[u64]) -> Result<u64>;
+
+    /// As [`Transaction::delete`], for any number of rows.
+    ///
+    /// # Errors
+    /// If a row is not there.
+    fn delete_set(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
+        rows.chunks(1 << 16).map(|addresses| self.delete(table, &addresses)).sum()
+    }
+
+    /// As [`Transaction::insert`], for new versions of deleted rows whose unique keys are unchanged and need no check.
+    ///
+    /// # Errors
+    /// If a row does not fit.
+    fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
+        self.insert(table, batch)
+    }
 
     /// Begins a statement.
     fn savepoint(&mut self);

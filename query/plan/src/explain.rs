@@ -55,8 +55,13 @@ pub fn tree(query: &Query) -> Vec<(String, Explained)> {
 /// The plan as text. `annotate` gives more lines for a node, e.g. what it did when the query ran.
 #[must_use]
 pub fn explain(query: &Query, annotate: Option<&dyn Fn(NodeId) -> Vec<String>>) -> String {
+    text(&tree(query), annotate)
+}
+
+/// As [`explain`], for the result of [`tree`].
+#[must_use]
+pub fn text(plans: &[(String, Explained)], annotate: Option<&dyn Fn(NodeId) -> Vec<String>>) -> String {
     let mut out = String::new();
-    let plans = tree(query);
     for (at, (purpose, plan)) in plans.iter().enumerate() {
         let is_last = at + 1 == plans.len();
         if !is_last {

@@ -32,6 +32,7 @@ pub mod types;
 pub mod unnest;
 pub mod validate;
 mod window;
+pub mod write;
 
 pub use expr::{AggregateCall, AggregateFunction, BinaryOp, Expr, UnaryOp};
 pub use generate::{Generate, TableFunction};

@@ -9,7 +9,7 @@ const ROOT_ITEMS: &str = "self";
 
 /// The root file of a folder, and its modules from the lowest layer to the highest. ARCHITECTURE.md describes them.
 const LAYERS: [(&str, &str); 3] = [
-    ("exec/src/lib.rs", "self error batch context expression operators pipeline query"),
+    ("exec/src/lib.rs", "self error batch context expression operators pipeline query write"),
     (
         "columnstore/src/lib.rs",
         "self error clock checksum disk predicate values encoding index definition options segment table log catalog database",

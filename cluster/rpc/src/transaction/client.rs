@@ -30,6 +30,18 @@ impl RemoteTransaction {
         RemoteTransaction { remote: Remote::new(io, (transaction, leaf)), silence }
     }
 
+    fn add(&self, table: &str, ordinal: u32, rows: NumberedRows, keeps_keys: bool) -> Result<()> {
+        let table = table.to_owned();
+        self.call(move |transaction| async move {
+            let mut request = transaction.insert_request();
+            request.get().set_table(&table);
+            request.get().set_ordinal(ordinal);
+            request.get().set_keeps_keys(keeps_keys);
+            write_rows(&rows, request.get().init_rows())?;
+            read_done(request.send().promise.await?.get()?.get_result()?)
+        })
+    }
+
     /// Makes a call; a leaf that does not answer status calls meanwhile counts as hung.
     fn call<T, F>(&self, call: impl FnOnce(transaction::Client) -> F + Send + 'static) -> Result<T>
     where
@@ -55,12 +67,20 @@ impl LeafTransaction for RemoteTransaction {
     }
 
     fn insert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {
+        self.add(table, ordinal, rows, false)
+    }
+
+    fn reinsert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {
+        self.add(table, ordinal, rows, true)
+    }
+
+    fn delete_set(&self, table: &str, ordinal: u32, rows: Vec<u8>) -> Result<()> {
         let table = table.to_owned();
         self.call(move |transaction| async move {
-            let mut request = transaction.insert_request();
+            let mut request = transaction.delete_set_request();
             request.get().set_table(&table);
             request.get().set_ordinal(ordinal);
-            write_rows(&rows, request.get().init_rows())?;
+            request.get().set_rows(&rows);
             read_done(request.send().promise.await?.get()?.get_result()?)
         })
     }

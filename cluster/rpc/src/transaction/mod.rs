@@ -30,6 +30,22 @@ pub trait LeafTransaction: Send + Sync {
     /// If a row is not there.
     fn delete(&self, table: &str, ordinal: u32, addresses: &[u64]) -> Result<()>;
 
+    /// As [`LeafTransaction::delete`], with the addresses as a serialized Roaring bitmap. Needs feature level 1.
+    ///
+    /// # Errors
+    /// If the bitmap is malformed or a row is not there.
+    fn delete_set(&self, _table: &str, _ordinal: u32, _rows: Vec<u8>) -> Result<()> {
+        Err(crate::Failure::new(crate::FailureKind::Fatal, "this leaf does not support bitmap deletes"))
+    }
+
+    /// As [`LeafTransaction::insert`], for new versions of deleted rows whose unique keys are unchanged and need no check.
+    ///
+    /// # Errors
+    /// If a row does not fit.
+    fn reinsert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {
+        self.insert(table, ordinal, rows)
+    }
+
     /// Deletes rows by their values, as many as the chunk has.
     ///
     /// # Errors

@@ -51,7 +51,11 @@ impl transaction::Server for TransactionServer {
     ) -> capnp::Result<()> {
         let params = params.get()?;
         let (table, ordinal, rows) = (params.get_table()?.to_string()?, params.get_ordinal(), read_rows(params.get_rows()?)?);
-        let inserted = self.call(move |transaction| transaction.insert(&table, ordinal, rows)).await;
+        let inserted = if params.get_keeps_keys() {
+            self.call(move |transaction| transaction.reinsert(&table, ordinal, rows)).await
+        } else {
+            self.call(move |transaction| transaction.insert(&table, ordinal, rows)).await
+        };
         write_done(inserted, results.get().init_result());
         Ok(())
     }
@@ -65,6 +69,18 @@ impl transaction::Server for TransactionServer {
         let (table, ordinal) = (params.get_table()?.to_string()?, params.get_ordinal());
         let addresses: Vec<u64> = params.get_addresses()?.iter().collect();
         let deleted = self.call(move |transaction| transaction.delete(&table, ordinal, &addresses)).await;
+        write_done(deleted, results.get().init_result());
+        Ok(())
+    }
+
+    async fn delete_set(
+        self: Rc<Self>,
+        params: transaction::DeleteSetParams,
+        mut results: transaction::DeleteSetResults,
+    ) -> capnp::Result<()> {
+        let params = params.get()?;
+        let (table, ordinal, rows) = (params.get_table()?.to_string()?, params.get_ordinal(), params.get_rows()?.to_vec());
+        let deleted = self.call(move |transaction| transaction.delete_set(&table, ordinal, rows)).await;
         write_done(deleted, results.get().init_result());
         Ok(())
     }

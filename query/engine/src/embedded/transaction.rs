@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
-use stoa_columnstore::{RowNames, Savepoint, Table, TableDef};
+use stoa_columnstore::{RowNames, RowSet, Savepoint, Table, TableDef};
+use stoa_exec::write::spill_threshold;
 use stoa_exec::{CancelToken, ExternalTable, Profile, Progress, ResultSink};
 use stoa_plan::Query;
 
@@ -36,6 +37,15 @@ impl EmbeddedTransaction {
             files: FileTables::default(),
         }
     }
+
+    /// Counts inserted rows, and spills if too many are in memory.
+    fn added(&mut self, rows: u64) -> Result<u64> {
+        self.rows += rows;
+        while self.transaction.buffered_bytes() > spill_threshold(self.workers.memory_limit, &self.workers.settings) {
+            self.workers.pool.install(|| self.transaction.spill())?;
+        }
+        Ok(rows)
+    }
 }
 
 impl Transaction for EmbeddedTransaction {
@@ -57,8 +67,13 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn insert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
-        self.rows += batch.num_rows() as u64;
-        Ok(self.transaction.insert(&self.names.kept(table), batch, RowNames::default())?)
+        let rows = self.transaction.insert(&self.names.kept(table), batch, RowNames::default())?;
+        self.added(rows)
+    }
+
+    fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
+        let rows = self.transaction.reinsert(&self.names.kept(table), batch, RowNames::default())?;
+        self.added(rows)
     }
 
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
@@ -70,7 +85,11 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn delete(&mut self, table: &str, addresses: &[u64]) -> Result<u64> {
-        Ok(self.transaction.delete(&self.names.kept(table), addresses)?)
+        self.delete_set(table, &addresses.iter().copied().collect())
+    }
+
+    fn delete_set(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
+        Ok(self.transaction.delete_set(&self.names.kept(table), rows)?)
     }
 
     fn savepoint(&mut self) {

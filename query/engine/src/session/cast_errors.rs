@@ -80,8 +80,8 @@ impl CastQuery {
     }
 
     /// The plan.
-    pub fn physical(&self) -> &Query {
-        &self.plan
+    pub fn into_physical(self) -> Arc<Query> {
+        self.plan
     }
 
     /// Runs it; `run` executes a plan.
@@ -179,6 +179,7 @@ fn loosen(plan: &mut Plan, wanted: &[ColumnId], next: &mut ColumnId) -> Option<V
             }
             texts.iter().any(Option::is_some).then_some(texts)
         }
+        Node::Sort { input, fetch: None, skip: 0, .. } => loosen(input, wanted, next),
         Node::Values(values) => {
             let mut texts = vec![None; wanted.len()];
             for (text, id) in texts.iter_mut().zip(wanted) {

@@ -1,7 +1,7 @@
-//! Statements that change rows: INSERT, REPLACE, UPDATE, DELETE.
+//! INSERT and REPLACE, and the transaction of every statement that changes rows.
 //!
 //! A statement runs in the transaction that is open, or in one of its own, which it commits; that one is tried again when another
-//! transaction came first, or a node failed. A statement that fails has changed nothing, unless its error is [`Error::Unknown`].
+//! transaction came first, or a node failed. A statement that fails has changed nothing, unless its error is [`crate::Error::Unknown`].
 
 use std::borrow::Cow;
 
@@ -10,15 +10,15 @@ use arrow::datatypes::{DataType, UInt64Type};
 use stoa_columnstore::{Computed, RowNames, TableDef};
 use stoa_exec::{CancelToken, QueryResult};
 use stoa_plan::Query;
-use stoa_sql::{Delete, Insert, OnDuplicate, Statement, Update};
+use stoa_sql::{Insert, OnDuplicate};
 
 use super::cast_errors::CastQuery;
 use super::returning::{self, Returning};
 use super::rules::{self, Rules};
 use super::streamed::{Incoming, Take};
-use super::upsert::{self, OnKey, Written};
-use super::{Outcome, Session, numbers, partners, unchanged};
-use crate::{Error, Result, Transaction, count};
+use super::upsert::{OnKey, Written};
+use super::{Outcome, Session, numbers};
+use crate::{Result, Transaction, count};
 
 /// Runs `work`, which changes a table, in the open transaction, or in one of its own.
 pub(super) fn within<T>(
@@ -46,34 +46,6 @@ pub(super) fn within<T>(
     }
 }
 
-pub(super) fn update(session: &Session, update: &Update, cancel: &CancelToken) -> Result<Outcome> {
-    update_table(session, &*session.existing(&update.table)?, update, cancel)
-}
-
-/// Updates a table of any kind.
-pub(super) fn update_table(session: &Session, def: &TableDef, update: &Update, cancel: &CancelToken) -> Result<Outcome> {
-    let view = session.view();
-    check_assigned(def, &update.assigned)?;
-    let query =
-        CastQuery::shared(session, update.shape().as_ref(), |shape| Ok(stoa_sql::bind_shared_update(update, &view, shape)?))?;
-    let rules = Rules::of(def);
-    let returning = Returning::plan(session, update.returning, None, || Ok(update.bind_returning(&view)?))?;
-    let done = within(session, &def.name, cancel, &|transaction| {
-        check_same(transaction, def)?;
-        let run = |plan: &Query| transaction.execute(plan, cancel);
-        let rows = query.run(session, def, &run)?.batches;
-        let rows = if update.joined { partners::one_of_each(def, rows)? } else { rows };
-        let rows = rules::keep_addressed(rules.as_ref(), session, rows, cancel)?;
-        let stored = |addresses: &[u64]| transaction.read(&def.name, addresses);
-        let unchanged = if session.skips_unchanged_rows() { unchanged::count(def, &rows, stored)? } else { 0 };
-        let (updated, rows) = upsert::replace(transaction, &def.name, &rows)?;
-        let returned = returning.as_ref().map(|returning| returning.run(session, def, &rows, cancel)).transpose()?;
-        session.set_updated_rows(updated, unchanged);
-        Ok((format!("{} updated", count(updated, "row")), returned))
-    })?;
-    Ok(returning::outcome(done))
-}
-
 /// A transaction must see a table as the statement was planned for it.
 pub(super) fn check_same(transaction: &dyn Transaction, def: &TableDef) -> Result<()> {
     Ok(transaction.table(&def.name).map_or(Ok(()), |seen| seen.check_revision(def.revision()))?)
@@ -89,39 +61,6 @@ pub(super) fn check_assigned(def: &TableDef, assigned: &[String]) -> Result<()> 
 pub(super) fn address_column(batch: &RecordBatch) -> Result<Vec<u64>> {
     let column = arrow::compute::cast(batch.column(0), &DataType::UInt64).map_err(stoa_exec::Error::from)?;
     Ok(column.as_primitive::<UInt64Type>().values().to_vec())
-}
-
-pub(super) fn delete(session: &Session, delete: &Delete, cancel: &CancelToken) -> Result<Outcome> {
-    let (def, view) = (session.existing(&delete.table)?, session.view());
-    let query =
-        CastQuery::shared(session, delete.shape().as_ref(), |shape| Ok(stoa_sql::bind_shared_delete(delete, &view, shape)?))?;
-    let returning = Returning::plan(session, delete.returning, None, || Ok(delete.bind_returning(&view)?))?;
-    let done = within(session, &def.name, cancel, &|transaction| {
-        let result = QueryResult::collect(|sink| transaction.stream(query.physical(), cancel, &session.progress(), sink))?;
-        let mut addresses = Vec::new();
-        for batch in &result.batches {
-            addresses.extend(address_column(batch)?);
-        }
-        let returned = match &returning {
-            Some(returning) => {
-                check_same(transaction, &def)?;
-                Some(returning.run(session, &def, &[returning::rows_at(transaction, &def, &addresses)?], cancel)?)
-            }
-            None => None,
-        };
-        let deleted = transaction.delete(&def.name, &addresses)?;
-        session.set_changed_rows(deleted);
-        Ok((format!("{} deleted", count(deleted, "row")), returned))
-    })?;
-    Ok(returning::outcome(done))
-}
-
-/// Deletes all rows of a table.
-pub(super) fn delete_all(session: &Session, table: &str, cancel: &CancelToken) -> Result<Outcome> {
-    match &stoa_sql::internal_statement("DELETE FROM $table", table, &[])? {
-        Statement::Delete(all) => delete(session, all, cancel).map(|_| Outcome::Done(format!("table {table} is empty"))),
-        _ => Err(Error::Invalid(format!("table '{table}' cannot be truncated"))),
-    }
 }
 
 /// Where the rows of an INSERT come from.

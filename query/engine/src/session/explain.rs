@@ -1,18 +1,22 @@
 //! EXPLAIN and EXPLAIN ANALYZE (PROFILE), as text or as JSON.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use stoa_exec::{CancelToken, Profile, ResultSink};
 use stoa_plan::Query;
-use stoa_plan::explain::{Explained, explain, tree};
+use stoa_plan::explain::{self, Explained, tree};
 use stoa_plan::optimizer::PassReport;
 use stoa_sql::QueryText;
 
-use super::{Outcome, Session};
+use super::{Outcome, Session, write};
 use crate::Result;
 
-/// Plans a query, and runs it if `analyze` is set.
+/// The plans of a statement, each with its purpose.
+type Plans = [(String, Explained)];
+
+/// Plans a query, and runs it if `analyze` is set. Of an UPDATE or DELETE only the input runs.
 pub(super) fn run(
     session: &Session,
     query: &QueryText,
@@ -21,7 +25,14 @@ pub(super) fn run(
 ) -> Result<Outcome> {
     let start = Instant::now();
     let mut passes = query.traces_optimizer.then(Vec::new);
-    let query = session.physical_traced(stoa_sql::bind_query(query, &session.view())?, passes.as_mut())?;
+    let mut optimize = |bound| session.physical_traced(bound, passes.as_mut());
+    let (plans, query) = if let Some(change) = query.explained_change() {
+        let write = write::plan(session, &session.own_names(change), &mut optimize)?;
+        (write.tree(), write.input)
+    } else {
+        let query = optimize(stoa_sql::bind_query(query, &session.view())?)?;
+        (tree(&query), Arc::new(query))
+    };
     let reads = session.store.cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();
     let planned = start.elapsed();
     let profile = if analyze {
@@ -34,7 +45,7 @@ pub(super) fn run(
     let times = (planned, start.elapsed() - planned);
     Ok(Outcome::Plan(if as_json {
         stoa_plan::stack::with_depth(query.depth(), || {
-            let mut all = of_json(&query, profile.as_ref(), &reads, times);
+            let mut all = of_json(&plans, profile.as_ref(), &reads, times);
             if let Some(passes) = &passes {
                 all["optimizers"] = passes.iter().map(pass_json).collect();
             }
@@ -42,7 +53,7 @@ pub(super) fn run(
         })
         .unwrap_or_default()
     } else {
-        text(&query, profile.as_ref(), &reads, times) + &passes.as_deref().map(passes_text).unwrap_or_default()
+        text(&plans, profile.as_ref(), &reads, times) + &passes.as_deref().map(passes_text).unwrap_or_default()
     }))
 }
 
@@ -65,10 +76,10 @@ fn pass_json(pass: &PassReport) -> Value {
     json!({ "name": pass.name, "status": status(pass), "ms": pass.time.unwrap_or_default().as_secs_f64() * 1e3 })
 }
 
-fn text(query: &Query, profile: Option<&Profile>, reads: &str, (planned, executed): (Duration, Duration)) -> String {
+fn text(plans: &Plans, profile: Option<&Profile>, reads: &str, (planned, executed): (Duration, Duration)) -> String {
     let reads = if reads.is_empty() { String::new() } else { format!("{reads}\n") };
-    let Some(profile) = profile else { return explain(query, None) + &reads };
-    let mut text = explain(query, Some(&|node| profile.lines(node)));
+    let Some(profile) = profile else { return explain::text(plans, None) + &reads };
+    let mut text = explain::text(plans, Some(&|node| profile.lines(node)));
     text.push_str(&reads);
     text.push_str(&format!(
         "\nplanned in {:.2} ms, executed in {:.2} ms, peak memory {:.1} MB, {} kernels\n",
@@ -80,12 +91,12 @@ fn text(query: &Query, profile: Option<&Profile>, reads: &str, (planned, execute
     text
 }
 
-fn of_json(query: &Query, profile: Option<&Profile>, reads: &str, (planned, executed): (Duration, Duration)) -> Value {
+fn of_json(plans: &Plans, profile: Option<&Profile>, reads: &str, (planned, executed): (Duration, Duration)) -> Value {
     let plan = |(purpose, plan): &(String, Explained)| json!({ "purpose": purpose, "plan": node(plan, profile) });
     let mut all = json!({
         "planned_ms": planned.as_secs_f64() * 1e3,
         "partitions": Some(reads).filter(|reads| !reads.is_empty()),
-        "plans": tree(query).iter().map(plan).collect::<Vec<_>>(),
+        "plans": plans.iter().map(plan).collect::<Vec<_>>(),
     });
     if let Some(profile) = profile {
         all["executed_ms"] = json!(executed.as_secs_f64() * 1e3);
@@ -97,7 +108,9 @@ fn of_json(query: &Query, profile: Option<&Profile>, reads: &str, (planned, exec
 
 /// The profile of a query that has run.
 pub(crate) fn profile_json(query: &Query, profile: &Profile) -> String {
-    stoa_plan::stack::with_depth(query.depth(), || of_json(query, Some(profile), "", (Duration::ZERO, profile.wall)).to_string())
+    stoa_plan::stack::with_depth(query.depth(), || {
+        of_json(&tree(query), Some(profile), "", (Duration::ZERO, profile.wall)).to_string()
+    })
 }
 
 fn node(plan: &Explained, profile: Option<&Profile>) -> Value {

@@ -1,85 +1,80 @@
-//! MERGE: all of its steps read the table as it was, then their changes are made together.
+//! MERGE: all of its steps read the table as it was, and feed one write operator.
 
-use std::collections::HashSet;
-
+use arrow::array::RecordBatch;
+use stoa_columnstore::RowNames;
 use stoa_exec::CancelToken;
-use stoa_plan::Query;
+use stoa_exec::write::{Writer, addresses, without_address};
+use stoa_plan::write::WriteKind;
 use stoa_sql::{Merge, MergeStep};
 
 use super::cast_errors::CastQuery;
-use super::change::{address_column, check_assigned, check_same, insert_all, within};
-use super::returning::{self, Returning};
-use super::rules::{self, Rules};
-use super::upsert::without_address;
+use super::change::{check_assigned, check_same, within};
+use super::returning::{self, Returned, Returning};
+use super::rules::Rules;
+use super::write::{Target, input, update_kind};
 use super::{Outcome, Session};
 use crate::{Error, Result, count};
 
-/// A planned [`MergeStep`].
-enum Step {
-    Update(CastQuery),
-    Delete(Box<Query>),
-    Insert(CastQuery),
-}
-
 pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> Result<Outcome> {
-    let def = session.existing(&merge.table)?;
-    check_assigned(&def, &merge.assigned)?;
-    let steps = stoa_sql::bind_merge(merge, &session.view())?.into_iter().map(|step| {
-        Ok(match step {
-            MergeStep::Update(query) => Step::Update(CastQuery::plan(session, query)?),
-            MergeStep::Delete(query) => Step::Delete(Box::new(session.physical(query)?)),
-            MergeStep::Insert(query) => Step::Insert(CastQuery::plan(session, query)?),
-        })
-    });
-    let steps = steps.collect::<Result<Vec<Step>>>()?;
-    let rules = Rules::of(&def);
+    let def = &*session.existing(&merge.table)?;
+    check_assigned(def, &merge.assigned)?;
+    let (steps, rules) = (plan(session, merge, &update_kind(def, &merge.assigned, false))?, Rules::of(def));
     let returning = Returning::plan(session, merge.returning, None, || Ok(merge.bind_returning(&session.view())?))?;
-    let ([inserted, updated, deleted], returned) = within(session, &def.name, cancel, &|transaction| {
-        check_same(transaction, &def)?;
-        let run = |plan: &Query| transaction.execute(plan, cancel);
-        let (mut addresses, mut rows, mut gone) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut inserted, mut updated) = (0, 0);
-        let mut named = merge.inserted.iter();
-        for step in &steps {
-            match step {
-                Step::Insert(query) => {
-                    let given = query.run(session, &def, &run)?.batches;
-                    let named = named.next().map_or(&[][..], Vec::as_slice);
-                    let batches = match &rules {
-                        Some(rules) => rules.keep_all(session, named, &given, cancel)?,
-                        None => given,
+    let done = within(session, &def.name, cancel, &|transaction| {
+        check_same(transaction, def)?;
+        let ctx = session.store.write_context(cancel);
+        let (mut returned, mut writer) = (Returned::new(returning.as_ref(), session, def, &ctx), Writer::new(ctx.clone()));
+        let (mut inserted, mut updated, mut deleted) = (0, 0, 0);
+        for Step { kind, query, named } in &steps {
+            let (is_insert, mut names) = (*kind == WriteKind::Insert, RowNames::default());
+            query.stream(session, def, &input(session, &*transaction, cancel), &mut |rows| {
+                if *kind == WriteKind::Delete {
+                    deleted += rows.num_rows() as u64;
+                    returned.push_stored(&*transaction, &addresses(&rows)?.into_iter().collect())?;
+                }
+                writer.push(kind, def, rows, &mut |rows: RecordBatch| {
+                    *(if is_insert { &mut inserted } else { &mut updated }) += rows.num_rows() as u64;
+                    let rows = match &rules {
+                        Some(rules) if is_insert => rules.keep_next(session, named, &rows, &mut names, cancel)?,
+                        Some(rules) => rules.keep_addressed(session, &rows, cancel)?,
+                        None => rows,
                     };
-                    inserted += batches.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
-                    rows.extend(batches);
-                }
-                Step::Update(query) => {
-                    let batches = query.run(session, &def, &run)?.batches;
-                    let batches = rules::keep_addressed(rules.as_ref(), session, batches, cancel)?;
-                    for batch in &batches {
-                        addresses.extend(address_column(batch)?);
-                        updated += batch.num_rows() as u64;
-                    }
-                    rows.extend(without_address(&batches)?);
-                }
-                Step::Delete(query) => {
-                    for batch in &run(query)?.batches {
-                        gone.extend(address_column(batch)?);
-                    }
-                }
-            }
+                    returned.push(|| if is_insert { rows.clone() } else { without_address(&rows) })?;
+                    Ok(rows)
+                })
+            })?;
         }
-        addresses.extend(&gone);
-        if addresses.iter().copied().collect::<HashSet<u64>>().len() < addresses.len() {
+        if writer.deleted().len() < updated + deleted {
             let way_out = "ensure that at most one source row matches each target row";
             return Err(Error::Invalid(format!("MERGE cannot change a row of table '{}' twice: {way_out}", def.name)));
         }
-        let gone = returning.as_ref().map(|_| returning::rows_at(transaction, &def, &gone)).transpose()?;
-        let changed = transaction.delete(&def.name, &addresses)?;
-        insert_all(transaction, &def.name, &rows)?;
-        rows.extend(gone);
-        let returned = returning.as_ref().map(|returning| returning.run(session, &def, &rows, cancel)).transpose()?;
-        Ok(([inserted, updated, changed - updated], returned))
+        writer.finish(&mut Target { transaction, def })?;
+        session.set_changed_rows(inserted + updated + deleted);
+        Ok((format!("{} inserted, {updated} updated, {deleted} deleted", count(inserted, "row")), returned.finish()?))
     })?;
-    session.set_changed_rows(inserted + updated + deleted);
-    Ok(returning::outcome((format!("{} inserted, {updated} updated, {deleted} deleted", count(inserted, "row")), returned)))
+    Ok(returning::outcome(done))
+}
+
+/// A planned [`MergeStep`].
+struct Step<'a> {
+    kind: WriteKind,
+    query: CastQuery,
+    /// The columns that an INSERT names.
+    named: &'a [String],
+}
+
+fn plan<'a>(session: &Session, merge: &'a Merge, update: &WriteKind) -> Result<Vec<Step<'a>>> {
+    let mut inserted = merge.inserted.iter();
+    let step = |step| {
+        let (kind, query, named) = match step {
+            MergeStep::Update(query) => (update.clone(), query, None),
+            MergeStep::Delete(query) => (WriteKind::Delete, query, None),
+            MergeStep::Insert(query) => (WriteKind::Insert, query, inserted.next()),
+        };
+        Ok(Step { kind, query: CastQuery::plan(session, query)?, named: named.map_or(&[][..], Vec::as_slice) })
+    };
+    let mut steps = stoa_sql::bind_merge(merge, &session.view())?.into_iter().map(step).collect::<Result<Vec<_>>>()?;
+    // RETURNING lists deleted rows last.
+    steps.sort_by_key(|step| step.kind == WriteKind::Delete);
+    Ok(steps)
 }

@@ -29,7 +29,6 @@ mod named;
 mod numbers;
 mod open;
 mod outcome;
-mod partners;
 mod plans;
 mod prepared;
 mod privileges;
@@ -58,6 +57,7 @@ mod upsert;
 mod variables;
 mod view;
 mod with_changes;
+mod write;
 
 use std::sync::Arc;
 
@@ -346,7 +346,7 @@ impl Session {
             && self.open.lock().is_some()
         {
             // As a part of a transaction it can be rolled back.
-            return self.with_fresh_catalog(|| out.send(change::delete_all(self, table, cancel)?));
+            return self.with_fresh_catalog(|| out.send(write::delete_all(self, table, cancel)?));
         }
         if !statement.changes_catalog() {
             return self.with_fresh_catalog(|| self.execute(statement, cancel, progress, &mut *out));
@@ -412,8 +412,8 @@ impl Session {
             Statement::Admin(command) => restore::administer(self, &self.access.confine(command)?, cancel),
             #[cfg(not(feature = "backup"))]
             Statement::Admin(command) => self.store.administer(&self.access.confine(command)?, cancel),
-            Statement::Update(update) => change::update(self, update, cancel),
-            Statement::Delete(delete) => change::delete(self, delete, cancel),
+            Statement::Update(update) => write::update(self, update, cancel),
+            Statement::Delete(delete) => write::delete(self, delete, cancel),
             Statement::Merge(merge) => merge::merge(self, merge, cancel),
             Statement::Begin { .. } | Statement::Commit | Statement::Rollback => done(open::statement(self, statement, cancel)?),
             Statement::Savepoint(savepoint) => done(open::savepoint(self, savepoint)?),

@@ -4,12 +4,17 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::concat_batches;
-use stoa_columnstore::{BitmapIndex, ColumnDef, RowNames, Table, TableDef, conform};
-use stoa_exec::{CancelToken, QueryResult};
+use arrow::datatypes::Schema;
+use stoa_columnstore::{BitmapIndex, ColumnDef, RowNames, RowSet, Table, TableDef, conform};
+use stoa_exec::{CancelToken, QueryContext, QueryResult, Reservation};
 use stoa_plan::Query;
 
+use super::change::check_same;
 use super::{Outcome, Session};
 use crate::{Result, Transaction};
+
+/// Deleted rows that are read at a time.
+const READ_ROWS: usize = 8192;
 
 /// A planned RETURNING.
 pub(super) struct Returning(Arc<Query>);
@@ -41,9 +46,59 @@ impl Returning {
     }
 }
 
-/// The rows with these addresses, before they are deleted.
-pub(super) fn rows_at(transaction: &mut dyn Transaction, def: &TableDef, addresses: &[u64]) -> Result<RecordBatch> {
-    Ok(RecordBatch::try_new(def.schema(), transaction.read(&def.name, addresses)?).map_err(stoa_exec::Error::from)?)
+/// Collects the result of a statement's RETURNING, if it has one, within the memory limit.
+pub(super) struct Returned<'a> {
+    returning: Option<&'a Returning>,
+    session: &'a Session,
+    def: &'a TableDef,
+    cancel: &'a CancelToken,
+    memory: Reservation,
+    result: Option<QueryResult>,
+}
+
+impl<'a> Returned<'a> {
+    pub fn new(returning: Option<&'a Returning>, session: &'a Session, def: &'a TableDef, ctx: &'a QueryContext) -> Returned<'a> {
+        Returned { returning, session, def, cancel: &ctx.cancel, memory: ctx.memory.reserve("RETURNING"), result: None }
+    }
+
+    /// Adds rows of the table.
+    pub fn push(&mut self, rows: impl FnOnce() -> RecordBatch) -> Result<()> {
+        let Some(returning) = self.returning else { return Ok(()) };
+        let more = returning.run(self.session, self.def, &[rows()], self.cancel)?;
+        self.memory.grow(more.batches.iter().map(stoa_exec::row_bytes).sum())?;
+        let Some(result) = &mut self.result else {
+            self.result = Some(more);
+            return Ok(());
+        };
+        let fields = result.schema.fields().iter().zip(more.schema.fields());
+        let fields: Vec<_> = fields.map(|(old, new)| if new.is_nullable() { new } else { old }).cloned().collect();
+        result.schema = Arc::new(Schema::new(fields));
+        result.batches.extend(more.batches);
+        Ok(())
+    }
+
+    /// Adds rows that are about to be deleted.
+    pub fn push_stored(&mut self, transaction: &dyn Transaction, rows: &RowSet) -> Result<()> {
+        if self.returning.is_none() {
+            return Ok(());
+        }
+        check_same(transaction, self.def)?;
+        rows.chunks(READ_ROWS).try_for_each(|addresses| {
+            let columns = transaction.read(&self.def.name, &addresses)?;
+            let rows = RecordBatch::try_new(self.def.schema(), columns).map_err(stoa_exec::Error::from)?;
+            self.push(|| rows)
+        })
+    }
+
+    pub fn finish(self) -> Result<Option<QueryResult>> {
+        let Some(mut result) = self.result else {
+            return self.returning.map(|returning| returning.run(self.session, self.def, &[], self.cancel)).transpose();
+        };
+        for batch in &mut result.batches {
+            *batch = batch.clone().with_schema(result.schema.clone()).map_err(stoa_exec::Error::from)?;
+        }
+        Ok(Some(result))
+    }
 }
 
 /// What a statement gave: the rows of its RETURNING, otherwise a word for people.

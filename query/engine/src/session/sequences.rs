@@ -15,7 +15,7 @@ use stoa_exec::CancelToken;
 use stoa_sql::{CreateSequence, NumberCall, Statement};
 
 use super::schema::SchemaTransaction;
-use super::{Outcome, Session, change};
+use super::{Outcome, Session, write};
 use crate::store::existing;
 use crate::{Error, Result, SequenceAccess, Store, writable};
 
@@ -237,7 +237,7 @@ impl Session {
         let beside = Session::new(self.store.separate()?.unwrap_or_else(|| self.store.clone()));
         let outcome = beside.with_replan(cancel, || {
             let def = writable(&*beside.store, &def.name, || cancel.clone())?;
-            change::update_table(&beside, &def, update, cancel)
+            write::update_table(&beside, &def, update, cancel)
         })?;
         let Outcome::Rows { batches, .. } = outcome else { return Err(no_sequence(sequence)) };
         let row = batches.iter().find(|rows| rows.num_rows() == 1).ok_or_else(|| no_sequence(sequence))?;

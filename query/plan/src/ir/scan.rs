@@ -73,6 +73,8 @@ impl Scan {
 }
 
 /// The address of a row in its table, as an ordinal of a scan: a UInt64 that UPDATE and DELETE name their rows by.
+///
+/// As the only column of a scan it may be Binary: each value is then a Roaring bitmap of addresses. That needs feature level 1.
 pub const ROW_ADDRESS: u32 = u32::MAX;
 
 /// A column that a scan reads.

@@ -194,9 +194,21 @@ fn explained(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, Sql
         return show::describe(cursor, lines);
     }
     let (analyze, json, optimizers) = explain::options(&mut cursor)?;
-    let mut query = query(cursor.rest(), lines)?;
+    let mut query = explained_text(cursor.rest(), lines)?;
     query.traces_optimizer = optimizers;
     Ok(Statement::Explain { analyze, json, query })
+}
+
+/// The query, UPDATE or DELETE after EXPLAIN.
+fn explained_text(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<QueryText, SqlError> {
+    let change = match Cursor::new(&tokens[token::behind_with(tokens)..]).peek_word().as_deref() {
+        Some("UPDATE") => change::update(tokens, lines)?,
+        Some("DELETE") => change::delete(tokens, lines)?,
+        _ => return query(tokens, lines),
+    };
+    let mut text = change.query_text().cloned().ok_or_else(|| SqlError::new("expected UPDATE or DELETE"))?;
+    text.explained = Some(change.into());
+    Ok(text)
 }
 
 /// What follows `SET time_zone`: `= 'Europe/Berlin'`, `TO DEFAULT`.

@@ -7,7 +7,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::Literal;
 
 use crate::lexeme::Lexemes;
-use crate::{Dialect, Shape, Source, SqlError, placeholders, token};
+use crate::{Dialect, Shape, Source, SqlError, Statement, placeholders, token};
 
 /// A longer DML statement is parsed again when it is bound: the trees of a dump would take several times the memory of its tokens.
 const MAX_DML_TOKENS: usize = 1000;
@@ -36,6 +36,8 @@ pub struct QueryText {
     pub(crate) counts_found_rows: bool,
     /// Whether it is the query of `EXPLAIN (OPTIMIZERS)`.
     pub traces_optimizer: bool,
+    /// The UPDATE or DELETE that it is, if it follows EXPLAIN.
+    pub(crate) explained: Option<Arc<Statement>>,
 }
 
 impl PartialEq for QueryText {
@@ -106,6 +108,7 @@ impl QueryText {
         QueryText {
             counts_found_rows: self.counts_found_rows,
             traces_optimizer: self.traces_optimizer,
+            explained: self.explained.clone(),
             ..QueryText::new(tokens, self.sql.clone()).of(self.dialect)
         }
     }
@@ -121,6 +124,7 @@ impl QueryText {
             unbound: None,
             counts_found_rows: false,
             traces_optimizer: false,
+            explained: None,
         }
     }
 
@@ -141,6 +145,12 @@ impl QueryText {
             return None;
         }
         Some((Source::new(&self.sql, self.dialect).shape_of_change().with_values(&self.values)?, self.sql().to_owned()))
+    }
+
+    /// The statement of `EXPLAIN UPDATE` or `EXPLAIN DELETE`.
+    #[must_use]
+    pub fn explained_change(&self) -> Option<Statement> {
+        Some(self.explained.as_ref()?.with_query_text(self.clone()))
     }
 
     /// The dialect that it is in.

@@ -14,8 +14,8 @@ mod returning;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Assignment, BinaryOperator, Distinct, Expr, Ident, LimitClause, ObjectName, OrderBy, OrderByExpr, OrderByKind,
-    Query as Select, SelectItem, SetExpr, Spanned, Statement as Ast, TableFactor, TableWithJoins, Visitor, With,
+    Assignment, BinaryOperator, Expr, Ident, LimitClause, ObjectName, OrderBy, OrderByExpr, OrderByKind, Query as Select,
+    SelectItem, SetExpr, Spanned, Statement as Ast, TableFactor, TableWithJoins, Visitor, With,
 };
 use sqlparser::tokenizer::{Span, Token};
 use stoa_error::Cause;
@@ -75,7 +75,7 @@ pub fn bind_shared_update(
     })
 }
 
-/// Binds a DELETE: the plan yields the address of each row that goes, as `$row`.
+/// Binds a DELETE: the plan yields the address of each row that goes, as `$row`. A join may repeat it.
 ///
 /// # Errors
 /// What is wrong with the statement, with the place where it is known.
@@ -99,15 +99,12 @@ pub fn bind_shared_delete(
         if ast.selection.is_some() || target.is_joined() {
             catalog.may_read(&delete.table)?;
         }
-        let (alias, condition, distinct) = (target.alias.clone(), target_rows(&target, ast.selection), target.is_joined());
+        let (alias, condition) = (target.alias.clone(), target_rows(&target, ast.selection));
         let dialect = delete.source.dialect();
         let first = First { order_by: ast.order_by, limit: ast.limit };
         let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, shape };
         let items = vec![column_item(&alias, ROW_COLUMN)];
-        let mut select = select(items, target.replaced_by(&quoted(TARGET)), condition)?;
-        if let (true, SetExpr::Select(select)) = (distinct, &mut *select.body) {
-            select.distinct = Some(Distinct::Distinct);
-        }
+        let select = select(items, target.replaced_by(&quoted(TARGET)), condition)?;
         let (binder, relation) = change.bound(select)?;
         change.finished(binder, relation)
     })

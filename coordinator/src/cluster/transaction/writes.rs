@@ -1,0 +1,80 @@
+//! Routes the inserts and deletes of a transaction to its leaves.
+
+use arrow::array::RecordBatch;
+use stoa_catalog::FeatureLevel;
+use stoa_columnstore::{RowNames, RowSet, TableDef, conform};
+use stoa_engine::Result;
+use stoa_rpc::ipc::one_chunk;
+
+use super::{ClusterTransaction, Place, ROWS_AT_ONCE, numbered};
+use crate::cluster::fragments::{at, in_parallel};
+
+/// Addresses that one call carries as a list.
+const LIST_ROWS: usize = 1 << 17;
+/// Addresses that one call carries as a bitmap, at about two bytes each at most.
+const BITMAP_ROWS: u64 = 1 << 22;
+
+impl ClusterTransaction {
+    pub(super) fn add(&mut self, table: &str, batch: &RecordBatch, keeps_keys: bool) -> Result<u64> {
+        self.usable()?;
+        let def = self.def(table)?;
+        let all = def.marked(&conform(&def, batch, RowNames::default())?)?;
+        for first in (0..all.num_rows()).step_by(ROWS_AT_ONCE) {
+            let batch = all.slice(first, ROWS_AT_ONCE.min(all.num_rows() - first));
+            let parts: Vec<(Place, Vec<u32>)> = if def.reference {
+                self.copies()?.into_iter().map(|copy| (copy, (0..batch.num_rows() as u32).collect())).collect()
+            } else {
+                self.split(&def, &batch)?
+            };
+            self.touched.extend(parts.iter().map(|(place, _)| place.clone()));
+            in_parallel(&parts, |((address, ordinal), rows)| {
+                let rows = numbered(&batch, rows, first + 1)?;
+                let leaf = self.participants.leaf(address)?;
+                let added =
+                    if keeps_keys { leaf.reinsert(&def.name, *ordinal, rows) } else { leaf.insert(&def.name, *ordinal, rows) };
+                added.map_err(|e| at(address, e))
+            })?;
+            self.inserted += batch.num_rows() as u64;
+        }
+        Ok(all.num_rows() as u64)
+    }
+
+    pub(super) fn remove(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
+        self.usable()?;
+        let def = self.def(table)?;
+        if rows.is_empty() {
+            return Ok(0);
+        }
+        let placed = |(ordinal, rows)| Ok((if def.reference { self.home() } else { self.master(ordinal) }?, rows));
+        let places: Vec<(Place, RowSet)> = rows.by_partition().into_iter().map(placed).collect::<Result<_>>()?;
+        if def.reference {
+            self.touched.extend(self.copies()?);
+            self.delete_copies(&def, &self.home()?, rows)?;
+        }
+        self.touched.extend(places.iter().map(|(place, _)| place.clone()));
+        let bitmaps = self.shared.admin.catalog().feature_level >= FeatureLevel::V1;
+        in_parallel(&places, |((address, ordinal), rows)| {
+            let leaf = self.participants.leaf(address)?;
+            let deleted = if bitmaps {
+                rows.pieces(BITMAP_ROWS).try_for_each(|rows| leaf.delete_set(&def.name, *ordinal, rows.to_bytes()))
+            } else {
+                rows.chunks(LIST_ROWS).try_for_each(|addresses| leaf.delete(&def.name, *ordinal, &addresses))
+            };
+            deleted.map_err(|e| at(address, e))
+        })?;
+        Ok(rows.len())
+    }
+
+    /// Deletes rows of a REFERENCE table: in the copies whose addresses these are not by their values.
+    fn delete_copies(&self, def: &TableDef, home: &Place, rows: &RowSet) -> Result<()> {
+        let others: Vec<Place> = self.copies()?.into_iter().filter(|copy| copy != home).collect();
+        for addresses in rows.chunks(ROWS_AT_ONCE).take_while(|_| !others.is_empty()) {
+            let chunk = one_chunk(&def.marked(&self.read_from(def, home, &addresses)?)?)?;
+            in_parallel(&others, |(address, ordinal)| {
+                let leaf = self.participants.leaf(address)?;
+                leaf.delete_rows(&def.name, *ordinal, chunk.clone()).map_err(|e| at(address, e))
+            })?;
+        }
+        Ok(())
+    }
+}

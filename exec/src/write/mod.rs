@@ -1,0 +1,76 @@
+//! Write operators ([`stoa_plan::write`]): they apply rows to one table of a transaction, through a [`WriteTarget`].
+
+mod repeats;
+mod writer;
+
+use arrow::array::{ArrayRef, AsArray, RecordBatch};
+use arrow::datatypes::{DataType, UInt64Type};
+use stoa_columnstore::{RowSet, TableDef};
+
+use crate::{Error, Settings};
+
+pub use writer::Writer;
+
+/// One table as a transaction sees it. An insert may spill the rows that the transaction added before, which invalidates their
+/// addresses.
+pub trait WriteTarget {
+    /// Its errors, which operators pass on unchanged.
+    type Error: From<Error>;
+
+    /// The definition of the table.
+    fn def(&self) -> &TableDef;
+
+    /// The rows whose unique key exists: pairs of the row and the address of the existing one.
+    ///
+    /// # Errors
+    /// If two of the rows have the same key.
+    fn duplicates(&self, rows: &RecordBatch) -> Result<Vec<(usize, u64)>, Self::Error>;
+
+    /// All columns of some rows, in the order of the addresses.
+    ///
+    /// # Errors
+    /// If a row does not exist.
+    fn read(&self, addresses: &[u64]) -> Result<Vec<ArrayRef>, Self::Error>;
+
+    /// Deletes rows.
+    ///
+    /// # Errors
+    /// If a row does not exist.
+    fn delete(&mut self, rows: &RowSet) -> Result<(), Self::Error>;
+
+    /// Inserts rows.
+    ///
+    /// # Errors
+    /// If a value does not fit or a unique key exists.
+    fn insert(&mut self, rows: &RecordBatch) -> Result<(), Self::Error>;
+
+    /// Inserts new versions of deleted rows, whose unique keys are unchanged and need no check.
+    ///
+    /// # Errors
+    /// If a value does not fit.
+    fn reinsert(&mut self, rows: &RecordBatch) -> Result<(), Self::Error> {
+        self.insert(rows)
+    }
+}
+
+/// The size of inserted rows above which a transaction spills them. Sorting and encoding them takes several times as much.
+#[must_use]
+pub fn spill_threshold(memory_limit: usize, settings: &Settings) -> usize {
+    if settings.spill { 1 << 10 } else { (memory_limit / 8).min(256 << 20) }
+}
+
+/// The first column of a batch, as row addresses.
+///
+/// # Errors
+/// If it is not numeric.
+pub fn addresses(rows: &RecordBatch) -> crate::Result<Vec<u64>> {
+    Ok(arrow::compute::cast(rows.column(0), &DataType::UInt64)?.as_primitive::<UInt64Type>().values().to_vec())
+}
+
+/// A batch without its first column.
+#[must_use]
+pub fn without_address(rows: &RecordBatch) -> RecordBatch {
+    let mut rows = rows.clone();
+    rows.remove_column(0);
+    rows
+}

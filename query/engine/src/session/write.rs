@@ -1,0 +1,184 @@
+//! UPDATE and DELETE: plans their write operators and runs them in a transaction.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch};
+use stoa_columnstore::{Computed, RowSet, TableDef};
+use stoa_exec::write::{WriteTarget, Writer, without_address};
+use stoa_exec::{CancelToken, ResultSink};
+use stoa_plan::Query;
+use stoa_plan::write::{Write, WriteKind, ordered_by_address};
+use stoa_sql::{Delete, ON_UPDATE, Statement, Update};
+
+use super::cast_errors::CastQuery;
+use super::change::{check_assigned, check_same, within};
+use super::returning::{self, Returned, Returning};
+use super::rules::Rules;
+use super::{Outcome, Session, streamed, unchanged};
+use crate::{Error, Result, Transaction, count};
+
+/// A table in a transaction of the store.
+pub(super) struct Target<'a> {
+    pub transaction: &'a mut dyn Transaction,
+    pub def: &'a TableDef,
+}
+
+impl WriteTarget for Target<'_> {
+    type Error = Error;
+
+    fn def(&self) -> &TableDef {
+        self.def
+    }
+
+    fn duplicates(&self, rows: &RecordBatch) -> Result<Vec<(usize, u64)>> {
+        self.transaction.duplicates(&self.def.name, rows)
+    }
+
+    fn read(&self, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
+        self.transaction.read(&self.def.name, addresses)
+    }
+
+    fn delete(&mut self, rows: &RowSet) -> Result<()> {
+        self.transaction.delete_set(&self.def.name, rows).map(drop)
+    }
+
+    fn insert(&mut self, rows: &RecordBatch) -> Result<()> {
+        self.transaction.insert(&self.def.name, rows).map(drop)
+    }
+
+    fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {
+        self.transaction.reinsert(&self.def.name, rows).map(drop)
+    }
+}
+
+/// Runs the input of a write operator. Its rows never reach the client, so it can be retried after it has delivered some.
+pub(super) fn input<'a>(
+    session: &'a Session,
+    transaction: &'a dyn Transaction,
+    cancel: &'a CancelToken,
+) -> impl Fn(&Query, &mut ResultSink<'_>) -> Result<stoa_exec::Profile> + 'a {
+    move |plan, sink| match transaction.stream(plan, cancel, &session.progress(), sink) {
+        Err(Error::Delivered(error)) => Err(*error),
+        done => done,
+    }
+}
+
+/// The operator of an UPDATE that assigns these columns.
+pub(super) fn update_kind(def: &TableDef, assigned: &[String], joined: bool) -> WriteKind {
+    let may_change = |ordinal: &u32| match def.computed(*ordinal as usize) {
+        Some(Computed::Generated(_)) => true,
+        Some(Computed::Default(text)) if text.ends_with(ON_UPDATE) => true,
+        _ => assigned.iter().any(|name| name.to_lowercase() == def.columns[*ordinal as usize].name.to_lowercase()),
+    };
+    WriteKind::Update { joined, keeps_keys: !def.unique_keys.iter().flat_map(|key| &key.columns).any(may_change) }
+}
+
+fn update_input(update: &Update, bound: Query) -> Query {
+    if update.joined { ordered_by_address(bound) } else { bound }
+}
+
+fn delete_plan(session: &Session, delete: &Delete, input: Arc<Query>) -> Write {
+    let write = Write { table: delete.table.clone(), kind: WriteKind::Delete, input };
+    if session.store.scans_bitmaps() { write.with_bitmap_scan() } else { write }
+}
+
+/// The plan of an UPDATE or DELETE, for EXPLAIN.
+pub(super) fn plan(session: &Session, statement: &Statement, optimize: &mut dyn FnMut(Query) -> Result<Query>) -> Result<Write> {
+    if let Some((session, statement)) = session.resolve_targets(statement)? {
+        return plan(&session, &statement, optimize);
+    }
+    session.check_privileges(statement)?;
+    match statement {
+        Statement::Update(update) => {
+            let def = session.existing(&update.table)?;
+            check_assigned(&def, &update.assigned)?;
+            let input = Arc::new(optimize(update_input(update, stoa_sql::bind_update(update, &session.view())?))?);
+            Ok(Write { table: update.table.clone(), kind: update_kind(&def, &update.assigned, update.joined), input })
+        }
+        Statement::Delete(delete) => {
+            session.existing(&delete.table)?;
+            Ok(delete_plan(session, delete, Arc::new(optimize(stoa_sql::bind_delete(delete, &session.view())?)?)))
+        }
+        _ => Err(Error::Invalid("EXPLAIN supports only queries, UPDATE and DELETE".into())),
+    }
+}
+
+pub(super) fn update(session: &Session, update: &Update, cancel: &CancelToken) -> Result<Outcome> {
+    update_table(session, &*session.existing(&update.table)?, update, cancel)
+}
+
+/// Updates a table of any kind.
+pub(super) fn update_table(session: &Session, def: &TableDef, update: &Update, cancel: &CancelToken) -> Result<Outcome> {
+    let view = session.view();
+    check_assigned(def, &update.assigned)?;
+    let query = CastQuery::shared(session, update.shape().as_ref(), |shape| {
+        let (bound, timeless, sharing) = stoa_sql::bind_shared_update(update, &view, shape)?;
+        Ok((update_input(update, bound), timeless, sharing))
+    })?;
+    let (kind, rules) = (update_kind(def, &update.assigned, update.joined), Rules::of(def));
+    let returning = Returning::plan(session, update.returning, None, || Ok(update.bind_returning(&view)?))?;
+    let done = within(session, &def.name, cancel, &|transaction| {
+        check_same(transaction, def)?;
+        let ctx = session.store.write_context(cancel);
+        let (mut returned, mut writer) = (Returned::new(returning.as_ref(), session, def, &ctx), Writer::new(ctx.clone()));
+        let mut unchanged = 0;
+        let mut complete = |mut rows: RecordBatch| -> Result<RecordBatch> {
+            if let Some(rules) = &rules {
+                rows = rules.keep_addressed(session, &rows, cancel)?;
+            }
+            if session.skips_unchanged_rows() {
+                unchanged +=
+                    unchanged::count(def, std::slice::from_ref(&rows), |addresses| transaction.read(&def.name, addresses))?;
+            }
+            returned.push(|| without_address(&rows))?;
+            Ok(rows)
+        };
+        query.stream(session, def, &input(session, &*transaction, cancel), &mut |rows| {
+            writer.push(&kind, def, rows, &mut complete)
+        })?;
+        let updated = writer.deleted().len();
+        writer.finish(&mut Target { transaction, def })?;
+        session.set_updated_rows(updated, unchanged);
+        Ok((format!("{} updated", count(updated, "row")), returned.finish()?))
+    })?;
+    Ok(returning::outcome(done))
+}
+
+pub(super) fn delete(session: &Session, delete: &Delete, cancel: &CancelToken) -> Result<Outcome> {
+    delete_if(session, delete, cancel, &|| Ok(()))
+}
+
+/// A DELETE that is rolled back if `check` fails at its end.
+pub(super) fn delete_if(
+    session: &Session,
+    delete: &Delete,
+    cancel: &CancelToken,
+    check: &dyn Fn() -> Result<()>,
+) -> Result<Outcome> {
+    let (def, view) = (&*session.existing(&delete.table)?, session.view());
+    let query =
+        CastQuery::shared(session, delete.shape().as_ref(), |shape| Ok(stoa_sql::bind_shared_delete(delete, &view, shape)?))?;
+    let write = delete_plan(session, delete, query.into_physical());
+    let returning = Returning::plan(session, delete.returning, None, || Ok(delete.bind_returning(&view)?))?;
+    let done = within(session, &def.name, cancel, &|transaction| {
+        let ctx = session.store.write_context(cancel);
+        let (mut returned, mut writer) = (Returned::new(returning.as_ref(), session, def, &ctx), Writer::new(ctx.clone()));
+        let mut take = |rows| writer.push(&write.kind, def, rows, &mut Ok);
+        streamed::each(&input(session, &*transaction, cancel), &write.input, &mut take)??;
+        returned.push_stored(transaction, writer.deleted())?;
+        let deleted = writer.deleted().len();
+        writer.finish(&mut Target { transaction, def })?;
+        session.set_changed_rows(deleted);
+        check()?;
+        Ok((format!("{} deleted", count(deleted, "row")), returned.finish()?))
+    })?;
+    Ok(returning::outcome(done))
+}
+
+/// Deletes all rows of a table.
+pub(super) fn delete_all(session: &Session, table: &str, cancel: &CancelToken) -> Result<Outcome> {
+    match &stoa_sql::internal_statement("DELETE FROM $table", table, &[])? {
+        Statement::Delete(all) => delete(session, all, cancel).map(|_| Outcome::Done(format!("table {table} is empty"))),
+        _ => Err(Error::Invalid(format!("table '{table}' cannot be truncated"))),
+    }
+}
