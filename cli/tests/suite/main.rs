@@ -75,6 +75,7 @@ mod system_tables;
 mod tpch;
 mod transactions;
 mod unauthenticated;
+mod upserts;
 mod users;
 mod web_files;
 mod work;

@@ -1,14 +1,19 @@
 //! Write operators ([`stoa_plan::write`]): they apply rows to one table of a transaction, through a [`WriteTarget`].
 
 mod repeats;
+mod row_program;
+mod upsert;
 mod writer;
 
-use arrow::array::{ArrayRef, AsArray, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, make_comparator};
+use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, UInt64Type};
 use stoa_columnstore::{RowSet, TableDef};
 
 use crate::{Error, Settings};
 
+pub use row_program::RowProgram;
+pub use upsert::{Assign, Upsert, UpsertCounts};
 pub use writer::Writer;
 
 /// One table as a transaction sees it. An insert may spill the rows that the transaction added before, which invalidates their
@@ -44,7 +49,7 @@ pub trait WriteTarget {
     /// If a value does not fit or a unique key exists.
     fn insert(&mut self, rows: &RecordBatch) -> Result<(), Self::Error>;
 
-    /// Inserts new versions of deleted rows, whose unique keys are unchanged and need no check.
+    /// Inserts rows whose unique keys need no check: they belong to deleted rows, or [`WriteTarget::duplicates`] did not find them.
     ///
     /// # Errors
     /// If a value does not fit.
@@ -73,4 +78,17 @@ pub fn without_address(rows: &RecordBatch) -> RecordBatch {
     let mut rows = rows.clone();
     rows.remove_column(0);
     rows
+}
+
+/// The number of rows that are equal in all columns.
+///
+/// # Errors
+/// If the types differ.
+pub fn equal_rows(old: &[ArrayRef], new: &[ArrayRef]) -> crate::Result<u64> {
+    let mut equal: Vec<usize> = (0..new.first().map_or(0, Array::len)).collect();
+    for (old, new) in old.iter().zip(new) {
+        let compare = make_comparator(old, new, SortOptions::default())?;
+        equal.retain(|row| compare(*row, *row).is_eq());
+    }
+    Ok(equal.len() as u64)
 }

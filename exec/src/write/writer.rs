@@ -46,7 +46,7 @@ impl Writer {
         complete: &mut dyn FnMut(RecordBatch) -> std::result::Result<RecordBatch, E>,
     ) -> std::result::Result<(), E> {
         match *kind {
-            WriteKind::Insert => self.spool(&complete(rows)?, false)?,
+            WriteKind::Insert | WriteKind::Upsert(_) => self.spool(&complete(rows)?, false)?,
             WriteKind::Delete => self.delete(&rows)?,
             WriteKind::Update { joined, keeps_keys } => {
                 let rows = if joined { self.repeats.remove(def, &rows)? } else { rows };
@@ -84,6 +84,14 @@ impl Writer {
     #[must_use]
     pub fn deleted(&self) -> &RowSet {
         &self.deleted
+    }
+
+    /// The spooled rows, in input order.
+    pub fn rows<'a>(&'a self, def: &'a TableDef) -> impl Iterator<Item = Result<RecordBatch>> + 'a {
+        self.spool.iter().map(|(held, _)| {
+            self.ctx.cancel.check()?;
+            Ok(RecordBatch::try_from_iter(def.columns.iter().map(|column| &column.name).zip(held.load()?.columns))?)
+        })
     }
 
     /// Applies the changes. After an error the caller must roll the statement back.

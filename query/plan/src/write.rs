@@ -21,6 +21,8 @@ pub struct Write {
 pub enum WriteKind {
     /// The input has the columns of the table.
     Insert,
+    /// The same, but unique keys may already exist.
+    Upsert(OnConflict),
     /// The input has one column: row addresses, or bitmaps of them ([`ROW_ADDRESS`]).
     Delete,
     /// The input has the address of a row, then its new columns.
@@ -30,6 +32,28 @@ pub enum WriteKind {
         /// No unique key changes, so none is checked.
         keeps_keys: bool,
     },
+}
+
+/// What an upsert does with a row whose unique key already exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConflictAction {
+    /// Deletes all conflicting rows and inserts the new one.
+    Replace,
+    /// Discards the new row.
+    Skip,
+    /// Updates the row that conflicts on the first key.
+    Update,
+    /// The same, but affecting a row twice is an error.
+    UpdateOnce,
+}
+
+/// REPLACE, INSERT IGNORE, ON DUPLICATE KEY UPDATE or ON CONFLICT.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OnConflict {
+    /// The action.
+    pub action: ConflictAction,
+    /// The ordinal of the unique key that is the conflict target; `None` for all keys. A conflict on another key is an error.
+    pub key: Option<usize>,
 }
 
 impl Write {
@@ -52,6 +76,7 @@ impl Write {
     pub fn tree(&self) -> Vec<(String, Explained)> {
         let (verb, detail) = match self.kind {
             WriteKind::Insert => ("Insert into", None),
+            WriteKind::Upsert(_) => ("Upsert into", None),
             WriteKind::Delete => {
                 let bitmaps = self.input.output.iter().any(|field| field.ty == DataType::Binary);
                 ("Delete from", bitmaps.then_some("by segment bitmaps"))

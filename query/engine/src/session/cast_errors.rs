@@ -80,6 +80,10 @@ impl CastQuery {
     }
 
     /// The plan.
+    pub fn physical(&self) -> &Query {
+        &self.plan
+    }
+
     pub fn into_physical(self) -> Arc<Query> {
         self.plan
     }

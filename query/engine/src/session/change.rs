@@ -3,21 +3,21 @@
 //! A statement runs in the transaction that is open, or in one of its own, which it commits; that one is tried again when another
 //! transaction came first, or a node failed. A statement that fails has changed nothing, unless its error is [`crate::Error::Unknown`].
 
-use std::borrow::Cow;
-
-use arrow::array::{AsArray, RecordBatch};
-use arrow::datatypes::{DataType, UInt64Type};
-use stoa_columnstore::{Computed, RowNames, TableDef};
-use stoa_exec::{CancelToken, QueryResult};
-use stoa_plan::Query;
+use arrow::array::RecordBatch;
+use stoa_columnstore::{Computed, RowNames, TableDef, conform};
+use stoa_exec::CancelToken;
+use stoa_exec::write::{UpsertCounts, Writer};
+use stoa_plan::write::WriteKind;
 use stoa_sql::{Insert, OnDuplicate};
 
 use super::cast_errors::CastQuery;
-use super::returning::{self, Returning};
+use super::numbers::WrittenIds;
+use super::returning::{self, Returned, Returning};
 use super::rules::{self, Rules};
-use super::streamed::{Incoming, Take};
-use super::upsert::{OnKey, Written};
-use super::{Outcome, Session, numbers};
+use super::streamed::{Incoming, Run, Take};
+use super::upsert::OnKey;
+use super::write::{self, Target};
+use super::{Outcome, Session};
 use crate::{Result, Transaction, count};
 
 /// Runs `work`, which changes a table, in the open transaction, or in one of its own.
@@ -58,11 +58,6 @@ pub(super) fn check_assigned(def: &TableDef, assigned: &[String]) -> Result<()> 
     assigned.iter().find(is_generated).map_or(Ok(()), |column| Err(rules::generated(def, column)))
 }
 
-pub(super) fn address_column(batch: &RecordBatch) -> Result<Vec<u64>> {
-    let column = arrow::compute::cast(batch.column(0), &DataType::UInt64).map_err(stoa_exec::Error::from)?;
-    Ok(column.as_primitive::<UInt64Type>().values().to_vec())
-}
-
 /// Where the rows of an INSERT come from.
 pub(super) struct Source {
     pub given: Given,
@@ -78,8 +73,16 @@ pub(super) enum Given {
 }
 
 impl Source {
-    /// Hands on the rows, for a table, over what is committed.
-    fn each(&self, session: &Session, insert: &Insert, def: &TableDef, cancel: &CancelToken, take: &mut Take<'_>) -> Result<()> {
+    /// Passes the rows to `take`; `run` executes a query.
+    fn each(
+        &self,
+        session: &Session,
+        insert: &Insert,
+        def: &TableDef,
+        cancel: &CancelToken,
+        run: &Run<'_>,
+        take: &mut Take<'_>,
+    ) -> Result<()> {
         let mut names = RowNames::default();
         let mut keep = |rows: RecordBatch| match &self.rules {
             Some(rules) => take(rules.keep_next(session, &insert.columns, &rows, &mut names, cancel)?),
@@ -87,26 +90,7 @@ impl Source {
         };
         match &self.given {
             Given::Rows(rows) => rows.iter().filter(|rows| rows.num_rows() > 0).cloned().try_for_each(keep),
-            Given::Query(query) => query.stream(session, def, &|plan, sink| session.run_committed(plan, cancel, sink), &mut keep),
-        }
-    }
-
-    /// The rows, for a table; `run` executes a query.
-    fn batches(
-        &self,
-        session: &Session,
-        insert: &Insert,
-        def: &TableDef,
-        cancel: &CancelToken,
-        run: &dyn Fn(&Query) -> Result<QueryResult>,
-    ) -> Result<Cow<'_, [RecordBatch]>> {
-        let batches = match &self.given {
-            Given::Rows(rows) => Cow::Borrowed(&rows[..]),
-            Given::Query(query) => Cow::Owned(query.run(session, def, run)?.batches),
-        };
-        match &self.rules {
-            Some(rules) => Ok(Cow::Owned(rules.keep_all(session, &insert.columns, &batches, cancel)?)),
-            None => Ok(batches),
+            Given::Query(query) => query.stream(session, def, run, &mut keep),
         }
     }
 }
@@ -130,26 +114,37 @@ pub(super) fn insert(
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
         session.forget_generated_ids();
-        let batches = source.batches(session, insert, def, cancel, &|query| transaction.execute(query, cancel))?;
-        let written = match &on_key {
-            None => {
-                Written { added: insert_all(transaction, &def.name, &batches)?, rows: batches.to_vec(), ..Written::default() }
+        let ctx = session.store.write_context(cancel);
+        let kind = on_key.as_ref().map_or(WriteKind::Insert, |on_key| WriteKind::Upsert(on_key.on_conflict));
+        let (mut spool, mut given) = (Writer::new(ctx.clone()), 0);
+        source.each(session, insert, def, cancel, &write::input(session, &*transaction, cancel), &mut |rows| {
+            let rows = conform(def, &rows, RowNames { first: given + 1, ..RowNames::default() })?;
+            given += rows.num_rows() as u64;
+            spool.push(&kind, def, rows, &mut Ok)
+        })?;
+        let (mut returned, mut ids) = (Returned::new(returning.as_ref(), session, def, &ctx), WrittenIds::begin(session, def));
+        let mut note = |rows: RecordBatch| ids.push(session, &rows).and_then(|()| returned.push(|| rows));
+        let written = if let Some(on_key) = &on_key {
+            on_key.run(session, Target { transaction, def }, &ctx, &mut spool.rows(def), &mut note)?
+        } else {
+            for rows in spool.rows(def) {
+                let rows = rows?;
+                insert_all(transaction, &def.name, std::slice::from_ref(&rows))?;
+                note(rows)?;
             }
-            Some(on_key) => on_key.run(session, transaction, def, &batches, cancel)?,
+            UpsertCounts { added: given, ..UpsertCounts::default() }
         };
-        let returned = returning.as_ref().map(|returning| returning.run(session, def, &written.rows, cancel)).transpose()?;
-        numbers::keep_written_ids(session, def, &written.rows)?;
+        let unchanged = if session.mysql { written.unchanged } else { 0 };
         match insert.on_duplicate {
-            OnDuplicate::Update => session.set_upserted_rows(written.added, written.changed, written.unchanged),
+            OnDuplicate::Update => session.set_upserted_rows(written.added, written.changed, unchanged),
             _ => session.set_changed_rows(written.added + written.changed),
         }
-        let given = batches.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
-        Ok((message(insert.on_duplicate, &written, given), returned))
+        Ok((message(insert.on_duplicate, &written, given), returned.finish()?))
     })?;
     Ok(returning::outcome(done))
 }
 
-fn message(on_duplicate: OnDuplicate, Written { added, changed, .. }: &Written, given: u64) -> String {
+fn message(on_duplicate: OnDuplicate, UpsertCounts { added, changed, .. }: &UpsertCounts, given: u64) -> String {
     let inserted = count(added, "row");
     match on_duplicate {
         OnDuplicate::Refuse => format!("{inserted} inserted"),
@@ -164,7 +159,8 @@ fn insert_alone(session: &Session, insert: &Insert, def: &TableDef, source: &Sou
     session.rewriting(cancel, || {
         session.forget_generated_ids();
         let mut incoming = Incoming::new(session, def);
-        source.each(session, insert, def, cancel, &mut |rows| incoming.take(rows, cancel))?;
+        let run: &Run<'_> = &|plan, sink| session.run_committed(plan, cancel, sink);
+        source.each(session, insert, def, cancel, run, &mut |rows| incoming.take(rows, cancel))?;
         incoming.finish(cancel)
     })
 }

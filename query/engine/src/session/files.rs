@@ -20,6 +20,7 @@ use stoa_sql::{Copy, CopyFrom, FileOptions, FileTable, QueryText, Statement};
 use super::consumer::Out;
 use super::rules::Rules;
 use super::upsert::OnKey;
+use super::write::Target;
 use super::{Outcome, Session, View, change, text_table};
 use crate::file_access::FileAccess;
 use crate::file_tables::{FileTables, WithFiles, file_options};
@@ -206,7 +207,7 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
     let given = Options { cancel: stop, ..given };
     let load =
         Load { def: &def, columns: &copy.columns, paths, options: given.for_reading().map_err(Error::Invalid)?, of_client };
-    let on_key = OnKey::of_rows(copy.on_duplicate, &def);
+    let on_key = OnKey::of_rows(copy.on_duplicate);
     let (rows, rejected) = if on_key.is_some() || session.open.lock().is_some() {
         let rules = Rules::of(&def);
         change::within(session, &def.name, cancel, &|transaction| {
@@ -347,7 +348,9 @@ impl Rows for Within<'_> {
         self.rows += match self.on_key {
             None => self.transaction.insert(&self.def.name, rows)?,
             Some(on_key) => {
-                let written = on_key.run(self.session, self.transaction, self.def, std::slice::from_ref(rows), self.cancel)?;
+                let target = Target { transaction: &mut *self.transaction, def: self.def };
+                let ctx = self.session.store.write_context(self.cancel);
+                let written = on_key.run(self.session, target, &ctx, &mut std::iter::once(Ok(rows.clone())), &mut |_| Ok(()))?;
                 written.added + written.changed
             }
         };

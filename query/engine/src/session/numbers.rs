@@ -33,23 +33,38 @@ pub(super) fn fill(session: &Session, def: &TableDef, rows: &RecordBatch, cancel
 }
 
 /// Corrects the insert id after an upsert: values that were generated for rows that it skipped or turned into updates do not count.
-pub(super) fn keep_written_ids(session: &Session, def: &TableDef, written: &[RecordBatch]) -> Result<()> {
-    let is_numbered = |ordinal: &usize| matches!(def.computed(*ordinal), Some(Computed::Numbered { .. }));
-    let Some(ordinal) = (0..def.columns.len()).find(is_numbered) else { return Ok(()) };
-    let mut diagnostics = session.diagnostics.lock();
-    let generated = std::mem::take(&mut diagnostics.generated);
-    diagnostics.explicit_id = None;
-    for rows in written {
-        let ids = cast(rows.column(ordinal), &DataType::Int64).map_err(stoa_exec::Error::from)?;
+pub(super) struct WrittenIds {
+    /// The AUTO_INCREMENT column, until a generated value was written.
+    ordinal: Option<usize>,
+    generated: Vec<std::ops::RangeInclusive<i64>>,
+}
+
+impl WrittenIds {
+    /// To be called after the statement has generated its values.
+    pub fn begin(session: &Session, def: &TableDef) -> WrittenIds {
+        let ordinal = (0..def.columns.len()).find(|ordinal| matches!(def.computed(*ordinal), Some(Computed::Numbered { .. })));
+        let generated = ordinal.map(|_| {
+            let mut diagnostics = session.diagnostics.lock();
+            diagnostics.explicit_id = None;
+            std::mem::take(&mut diagnostics.generated)
+        });
+        WrittenIds { ordinal, generated: generated.unwrap_or_default() }
+    }
+
+    pub fn push(&mut self, session: &Session, written: &RecordBatch) -> Result<()> {
+        let Some(ordinal) = self.ordinal else { return Ok(()) };
+        let ids = cast(written.column(ordinal), &DataType::Int64).map_err(stoa_exec::Error::from)?;
+        let mut diagnostics = session.diagnostics.lock();
         for id in ids.as_primitive::<Int64Type>().iter().flatten() {
-            if generated.iter().any(|range| range.contains(&id)) {
+            if self.generated.iter().any(|range| range.contains(&id)) {
                 diagnostics.generated.push(id..=id);
-                return Ok(());
+                self.ordinal = None;
+                break;
             }
             diagnostics.explicit_id = Some(id);
         }
+        Ok(())
     }
-    Ok(())
 }
 
 fn numbered(session: &Session, (sequence, zero): (&str, bool), column: &ArrayRef, cancel: &CancelToken) -> Result<ArrayRef> {

@@ -84,20 +84,7 @@ impl Rules {
         })
     }
 
-    /// All rows of an INSERT that names these columns; none named: all.
-    pub fn keep_all(
-        &self,
-        session: &Session,
-        named: &[String],
-        rows: &[RecordBatch],
-        cancel: &CancelToken,
-    ) -> Result<Vec<RecordBatch>> {
-        let mut names = RowNames::default();
-        let keep = |rows: &RecordBatch| self.keep_next(session, named, rows, &mut names, cancel);
-        rows.iter().filter(|rows| rows.num_rows() > 0).map(keep).collect()
-    }
-
-    /// The same for the next ones of these rows.
+    /// The next rows of an INSERT that names these columns; none named: all.
     pub fn keep_next(
         &self,
         session: &Session,
@@ -246,17 +233,6 @@ impl Rules {
         let rows = columns.first().map_or(0, Array::len);
         batch(self.def.columns.iter().map(|column| column.name.clone()).zip(columns).collect(), rows)
     }
-}
-
-/// Rows of an UPDATE, behind their addresses, as they are to be written.
-pub(super) fn keep_addressed(
-    rules: Option<&Rules>,
-    session: &Session,
-    rows: Vec<RecordBatch>,
-    cancel: &CancelToken,
-) -> Result<Vec<RecordBatch>> {
-    let Some(rules) = rules else { return Ok(rows) };
-    rows.iter().filter(|rows| rows.num_rows() > 0).map(|rows| rules.keep_addressed(session, rows, cancel)).collect()
 }
 
 /// The error of a row for which a condition is false, with its values.

@@ -1,0 +1,189 @@
+//! Applies the input rows of an upsert in order to an in-memory copy of the rows that they conflict with.
+//!
+//! Updates are deferred and evaluated in rounds: round n has the n-th update of every row. That equals row-by-row execution unless an
+//! update changes a key that another input row has. The caller then folds again without deferring.
+
+use arrow::array::{Array, ArrayRef, UInt32Array, UInt64Array};
+use arrow::compute::{interleave, take_arrays};
+use stoa_columnstore::{RowNames, TableDef, conform};
+use stoa_plan::write::ConflictAction;
+
+use super::keys::InputKeys;
+use super::{Existing, Upsert, UpsertCounts};
+use crate::write::{addresses, equal_rows, without_address};
+use crate::{Error, Result};
+
+/// A version of a row: the index of a source, and a row in it.
+pub(super) type Version = (usize, usize);
+
+const INPUT: usize = 0;
+const EXISTING: usize = 1;
+
+/// A row of the table. The existing rows come first, in the order of their addresses.
+struct Slot {
+    /// `None` once the row is deleted.
+    version: Option<Version>,
+    /// The last input row that inserted or matched it.
+    input: Option<usize>,
+    deferred_updates: usize,
+}
+
+pub(super) struct Fold<'a, E> {
+    upsert: &'a Upsert<'a, E>,
+    def: &'a TableDef,
+    keys: &'a InputKeys,
+    /// The input, the existing rows, and the result of each round.
+    sources: Vec<Vec<ArrayRef>>,
+    slots: Vec<Slot>,
+    /// The slot that has each key ID. It may have been deleted.
+    holders: Vec<Option<usize>>,
+    /// The version that each input row produced.
+    pub written: Vec<Option<Version>>,
+    pub counts: UpsertCounts,
+    pub changed_keys: bool,
+    /// An update changed a key that another input row has.
+    pub order_matters: bool,
+}
+
+impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
+    pub fn new(
+        upsert: &'a Upsert<'a, E>,
+        def: &'a TableDef,
+        input: &[ArrayRef],
+        keys: &'a InputKeys,
+        existing: &Existing,
+    ) -> Self {
+        let slot = |row| Slot { version: Some((EXISTING, row)), input: None, deferred_updates: 0 };
+        Fold {
+            upsert,
+            def,
+            keys,
+            sources: vec![input.to_vec(), existing.rows.clone()],
+            slots: (0..existing.addresses.len()).map(slot).collect(),
+            holders: existing.holders.clone(),
+            written: vec![None; input.first().map_or(0, Array::len)],
+            counts: UpsertCounts::default(),
+            changed_keys: false,
+            order_matters: false,
+        }
+    }
+
+    pub fn run(&mut self, defer: bool) -> std::result::Result<(), E> {
+        let mut rounds: Vec<Vec<(usize, usize)>> = Vec::new();
+        for row in 0..self.written.len() {
+            let Some(slot) = self.apply(row)? else { continue };
+            if defer {
+                let round = self.slots[slot].deferred_updates;
+                self.slots[slot].deferred_updates += 1;
+                rounds.resize_with(rounds.len().max(round + 1), Vec::new);
+                rounds[round].push((slot, row));
+            } else {
+                self.update(&[(slot, row)])?;
+            }
+        }
+        rounds.iter().try_for_each(|round| self.update(round))
+    }
+
+    /// Inserts or skips an input row, or returns the slot that it updates.
+    fn apply(&mut self, row: usize) -> Result<Option<usize>> {
+        let (on, ids) = (self.upsert.on_conflict, self.keys.rows.of(row));
+        for (_, id) in ids.iter().enumerate().filter(|(number, _)| on.key.is_none_or(|key| key == *number)) {
+            let Some(at) = id.and_then(|id| self.holders[id]).filter(|at| self.slots[*at].version.is_some()) else { continue };
+            match (on.action, self.slots[at].input) {
+                (ConflictAction::Skip, _) => return Ok(None),
+                (ConflictAction::Replace, _) => {
+                    self.slots[at].version = None;
+                    self.counts.changed += 1;
+                }
+                (ConflictAction::UpdateOnce, Some(first)) => {
+                    let why = format!("input rows {} and {} conflict on a unique key", first + 1, row + 1);
+                    return Err(Error::User(format!("ON CONFLICT DO UPDATE cannot change a row twice: {why}")));
+                }
+                (ConflictAction::Update | ConflictAction::UpdateOnce, _) => {
+                    self.slots[at].input = Some(row);
+                    return Ok(Some(at));
+                }
+            }
+        }
+        ids.iter().flatten().for_each(|id| self.holders[*id] = Some(self.slots.len()));
+        self.slots.push(Slot { version: Some((INPUT, row)), input: Some(row), deferred_updates: 0 });
+        self.written[row] = Some((INPUT, row));
+        self.counts.added += 1;
+        Ok(None)
+    }
+
+    /// Updates distinct slots, each with an input row.
+    fn update(&mut self, round: &[(usize, usize)]) -> std::result::Result<(), E> {
+        self.upsert.ctx.cancel.check()?;
+        let mut old = self.gather(&round.iter().filter_map(|(slot, _)| self.slots[*slot].version).collect::<Vec<_>>())?;
+        let proposed = self.gather(&round.iter().map(|(_, row)| (INPUT, *row)).collect::<Vec<_>>())?;
+        let numbers: ArrayRef = std::sync::Arc::new(UInt64Array::from_iter_values(0..round.len() as u64));
+        let assigned = (self.upsert.assign)([numbers].into_iter().chain(old.clone()).chain(proposed).collect())?;
+        let passed: Vec<u32> = addresses(&assigned)?.iter().map(|number| *number as u32).collect();
+        let new = conform(self.def, &without_address(&assigned), RowNames::default())?.columns().to_vec();
+        if !passed.iter().copied().eq(0..round.len() as u32) {
+            old = take_arrays(&old, &UInt32Array::from(passed.clone()), None).map_err(Error::from)?;
+        }
+        let updated: Vec<(usize, usize)> = passed.iter().map(|number| round[*number as usize]).collect();
+        for (at, (slot, row)) in updated.iter().enumerate() {
+            self.written[*row] = Some((self.sources.len(), at));
+            self.slots[*slot].version = self.written[*row];
+        }
+        self.counts.changed += updated.len() as u64;
+        self.counts.unchanged += equal_rows(&old, &new)?;
+        if !self.keys.are_equal(&old, &new) {
+            self.move_keys(&updated, &old, &new)?;
+        }
+        self.sources.push(new);
+        Ok(())
+    }
+
+    fn move_keys(&mut self, updated: &[(usize, usize)], old: &[ArrayRef], new: &[ArrayRef]) -> Result<()> {
+        self.changed_keys = true;
+        let (old, new) = (self.keys.look_up(old)?, self.keys.look_up(new)?);
+        for (at, (slot, row)) in updated.iter().enumerate() {
+            for ((old, new), own) in old.of(at).iter().zip(new.of(at)).zip(self.keys.rows.of(*row)) {
+                for (id, holder) in [(*old, None), (*new, Some(*slot))] {
+                    let Some(id) = id.filter(|_| old != new) else { continue };
+                    self.order_matters |= self.keys.uses[id] > u32::from(*own == Some(id));
+                    // A key that another row holds stays with that row. The final insert rejects the duplicate.
+                    if self.holders[id].is_none_or(|current| current == *slot) {
+                        self.holders[id] = holder;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether an existing row was updated or deleted.
+    pub fn is_obsolete(&self, existing: usize) -> bool {
+        self.slots[existing].version != Some((EXISTING, existing))
+    }
+
+    /// The rows to insert, in input order.
+    pub fn final_versions(&self) -> Vec<Version> {
+        let mut rows: Vec<_> = self.slots.iter().filter_map(|slot| slot.input.zip(slot.version)).collect();
+        rows.sort_unstable();
+        rows.into_iter().map(|(_, version)| version).filter(|(source, _)| *source != EXISTING).collect()
+    }
+
+    /// The columns of one or more versions.
+    pub fn gather(&self, versions: &[Version]) -> Result<Vec<ArrayRef>> {
+        let (source, first) = versions[0];
+        if versions.iter().zip(first..).all(|(version, row)| *version == (source, row))
+            && self.sources[source][0].len() == versions.len()
+        {
+            return Ok(self.sources[source].clone());
+        }
+        let mut used: Vec<usize> = versions.iter().map(|(source, _)| *source).collect();
+        used.sort_unstable();
+        used.dedup();
+        let picks: Vec<Version> = versions.iter().map(|(source, row)| (used.partition_point(|s| s < source), *row)).collect();
+        let column = |ordinal: usize| {
+            let arrays: Vec<&dyn Array> = used.iter().map(|source| self.sources[*source][ordinal].as_ref()).collect();
+            Ok(interleave(&arrays, &picks)?)
+        };
+        (0..self.def.columns.len()).map(column).collect()
+    }
+}

@@ -1,0 +1,164 @@
+//! The upsert operator. For each chunk of input it reads the conflicting rows once, folds repeated keys in memory and writes once.
+
+mod fold;
+mod keys;
+
+use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
+use arrow::compute::{concat_batches, take_record_batch};
+use stoa_columnstore::{RowNames, TableDef, conform};
+use stoa_plan::write::{ConflictAction, OnConflict};
+
+use super::WriteTarget;
+use crate::{Error, QueryContext, row_bytes};
+use fold::{Fold, Version};
+use keys::InputKeys;
+
+/// Bounds the row versions that a fold holds.
+const CHUNK_ROWS: usize = 16 << 10;
+/// A chunk also ends at this fraction of the memory limit.
+const CHUNK_SHARE: usize = 32;
+
+/// Evaluates the SET list. The input has a row number, the existing row and the proposed row. The output has the number and the new row,
+/// for the rows that pass the WHERE clause.
+pub type Assign<'a, E> = dyn Fn(Vec<ArrayRef>) -> Result<RecordBatch, E> + 'a;
+
+/// The effects of an upsert, as if it had run row by row.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct UpsertCounts {
+    /// Inserted rows.
+    pub added: u64,
+    /// Replaced or updated rows.
+    pub changed: u64,
+    /// Updates that left all values as they were.
+    pub unchanged: u64,
+}
+
+/// The operator.
+pub struct Upsert<'a, E> {
+    /// Its parameters.
+    pub on_conflict: OnConflict,
+    /// Called only for actions that update.
+    pub assign: &'a Assign<'a, E>,
+    /// Its memory budget and cancellation.
+    pub ctx: &'a QueryContext,
+}
+
+/// The rows of the table that have a key of the input.
+struct Existing {
+    addresses: Vec<u64>,
+    /// Empty if the values are not needed.
+    rows: Vec<ArrayRef>,
+    /// The row that has each key ID.
+    holders: Vec<Option<usize>>,
+}
+
+impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
+    /// Runs it. Passes the row that each input row wrote to `written`, in input order.
+    ///
+    /// # Errors
+    /// If a value does not fit its column or a constraint is violated; those of the target.
+    pub fn run(
+        &self,
+        target: &mut dyn WriteTarget<Error = E>,
+        def: &TableDef,
+        input: &mut dyn Iterator<Item = crate::Result<RecordBatch>>,
+        written: &mut dyn FnMut(RecordBatch) -> Result<(), E>,
+    ) -> Result<UpsertCounts, E> {
+        // Rows that are affected twice are detected only within a chunk.
+        let (most_rows, most_bytes) = match self.on_conflict.action {
+            ConflictAction::UpdateOnce => (usize::MAX, usize::MAX),
+            _ => (CHUNK_ROWS, self.ctx.memory.limit() / CHUNK_SHARE),
+        };
+        let (mut names, mut total) = (RowNames::default(), UpsertCounts::default());
+        loop {
+            let (mut parts, mut rows, mut memory) = (Vec::new(), 0, self.ctx.memory.reserve("upsert"));
+            while rows < most_rows
+                && memory.bytes() <= most_bytes
+                && let Some(batch) = input.next()
+            {
+                let batch = conform(def, &batch?, names)?;
+                memory.grow(row_bytes(&batch))?;
+                names.first += batch.num_rows() as u64;
+                rows += batch.num_rows();
+                parts.push(batch);
+            }
+            let Some(schema) = parts.first().map(RecordBatch::schema) else { return Ok(total) };
+            let all = concat_batches(&schema, &parts).map_err(Error::from)?;
+            drop(parts);
+            for first in (0..rows).step_by(most_rows) {
+                let counts = self.chunk(target, def, &all.slice(first, most_rows.min(rows - first)), written)?;
+                total.added += counts.added;
+                total.changed += counts.changed;
+                total.unchanged += counts.unchanged;
+            }
+        }
+    }
+
+    fn chunk(
+        &self,
+        target: &mut dyn WriteTarget<Error = E>,
+        def: &TableDef,
+        input: &RecordBatch,
+        written: &mut dyn FnMut(RecordBatch) -> Result<(), E>,
+    ) -> Result<UpsertCounts, E> {
+        let keys = InputKeys::new(def, input.columns())?;
+        let existing = self.existing(target, def, input, &keys)?;
+        let mut fold = Fold::new(self, def, input.columns(), &keys, &existing);
+        let deferred = fold.run(true);
+        // An error may also come from an update that an earlier key change would have prevented.
+        if fold.order_matters || (deferred.is_err() && input.num_rows() > 1) {
+            fold = Fold::new(self, def, input.columns(), &keys, &existing);
+            fold.run(false).map_err(|error| deferred.err().unwrap_or(error))?;
+        } else {
+            deferred?;
+        }
+        let (last, all): (_, Vec<Version>) = (fold.final_versions(), fold.written.iter().flatten().copied().collect());
+        if last.is_empty() {
+            return Ok(fold.counts);
+        }
+        let batch = |versions: &[Version]| RecordBatch::try_new(input.schema(), fold.gather(versions)?).map_err(Error::from);
+        let rows = batch(&last)?;
+        if (0..existing.addresses.len()).any(|at| fold.is_obsolete(at)) {
+            let obsolete = existing.addresses.iter().enumerate().filter(|(at, _)| fold.is_obsolete(*at));
+            target.delete(&obsolete.map(|(_, address)| *address).collect())?;
+        }
+        if fold.changed_keys || (self.on_conflict.key.is_some() && def.unique_keys.len() > 1) {
+            target.insert(&rows)?;
+        } else {
+            target.reinsert(&rows)?;
+        }
+        written(if all == last { rows } else { batch(&all)? })?;
+        Ok(fold.counts)
+    }
+
+    fn existing(
+        &self,
+        target: &dyn WriteTarget<Error = E>,
+        def: &TableDef,
+        input: &RecordBatch,
+        keys: &InputKeys,
+    ) -> Result<Existing, E> {
+        let mut found: Vec<(u64, usize)> = Vec::new();
+        for group in keys.probes(input.num_rows()) {
+            self.ctx.cancel.check()?;
+            let group = UInt32Array::from(group);
+            let rows = if group.len() == input.num_rows() { Ok(input.clone()) } else { take_record_batch(input, &group) };
+            let duplicates = target.duplicates(&rows.map_err(Error::from)?)?;
+            found.extend(duplicates.into_iter().map(|(row, address)| (address, group.value(row) as usize)));
+        }
+        found.sort_unstable();
+        found.dedup_by_key(|(address, _)| *address);
+        let addresses: Vec<u64> = found.iter().map(|(address, _)| *address).collect();
+        // With one key, an existing row has the key of the input row that found it.
+        let needs_keys = !found.is_empty() && def.unique_keys.len() > 1;
+        let updates = matches!(self.on_conflict.action, ConflictAction::Update | ConflictAction::UpdateOnce);
+        let rows = if needs_keys || (updates && !found.is_empty()) { target.read(&addresses)? } else { vec![] };
+        let own = needs_keys.then(|| keys.look_up(&rows)).transpose()?;
+        let mut holders = vec![None; keys.uses.len()];
+        for (at, (_, row)) in found.iter().enumerate() {
+            let ids = own.as_ref().map_or_else(|| keys.rows.of(*row), |own| own.of(at));
+            ids.iter().flatten().for_each(|id| holders[*id] = Some(at));
+        }
+        Ok(Existing { addresses, rows, holders })
+    }
+}
