@@ -55,6 +55,8 @@ impl Catalog {
         }
         for change in changes {
             match change {
+                // A flush or merge prepares it again with new addresses. Any other repetition fails when it is applied.
+                Change::Prepare { transaction, .. } if self.prepared.contains_key(transaction) => {}
                 Change::Prepare { changes, .. } => self.check_prepared(changes)?,
                 Change::DropTable(id) | Change::TruncateTable(id) | Change::AlterTable { id, .. }
                     if self.prepared.values().any(|prepared| prepared.touches(*id, None)) =>

@@ -3,10 +3,11 @@
 //! Each data directory has one thread, which the first commit starts. It never blocks readers, and writers only when they fill
 //! memory faster than it flushes (backpressure). A failure in one partition does not stop the others or the checkpoint. Merges
 //! are throttled, so that queries and writers have most of the machine ([`crate::MergeThrottle`]). Flushes are not, and do not
-//! wait for merges, because they free memory.
+//! wait for merges, because they free memory: a merge gets a thread of its own.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::Database;
@@ -18,6 +19,15 @@ use crate::{Error, Result};
 
 /// Interval of syncs with [`Durability::Async`].
 const ASYNC_SYNC_INTERVAL: Duration = Duration::from_millis(100);
+/// Writers wait for the background flush when a partition has this many times the rows that make a flush due.
+const SLOWDOWN_FACTOR: usize = 2;
+/// They wait at most this long per row that they add, so small writes hardly notice.
+const SLOWDOWN_PER_ROW: Duration = Duration::from_micros(100);
+/// Well below the time for which others wait for a transaction that is already prepared in another partition.
+const MAX_SLOWDOWN: Duration = Duration::from_millis(400);
+const SLOWDOWN_POLL: Duration = Duration::from_millis(1);
+/// How often the maintenance thread checks whether a merge has ended.
+const MERGE_POLL: Duration = Duration::from_millis(20);
 /// Writers flush a table themselves when a partition has this many times the rows that make a flush due.
 const BACKPRESSURE_FACTOR: usize = 8;
 /// Above this many segments to merge in a partition, queries suffer more from the segments than from merges, which are not
@@ -115,7 +125,9 @@ impl Database {
                 return Ok(false);
             }
             self.maintenance.tasks.lock().begin(task);
-            self.rewrite(table, partition, &segments, through)
+            // Writers wait for a flush, so it does not inherit the priority of the statement that started it.
+            let _scope = matches!(task, Task::Flush(..)).then(|| self.options.scheduler.maintenance_task().enter());
+            self.options.scheduler.workers().install(|| self.rewrite(table, partition, &segments, through))
         })
     }
 
@@ -134,18 +146,27 @@ impl Database {
         result
     }
 
-    /// Backpressure: flushes tables that have too many rows in memory before a writer adds more.
-    pub(crate) fn apply_backpressure(self: &Arc<Self>, tables: &[u64]) -> Result<()> {
-        let full = |table: &Table| {
+    /// Backpressure, before a writer adds rows to tables with too many in memory: it is first slowed down, and finally flushes them itself.
+    pub(crate) fn apply_backpressure(self: &Arc<Self>, tables: &[u64], rows: u64) -> Result<()> {
+        let above = |factor: usize| -> Vec<Arc<Table>> {
             let over = |part: &Arc<Partition>| {
-                part.memory.rows() as usize >= self.options.flush_rows.saturating_mul(BACKPRESSURE_FACTOR)
-                    || part.memory.bytes() >= self.options.flush_bytes.saturating_mul(BACKPRESSURE_FACTOR)
+                part.memory.rows() as usize >= self.options.flush_rows.saturating_mul(factor)
+                    || part.memory.bytes() >= self.options.flush_bytes.saturating_mul(factor)
             };
-            table.partitions.iter().any(over)
+            let catalog = self.catalog();
+            tables
+                .iter()
+                .filter_map(|id| catalog.table_of(*id))
+                .filter(|table| table.partitions.iter().any(over))
+                .cloned()
+                .collect()
         };
-        let catalog = self.catalog();
-        for table in tables.iter().filter_map(|id| catalog.table_of(*id)).filter(|table| full(table)) {
-            self.flush_table(table.name())?;
+        let deadline = Instant::now() + MAX_SLOWDOWN.min(SLOWDOWN_PER_ROW * u32::try_from(rows).unwrap_or(u32::MAX));
+        while !above(SLOWDOWN_FACTOR).is_empty() {
+            if Instant::now() + SLOWDOWN_POLL > deadline || self.options.eager_maintenance {
+                return above(BACKPRESSURE_FACTOR).iter().try_for_each(|table| self.flush_table(table.name()));
+            }
+            std::thread::sleep(SLOWDOWN_POLL);
         }
         Ok(())
     }
@@ -234,6 +255,8 @@ struct MaintenanceLoop {
     next_run: Option<Instant>,
     /// The last merged partition; the next merge begins after it (round robin).
     last_merged: (u64, usize),
+    /// The thread of the last merge.
+    merger: Option<JoinHandle<()>>,
 }
 
 impl MaintenanceLoop {
@@ -264,8 +287,12 @@ impl MaintenanceLoop {
         self.next_run = rested.into_iter().chain(retried).min();
     }
 
-    /// Runs the merges that are due and that the throttle permits. Returns when to ask the throttle again.
+    /// Starts the next merge that is due and that the throttle permits. Returns when to try again.
     fn merge(&mut self, database: &Arc<Database>) -> Option<Instant> {
+        let soon = Some(Instant::now() + MERGE_POLL);
+        if self.merger.as_ref().is_some_and(|merger| !merger.is_finished()) {
+            return soon;
+        }
         let mut parts = database.maintained_partitions();
         let next = parts.partition_point(|(table, partition)| (table.id, *partition) <= self.last_merged);
         parts.rotate_left(next);
@@ -289,10 +316,15 @@ impl MaintenanceLoop {
                 }
                 _ => None,
             };
-            if let Ok(true) = database.run_merge(task) {
-                self.last_merged = (table.id, partition);
-            }
-            drop(permit);
+            self.last_merged = (table.id, partition);
+            let database = Arc::clone(database);
+            let merge = move || {
+                let _scope = database.options.scheduler.maintenance_task().enter();
+                let _ = database.run_merge(task);
+                drop(permit);
+            };
+            self.merger = std::thread::Builder::new().name("stoa-merge".into()).spawn(merge).ok();
+            return soon;
         }
         again
     }

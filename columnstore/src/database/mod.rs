@@ -23,6 +23,7 @@ mod log_tail;
 mod maintenance;
 mod merge_policy;
 mod merge_status;
+mod prepared_deletes;
 mod repair;
 mod replica;
 mod replication;

@@ -7,18 +7,21 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use arrow::array::{Array, ArrayRef, UInt32Array};
 use rayon::prelude::*;
 use roaring::RoaringBitmap;
+use stoa_scheduler::step;
 
 use super::Database;
 use super::forward::{Forward, SourceSegment, Sources};
 use super::head::Head;
+use super::prepared_deletes::MovedRows;
 use crate::definition::TableDef;
 use crate::disk::DiskFile;
 use crate::error::io_error;
-use crate::log::{Change, SegmentEntry};
+use crate::log::{Change, SegmentEntry, encode_changes};
 use crate::segment::sort::sorted;
 use crate::segment::{Segment, build_segment};
 use crate::table::address::{RowLocation, SEGMENTS};
@@ -26,12 +29,16 @@ use crate::table::{Partition, Table};
 use crate::values::sizes::{pieces, slices};
 use crate::{Error, MAX_SEGMENT_ROWS, Reads, Result};
 
+/// How long written segments are kept while a prepared bulk change pins their sources.
+const PINNED_TIMEOUT: Duration = Duration::from_secs(1);
+const PINNED_RETRY: Duration = Duration::from_millis(2);
+
 impl Database {
     /// Moves the live rows of some segments of a partition, and its rows in memory below `through`, to new segments. Returns
-    /// whether they were moved; they are not if the table was altered, a source was removed, or a prepared transaction may change
-    /// the partition. One flush and one merge run at a time.
+    /// whether they were moved; they are not if the table was altered, a source was removed, or a prepared bulk change deletes
+    /// some of them. One flush and one merge run at a time.
     pub(super) fn rewrite(self: &Arc<Self>, table: &Arc<Table>, partition: usize, ids: &[u64], through: u64) -> Result<bool> {
-        if self.catalog().is_prepared(table.id, partition) {
+        if (MovedRows { table: table.id, partition, segments: ids, through }).are_pinned(&self.catalog()) {
             return Ok(false);
         }
         let part = &table.partitions[partition];
@@ -48,23 +55,31 @@ impl Database {
         let destination = order.map(|order| inverse(&order));
         let segments = written.iter().map(|segment| segment.id()).collect();
         let forward = Forward { table: table.id, partition, sources, destination, segments, starts };
-        self.commit_rewrite(table, &written, &Arc::new(forward))
+        let (forward, began, _waits) = (Arc::new(forward), Instant::now(), stoa_scheduler::blocking());
+        loop {
+            match self.commit_rewrite(table, &written, &forward) {
+                Err(Error::Conflict(_)) if began.elapsed() < PINNED_TIMEOUT => std::thread::sleep(PINNED_RETRY),
+                Err(Error::Conflict(_)) => return Ok(false),
+                done => return done,
+            }
+        }
     }
 
+    /// Fails with [`Error::Conflict`] while a prepared transaction pins the sources.
     fn commit_rewrite(self: &Arc<Self>, table: &Table, written: &[Arc<Segment>], forward: &Arc<Forward>) -> Result<bool> {
         let removed: Vec<u64> = forward.sources.segments.iter().map(|source| source.id).collect();
         let before: &Partition = &table.partitions[forward.partition];
         let mut gone: Vec<Arc<Segment>> = Vec::new();
         let plan = |head: &Head| {
-            // The deletes of a prepared transaction name rows by their locations, which must not change.
-            if head.catalog.is_prepared(forward.table, forward.partition) {
-                return Ok((vec![], false));
-            }
             let now = head.catalog.table_of(forward.table).filter(|now| now.def == table.def);
             let now = now.and_then(|now| now.partitions.get(forward.partition));
             let Some(now) = now.filter(|now| still_there(now, &removed, forward.sources.memory)) else {
                 return Ok((vec![], false));
             };
+            let (table, partition, through) = (forward.table, forward.partition, forward.sources.memory.1);
+            let pinned = || Error::Conflict("a prepared transaction deletes rows that are being moved".into());
+            let moved = MovedRows { table, partition, segments: &removed, through };
+            let mut changes = moved.forward_prepared(&head.catalog, forward).ok_or_else(pinned)?;
             let mut deleted = vec![RoaringBitmap::new(); written.len()];
             for place in deleted_meanwhile(before, now, &removed, forward.sources.memory) {
                 if let Some(Some(RowLocation::Segment { id, row })) = forward.find(forward.table, forward.partition, place)
@@ -75,9 +90,11 @@ impl Database {
             }
             let segments = written.iter().zip(deleted).map(|(segment, deleted)| SegmentEntry::of(segment, deleted)).collect();
             gone = now.segments.iter().map(|s| Arc::clone(&s.segment)).filter(|s| removed.contains(&s.id())).collect();
-            let (table, partition, through) = (forward.table, forward.partition, forward.sources.memory.1);
-            let change = Change::Rewrite { table, partition, through, removed: removed.clone(), segments };
-            Ok((vec![change], true))
+            changes.insert(0, Change::Rewrite { table, partition, through, removed: removed.clone(), segments });
+            if changes.len() > 1 && encode_changes(&changes, self.options.record_bytes).is_err() {
+                return Err(pinned());
+            }
+            Ok((changes, true))
         };
         let moved = self.commit_then(plan, |head| {
             head.forwards.push((head.catalog.sequence, Arc::clone(forward)));
@@ -173,17 +190,20 @@ fn still_there(now: &Partition, segments: &[u64], memory: (u64, u64)) -> bool {
 }
 
 /// Rows of the sources that were deleted since `before`.
-fn deleted_meanwhile(before: &Partition, now: &Partition, segments: &[u64], memory: (u64, u64)) -> Vec<RowLocation> {
+fn deleted_meanwhile(
+    before: &Partition,
+    now: &Partition,
+    segments: &[u64],
+    memory: (u64, u64),
+) -> impl Iterator<Item = RowLocation> {
     let numbers = now.memory.deleted() - before.memory.deleted();
-    let mut places: Vec<RowLocation> = numbers.iter().filter(|n| *n < memory.1).map(RowLocation::Memory).collect();
-    for stored in now.segments.iter().filter(|stored| segments.contains(&stored.segment.id())) {
-        let Some(deleted) = &stored.deleted else { continue };
-        let id = stored.segment.id();
+    let in_segments = now.segments.iter().filter(|stored| segments.contains(&stored.segment.id())).filter_map(|stored| {
+        let (id, deleted) = (stored.segment.id(), stored.deleted.as_deref()?);
         let old = before.segments.iter().find(|s| s.segment.id() == id).and_then(|s| s.deleted.as_deref());
-        let new = old.map_or_else(|| RoaringBitmap::clone(deleted), |old| &**deleted - old);
-        places.extend(new.iter().map(|row| RowLocation::Segment { id, row }));
-    }
-    places
+        let new = old.map_or_else(|| deleted.clone(), |old| deleted - old);
+        Some(new.into_iter().map(move |row| RowLocation::Segment { id, row }))
+    });
+    numbers.into_iter().filter(move |n| *n < memory.1).map(RowLocation::Memory).chain(in_segments.flatten())
 }
 
 fn gather_sources(table: &Table, part: &Partition, ids: &[u64], through: u64) -> Result<(Vec<ArrayRef>, Sources)> {
@@ -194,7 +214,7 @@ fn gather_sources(table: &Table, part: &Partition, ids: &[u64], through: u64) ->
         let (segment, rows) = (&stored.segment, stored.segment.rows());
         let live: Option<Vec<u32>> =
             stored.deleted.as_ref().map(|deleted| (0..rows as u32).filter(|row| !deleted.contains(*row)).collect());
-        let read = |ordinal: usize| segment.values(ordinal, 0, rows, live.as_deref());
+        let read = |ordinal: usize| step(|| segment.values(ordinal, 0, rows, live.as_deref()));
         parts.push((0..columns).into_par_iter().map(read).collect::<Result<_>>()?);
         let first = sources.rows;
         sources.rows += live.as_ref().map_or(rows, Vec::len);
@@ -216,7 +236,7 @@ fn gather_sources(table: &Table, part: &Partition, ids: &[u64], through: u64) ->
     }
     let joined = (0..columns).into_par_iter().map(|i| {
         let arrays: Vec<&dyn Array> = parts.iter().map(|part| part[i].as_ref()).collect();
-        crate::values::sizes::joined(&arrays)
+        step(|| crate::values::sizes::joined(&arrays))
     });
     Ok((joined.collect::<Result<_>>()?, sources))
 }

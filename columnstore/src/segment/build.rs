@@ -42,7 +42,7 @@ pub(crate) fn build_segment(
         .par_iter()
         .zip(columns)
         .with_max_len(1)
-        .map(|(definition, column)| build_column(definition, column))
+        .map(|(definition, column)| stoa_scheduler::step(|| build_column(definition, column)))
         .collect();
     let (buffered, written) = write_columns(SegmentWriter::create(disk, path)?, built, columns)?;
     let file = buffered.into_inner().map_err(|e| crate::error::io_error(path)(e.into_error()))?;
@@ -105,6 +105,7 @@ fn build_column(definition: &ColumnDef, column: &ArrayRef) -> Result<BuiltColumn
         BitmapIndex::Auto | BitmapIndex::None => 0,
     };
     let summary = summarize(column, most_codes);
+    stoa_scheduler::checkpoint();
     let Encoded { encoding, bytes: data } = encode(column)?;
     let bitmap_index = match &summary.codes {
         // Without a declaration, the writer adds an index only where it is small beside the column.

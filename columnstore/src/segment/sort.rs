@@ -5,16 +5,17 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::{SortColumn, lexsort_to_indices, take};
 use rayon::prelude::*;
+use stoa_scheduler::step;
 
 use crate::Result;
 use crate::definition::TableDef;
 
 /// Rows in the order of the sort key, and the order itself if they were not in it.
 pub(crate) fn sorted(columns: Vec<ArrayRef>, def: &TableDef) -> Result<(Vec<ArrayRef>, Option<UInt32Array>)> {
-    let order = sort_order(&columns, def)?;
+    let order = step(|| sort_order(&columns, def))?;
     let columns = match &order {
         None => columns,
-        Some(order) => columns.par_iter().map(|c| take(c, order, None)).collect::<std::result::Result<_, _>>()?,
+        Some(order) => columns.par_iter().map(|c| step(|| take(c, order, None))).collect::<std::result::Result<_, _>>()?,
     };
     Ok((columns, order))
 }

@@ -303,7 +303,8 @@ impl Transaction {
         for (_, changed) in self.pending() {
             inserted.extend(changed.inserts(&self.database, &mut budget)?);
         }
-        self.database.apply_backpressure(&self.changed.keys().copied().collect::<Vec<_>>())?;
+        let rows = self.pending().flat_map(|(_, changed)| &changed.table.partitions).map(|part| part.own.rows()).sum();
+        self.database.apply_backpressure(&self.changed.keys().copied().collect::<Vec<_>>(), rows)?;
         Ok(inserted)
     }
 

@@ -7,7 +7,7 @@
 //! decider does not know aborts.
 //!
 //! A prepared transaction must be able to commit. Until it is resolved it therefore blocks others from changing the rows that it
-//! deletes, adding the keys that it adds, changing the tables that it truncates, and moving the rows of its partitions.
+//! deletes, adding the keys that it adds, and changing the tables that it truncates.
 
 use std::cell::Cell;
 use std::sync::Arc;

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 
 use arrow::array::ArrayRef;
 use rayon::prelude::*;
+use stoa_scheduler::{Workers, step};
 
 use super::buffer::{BufferedRows, gather};
 use super::origin::Origins;
@@ -18,7 +19,7 @@ use crate::error::io_error;
 use crate::segment::Segment;
 use crate::segment::sort::sorted;
 use crate::table::Table;
-use crate::{Error, Result};
+use crate::{Error, Options, Result};
 
 /// Row numbers that are kept for errors after rows were sorted (256 MB); the rows of later segments have none.
 const MAX_ROW_NUMBERS: usize = 1 << 26;
@@ -48,7 +49,7 @@ impl Flush {
     }
 
     fn run(self, fsync: bool) -> Result<Flushed> {
-        let gathered = (0..self.def.columns.len()).into_par_iter().map(|ordinal| gather(&self.rows, ordinal));
+        let gathered = (0..self.def.columns.len()).into_par_iter().map(|ordinal| step(|| gather(&self.rows, ordinal)));
         let (columns, order) = sorted(gathered.collect::<Result<Vec<ArrayRef>>>()?, &self.def)?;
         let origins = Origins::new(self.rows.iter().map(BufferedRows::origin).collect(), order);
         drop(self.rows);
@@ -63,7 +64,7 @@ impl Flush {
 pub(crate) struct Flushes {
     fsync: bool,
     running: usize,
-    most: usize,
+    workers: Workers,
     done: Vec<Flushed>,
     /// By the segment's number.
     origins: BTreeMap<u64, Origins>,
@@ -74,44 +75,35 @@ pub(crate) struct Flushes {
 }
 
 impl Flushes {
-    pub(crate) fn new(fsync: bool) -> Flushes {
+    pub(crate) fn new(options: &Options) -> Flushes {
         let (sender, receiver) = channel();
-        let most = rayon::current_num_threads().max(1);
+        let (fsync, workers) = (options.fsync, options.scheduler.workers());
         let (done, origins) = (Vec::new(), BTreeMap::new());
-        Flushes { fsync, running: 0, most, done, origins, numbers: 0, sender, receiver }
+        Flushes { fsync, running: 0, workers, done, origins, numbers: 0, sender, receiver }
     }
 
     /// Starts one; waits for another if too many run.
     pub(crate) fn start(&mut self, flush: Flush) -> Result<()> {
-        while self.running >= self.most {
+        while self.running >= self.workers.threads() {
             self.wait()?;
         }
         let (sender, fsync, database) = (self.sender.clone(), self.fsync, Arc::clone(&flush.database));
-        rayon::spawn(move || {
+        self.workers.spawn(Box::new(move || {
             let result = catch_unwind(AssertUnwindSafe(|| flush.run(fsync)));
             let result = result.unwrap_or_else(|_| Err(Error::Invalid("internal error: a segment could not be encoded".into())));
             // Without a writer the segment is dropped, and its file with it.
             let _ = sender.send(result);
             drop(database);
-        });
+        }));
         self.running += 1;
         Ok(())
     }
 
-    /// Waits for one. A thread of the pool runs other tasks in the meantime, which prevents a deadlock of the pool.
+    /// Waits for one.
     fn wait(&mut self) -> Result<()> {
         let lost = || Error::Invalid("internal error: a segment was lost".into());
-        let result = loop {
-            match self.receiver.try_recv() {
-                Ok(result) => break result,
-                Err(TryRecvError::Disconnected) => return Err(lost()),
-                Err(TryRecvError::Empty) => match rayon::yield_now() {
-                    None => break self.receiver.recv().map_err(|_| lost())?,
-                    Some(rayon::Yield::Executed) => {}
-                    Some(rayon::Yield::Idle) => std::thread::sleep(std::time::Duration::from_micros(100)),
-                },
-            }
-        };
+        stoa_scheduler::release();
+        let result = self.receiver.recv().map_err(|_| lost())?;
         self.running -= 1;
         let mut flushed = result?;
         if let Some(origins) = flushed.origins.take().filter(|origins| self.numbers + origins.numbers() <= MAX_ROW_NUMBERS) {

@@ -56,7 +56,7 @@ impl TableWriter {
         let buffers = table.partitions.iter().map(|_| RowBuffer::default()).collect();
         // Small inserts fill up the smallest partition.
         let next_partition = table.smallest_partition();
-        let flushes = Flushes::new(database.options().fsync);
+        let flushes = Flushes::new(database.options());
         TableWriter {
             database,
             table,
