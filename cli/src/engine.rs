@@ -149,7 +149,7 @@ impl Engine {
         &self.directory
     }
 
-    /// The worker threads.
+    /// See [`Embedded::pool`].
     #[must_use]
     pub fn pool(&self) -> &rayon::ThreadPool {
         self.store.pool()

@@ -230,6 +230,7 @@ fn shared(
         settings: defaults.settings,
         admission: Admission::new(node.queries(), memory),
         query_memory,
+        scheduler: defaults.storage.scheduler,
         summaries: Arc::default(),
         numbers: Arc::default(),
         plans: Arc::default(),

@@ -78,6 +78,7 @@ impl Leaves {
             settings: settings.clone(),
             admission: Admission::new(LIMITS, MemoryBudget::new(1 << 30)),
             query_memory: 1 << 30,
+            scheduler: stoa_exec::scheduler::Scheduler::default(),
             summaries: Arc::default(),
             numbers: Arc::default(),
             plans: Arc::default(),

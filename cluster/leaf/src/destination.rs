@@ -54,7 +54,7 @@ impl<'a> Destination<'a> {
                 open: None,
             })
         };
-        let outbox = |receivers| Outbox::new(query.pool(), receivers);
+        let outbox = |receivers| Outbox::new(query.workers(), receivers);
         let form = if fragment.packed { RowForm::Packed } else { RowForm::Codes };
         let kind = match &fragment.destination {
             RowDestination::Caller if fragment.codes => Kind::Copies(None, Some(outbox(vec![Receiver::Caller(caller, form)]))),
@@ -81,9 +81,9 @@ impl<'a> Destination<'a> {
     }
 
     pub fn take(&mut self, batches: &[RecordBatch]) -> Result<()> {
-        let pool = self.query.pool();
+        let workers = self.query.workers();
         let check = || if self.query.is_cancelled() { Err(Failure::cancelled()) } else { Ok(()) };
-        let mut pieces = batches.chunks(SPLIT * pool.current_num_threads());
+        let mut pieces = batches.chunks(SPLIT * workers.threads());
         match &mut self.kind {
             Kind::Stream(caller, form, sent) => write_rows(batches, *form, &mut |chunk| {
                 check()?;
@@ -102,7 +102,9 @@ impl<'a> Destination<'a> {
                     let groups: Vec<&[RecordBatch]> = piece.chunk_by(|a, _| a.num_rows() < SHUFFLED).collect();
                     let split: Result<Vec<_>> = match groups[..] {
                         [only] => routes.split(only).map(|parts| vec![parts]),
-                        _ => pool.install(|| groups.par_iter().map(|group| routes.split(group)).collect()),
+                        _ => workers.install(|| {
+                            groups.par_iter().map(|group| stoa_exec::scheduler::step(|| routes.split(group))).collect()
+                        }),
                     };
                     for (leaf, rows) in split?.iter().flat_map(|parts| parts.chunks(1).enumerate()) {
                         if *here == Some(leaf) { own.take(rows)? } else { outbox.put(leaf, rows)? }

@@ -285,7 +285,7 @@ impl LeafService for Leaf {
     fn load(&self, database: &str, table: &str, ordinal: u32) -> Result<Box<dyn Load>> {
         let partition = self.databases.partition(database, ordinal)?;
         let writer = partition.writer(table)?;
-        Ok(Box::new(load::PartitionLoad::new(writer, None, self.runner.pool.clone())))
+        Ok(Box::new(load::PartitionLoad::new(writer, None, self.runner.workers())))
     }
 
     fn statistics(&self, database: &str, ordinals: &[u32]) -> Result<Vec<u8>> {
@@ -323,7 +323,8 @@ impl LeafService for Leaf {
     }
 
     fn optimize(&self, database: &str, table: &str, how: OptimizeHow) -> Result<()> {
-        self.runner.pool.install(|| self.databases.optimize(database, table, how))
+        let _scope = stoa_exec::scheduler::Task::current().enter();
+        self.databases.optimize(database, table, how)
     }
 
     fn merge_status(&self, database: &str) -> Result<Vec<MergeStatus>> {

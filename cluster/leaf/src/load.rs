@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use stoa_columnstore::{Origin, RowNames, TableWriter};
+use stoa_exec::scheduler::Workers;
 use stoa_rpc::ipc::read_chunk;
 use stoa_rpc::leaf::Load;
 use stoa_rpc::{Failure, FailureKind, Result, RowOrigin};
@@ -17,12 +18,12 @@ pub(crate) struct PartitionLoad {
     part: Option<Arc<Part>>,
     /// Where the next rows come from, if they follow those before.
     next: Option<Origin>,
-    pool: Arc<rayon::ThreadPool>,
+    workers: Workers,
 }
 
 impl PartitionLoad {
-    pub fn new(writer: TableWriter, part: Option<Arc<Part>>, pool: Arc<rayon::ThreadPool>) -> PartitionLoad {
-        PartitionLoad { writer: Some(writer), part, next: None, pool }
+    pub fn new(writer: TableWriter, part: Option<Arc<Part>>, workers: Workers) -> PartitionLoad {
+        PartitionLoad { writer: Some(writer), part, next: None, workers }
     }
 }
 
@@ -50,7 +51,7 @@ impl Load for PartitionLoad {
                 writer.push_from(batch, std::mem::replace(&mut next, after))
             })
         };
-        self.pool.install(push)?;
+        self.workers.run(push)?;
         self.next = next;
         Ok(())
     }
@@ -58,10 +59,10 @@ impl Load for PartitionLoad {
     fn prepare(&mut self) -> Result<()> {
         if let Some(part) = &self.part {
             let writer = self.writer.take().ok_or_else(over)?;
-            return self.pool.install(|| part.attach(writer));
+            return self.workers.install(|| part.attach(writer));
         }
         let writer = self.writer.as_mut().ok_or_else(over)?;
-        self.pool.install(|| writer.prepare()).map_err(Failure::from)
+        self.workers.install(|| writer.prepare()).map_err(Failure::from)
     }
 
     fn commit(&mut self) -> Result<()> {

@@ -3,10 +3,10 @@
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::DataType;
-use rayon::ThreadPool;
 use rayon::prelude::*;
 use stoa_exec::batch::codes::{in_one_batch, to_send};
 use stoa_exec::row_bytes;
+use stoa_exec::scheduler::{Workers, step};
 use stoa_rpc::ipc::{CHUNK_BYTES, RowForm, write_rows};
 use stoa_rpc::leaf::{Delivery, common_form};
 use stoa_rpc::{ChunkSink, Result};
@@ -20,7 +20,7 @@ const AHEAD: usize = 4;
 
 /// The rows that wait, by where they go.
 pub(crate) struct Outbox<'a> {
-    pool: &'a ThreadPool,
+    workers: &'a Workers,
     receivers: Vec<Receiver<'a>>,
     /// By receiver.
     filling: Vec<Bundle>,
@@ -44,9 +44,9 @@ struct Bundle {
 }
 
 impl<'a> Outbox<'a> {
-    pub fn new(pool: &'a ThreadPool, receivers: Vec<Receiver<'a>>) -> Outbox<'a> {
+    pub fn new(workers: &'a Workers, receivers: Vec<Receiver<'a>>) -> Outbox<'a> {
         let filling = (0..receivers.len()).map(Bundle::new).collect();
-        Outbox { pool, receivers, filling, full: vec![], sent: 0 }
+        Outbox { workers, receivers, filling, full: vec![], sent: 0 }
     }
 
     /// Takes rows for the receiver at a position.
@@ -58,7 +58,7 @@ impl<'a> Outbox<'a> {
             if bundle.bytes >= CHUNK_BYTES {
                 self.full.push(std::mem::replace(bundle, Bundle::new(to)));
             }
-            if self.full.len() >= AHEAD * self.pool.current_num_threads() {
+            if self.full.len() >= AHEAD * self.workers.threads() {
                 self.send()?;
             }
         }
@@ -72,7 +72,7 @@ impl<'a> Outbox<'a> {
         let chunks: Result<Vec<_>> = if full.iter().map(|bundle| bundle.bytes).sum::<usize>() < FEW_BYTES {
             full.iter().zip(forms).map(|(bundle, form)| bundle.chunks(form)).collect()
         } else {
-            self.pool.install(|| full.par_iter().zip(forms).map(|(bundle, form)| bundle.chunks(form)).collect())
+            self.workers.install(|| full.par_iter().zip(forms).map(|(bundle, form)| step(|| bundle.chunks(form))).collect())
         };
         for (bundle, chunks) in full.iter().zip(chunks?) {
             for chunk in chunks {
@@ -155,8 +155,10 @@ mod tests {
 
     use super::*;
 
-    fn pool() -> ThreadPool {
-        rayon::ThreadPoolBuilder::new().num_threads(2).build().unwrap()
+    fn workers() -> Workers {
+        let scheduler = stoa_exec::scheduler::Scheduler::default();
+        scheduler.start(2).unwrap();
+        scheduler.workers()
     }
 
     /// Counts chunks, and the rows in them.
@@ -212,11 +214,11 @@ mod tests {
         let values = arrow::compute::cast(strings.values(), &arrow::datatypes::DataType::Utf8View).unwrap();
         let column: ArrayRef = Arc::new(strings.with_values(values));
         let batch = RecordBatch::try_from_iter([("a", column)]).unwrap();
-        let pool = pool();
+        let workers = workers();
         for takes in [RowForm::Packed, RowForm::Codes, RowForm::Canonical].map(|form| [RowForm::Packed, form]) {
             let came = Arc::new(Mutex::new(vec![]));
             let leaves = takes.map(|takes| Box::new(Forms { takes, came: came.clone() }) as Box<dyn Delivery>);
-            let mut outbox = Outbox::new(&pool, vec![Receiver::Leaves(leaves.into())]);
+            let mut outbox = Outbox::new(&workers, vec![Receiver::Leaves(leaves.into())]);
             outbox.put(0, &[batch.clone(), batch.clone()]).unwrap();
             outbox.finish().unwrap();
             assert_eq!(*came.lock(), [takes[1]; 2]);
@@ -225,11 +227,11 @@ mod tests {
 
     #[test]
     fn small_batches_of_a_shuffle_go_out_together() {
-        let pool = pool();
+        let workers = workers();
         for size in [100, 2000] {
             let counts = [0, 1].map(|_| Arc::<[AtomicUsize; 2]>::default());
             let receivers = counts.iter().map(|counts| Receiver::Leaves(vec![Box::new(Counted(counts.clone()))]));
-            let mut outbox = Outbox::new(&pool, receivers.collect());
+            let mut outbox = Outbox::new(&workers, receivers.collect());
             let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..size));
             let batch = RecordBatch::try_from_iter([("a", column)]).unwrap();
             outbox.put(1, &vec![batch; 2_000_000 / size as usize]).unwrap();

@@ -10,7 +10,8 @@ use parking_lot::{Condvar, Mutex};
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_exec::context::profile::Profile;
-use stoa_exec::{AdmissionPermit, FragmentSink, Progress, QueryContext, stream_fragment};
+use stoa_exec::scheduler::Workers;
+use stoa_exec::{AdmissionPermit, FragmentSink, Progress, QueryContext, stream_fragment_on};
 use stoa_plan::codec::decode;
 use stoa_plan::{FilterId, SubplanKind};
 use stoa_rpc::leaf::{
@@ -35,7 +36,7 @@ pub(crate) struct Query {
     arrival: Condvar,
     /// Of all of its fragments.
     progress: Progress,
-    pool: Arc<rayon::ThreadPool>,
+    workers: Workers,
     peers: Arc<LeafPool>,
     /// Folders whose files it may read.
     folders: Arc<[PathBuf]>,
@@ -47,12 +48,12 @@ impl Query {
         tables: Tables,
         context: QueryContext,
         permit: AdmissionPermit,
-        pool: Arc<rayon::ThreadPool>,
+        workers: Workers,
         peers: Arc<LeafPool>,
         folders: Arc<[PathBuf]>,
     ) -> Query {
         let (received, progress) = (Mutex::default(), Progress::default());
-        Query { setup, tables, context, permit, received, arrival: Condvar::new(), progress, pool, peers, folders }
+        Query { setup, tables, context, permit, received, arrival: Condvar::new(), progress, workers, peers, folders }
     }
 
     pub fn cancel(&self) {
@@ -92,7 +93,7 @@ impl Query {
         for subplan in &plan.subplans {
             let SubplanKind::Received(number) = subplan.kind else { continue };
             let senders = self.received.lock().get(&number).cloned().unwrap_or_default();
-            rows.insert(number, senders.iter().map(|sender| sender.rows(&self.pool)).collect::<Result<_>>()?);
+            rows.insert(number, senders.iter().map(|sender| sender.rows(&self.workers)).collect::<Result<_>>()?);
         }
         let filters = fragment.filters.iter().map(|filter| Ok((FilterId(filter.id), Arc::new(key_set(filter)?))));
         Ok(stoa_exec::Received { rows, filters: filters.collect::<Result<_>>()? })
@@ -127,7 +128,7 @@ impl Query {
         // A fragment that waits for the network gives its thread to the next query.
         let mut take = |batches: &[RecordBatch]| Ok(self.permit.release_while(|| confirm().and_then(|()| to.take(batches)))?);
         let sink = FragmentSink { codes, take: &mut take };
-        let ran = stream_fragment(&plan, &tables, &received, &self.context, &self.progress, &self.pool, sink)?;
+        let ran = stream_fragment_on(&self.workers, &plan, &tables, &received, &self.context, &self.progress, sink)?;
         let sent = self.permit.release_while(|| to.finish())?;
         metrics::counter!("stoa_sent_bytes_total").increment(sent);
         Ok(profile(&ran, sent))
@@ -148,8 +149,8 @@ impl Query {
         ran
     }
 
-    pub fn pool(&self) -> &rayon::ThreadPool {
-        &self.pool
+    pub fn workers(&self) -> &Workers {
+        &self.workers
     }
 
     pub fn is_here(&self, address: &str) -> bool {

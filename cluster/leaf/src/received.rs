@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
-use rayon::ThreadPool;
 use rayon::prelude::*;
+use stoa_exec::scheduler::{Workers, step};
 use stoa_exec::{Inbox, ReceivedRows, Reservation};
 use stoa_rpc::ipc::{bytes_when_read, read_rows};
 use stoa_rpc::leaf::Delivery;
@@ -74,10 +74,10 @@ impl Delivery for Incoming {
 
 impl Arrived {
     /// The rows in the order in which they were sent. Damaged chunks are an error for every fragment that reads them.
-    pub fn rows(&self, pool: &ThreadPool) -> Result<ReceivedRows> {
+    pub fn rows(&self, workers: &Workers) -> Result<ReceivedRows> {
         let mut rows = self.rows.lock();
         if let Ok(whole) = &mut *rows
-            && let Err(failure) = whole.decode(pool)
+            && let Err(failure) = whole.decode(workers)
         {
             *rows = Err(failure);
         }
@@ -86,11 +86,11 @@ impl Arrived {
 }
 
 impl Rows {
-    fn decode(&mut self, pool: &ThreadPool) -> Result<()> {
+    fn decode(&mut self, workers: &Workers) -> Result<()> {
         let chunks = std::mem::take(&mut self.chunks);
         let read = |chunk| read_rows(chunk).map(ReceivedRows::from);
         let decoded: Result<Vec<ReceivedRows>> = if chunks.len() > 1 {
-            pool.install(|| chunks.into_par_iter().map(read).collect())
+            workers.install(|| chunks.into_par_iter().map(|chunk| step(|| read(chunk))).collect())
         } else {
             chunks.into_iter().map(read).collect()
         };
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_damaged_chunk_fails_every_reader() {
-        let pool = rayon::ThreadPoolBuilder::new().num_threads(2).build().unwrap();
+        let workers = stoa_exec::scheduler::Scheduler::default().workers();
         let batch = RecordBatch::try_from_iter([("a", Arc::new(Int64Array::from(vec![1, 2])) as ArrayRef)]).unwrap();
         let whole = one_chunk(&batch).unwrap();
         let arrived = |chunks| Arrived {
@@ -118,8 +118,8 @@ mod tests {
         };
         let (good, bad) = (arrived(vec![whole.clone(); 2]), arrived(vec![whole.clone(), whole[..whole.len() / 2].to_vec()]));
         for _ in 0..2 {
-            assert_eq!(good.rows(&pool).unwrap().in_memory(), [batch.clone(), batch.clone()]);
-            assert!(bad.rows(&pool).unwrap_err().message.contains("cannot be read"));
+            assert_eq!(good.rows(&workers).unwrap().in_memory(), [batch.clone(), batch.clone()]);
+            assert!(bad.rows(&workers).unwrap_err().message.contains("cannot be read"));
         }
     }
 }

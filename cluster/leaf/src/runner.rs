@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use stoa_exec::scheduler::Workers;
 use stoa_exec::{Admission, CancelToken, MemoryBudget, Parameters, QueryContext, SmallQuery, TemporarySpace};
 use stoa_plan::codec::decode;
 use stoa_rpc::ipc::small_chunk;
@@ -23,7 +24,6 @@ const MOST_TRANSACTIONS: usize = 4096;
 /// What queries and transactions share.
 pub(crate) struct Runner {
     setup: Setup,
-    pub pool: Arc<rayon::ThreadPool>,
     pub peers: Arc<LeafPool>,
     pub admission: Arc<Admission>,
     queries: Mutex<HashMap<u64, Weak<Query>>>,
@@ -35,16 +35,16 @@ pub(crate) struct Runner {
 
 impl Runner {
     pub fn new(directory: &Path, setup: Setup, peers: LeafPool) -> Result<Runner> {
-        let pool = rayon::ThreadPoolBuilder::new()
-            .num_threads(setup.threads)
-            .thread_name(|i| format!("stoa-leaf-{i}"))
-            .build()
+        setup
+            .storage
+            .scheduler
+            .start(setup.threads)
             .map_err(|e| Failure::new(FailureKind::Fatal, format!("cannot start {} threads: {e}", setup.threads)))?;
         let admission =
             Admission::new(setup.queries, MemoryBudget::with_disk(setup.memory_limit, TemporarySpace::new(directory)));
         let (queries, transactions, changes_reference) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
-        let (pool, peers) = (Arc::new(pool), Arc::new(peers));
-        Ok(Runner { setup, pool, peers, admission, queries, transactions, changes_reference })
+        let peers = Arc::new(peers);
+        Ok(Runner { setup, peers, admission, queries, transactions, changes_reference })
     }
 
     /// Begins a query over these tables.
@@ -53,8 +53,8 @@ impl Runner {
         let permit = self.admission.enter(&CancelToken::default())?;
         let context =
             QueryContext { settings: self.setup.settings.clone(), cancel: CancelToken::default(), memory: self.memory() };
-        let (pool, peers, files) = (self.pool.clone(), self.peers.clone(), self.setup.files.clone());
-        let query = Arc::new(Query::new(setup, tables, context, permit, pool, peers, files));
+        let (workers, peers, files) = (self.workers(), self.peers.clone(), self.setup.files.clone());
+        let query = Arc::new(Query::new(setup, tables, context, permit, workers, peers, files));
         let mut queries = self.queries.lock();
         queries.retain(|_, query| query.strong_count() > 0);
         if queries.insert(id, Arc::downgrade(&query)).is_some() {
@@ -70,6 +70,11 @@ impl Runner {
         let rows = small_chunk(&schema, &batches)?;
         metrics::counter!("stoa_lookups_total").increment(1);
         Some(rows)
+    }
+
+    /// Workers for the thread's current task, or for a new one.
+    pub fn workers(&self) -> Workers {
+        self.setup.storage.scheduler.workers()
     }
 
     /// A query that has begun here.

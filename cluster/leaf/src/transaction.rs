@@ -13,6 +13,7 @@ use stoa_columnstore::{
     Database, MAX_PARTITIONS, RowSet, Savepoint, Table, TableWriter, address_in_partition, partition_of_address,
 };
 use stoa_exec::Reservation;
+use stoa_exec::scheduler::Workers;
 use stoa_rpc::ipc::{one_chunk, read_chunk};
 use stoa_rpc::leaf::{LeafQuery, LeafTransaction, Load, NumberedRows, QuerySetup, REFERENCE, TransactionSetup};
 use stoa_rpc::{Cause, Failure, FailureKind, Result};
@@ -21,6 +22,9 @@ use crate::databases::{CATCH_UP, Parts};
 use crate::load::PartitionLoad;
 use crate::runner::{Entered, Runner};
 use crate::tables::Tables;
+
+/// Calls with at most this many rows run on the calling thread, where they wait for no other statement.
+const SMALL_WRITE_ROWS: usize = 4096;
 
 /// A table of the coordinator's plan was dropped, or replaced, since the transaction began: planned again, the statement may succeed.
 fn refused(error: stoa_columnstore::Error) -> Failure {
@@ -63,11 +67,11 @@ impl State {
     /// Commits in some way. What few rows cost is the waiting for disks and for other copies, which keeps no worker from its queries.
     fn commit<T: Send>(
         self,
-        pool: &rayon::ThreadPool,
+        workers: &Workers,
         commit: impl FnOnce(stoa_columnstore::Transaction) -> stoa_columnstore::Result<T> + Send,
     ) -> Result<T> {
         let State { transaction, rows, flush_rows, .. } = self;
-        let done = if rows < flush_rows { commit(transaction) } else { pool.install(|| commit(transaction)) };
+        let done = if rows < flush_rows { commit(transaction) } else { workers.install(|| commit(transaction)) };
         done.map_err(refused)
     }
 
@@ -128,6 +132,8 @@ pub(crate) struct Transaction {
     reference: Arc<Part>,
     partitions: BTreeMap<u32, Arc<Part>>,
     runner: Arc<Runner>,
+    /// For its large writes.
+    workers: Workers,
     /// Of the rows that it added.
     memory: Mutex<Reservation>,
     _entered: Entered,
@@ -141,7 +147,20 @@ impl Transaction {
         }
         let reference = Part::begin(&parts.reference, setup.timestamp, setup.blind)?;
         let memory = Mutex::new(runner.memory().reserve("rows of a transaction"));
-        Ok(Transaction { setup, reference, partitions, runner: runner.clone(), memory, _entered: runner.enter_transaction()? })
+        Ok(Transaction {
+            setup,
+            reference,
+            partitions,
+            runner: runner.clone(),
+            workers: runner.workers(),
+            memory,
+            _entered: runner.enter_transaction()?,
+        })
+    }
+
+    /// Does work whose cost grows with a number of rows.
+    fn compute<T: Send>(&self, rows: usize, work: impl FnOnce() -> T + Send) -> T {
+        if rows <= SMALL_WRITE_ROWS { work() } else { self.workers.install(work) }
     }
 
     fn part(&self, ordinal: u32) -> Result<&Arc<Part>> {
@@ -169,7 +188,7 @@ impl Transaction {
             if keeps_keys {
                 return state.transaction.reinsert(table, &batch, &numbers[..]).map_err(refused);
             }
-            let inserted = self.runner.pool.install(|| state.transaction.insert(table, &batch, &numbers[..]));
+            let inserted = self.compute(batch.num_rows(), || state.transaction.insert(table, &batch, &numbers[..]));
             inserted.map_err(refused)
         })?;
         self.spill()
@@ -184,7 +203,7 @@ impl Transaction {
                 return Ok(());
             }
             let largest = self.parts().max_by_key(|part| part.buffered_bytes()).unwrap_or(&self.reference);
-            largest.with(|state| self.runner.pool.install(|| state.transaction.spill()).map_err(refused))?;
+            largest.with(|state| self.workers.install(|| state.transaction.spill()).map_err(refused))?;
         }
     }
 
@@ -254,7 +273,7 @@ impl LeafTransaction for Transaction {
         let batch = one_batch(chunk)?;
         let delete = |state: &mut State| {
             state.check_rows(table, &batch)?;
-            let found = self.runner.pool.install(|| state.transaction.locate(table, &batch));
+            let found = self.compute(batch.num_rows(), || state.transaction.locate(table, &batch));
             found.and_then(|addresses| state.transaction.delete(table, &addresses)).map_err(refused)
         };
         self.changed(ordinal)?.with(delete).map(drop)
@@ -262,8 +281,9 @@ impl LeafTransaction for Transaction {
 
     fn load(&self, table: &str, ordinal: u32) -> Result<Box<dyn Load>> {
         let part = self.changed(ordinal)?;
+        let _scope = self.workers.task().enter();
         let writer = part.database.writer(table).map_err(refused)?;
-        Ok(Box::new(PartitionLoad::new(writer, Some(part.clone()), self.runner.pool.clone())))
+        Ok(Box::new(PartitionLoad::new(writer, Some(part.clone()), self.workers.clone())))
     }
 
     fn truncate(&self, table: &str, ordinal: u32) -> Result<()> {
@@ -275,7 +295,7 @@ impl LeafTransaction for Transaction {
         let batch = self.batch(chunk, &numbers)?;
         let find = |state: &mut State| {
             state.check_rows(table, &batch)?;
-            let found = self.runner.pool.install(|| state.transaction.duplicates(table, &batch, &numbers[..]));
+            let found = self.compute(batch.num_rows(), || state.transaction.duplicates(table, &batch, &numbers[..]));
             found.map_err(refused)
         };
         let whole = if ordinal == REFERENCE { 0 } else { ordinal };
@@ -286,7 +306,7 @@ impl LeafTransaction for Transaction {
     fn read(&self, table: &str, ordinal: u32, addresses: &[u64]) -> Result<Vec<u8>> {
         let addresses = own_addresses(ordinal, addresses)?;
         let read = |state: &mut State| {
-            let columns = self.runner.pool.install(|| state.transaction.read(table, &addresses));
+            let columns = self.compute(addresses.len(), || state.transaction.read(table, &addresses));
             let columns = columns.map_err(refused)?;
             let seen = state.transaction.table(table).ok_or_else(over)?;
             let rows = RecordBatch::try_new(seen.def.schema(), columns);
@@ -334,7 +354,7 @@ impl LeafTransaction for Transaction {
             return Err(Failure::new(FailureKind::Fatal, format!("partition {decider} cannot decide the transaction")));
         }
         let parts: Vec<_> = ordinals.iter().map(|ordinal| self.part(*ordinal)?.take()).collect::<Result<_>>()?;
-        let prepare = |part: State| part.commit(&self.runner.pool, |part| part.prepare(self.setup.transaction, decider));
+        let prepare = |part: State| part.commit(&self.workers, |part| part.prepare(self.setup.transaction, decider));
         let prepare = &prepare;
         // Each waits for its own disk writes.
         std::thread::scope(|scope| {
@@ -349,7 +369,7 @@ impl LeafTransaction for Transaction {
         let part = self.part(ordinal)?.take()?;
         let number = self.setup.transaction;
         part.commit(
-            &self.runner.pool,
+            &self.workers,
             |part| if deciding { part.commit_deciding(number, prepared) } else { part.commit().map(|()| 0) },
         )
     }

@@ -13,6 +13,7 @@ use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_engine::FileTables;
 use stoa_exec::context::profile::Profile;
+use stoa_exec::scheduler::blocking;
 use stoa_exec::{Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
 use stoa_rpc::ipc::write_rows;
@@ -205,6 +206,7 @@ impl QueryOnLeaves<'_> {
 
     /// Starts a fragment, behind those that are deferred.
     fn start(&self, fragment: &Fragment, codes: bool, ctx: &QueryContext) -> stoa_exec::Result<Started> {
+        let _waits = blocking();
         if fragment.only && self.within.is_none() && self.begun.lock().is_none() {
             return self.start_only(fragment, codes, ctx);
         }
@@ -281,6 +283,7 @@ impl QueryOnLeaves<'_> {
 
     /// Waits for fragments while `read` reads their rows: what each did.
     fn wait(&self, mut started: Vec<Started>, ctx: &QueryContext, read: &mut ReadLeaves<'_>) -> stoa_exec::Result<Vec<Profile>> {
+        let _waits = blocking();
         let (mut addresses, mut running, mut queries) = (vec![], vec![], vec![]);
         for fragment in &mut started {
             addresses.extend_from_slice(&fragment.addresses);
@@ -332,6 +335,7 @@ impl Fragments for QueryOnLeaves<'_> {
     }
 
     fn defer(&self, fragment: &Fragment, ctx: &QueryContext) -> stoa_exec::Result<Profile> {
+        let _waits = blocking();
         let leaves = self.leaves()?;
         let requests = self.requests(fragment, &addresses(&leaves), true)?;
         let mut chain = self.chain.lock();
@@ -348,6 +352,7 @@ impl Fragments for QueryOnLeaves<'_> {
     }
 
     fn give(&self, number: u32, batches: &[RecordBatch], ctx: &QueryContext) -> stoa_exec::Result<()> {
+        let _waits = blocking();
         ctx.cancel.check()?;
         let leaves = self.leaves()?;
         let give = || {

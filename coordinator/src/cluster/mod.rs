@@ -81,6 +81,8 @@ pub struct Shared {
     pub settings: Settings,
     /// Which queries run now, and the memory of all of them on the coordinator.
     pub admission: Arc<Admission>,
+    /// The worker threads that merge the results of leaves.
+    pub scheduler: stoa_exec::scheduler::Scheduler,
     /// Bytes that one query may hold on the coordinator.
     pub query_memory: usize,
     /// Statistics that were asked for lately.

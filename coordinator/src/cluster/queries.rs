@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use stoa_engine::{Error, FileTables, Result};
 use stoa_exec::{
-    CancelToken, ExternalTable, Fragments, Profile, Progress, QueryContext, Relay, ResultSink, Tables, stream_query,
+    CancelToken, ExternalTable, Fragments, Profile, Progress, QueryContext, Relay, ResultSink, Tables, stream_query_on,
 };
 use stoa_plan::names::TableName;
 use stoa_plan::{Query, Scan};
@@ -57,8 +57,16 @@ impl Shared {
         let relay = sink.relay.map(|relay| |chunk| permit.release_while(|| relay(chunk)));
         let relay = relay.as_ref().map(|relay| relay as Relay<'_>);
         let mut sink = ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay };
-        let run =
-            |leaves: &dyn Fragments| stream_query(query, Tables::OnLeaves(leaves, &Here(files)), &context, progress, &mut sink);
+        let run = |leaves: &dyn Fragments| {
+            stream_query_on(
+                &self.scheduler.workers(),
+                query,
+                Tables::OnLeaves(leaves, &Here(files)),
+                &context,
+                progress,
+                &mut sink,
+            )
+        };
         let home = over.0.clone();
         let ran = self.on_leaves(over, (query, files), progress, run).map_err(|error| self.or_altered(error, &home, query));
         ran.map_err(|error| if delivered && cancel.check().is_ok() { error.after_delivery() } else { error })

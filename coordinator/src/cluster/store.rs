@@ -11,7 +11,7 @@ use stoa_engine::{
 };
 use stoa_exec::{
     CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery, Tables, TemporarySpace,
-    stream_query,
+    stream_query_on,
 };
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
@@ -282,8 +282,16 @@ impl Store for Cluster {
     fn execute_over(&self, query: &Query, table: Table, cancel: &CancelToken) -> Result<QueryResult> {
         let context = self.shared.context(cancel);
         let table = OneTable(Arc::new(table));
-        let run =
-            |sink: &mut ResultSink<'_>| stream_query(query, Tables::Local(&table, None), &context, &Progress::default(), sink);
+        let run = |sink: &mut ResultSink<'_>| {
+            stream_query_on(
+                &self.shared.scheduler.workers(),
+                query,
+                Tables::Local(&table, None),
+                &context,
+                &Progress::default(),
+                sink,
+            )
+        };
         Ok(QueryResult::collect(run)?)
     }
 

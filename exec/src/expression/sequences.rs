@@ -122,6 +122,7 @@ fn integer_at(argument: &Argument, row: usize) -> Option<i64> {
 
 /// Updating a sequence runs a query under a lock. A pool thread would run other jobs while it waits, and these may need the same lock.
 fn outside_pool<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    stoa_scheduler::release();
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, work).map_err(no_thread)?;
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))

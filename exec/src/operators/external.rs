@@ -68,7 +68,10 @@ impl ExternalSource {
     pub fn next(&self, context: OperatorContext<'_>, in_order: bool) -> Result<Option<(usize, Batch)>> {
         let started = Instant::now();
         let (number, rows) = if in_order {
-            let mut taken = self.taken.lock();
+            let mut taken = self.taken.try_lock().unwrap_or_else(|| {
+                stoa_scheduler::release();
+                self.taken.lock()
+            });
             *taken += 1;
             (*taken, self.rows.next()?)
         } else {

@@ -123,12 +123,18 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
             self.work(first, input, morsels, next);
             return;
         }
+        let work = || {
+            self.work(first, input, morsels, next);
+            stoa_scheduler::release();
+        };
         rayon::scope(|scope| {
             for _ in 1..workers {
-                scope.spawn(|_| self.work(first, input, morsels, next));
+                scope.spawn(|_| work());
             }
-            self.work(first, input, morsels, next);
+            work();
         });
+        // Takes a slot again. The next check reports a cancellation.
+        let _ = self.context.query.cancel.check();
     }
 
     /// Drives one morsel of the source through all stages, which hold none of its rows back.

@@ -77,7 +77,10 @@ impl Executor<'_> {
         rayon::scope(|threads| {
             for (p, slot) in results.iter().enumerate() {
                 let run = &run;
-                threads.spawn(move |_| *slot.lock() = Some(run(&Scope::of_partition(p))));
+                threads.spawn(move |_| {
+                    *slot.lock() = Some(run(&Scope::of_partition(p)));
+                    stoa_scheduler::release();
+                });
             }
         });
         let missing = || Err(Error::Internal("a fragment did not run".into()));

@@ -12,6 +12,7 @@ use rayon::ThreadPool;
 use stoa_columnstore::Reads;
 use stoa_plan::distribute::sorted_below;
 use stoa_plan::{ColumnId, ExchangeKind, Field, Node, Plan, Query};
+use stoa_scheduler::Workers;
 
 use crate::batch::columns::distinct_bytes;
 use crate::context::held::{Held, Rows, cut, rows as count};
@@ -20,6 +21,7 @@ use crate::expression::sequences::SerialPool;
 use crate::pipeline::Pipeline;
 use crate::query::executor::Executor;
 use crate::query::merge_stream::merge_leaves;
+use crate::query::pool::Pool;
 use crate::query::received::passing_rows;
 use crate::query::relay::relay_rows;
 use crate::query::remote::{Destination, Fragments, Leaves, of_leaves};
@@ -54,21 +56,49 @@ pub fn stream_query(
     progress: &Progress,
     sink: &mut ResultSink<'_>,
 ) -> Result<Profile> {
+    stream(None, query, tables, ctx, progress, sink)
+}
+
+/// As [`stream_query`], on scheduled workers instead of a pool in `tables`.
+///
+/// # Errors
+/// As [`stream_query`].
+pub fn stream_query_on(
+    workers: &Workers,
+    query: &Query,
+    tables: Tables<'_>,
+    ctx: &QueryContext,
+    progress: &Progress,
+    sink: &mut ResultSink<'_>,
+) -> Result<Profile> {
+    stream(Some(workers), query, tables, ctx, progress, sink)
+}
+
+fn stream(
+    workers: Option<&Workers>,
+    query: &Query,
+    tables: Tables<'_>,
+    ctx: &QueryContext,
+    progress: &Progress,
+    sink: &mut ResultSink<'_>,
+) -> Result<Profile> {
+    let depth = query.depth();
     let run = |reads: &_| {
         let started = Instant::now();
         let (storage, pool, leaves): (&dyn Storage, _, _) = match tables {
             Tables::Local(storage, pool) => (storage, pool, None),
             Tables::OnLeaves(leaves, here) => (here, None, Some(Leaves::new(leaves, query))),
         };
+        let pool = workers.map(|workers| Pool::Leased(workers, depth)).or(pool.map(Pool::Fixed));
         let serial = SerialPool::for_query(query)?;
-        let pool = serial.as_ref().map(|serial| &serial.0).or(pool);
+        let pool = serial.as_ref().map(|serial| Pool::serial(&serial.0, pool)).or(pool);
         let mut exec = Executor::new(storage, ctx, progress.clone()).reading(reads);
         exec.leaves = leaves;
         on(pool.filter(|_| !query.subplans.is_empty()), || run_subplans(query, &mut exec))?;
         deliver(query, &exec, &Flow::new(&exec, pool), sink)?;
         Ok(exec.recorder.finish(started.elapsed(), ctx.memory.peak()))
     };
-    stoa_plan::stack::with_depth(query.depth(), || guarded(run))
+    stoa_plan::stack::with_depth(depth, || guarded(run))
 }
 
 /// Runs the root of a query.
@@ -179,11 +209,11 @@ pub(crate) type Take<'a> = &'a mut dyn FnMut(Rows) -> Result<bool>;
 /// Runs plans in parts. Operators run on the threads of the pool, if there is one; consumers are called on the calling thread.
 pub(crate) struct Flow<'a> {
     exec: &'a Executor<'a>,
-    pool: Option<&'a ThreadPool>,
+    pool: Option<Pool<'a>>,
 }
 
 impl<'a> Flow<'a> {
-    pub fn new(exec: &'a Executor<'a>, pool: Option<&'a ThreadPool>) -> Flow<'a> {
+    pub fn new(exec: &'a Executor<'a>, pool: Option<Pool<'a>>) -> Flow<'a> {
         Flow { exec, pool }
     }
 
@@ -399,7 +429,7 @@ fn hand_on(rows: Rows, take: Take<'_>) -> Result<bool> {
 }
 
 /// Runs work on the threads of a pool, if there is one.
-fn on<T: Send>(pool: Option<&ThreadPool>, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+fn on<T: Send>(pool: Option<Pool<'_>>, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     match pool {
         Some(pool) => pool.install(work),
         None => work(),

@@ -13,6 +13,7 @@ pub(crate) mod merge_stream;
 mod outbound;
 mod outer_filters;
 mod passing;
+mod pool;
 mod pre_aggregation;
 pub(crate) mod received;
 pub(crate) mod recursive;

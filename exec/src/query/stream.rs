@@ -5,12 +5,14 @@ use std::time::Instant;
 use arrow::array::RecordBatch;
 use rayon::ThreadPool;
 use stoa_plan::{Node, Plan, Query};
+use stoa_scheduler::Workers;
 
 use crate::context::profile::{Profile, Progress};
 use crate::pipeline::run::SMALL_SOURCE;
 use crate::query::executor::Executor;
 use crate::query::flow::Flow;
 use crate::query::outbound::Outbound;
+use crate::query::pool::Pool;
 use crate::query::remote::fragment_executor;
 use crate::query::{Storage, guarded};
 use crate::{QueryContext, Received, Result};
@@ -37,10 +39,40 @@ pub fn stream_fragment(
     pool: &ThreadPool,
     sink: FragmentSink<'_>,
 ) -> Result<Profile> {
+    stream(Pool::Fixed(pool), query, storage, received, ctx, progress, sink)
+}
+
+/// As [`stream_fragment`], on scheduled workers.
+///
+/// # Errors
+/// As [`stream_fragment`].
+pub fn stream_fragment_on(
+    workers: &Workers,
+    query: &Query,
+    storage: &dyn Storage,
+    received: &Received,
+    ctx: &QueryContext,
+    progress: &Progress,
+    sink: FragmentSink<'_>,
+) -> Result<Profile> {
+    stream(Pool::Leased(workers, query.depth()), query, storage, received, ctx, progress, sink)
+}
+
+fn stream(
+    pool: Pool<'_>,
+    query: &Query,
+    storage: &dyn Storage,
+    received: &Received,
+    ctx: &QueryContext,
+    progress: &Progress,
+    sink: FragmentSink<'_>,
+) -> Result<Profile> {
     let FragmentSink { codes, take } = sink;
     guarded(|reads| {
         let started = Instant::now();
-        let exec = fragment_executor(query, storage, received, ctx, progress, reads)?.sending_codes(codes);
+        let begin = || fragment_executor(query, storage, received, ctx, progress, reads);
+        let computes = query.subplans.iter().any(|subplan| !matches!(subplan.kind, stoa_plan::SubplanKind::Received(_)));
+        let exec = if computes { pool.install(begin) } else { begin() }?.sending_codes(codes);
         let mut outbound = Outbound::new(&query.output, codes);
         let workers = (!is_small(&exec, &query.root)).then_some(pool);
         Flow::new(&exec, workers).fragment(&query.root, &mut |rows| {

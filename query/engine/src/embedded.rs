@@ -3,7 +3,7 @@
 mod transaction;
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
@@ -12,9 +12,10 @@ use stoa_columnstore::{
     AlterTable, CheckedSegments, Database, MergeStatus, Options, SchemaChange, Snapshot, StorageListing, StorageRequest, Table,
     TableDef, TableWriter,
 };
+use stoa_exec::scheduler::{self, Scheduler};
 use stoa_exec::{
     Answer, CancelToken, ExternalTable, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink,
-    Settings, SmallQuery, Tables, TemporarySpace, stream_query,
+    Settings, SmallQuery, Tables, TemporarySpace, stream_query_on,
 };
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
@@ -45,7 +46,9 @@ pub struct Embedded {
 /// Threads, and what a query may use.
 #[derive(Clone)]
 struct Workers {
-    pool: Arc<rayon::ThreadPool>,
+    scheduler: Scheduler,
+    /// See [`Embedded::pool`].
+    pool: Arc<OnceLock<rayon::ThreadPool>>,
     settings: Settings,
     memory_limit: usize,
     /// Where that waits which does not fit memory.
@@ -62,7 +65,7 @@ impl Workers {
         progress: &Progress,
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
-        Ok(stream_query(query, Tables::Local(tables, Some(&self.pool)), &self.context(cancel), progress, sink)?)
+        Ok(stream_query_on(&self.scheduler.workers(), query, Tables::Local(tables, None), &self.context(cancel), progress, sink)?)
     }
 
     fn context(&self, cancel: &CancelToken) -> QueryContext {
@@ -85,13 +88,10 @@ impl Embedded {
     /// # Errors
     /// If threads cannot be started, or the directory cannot be written.
     pub fn with_database(database: Arc<Database>, settings: Settings, threads: usize, memory_limit: usize) -> Result<Embedded> {
-        let pool = rayon::ThreadPoolBuilder::new()
-            .num_threads(threads)
-            .stack_size(stoa_plan::stack::THREAD_BYTES)
-            .thread_name(|i| format!("stoa-worker-{i}"))
-            .build()
-            .map_err(|e| Error::Invalid(format!("cannot start {threads} threads: {e}")))?;
-        let workers = Workers { pool: Arc::new(pool), settings, memory_limit, space: TemporarySpace::new(database.root()) };
+        let scheduler = database.options().scheduler.clone();
+        scheduler.start(threads).map_err(|e| Error::Invalid(format!("cannot start {threads} threads: {e}")))?;
+        let workers =
+            Workers { scheduler, pool: Arc::default(), settings, memory_limit, space: TemporarySpace::new(database.root()) };
         let (plans, history, sequences, ddl_locks, names) = Default::default();
         let drop_retention = DEFAULT_DROP_RETENTION;
         let store = Embedded { database, workers, plans, history, sequences, ddl_locks, names, drop_retention, _expiry: None };
@@ -138,13 +138,17 @@ impl Embedded {
 
     fn rows_of(&self, writer: TableWriter) -> Box<dyn Rows> {
         let def = self.names.seen_def(&writer.table().def);
-        Box::new(Writer { writer, def, pool: self.workers.pool.clone() })
+        Box::new(Writer { writer, def, workers: self.workers.scheduler.workers() })
     }
 
-    /// The worker threads.
+    /// A pool for the caller's own parallel work, with one thread per worker. Statements do not use it.
+    ///
+    /// # Panics
+    /// If the first call cannot start its threads.
     #[must_use]
     pub fn pool(&self) -> &rayon::ThreadPool {
-        &self.workers.pool
+        let builder = rayon::ThreadPoolBuilder::new().num_threads(self.workers.scheduler.threads());
+        self.workers.pool.get_or_init(|| builder.stack_size(stoa_plan::stack::THREAD_BYTES).build().expect("threads start"))
     }
 }
 
@@ -329,11 +333,11 @@ impl Store for Embedded {
 
     fn optimize(&self, table: &str, how: Optimize) -> Result<()> {
         let table = self.names.kept(table);
-        Ok(self.workers.pool.install(|| match how {
+        Ok(match how {
             Optimize::Flush => self.database.flush_table(&table),
             Optimize::Merge => self.database.optimize_table(&table, false),
             Optimize::Full => self.database.optimize_table(&table, true),
-        })?)
+        }?)
     }
 
     fn merge_status(&self) -> Result<Vec<MergeStatus>> {
@@ -418,7 +422,7 @@ struct Writer {
     writer: TableWriter,
     /// Its table as the session sees it.
     def: Arc<TableDef>,
-    pool: Arc<rayon::ThreadPool>,
+    workers: scheduler::Workers,
 }
 
 impl Rows for Writer {
@@ -435,7 +439,7 @@ impl Rows for Writer {
     }
 
     fn finish(self: Box<Self>) -> Result<u64> {
-        let Writer { writer, pool, .. } = *self;
-        pool.install(|| writer.finish()).map_err(commit_error)
+        let Writer { writer, workers, .. } = *self;
+        workers.install(|| writer.finish()).map_err(commit_error)
     }
 }

@@ -117,11 +117,11 @@ fn start(mut cutter: Cutter, layout: &Arc<Layout>, threads: usize) -> Receiver<R
     let (blocks, waiting) = sync_channel::<(Block, SyncSender<io::Result<Done>>)>(0);
     let waiting = Arc::new(Mutex::new(waiting));
     for _ in 0..threads {
-        let (waiting, layout) = (waiting.clone(), layout.clone());
+        let (waiting, layout, task) = (waiting.clone(), layout.clone(), stoa_scheduler::Task::current());
         std::thread::spawn(move || {
             let (next, mut records) = (|| waiting.lock().recv(), Records::default());
             while let Ok((block, out)) = next() {
-                let parsed = layout.parse(&block.text, block.over, &mut records);
+                let parsed = task.run(|| layout.parse(&block.text, block.over, &mut records));
                 // The receiver is gone after an error: ignore the send error.
                 let _ = out.send(Ok((block, parsed)));
             }

@@ -112,7 +112,9 @@ impl Files {
         // They are taken in order, so that the file whose rows are wanted next is always being read.
         let waiting = Mutex::new(wanted.iter().copied().zip(senders));
         let each = (threads / wanted.len().max(1)).max(1);
+        let task = stoa_scheduler::Task::current();
         let work = || {
+            let _scope = task.enter();
             let next = || waiting.lock().next();
             while let Some((file, sender)) = next() {
                 let last = match self.read_one(file, columns, filters, each, &mut Queue(sender.clone())) {

@@ -119,7 +119,9 @@ impl Stream {
         let (sender, receiver) = sync_channel(WAITING);
         for _ in 0..threads {
             let (wanted, read, mut out) = (self.wanted.clone(), read.clone(), Out { sender: sender.clone() });
+            let task = stoa_scheduler::Task::current();
             std::thread::spawn(move || {
+                let _scope = task.enter();
                 let last = match read(&wanted, &mut out) {
                     Ok(()) => Part::End,
                     Err(Stop::Gone) => return,
@@ -136,7 +138,11 @@ impl Stream {
         let Wanted { files, columns, filters } = &*self.wanted;
         let (parts, running) = &mut *match self.reading.get_or_init(begin) {
             Reading::RowGroups(groups) => return groups.any(files, columns, filters),
-            Reading::Threads(threads) => threads.lock(),
+            Reading::Threads(threads) => {
+                // The threads that parse need the slot.
+                stoa_scheduler::release();
+                threads.lock()
+            }
         };
         while *running > 0 {
             match parts.recv() {

@@ -42,7 +42,7 @@ impl EmbeddedTransaction {
     fn added(&mut self, rows: u64) -> Result<u64> {
         self.rows += rows;
         while self.transaction.buffered_bytes() > spill_threshold(self.workers.memory_limit, &self.workers.settings) {
-            self.workers.pool.install(|| self.transaction.spill())?;
+            self.workers.scheduler.workers().install(|| self.transaction.spill())?;
         }
         Ok(rows)
     }
@@ -116,7 +116,7 @@ impl Transaction for EmbeddedTransaction {
         if rows < segment_threshold_rows {
             return transaction.commit().map_err(commit_error);
         }
-        workers.pool.install(|| transaction.commit()).map_err(commit_error)
+        workers.scheduler.workers().install(|| transaction.commit()).map_err(commit_error)
     }
 }
 
