@@ -91,12 +91,13 @@ impl CancelToken {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    /// An error if the query was asked to stop. Operators call it once a batch.
+    /// An error if the query was asked to stop. Operators call it once a batch, and a worker may wait here for its next turn.
     ///
     /// # Errors
     /// [`Error::Cancelled`].
     #[inline]
     pub fn check(&self) -> Result<()> {
+        stoa_scheduler::checkpoint_unless(&|| self.0.load(Ordering::Relaxed));
         if self.0.load(Ordering::Relaxed) { Err(Error::Cancelled) } else { Ok(()) }
     }
 
