@@ -68,6 +68,7 @@ mod repair;
 mod restart;
 mod rolled_back;
 mod s3;
+mod scheduling;
 mod serve;
 mod small_disk;
 mod streaming;

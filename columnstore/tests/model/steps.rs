@@ -394,6 +394,11 @@ impl Run {
             return;
         }
         self.in_two = true;
+        match self.rng.random_range(0..3) {
+            0 => self.flush(),
+            1 => self.optimize(),
+            _ => {}
+        }
         match self.rng.random_range(0..4) {
             0 => self.crash(true),
             1 => self.reopen(),

@@ -7,7 +7,9 @@ use std::sync::{Arc, Weak};
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use parking_lot::Mutex;
-use stoa_columnstore::{CopyReceiver, Database, Durability, Error, LogRecord, Options, Replication, RowNames, TableDef};
+use stoa_columnstore::{
+    CopyReceiver, Database, Durability, Error, LogRecord, Options, Replication, RowNames, TableDef, Transaction,
+};
 
 use crate::tables::{options, read_sorted, wide_rows, wide_table};
 
@@ -79,6 +81,10 @@ fn insert(database: &Arc<Database>, from: i64, to: i64) -> Result<(), Error> {
 }
 
 fn delete(database: &Arc<Database>, gone: impl Fn(i64) -> bool) {
+    deleting(database, gone).commit().unwrap();
+}
+
+fn deleting(database: &Arc<Database>, gone: impl Fn(i64) -> bool) -> Transaction {
     let mut transaction = database.begin();
     let table = transaction.table("wide").unwrap();
     let mut addresses = Vec::new();
@@ -89,7 +95,7 @@ fn delete(database: &Arc<Database>, gone: impl Fn(i64) -> bool) {
         addresses.extend(rows.filter(|(row, id)| gone(*id) && live(*row)).map(|(row, _)| scanned.address + row));
     }
     transaction.delete("wide", &addresses).unwrap();
-    transaction.commit().unwrap();
+    transaction
 }
 
 fn load(database: &Arc<Database>, from: i64, to: i64) {
@@ -139,6 +145,32 @@ fn eventually(master: &Arc<Database>, done: impl Fn() -> bool) {
         master.create_view("nothing", "SELECT 1", true).unwrap();
     }
     panic!("it never happens");
+}
+
+#[test]
+fn prepared_deletes_follow_flushed_and_merged_rows_on_both_copies() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (master, replica) = (open(folders[0].path()), open(folders[1].path()));
+    let link = Link::from(&master, &replica, 1);
+    master.create_table(wide_table("wide")).unwrap();
+    load(&master, 30, 90);
+    insert(&master, 0, 30).unwrap();
+    delete(&master, |id| id % 4 == 0);
+    deleting(&master, |id| id % 4 == 1).prepare(1, 9).unwrap();
+    deleting(&master, |id| id % 4 == 2).prepare(2, 9).unwrap();
+    let older = deleting(&master, |id| id == 5);
+    master.optimize_table("wide", true).unwrap();
+    assert_eq!(replica.table("wide").unwrap().rows_in_memory(), 0);
+    assert!(matches!(older.commit(), Err(Error::Conflict(_))));
+    same(&master, &replica);
+    drop((link, master, replica));
+    for folder in &folders {
+        let copy = open(folder.path());
+        copy.resolve(2, None).unwrap();
+        copy.resolve(1, Some(1)).unwrap();
+        let rows = read_sorted(&copy.table("wide").unwrap()).unwrap();
+        assert_eq!(rows.column(0).as_primitive::<Int64Type>().values().to_vec(), Vec::from_iter((0..90).filter(|id| id % 4 > 1)));
+    }
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn what_is_prepared_waits_for_the_outcome() {
                 assert_eq!(ids(&database), (0..10).collect::<Vec<_>>());
                 let database = reopen(database, checkpoint);
                 assert_eq!((ids(&database), database.in_doubt()), ((0..10).collect(), vec![(7, 5)]));
-                // Nothing moves the row meanwhile.
+                // A small change follows its row, and a bulk change pins it.
                 database.optimize_table("t", true).unwrap();
                 database.optimize_table("t", false).unwrap();
                 database.resolve(7, commit.then_some(1)).unwrap();
@@ -260,7 +260,8 @@ fn others_do_not_come_in_between() {
     conflict(writer.finish().map(drop));
     apart.commit().unwrap();
     database.flush_table("t").unwrap();
-    assert_eq!(database.table("t").unwrap().rows_in_memory(), 11);
+    assert_eq!(database.table("t").unwrap().rows_in_memory(), 0);
+    conflict(begin(&database, 50..51).commit());
     database.resolve(7, Some(1)).unwrap();
     assert_eq!(ids(&database), after(20..22).into_iter().chain([30]).collect::<Vec<_>>());
     database.flush_table("t").unwrap();
