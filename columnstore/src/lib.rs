@@ -37,6 +37,7 @@ pub use definition::alter::{AlterTable, Layout};
 pub use definition::codec::{decode_definition, encode_definition};
 pub use definition::computed::{Check, Computed};
 pub use definition::conform::{RowNames, RowNumbers, conform};
+pub use definition::indexes::IndexDef;
 pub use definition::kind::TableKind;
 pub use definition::schema_change::{SchemaChange, TableState, TableVersion};
 pub use definition::{BitmapIndex, ColumnDef, MAX_PARTITIONS, TableDef, UniqueKey};

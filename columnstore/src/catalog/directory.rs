@@ -146,11 +146,12 @@ pub fn lock_file(path: &Path) -> Result<Option<File>> {
     }
 }
 
-/// Removes files that the catalog does not name: those of loads that did not commit, and of dropped tables.
+/// Removes files that the catalog does not name: those of loads that did not commit, and of dropped tables and indexes.
 pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
     let files = &catalog.files;
     let _ = files.disk.remove(&files.root.join(TEMPORARY));
-    let named: BTreeSet<&Path> = catalog.segments().map(|s| s.path()).collect();
+    let indexes: Vec<PathBuf> = catalog.segments().flat_map(|segment| segment.adopt_indexes()).collect();
+    let named: BTreeSet<&Path> = catalog.segments().map(|s| s.path()).chain(indexes.iter().map(PathBuf::as_path)).collect();
     let entries = |folder: &Path| -> Result<Vec<(PathBuf, bool)>> {
         let entries = files.disk.list(folder).map_err(io_error(folder))?;
         Ok(entries.into_iter().map(|(name, is_folder)| (folder.join(name), is_folder)).collect())

@@ -18,7 +18,7 @@ use crate::definition::TableDef;
 use crate::disk::Disk;
 use crate::log::{Change, InsertedRows, SegmentEntry};
 use crate::options::integrity::Integrity;
-use crate::segment::{Segment, SegmentDisk};
+use crate::segment::{Segment, SegmentDisk, WakeIndexer};
 use crate::table::{Partition, Stored, Table};
 use crate::{Error, Result};
 use prepared::Prepared;
@@ -29,16 +29,18 @@ pub(crate) struct Files {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) root: PathBuf,
     pub(crate) integrity: Integrity,
+    /// `None`: index files are neither read nor written.
+    pub(crate) indexer: Option<WakeIndexer>,
 }
 
 impl Files {
     /// Files whose damage is neither reported nor repaired.
     pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf) -> Files {
-        Files { disk, root, integrity: Integrity::default() }
+        Files { disk, root, integrity: Integrity::default(), indexer: None }
     }
 
     pub(crate) fn segment_disk(&self) -> SegmentDisk {
-        SegmentDisk { disk: Arc::clone(&self.disk), integrity: self.integrity.clone() }
+        SegmentDisk { disk: Arc::clone(&self.disk), integrity: self.integrity.clone(), indexer: self.indexer.clone() }
     }
 
     /// The folder of the tables.
@@ -63,7 +65,7 @@ impl Files {
             let foreign = entry.columns.as_ref();
             Arc::new(Segment::new(self.segment_disk(), entry.id, entry.rows, path, entry.written, def, foreign))
         });
-        Stored::new(segment, entry.deleted.clone())
+        Stored::new(segment.with_indexes_of(def), entry.deleted.clone())
     }
 }
 

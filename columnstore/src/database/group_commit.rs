@@ -33,7 +33,11 @@ impl LogEnd {
 
 impl Database {
     pub(super) fn publish(&self, catalog: &Arc<Catalog>) {
+        let before = self.plan_versions();
         self.snapshots.publish(catalog);
+        if before != (catalog.definitions, catalog.stored) {
+            self.wake_indexer(catalog);
+        }
     }
 
     /// Waits until a record is committed that was written after this many failures, or syncs it as the leader of its group.

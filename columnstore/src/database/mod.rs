@@ -17,6 +17,7 @@ mod ddl_barrier;
 mod forward;
 mod group_commit;
 mod head;
+mod indexer;
 mod insert;
 mod log_check;
 mod log_tail;
@@ -127,7 +128,8 @@ impl Database {
         options: Options,
         lock: Box<dyn Any + Send + Sync>,
     ) -> Result<Arc<Database>> {
-        let files = Arc::new(Files { disk, root: root.to_path_buf(), integrity: options.integrity.clone() });
+        let indexer = options.indexes.then(Arc::default);
+        let files = Arc::new(Files { disk, root: root.to_path_buf(), integrity: options.integrity.clone(), indexer });
         directory::prepare(&files, options.fsync)?;
         let (mut catalog, first_log) = Catalog::load(&files)?;
         if options.fsync {
@@ -139,7 +141,7 @@ impl Database {
         directory::remove_leftovers(&catalog)?;
         let log = LogWriter::create(&*files.disk, root, last_log + 1, options.fsync)?;
         let catalog = Arc::new(catalog);
-        Ok(Arc::new(Database {
+        let database = Arc::new(Database {
             next_table_id: AtomicU64::new(catalog.next_table_id),
             next_segment_id: AtomicU64::new(catalog.next_segment_id),
             files,
@@ -162,7 +164,9 @@ impl Database {
             async_commit: AtomicBool::new(options.durability == Durability::Async),
             options,
             _lock: lock,
-        }))
+        });
+        database.start_indexer();
+        Ok(database)
     }
 
     /// The folder.

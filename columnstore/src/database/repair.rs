@@ -66,7 +66,7 @@ impl Database {
         let (began, mut checked) = (Instant::now(), CheckedSegments::default());
         for segment in segments {
             match segment.file().check() {
-                Ok((_, repaired)) => checked.repaired.extend(repaired),
+                Ok((_, repaired)) => checked.repaired.extend(repaired.into_iter().chain(segment.check_indexes())),
                 Err(error) => checked.damaged.push(error.to_string()),
             }
             if began.elapsed() >= CHECK_SLICE {

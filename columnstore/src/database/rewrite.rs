@@ -170,6 +170,7 @@ impl Database {
         let segment = Arc::new(Segment::new(self.files.segment_disk(), id, rows, path, built.written, def, None));
         // The commit clears this.
         segment.set_delete_on_drop(true);
+        segment.write_indexes(columns);
         Ok((segment, built.file))
     }
 

@@ -13,6 +13,7 @@ use stoa_error::Cause;
 
 use super::computed::{Check, Computed};
 use super::conform::{RowNames, canonical_column};
+use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
 use super::schema_change::TableState;
 use super::{ColumnDef, TableDef};
@@ -74,6 +75,8 @@ pub struct Layout {
     pub(crate) version: u64,
     /// Names that the table had and no other table has now, the last one at the end: by them it is found where its new one is not known yet.
     pub(crate) former_names: Vec<String>,
+    pub(crate) indexes: Vec<IndexDef>,
+    pub(crate) revision: Revision,
     pub(crate) kind: TableKind,
     pub(crate) state: TableState,
     /// See [`TableDef::identity`].
@@ -121,7 +124,7 @@ impl TableDef {
             }
             AlterTable::ReplaceColumn(name) => def.replace_column(self.existing(name)?),
         }
-        def.layout.version += 1;
+        (def.layout.version, def.layout.revision) = (self.version() + 1, Revision::OfVersion);
         def.check()?;
         Ok(def)
     }
@@ -153,14 +156,16 @@ impl TableDef {
     /// The same definition with a higher version.
     #[must_use]
     pub fn with_version(mut self, version: u64) -> TableDef {
-        self.layout.version = self.layout.version.max(version);
+        if version > self.layout.version {
+            (self.layout.version, self.layout.revision) = (version, Revision::OfVersion);
+        }
         self
     }
 
-    /// Identifies the definition in plans and rows that were made for it: the version, but never 0.
+    /// Identifies the definition in plans and rows that were made for it. Never 0, and unaffected by changes of indexes.
     #[must_use]
     pub fn revision(&self) -> u64 {
-        self.layout.version.saturating_add(1)
+        self.layout.revision.kept().unwrap_or(self.layout.version.saturating_add(1))
     }
 
     /// Rejects what was made for another definition of the table; a revision of 0 matches any.
@@ -345,6 +350,7 @@ impl TableDef {
             return Err(self.invalid(&format!("column '{name}' cannot be dropped: it is the only column")));
         }
         self.number_columns();
+        self.drop_from_indexes(ordinal as u32);
         self.columns.remove(ordinal);
         self.layout.columns.remove(ordinal);
         let unique = self.unique_keys.iter_mut().map(|key| &mut key.columns);

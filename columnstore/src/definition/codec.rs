@@ -5,6 +5,7 @@ use stoa_schema::manifest_capnp::{self, check, column, table, unique_key};
 
 use super::alter::{Layout, StoredColumn};
 use super::computed::{Check, Computed};
+use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
 use super::schema_change::TableState;
 use super::{BitmapIndex, ColumnDef, TableDef, UniqueKey};
@@ -81,13 +82,37 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     def.shard_key.iter().enumerate().for_each(|(i, ordinal)| shard_key.set(i as u32, *ordinal));
     let mut sort_key = to.reborrow().init_sort_key(def.sort_key.len() as u32);
     def.sort_key.iter().enumerate().for_each(|(i, ordinal)| sort_key.set(i as u32, *ordinal));
+    write_indexes(def, to.reborrow());
     let mut keys = to.init_unique_keys(def.unique_keys.len() as u32);
-    for (i, key) in def.unique_keys.iter().enumerate() {
-        let mut out = keys.reborrow().get(i as u32);
-        out.set_name(&key.name);
-        let mut columns = out.init_columns(key.columns.len() as u32);
-        key.columns.iter().enumerate().for_each(|(i, ordinal)| columns.set(i as u32, *ordinal));
+    (0..).zip(&def.unique_keys).for_each(|(i, key)| write_key(&key.name, &key.columns, keys.reborrow().get(i)));
+}
+
+fn write_key(name: &str, ordinals: &[u32], mut to: unique_key::Builder<'_>) {
+    to.set_name(name);
+    let mut columns = to.init_columns(ordinals.len() as u32);
+    ordinals.iter().enumerate().for_each(|(i, ordinal)| columns.set(i as u32, *ordinal));
+}
+
+/// The bit of `Table.required` for secondary indexes.
+const REQUIRES_INDEXES: u64 = 2;
+
+fn write_indexes(def: &TableDef, mut to: table::Builder<'_>) {
+    to.set_revision(def.layout.revision.kept().unwrap_or(0));
+    if !def.indexes().is_empty() {
+        let required = to.reborrow().get_required();
+        to.set_required(required | REQUIRES_INDEXES);
+        let mut indexes = to.init_indexes(def.indexes().len() as u32);
+        (0..).zip(def.indexes()).for_each(|(i, index)| write_key(&index.name, &index.columns, indexes.reborrow().get(i)));
     }
+}
+
+fn read_indexes(from: table::Reader<'_>, layout: &mut Layout) -> capnp::Result<()> {
+    for index in from.get_indexes()? {
+        let UniqueKey { name, columns } = read_key(index)?;
+        layout.indexes.push(IndexDef { name, columns });
+    }
+    layout.revision = Some(from.get_revision()).filter(|kept| *kept > 0).map_or(Revision::OfVersion, Revision::Kept);
+    Ok(())
 }
 
 /// What is stored in place of the declared type of the first column.
@@ -150,7 +175,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
-    if from.get_required() != 0 {
+    if from.get_required() & !REQUIRES_INDEXES != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();
@@ -159,6 +184,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
     let (state, identity) = (read_state(from.get_state()?), from.get_identity());
     let mut layout =
         Layout { next: from.get_next_column(), version: from.get_version(), former_names, state, identity, ..Layout::default() };
+    read_indexes(from, &mut layout)?;
     for column in from.get_columns()? {
         let ty = match read_type(column.get_type()?) {
             Ok(ty) => ty,

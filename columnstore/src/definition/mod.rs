@@ -5,6 +5,7 @@ mod cast;
 pub(crate) mod codec;
 pub(crate) mod computed;
 pub(crate) mod conform;
+pub(crate) mod indexes;
 pub(crate) mod kind;
 pub(crate) mod schema_change;
 
@@ -271,6 +272,7 @@ impl TableDef {
                 }
             }
         }
+        self.check_indexes()?;
         for key in &self.unique_keys {
             if !self.reference && (self.shard_key.is_empty() || self.shard_key.iter().any(|c| !key.columns.contains(c))) {
                 return invalid(format!("unique key '{}' must contain the columns of the SHARD KEY", key.name));

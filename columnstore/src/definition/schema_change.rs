@@ -1,6 +1,7 @@
 //! Schema changes that commit together, and the states of a table while DDL prepares one.
 
 use super::TableDef;
+use super::indexes::Revision;
 use crate::{Error, Result};
 
 /// The part that a table has in a running DDL statement. Recovery drops staged tables and makes the others live again.
@@ -124,6 +125,7 @@ impl TableDef {
     #[must_use]
     pub fn staged(mut self, name: String, identity: u64) -> TableDef {
         self.layout.former_names.clear();
+        self.layout.revision = Revision::OfVersion;
         (self.name, self.layout.identity, self.layout.version) = (name, identity, 0);
         self.with_state(TableState::Staged)
     }
@@ -133,7 +135,7 @@ impl TableDef {
     pub fn succeeding(mut self, former: &str, version: u64) -> TableDef {
         let name = std::mem::replace(&mut self.name, former.to_owned());
         self.rename(&name);
-        self.layout.version = version;
+        (self.layout.version, self.layout.revision) = (version, self.layout.revision.committed());
         self
     }
 

@@ -1,4 +1,4 @@
-//! The sorted hash index of a unique key in one unit: a segment, or a run of rows in memory.
+//! The sorted hash index of a unique key in a run of rows in memory.
 
 use arrow::array::{Array, ArrayRef};
 
@@ -15,7 +15,7 @@ impl KeyIndex {
     pub(crate) fn of(columns: &[ArrayRef]) -> KeyIndex {
         let mut pairs: Vec<(u64, u32)> = Vec::new();
         let hashes = shard_hashes(columns);
-        pairs.extend(hashes.into_iter().zip(0u32..).filter(|(_, row)| has_key(columns, *row as usize)));
+        pairs.extend(hashes.into_iter().map(spread).zip(0u32..).filter(|(_, row)| has_key(columns, *row as usize)));
         pairs.sort_unstable();
         let (hashes, rows) = pairs.into_iter().unzip();
         KeyIndex { hashes, rows }
@@ -35,10 +35,17 @@ impl KeyIndex {
 
     /// The rows whose key has this hash.
     pub(crate) fn rows(&self, hash: u64) -> &[u32] {
+        let hash = spread(hash);
         let start = first_not_below(&self.hashes, hash);
         let length = self.hashes[start..].iter().take_while(|h| **h == hash).count();
         &self.rows[start..start + length]
     }
+}
+
+/// A bijection that makes the high bits of shard hashes uniform again: the keys of a partition share them. Part of the format.
+#[inline]
+pub(crate) fn spread(hash: u64) -> u64 {
+    hash.wrapping_mul(0x9E37_79B9_7F4A_7C15)
 }
 
 /// How many of ascending hashes are below one. Hashes are spread evenly, so that one's place is about known (Peterson's interpolation

@@ -3,6 +3,8 @@
 pub(crate) mod bitmap_index;
 pub(crate) mod frequent;
 pub(crate) mod key_index;
+pub(crate) mod pages;
+pub(crate) mod segment_index;
 pub(crate) mod sketch;
 pub(crate) mod summary;
 pub(crate) mod zone;

@@ -53,6 +53,8 @@ pub struct Options {
     pub scheduler: Scheduler,
     /// The damaged files of all directories that are opened with a clone of these options, and the source of their repair.
     pub integrity: Integrity,
+    /// Whether segments have index files. Without them scans use zone maps, and unique keys are indexed in memory. `STOA_INDEXES=0`.
+    pub indexes: bool,
     /// Size of the log that triggers a checkpoint. `STOA_CHECKPOINT_BYTES`.
     pub checkpoint_bytes: u64,
     /// Flushes, merges and writes a manifest after every commit, before it returns: for tests. `STOA_EAGER_MAINTENANCE=1`.
@@ -83,6 +85,7 @@ impl Default for Options {
             merge_throttle: MergeThrottle::resting(1.0),
             scheduler: Scheduler::default(),
             integrity: Integrity::default(),
+            indexes: true,
             checkpoint_bytes: 256 << 20,
             eager_maintenance: false,
             durability: Durability::Sync,
@@ -116,6 +119,7 @@ impl Options {
             },
             scheduler: defaults.scheduler,
             integrity: defaults.integrity,
+            indexes: std::env::var("STOA_INDEXES").map_or(defaults.indexes, |v| v != "0"),
             checkpoint_bytes: number("STOA_CHECKPOINT_BYTES").map_or(defaults.checkpoint_bytes, |n| n as u64),
             eager_maintenance: std::env::var("STOA_EAGER_MAINTENANCE").is_ok_and(|v| v == "1"),
             durability: match std::env::var("STOA_DURABILITY") {

@@ -5,6 +5,7 @@ mod build;
 mod column;
 mod file;
 mod footer;
+mod indexes;
 mod initial;
 mod opened;
 pub(crate) mod sort;
@@ -15,14 +16,12 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::ArrayRef;
-use parking_lot::RwLockUpgradableReadGuard;
 
-use crate::definition::{TableDef, UniqueKey};
+use crate::definition::TableDef;
 use crate::disk::mapped::failed;
 use crate::encoding::Encoding;
 use crate::error::corrupt;
 use crate::index::frequent::Frequent;
-use crate::index::key_index::KeyIndex;
 use crate::index::sketch::Sketch;
 use crate::index::zone::{Verdict, Zone};
 use crate::{Error, Predicate, Result};
@@ -34,6 +33,7 @@ use stored::{SegmentSource, StoredSegment};
 pub(crate) use crate::options::integrity::FileFingerprint;
 pub(crate) use build::{build_in_memory, build_segment};
 pub use column::{Column, FilterCounters, PreparedFilter};
+pub(crate) use indexes::WakeIndexer;
 pub(crate) use opened::ticks;
 pub use stored::VerifiedFile;
 pub(crate) use stored::{SegmentDisk, check_fingerprint};
@@ -133,6 +133,11 @@ impl Segment {
     pub(crate) fn altered(&self, def: &Arc<TableDef>) -> Segment {
         let numbers = self.foreign.clone().unwrap_or_else(|| self.def.column_numbers().into());
         Segment::through(Arc::clone(&self.stored), def, Some(numbers))
+    }
+
+    /// The same segment with the indexes of `def`, which may have changed since it was written.
+    pub(crate) fn with_indexes_of(self: &Arc<Self>, def: &Arc<TableDef>) -> Arc<Segment> {
+        if self.def.indexes() == def.indexes() { Arc::clone(self) } else { Arc::new(self.altered(def)) }
     }
 
     /// The numbers of the file's columns, if they are not those of the table.
@@ -348,35 +353,6 @@ impl Segment {
             let footer = self.footer(ordinal)?;
             self.place(ordinal).map_or(Ok(()), |at| self.column_of(opened, footer, at, ordinal).map(drop))
         })
-    }
-
-    /// The index of the table's unique key with this number.
-    pub(crate) fn key_index(&self, number: usize, key: &UniqueKey) -> Result<Arc<KeyIndex>> {
-        // One thread builds at a time; lookups read meanwhile.
-        let keys = self.stored.keys.upgradable_read();
-        if let Some(Some(index)) = keys.get(number) {
-            return Ok(Arc::clone(index));
-        }
-        let (began, since) = (ticks(), failed());
-        self.stored.begin_scan(began);
-        let index = Arc::new(KeyIndex::of(&self.whole(&key.columns)?));
-        // An index of damaged bytes must not be cached.
-        self.stored.check_scan(began, since)?;
-        let mut keys = RwLockUpgradableReadGuard::upgrade(keys);
-        let length = keys.len().max(number + 1);
-        keys.resize(length, None);
-        keys[number] = Some(Arc::clone(&index));
-        Ok(index)
-    }
-
-    /// The same, if it was made before.
-    pub(crate) fn known_key_index(&self, number: usize) -> Option<Arc<KeyIndex>> {
-        self.stored.keys.read().get(number)?.clone()
-    }
-
-    /// Counts a lookup that had no index to go by: how many there were.
-    pub(crate) fn count_blind_lookup(&self) -> u32 {
-        self.stored.blind_lookups.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Sets whether the file is deleted with the last user of the segment: until its commit, and after its table was dropped.

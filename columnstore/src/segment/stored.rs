@@ -5,20 +5,20 @@
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arrow::buffer::Buffer;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use stoa_error::Failure;
 
 use super::FileFingerprint;
 use super::file::{SegmentFile, stated_fingerprint};
+use super::indexes::{Indexes, WakeIndexer};
 use super::opened::{Opened, ticks};
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::{corrupt, io_error};
-use crate::index::key_index::KeyIndex;
 use crate::options::integrity::{Integrity, NO_HEALTHY_COPY};
 use crate::{Error, Result};
 
@@ -33,6 +33,8 @@ const PATH_DEPTH: usize = 4;
 pub(crate) struct SegmentDisk {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) integrity: Integrity,
+    /// `None`: index files are neither read nor written.
+    pub(crate) indexer: Option<WakeIndexer>,
 }
 
 /// Where the bytes of a segment are.
@@ -51,10 +53,7 @@ pub(crate) struct StoredSegment {
     source: SegmentSource,
     pub(super) written: FileFingerprint,
     opened: OnceLock<Box<Opened>>,
-    /// Unique key indexes, by the number of the key, which no ALTER TABLE changes. Built on first use.
-    pub(super) keys: RwLock<Vec<Option<Arc<KeyIndex>>>>,
-    /// Lookups by a unique key that had to read many blocks.
-    pub(super) blind_lookups: AtomicU32,
+    pub(super) indexes: Indexes,
     /// Deletes the file when this is dropped: it is not committed, or its table was dropped.
     pub(super) delete_on_drop: AtomicBool,
     health: Health,
@@ -130,11 +129,11 @@ impl StoredSegment {
         source: SegmentSource,
         written: FileFingerprint,
     ) -> StoredSegment {
-        let (opened, keys, blind_lookups, delete_on_drop, health) = Default::default();
-        StoredSegment { id, rows, columns, path, source, written, opened, keys, blind_lookups, delete_on_drop, health }
+        let (opened, indexes, delete_on_drop, health) = Default::default();
+        StoredSegment { id, rows, columns, path, source, written, opened, indexes, delete_on_drop, health }
     }
 
-    fn home(&self) -> Option<&SegmentDisk> {
+    pub(super) fn home(&self) -> Option<&SegmentDisk> {
         if let SegmentSource::Disk(home) = &self.source { Some(home) } else { None }
     }
 
@@ -431,6 +430,7 @@ impl Drop for StoredSegment {
             home.integrity.release(self.written.length);
         }
         if self.delete_on_drop.load(Ordering::Relaxed) {
+            self.remove_indexes(|_| true);
             // Files that cannot be removed are removed when the directory is next opened.
             let _ = home.disk.remove(&self.path);
         }

@@ -1,34 +1,39 @@
-//! Unique key lookup, by a sorted hash index for each segment and run in memory.
+//! Unique key lookup in the indexes of segments and of runs in memory.
 //!
-//! A [`KeyIndex`] has the hashes of a unit's keys in order, each with its row. A unit is a run in memory or a segment. Zone maps
-//! of segments are checked first, so that ascending keys never need the index of an old segment.
+//! Zone maps of segments are checked first, so that ascending keys never need the index of an old segment. Keys are probed in the order of
+//! the index, so a large batch reads it sequentially.
 
 use std::cell::OnceCell;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, UInt32Array};
-use arrow::compute::{concat, take};
-use arrow::row::{RowConverter, Rows, SortField};
+use arrow::compute::take;
+use arrow::row::{RowConverter, SortField};
 
 use super::address::RowLocation;
 use super::{Partition, Stored};
 use crate::definition::{TableDef, UniqueKey};
-use crate::index::key_index::{KeyIndex, has_key};
+use crate::index::key_index::{has_key, spread};
+use crate::index::segment_index::{SegmentIndex, as_integers};
 use crate::index::summary::summarize;
-use crate::index::zone::{Verdict, Zone};
+use crate::index::zone::Verdict;
 use crate::predicate::Predicate;
 use crate::segment::Segment;
 use crate::values::sharding::shard_hashes;
 use crate::{BLOCK_ROWS, Datum, Result};
 
-/// Keys of rows that are looked for: hashes to find them, bytes to compare those of the same hash, bounds to leave segments out. Few
+/// Keys of rows that are looked for: hashes to find them, bounds to leave segments out. Few
 /// need more than the hashes.
 pub(crate) struct SoughtKeys {
     columns: Vec<ArrayRef>,
     hashes: Vec<u64>,
-    encoded: OnceCell<(RowConverter, Rows)>,
     /// The least and the greatest value of each column.
-    zones: OnceCell<Vec<Zone>>,
+    ranges: OnceCell<Vec<Predicate>>,
+    /// The [`spread`] hash and the row of each key without a NULL, ascending.
+    by_hash: OnceCell<Vec<(u64, u32)>>,
+    /// The same with the leading value, for sparse indexes.
+    by_value: OnceCell<Vec<(i64, u32)>>,
 }
 
 impl SoughtKeys {
@@ -39,17 +44,25 @@ impl SoughtKeys {
 
     /// The keys that these columns are.
     pub(crate) fn of_key(columns: Vec<ArrayRef>) -> SoughtKeys {
-        SoughtKeys { hashes: shard_hashes(&columns), columns, encoded: OnceCell::new(), zones: OnceCell::new() }
+        let (ranges, by_hash, by_value) = Default::default();
+        SoughtKeys { hashes: shard_hashes(&columns), columns, ranges, by_hash, by_value }
     }
 
-    fn encoded(&self) -> Result<&(RowConverter, Rows)> {
-        if let Some(encoded) = self.encoded.get() {
-            return Ok(encoded);
-        }
-        let fields = self.columns.iter().map(|c| SortField::new(c.data_type().clone())).collect();
-        let converter = RowConverter::new(fields)?;
-        let rows = converter.convert_columns(&self.columns)?;
-        Ok(self.encoded.get_or_init(|| (converter, rows)))
+    /// Pairs a value of each key that has no NULL with its row, ascending.
+    fn sorted<T: Ord>(&self, values: impl Iterator<Item = Option<T>>) -> Vec<(T, u32)> {
+        let complete = self.columns.iter().all(|column| column.null_count() == 0);
+        let rows = values.zip(0u32..).filter(|(_, row)| complete || has_key(&self.columns, *row as usize));
+        let mut pairs: Vec<(T, u32)> = rows.filter_map(|(value, row)| Some((value?, row))).collect();
+        pairs.sort_unstable();
+        pairs
+    }
+
+    fn by_hash(&self) -> &[(u64, u32)] {
+        self.by_hash.get_or_init(|| self.sorted(self.hashes.iter().map(|hash| Some(spread(*hash)))))
+    }
+
+    fn converter(&self) -> Result<RowConverter> {
+        Ok(RowConverter::new(self.columns.iter().map(|c| SortField::new(c.data_type().clone())).collect())?)
     }
 
     /// A key as text, for messages.
@@ -63,21 +76,16 @@ impl SoughtKeys {
         if self.hashes.len() < 2 {
             return Ok(None);
         }
-        let mut order: Vec<usize> = (0..self.hashes.len()).filter(|row| has_key(&self.columns, *row)).collect();
-        order.sort_unstable_by_key(|row| (self.hashes[*row], *row));
-        let mut found: Option<(usize, usize)> = None;
-        for same in order.chunk_by(|a, b| self.hashes[*a] == self.hashes[*b]).filter(|same| same.len() > 1) {
-            let (_, keys) = self.encoded()?;
-            for (i, later) in same.iter().enumerate() {
-                let earlier = same[..i].iter().find(|earlier| keys.row(**earlier) == keys.row(*later));
-                if let Some(earlier) = earlier
-                    && found.is_none_or(|(row, _)| *later < row)
-                {
-                    found = Some((*later, *earlier));
-                }
-            }
+        let groups = self.by_hash().chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1);
+        let rows: Vec<u32> = groups.flatten().map(|(_, row)| *row).collect();
+        if rows.is_empty() {
+            return Ok(None);
         }
-        Ok(found)
+        let keys = self.converter()?.convert_columns(&taken(&self.columns, rows.clone())?)?;
+        // Equal keys come in the order of their rows.
+        let mut firsts = HashMap::new();
+        let pairs = keys.iter().zip(rows).map(|(key, row)| (row as usize, *firsts.entry(key).or_insert(row) as usize));
+        Ok(pairs.filter(|(row, first)| row != first).min())
     }
 
     /// Which of the keys are in a partition: pairs of a sought row and the place of the live row that has its key.
@@ -103,97 +111,119 @@ impl SoughtKeys {
                     let rows = UInt32Array::from(rows.to_vec());
                     Ok(columns.iter().map(|c| take(c, &rows, None)).collect::<std::result::Result<_, _>>()?)
                 };
-                for (sought, row) in self.matches(run.key(def, number), &read)? {
-                    let place = run.first + u64::from(row);
-                    if memory.is_live(place) {
-                        found.push((sought, RowLocation::Memory(place)));
-                    }
+                let (index, number_of) = (run.key(def, number), |row: u32| run.first + u64::from(row));
+                let mut candidates = Vec::new();
+                for &(_, sought) in self.by_hash() {
+                    let live = index.rows(self.hashes[sought as usize]).iter().filter(|row| memory.is_live(number_of(**row)));
+                    candidates.extend(live.map(|row| (sought, *row)));
                 }
+                self.retain_equal(&mut candidates, &read)?;
+                found.extend(candidates.into_iter().map(|(sought, row)| (sought as usize, RowLocation::Memory(number_of(row)))));
             }
         }
-        let known = earlier.map_or(&[][..], |earlier| &earlier.segments);
-        for (at, stored) in partition.segments.iter().enumerate() {
-            // Positions rarely shift while a transaction runs; a segment that did is checked without need.
-            if known.get(at).is_none_or(|known| known.segment.id() != stored.segment.id()) {
-                self.find_in_segment(key, number, stored, &mut found)?;
-            }
+        for stored in segments_since(earlier, partition) {
+            let (id, rows) = (stored.segment.id(), self.find_in_segment(key, stored)?);
+            found.extend(rows.into_iter().map(|(sought, row)| (sought as usize, RowLocation::Segment { id, row })));
         }
         found.sort_unstable_by_key(|(row, _)| *row);
         Ok(found)
     }
 
-    fn find_in_segment(
-        &self,
-        key: &UniqueKey,
-        number: usize,
-        stored: &Stored,
-        found: &mut Vec<(usize, RowLocation)>,
-    ) -> Result<()> {
+    /// Pairs of a sought row and the live row of a segment that has its key.
+    fn find_in_segment(&self, key: &UniqueKey, stored: &Stored) -> Result<Vec<(u32, u32)>> {
         let segment = &stored.segment;
         if !self.may_be_in(key, segment)? {
-            return Ok(());
+            return Ok(vec![]);
         }
-        let index = segment.key_index(number, key)?;
-        let read = |rows: &[u32]| read_rows(segment, &key.columns, rows);
-        for (sought, row) in self.matches(&index, &read)? {
-            if !stored.is_deleted(row) {
-                found.push((sought, RowLocation::Segment { id: segment.id(), row }));
+        let (candidates, exact) = segment.with_index(&key.columns, |index| match index {
+            SegmentIndex::Hash(index) => Ok((Ok(index.probe(self.by_hash(), usize::MAX)?), false)),
+            SegmentIndex::Sparse(firsts) => Ok((self.search_sorted(segment, key.columns[0], firsts), key.columns.len() == 1)),
+        })?;
+        let mut candidates = candidates?;
+        candidates.retain(|(_, row)| !stored.is_deleted(*row));
+        if !exact {
+            self.retain_equal(&mut candidates, &|rows| read_rows(segment, &key.columns, rows))?;
+        }
+        Ok(candidates)
+    }
+
+    /// Pairs of a sought row and a row with the same leading value, in a sorted column whose blocks begin with `firsts`.
+    fn search_sorted(&self, segment: &Segment, column: u32, firsts: &[i64]) -> Result<Vec<(u32, u32)>> {
+        segment.file().begin_lookup();
+        let all = self.by_value.get_or_init(|| self.sorted(as_integers(&self.columns[0]).iter().flatten()));
+        let (mut sought, mut block, mut found) = (&all[..], 0, Vec::new());
+        while block < firsts.len() {
+            sought = &sought[sought.partition_point(|(value, _)| *value < firsts[block])..];
+            let Some((least, _)) = sought.first() else { break };
+            // Equal values may begin in the block before the one that starts with them.
+            block += firsts[block + 1..].partition_point(|first| first < least);
+            let first = block * BLOCK_ROWS;
+            let values = as_integers(&segment.values(column as usize, first, BLOCK_ROWS.min(segment.rows() - first), None)?);
+            let values = values.as_ref().map_or(&[][..], |values| &values.values()[..]);
+            for (value, number) in sought.iter().take_while(|(value, _)| Some(value) <= values.last()) {
+                let equal = (values.partition_point(|other| other < value)..values.len()).take_while(|at| values[*at] == *value);
+                found.extend(equal.map(|at| (*number, (first + at) as u32)));
             }
+            block += 1;
         }
-        Ok(())
+        Ok(found)
     }
 
     /// Whether the segment's zone maps let any of the keys be in it.
     fn may_be_in(&self, key: &UniqueKey, segment: &Segment) -> Result<bool> {
-        let zones = self.zones.get_or_init(|| self.columns.iter().map(|c| summarize(c, 0).zone).collect());
-        for (column, zone) in key.columns.iter().zip(zones) {
-            let bound = |bound: &Option<Datum>| bound.clone().map(|value| (value, true));
-            let range = Predicate::Range { low: bound(&zone.min), high: bound(&zone.max) };
-            if segment.verdict(*column as usize, &range)? == Verdict::None {
+        let range = |column: &ArrayRef| {
+            let (zone, bound) = (summarize(column, 0).zone, |value: Datum| (value, true));
+            Predicate::Range { low: zone.min.map(bound), high: zone.max.map(bound) }
+        };
+        for (column, range) in key.columns.iter().zip(self.ranges.get_or_init(|| self.columns.iter().map(range).collect())) {
+            if segment.verdict(*column as usize, range)? == Verdict::None {
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
-    /// Pairs of a sought row and a row of the index with the same key. `read` gives the key columns of rows of the index.
-    fn matches(&self, index: &KeyIndex, read: &dyn Fn(&[u32]) -> Result<Vec<ArrayRef>>) -> Result<Vec<(usize, u32)>> {
-        let mut candidates: Vec<(usize, u32)> = Vec::new();
-        for (sought, hash) in self.hashes.iter().enumerate() {
-            candidates.extend(index.rows(*hash).iter().map(|row| (sought, *row)));
+    /// Keeps the pairs of a sought row and a candidate whose keys are equal. `read` gives the key columns of candidates.
+    fn retain_equal(&self, pairs: &mut Vec<(u32, u32)>, read: &dyn Fn(&[u32]) -> Result<Vec<ArrayRef>>) -> Result<()> {
+        if pairs.is_empty() {
+            return Ok(());
         }
-        candidates.retain(|(sought, _)| has_key(&self.columns, *sought));
-        if candidates.is_empty() {
-            return Ok(candidates);
-        }
-        let rows: Vec<u32> = candidates.iter().map(|(_, row)| *row).collect();
-        let (converter, keys) = self.encoded()?;
-        let there = converter.convert_columns(&read(&rows)?)?;
-        let mut candidate = 0..;
-        candidates.retain(|(sought, _)| candidate.next().is_some_and(|i| there.row(i) == keys.row(*sought)));
-        Ok(candidates)
+        pairs.sort_unstable_by_key(|(_, row)| *row);
+        let (sought, rows): (Vec<u32>, Vec<u32>) = pairs.iter().copied().unzip();
+        let converter = self.converter()?;
+        let (sought, there) =
+            (converter.convert_columns(&taken(&self.columns, sought)?)?, converter.convert_columns(&read(&rows)?)?);
+        let mut equal = sought.iter().zip(&there).map(|(a, b)| a == b);
+        pairs.retain(|_| equal.next() == Some(true));
+        Ok(())
     }
 }
 
-/// Rows of some columns of a segment, in any order: block by block, as blocks are what can be decoded alone.
+fn taken(columns: &[ArrayRef], rows: Vec<u32>) -> Result<Vec<ArrayRef>> {
+    let rows = UInt32Array::from(rows);
+    columns.iter().map(|column| Ok(take(column, &rows, None)?)).collect()
+}
+
+/// The segments that an earlier state of a partition did not have.
+fn segments_since<'p>(earlier: Option<&Partition>, partition: &'p Partition) -> impl Iterator<Item = &'p Stored> + use<'p> {
+    let known = earlier.map_or(&[][..], |earlier| &earlier.segments);
+    let same = known.iter().zip(&partition.segments).take_while(|(a, b)| a.segment.id() == b.segment.id()).count();
+    let shifted: BTreeSet<u64> = known[same..].iter().map(|stored| stored.segment.id()).collect();
+    partition.segments[same..].iter().filter(move |stored| !shifted.contains(&stored.segment.id()))
+}
+
+/// Rows of some columns of a segment, in any order; ascending is fastest.
 pub(crate) fn read_rows(segment: &Segment, columns: &[u32], rows: &[u32]) -> Result<Vec<ArrayRef>> {
+    if !rows.is_sorted_by(|a, b| a < b) {
+        let mut ascending = rows.to_vec();
+        ascending.sort_unstable();
+        ascending.dedup();
+        let places = rows.iter().map(|row| ascending.partition_point(|other| other < row) as u32).collect();
+        return taken(&read_rows(segment, columns, &ascending)?, places);
+    }
     segment.file().begin_lookup();
-    // They are read in ascending order, then put in theirs.
-    let mut ascending: Vec<u32> = rows.to_vec();
-    ascending.sort_unstable();
-    ascending.dedup();
-    let places: UInt32Array = rows.iter().map(|row| ascending.partition_point(|r| r < row) as u32).collect::<Vec<_>>().into();
-    let block = |row: &u32| *row as usize / BLOCK_ROWS;
-    let read = |column: &u32| {
-        let mut parts: Vec<ArrayRef> = Vec::new();
-        for rows in ascending.chunk_by(|a, b| block(a) == block(b)) {
-            let first = block(&rows[0]) * BLOCK_ROWS;
-            let count = BLOCK_ROWS.min(segment.rows() - first);
-            let selection: Vec<u32> = rows.iter().map(|row| row - first as u32).collect();
-            parts.push(segment.values(*column as usize, first, count, Some(&selection))?);
-        }
-        let values = concat(&parts.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>())?;
-        Ok(take(&values, &places, None)?)
-    };
-    columns.iter().map(read).collect()
+    let first = rows.first().map_or(0, |row| *row as usize / BLOCK_ROWS * BLOCK_ROWS);
+    let end = rows.last().map_or(0, |row| (*row as usize + 1).next_multiple_of(BLOCK_ROWS).min(segment.rows()));
+    let selection: Vec<u32> = rows.iter().map(|row| row - first as u32).collect();
+    columns.iter().map(|column| segment.values(*column as usize, first, end.saturating_sub(first), Some(&selection))).collect()
 }

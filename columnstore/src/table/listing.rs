@@ -126,6 +126,7 @@ impl StorageListing {
                     StorageDetail::Columns => {
                         for (sum, at) in sums.iter_mut().zip(&columns) {
                             sum.add(stored, &stored.segment.stored_column(*at)?);
+                            sum.index_bytes += stored.segment.index_file_bytes(*at);
                         }
                     }
                     StorageDetail::ColumnSegments => {
@@ -135,6 +136,7 @@ impl StorageListing {
                             let distinct = Some(column.distinct);
                             let mut line = Line { segment: place(), distinct, bounds, ..of_column(*at) };
                             line.add(stored, &column);
+                            line.index_bytes += stored.segment.index_file_bytes(*at);
                             self.push(line)?;
                         }
                     }

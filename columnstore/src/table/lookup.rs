@@ -24,10 +24,6 @@ use crate::{BLOCK_ROWS, Datum, Predicate, Result, encoding};
 const MOST_BLOCKS: usize = 16;
 /// With more open blocks a lookup by a unique key goes by its index.
 const UNINDEXED_BLOCKS: usize = 4;
-/// After so many lookups that had none, the index of a segment is made.
-const BLIND_LOOKUPS: u32 = 2;
-/// Tables of more segments get no indexes for lookups: they would take too much memory.
-const MOST_INDEXED: usize = 64;
 /// The most bytes that are read, about.
 const MOST_BYTES: u64 = 1 << 20;
 /// Rows in memory that no scan has encoded are compared one by one if they are no more than these.
@@ -126,18 +122,7 @@ impl Table {
         if wanted.rows == 0 {
             return Ok(Outcome::Found(vec![]));
         }
-        let may_index = wanted.patient && self.segments().nth(MOST_INDEXED).is_none();
-        let mut lookup = Lookup {
-            def: &self.def,
-            wanted,
-            key: None,
-            may_index,
-            indexed: false,
-            blocks: 0,
-            rows: 0,
-            bytes: 0,
-            found: Vec::new(),
-        };
+        let mut lookup = Lookup { def: &self.def, wanted, key: None, blocks: 0, rows: 0, bytes: 0, found: Vec::new() };
         let mut keys = self.def.unique_keys.iter().enumerate();
         lookup.key = keys.find_map(|(number, key)| Some((number, lookup.wanted_hash(&key.columns)?)));
         if lookup.key.is_some() {
@@ -146,7 +131,6 @@ impl Table {
         let partitions = lookup.wanted_hash(&self.def.shard_key).map_or(&self.partitions[..], |hash| self.partitions_with(hash));
         Ok(match lookup.partitions(partitions)? {
             Next::GoOn | Next::Enough => Outcome::Found(lookup.found),
-            Next::Declined if lookup.indexed => Outcome::Indexed,
             Next::Declined => Outcome::Declined,
         })
     }
@@ -157,10 +141,6 @@ struct Lookup<'t, 'a> {
     wanted: Wanted<'a>,
     /// The unique key that the rows have.
     key: Option<(usize, u64)>,
-    /// Whether an index may be made.
-    may_index: bool,
-    /// Whether one was made.
-    indexed: bool,
     /// Blocks that were read.
     blocks: usize,
     /// Rows that were found.
@@ -212,18 +192,10 @@ impl<'t> Lookup<'t, '_> {
         if !segment.file().begin_lookup() {
             return Ok(Next::Declined);
         }
-        let mut open = open_blocks(segment, &filters);
-        // Where rows are ordered by the key, the first open block has it, and the search for more is saved.
-        if self.key.is_some_and(|(number, _)| segment.known_key_index(number).is_none()) {
-            let Some(first) = open.next() else { return Ok(Next::GoOn) };
-            let next = self.blocks(segment, &filters, &[first], is_live)?;
-            if next != Next::GoOn {
-                return Ok(next);
-            }
-        }
+        let open = open_blocks(segment, &filters);
         let mut open: Vec<usize> = open.take(MOST_BLOCKS + 1 - self.blocks).collect();
         if open.len() > UNINDEXED_BLOCKS
-            && let Some(index) = self.key_index(segment)?
+            && let Some(index) = self.key_index(segment)
         {
             open = index;
         }
@@ -282,21 +254,12 @@ impl<'t> Lookup<'t, '_> {
     }
 
     /// The blocks that have the key by the index of a segment, if there is a key and an index.
-    fn key_index(&mut self, segment: &Segment) -> Result<Option<Vec<usize>>> {
-        let Some((number, hash)) = self.key else { return Ok(None) };
-        let index = match segment.known_key_index(number) {
-            Some(index) => index,
-            None if segment.count_blind_lookup() > BLIND_LOOKUPS && self.may_index => {
-                // One at a time: the query has a scan before it.
-                (self.may_index, self.indexed) = (false, true);
-                segment.key_index(number, &self.def.unique_keys[number])?
-            }
-            None => return Ok(None),
-        };
-        let mut blocks: Vec<usize> = index.rows(hash).iter().map(|row| *row as usize / BLOCK_ROWS).collect();
-        blocks.sort_unstable();
+    fn key_index(&self, segment: &Segment) -> Option<Vec<usize>> {
+        let (number, hash) = self.key?;
+        let rows = segment.index_rows(&self.def.unique_keys[number].columns, &[hash], BLOCK_ROWS)?;
+        let mut blocks: Vec<usize> = rows.iter().map(|row| *row as usize / BLOCK_ROWS).collect();
         blocks.dedup();
-        Ok(Some(blocks))
+        Some(blocks)
     }
 
     /// The rows of a block for which all predicates hold, by their places in it.

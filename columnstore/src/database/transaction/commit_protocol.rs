@@ -102,6 +102,7 @@ impl Transaction {
     }
 
     fn try_commit(&self, mode: &CommitMode, rows: Vec<Change>) -> Result<u64> {
+        self.loads.iter().try_for_each(Load::catch_up)?;
         let snapshots = &self.database.snapshots;
         let decided = match mode {
             CommitMode::Decide { transaction, prepared: prepared @ 1.. } => {

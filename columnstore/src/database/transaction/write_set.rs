@@ -152,7 +152,7 @@ impl TableChanges {
         let now = catalog.table_of(self.table.id).filter(|now| now.def.is_dropped() == self.table.def.is_dropped());
         let now = now.ok_or_else(|| Error::NoSuchTable(name.into()))?;
         now.def.check_writable()?;
-        if now.def != self.table.def {
+        if !now.def.is_compatible_with(&self.table.def) {
             return Err(Error::Conflict(format!("table '{name}' was altered")));
         }
         let forwards = &forwards[..forwards.partition_point(|(lsn, _)| *lsn <= catalog.sequence)];

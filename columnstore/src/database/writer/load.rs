@@ -12,6 +12,9 @@ use crate::segment::Segment;
 use crate::table::Table;
 use crate::{Error, Result};
 
+/// Each round checks the rows that arrived during the previous one, so rounds get shorter.
+const CATCH_UP_ROUNDS: usize = 3;
+
 /// A segment, and its partition.
 type Placed = (usize, Arc<Segment>);
 
@@ -45,8 +48,19 @@ impl Load {
         self.table.id
     }
 
+    /// Checks the keys against the rows that have arrived since the last check, before the commit lock is taken.
+    pub fn catch_up(&self) -> Result<()> {
+        for _ in 0..CATCH_UP_ROUNDS {
+            if let Some(now) = self.database.catalog().table_of(self.table.id) {
+                self.checked.advance(now, &altered(&self.segments, &self.table, now))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Publishes the rows; returns their number.
     pub fn commit(self) -> Result<u64> {
+        self.catch_up()?;
         self.database.commit(|head| Ok((self.changes(&head.catalog)?, ())))?;
         Ok(self.rows)
     }
@@ -65,7 +79,7 @@ impl Load {
                 return Err(Error::Altered(table.name().into()));
             }
             // Leaves may have joined meanwhile, which the load does not know.
-            if now.def.reference && now.def.version() != table.def.version() {
+            if now.def.reference && now.def.revision() != table.def.revision() {
                 return Err(Error::Altered(table.name().into()));
             }
             segments = altered(&self.segments, table, now);

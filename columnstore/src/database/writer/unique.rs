@@ -1,17 +1,24 @@
 //! Unique keys of loaded rows: no two of them share one, and none is there already.
+//!
+//! The load is checked against a snapshot, and then only against the rows that have arrived since. So the check under the commit lock does
+//! not grow with the load.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use super::origin::Origins;
 use crate::segment::Segment;
+use crate::table::key_conflict::AddedRows;
 use crate::table::keys::SoughtKeys;
 use crate::table::{Partition, Stored, Table};
 use crate::{Error, Reads, Result};
 
-/// The partitions that were checked.
+/// The state of the check of a load.
 pub(super) struct Checked {
-    partitions: Vec<Arc<Partition>>,
+    /// The last published partitions that it was checked against.
+    partitions: Mutex<Vec<Arc<Partition>>>,
     /// Where the rows of the segments came from, by the segment's number, as far as that is known.
     origins: BTreeMap<u64, Origins>,
 }
@@ -29,20 +36,31 @@ pub(super) fn check(now: &Arc<Table>, segments: &[(usize, Arc<Segment>)], origin
         }
         reads.check()?;
     }
-    Ok(Checked { partitions: now.partitions.clone(), origins })
+    Ok(Checked { partitions: Mutex::new(now.partitions.clone()), origins })
 }
 
 impl Checked {
-    /// Checks again what has changed.
+    /// As [`Checked::again`], and later checks start from this state. It must be published, since others can be rolled back.
+    pub(super) fn advance(&self, now: &Arc<Table>, segments: &[(usize, Arc<Segment>)]) -> Result<()> {
+        self.again(now, segments)?;
+        self.partitions.lock().clone_from(&now.partitions);
+        Ok(())
+    }
+
+    /// Checks the rows that have arrived since the last check.
     pub(super) fn again(&self, now: &Arc<Table>, segments: &[(usize, Arc<Segment>)]) -> Result<()> {
         if now.def.unique_keys.is_empty() {
             return Ok(());
         }
         let reads = Reads::of(now);
-        for (partition, segment) in segments {
-            let part = &now.partitions[*partition];
-            if !self.partitions.get(*partition).is_some_and(|before| Arc::ptr_eq(before, part)) {
-                look(now, segment, &[part], &self.origins)?;
+        let checked = self.partitions.lock();
+        for loaded in segments.chunk_by(|a, b| a.0 == b.0) {
+            let (since, part) = (checked.get(loaded[0].0).map(Arc::as_ref), &*now.partitions[loaded[0].0]);
+            let segments = loaded.iter().map(|(_, segment)| Stored::new(Arc::clone(segment), Default::default())).collect();
+            let (ours, theirs) = (Partition { segments, ..Partition::default() }, AddedRows { since, ..AddedRows::all(part) });
+            if AddedRows::all(&ours).conflict(theirs, &now.def)?.is_some() {
+                // Finds the row for the error.
+                loaded.iter().try_for_each(|(_, segment)| look(now, segment, &[part], &self.origins))?;
             }
         }
         reads.check()

@@ -1,0 +1,76 @@
+//! An array of 32-bit words in small checksummed pages.
+//!
+//! ```text
+//! page = words:[u32; 31] checksum:u32
+//! ```
+//! A reader copies a page and verifies the copy on every access. So opening costs nothing, and neither a change under a mapping nor an
+//! unreadable sector goes unnoticed. The checksum also covers the page's position and a seed, which catches misplaced writes.
+
+use std::ops::Range;
+
+use arrow::buffer::Buffer;
+
+/// Words of a page, which with its checksum fills two cache lines.
+const WORDS: usize = 31;
+const PAGE_BYTES: usize = 4 * (WORDS + 1);
+
+/// A page is missing or does not match its checksum.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Damaged;
+
+/// See the module.
+pub(crate) struct Pages {
+    pub(crate) bytes: Buffer,
+    pub(crate) seed: u32,
+}
+
+fn page_checksum(words: &[u8], number: usize, seed: u32) -> [u8; 4] {
+    (crc_fast::crc32_iscsi(words) ^ seed.wrapping_add(number as u32)).to_le_bytes()
+}
+
+impl Pages {
+    pub(super) fn of(words: &[u32], seed: u32) -> Pages {
+        let mut bytes = vec![0u8; words.len().div_ceil(WORDS) * PAGE_BYTES];
+        for (number, (page, words)) in bytes.as_chunks_mut::<PAGE_BYTES>().0.iter_mut().zip(words.chunks(WORDS)).enumerate() {
+            let (body, checksum) = page.split_at_mut(4 * WORDS);
+            body.as_chunks_mut::<4>().0.iter_mut().zip(words).for_each(|(to, word)| *to = word.to_le_bytes());
+            checksum.copy_from_slice(&page_checksum(body, number, seed));
+        }
+        Pages { bytes: Buffer::from_vec(bytes), seed }
+    }
+
+    pub(super) fn cursor(&self) -> Cursor<'_> {
+        Cursor { pages: self, loaded: 0..0, page: [[0; 4]; WORDS + 1] }
+    }
+}
+
+/// Reads words, and keeps the last page.
+pub(super) struct Cursor<'a> {
+    pages: &'a Pages,
+    /// The positions of the words in `page`.
+    loaded: Range<usize>,
+    page: [[u8; 4]; WORDS + 1],
+}
+
+impl Cursor<'_> {
+    #[inline]
+    pub(super) fn word(&mut self, at: usize) -> Result<u32, Damaged> {
+        if !self.loaded.contains(&at) {
+            self.load(at / WORDS)?;
+        }
+        Ok(u32::from_le_bytes(self.page[at - self.loaded.start]))
+    }
+
+    #[inline(never)]
+    fn load(&mut self, number: usize) -> Result<(), Damaged> {
+        self.loaded = 0..0;
+        self.page.as_flattened_mut().copy_from_slice(self.pages.bytes.as_chunks::<PAGE_BYTES>().0.get(number).ok_or(Damaged)?);
+        // The compiler must not read the mapping again in place of the copy.
+        let page = std::hint::black_box(&mut self.page);
+        if page_checksum(page[..WORDS].as_flattened(), number, self.pages.seed) != page[WORDS] {
+            return Err(Damaged);
+        }
+        self.loaded = number * WORDS..(number + 1) * WORDS;
+        Ok(())
+    }
+}

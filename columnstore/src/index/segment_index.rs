@@ -1,0 +1,231 @@
+//! The index of some columns of a segment, stored in [`Pages`].
+//!
+//! ```text
+//! index  = kind:u32 owner:u64 count:u32 (hash | sparse)
+//! hash   = starts:[u32; count + 1] entries:[u32]     `count` buckets; an entry is a tag of 12 bits above a row of 20
+//! sparse = firsts:[i64; count]                       the first value of each block of a sorted leading column
+//! ```
+//! Both kinds give candidates, which the caller compares with the values. Hashes are those of sharding, which never change.
+
+use std::ops::Range;
+
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array};
+use arrow::buffer::Buffer;
+use arrow::datatypes::{DataType, Int64Type};
+
+use super::key_index::{has_key, spread};
+use super::pages::{Cursor, Damaged, Pages};
+use crate::values::sharding::shard_hashes;
+use crate::{BLOCK_ROWS, Result};
+
+const HASH: u32 = u32::from_le_bytes(*b"SIH1");
+const SPARSE: u32 = u32::from_le_bytes(*b"SIS1");
+const HEADER_WORDS: usize = 4;
+const ROW_BITS: u32 = 20;
+const TAG_BITS: u32 = u32::BITS - ROW_BITS;
+/// Gives about 5 bytes per row, and a false positive in one of 1,000 probes.
+const BUCKET_ROWS: usize = 4;
+/// Longer buckets, which hold a frequent value, are bisected.
+const LINEAR_ENTRIES: usize = 16;
+/// A sparse index serves several columns if at most this many rows share a leading value.
+const MAX_RUN: usize = 16;
+/// Rows that a build decodes at a time.
+const BUILD_ROWS: usize = 16 * BLOCK_ROWS;
+
+/// Gives the indexed columns of a range of rows.
+pub(crate) type ReadKeys<'a> = &'a dyn Fn(Range<usize>) -> Result<Vec<ArrayRef>>;
+
+/// See the module.
+pub(crate) enum SegmentIndex {
+    Hash(HashIndex),
+    Sparse(Vec<i64>),
+}
+
+/// A static hash table from keys to rows. Keys with a NULL are left out.
+pub(crate) struct HashIndex {
+    pages: Pages,
+    buckets: usize,
+}
+
+impl SegmentIndex {
+    /// The bytes of an index. `owner` identifies the segment's content and the columns.
+    pub(crate) fn build(owner: u64, rows: usize, read: ReadKeys<'_>) -> Result<Buffer> {
+        let header = |kind: u32, count: usize| vec![kind, owner as u32, (owner >> 32) as u32, count as u32];
+        let mut words;
+        if let Some(firsts) = sorted_firsts(rows, read)? {
+            words = header(SPARSE, firsts.len());
+            words.extend(firsts.iter().flat_map(|first| [*first as u32, (first >> 32) as u32]));
+        } else {
+            let buckets = rows.div_ceil(BUCKET_ROWS).max(1);
+            words = header(HASH, buckets);
+            write_buckets(rows, buckets, read, &mut words)?;
+        }
+        Ok(Pages::of(&words, owner as u32).bytes)
+    }
+
+    pub(crate) fn open(owner: u64, bytes: Buffer) -> std::result::Result<SegmentIndex, Damaged> {
+        let pages = Pages { bytes, seed: owner as u32 };
+        let mut cursor = pages.cursor();
+        let (kind, count) = (cursor.word(0)?, cursor.word(3)? as usize);
+        let mut long = |at: usize| Ok::<_, Damaged>(u64::from(cursor.word(at)?) | (u64::from(cursor.word(at + 1)?) << 32));
+        match (kind, long(1)? == owner) {
+            (HASH, true) => Ok(SegmentIndex::Hash(HashIndex { pages, buckets: count })),
+            (SPARSE, true) => {
+                let firsts = (0..count).map(|block| long(HEADER_WORDS + 2 * block).map(u64::cast_signed));
+                firsts.collect::<std::result::Result<_, _>>().map(SegmentIndex::Sparse)
+            }
+            _ => Err(Damaged),
+        }
+    }
+
+    /// Verifies the pages that opening did not read.
+    pub(crate) fn verify(&self) -> std::result::Result<(), Damaged> {
+        let SegmentIndex::Hash(HashIndex { pages, buckets }) = self else { return Ok(()) };
+        let (mut cursor, last) = (pages.cursor(), HEADER_WORDS + buckets);
+        (0..=last + cursor.word(last)? as usize).try_for_each(|at| cursor.word(at).map(drop))
+    }
+}
+
+impl HashIndex {
+    /// Pairs the number of each probe with its candidate rows, until there are more than `most`. A probe is a [`spread`] hash and a
+    /// number. Ascending probes read the index sequentially.
+    pub(crate) fn probe(&self, probes: &[(u64, u32)], most: usize) -> std::result::Result<Vec<(u32, u32)>, Damaged> {
+        let (mut starts, mut entries, mut found) = (self.pages.cursor(), self.pages.cursor(), Vec::new());
+        let first = HEADER_WORDS + self.buckets + 1;
+        for &(hash, number) in probes {
+            let (bucket, tag) = place(hash, self.buckets);
+            let start = first + starts.word(HEADER_WORDS + bucket)? as usize;
+            let end = first + starts.word(HEADER_WORDS + bucket + 1)? as usize;
+            for at in skip_below(&mut entries, start..end, tag)?..end {
+                let row = entries.word(at)?.checked_sub(tag);
+                match row {
+                    None => {}
+                    Some(row) if row >> ROW_BITS > 0 => break,
+                    Some(_) if found.len() > most => return Ok(found),
+                    Some(row) => found.push((number, row)),
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// A position shortly before the first entry that is not below `tag`.
+#[inline]
+fn skip_below(entries: &mut Cursor<'_>, mut range: Range<usize>, tag: u32) -> std::result::Result<usize, Damaged> {
+    while range.len() > LINEAR_ENTRIES {
+        let middle = range.start.midpoint(range.end);
+        range = if entries.word(middle)? < tag { middle..range.end } else { range.start..middle };
+    }
+    Ok(range.start)
+}
+
+/// The bucket of a spread hash, and its tag in the position that it has in an entry.
+#[inline]
+fn place(hash: u64, buckets: usize) -> (usize, u32) {
+    let scaled = ((u128::from(hash) * u128::from((buckets as u64) << TAG_BITS)) >> 64) as u64;
+    ((scaled >> TAG_BITS) as usize, (scaled as u32) << ROW_BITS)
+}
+
+fn batches(rows: usize) -> impl Iterator<Item = Range<usize>> {
+    (0..rows).step_by(BUILD_ROWS).map(move |first| first..rows.min(first + BUILD_ROWS))
+}
+
+/// Appends starts and entries, by a counting sort.
+fn write_buckets(rows: usize, buckets: usize, read: ReadKeys<'_>, words: &mut Vec<u32>) -> Result<()> {
+    let mut placed: Vec<(u32, u32)> = Vec::with_capacity(rows);
+    for batch in batches(rows) {
+        let (first, columns) = (batch.start, read(batch)?);
+        let complete = columns.iter().all(|column| column.null_count() == 0);
+        let hashes = shard_hashes(&columns).into_iter().enumerate().filter(|(row, _)| complete || has_key(&columns, *row));
+        placed.extend(hashes.map(|(row, hash)| {
+            let (bucket, tag) = place(spread(hash), buckets);
+            (bucket as u32, tag | (first + row) as u32)
+        }));
+    }
+    words.resize(HEADER_WORDS + buckets + 1 + placed.len(), 0);
+    let (starts, entries) = words[HEADER_WORDS..].split_at_mut(buckets + 1);
+    placed.iter().for_each(|(bucket, _)| starts[*bucket as usize] += 1);
+    (0..buckets).for_each(|bucket| starts[bucket + 1] += starts[bucket]);
+    for (bucket, entry) in placed.into_iter().rev() {
+        starts[bucket as usize] -= 1;
+        entries[starts[bucket as usize] as usize] = entry;
+    }
+    starts.windows(2).for_each(|bucket| entries[bucket[0] as usize..bucket[1] as usize].sort_unstable());
+    Ok(())
+}
+
+/// A column in the domain of sparse indexes, if its type has them. Values beyond that domain become NULL.
+pub(crate) fn as_integers(column: &ArrayRef) -> Option<Int64Array> {
+    let is_ordered = column.data_type().is_integer() || matches!(column.data_type(), DataType::Date32 | DataType::Timestamp(..));
+    is_ordered.then(|| arrow::compute::cast(column, &DataType::Int64).ok())??.as_primitive_opt::<Int64Type>().cloned()
+}
+
+/// The first leading value of each block, if a sparse index is enough.
+fn sorted_firsts(rows: usize, read: ReadKeys<'_>) -> Result<Option<Vec<i64>>> {
+    let (mut firsts, mut last, mut run) = (Vec::new(), i64::MIN, 0);
+    for batch in batches(rows) {
+        let columns = read(batch)?;
+        let Some(leading) = columns.first().and_then(as_integers).filter(|leading| leading.null_count() == 0) else {
+            return Ok(None);
+        };
+        for &value in leading.values() {
+            run = if value == last { run + 1 } else { 1 };
+            if value < last || (run > MAX_RUN && columns.len() > 1) {
+                return Ok(None);
+            }
+            last = value;
+        }
+        firsts.extend(leading.values().iter().step_by(BLOCK_ROWS));
+    }
+    Ok(Some(firsts))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use stoa_kernels::hash::shard_hash;
+
+    use super::*;
+
+    const OWNER: u64 = 0x0123_4567_89AB_CDEF;
+
+    /// Distinct values, a frequent one and NULLs.
+    fn values() -> Vec<Option<i64>> {
+        (0..150).map(|row| [Some(1000 - row), Some(7), None][row as usize % 3]).collect()
+    }
+
+    fn built() -> Buffer {
+        let column: ArrayRef = Arc::new(Int64Array::from(values()));
+        SegmentIndex::build(OWNER, column.len(), &|rows| Ok(vec![column.slice(rows.start, rows.len())])).unwrap()
+    }
+
+    fn probe_all(bytes: &[u8]) -> std::result::Result<Vec<(u32, u32)>, Damaged> {
+        let SegmentIndex::Hash(index) = SegmentIndex::open(OWNER, Buffer::from_slice_ref(bytes))? else { panic!("not sorted") };
+        let probes: Vec<_> = (850..=1000u32).chain([7]).map(|value| (spread(shard_hash(value.into())), value)).collect();
+        index.probe(&probes, usize::MAX)
+    }
+
+    #[test]
+    fn every_row_is_a_candidate_for_its_value() {
+        let found = probe_all(&built()).unwrap();
+        assert!((0..).zip(values()).all(|(row, value)| value.is_none_or(|value| found.contains(&(value as u32, row)))));
+        assert_eq!(found.len(), 100);
+    }
+
+    #[test]
+    fn every_flipped_bit_truncation_and_misplaced_page_is_detected() {
+        let bytes = built();
+        for bit in 0..bytes.len() * 8 {
+            let mut flipped = bytes.to_vec();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(probe_all(&flipped), Err(Damaged));
+            assert_eq!(probe_all(&bytes[..bit / 8]), Err(Damaged));
+        }
+        let mut misplaced = bytes.to_vec();
+        misplaced.copy_within(256..384, 384);
+        assert_eq!(probe_all(&misplaced), Err(Damaged));
+        assert!(SegmentIndex::open(OWNER ^ (1 << 40), bytes).is_err());
+    }
+}
