@@ -163,6 +163,7 @@ impl AuthContext<'_> {
                 self.check_table(Privilege::Alter, &alter.table)?;
                 std::iter::once(&alter.change).chain(&alter.more).try_for_each(|change| self.check_alter(&alter.table, change))
             }
+            Statement::DropIndex { table, .. } => table.iter().try_for_each(|table| self.check_table(Privilege::Alter, table)),
             Statement::RenameTables(pairs) => self.check_renames(pairs),
             Statement::DropTemporaryTable { .. } => Ok(()),
             Statement::CheckTable { tables } => tables.iter().try_for_each(|table| self.check_table(Privilege::Select, table)),
@@ -248,6 +249,8 @@ impl AuthContext<'_> {
             | AlterTable::DropColumn(_)
             | AlterTable::RenameColumn { .. }
             | AlterTable::AddKeys(_)
+            | AlterTable::AddIndex(_)
+            | AlterTable::DropIndex(_)
             | AlterTable::AddCheck(_)
             | AlterTable::DropCheck { .. }
             | AlterTable::SetNullable { .. }

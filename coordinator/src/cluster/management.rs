@@ -18,6 +18,10 @@ impl ClusterStore for Cluster {
         SessionNames { user: Some(self.user.clone()), database: Some(self.database.clone()), ..SessionNames::default() }
     }
 
+    fn supports_indexes(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
+    }
+
     fn check(&self, statement: &Statement) -> Result<()> {
         self.auth().check_statement(statement)
     }

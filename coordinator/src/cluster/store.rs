@@ -338,6 +338,10 @@ impl Store for Cluster {
             return other.optimize(table, how);
         }
         let def = existing(self, table)?;
+        if def.revision() <= def.version() {
+            // A leaf that missed a change of indexes refuses no plan, so nothing else would tell it.
+            self.shared.retry_limit.retry(&CancelToken::default(), || self.send_definition(&def))?;
+        }
         let how = match how {
             Optimize::Merge => OptimizeHow::Merge,
             Optimize::Full => OptimizeHow::Full,

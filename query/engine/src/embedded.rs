@@ -333,11 +333,12 @@ impl Store for Embedded {
 
     fn optimize(&self, table: &str, how: Optimize) -> Result<()> {
         let table = self.names.kept(table);
-        Ok(match how {
+        match how {
             Optimize::Flush => self.database.flush_table(&table),
             Optimize::Merge => self.database.optimize_table(&table, false),
             Optimize::Full => self.database.optimize_table(&table, true),
-        }?)
+        }?;
+        Ok(self.database.update_indexes(&table)?)
     }
 
     fn merge_status(&self) -> Result<Vec<MergeStatus>> {

@@ -52,6 +52,15 @@ pub enum Statement {
         /// Whether a missing table is fine.
         if_exists: bool,
     },
+    /// `DROP INDEX`, which a session runs as ALTER TABLE.
+    DropIndex {
+        /// The indexes, qualified like tables.
+        names: Vec<String>,
+        /// Their table, if it is given.
+        table: Option<String>,
+        /// Whether a missing index is expected.
+        if_exists: bool,
+    },
     /// `DROP TEMPORARY TABLE`, which never drops a permanent table.
     DropTemporaryTable {
         /// The tables.
@@ -239,6 +248,7 @@ impl Statement {
             | Statement::Optimize { table, .. }
             | Statement::Copy(Copy::From(CopyFrom { table, .. }))
             | Statement::Show(Show { table: Some(table), .. })
+            | Statement::DropIndex { table: Some(table), .. }
             | Statement::ShowMergeStatus { table: Some(table) } => vec![table],
             Statement::Alter(Alter { table, change, more, .. }) => {
                 let renamed = std::iter::once(change).chain(more).filter_map(|change| match change {
@@ -250,6 +260,7 @@ impl Statement {
             Statement::Query(_)
             | Statement::Explain { .. }
             | Statement::Copy(Copy::To { .. })
+            | Statement::DropIndex { table: None, .. }
             | Statement::ShowMergeStatus { table: None }
             | Statement::Begin { .. }
             | Statement::Commit
@@ -294,6 +305,7 @@ impl Statement {
             | Statement::Copy(_)
             | Statement::DescribeFile(_)
             | Statement::DescribeQuery(_)
+            | Statement::DropIndex { .. }
             | Statement::Optimize { .. }
             | Statement::Begin { .. }
             | Statement::Commit
@@ -337,6 +349,8 @@ pub struct CreateTable {
     pub unique_keys: Vec<Vec<String>>,
     /// The name of each of them; empty if it has none.
     pub unique_names: Vec<String>,
+    /// Its secondary indexes.
+    pub indexes: Vec<NewKey>,
     /// Its CHECK constraints.
     pub checks: Vec<Check>,
     /// `LIKE`: all else is that of another table.

@@ -58,7 +58,9 @@ impl Databases {
             OptimizeHow::Full => database.optimize_table(table, true),
             OptimizeHow::Flush => database.flush_table(table),
         };
-        self.homes(name, table)?.iter().try_for_each(optimize).map_err(Failure::from)
+        let homes = self.homes(name, table)?;
+        homes.iter().try_for_each(optimize)?;
+        Ok(homes.iter().try_for_each(|database| database.update_indexes(table))?)
     }
 
     /// The data directories that have a part of a table that is there.

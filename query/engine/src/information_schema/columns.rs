@@ -67,6 +67,7 @@ fn of_table(def: &TableDef, at: usize) -> Result<Column<'_>> {
         Some(key) if key.name == "PRIMARY" => "PRI",
         Some(key) if key.columns.len() == 1 => "UNI",
         Some(key) if key.columns.first() == Some(&(at as u32)) => "MUL",
+        _ if def.indexes().iter().any(|index| index.columns.first() == Some(&(at as u32))) => "MUL",
         _ => "",
     };
     Ok(Column { name: &column.name, nullable: column.nullable, default, key, extra, generation })

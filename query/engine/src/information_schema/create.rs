@@ -23,6 +23,9 @@ pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> 
             name => format!("UNIQUE KEY {} ({})", backquote_identifier(name), columns(&key.columns)),
         });
     }
+    lines.extend(
+        def.indexes().iter().map(|index| format!("KEY {} ({})", backquote_identifier(&index.name), columns(&index.columns))),
+    );
     let primary = def.unique_keys.iter().find(|key| key.name == "PRIMARY").map_or(&[][..], |key| &key.columns);
     let mut own = vec![];
     if !def.reference && def.shard_key != primary {

@@ -15,36 +15,45 @@ pub(super) const CONSTRAINTS: &str =
 pub(super) const REFERENTIAL: &str = "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME UNIQUE_CONSTRAINT_CATALOG \
     UNIQUE_CONSTRAINT_SCHEMA UNIQUE_CONSTRAINT_NAME MATCH_OPTION UPDATE_RULE DELETE_RULE TABLE_NAME REFERENCED_TABLE_NAME";
 
-/// A row for each column of each unique key.
-fn of_each(source: &Source<'_>, row: impl Fn(&Listed, &UniqueKey, u64, usize) -> Row) -> Rows {
+pub(super) fn statistics(source: &Source<'_>) -> Rows {
     let mut all = vec![];
     for table in source.tables()? {
-        for key in &table.def.unique_keys {
-            all.extend((1..).zip(&key.columns).map(|(at, column)| row(&table, key, at, *column as usize)));
+        let unique = table.def.unique_keys.iter().map(|key| (&key.name, &key.columns, true));
+        for (name, columns, is_unique) in
+            unique.chain(table.def.indexes().iter().map(|index| (&index.name, &index.columns, false)))
+        {
+            let rows = || number(table.store.statistics(&table.def.name).map_or(0, |statistics| statistics.rows));
+            for (at, column) in (1..).zip(columns.iter().map(|column| &table.def.columns[*column as usize])) {
+                let mut row = texts([CATALOG, &table.database, &table.def.name]).to_vec();
+                row.extend([number(u64::from(!is_unique)), text(table.database.as_str()), text(name.as_str()), number(at)]);
+                row.extend([
+                    text(column.name.as_str()),
+                    text("A"),
+                    if is_unique { rows() } else { Value::Null },
+                    Value::Null,
+                    Value::Null,
+                ]);
+                row.extend(texts([if column.nullable { "YES" } else { "" }, "HASH", "", ""]));
+                all.push(row);
+            }
         }
     }
     Ok(all)
 }
 
-pub(super) fn statistics(source: &Source<'_>) -> Rows {
-    of_each(source, |table, key, at, column| {
-        let column = &table.def.columns[column];
-        let rows = table.store.statistics(&table.def.name).map_or(0, |statistics| statistics.rows);
-        let mut row = texts([CATALOG, &table.database, &table.def.name]).to_vec();
-        row.extend([number(0), text(table.database.as_str()), text(key.name.as_str()), number(at), text(column.name.as_str())]);
-        row.extend([text("A"), number(rows), Value::Null, Value::Null]);
-        row.extend(texts([if column.nullable { "YES" } else { "" }, "HASH", "", ""]));
-        row
-    })
-}
-
 pub(super) fn usage(source: &Source<'_>) -> Rows {
-    of_each(source, |table, key, at, column| {
-        let column = &table.def.columns[column].name;
-        let mut row = texts([CATALOG, &table.database, &key.name, CATALOG, &table.database, &table.def.name, column]).to_vec();
-        row.extend([number(at), Value::Null, Value::Null, Value::Null, Value::Null]);
-        row
-    })
+    let mut all = vec![];
+    for table in source.tables()? {
+        for key in &table.def.unique_keys {
+            for (at, column) in (1..).zip(key.columns.iter().map(|column| &table.def.columns[*column as usize].name)) {
+                let mut row =
+                    texts([CATALOG, &table.database, &key.name, CATALOG, &table.database, &table.def.name, column]).to_vec();
+                row.extend([number(at), Value::Null, Value::Null, Value::Null, Value::Null]);
+                all.push(row);
+            }
+        }
+    }
+    Ok(all)
 }
 
 pub(super) fn constraints(source: &Source<'_>) -> Rows {

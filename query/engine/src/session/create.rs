@@ -8,7 +8,7 @@ use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText};
 
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::{Session, ddl, expressions, sequences, streamed};
+use super::{Session, ddl, expressions, indexes, sequences, streamed};
 use crate::{Error, Result, Rows, count};
 
 /// Writes the first rows of a table.
@@ -99,6 +99,7 @@ fn publish(
         }
         None => ddl::table_def(create)?,
     };
+    indexes::remove_unavailable(session, &mut def);
     expressions::check(session, &def)?;
     sequences::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| sequences::check_exists(store, name))?;
     let replaced = store.table(&create.name).filter(|_| create.or_replace);
@@ -142,7 +143,7 @@ fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDe
     let (name, reference) = (create.name.clone(), create.reference || other.reference);
     let shard_key = if reference { vec![] } else { other.shard_key.clone() };
     let copy = TableDef { name, reference, shard_key, unique_keys, partitions: 0, layout: Default::default(), ..other.clone() };
-    let copy = if like.all { copy } else { TableDef { checks: vec![], ..copy } };
+    let copy = if like.all { copy.with_indexes(other.indexes().to_vec()) } else { TableDef { checks: vec![], ..copy } };
     let copy = (0..other.columns.len()).fold(copy, |copy, column| copy.with_nested_type(column, other.nested_type(column)));
     (0..other.columns.len()).filter(|_| like.all).try_fold(copy, |copy, column| {
         let computed = match other.computed(column).cloned() {

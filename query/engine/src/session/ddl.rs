@@ -28,8 +28,9 @@ pub(super) fn check_ignored(session: &Session, create: &CreateTable) -> Result<(
 
 /// The message about a new table, with what was left out of its definition.
 pub(super) fn created(session: &Session, create: &CreateTable, message: &str) -> String {
+    let no_indexes = super::indexes::unavailable(session).filter(|_| !create.indexes.is_empty());
     let left_out = create.ignored.iter().filter(|_| !session.mysql).map(|ignored| ignored.what.as_str());
-    std::iter::once(message).chain(left_out).collect::<Vec<_>>().join("; ")
+    std::iter::once(message).chain(left_out).chain(no_indexes).collect::<Vec<_>>().join("; ")
 }
 
 /// The table with a shard key that all of its unique keys have, if none is given; without one it is a REFERENCE table.
@@ -84,6 +85,7 @@ pub(super) fn table_def(create: &CreateTable) -> Result<TableDef> {
         partitions: 0,
         layout: Default::default(),
     };
+    let def = create.indexes.iter().try_fold(def, super::indexes::with_index)?;
     let def = create.checks.iter().try_fold(def, |mut def, check| {
         let check = named_check(&def, check)?;
         def.checks.push(check);

@@ -18,6 +18,7 @@ mod explain;
 mod expression_limit_tests;
 mod expressions;
 mod files;
+mod indexes;
 mod ingest;
 mod insert;
 mod kept;
@@ -389,6 +390,9 @@ impl Session {
             }
             Statement::Recycle(statement) => recycle::run(self, statement, cancel),
             Statement::DropTemporaryTable { .. } => return self.dispatch(statement, "", cancel, progress, out),
+            Statement::DropIndex { names, table, if_exists } => {
+                done(self.drop_indexes((names, table.as_deref(), *if_exists), cancel, progress)?)
+            }
             Statement::RenameTables(pairs) => done(alter::rename_tables(self, pairs, cancel)?),
             Statement::CreateView { name, if_not_exists: true, .. } if self.store.view(name).is_some() => {
                 done(format!("view {name} already exists, skipping"))

@@ -186,11 +186,16 @@ pub(super) fn between(
     done
 }
 
-/// Whether a change of a table takes nothing away.
+/// Whether a change of a table loses no data.
 fn adds(change: &AlterTable) -> bool {
+    if let AlterTable::IfNeeded(change) = change {
+        return adds(change);
+    }
     matches!(
         change,
         AlterTable::AddKeys(_)
+            | AlterTable::AddIndex(_)
+            | AlterTable::DropIndex(_)
             | AlterTable::AddCheck(_)
             | AlterTable::AddColumn(_)
             | AlterTable::Number { .. }

@@ -1,7 +1,7 @@
 //! `ALTER TABLE`.
 
 use super::cursor::{Cursor, is_word};
-use super::{computed, create_table, session};
+use super::{computed, create_table, indexes, session};
 use crate::token::Lines;
 use crate::{Alter, AlterTable, ColumnDef, CreateTable, NewKey, SqlError, Statement};
 use sqlparser::tokenizer::Token;
@@ -23,6 +23,7 @@ pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Stateme
     loop {
         match key(&mut cursor)? {
             Some(Key::Unique(key)) => keys.push(key),
+            Some(Key::Index(change)) => changes.push(*change),
             Some(Key::Plain) => {}
             None => changes.push(change(&mut cursor, lines)?),
         }
@@ -37,14 +38,15 @@ pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Stateme
     let mut changes = changes.into_iter();
     match changes.next() {
         Some(change) => Ok(Statement::Alter(Alter { table, if_exists, change, more: changes.collect() })),
-        None => Ok(session::without_indexes()),
+        None => Ok(session::done("nothing done: foreign keys, table options, and full-text and expression indexes are ignored")),
     }
 }
 
 /// A key that a table is to have.
 enum Key {
     Unique(NewKey),
-    /// An index, a foreign key or an option of MySQL's tables, which are left out.
+    Index(Box<AlterTable>),
+    /// An unsupported index, a foreign key or an option of MySQL's tables, which are left out.
     Plain,
 }
 
@@ -60,6 +62,9 @@ fn key(cursor: &mut Cursor<'_>) -> Result<Option<Key>, SqlError> {
     }
     if !cursor.take("ADD") {
         return Ok(None);
+    }
+    if let Some((index, if_needed)) = indexes::clause(cursor) {
+        return Ok(Some(Key::Index(Box::new(needed(if_needed, AlterTable::AddIndex(index))))));
     }
     let mut name = String::new();
     if cursor.take("CONSTRAINT") && !["PRIMARY", "UNIQUE", "FOREIGN"].iter().any(|word| is_word(cursor.peek(), word)) {
@@ -144,6 +149,9 @@ fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlE
     if cursor.take("DROP") {
         // A column may have the name of a clause.
         if cursor.peek_at(1).is_some() {
+            if matches!(cursor.peek_at(1), Some(Token::Word(_))) && (cursor.take("INDEX") || cursor.take("KEY")) {
+                return Ok(needed(cursor.take_two("IF", "EXISTS"), AlterTable::DropIndex(cursor.name()?)));
+            }
             if cursor.take("CONSTRAINT") || cursor.take("CHECK") {
                 let if_exists = cursor.take_two("IF", "EXISTS");
                 return Ok(AlterTable::DropCheck { name: cursor.name()?, if_exists });
@@ -187,7 +195,7 @@ fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlE
     Ok(AlterTable::RenameTable(cursor.table()?))
 }
 
-fn needed(if_needed: bool, change: AlterTable) -> AlterTable {
+pub(super) fn needed(if_needed: bool, change: AlterTable) -> AlterTable {
     if if_needed { AlterTable::IfNeeded(Box::new(change)) } else { change }
 }
 

@@ -8,7 +8,7 @@ use stoa_error::Cause;
 use stoa_plan::DataType;
 
 use super::cursor::is_word;
-use super::{Cursor, Lines, computed, ignored, query};
+use super::{Cursor, Lines, computed, ignored, indexes, query};
 use crate::bind::ROW_COLUMN;
 use crate::{BitmapIndex, ColumnDef, Computed, CreateSequence, CreateTable, Like, QueryText, SqlError, Statement, token, types};
 
@@ -169,6 +169,10 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) 
             return Err(cursor.error("a UNIQUE KEY needs columns"));
         }
         table.add_unique_key(if name.is_empty() { constraint } else { name }, columns);
+        return Ok(());
+    }
+    if let Some((index, _)) = indexes::clause(cursor) {
+        table.indexes.push(index);
         return Ok(());
     }
     if ignored::key(cursor, table, lines) {

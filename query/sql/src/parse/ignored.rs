@@ -1,4 +1,4 @@
-//! Clauses of CREATE TABLE that other systems have and Stoa has no use for: indexes beside unique keys, foreign keys, engines, collations.
+//! Clauses of CREATE TABLE that other systems have and Stoa has no use for: full-text and expression indexes, foreign keys, engines, collations.
 //!
 //! They are noted, and the session decides about those that change what queries give: dumps load with notes, other sessions get an error.
 
@@ -42,7 +42,7 @@ fn note(table: &mut CreateTable, what: String, error: SqlError, matters: bool) {
     }
 }
 
-/// Takes an index or a foreign key, if one is next.
+/// Takes an unsupported index or a foreign key, if one is next.
 pub(super) fn key(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> bool {
     let clauses = ["KEY", "INDEX", "FULLTEXT", "SPATIAL", "FOREIGN"];
     let Some(clause) = clauses.iter().find(|clause| starts_key(cursor, clause) || has_name(cursor, clause)) else { return false };
@@ -62,13 +62,13 @@ fn has_name(cursor: &Cursor<'_>, clause: &str) -> bool {
 }
 
 /// Moves to the comma or parenthesis that ends an element.
-fn skip(cursor: &mut Cursor<'_>) {
+pub(super) fn skip(cursor: &mut Cursor<'_>) {
     let mut depth = 0;
     while let Some(token) = cursor.peek() {
         match token {
-            Token::LParen => depth += 1,
+            Token::LParen | Token::LBracket => depth += 1,
             Token::RParen if depth == 0 => return,
-            Token::RParen => depth -= 1,
+            Token::RParen | Token::RBracket => depth -= 1,
             Token::Comma if depth == 0 => return,
             _ => {}
         }

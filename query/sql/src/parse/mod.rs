@@ -13,6 +13,7 @@ mod create_table;
 pub(crate) mod cursor;
 mod explain;
 mod ignored;
+mod indexes;
 pub(crate) mod insert;
 mod maintenance;
 pub(crate) mod merge;
@@ -328,7 +329,7 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
         return sequence::create(cursor);
     }
     if cursor.take("INDEX") {
-        return Ok(session::without_indexes());
+        return indexes::create(cursor, lines);
     }
     if is_index(&cursor) && cursor.take("UNIQUE") {
         return alter::unique_index(cursor);
@@ -433,7 +434,7 @@ fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
         return sequence::drop(cursor);
     }
     if cursor.take("INDEX") {
-        return Ok(session::without_indexes());
+        return indexes::drop(cursor);
     }
     if cursor.take("BACKUP") {
         return backups::drop(cursor);

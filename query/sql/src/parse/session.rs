@@ -32,7 +32,7 @@ const SETTINGS: [(&str, &[&str]); 19] = [
 ];
 
 /// MySQL statements that dumps send and that have no effect: their first words (`_` is any token), and the warning.
-const IGNORED: [(&[&str], &str); 12] = [
+const IGNORED: [(&[&str], &str); 10] = [
     (&["LOCK", "TABLES"], "table locks are ignored: transactions use snapshot isolation"),
     (&["LOCK", "TABLE"], "table locks are ignored: transactions use snapshot isolation"),
     (&["UNLOCK", "TABLES"], ""),
@@ -42,9 +42,7 @@ const IGNORED: [(&[&str], &str); 12] = [
     (&["ALTER", "TABLE", "_", "ENABLE", "KEYS"], ""),
     (&["ALTER", "TABLE", "_", "_", "_", "DISABLE", "KEYS"], ""),
     (&["ALTER", "TABLE", "_", "_", "_", "ENABLE", "KEYS"], ""),
-    (&["CREATE", "INDEX"], "no index was created: scans use zone maps and unique keys"),
     (&["CREATE", "FULLTEXT", "INDEX"], "no index was created: full-text indexes are not supported"),
-    (&["DROP", "INDEX"], "no index was dropped: unique keys are the only indexes and are retained"),
 ];
 
 /// Parses a session statement other than a plain SET; `None` if the tokens are another statement.
@@ -127,13 +125,6 @@ pub(super) fn pragma(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
         None | Some(Token::Eq | Token::LParen) => Ok(done(&format!("the PRAGMA {name} has no meaning here"))),
         Some(_) => Err(cursor.error("expected PRAGMA name = value")),
     }
-}
-
-/// CREATE INDEX, DROP INDEX: an index changes no query's rows.
-pub(super) fn without_indexes() -> Statement {
-    let message =
-        "nothing done: columns are found by their zone maps; SORT KEY and WITH (BITMAP INDEX) in CREATE TABLE help more";
-    done(message)
 }
 
 /// A statement without effect, and why.

@@ -50,10 +50,10 @@ fn places<'t>(mut cursor: Cursor<'t>, lines: &Lines<'_>) -> Result<Vec<Cursor<'t
         cursor.take("TABLE");
         return Ok(vec![cursor]);
     }
-    let before_name = if cursor.take_two("UNIQUE", "INDEX") { "ON" } else { "TABLE" };
+    let before_name = if cursor.take_two("UNIQUE", "INDEX") || cursor.take("INDEX") { "ON" } else { "TABLE" };
     while !cursor.take(before_name) && cursor.next().is_some() {}
     let _ = cursor.take_two("IF", "EXISTS") || (cursor.take_two("IF", "NOT") && cursor.take("EXISTS"));
-    let _ = verb == "ALTER" && matches!(cursor.peek_at(1), Some(Token::Word(_))) && cursor.take("ONLY");
+    let _ = (verb == "ALTER" || before_name == "ON") && matches!(cursor.peek_at(1), Some(Token::Word(_))) && cursor.take("ONLY");
     let mut places = vec![cursor.clone()];
     cursor.table()?;
     match verb.as_str() {

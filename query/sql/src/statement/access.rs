@@ -54,6 +54,7 @@ impl Statement {
             | Statement::DropSequence { .. }
             | Statement::Truncate { .. }
             | Statement::Alter(_)
+            | Statement::DropIndex { .. }
             | Statement::RenameTables(_)
             | Statement::DropTemporaryTable { .. }
             | Statement::Optimize { .. } => Access::Ddl,

@@ -168,6 +168,10 @@ pub enum AlterTable {
     RenameTable(String),
     /// `ADD PRIMARY KEY (a, b)`, `ADD UNIQUE KEY`.
     AddKeys(Vec<NewKey>),
+    /// `ADD {INDEX | KEY}`, `CREATE INDEX`.
+    AddIndex(NewKey),
+    /// `DROP {INDEX | KEY}`.
+    DropIndex(String),
     /// `ADD [CONSTRAINT name] CHECK (condition)`.
     AddCheck(Check),
     /// `DROP CONSTRAINT`, `DROP CHECK`.
@@ -218,7 +222,7 @@ pub enum AlterTable {
     },
 }
 
-/// A unique key that a table gets.
+/// A new unique key or secondary index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewKey {
     /// Its name; empty: none was given.

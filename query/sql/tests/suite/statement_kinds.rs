@@ -30,6 +30,7 @@ kinds! {
     DropTemporaryTable: Statement::DropTemporaryTable { .. },
     RenameTables: Statement::RenameTables { .. },
     Alter: Statement::Alter { .. },
+    DropIndex: Statement::DropIndex { .. },
     Truncate: Statement::Truncate { .. },
     Optimize: Statement::Optimize { .. },
     CreateView: Statement::CreateView { .. },

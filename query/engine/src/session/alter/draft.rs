@@ -9,7 +9,7 @@ use stoa_sql::{AlterTable, CreateSequence, NewKey, RowQuery, RowValue};
 
 use super::keys;
 use crate::session::expressions::{self, is_generated};
-use crate::session::{Session, ddl, rules, sequences};
+use crate::session::{Session, ddl, indexes, rules, sequences};
 use crate::{Error, Result};
 
 /// See the module.
@@ -109,6 +109,8 @@ impl<'s> Draft<'s> {
             AlterTable::IfNeeded(clause) => match &**clause {
                 AlterTable::AddColumn(column) if self.def.ordinal(&column.name).is_some() => Ok(()),
                 AlterTable::DropColumn(name) if self.def.ordinal(name).is_none() => Ok(()),
+                AlterTable::AddIndex(index) if indexes::is_taken(&self.def, &index.name) => Ok(()),
+                AlterTable::DropIndex(name) if !indexes::is_taken(&self.def, name) => Ok(()),
                 clause => self.apply(clause),
             },
             AlterTable::AddColumn(column) => self.add_column(column),
@@ -120,6 +122,8 @@ impl<'s> Draft<'s> {
                 (self.def, self.rebuilds) = (keys::with_keys(&self.def, new)?, true);
                 Ok(())
             }
+            AlterTable::AddIndex(index) => indexes::with_index(self.def.clone(), index).map(|def| self.def = def),
+            AlterTable::DropIndex(name) => indexes::without_index(self.def.clone(), name).map(|def| self.def = def),
             AlterTable::AddCheck(check) => {
                 let check = ddl::named_check(&self.def, check)?;
                 self.new_checks.push(check.name.clone());

@@ -4,6 +4,7 @@ use stoa_columnstore::{ColumnDef, TableDef, UniqueKey};
 use stoa_error::Cause;
 use stoa_sql::NewKey;
 
+use crate::session::indexes;
 use crate::{Error, Result};
 
 /// The definition with more unique keys, and a shard key that all of them contain.
@@ -20,7 +21,7 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
             return Err(Error::Invalid(format!("'{}' is INTERVAL, {why}", column.name)));
         }
         let name = if key.name.is_empty() { key.columns.join("_") } else { key.name.clone() };
-        if keyed.unique_keys.iter().any(|other| other.name.eq_ignore_ascii_case(&name)) {
+        if indexes::is_taken(&keyed, &name) {
             return Err(Error::Invalid(format!("table '{}': key '{name}' already exists", def.name)));
         }
         if name == NewKey::PRIMARY {

@@ -16,7 +16,7 @@ use stoa_sql::{Alter, AlterTable, CreateSequence};
 
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::{Session, expressions, sequences};
+use super::{Session, expressions, indexes, sequences};
 use crate::{Error, Result};
 use draft::Draft;
 pub(super) use scan::Scan;
@@ -37,7 +37,9 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
         }
         draft.def = TableDef { name: name.clone(), ..expressions::unqualified(session, &draft.def)? };
     }
+    let mut notice = indexes::remove_unavailable(session, &mut draft.def);
     if draft.def != *table {
+        let reindexed = draft.def.indexes() != table.indexes();
         expressions::check(session, &draft.def)?;
         if let Some(cluster) = session.store.cluster().filter(|_| draft.reads_rows()) {
             // Errors show values of rows.
@@ -46,8 +48,11 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
         let table = if draft.reads_rows() { transaction.lock(&table, TableState::Locked)? } else { table };
         prepare(&mut transaction, &Scan { session, table: &table, cancel }, draft)?;
         transaction.commit()?;
+        if reindexed {
+            notice = indexes::wait_for_files(session, renamed.unwrap_or(&table.name));
+        }
     }
-    Ok(format!("table {} altered", alter.table))
+    Ok(format!("table {} altered{}", alter.table, notice.map(|notice| format!("; {notice}")).unwrap_or_default()))
 }
 
 /// Validates or rewrites the rows, and adds the changes to the transaction.
@@ -70,7 +75,7 @@ fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: 
         return scan.copy(&draft, &transaction.stage_table(&draft.def, Some(scan.table))?);
     }
     scan.validate(&draft)?;
-    transaction.alter(scan.table, draft.def);
+    transaction.alter(scan.table, draft.def.keeping_revision_of(scan.table));
     Ok(())
 }
 
