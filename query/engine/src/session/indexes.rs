@@ -8,8 +8,8 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::names::TableName;
 use stoa_sql::{Alter, AlterTable, Catalog, NewKey, Optimize, Statement, quote_identifier};
 
-use super::{Out, Outcome, Session};
-use crate::{Error, Result, is_listed};
+use super::{Out, Outcome, Session, is_listed};
+use crate::{Error, Result};
 
 /// Earlier releases ignore indexes too, so DDL keeps working during a rolling upgrade.
 const NOT_UPGRADED: &str = "no index was created: indexes require all nodes to be upgraded (see SHOW CLUSTER NODES)";
