@@ -6,6 +6,7 @@ mod crash;
 #[allow(dead_code, reason = "others use the rest")]
 #[path = "../../../../columnstore/tests/model/disk.rs"]
 mod disk;
+mod indexes;
 mod model;
 mod recycle_bin;
 mod repair;

@@ -17,7 +17,8 @@ use crate::small_disk::SmallDisk;
 
 const FILLED: &str = "CREATE TABLE t AS SELECT x FROM generate_series(1, 100) g(x); OPTIMIZE TABLE t FLUSH";
 
-fn wait_until(condition: impl Fn() -> bool) {
+#[track_caller]
+pub(super) fn wait_until(condition: impl Fn() -> bool) {
     let began = Instant::now();
     while !condition() {
         assert!(began.elapsed() < Duration::from_secs(60));

@@ -1,0 +1,148 @@
+//! Index files are derived data: they follow the definitions, and losing, damaging or disabling them changes no result.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use stoa_columnstore::{Database, Options, RowNames};
+use stoa_engine::{Embedded, Session};
+use stoa_exec::Settings;
+
+use super::recycle_bin::wait_until;
+use super::{embedded_and_on_leaves, ok, open, options, run};
+use crate::binary::files;
+use crate::nodes::Cluster;
+
+const CREATE: &str = "CREATE TABLE t (id BIGINT PRIMARY KEY, x BIGINT, u INT, s TEXT, SORT KEY (x))";
+const ROWS: &str = "SELECT x * 7919 % 100003, x, x % 1000, concat('s', x % 777) FROM generate_series(1, 12000) g(x)";
+const LOOKUPS: &str = "SELECT x FROM t WHERE id = 15838; SELECT sum(x) FROM t WHERE u IN (5, 999); SELECT count(*) FROM t";
+const FOUND: [&str; 3] = ["2", "144048", "12000"];
+
+/// Two partitions get one segment each, with two indexes.
+fn filled() -> String {
+    format!("{CREATE}; INSERT INTO t {ROWS}; OPTIMIZE TABLE t FLUSH; CREATE INDEX by_u ON t (u)")
+}
+
+fn contents(folder: &Path) -> Vec<Vec<u8>> {
+    files(folder, "index").iter().map(|file| fs::read(file).unwrap_or_default()).collect()
+}
+
+fn assert_answers(session: &Session) {
+    assert_eq!(ok(session, LOOKUPS), FOUND);
+    assert_eq!(ok(session, &format!("INSERT IGNORE INTO t {ROWS}; {LOOKUPS}")), FOUND);
+}
+
+#[test]
+fn damaged_missing_and_disabled_indexes_change_no_result() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    ok(&open(folder), &filled());
+    let (paths, good) = (files(folder, "index"), contents(folder));
+    assert!(paths.len() == 4 && good.concat().len() < 2 * 12_000 * 53 / 10);
+    for (kind, while_mapped) in (0..4).flat_map(|kind| [(kind, false), (kind, true)]) {
+        let session = open(folder);
+        if while_mapped {
+            assert_eq!(ok(&session, LOOKUPS), FOUND);
+        }
+        for (at, path) in paths.iter().enumerate() {
+            let flipped = good[at].iter().enumerate().map(|(at, byte)| byte ^ u8::from(at > 128 && at % 100 == 0));
+            let damaged = match kind {
+                0 => fs::write(path, flipped.collect::<Vec<u8>>()),
+                1 => fs::write(path, &good[at][..1000]),
+                2 => fs::write(path, &good[(at + 1) % 4]),
+                _ => fs::remove_file(path),
+            };
+            damaged.unwrap();
+        }
+        assert_answers(&session);
+        ok(&session, "CHECK TABLE t");
+        wait_until(|| contents(folder) == good);
+    }
+    let disabled = Embedded::open(folder, Options { indexes: false, ..options() }, Settings::default(), 1, 1 << 28).unwrap();
+    assert_answers(&Session::new(Arc::new(disabled)));
+    assert!(contents(folder).is_empty());
+    let _idle = open(folder);
+    wait_until(|| contents(folder) == good);
+}
+
+#[test]
+fn files_follow_the_definition() {
+    let (folder, backup) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (session, backup) = (open(folder.path()), backup.path().display());
+    ok(&session, &filled());
+    for (sql, indexes) in [
+        ("CREATE INDEX two ON t (u, s)", 3),
+        ("DROP INDEX by_u", 3),
+        ("ALTER TABLE t RENAME COLUMN s TO z", 3),
+        ("ALTER TABLE t ALTER COLUMN u TYPE BIGINT; OPTIMIZE TABLE t FULL", 3),
+        ("ALTER TABLE t DROP COLUMN z, ADD COLUMN s INT DEFAULT 4, ADD INDEX (s)", 3),
+        (&format!("BACKUP TO '{backup}'; DROP TABLE t PURGE; RESTORE TABLE t FROM '{backup}'; OPTIMIZE TABLE t FLUSH"), 3),
+        ("DROP INDEX two, s", 1),
+    ] {
+        ok(&session, sql);
+        assert_eq!(ok(&session, LOOKUPS), FOUND, "{sql}");
+        wait_until(|| contents(folder.path()).len() == 2 * indexes);
+    }
+    ok(&session, "TRUNCATE t");
+    wait_until(|| contents(folder.path()).is_empty());
+}
+
+#[test]
+fn sorted_keys_are_enforced_without_a_hash_table() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = open(folder.path());
+    for (table, key, a) in [("one", "a", "x - 9000"), ("two", "a, b", "x - x % 14")] {
+        ok(&session, &format!("CREATE TABLE {table} (a INT, b INT, PRIMARY KEY ({key}), SHARD KEY (a), SORT KEY (a))"));
+        let insert = |step| format!("INSERT IGNORE INTO {table} SELECT {a}, x FROM generate_series(0, 23999, {step}) g(x)");
+        ok(&session, &format!("{}; OPTIMIZE TABLE {table} FULL; DELETE FROM {table} WHERE b % 100 = 0", insert(2)));
+        assert_eq!(ok(&session, &format!("{}; {}; SELECT count(*) FROM {table}", insert(5001), insert(1))), ["24000"]);
+    }
+    wait_until(|| contents(folder.path()).concat().len() == 4 * 128);
+}
+
+#[test]
+fn transactions_survive_a_change_of_indexes_but_not_of_columns() {
+    embedded_and_on_leaves(|session| {
+        let other = Session::new(session.store());
+        ok(session, &format!("{CREATE}; BEGIN; INSERT INTO t VALUES (1, 1, 1, 'a')"));
+        ok(&other, "CREATE INDEX a ON t (u); CREATE INDEX b ON t (s); DROP INDEX b");
+        ok(session, "INSERT INTO t VALUES (2, 2, 1, 'b'), (3, 3, 1, 'c'); UPDATE t SET x = 5 WHERE u = 1; COMMIT");
+        ok(session, "BEGIN; INSERT INTO t VALUES (4, 4, 1, 'd')");
+        ok(&other, "ALTER TABLE t DROP COLUMN s; CREATE INDEX c ON t (x)");
+        assert!(run(session, "COMMIT").is_err());
+        assert_eq!(ok(&other, "SELECT sum(x) FROM t WHERE u = 1"), ["15"]);
+    });
+}
+
+#[test]
+fn a_load_meets_the_keys_that_arrive_after_its_check() {
+    let keys = |keys: Vec<i64>| RecordBatch::try_from_iter([("id", Arc::new(Int64Array::from(keys)) as ArrayRef)]).unwrap();
+    let cases = [(7..8, false), (7..8, true), (-30_000..1, true), (-5..0, false), (-30_000..0, true)];
+    for (arriving, flushed) in cases {
+        let folder = tempfile::tempdir().unwrap();
+        ok(&open(folder.path()), "CREATE TABLE t (id BIGINT PRIMARY KEY); INSERT INTO t VALUES (50000), (50001)");
+        let database = Database::open(folder.path(), options()).unwrap();
+        let (mut writer, mut load, mut other) = (database.writer("t").unwrap(), database.begin(), database.begin());
+        writer.push(&keys((0..10_000).rev().collect())).unwrap();
+        load.attach(writer).unwrap();
+        other.insert("t", &keys(arriving.clone().collect()), RowNames::default()).unwrap();
+        other.commit().unwrap();
+        if flushed {
+            database.flush_table("t").unwrap();
+        }
+        let refused = load.commit().err().map(|error| error.to_string().contains("duplicate key"));
+        assert_eq!(refused, (arriving.end > 0).then_some(true), "{arriving:?}");
+    }
+}
+
+#[test]
+fn replicas_build_and_drop_their_own_files() {
+    let cluster = Cluster::start(2);
+    cluster.ok("DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 2");
+    cluster.wait_for_replicas(2);
+    cluster.ok(&filled());
+    wait_until(|| contents(cluster.path()).len() == 8);
+    cluster.ok("DROP INDEX by_u ON t");
+    wait_until(|| contents(cluster.path()).len() == 4);
+}
