@@ -207,6 +207,12 @@ mod tests {
         index.probe(&probes, usize::MAX)
     }
 
+    /// Stored files would miss their keys otherwise.
+    #[test]
+    fn the_place_of_a_key_never_changes() {
+        assert_eq!(place(spread(shard_hash(1)), 1000), (160, 831 << 20));
+    }
+
     #[test]
     fn every_row_is_a_candidate_for_its_value() {
         let found = probe_all(&built()).unwrap();

@@ -177,8 +177,10 @@ impl Segment {
     /// Writes the index files of a new segment from its rows. After a failure the background build tries again.
     pub(crate) fn write_indexes(&self, values: &[ArrayRef]) {
         for (owner, columns) in self.index_files() {
-            let read =
-                |rows: Range<usize>| Ok(columns.iter().map(|at| values[*at as usize].slice(rows.start, rows.len())).collect());
+            let read = |rows: Range<usize>| {
+                stoa_scheduler::checkpoint();
+                Ok(columns.iter().map(|at| values[*at as usize].slice(rows.start, rows.len())).collect())
+            };
             let _ = SegmentIndex::build(owner, self.rows(), &read).and_then(|bytes| self.stored.write_index(owner, &bytes));
         }
     }
