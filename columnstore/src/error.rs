@@ -93,6 +93,7 @@ impl Error {
     pub fn kind(&self) -> FailureKind {
         match self {
             Error::Conflict(_) => FailureKind::Conflict,
+            Error::Known(Cause::RowLocked | Cause::RowChanged | Cause::Deadlock, _) => FailureKind::Conflict,
             Error::DuplicateKey(_) => FailureKind::DuplicateKey,
             Error::Altered(_) => FailureKind::Altered,
             Error::NotMaster(_) | Error::Unreadable(_) | Error::InDoubt(_) | Error::SnapshotExpired { .. } => {

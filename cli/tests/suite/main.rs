@@ -14,6 +14,7 @@ mod changes;
 mod chaos;
 mod check;
 mod cluster;
+mod cluster_locks;
 mod cluster_processes;
 mod command_line;
 mod compatibility;
@@ -41,6 +42,7 @@ mod identity;
 #[path = "../leaves/mod.rs"]
 mod leaves;
 mod load;
+mod lock_table;
 mod lookups;
 mod lost_coordinators;
 mod lost_disks;

@@ -406,8 +406,14 @@ impl Parts {
         self.partitions.get(&ordinal).ok_or_else(missing)?.master()
     }
 
+    /// The same without the other partitions.
+    pub fn only(mut self, ordinals: &[u32]) -> Parts {
+        self.partitions.retain(|ordinal, _| ordinals.contains(ordinal));
+        self
+    }
+
     /// Every data directory that takes changes, with its ordinal.
-    fn all(&self) -> impl Iterator<Item = (u32, Arc<Database>)> {
+    pub fn all(&self) -> impl Iterator<Item = (u32, Arc<Database>)> {
         let masters = self.partitions.iter().filter_map(|(ordinal, copy)| Some((*ordinal, copy.if_master().ok()??)));
         masters.chain([(REFERENCE, self.reference.clone())])
     }

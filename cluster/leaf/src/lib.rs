@@ -60,7 +60,7 @@ use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::leaf::{
-    Change, DatabaseStatus, Delivery, Freshness, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, MergeStatus,
+    Change, DatabaseStatus, Delivery, Freshness, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, LockWait, MergeStatus,
     OptimizeHow, QuerySetup, REFERENCE, SegmentFindings, SegmentRequest, StorageRequest, TransactionSetup,
 };
 use stoa_rpc::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report};
@@ -115,7 +115,7 @@ pub struct Leaf {
     /// Another one after every start.
     incarnation: u64,
     heard: Mutex<Heard>,
-    clock: ReadClock,
+    clock: Arc<ReadClock>,
     kept: Arc<CatalogBackup>,
     /// Locked as long as the leaf lives.
     _lock: File,
@@ -148,7 +148,7 @@ impl Leaf {
         let identity = LeafIdentity::open(directory, setup.storage.fsync)?;
         peers.set_directory(identity.clone());
         copies.set_directory(identity.clone());
-        let clock = ReadClock::new(setup.storage.clock.get_or_insert_with(|| Arc::new(Clock::steady())).clone());
+        let clock = Arc::new(ReadClock::new(setup.storage.clock.get_or_insert_with(|| Arc::new(Clock::steady())).clone()));
         let sender = Arc::new(ReplicaSender { peers: copies, pace: Pace::new(setup.copy_rate), renewals: Renewals::default() });
         let repair = repair::Peers::new(directory.join("databases"), sender.clone());
         let integrity = Integrity::with_source(repair.clone());
@@ -300,7 +300,7 @@ impl LeafService for Leaf {
         if setup.blind || setup.timestamp != 0 || !setup.ordinals.is_empty() {
             parts.tracker.wait_until_compared()?;
         }
-        Ok(Arc::new(transaction::Transaction::begin(setup, &parts, &self.runner)?))
+        Ok(Arc::new(transaction::Transaction::begin(setup, &parts, &self.runner, &self.clock)?))
     }
 
     fn resolve(&self, database: &str, ordinal: u32, transaction: u64, commit: Option<u64>) -> Result<()> {
@@ -430,6 +430,12 @@ impl LeafService for Leaf {
 
     fn reference_states(&self) -> Result<Vec<ReferenceState>> {
         Ok(self.databases.reference_states())
+    }
+
+    fn lock_waits(&self, database: &str) -> Result<Vec<LockWait>> {
+        let parts = self.databases.parts(database)?;
+        let waits = parts.all().flat_map(|(_, master)| master.lock_waits());
+        Ok(waits.map(|wait| LockWait { waiter: wait.waiter, holder: wait.holder, reserved: wait.reserved }).collect())
     }
 
     fn follow_reference(&self, sources: Vec<ReferenceState>) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -31,6 +31,8 @@ pub(crate) struct Runner {
     transactions: Mutex<BTreeMap<u64, Instant>>,
     /// REFERENCE tables were to be changed here since the last report.
     pub changes_reference: AtomicBool,
+    /// Calls that are waiting for a lock.
+    pub lock_waiters: AtomicUsize,
 }
 
 impl Runner {
@@ -44,7 +46,7 @@ impl Runner {
             Admission::new(setup.queries, MemoryBudget::with_disk(setup.memory_limit, TemporarySpace::new(directory)));
         let (queries, transactions, changes_reference) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
         let peers = Arc::new(peers);
-        Ok(Runner { setup, peers, admission, queries, transactions, changes_reference })
+        Ok(Runner { setup, peers, admission, queries, transactions, changes_reference, lock_waiters: AtomicUsize::new(0) })
     }
 
     /// Begins a query over these tables.

@@ -3,23 +3,28 @@
 //! To the storage every partition is a data directory of its own, whose rows have addresses in partition 0. To the rest of the cluster
 //! an address carries the ordinal of its partition; those of REFERENCE tables stay as they are.
 
+mod locks;
+
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_columnstore::{
-    Database, MAX_PARTITIONS, RowSet, Savepoint, Table, TableWriter, address_in_partition, partition_of_address,
+    Database, Locks, MAX_PARTITIONS, RowSet, Savepoint, Table, TableWriter, address_in_partition, partition_of_address,
 };
 use stoa_exec::Reservation;
 use stoa_exec::scheduler::Workers;
 use stoa_rpc::ipc::{one_chunk, read_chunk};
-use stoa_rpc::leaf::{LeafQuery, LeafTransaction, Load, NumberedRows, QuerySetup, REFERENCE, TransactionSetup};
+use stoa_rpc::leaf::{
+    LeafQuery, LeafTransaction, Load, LockReply, LockRequest, NumberedRows, QuerySetup, REFERENCE, TransactionSetup,
+};
 use stoa_rpc::{Cause, Failure, FailureKind, Result};
 
 use crate::databases::{CATCH_UP, Parts};
 use crate::load::PartitionLoad;
+use crate::read_clock::ReadClock;
 use crate::runner::{Entered, Runner};
 use crate::tables::Tables;
 
@@ -37,12 +42,14 @@ fn refused(error: stoa_columnstore::Error) -> Failure {
 pub(crate) struct Part {
     database: Arc<Database>,
     stage: Mutex<Stage>,
+    /// Keeps the locks after the prepare or commit.
+    locks: OnceLock<Arc<Locks>>,
 }
 
 enum Stage {
     /// It begins when it is first asked for something.
     Waits,
-    Open(State),
+    Open(Box<State>),
     /// It is prepared or committed.
     Over,
 }
@@ -85,8 +92,8 @@ impl State {
 impl Part {
     /// `blind`: it begins later, on what there is then.
     fn begin(database: &Arc<Database>, timestamp: u64, blind: bool) -> Result<Arc<Part>> {
-        let stage = if blind { Stage::Waits } else { Stage::Open(State::begin(database, timestamp)?) };
-        Ok(Arc::new(Part { database: database.clone(), stage: Mutex::new(stage) }))
+        let stage = if blind { Stage::Waits } else { Stage::Open(Box::new(State::begin(database, timestamp)?)) };
+        Ok(Arc::new(Part { database: database.clone(), stage: Mutex::new(stage), locks: OnceLock::new() }))
     }
 
     /// A table as the transaction sees it.
@@ -97,7 +104,7 @@ impl Part {
     fn with<T>(&self, run: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
         let mut stage = self.stage.lock();
         if let Stage::Waits = *stage {
-            *stage = Stage::Open(State::begin(&self.database, 0)?);
+            *stage = Stage::Open(Box::new(State::begin(&self.database, 0)?));
         }
         if let Stage::Open(state) = &mut *stage { run(state) } else { Err(over()) }
     }
@@ -109,7 +116,7 @@ impl Part {
     fn take(&self) -> Result<State> {
         match std::mem::replace(&mut *self.stage.lock(), Stage::Over) {
             Stage::Waits => State::begin(&self.database, 0),
-            Stage::Open(state) => Ok(state),
+            Stage::Open(state) => Ok(*state),
             Stage::Over => Err(over()),
         }
     }
@@ -128,6 +135,8 @@ fn over() -> Failure {
 
 /// A transaction.
 pub(crate) struct Transaction {
+    copies: Parts,
+    clock: Arc<ReadClock>,
     setup: TransactionSetup,
     reference: Arc<Part>,
     partitions: BTreeMap<u32, Arc<Part>>,
@@ -140,14 +149,17 @@ pub(crate) struct Transaction {
 }
 
 impl Transaction {
-    pub fn begin(setup: TransactionSetup, parts: &Parts, runner: &Arc<Runner>) -> Result<Transaction> {
+    pub fn begin(setup: TransactionSetup, parts: &Parts, runner: &Arc<Runner>, clock: &Arc<ReadClock>) -> Result<Transaction> {
         let mut partitions = BTreeMap::new();
         for ordinal in &setup.ordinals {
             partitions.insert(*ordinal, Part::begin(&parts.get(&setup.database, *ordinal)?, setup.timestamp, setup.blind)?);
         }
         let reference = Part::begin(&parts.reference, setup.timestamp, setup.blind)?;
         let memory = Mutex::new(runner.memory().reserve("rows of a transaction"));
+        let (copies, clock) = (parts.clone().only(&setup.ordinals), clock.clone());
         Ok(Transaction {
+            copies,
+            clock,
             setup,
             reference,
             partitions,
@@ -314,6 +326,10 @@ impl LeafTransaction for Transaction {
             seen.def.marked(&rows).map_err(refused)
         };
         one_chunk(&self.part(ordinal)?.with(read)?)
+    }
+
+    fn lock(&self, request: LockRequest) -> Result<LockReply> {
+        self.serve_lock(request)
     }
 
     fn savepoint(&self) -> Result<()> {

@@ -42,7 +42,19 @@ fn place_of(change: &Change) -> Option<(u64, Option<usize>)> {
     }
 }
 
+impl Change {
+    /// The table whose contents it changes. Flushes and merges change none.
+    pub(crate) fn modified_table(&self) -> Option<u64> {
+        place_of(self).map(|(table, _)| table)
+    }
+}
+
 impl Catalog {
+    /// The prepared transactions that change a table.
+    pub(crate) fn prepared_on(&self, table: u64) -> impl Iterator<Item = u64> {
+        self.prepared.iter().filter(move |(_, prepared)| prepared.touches(table, None)).map(|(transaction, _)| *transaction)
+    }
+
     /// Whether a prepared transaction changes a partition of a table.
     pub(crate) fn is_prepared(&self, table: u64, partition: usize) -> bool {
         self.prepared.values().any(|prepared| prepared.touches(table, Some(partition)))

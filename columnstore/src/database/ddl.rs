@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::Database;
 use super::head::Head;
+use super::locks::NO_OWNER;
 use crate::definition::TableDef;
 use crate::definition::alter::AlterTable;
 use crate::log::Change;
@@ -65,7 +66,9 @@ impl Database {
         let table = self.commit(|head| {
             let table = head.catalog.named(name)?;
             table.def.check_writable()?;
-            Ok((vec![Change::TruncateTable(table.id)], Arc::clone(table)))
+            let changes = vec![Change::TruncateTable(table.id)];
+            self.check_locks(head, NO_OWNER, &changes)?;
+            Ok((changes, Arc::clone(table)))
         })?;
         table.segments().for_each(|segment| segment.set_delete_on_drop(true));
         Ok(())

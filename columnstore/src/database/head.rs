@@ -20,6 +20,8 @@ pub(crate) struct Head {
     /// that commit.
     pub(crate) forwards: Vec<(u64, Arc<Forward>)>,
     pub(super) pauses: CommitPauses,
+    /// By table, the LSN of the last commit or prepare that changed its contents while this copy was the master.
+    modified: BTreeMap<u64, u64>,
 }
 
 impl Head {
@@ -33,6 +35,7 @@ impl Head {
             must_sync,
             forwards: Vec::new(),
             pauses: CommitPauses::default(),
+            modified: BTreeMap::new(),
         }
     }
 
@@ -41,6 +44,22 @@ impl Head {
         if !changes.iter().all(is_of_rows) {
             self.must_sync = self.catalog.sequence;
         }
+        self.note_modified(changes);
+    }
+
+    fn note_modified(&mut self, changes: &[Change]) {
+        for change in changes {
+            match change {
+                Change::Prepare { changes, .. } => self.note_modified(changes),
+                Change::DropTable(table) => drop(self.modified.remove(table)),
+                _ => self.modified.extend(change.modified_table().map(|table| (table, self.catalog.sequence))),
+            }
+        }
+    }
+
+    /// Whether a committed or prepared transaction may have changed the contents of a table since a snapshot of the same term.
+    pub(super) fn is_modified_since(&self, snapshot: &Catalog, table: u64) -> bool {
+        self.modified.get(&table).is_some_and(|lsn| *lsn > snapshot.sequence) || snapshot.prepared_on(table).next().is_some()
     }
 }
 

@@ -19,6 +19,8 @@ mod group_commit;
 mod head;
 mod indexer;
 mod insert;
+mod lock_table;
+mod locks;
 mod log_check;
 mod log_tail;
 mod maintenance;
@@ -59,6 +61,7 @@ use crate::table::Table;
 use commit_queue::GroupCommit;
 use ddl_barrier::DdlBarrier;
 use head::Head;
+use lock_table::LockTable;
 use log_tail::LogTail;
 use snapshots::SnapshotHistory;
 use tasks::Maintenance;
@@ -67,6 +70,8 @@ pub use backup::{BackupContents, BackupFile, BackupSegment, BackupSource, Backup
 pub use commit_pause::CommitPause;
 pub use copy::{CopyReceiver, CopySource, FileReceiver, SegmentFile};
 pub use head::Replication;
+pub use lock_table::LockWait;
+pub use locks::Locks;
 pub use log_tail::{LogRecord, Position};
 pub use merge_status::{MergeState, MergeStatus};
 pub use repair::CheckedSegments;
@@ -100,6 +105,8 @@ pub struct Database {
     /// Whether commits of rows are acknowledged before they are on disk ([`Durability::Async`]).
     async_commit: AtomicBool,
     ddl_barrier: DdlBarrier,
+    /// May be locked while `head` is, but not the reverse.
+    locks: Mutex<LockTable>,
     /// The lock of the folder, held while it is open.
     _lock: Box<dyn Any + Send + Sync>,
 }
@@ -161,6 +168,7 @@ impl Database {
             manifest_lock: Mutex::default(),
             maintenance: Maintenance::default(),
             ddl_barrier: DdlBarrier::default(),
+            locks: Mutex::default(),
             async_commit: AtomicBool::new(options.durability == Durability::Async),
             options,
             _lock: lock,

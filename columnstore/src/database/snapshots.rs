@@ -134,6 +134,14 @@ impl SnapshotHistory {
         Ok(versions.newest().0)
     }
 
+    /// Waits until the newest state satisfies a condition. Returns `false` at the deadline.
+    pub fn wait_until(&self, deadline: Instant, condition: impl Fn(&Catalog) -> bool) -> bool {
+        !self
+            .changed
+            .wait_while_until(&mut self.versions.lock(), |versions| !condition(&versions.newest().1), deadline)
+            .timed_out()
+    }
+
     /// The state at a timestamp. Waits up to `timeout` for transactions that may commit at or before it.
     pub fn at(&self, timestamp: u64, timeout: Duration) -> Result<Arc<Catalog>> {
         if timestamp > MAX_TIMESTAMP {

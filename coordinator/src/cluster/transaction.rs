@@ -8,6 +8,7 @@
 //!
 //! Loads ([`super::load`]) and TRUNCATE are such transactions too.
 
+mod locks;
 mod snapshot;
 mod two_phase_commit;
 mod writes;
@@ -15,17 +16,18 @@ mod writes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use parking_lot::Mutex;
 use stoa_columnstore::{Clock, RowNames, RowSet, TableDef, conform, partition_of_address};
-use stoa_engine::{Error, FileTables, Result, Transaction, is_temporary};
+use stoa_engine::{Error, FileTables, LockWaiter, Result, Transaction, is_temporary};
 use stoa_exec::{CancelToken, Profile, Progress, ResultSink};
 use stoa_plan::Query;
 use stoa_plan::names::TableName;
 use stoa_rpc::ipc::one_chunk;
-use stoa_rpc::leaf::{LeafTransaction, Load, NumberedRows, REFERENCE, TransactionSetup};
+use stoa_rpc::leaf::{LeafTransaction, Load, LockRequest, NumberedRows, REFERENCE, TransactionSetup};
 use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use super::elsewhere::one_database;
@@ -33,6 +35,7 @@ use super::fragments::{at, in_parallel};
 use super::load::placed;
 use super::reader::rows_of;
 use super::{ClientTransactions, Database, Shared};
+use locks::ReadSet;
 use snapshot::Snapshot;
 
 /// Rows that one call carries.
@@ -51,13 +54,18 @@ pub(super) struct Participants {
     /// What they see matters only when they prepare or commit.
     blind: bool,
     open: Mutex<BTreeMap<String, Arc<dyn LeafTransaction>>>,
+    /// The leaves that were open at the last refresh. Each moves to the new snapshot when it is next used.
+    outdated: BTreeMap<String, OnceLock<stoa_rpc::Result<()>>>,
+    is_refreshed: bool,
+    locks_writes: bool,
 }
 
 impl Participants {
     /// The transaction on a leaf; begins there if it has not.
     pub fn leaf(&self, address: &str) -> std::result::Result<Arc<dyn LeafTransaction>, Failure> {
-        if let Some(open) = self.open.lock().get(address) {
-            return Ok(open.clone());
+        let open = self.open.lock().get(address).cloned();
+        if let Some(open) = open {
+            return self.catch_up(address, &*open).map(|()| open);
         }
         let masters = (0u32..).zip(&self.database.masters);
         let time = self.read_time()?;
@@ -72,6 +80,9 @@ impl Participants {
         };
         let begun = self.pool.leaf(address)?.begin_transaction(setup);
         let begun = begun.inspect_err(|e| self.clock.observe(e.oldest())).map_err(|e| at(address, e))?;
+        if self.locks_writes {
+            begun.lock(LockRequest::Writes).map_err(|e| at(address, e))?;
+        }
         // Another thread may have begun too: the first one counts, and nothing was done on the other.
         Ok(self.open.lock().entry(address.to_owned()).or_insert(begun).clone())
     }
@@ -107,6 +118,11 @@ pub(super) struct ClusterTransaction {
     broken: Option<Failure>,
     /// Tables of the statement's own.
     files: FileTables,
+    /// By database, the tables to validate at the commit; `None` unless it is SERIALIZABLE.
+    reads: Option<Mutex<BTreeMap<String, ReadSet>>>,
+    may_hold_locks: bool,
+    /// It has locked rows that it may not write, so the prepare would not notice the loss of those locks.
+    has_locking_reads: bool,
 }
 
 impl ClusterTransaction {
@@ -129,7 +145,19 @@ impl ClusterTransaction {
         let (pool, clock, session) = (shared.leaves.clone(), shared.clock.clone(), client_transactions.clone());
         let snapshot = Mutex::new(if blind { Snapshot::Latest(None) } else { Snapshot::Unused });
         let home = database.clone();
-        let participants = Participants { database, pool, number, clock, snapshot, session, blind, open: Mutex::default() };
+        let participants = Participants {
+            database,
+            pool,
+            number,
+            clock,
+            snapshot,
+            session,
+            blind,
+            open: Mutex::default(),
+            outdated: BTreeMap::new(),
+            is_refreshed: false,
+            locks_writes: false,
+        };
         let (shared, client_transactions) = (shared.clone(), client_transactions.clone());
         ClusterTransaction {
             shared,
@@ -141,6 +169,9 @@ impl ClusterTransaction {
             copies: OnceLock::new(),
             broken: None,
             files: FileTables::default(),
+            reads: None,
+            may_hold_locks: false,
+            has_locking_reads: false,
         }
     }
 
@@ -306,12 +337,12 @@ impl Transaction for ClusterTransaction {
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
         self.usable()?;
+        self.note_reads(query)?;
         self.shared.stream((self.home.clone(), Some(&self.participants)), (query, &self.files), cancel, progress, sink)
     }
 
     fn look(&self) -> Result<()> {
-        let places: Vec<String> = self.database().placement()?.into_keys().collect();
-        Ok(in_parallel(&places, |address| self.participants.leaf(address).map(drop)).map(drop)?)
+        self.participants.begin_everywhere()
     }
 
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
@@ -335,8 +366,9 @@ impl Transaction for ClusterTransaction {
         }
         let parts =
             if def.reference { vec![(self.home()?, (0..batch.num_rows() as u32).collect())] } else { self.split(&def, &batch)? };
+        self.note_read(&self.participants.database, &def.name)?;
         self.participants.will_read(parts.iter().map(|((address, _), _)| address))?;
-        let found = in_parallel(&parts, |((address, ordinal), rows)| {
+        let found = self.in_lock_order(&parts, |((address, ordinal), rows)| {
             let sent = numbered(&batch, rows, 1)?;
             let found = self.participants.leaf(address)?.duplicates(&def.name, *ordinal, sent).map_err(|e| at(address, e))?;
             let strange = || Failure::new(FailureKind::Fatal, format!("leaf {address} returned rows that were not requested"));
@@ -372,7 +404,58 @@ impl Transaction for ClusterTransaction {
         self.remove(table, rows)
     }
 
+    fn lock_writes(&mut self) -> Result<()> {
+        self.require_locks("row locking")?;
+        if !std::mem::replace(&mut self.participants.locks_writes, true) {
+            self.everywhere(|leaf| leaf.lock(LockRequest::Writes).map(drop));
+        }
+        self.usable()
+    }
+
+    fn lock_rows(&mut self, table: &str, addresses: &[u64], skip_locked: bool) -> Result<Vec<u64>> {
+        self.require_locks("FOR UPDATE")?;
+        (self.may_hold_locks, self.has_locking_reads) = (true, true);
+        let skipped = self.lock_addresses(&*self.def(table)?, addresses, skip_locked)?;
+        Ok(addresses.iter().copied().filter(|address| !skipped.contains(address)).collect())
+    }
+
+    fn lock_table(&mut self, table: &str, timeout: Duration, cancel: &CancelToken) -> Result<()> {
+        self.require_locks("table locking")?;
+        self.may_hold_locks = true;
+        self.request_table_lock(&*self.def(table)?)?;
+        self.wait_for_lock(timeout, cancel)
+    }
+
+    fn wait_for_lock(&mut self, timeout: Duration, cancel: &CancelToken) -> Result<()> {
+        self.require_locks("row locking")?;
+        self.participants.acquire(timeout, cancel)
+    }
+
+    fn release_unused_locks(&mut self) {
+        if self.may_hold_locks {
+            self.everywhere(|leaf| leaf.lock(LockRequest::ReleaseUnused).map(drop));
+        }
+    }
+
+    fn refresh(&mut self) -> Result<()> {
+        self.require_locks("READ COMMITTED")?;
+        self.refresh_snapshot()
+    }
+
+    fn validate_reads(&mut self) -> Result<()> {
+        self.require_locks("SERIALIZABLE")?;
+        self.reads.get_or_insert_default();
+        Ok(())
+    }
+
+    fn tables_read(&self) -> Vec<String> {
+        let tables = self.reads.as_ref().and_then(|reads| Some(reads.lock().get(&self.database().name)?.tables.clone()));
+        tables.iter().flatten().map(|table| stoa_plan::names::qualified(&self.database().sql_name, table)).collect()
+    }
+
     fn savepoint(&mut self) {
+        self.may_hold_locks |= self.participants.locks_writes;
+        self.participants.begin_restartable();
         self.everywhere(|leaf| leaf.savepoint());
     }
 
@@ -388,7 +471,16 @@ impl Transaction for ClusterTransaction {
         self.everywhere(|leaf| leaf.undo_to(number));
     }
 
-    fn commit(self: Box<Self>, cancel: &CancelToken) -> Result<()> {
-        self.commit_in_two_phases(cancel)
+    fn rollback(self: Box<Self>) {
+        self.release_locks(0);
+    }
+
+    fn commit(mut self: Box<Self>, cancel: &CancelToken) -> Result<()> {
+        if self.reads.is_none() {
+            self.participants.outdated.clear();
+        }
+        let committed = self.commit_in_two_phases(cancel);
+        self.release_locks(self.participants.clock.tick());
+        committed
     }
 }

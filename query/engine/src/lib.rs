@@ -22,6 +22,7 @@ mod files;
 mod given_tables;
 mod history;
 mod information_schema;
+mod lock_wait;
 mod memory;
 mod recycle_bin;
 #[cfg(feature = "backup")]
@@ -46,6 +47,7 @@ pub use files::{FileRows, file_table, with_folders};
 pub use given_tables::GivenTable;
 pub use history::{History, PROCESS_COLUMNS, StatementCounts, error_without_password, has_password, without_password};
 pub use information_schema::{ClientProcess, Clients, Granted};
+pub use lock_wait::LockWaiter;
 pub use memory::available_memory;
 pub use recycle_bin::{DEFAULT_DROP_RETENTION, Dropped, Expiry, RecycleBin, drop_database, parse_retention};
 pub use retry::{RetryLimit, wait};

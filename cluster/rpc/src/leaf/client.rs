@@ -34,6 +34,7 @@ use crate::query::messages::{read_begun, read_ran, write_fragment, write_outputs
 use crate::replication::client as replication_client;
 use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, history};
 use crate::transaction::client::RemoteTransaction;
+use crate::transaction::locks::{LockWait, lock_waits};
 use crate::transaction::messages as transaction_messages;
 use crate::{Failure, Io, Result, Running, Security};
 
@@ -423,6 +424,11 @@ impl LeafService for RemoteLeaf {
 
     fn reference_states(&self) -> Result<Vec<ReferenceState>> {
         self.open.remote.call(self.silence, history::reference_states)
+    }
+
+    fn lock_waits(&self, database: &str) -> Result<Vec<LockWait>> {
+        let database = database.to_owned();
+        self.open.remote.call(self.silence, move |leaf| lock_waits(leaf, database))
     }
 
     fn follow_reference(&self, sources: Vec<ReferenceState>) -> Result<()> {

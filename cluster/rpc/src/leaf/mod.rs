@@ -16,6 +16,7 @@ pub use crate::query::{
     RunProfile, SmallOutput,
 };
 use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report};
+pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
 pub use repair::{SegmentFindings, SegmentRequest};
@@ -242,6 +243,14 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If it does not answer.
     fn reference_states(&self) -> Result<Vec<ReferenceState>> {
+        Ok(vec![])
+    }
+
+    /// The transactions that wait for locks in a database here.
+    ///
+    /// # Errors
+    /// If the database is not here.
+    fn lock_waits(&self, _database: &str) -> Result<Vec<LockWait>> {
         Ok(vec![])
     }
 

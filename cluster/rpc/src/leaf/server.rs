@@ -26,6 +26,7 @@ use crate::query::server::{self as query_server, QueryOfCall, QueryServer};
 use crate::replication::history;
 use crate::replication::messages as replication_messages;
 use crate::replication::server::FedCopyServer;
+use crate::transaction::locks::write_waits;
 use crate::transaction::messages as transaction_messages;
 use crate::transaction::server::TransactionServer;
 use crate::{Io, Result, Security};
@@ -338,6 +339,12 @@ impl leaf::Server for LeafServer {
         let service = self.service.clone();
         let states = urgent(move || service.reference_states()).await?;
         history::write_reference_states(&states, results.get().init_states(states.len() as u32))
+    }
+
+    async fn lock_waits(self: Rc<Self>, params: leaf::LockWaitsParams, mut results: leaf::LockWaitsResults) -> capnp::Result<()> {
+        let (service, database) = (self.service.clone(), params.get()?.get_database()?.to_string()?);
+        write_waits(blocking(move || service.lock_waits(&database)).await, results.get());
+        Ok(())
     }
 
     async fn follow_reference(

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use stoa_schema::leaf_capnp::transaction;
 
+use super::locks::{self, LockReply, LockRequest};
 use super::messages::{read_chunk, read_committed, read_duplicates, read_prepared, write_rows};
 use super::{LeafTransaction, NumberedRows};
 use crate::connection::{LONG, Remote};
@@ -150,6 +151,14 @@ impl LeafTransaction for RemoteTransaction {
             request.get().set_table(&table);
             request.get().set_ordinal(ordinal);
             read_done(request.send().promise.await?.get()?.get_result()?)
+        })
+    }
+
+    fn lock(&self, request: LockRequest) -> Result<LockReply> {
+        self.call(move |transaction| async move {
+            let mut call = transaction.lock_request();
+            locks::write_request(&request, call.get().init_request())?;
+            locks::read_reply(call.send().promise.await?.get()?)
         })
     }
 

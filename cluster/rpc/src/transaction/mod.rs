@@ -1,6 +1,7 @@
 //! The part of a distributed transaction that is on a leaf: a participant of the two-phase commit.
 
 pub(crate) mod client;
+pub(crate) mod locks;
 pub(crate) mod messages;
 pub(crate) mod server;
 
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use crate::Result;
 use crate::leaf::{LeafQuery, Load};
 use crate::query::Freshness;
+use locks::{LockReply, LockRequest};
 
 /// Changes of rows on a leaf. An ordinal may be [`crate::leaf::REFERENCE`]. Calls come one after the other.
 pub trait LeafTransaction: Send + Sync {
@@ -76,6 +78,14 @@ pub trait LeafTransaction: Send + Sync {
     /// # Errors
     /// If a row is not there.
     fn read(&self, table: &str, ordinal: u32, addresses: &[u64]) -> Result<Vec<u8>>;
+
+    /// Locks, refreshes the snapshot or validates reads. Requires feature level 1.
+    ///
+    /// # Errors
+    /// A conflict with another transaction, or the loss of a partition.
+    fn lock(&self, _request: LockRequest) -> Result<LockReply> {
+        Err(crate::Failure::new(crate::FailureKind::User, "this leaf does not support locks").because(crate::Cause::NotSupported))
+    }
 
     /// Begins a statement.
     ///

@@ -7,6 +7,7 @@ use capnp_rpc::new_client;
 use stoa_schema::leaf_capnp::transaction;
 
 use super::LeafTransaction;
+use super::locks::{read_request, write_reply};
 use super::messages::{read_rows, write_chunk, write_committed, write_duplicates, write_prepared};
 use crate::Result;
 use crate::io::blocking;
@@ -105,6 +106,11 @@ impl transaction::Server for TransactionServer {
             results.get().init_result(),
         );
         Ok(())
+    }
+
+    async fn lock(self: Rc<Self>, params: transaction::LockParams, mut results: transaction::LockResults) -> capnp::Result<()> {
+        let request = read_request(params.get()?.get_request()?)?;
+        write_reply(self.call(move |transaction| transaction.lock(request)).await, results.get())
     }
 
     async fn savepoint(

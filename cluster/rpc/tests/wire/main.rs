@@ -2,6 +2,7 @@
 
 mod golden;
 mod leaves;
+mod locks;
 #[path = "../messages/mod.rs"]
 mod messages;
 mod previous_minor;

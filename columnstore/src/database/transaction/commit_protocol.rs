@@ -5,6 +5,8 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use stoa_error::Cause;
+
 use super::Transaction;
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::removed_segments;
@@ -20,6 +22,8 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 const TRUNCATE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a decision waits for transactions that come before it: longer than the recovery of one that was left in doubt takes.
 const DECIDE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a commit waits for a SERIALIZABLE transaction that has validated its tables. That one may in turn wait for this commit.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -90,11 +94,13 @@ impl Transaction {
         if matches!(mode, CommitMode::Prepare { .. }) {
             self.database.ddl_barrier.wait(&self.changed.keys().copied().chain(self.loads.iter().map(Load::table)));
         }
-        let (mut inserted, timeout, began) = (self.inserted()?, self.timeout(), Instant::now());
+        let (inserted, timeout, began) = (self.inserted()?, self.timeout(), Instant::now());
         self.validate_early()?;
         loop {
-            let rows: Vec<Change> = if timeout.is_zero() { std::mem::take(&mut inserted) } else { inserted.clone() };
-            match self.try_commit(mode, rows) {
+            match self.try_commit(mode, inserted.clone()) {
+                Err(Error::Known(Cause::RowChanged, _)) if began.elapsed() < timeout.max(CLAIM_TIMEOUT) => {
+                    std::thread::sleep(RETRY_INTERVAL);
+                }
                 Err(Error::Conflict(_)) if began.elapsed() < timeout => std::thread::sleep(RETRY_INTERVAL),
                 done => return done,
             }
@@ -113,6 +119,8 @@ impl Transaction {
         let since = Cell::new(0);
         let plan = |head: &Head| {
             let changes = self.changes(head, rows)?;
+            self.check_locks(head, &changes)?;
+            self.check_reads(head, &changes)?;
             let removed: Vec<Arc<Segment>> = match mode {
                 CommitMode::Prepare { .. } => vec![],
                 _ => changes.iter().flat_map(|change| removed_segments(&head.catalog, change)).collect(),

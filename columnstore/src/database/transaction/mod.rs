@@ -4,11 +4,13 @@
 //! added (Berenson et al., "A Critique of ANSI SQL Isolation Levels", 1995).
 
 mod commit_protocol;
+mod locking;
+mod read_validation;
 mod row_lookup;
 mod two_phase_commit;
 mod write_set;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,6 +23,7 @@ use stoa_schema::names::TableName;
 use super::Database;
 use super::head::Head;
 use super::insert::RecordBudget;
+use super::locks::Locks;
 use super::writer::Load;
 use crate::catalog::Catalog;
 use crate::definition::TableDef;
@@ -33,6 +36,7 @@ use crate::values::sharding::rows_by_partition;
 use crate::values::sizes::joined;
 use crate::{Error, Reads, Result, in_memory};
 use commit_protocol::CommitMode;
+use locking::LockedWrites;
 use write_set::TableChanges;
 
 /// A transaction. It rolls back when it is dropped without [`Transaction::commit`].
@@ -47,6 +51,10 @@ pub struct Transaction {
     pub(super) loads: Vec<Load>,
     /// The savepoints that have a number, in ascending order.
     numbered: Vec<(u32, Savepoint)>,
+    locks: Arc<Locks>,
+    locked_writes: LockedWrites,
+    /// The IDs of the tables that it has read, if its commit validates them.
+    reads: Option<Mutex<BTreeSet<u64>>>,
     /// Dropped last: keeps the directory locked until the files of uncommitted segments are deleted.
     pub(super) database: Arc<Database>,
 }
@@ -56,6 +64,7 @@ pub struct Transaction {
 pub struct Savepoint {
     changed: BTreeMap<u64, TableChanges>,
     loads: usize,
+    locks: usize,
 }
 
 impl Database {
@@ -81,6 +90,9 @@ impl Database {
         writers.insert(number, snapshot.sequence);
         Transaction {
             database: Arc::clone(self),
+            locks: Arc::new(Locks::new(self, number, snapshot.term)),
+            locked_writes: LockedWrites::None,
+            reads: None,
             number,
             snapshot,
             adopted: Mutex::default(),
@@ -118,13 +130,16 @@ impl Transaction {
     /// A savepoint.
     #[must_use]
     pub fn savepoint(&self) -> Savepoint {
-        Savepoint { changed: self.changed.clone(), loads: self.loads.len() }
+        Savepoint { changed: self.changed.clone(), loads: self.loads.len(), locks: self.locks.used() }
     }
 
     /// Rolls back to a savepoint of this transaction.
     pub fn undo(&mut self, savepoint: Savepoint) {
         self.changed = savepoint.changed;
         self.loads.truncate(savepoint.loads);
+        self.locks.undo(savepoint.locks);
+        // The savepoint may predate a refresh. The next refresh or the commit reports a conflict again.
+        let _ = self.rebase();
     }
 
     /// Makes a savepoint with a number, in the place of those that have it or a greater one.
@@ -139,7 +154,7 @@ impl Transaction {
     pub fn undo_to(&mut self, number: u32) {
         let found = self.numbered.iter().find(|(known, _)| *known == number);
         let savepoint =
-            found.map_or_else(|| Savepoint { changed: BTreeMap::new(), loads: 0 }, |(_, savepoint)| savepoint.clone());
+            found.map_or_else(|| Savepoint { changed: BTreeMap::new(), loads: 0, locks: 0 }, |(_, savepoint)| savepoint.clone());
         self.numbered.retain(|(known, _)| *known <= number);
         self.undo(savepoint);
     }
@@ -202,6 +217,7 @@ impl Transaction {
         if table.def.unique_keys.is_empty() {
             return Ok(found);
         }
+        self.lock_keys(table.name(), columns)?;
         for (number, key) in table.def.unique_keys.iter().enumerate() {
             let repeated = SoughtKeys::new(key, columns).repeated()?;
             found.repeated = found.repeated.or_else(|| repeated.map(|(row, _)| (row, number)));
@@ -244,7 +260,8 @@ impl Transaction {
     /// [`Error::Invalid`] if a row is not there.
     pub fn delete_set(&mut self, name: &str, rows: &RowSet) -> Result<u64> {
         let table = self.existing(name)?;
-        self.change(&table).delete(rows)?;
+        let committed = self.change(&table).delete(rows)?;
+        self.lock_deleted(name, &committed)?;
         Ok(rows.len())
     }
 

@@ -7,6 +7,7 @@ use super::TableWriter;
 use super::unique::{self, Checked};
 use crate::catalog::Catalog;
 use crate::database::Database;
+use crate::database::locks::NO_OWNER;
 use crate::log::{Change, SegmentEntry};
 use crate::segment::Segment;
 use crate::table::Table;
@@ -61,7 +62,11 @@ impl Load {
     /// Publishes the rows; returns their number.
     pub fn commit(self) -> Result<u64> {
         self.catch_up()?;
-        self.database.commit(|head| Ok((self.changes(&head.catalog)?, ())))?;
+        self.database.commit(|head| {
+            let changes = self.changes(&head.catalog)?;
+            self.database.check_locks(head, NO_OWNER, &changes)?;
+            Ok((changes, ()))
+        })?;
         Ok(self.rows)
     }
 

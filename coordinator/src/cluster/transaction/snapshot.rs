@@ -2,15 +2,18 @@
 //!
 //! A transaction reaches its leaves one by one and cannot change its timestamp, so it pins one first ([`ReadTime`]). An autocommit
 //! statement that reads at most one leaf saves that round trip: each leaf uses its latest state. If the statement then reads a second leaf, it
-//! is retried with a pinned timestamp.
+//! is retried with a pinned timestamp. Under READ COMMITTED each statement has a snapshot of its own, and writes use the same shortcut.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
-use stoa_rpc::{Failure, FailureKind, Result};
+use stoa_rpc::leaf::{LeafTransaction, LockRequest};
+use stoa_rpc::{Cause, Failure, FailureKind, Result};
 
-use super::Participants;
+use super::{ClusterTransaction, Participants};
+use crate::cluster::Database;
+use crate::cluster::fragments::at;
 use crate::cluster::read_time::ReadTime;
 
 pub(super) enum Snapshot {
@@ -21,7 +24,52 @@ pub(super) enum Snapshot {
     Pinned(Arc<ReadTime>),
 }
 
+impl ClusterTransaction {
+    /// Discards the snapshot and adopts the newest table definitions. Once it has reached a leaf, a transaction keeps its masters.
+    pub(super) fn refresh_snapshot(&mut self) -> stoa_engine::Result<()> {
+        let own = &mut self.participants;
+        let newest = self.shared.admin.database(&own.database.name)?;
+        if own.open.get_mut().is_empty() {
+            own.database = newest;
+        } else if !Arc::ptr_eq(&newest.tables, &own.database.tables) {
+            own.database = Arc::new(Database { tables: newest.tables.clone(), ..Database::clone(&own.database) });
+        }
+        self.home =
+            if own.is_on(&self.home.name) { own.database.clone() } else { self.shared.admin.database(&self.home.name)? };
+        own.outdated = own.open.get_mut().keys().map(|address| (address.clone(), OnceLock::new())).collect();
+        (*own.snapshot.get_mut(), own.is_refreshed) = (Snapshot::Unused, true);
+        if let Some(reads) = &mut self.reads {
+            reads.get_mut().retain(|database, _| own.is_on(database));
+        }
+        Ok(())
+    }
+}
+
 impl Participants {
+    /// Begins a statement that is restarted if it needs a pinned timestamp.
+    pub(super) fn begin_restartable(&mut self) {
+        let may_restart = self.is_refreshed && self.locks_writes && !self.session.pin_next.load(Ordering::Relaxed);
+        if may_restart && matches!(self.snapshot.get_mut(), Snapshot::Unused) {
+            *self.snapshot.get_mut() = Snapshot::Latest(None);
+        }
+    }
+
+    /// Moves an open leaf to the current snapshot.
+    pub(super) fn catch_up(&self, address: &str, leaf: &dyn LeafTransaction) -> Result<()> {
+        let refresh = || {
+            let time = self.read_time()?;
+            let refreshed = leaf.lock(LockRequest::Refresh { timestamp: time.timestamp, freshness: time.freshness(address)? });
+            refreshed.map(drop).inspect_err(|e| self.clock.observe(e.oldest())).map_err(|e| at(address, e))
+        };
+        self.outdated.get(address).map_or(Ok(()), |once| once.get_or_init(refresh).clone())
+    }
+
+    /// The leaves that have the current snapshot, in a fixed order.
+    pub(super) fn current(&self) -> Vec<String> {
+        let is_current = |address: &&String| self.outdated.get(*address).is_none_or(|once| once.get().is_some());
+        self.open.lock().keys().filter(is_current).cloned().collect()
+    }
+
     /// The timestamp at which the transaction begins on a leaf.
     pub(super) fn read_time(&self) -> Result<Arc<ReadTime>> {
         if matches!(*self.snapshot.lock(), Snapshot::Latest(_)) {
@@ -47,9 +95,11 @@ impl Participants {
         let mut snapshot = self.snapshot.lock();
         match &*snapshot {
             Snapshot::Pinned(time) => Ok(time.clone()),
-            Snapshot::Latest(read) if read.is_some() || !self.open.lock().is_empty() => {
+            Snapshot::Latest(read) if read.is_some() || !self.current().is_empty() => {
                 self.session.pin_next.store(true, Ordering::Relaxed);
-                Err(Failure::new(FailureKind::Conflict, "the statement needs a snapshot of several leaves: try again"))
+                let cause = if self.is_refreshed { Cause::RowChanged } else { Cause::Other };
+                Err(Failure::new(FailureKind::Conflict, "the statement needs a snapshot of several leaves: try again")
+                    .because(cause))
             }
             _ => {
                 let leaves = self.database.leaves.iter().chain(self.database.serving());

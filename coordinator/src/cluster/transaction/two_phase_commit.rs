@@ -24,6 +24,7 @@ impl ClusterTransaction {
         if self.touched.is_empty() {
             return Ok(());
         }
+        self.validate()?;
         let decider = self.decider()?;
         self.client_transactions.note(self.participants.number)?;
         let others: Vec<Place> = self.touched.iter().filter(|place| **place != decider).cloned().collect();
@@ -69,7 +70,8 @@ impl ClusterTransaction {
         let timestamps = in_parallel(&leaves.into_iter().collect::<Vec<_>>(), |(address, ordinals)| {
             self.participants.leaf(address)?.prepare(ordinals, decider.1).map_err(|e| at(address, e))
         })?;
-        Ok((decides, timestamps.into_iter().max().unwrap_or(0)))
+        // A commit in one partition may be backdated, unless it has a lower bound. Serializable commits must keep their order.
+        Ok((decides, timestamps.into_iter().max().unwrap_or(0).max(self.reads.is_some().into())))
     }
 
     /// Commits on the decider, and with that everywhere; returns the commit timestamp. If the reply is lost the partition is asked for its

@@ -53,7 +53,7 @@ impl ClusterTransaction {
         }
         self.touched.extend(places.iter().map(|(place, _)| place.clone()));
         let bitmaps = self.shared.admin.catalog().feature_level >= FeatureLevel::V1;
-        in_parallel(&places, |((address, ordinal), rows)| {
+        self.in_lock_order(&places, |((address, ordinal), rows)| {
             let leaf = self.participants.leaf(address)?;
             let deleted = if bitmaps {
                 rows.pieces(BITMAP_ROWS).try_for_each(|rows| leaf.delete_set(&def.name, *ordinal, rows.to_bytes()))
@@ -69,6 +69,10 @@ impl ClusterTransaction {
     fn delete_copies(&self, def: &TableDef, home: &Place, rows: &RowSet) -> Result<()> {
         let others: Vec<Place> = self.copies()?.into_iter().filter(|copy| copy != home).collect();
         for addresses in rows.chunks(ROWS_AT_ONCE).take_while(|_| !others.is_empty()) {
+            if self.participants.locks_writes {
+                // The other copies can find the rows only if they are current.
+                self.lock_addresses(def, &addresses, false)?;
+            }
             let chunk = one_chunk(&def.marked(&self.read_from(def, home, &addresses)?)?)?;
             in_parallel(&others, |(address, ordinal)| {
                 let leaf = self.participants.leaf(address)?;

@@ -1,6 +1,7 @@
 //! A transaction on a data directory in this process.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowNames, RowSet, Savepoint, Table, TableDef};
@@ -10,7 +11,7 @@ use stoa_plan::Query;
 
 use super::{Embedded, Workers, commit_error};
 use crate::databases::Names;
-use crate::{FileTables, Result, Store, Transaction};
+use crate::{FileTables, LockWaiter, Result, Store, Transaction};
 
 pub(super) struct EmbeddedTransaction {
     transaction: stoa_columnstore::Transaction,
@@ -77,6 +78,7 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
+        self.transaction.note_read(&self.names.kept(table));
         Ok(self.transaction.duplicates(&self.names.kept(table), batch, RowNames::default())?)
     }
 
@@ -90,6 +92,43 @@ impl Transaction for EmbeddedTransaction {
 
     fn delete_set(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
         Ok(self.transaction.delete_set(&self.names.kept(table), rows)?)
+    }
+
+    fn lock_writes(&mut self) -> Result<()> {
+        self.transaction.lock_writes();
+        Ok(())
+    }
+
+    fn lock_rows(&mut self, table: &str, addresses: &[u64], skip_locked: bool) -> Result<Vec<u64>> {
+        let skipped = self.transaction.lock_rows(&self.names.kept(table), addresses, skip_locked)?;
+        Ok(addresses.iter().copied().filter(|address| !skipped.contains(address)).collect())
+    }
+
+    fn lock_table(&mut self, table: &str, timeout: Duration, cancel: &CancelToken) -> Result<()> {
+        self.transaction.request_table_lock(&self.names.kept(table), self.transaction.tables_read().is_some());
+        self.wait_for_lock(timeout, cancel)
+    }
+
+    fn wait_for_lock(&mut self, timeout: Duration, cancel: &CancelToken) -> Result<()> {
+        LockWaiter::acquire(&**self.transaction.locks(), timeout, cancel)
+    }
+
+    fn release_unused_locks(&mut self) {
+        self.transaction.locks().release_unused();
+    }
+
+    fn refresh(&mut self) -> Result<()> {
+        Ok(self.transaction.refresh(0, Duration::ZERO)?)
+    }
+
+    fn validate_reads(&mut self) -> Result<()> {
+        self.transaction.validate_reads();
+        Ok(())
+    }
+
+    fn tables_read(&self) -> Vec<String> {
+        let seen = |name: String| Some(self.names.seen_def(&self.transaction.table(&name)?.def).name.clone());
+        self.transaction.tables_read().into_iter().flatten().filter_map(seen).collect()
     }
 
     fn savepoint(&mut self) {
@@ -125,6 +164,7 @@ struct Seen<'a>(&'a stoa_columnstore::Transaction, &'a Names, &'a FileTables);
 
 impl stoa_exec::Storage for Seen<'_> {
     fn table(&self, name: &str) -> stoa_exec::Result<Arc<Table>> {
+        self.0.note_read(&self.1.kept(name));
         self.0.table(&self.1.kept(name)).ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
     }
 

@@ -1,0 +1,329 @@
+//! The locks of one transaction, and the check that keeps other commits away from locked rows.
+//!
+//! Acquiring a lock never blocks. A refused request is remembered, and [`Locks::wait`] waits for it once the statement is undone.
+//! Commits check the lock table under the commit lock, and a transaction reads the newest state after it has locked a row. One of
+//! the two therefore always sees the other.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Instant;
+
+use arrow::array::{ArrayRef, UInt32Array};
+use arrow::compute::take;
+use parking_lot::{Mutex, MutexGuard};
+use roaring::RoaringTreemap;
+use stoa_error::Cause;
+
+use super::Database;
+use super::head::Head;
+use super::lock_table::{LockId, LockTable, LockWait, Target};
+use crate::catalog::Catalog;
+use crate::index::key_index::has_key;
+use crate::log::Change;
+use crate::segment::Segment;
+use crate::table::Table;
+use crate::table::address::RowLocation;
+use crate::table::keys::read_rows;
+use crate::values::sharding::shard_hashes;
+use crate::{Error, Reads, Result};
+
+/// The owner of commits that belong to no transaction.
+pub(super) const NO_OWNER: u64 = u64::MAX;
+/// Rows whose keys are read at once.
+const BATCH_ROWS: usize = 8192;
+
+/// The locks of a transaction in one data directory, released on drop. They outlive the transaction in a two-phase commit.
+pub struct Locks {
+    database: Arc<Database>,
+    owner: u64,
+    id: AtomicU64,
+    /// Locks are lost when this term ends.
+    term: u64,
+    is_registered: AtomicBool,
+    in_flight: Mutex<InFlight>,
+}
+
+/// Commits that passed the lock check before a lock was granted. A statement that restarted before they are visible would fail again.
+#[derive(Default)]
+struct InFlight {
+    /// The table whose commits are to be listed once the locks are granted.
+    table: Option<u64>,
+    lsn: u64,
+    prepared: Vec<u64>,
+}
+
+impl Locks {
+    pub(super) fn new(database: &Arc<Database>, owner: u64, term: u64) -> Locks {
+        let (database, id) = (Arc::clone(database), AtomicU64::new(owner));
+        Locks { database, owner, id, term, is_registered: AtomicBool::new(false), in_flight: Mutex::default() }
+    }
+
+    /// The ID of the transaction in the wait-for graph.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        self.id.load(Ordering::Relaxed)
+    }
+
+    /// Sets the ID, which a distributed transaction shares between its data directories.
+    pub fn set_id(&self, id: u64) {
+        self.id.store(id, Ordering::Relaxed);
+    }
+
+    /// Whether the transaction has asked for any lock here.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.is_registered.load(Ordering::Relaxed)
+    }
+
+    /// The lock table, with this owner in it.
+    pub(super) fn table(&self) -> MutexGuard<'_, LockTable> {
+        let mut table = self.database.locks.lock();
+        table.owner(self.owner).id = self.id();
+        self.is_registered.store(true, Ordering::Relaxed);
+        table
+    }
+
+    /// The number of locks in use, for a savepoint.
+    pub(super) fn used(&self) -> usize {
+        if self.is_active() { self.table().owner(self.owner).used() } else { 0 }
+    }
+
+    pub(super) fn undo(&self, used: usize) {
+        if self.is_active() {
+            self.table().owner(self.owner).undo(used);
+        }
+    }
+
+    /// Acquires locks in a fixed order. If one is taken, it and the rest are left for [`Locks::wait`].
+    pub(super) fn acquire(&self, table: &Table, mut locks: Vec<LockId>) -> Result<()> {
+        locks.sort_unstable();
+        let mut all = self.table();
+        let Some(refused) = locks.iter().position(|lock| !all.try_lock(self.owner, *lock)) else { return Ok(()) };
+        all.want(self.owner, &locks[refused..]);
+        Err(locked(table))
+    }
+
+    /// Makes the next wait include the commits to a table that are in progress.
+    pub(super) fn await_commits(&self, table: u64) {
+        self.in_flight.lock().table = Some(table);
+    }
+
+    /// Waits for the locks that were refused or requested. Returns `false` at the deadline, keeping the place in the queue.
+    /// `preempt` is a transaction whose reservations yield.
+    ///
+    /// # Errors
+    /// [`Error::NotMaster`] if the locks are lost.
+    pub fn wait(&self, deadline: Instant, preempt: Option<u64>) -> Result<bool> {
+        if !self.is_active() || self.wait_for_grant(deadline, preempt) && self.wait_for_commits(deadline) {
+            return Ok(true);
+        }
+        self.check().map(|()| false)
+    }
+
+    fn wait_for_grant(&self, deadline: Instant, preempt: Option<u64>) -> bool {
+        let mut table = self.table();
+        if let Some(holder) = preempt {
+            table.preempt(self.owner, holder);
+        }
+        let granted = Arc::clone(&table.owner(self.owner).granted);
+        !granted.wait_while_until(&mut table, |table| !table.advance(self.owner), deadline).timed_out()
+    }
+
+    fn wait_for_commits(&self, deadline: Instant) -> bool {
+        let mut in_flight = self.in_flight.lock();
+        if in_flight.table.is_none() && in_flight.lsn == 0 {
+            return true;
+        }
+        let newest = Arc::clone(&self.database.head.lock().catalog);
+        if let Some(table) = in_flight.table {
+            *in_flight = InFlight { table: None, lsn: newest.sequence, prepared: newest.prepared_on(table).collect() };
+        }
+        // A failed sync takes LSNs back.
+        let lsn = in_flight.lsn.min(newest.sequence);
+        let are_visible =
+            |state: &Catalog| state.sequence >= lsn && !in_flight.prepared.iter().any(|id| state.prepared.contains_key(id));
+        let done = self.database.snapshots.wait_until(deadline, are_visible);
+        if done {
+            *in_flight = InFlight::default();
+        }
+        done
+    }
+
+    /// The wait-for graph of the data directory.
+    #[must_use]
+    pub fn waits(&self) -> Vec<LockWait> {
+        self.database.lock_waits()
+    }
+
+    /// Checks that this copy has been the master since the transaction began.
+    ///
+    /// # Errors
+    /// [`Error::NotMaster`].
+    pub fn check(&self) -> Result<()> {
+        self.check_term(&self.database.head.lock())
+    }
+
+    pub(super) fn check_term(&self, head: &Head) -> Result<()> {
+        self.database.check_master(head)?;
+        if head.catalog.term == self.term { Ok(()) } else { Err(Error::NotMaster("locks were lost in a failover".into())) }
+    }
+
+    /// Stops waiting, and releases the locks that only undone statements needed.
+    pub fn release_unused(&self) {
+        if self.is_active() {
+            *self.in_flight.lock() = InFlight::default();
+            self.table().release_unused(self.owner);
+        }
+    }
+
+    /// Releases all locks.
+    pub fn release(&self) {
+        if self.is_registered.swap(false, Ordering::Relaxed) {
+            self.database.locks.lock().release(self.owner);
+        }
+    }
+}
+
+impl Drop for Locks {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+impl Database {
+    /// The wait-for graph.
+    #[must_use]
+    pub fn lock_waits(&self) -> Vec<LockWait> {
+        self.locks.lock().waits()
+    }
+
+    /// Fails if changes affect rows or keys that another owner has locked. Most table locks do not stop inserts.
+    pub(super) fn check_locks<'a>(&self, head: &Head, owner: u64, changes: impl IntoIterator<Item = &'a Change>) -> Result<()> {
+        for change in changes {
+            let Some(id) = change.modified_table().filter(|id| self.locks.lock().is_contended(owner, *id)) else { continue };
+            let table = head.catalog.existing(id)?;
+            if self.is_locked(owner, table, change)? {
+                return Err(locked(table));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_locked(&self, owner: u64, table: &Arc<Table>, change: &Change) -> Result<bool> {
+        match change {
+            Change::Delete { rows, .. } => {
+                for addresses in batches(rows) {
+                    let (needed, all) = (row_locks(table, &addresses)?, self.locks.lock());
+                    if needed.iter().any(|(_, lock)| all.is_blocked(owner, *lock)) {
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
+            }
+            _ if self.locks.lock().blocks_inserts(owner, table.id) => Ok(true),
+            Change::Insert { rows, .. } => {
+                let columns = rows.columns(&table.def).map_err(Error::Invalid)?;
+                let (needed, all) = (key_locks(table, |column| Arc::clone(&columns[column as usize])), self.locks.lock());
+                Ok(needed.iter().any(|(_, lock)| all.holder(*lock).is_some_and(|holder| holder != owner)))
+            }
+            Change::Attach { segments, .. } => {
+                let foreign: Vec<Target> = self.locks.lock().foreign(owner, table.id).collect();
+                for segment in segments.iter().filter_map(|entry| entry.segment.as_ref()) {
+                    if has_any_key(table, segment, &foreign)? {
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
+            }
+            _ => Ok(true),
+        }
+    }
+}
+
+/// Whether a segment has a row with one of these keys, which ascend.
+fn has_any_key(table: &Table, segment: &Segment, targets: &[Target]) -> Result<bool> {
+    for (number, key) in (0..).zip(&table.def.unique_keys) {
+        let hash = |target: &Target| match *target {
+            Target::Key(key, hash) if key == number => Some(hash),
+            _ => None,
+        };
+        let hashes: Vec<u64> = targets.iter().filter_map(hash).collect();
+        let candidates = if hashes.is_empty() { Some(vec![]) } else { segment.index_rows(&key.columns, &hashes, usize::MAX) };
+        let values = match candidates {
+            Some(rows) if rows.is_empty() => continue,
+            Some(rows) => read_rows(segment, &key.columns, &rows)?,
+            None => segment.whole(&key.columns)?,
+        };
+        if shard_hashes(&values).iter().any(|hash| hashes.binary_search(hash).is_ok()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn locked(table: &Table) -> Error {
+    Error::Known(Cause::RowLocked, format!("rows of table '{}' are locked by another transaction", table.name()))
+}
+
+/// Splits addresses into batches of bounded size.
+pub(super) fn batches(rows: &RoaringTreemap) -> impl Iterator<Item = Vec<u64>> {
+    let mut rows = rows.iter();
+    std::iter::repeat_with(move || rows.by_ref().take(BATCH_ROWS).collect::<Vec<_>>()).take_while(|batch| !batch.is_empty())
+}
+
+/// The locks on the unique keys of rows, each with the position of its row. `column` returns a column by its ordinal.
+pub(super) fn key_locks(table: &Table, column: impl Fn(u32) -> ArrayRef) -> Vec<(usize, LockId)> {
+    let mut locks = Vec::new();
+    for (number, key) in (0..).zip(&table.def.unique_keys) {
+        let values: Vec<ArrayRef> = key.columns.iter().copied().map(&column).collect();
+        let hashes = shard_hashes(&values).into_iter().enumerate().filter(|(row, _)| has_key(&values, *row));
+        locks.extend(hashes.map(|(row, hash)| (row, (table.id, Target::Key(number, hash)))));
+    }
+    locks
+}
+
+/// The locks on committed rows, each with the address of its row. The addresses ascend.
+pub(super) fn row_locks(table: &Arc<Table>, addresses: &[u64]) -> Result<Vec<(u64, LockId)>> {
+    let (def, reads) = (&table.def, Reads::of(table));
+    let is_keyed = def.unique_keys.iter().any(|key| key.columns.iter().all(|column| !def.columns[*column as usize].nullable));
+    let keys: BTreeSet<u32> = def.unique_keys.iter().flat_map(|key| key.columns.iter().copied()).collect();
+    let columns: Vec<u32> = (0..def.columns.len() as u32).filter(|column| !is_keyed || keys.contains(column)).collect();
+    let (mut locks, mut rest) = (Vec::new(), addresses);
+    while !rest.is_empty() {
+        let (count, values) = read_unit(table, &columns, rest)?;
+        let of_keys = key_locks(table, |column| Arc::clone(&values[columns.partition_point(|read| *read < column)]));
+        locks.extend(of_keys.into_iter().map(|(row, lock)| (rest[row], lock)));
+        if !is_keyed {
+            locks.extend(rest.iter().zip(shard_hashes(&values)).map(|(address, hash)| (*address, (table.id, Target::Row(hash)))));
+        }
+        rest = &rest[count..];
+    }
+    reads.check()?;
+    Ok(locks)
+}
+
+/// Reads the rows that are in the same segment or run as the first one. Returns their number and their columns.
+fn read_unit(table: &Table, columns: &[u32], addresses: &[u64]) -> Result<(usize, Vec<ArrayRef>)> {
+    let missing = || Error::Invalid(format!("table '{}' has no such row to lock", table.name()));
+    let (ordinal, place) = RowLocation::of(addresses[0]);
+    let part = &table.partitions[table.partition_of(ordinal).ok_or_else(missing)?];
+    let offsets = |first: u64, rows: usize| -> Vec<u32> {
+        let offsets = addresses.iter().map(|address| address - addresses[0] + first);
+        offsets.take_while(|offset| *offset < rows as u64).map(|offset| offset as u32).collect()
+    };
+    match place {
+        RowLocation::Segment { id, row } => {
+            let mut segments = part.segments.iter().map(|stored| &stored.segment);
+            let segment = segments.find(|segment| segment.id() == id && (row as usize) < segment.rows()).ok_or_else(missing)?;
+            let rows = offsets(row.into(), segment.rows());
+            Ok((rows.len(), read_rows(segment, columns, &rows)?))
+        }
+        RowLocation::Memory(number) => {
+            let run = part.memory.runs().iter().find(|run| (run.first..run.end()).contains(&number)).ok_or_else(missing)?;
+            let rows = UInt32Array::from(offsets(number - run.first, run.rows));
+            let values = columns.iter().map(|column| Ok(take(&run.columns[*column as usize], &rows, None)?));
+            Ok((rows.len(), values.collect::<Result<_>>()?))
+        }
+    }
+}
