@@ -13,6 +13,8 @@ mod load;
 mod nodes;
 #[cfg(feature = "cluster")]
 mod serve;
+#[cfg(feature = "cluster")]
+mod sessions;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -30,6 +32,8 @@ pub use load::{FileArgs, LoadArgs};
 pub use nodes::{AdminArgs, ClusterCommand, CoordinatorArgs, LeafArgs, LogFormat, LogLevel, NodeArgs, ScrubArgs};
 #[cfg(feature = "cluster")]
 pub use serve::ServeArgs;
+#[cfg(feature = "cluster")]
+pub use sessions::SessionArgs;
 
 /// Stoa, a distributed SQL engine for analytics.
 #[derive(Debug, Parser)]
@@ -107,7 +111,7 @@ pub struct EngineArgs {
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, value_name = "FILE", env = "STOA_TLS_CA")]
     pub tls_ca: Option<PathBuf>,
-    /// Memory limit per query, e.g. 4GiB [default: 70% of machine or container memory]
+    /// Memory limit per query (for `stoa serve`, for all queries together), e.g. 4GiB [default: 70% of machine or container memory]
     #[arg(long, global = true, value_name = "BYTES", env = "STOA_MEMORY_LIMIT", value_parser = parse_bytes)]
     pub memory_limit: Option<usize>,
     /// Disk space limit for spill files in the data directory [default: free space minus 1GiB]

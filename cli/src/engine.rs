@@ -4,7 +4,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use stoa_columnstore::{Database, Options, TableDef};
 use stoa_engine::{Embedded, Rows, Session};
@@ -56,10 +55,14 @@ impl Engine {
     /// # Errors
     /// As [`Engine::with_setup`].
     pub fn open(args: &EngineArgs) -> Result<Engine> {
+        Engine::open_with(args, |store| store)
+    }
+
+    pub(crate) fn open_with(args: &EngineArgs, configure: impl FnOnce(Embedded) -> Embedded) -> Result<Engine> {
         let mut setup = Setup::from_env();
         setup.memory_limit = args.memory_limit.unwrap_or(setup.memory_limit);
         setup.threads = args.threads.unwrap_or(setup.threads).max(1);
-        let engine = Engine::with_retention(args.data(), &setup, args.drop_retention)?;
+        let engine = Engine::configured(args.data(), &setup, |store| configure(store.with_drop_retention(args.drop_retention)))?;
         args.temp_limit.iter().for_each(|limit| engine.limit_temporary(*limit as u64));
         Ok(engine)
     }
@@ -74,13 +77,13 @@ impl Engine {
     /// # Errors
     /// If it cannot be read or made, another process uses it, or another version wrote it.
     pub fn with_setup(directory: &Path, setup: &Setup) -> Result<Engine> {
-        Engine::with_retention(directory, setup, stoa_engine::DEFAULT_DROP_RETENTION)
+        Engine::configured(directory, setup, |store| store)
     }
 
-    fn with_retention(directory: &Path, setup: &Setup, drop_retention: Duration) -> Result<Engine> {
+    fn configured(directory: &Path, setup: &Setup, configure: impl FnOnce(Embedded) -> Embedded) -> Result<Engine> {
         let (storage, settings) = (setup.storage.clone(), setup.settings.clone());
         let store = Embedded::open(directory, storage, settings, setup.threads, setup.memory_limit)?;
-        let store = Arc::new(store.with_drop_retention(drop_retention));
+        let store = Arc::new(configure(store));
         let session = Session::new(store.clone());
         Ok(Engine { store, session, directory: directory.to_owned(), threads: setup.threads })
     }

@@ -64,6 +64,11 @@ impl Measured for ServedDirectory {
         gauge!("stoa_statement_seconds_sum").set(counts.time.as_secs_f64());
         gauge!("stoa_statement_seconds_count").set((counts.done + counts.failed) as f64);
         gauge!("stoa_queries_running").set(self.store.history().statements_running() as f64);
+        if let Some(admission) = self.store.admission() {
+            gauge!("stoa_queries_waiting").set(admission.load().1 as f64);
+            gauge!("stoa_memory_used_bytes").set(admission.memory().used() as f64);
+            gauge!("stoa_memory_limit_bytes").set(admission.memory().limit() as f64);
+        }
         crate::scrubbing::record(&self.store.database().options().integrity);
         self.machine.record();
         self.handle.run_upkeep();

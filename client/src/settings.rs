@@ -7,7 +7,8 @@ use stoa_rpc::{Result, SessionClient};
 use crate::answer::Outputs;
 use crate::{Cancelled, Output, Parameter};
 
-const READ: &str = "SHOW VARIABLES WHERE Variable_name IN \
+const READ: &str = "SHOW VARIABLES WHERE Variable_name LIKE 'idle%timeout' \
+    OR Variable_name IN ('max_execution_time', 'max_statement_time', 'resource_pool', 'statement_timeout') OR Variable_name IN \
     ('autocommit', 'disabled_optimizers', 'sql_mode', 'sql_select_limit', 'time_zone', 'transaction_read_only')";
 
 /// The names and values of the variables that have an effect.
@@ -21,10 +22,14 @@ impl Settings {
     }
 
     pub fn apply(&self, session: &SessionClient) -> Result<()> {
-        let (passes, others): (Vec<_>, Vec<_>) = self.0.iter().partition(|(name, _)| name == "disabled_optimizers");
-        // A coordinator of another release may not know these passes, which must not prevent the failover.
-        let _ = set(session, &passes);
-        set(session, &others)
+        let is_optional = |name: &str| ["_optimizers", "_pool", "_time", "_timeout"].iter().any(|end| name.ends_with(end));
+        let (optional, required): (Vec<_>, Vec<_>) = self.0.iter().partition(|(name, _)| is_optional(name));
+        set(session, &required)?;
+        // A coordinator of another release may not know these, which must not prevent the failover.
+        for variable in optional {
+            let _ = set(session, &[variable]);
+        }
+        Ok(())
     }
 }
 

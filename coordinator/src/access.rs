@@ -322,6 +322,7 @@ impl AuthContext<'_> {
             }
             AdminCommand::User(UserCommand::SetPassword { name, .. }) if name.eq_ignore_ascii_case(self.user) => Ok(()),
             AdminCommand::User(UserCommand::Grants { user }) if user.is_empty() => Ok(()),
+            AdminCommand::ResourcePools => Ok(()),
             // Their lists have only what the user may see.
             AdminCommand::Databases | AdminCommand::ProcessList | AdminCommand::KillQuery { .. } => Ok(()),
             AdminCommand::AddLeaf { .. }
@@ -347,6 +348,7 @@ impl AuthContext<'_> {
             | AdminCommand::Backup { .. }
             | AdminCommand::Restore { .. }
             | AdminCommand::Backups(_)
+            | AdminCommand::ResourcePool(_)
             | AdminCommand::User(_) => self.check(Privilege::Cluster, &Scope::Everywhere),
         }
     }

@@ -36,7 +36,7 @@ pub(crate) struct Process {
     pub text: String,
     since: Instant,
     cancelled: Cancelled,
-    activity: Arc<Activity>,
+    pub activity: Arc<Activity>,
 }
 
 impl Process {

@@ -19,6 +19,8 @@ pub use context::disk::TemporarySpace;
 pub use context::kept::KeptRows;
 pub use context::metrics_history::MetricsHistory;
 pub use context::profile::{HowFar, Profile, Progress};
+pub use context::resource_pool::{PoolLimits, PoolSlot, ResourcePool};
+pub use context::timer::Timer;
 pub use context::{CancelToken, MemoryBudget, QueryContext, Reservation, Settings};
 pub use error::{Error, Result};
 pub use expression::sequences::{SequenceScope, SequenceSource};

@@ -32,7 +32,7 @@ fn class(failure: &Failure) -> &'static str {
             | Cause::WrongNumber
             | Cause::WrongValue
             | Cause::NoText => "DataError",
-            Cause::ReadOnly => "OperationalError",
+            Cause::ReadOnly | Cause::StatementTimeout | Cause::MaxStatementTime => "OperationalError",
             Cause::NotSupported => "NotSupportedError",
             _ => "ProgrammingError",
         },

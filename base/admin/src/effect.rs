@@ -30,6 +30,7 @@ impl AdminCommand {
             | AdminCommand::RestoreRedundancy { .. }
             | AdminCommand::CancelRebalance { .. }
             | AdminCommand::ClearOrphans
+            | AdminCommand::ResourcePool(_)
             | AdminCommand::Backup { .. }
             | AdminCommand::Restore { .. }
             | AdminCommand::Recover { .. } => Effect::Catalog,
@@ -41,6 +42,7 @@ impl AdminCommand {
             | AdminCommand::ClusterStatus
             | AdminCommand::ClusterNodes
             | AdminCommand::ProcessList
+            | AdminCommand::ResourcePools
             | AdminCommand::ExplainRebalance { .. }
             | AdminCommand::ExplainRestoreRedundancy { .. }
             | AdminCommand::ExplainClearOrphans
@@ -54,6 +56,7 @@ impl AdminCommand {
             AdminCommand::User(command) => match command {
                 UserCommand::List | UserCommand::Grants { .. } => Effect::None,
                 UserCommand::Create { .. }
+                | UserCommand::CreateInPool { .. }
                 | UserCommand::Drop { .. }
                 | UserCommand::SetPassword { .. }
                 | UserCommand::Grant(_)

@@ -7,6 +7,7 @@ mod address;
 mod backups;
 mod effect;
 mod identifier;
+mod resource_pools;
 mod users;
 
 pub use address::parse_address;
@@ -14,6 +15,7 @@ pub use effect::Effect;
 pub use identifier::{backquote_identifier, quote_identifier};
 
 pub use backups::BackupsCommand;
+pub use resource_pools::{DEFAULT_POOL, PoolCommand, PoolSetting, PoolSettings, ResourcePools};
 pub use users::{Grant, Password, SESSION, UserCommand};
 
 /// A command.
@@ -167,6 +169,10 @@ pub enum AdminCommand {
     Backups(BackupsCommand),
     /// A command about users.
     User(UserCommand),
+    /// A change of the resource pools.
+    ResourcePool(PoolCommand),
+    /// `SHOW RESOURCE POOLS`.
+    ResourcePools,
 }
 
 /// A text as a literal of SQL.
@@ -248,6 +254,8 @@ impl AdminCommand {
             }
             AdminCommand::Backups(command) => command.sql(),
             AdminCommand::User(command) => command.sql(),
+            AdminCommand::ResourcePool(command) => command.sql(),
+            AdminCommand::ResourcePools => "SHOW RESOURCE POOLS".to_owned(),
             AdminCommand::Recover { leaves } => recover(leaves),
             AdminCommand::ExplainRecover { leaves } => format!("EXPLAIN {}", recover(leaves)),
             AdminCommand::Restore { database, new_name, from } => {

@@ -16,6 +16,13 @@ pub enum UserCommand {
         /// How it logs in over the MySQL protocol; empty: by `caching_sha2_password`.
         method: String,
     },
+    /// `CREATE USER ... WITH DEFAULT RESOURCE POOL`.
+    CreateInPool {
+        /// The [`UserCommand::Create`].
+        create: Box<UserCommand>,
+        /// The pool.
+        pool: String,
+    },
     /// `DROP USER`.
     Drop {
         /// Its name.
@@ -99,6 +106,7 @@ impl UserCommand {
                 let name = format!("{}{}", if_set(*if_not_exists, "IF NOT EXISTS "), text(name));
                 format!("CREATE USER {name} IDENTIFIED {}BY {}", with(method), text(&password.0))
             }
+            UserCommand::CreateInPool { create, pool } => format!("{} WITH DEFAULT RESOURCE POOL = {}", create.sql(), text(pool)),
             UserCommand::Drop { name, if_exists } => {
                 format!("DROP USER {}{}", if_set(*if_exists, "IF EXISTS "), text(name))
             }

@@ -143,6 +143,9 @@ pub struct CoordinatorArgs {
     /// How long to retry a statement after a leaf failure, in seconds; 0 disables retries
     #[arg(long, value_name = "SECONDS", env = "STOA_RETRY_SECONDS", default_value_t = 30.0, value_parser = parse_seconds)]
     pub retry_seconds: f64,
+    /// Defaults of session variables.
+    #[command(flatten)]
+    pub sessions: super::SessionArgs,
     /// How long UNDROP can recover dropped tables and databases: seconds, or e.g. 30m, 12h, 7d; 0 deletes them at once
     #[arg(long, value_name = "PERIOD", env = "STOA_DROP_RETENTION", default_value = "1d", value_parser = stoa_engine::parse_retention)]
     pub drop_retention: std::time::Duration,

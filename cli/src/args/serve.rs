@@ -34,6 +34,21 @@ pub struct ServeArgs {
     /// Maximum number of connections
     #[arg(long, value_name = "N", env = "STOA_CONNECTIONS", default_value_t = 1024)]
     pub connections: usize,
+    /// Memory limit per query [default: --memory-limit]
+    #[arg(long, value_name = "BYTES", env = "STOA_QUERY_MEMORY", value_parser = super::parse_bytes)]
+    pub query_memory: Option<usize>,
+    /// Maximum number of concurrent queries; additional queries are queued, except small ones
+    #[arg(long, value_name = "N", env = "STOA_QUERIES", default_value_t = 256)]
+    pub queries: usize,
+    /// Maximum number of queued queries; additional queries are rejected
+    #[arg(long, value_name = "N", env = "STOA_QUEUE", default_value_t = 1024)]
+    pub queue: usize,
+    /// Maximum time a query waits in the queue before it is rejected, in seconds
+    #[arg(long, value_name = "SECONDS", env = "STOA_QUEUE_TIMEOUT", default_value_t = 600.0, value_parser = super::nodes::parse_seconds)]
+    pub queue_timeout: f64,
+    /// Defaults of session variables.
+    #[command(flatten)]
+    pub sessions: super::SessionArgs,
     /// Options of the scrubber.
     #[command(flatten)]
     pub scrub: ScrubArgs,

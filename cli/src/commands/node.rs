@@ -224,7 +224,9 @@ fn shared(
     node.limit_temporary(&memory);
     Ok(Shared {
         admin: Arc::new(
-            ClusterAdmin::new(membership.clone(), leaves.clone(), processes.clone()).with_drop_retention(args.drop_retention),
+            ClusterAdmin::new(membership.clone(), leaves.clone(), processes.clone())
+                .with_drop_retention(args.drop_retention)
+                .with_session_defaults(args.sessions.defaults()),
         ),
         leaves,
         settings: defaults.settings,

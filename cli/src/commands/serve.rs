@@ -4,6 +4,8 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stoa_engine::Embedded;
+use stoa_exec::AdmissionLimits;
 use stoa_rpc::{Io, Limits, Security, Tls, TlsFiles, serve_mysql};
 use stoa_server::{Connections, Directory, Server, Sharing};
 
@@ -31,7 +33,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     renew_certificates(&security.tls)?;
     let signal = signals()?;
     let handle = recorder()?;
-    let engine = Engine::open(&args.engine)?;
+    let engine = Engine::open_with(&args.engine, |store| with_limits(store, args))?;
     let (machine, store) = (Machine::watch(engine.directory())?, engine.store().clone());
     let measured = Arc::new(ServedDirectory { handle, machine, store });
     samples::take(&measured)?;
@@ -69,4 +71,10 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     };
     wind_down(&listener, Duration::from_secs_f64(args.shutdown_timeout), &running, &cancel);
     writeln!(out, "the server is shutting down").map_err(Error::from)
+}
+
+fn with_limits(store: Embedded, args: &ServeArgs) -> Embedded {
+    let queue_timeout = Duration::from_secs_f64(args.queue_timeout);
+    let queries = AdmissionLimits { running: args.queries, waiting: args.queue, queue_timeout };
+    store.with_admission(queries, args.query_memory.unwrap_or(usize::MAX)).with_session_defaults(args.sessions.defaults())
 }

@@ -67,6 +67,7 @@ mod rebalance;
 mod recover;
 mod reference;
 mod repair;
+mod resource_limits;
 mod restart;
 mod rolled_back;
 mod s3;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use stoa_admin::PoolCommand;
 use stoa_error::{Cause, count};
 
 use crate::placement::{self, PlacementKind};
@@ -219,6 +220,8 @@ pub enum Command {
     },
     /// Several commands in order, all or none. Coordinators before protocol 1.9 cannot read it.
     Batch(Vec<Command>),
+    /// A resource pool is created, altered, dropped or assigned to a user.
+    ResourcePool(PoolCommand),
 }
 
 /// Why a command changed nothing.

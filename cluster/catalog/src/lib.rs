@@ -25,6 +25,7 @@ mod users;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use stoa_admin::ResourcePools;
 use stoa_columnstore::TableDef;
 
 use crate::placement::{Copies, PlacementKind};
@@ -154,6 +155,15 @@ pub struct Catalog {
     /// The users, by name in lower case.
     #[serde(default)]
     pub users: BTreeMap<String, User>,
+    /// The resource pools, and their users.
+    #[serde(default, skip_serializing_if = "ResourcePools::is_empty")]
+    pub resource_pools: ResourcePools,
+}
+
+impl AsRef<ResourcePools> for Catalog {
+    fn as_ref(&self) -> &ResourcePools {
+        &self.resource_pools
+    }
 }
 
 type Applied = Result<(), CatalogError>;
@@ -217,6 +227,7 @@ impl Catalog {
             Command::SetPartitions(changes) => self.atomically(|next| next.set_partitions(changes))?,
             Command::CreateUser { name, password_hash } => self.create_user(name, password_hash)?,
             Command::SetPassword { name, password_hash } => self.set_password(name, password_hash)?,
+            Command::ResourcePool(command) => self.change_pools(command)?,
             Command::DropUser(name) => self.drop_user(name)?,
             Command::Grant { user, privileges, scope } => self.grant(user, privileges, scope)?,
             Command::Revoke { user, privileges, scope } => self.revoke(user, privileges, scope)?,

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use stoa_admin::PoolCommand;
 use stoa_columnstore::DroppedName;
 
 use super::{Catalog, CatalogError, missing};
@@ -251,8 +252,16 @@ impl Catalog {
     pub(super) fn drop_user(&mut self, name: &str) -> Result {
         self.user_mut(name)?;
         self.check_administered(name, |other| other != key(name), self.users.len() > 1)?;
+        self.resource_pools.users.remove(&key(name));
         self.users.remove(&key(name));
         Ok(())
+    }
+
+    pub(super) fn change_pools(&mut self, command: &PoolCommand) -> Result {
+        if let PoolCommand::Assign { user, .. } = command {
+            self.user_mut(user)?;
+        }
+        self.resource_pools.apply(command).map(drop).map_err(CatalogError::Refused)
     }
 
     pub(super) fn grant(&mut self, user: &str, privileges: &BTreeSet<Privilege>, scope: &Scope) -> Result {

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use stoa_exec::scheduler::Workers;
-use stoa_exec::{Admission, CancelToken, MemoryBudget, Parameters, QueryContext, SmallQuery, TemporarySpace};
+use stoa_exec::{Admission, CancelToken, MemoryBudget, Parameters, PoolLimits, QueryContext, SmallQuery, TemporarySpace};
 use stoa_plan::codec::decode;
 use stoa_rpc::ipc::small_chunk;
-use stoa_rpc::leaf::{LeafQuery, QuerySetup};
-use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
+use stoa_rpc::leaf::{LeafQuery, QueryLimits, QuerySetup};
+use stoa_rpc::{Cause, Failure, FailureKind, LeafPool, Result};
 
 use crate::Setup;
 use crate::query::{Handle, Query};
@@ -52,9 +52,19 @@ impl Runner {
     /// Begins a query over these tables.
     pub fn begin(&self, setup: QuerySetup, tables: Tables) -> Result<Arc<dyn LeafQuery>> {
         let id = setup.query;
-        let permit = self.admission.enter(&CancelToken::default())?;
-        let context =
-            QueryContext { settings: self.setup.settings.clone(), cancel: CancelToken::default(), memory: self.memory() };
+        let cancel = self.token(&setup.limits);
+        let task = cancel.new_task();
+        let _scope = task.enter();
+        // The coordinator can cancel a query only once it has begun.
+        cancel.start_timer()?;
+        let permit = self.admission.enter(&cancel);
+        if cancel.stop_timer() {
+            return Err(
+                Failure::new(FailureKind::User, "statement timeout in the queue of a leaf").because(Cause::StatementTimeout)
+            );
+        }
+        let (permit, memory) = (permit?, self.admission.query_memory(&cancel, self.setup.query_memory));
+        let context = QueryContext { settings: self.setup.settings.clone(), cancel, memory };
         let (workers, peers, files) = (self.workers(), self.peers.clone(), self.setup.files.clone());
         let query = Arc::new(Query::new(setup, tables, context, permit, workers, peers, files));
         let mut queries = self.queries.lock();
@@ -79,13 +89,19 @@ impl Runner {
         self.setup.storage.scheduler.workers()
     }
 
+    fn token(&self, limits: &QueryLimits) -> CancelToken {
+        let QueryLimits { ref pool, memory_percentage, query_memory_percentage, cpu_percentage, timeout } = *limits;
+        let limits = PoolLimits { memory_percentage, query_memory_percentage, cpu_percentage, ..PoolLimits::default() };
+        CancelToken::default().with_limits((!pool.is_empty()).then(|| self.admission.pool(pool, limits)), timeout)
+    }
+
     /// A query that has begun here.
     pub fn query(&self, query: u64) -> Result<Arc<Query>> {
         let found = self.queries.lock().get(&query).and_then(Weak::upgrade);
         found.ok_or_else(|| Failure::new(FailureKind::Retryable, format!("query {query} is no longer running on this leaf")))
     }
 
-    /// The memory of one query or transaction.
+    /// The memory of one transaction.
     pub fn memory(&self) -> Arc<MemoryBudget> {
         self.admission.memory().part(self.setup.query_memory)
     }

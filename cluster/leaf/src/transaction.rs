@@ -18,7 +18,7 @@ use stoa_exec::Reservation;
 use stoa_exec::scheduler::Workers;
 use stoa_rpc::ipc::{one_chunk, read_chunk};
 use stoa_rpc::leaf::{
-    LeafQuery, LeafTransaction, Load, LockReply, LockRequest, NumberedRows, QuerySetup, REFERENCE, TransactionSetup,
+    LeafQuery, LeafTransaction, Load, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup, REFERENCE, TransactionSetup,
 };
 use stoa_rpc::{Cause, Failure, FailureKind, Result};
 
@@ -249,9 +249,13 @@ fn own_addresses(ordinal: u32, addresses: &[u64]) -> Result<Vec<u64>> {
 
 impl LeafTransaction for Transaction {
     fn query(&self, query: u64) -> Result<Arc<dyn LeafQuery>> {
+        self.limited_query(query, QueryLimits::default())
+    }
+
+    fn limited_query(&self, query: u64, limits: QueryLimits) -> Result<Arc<dyn LeafQuery>> {
         let TransactionSetup { database, address, ordinals, timestamp, freshness, .. } = self.setup.clone();
         let tables = Tables::seen_by(&self.reference, &self.partitions, &ordinals)?;
-        self.runner.begin(QuerySetup { query, database, address, ordinals, timestamp, freshness }, tables)
+        self.runner.begin(QuerySetup { query, limits, database, address, ordinals, timestamp, freshness }, tables)
     }
 
     fn insert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {

@@ -190,7 +190,7 @@ enum ReplyMessage {
 }
 
 /// Waits for a client, on the thread of a statement, until that is cancelled.
-fn wait_for<T>(cancelled: &Cancelled, client: impl Future<Output = Option<T>>) -> Result<T> {
+pub(crate) fn wait_for<T>(cancelled: &Cancelled, client: impl Future<Output = Option<T>>) -> Result<T> {
     let mut client = std::pin::pin!(client);
     let came = Handle::current().block_on(async {
         loop {

@@ -67,7 +67,9 @@ impl ClusterAdmin {
                 restore(database, new_name, Origin { place: from, backup: None })?
             }
             AdminCommand::Backups(command) => return manage_backups(command, cancel, &restore),
-            AdminCommand::User(command) => return self.manage_users(command, auth),
+            AdminCommand::User(command) => return self.manage_users(command, None, auth),
+            AdminCommand::ResourcePool(command) => self.manage_pools(command)?,
+            AdminCommand::ResourcePools => return stoa_engine::show_resource_pools(&self.catalog().resource_pools),
             AdminCommand::ClearOrphans => return self.clear_orphans(false),
             AdminCommand::ExplainClearOrphans => return self.clear_orphans(true),
             AdminCommand::ExplainRebalance { database, full } => return self.explain_move(rebalance(*full), one(database)),

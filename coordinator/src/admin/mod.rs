@@ -32,7 +32,7 @@ use parking_lot::{Mutex, MutexGuard};
 use stoa_catalog::decisions::Watermarks;
 use stoa_catalog::placement::{GROUPS, PlacementKind};
 use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, LeafState, NodeId, Partition};
-use stoa_engine::{DdlLocks, Error, Result, count};
+use stoa_engine::{DdlLocks, Error, Result, SessionDefaults, count};
 use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::Change;
 
@@ -54,6 +54,7 @@ pub struct ClusterAdmin {
     partitions_per_leaf: u32,
     /// How long dropped tables and databases are kept.
     pub(crate) drop_retention: Duration,
+    pub(crate) session_defaults: SessionDefaults,
     supervision: Supervision,
     /// What leaves have reported while this coordinator led.
     pub(crate) watermarks: Mutex<Watermarks>,
@@ -88,6 +89,7 @@ impl ClusterAdmin {
             processes,
             partitions_per_leaf: cores,
             drop_retention: stoa_engine::DEFAULT_DROP_RETENTION,
+            session_defaults: SessionDefaults::default(),
             supervision: Supervision::default(),
             watermarks: Mutex::default(),
             catalog_lease: Mutex::default(),
@@ -106,6 +108,12 @@ impl ClusterAdmin {
     #[must_use]
     pub fn with_drop_retention(self, drop_retention: Duration) -> ClusterAdmin {
         ClusterAdmin { drop_retention, ..self }
+    }
+
+    /// Sets the initial variables of the sessions on this coordinator.
+    #[must_use]
+    pub fn with_session_defaults(self, session_defaults: SessionDefaults) -> ClusterAdmin {
+        ClusterAdmin { session_defaults, ..self }
     }
 
     pub(crate) fn catalog(&self) -> Arc<Catalog> {

@@ -4,7 +4,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use stoa_catalog::{NodeId, Privilege, Scope};
-use stoa_engine::{ClientProcess, Error, Outcome, PROCESS_COLUMNS, Result, text_table};
+use stoa_engine::{ClientProcess, Error, Outcome, Result, process_table};
 use stoa_rpc::Cause;
 use stoa_rpc::peer::{ListedProcess, PeerService};
 
@@ -28,7 +28,17 @@ impl ClusterAdmin {
     pub(crate) fn own_processes(&self, auth: &AuthContext<'_>) -> Vec<ListedProcess> {
         let listed = |(number, process): (u64, Process)| {
             let (time, progress) = (process.time(), process.progress());
-            ListedProcess { number, user: process.user, database: process.database, text: process.text, time, progress }
+            let (pool, queued) = (process.activity.pool(), process.activity.is_queued());
+            ListedProcess {
+                number,
+                user: process.user,
+                database: process.database,
+                text: process.text,
+                time,
+                progress,
+                pool,
+                queued,
+            }
         };
         self.processes.list().into_iter().filter(|(_, process)| may(auth, process)).map(listed).collect()
     }
@@ -63,6 +73,8 @@ impl ClusterAdmin {
                 time: process.time,
                 text: Some(process.text),
                 progress: process.progress,
+                pool: process.pool,
+                queued: process.queued,
             }));
         }
         all
@@ -75,18 +87,18 @@ impl ClusterAdmin {
             let (host, port) = parts(&address);
             let row = |process: ListedProcess| {
                 let time = format!("{:.3}", process.time.as_secs_f64());
-                let ListedProcess { number, user, database, text, .. } = process;
-                [number.to_string(), user, host.clone(), port.clone(), database, time, text]
+                let ListedProcess { number, user, database, text, pool, .. } = process;
+                ([number.to_string(), user, host.clone(), port.clone(), database, time, text], pool)
             };
             match processes {
                 Some(processes) => rows.extend(processes.into_iter().map(row)),
                 None => {
                     let [id, user, database, time] = [const { String::new() }; 4];
-                    rows.push([id, user, host, port, database, time, SILENT.to_owned()]);
+                    rows.push(([id, user, host, port, database, time, SILENT.to_owned()], None));
                 }
             }
         }
-        text_table(&PROCESS_COLUMNS, &rows)
+        process_table(rows, &auth.catalog.resource_pools)
     }
 
     /// KILL QUERY.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stoa_admin::{Grant, SESSION, UserCommand};
+use stoa_admin::{Grant, PoolCommand, SESSION, UserCommand};
 use stoa_catalog::{Catalog, Command, Privilege, Scope};
 use stoa_engine::{Error, Outcome, Result, text_table};
 
@@ -10,8 +10,16 @@ use super::ClusterAdmin;
 use crate::access::{self, AuthContext};
 
 impl ClusterAdmin {
-    /// Runs a command about users.
-    pub(super) fn manage_users(&self, command: &UserCommand, auth: &AuthContext<'_>) -> Result<Outcome> {
+    /// Changes the resource pools.
+    pub(super) fn manage_pools(&self, command: &PoolCommand) -> Result<String> {
+        let message = self.catalog().resource_pools.clone().apply(command).map_err(Error::Invalid)?;
+        self.change(&Command::ResourcePool(command.clone()))?;
+        self.wait_for_followers();
+        Ok(message)
+    }
+
+    /// Runs a command about users. A user that it creates is assigned to `pool`.
+    pub(super) fn manage_users(&self, command: &UserCommand, pool: Option<&str>, auth: &AuthContext<'_>) -> Result<Outcome> {
         let catalog = self.catalog();
         let done = match command {
             UserCommand::Create { name, password, if_not_exists, method } => {
@@ -19,10 +27,16 @@ impl ClusterAdmin {
                     format!("user '{name}' already exists")
                 } else {
                     let password_hash = access::hash(&password.0, method == access::NATIVE)?;
-                    self.change(&Command::CreateUser { name: name.clone(), password_hash })?;
+                    let mut create = Command::CreateUser { name: name.clone(), password_hash };
+                    if let Some(pool) = pool {
+                        let assign = PoolCommand::Assign { user: name.clone(), pool: pool.to_owned() };
+                        create = Command::Batch(vec![create, Command::ResourcePool(assign)]);
+                    }
+                    self.change(&create)?;
                     created(&catalog, name)
                 }
             }
+            UserCommand::CreateInPool { create, pool } => return self.manage_users(create, Some(pool), auth),
             UserCommand::Drop { name, if_exists } => {
                 if *if_exists && catalog.user(name).is_none() {
                     format!("user '{name}' does not exist")

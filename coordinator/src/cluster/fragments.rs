@@ -14,10 +14,12 @@ use stoa_columnstore::predicate::KeyMembers;
 use stoa_engine::FileTables;
 use stoa_exec::context::profile::Profile;
 use stoa_exec::scheduler::blocking;
-use stoa_exec::{Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
+use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
 use stoa_rpc::ipc::write_rows;
-use stoa_rpc::leaf::{Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QuerySetup, RowDestination, common_form};
+use stoa_rpc::leaf::{
+    Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QueryLimits, QuerySetup, RowDestination, common_form,
+};
 use stoa_rpc::{Cause, Failure, FailureKind, Gather, RemoteProgress, Running};
 
 use super::chain::Chain;
@@ -101,12 +103,12 @@ impl<'a> QueryOnLeaves<'a> {
     }
 
     /// The leaves of the query; begins on them if it has not.
-    fn leaves(&self) -> stoa_exec::Result<Arc<Vec<OneLeaf>>> {
+    fn leaves(&self, ctx: &QueryContext) -> stoa_exec::Result<Arc<Vec<OneLeaf>>> {
         let mut begun = self.begun.lock();
         if let Some(leaves) = &*begun {
             return Ok(leaves.clone());
         }
-        let leaves = Arc::new(self.begin().map_err(|e| self.failed(e.into_failure()))?);
+        let leaves = Arc::new(self.begin(ctx).map_err(|e| self.failed(e.into_failure()))?);
         *begun = Some(leaves.clone());
         Ok(leaves)
     }
@@ -119,6 +121,7 @@ impl<'a> QueryOnLeaves<'a> {
     fn with_setups<T>(
         &self,
         placement: &BTreeMap<String, Vec<u32>>,
+        ctx: &QueryContext,
         begin: impl Fn(Vec<QuerySetup>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let begin_at = |time: &ReadTime| {
@@ -131,6 +134,7 @@ impl<'a> QueryOnLeaves<'a> {
                     // One timestamp for all leaves: a transaction over several of them is visible as a whole or not at all.
                     timestamp: time.timestamp,
                     freshness: time.freshness(address)?,
+                    limits: limits(&ctx.cancel),
                 })
             };
             begin(placement.iter().map(setup).collect::<Result<_, Failure>>()?)
@@ -153,16 +157,18 @@ impl<'a> QueryOnLeaves<'a> {
     }
 
     /// Begins on every leaf.
-    fn begin(&self) -> stoa_engine::Result<Vec<OneLeaf>> {
+    fn begin(&self, ctx: &QueryContext) -> stoa_engine::Result<Vec<OneLeaf>> {
         let placement = self.database.readers()?;
         let connect = |address: &String| Ok((address.clone(), self.shared.leaves.leaf(address)?));
         let leaves = placement.keys().map(connect).collect::<Result<Vec<_>, Failure>>()?;
         let queries = match self.within {
             Some(transaction) => {
                 transaction.will_read(placement.keys())?;
-                in_parallel(&leaves, |(address, _)| transaction.leaf(address)?.query(self.number()).map_err(|e| at(address, e)))?
+                in_parallel(&leaves, |(address, _)| {
+                    transaction.leaf(address)?.limited_query(self.number(), limits(&ctx.cancel)).map_err(|e| at(address, e))
+                })?
             }
-            None => self.with_setups(&placement, |setups| {
+            None => self.with_setups(&placement, ctx, |setups| {
                 let asked: Vec<_> =
                     leaves.iter().zip(setups).map(|((address, leaf), setup)| (address, leaf.begin_soon(setup))).collect();
                 all_or_worst(asked.into_iter().map(|(address, begun)| begun().map_err(|e| at(address, e))))
@@ -210,14 +216,14 @@ impl QueryOnLeaves<'_> {
         if fragment.only && self.within.is_none() && self.begun.lock().is_none() {
             return self.start_only(fragment, codes, ctx);
         }
-        self.call(self.requests(fragment, &addresses(&self.leaves()?), codes)?)
+        self.call(ctx, self.requests(fragment, &addresses(&self.leaves(ctx)?), codes)?)
     }
 
     /// Sends the first leaves a request each, and all leaves the deferred fragments.
-    fn call(&self, mut requests: Vec<FragmentRequest>) -> stoa_exec::Result<Started> {
+    fn call(&self, ctx: &QueryContext, mut requests: Vec<FragmentRequest>) -> stoa_exec::Result<Started> {
         let leaves = requests.len();
         let mut started = Started { leaves, chain: self.chain.lock().move_into(&mut requests), ..Started::default() };
-        for (leaf, request) in self.leaves()?.iter().zip(requests) {
+        for (leaf, request) in self.leaves(ctx)?.iter().zip(requests) {
             let running = leaf.query.clone().start(request);
             self.progress.add(&leaf.address, &running);
             started.addresses.push(leaf.address.clone());
@@ -245,7 +251,7 @@ impl QueryOnLeaves<'_> {
                 Err((None, failure)) => Err(failure),
             }
         };
-        let running = self.with_setups(&placement, start).map_err(|e| self.failed(e))?;
+        let running = self.with_setups(&placement, ctx, start).map_err(|e| self.failed(e))?;
         addresses.iter().zip(&running).for_each(|(address, running)| self.progress.add(address, running));
         Ok(Started { leaves: requests.len(), addresses, running, ..Started::default() })
     }
@@ -274,7 +280,7 @@ impl QueryOnLeaves<'_> {
 
     /// Runs the deferred fragments, and then these requests, whose rows go to leaves too.
     fn run_to_leaves(&self, requests: Vec<FragmentRequest>, ctx: &QueryContext) -> stoa_exec::Result<Profile> {
-        let mut profiles = self.wait(vec![self.call(requests)?], ctx, &mut |rows| {
+        let mut profiles = self.wait(vec![self.call(ctx, requests)?], ctx, &mut |rows| {
             while rows.any()?.is_some() {}
             Ok(())
         })?;
@@ -310,6 +316,12 @@ impl QueryOnLeaves<'_> {
     }
 }
 
+fn limits(cancel: &CancelToken) -> QueryLimits {
+    let (pool, limits) = cancel.pool().map(|pool| (pool.name().to_owned(), pool.limits())).unwrap_or_default();
+    let stoa_exec::PoolLimits { memory_percentage, query_memory_percentage, cpu_percentage, .. } = limits;
+    QueryLimits { pool, memory_percentage, query_memory_percentage, cpu_percentage, timeout: cancel.time_left() }
+}
+
 fn addresses(leaves: &[OneLeaf]) -> Vec<&String> {
     leaves.iter().map(|leaf| &leaf.address).collect()
 }
@@ -336,7 +348,7 @@ impl Fragments for QueryOnLeaves<'_> {
 
     fn defer(&self, fragment: &Fragment, ctx: &QueryContext) -> stoa_exec::Result<Profile> {
         let _waits = blocking();
-        let leaves = self.leaves()?;
+        let leaves = self.leaves(ctx)?;
         let requests = self.requests(fragment, &addresses(&leaves), true)?;
         let mut chain = self.chain.lock();
         if chain.is_full() || !leaves.iter().all(|leaf| leaf.service.runs_chains()) {
@@ -354,7 +366,7 @@ impl Fragments for QueryOnLeaves<'_> {
     fn give(&self, number: u32, batches: &[RecordBatch], ctx: &QueryContext) -> stoa_exec::Result<()> {
         let _waits = blocking();
         ctx.cancel.check()?;
-        let leaves = self.leaves()?;
+        let leaves = self.leaves(ctx)?;
         let give = || {
             let open = |leaf: &OneLeaf| leaf.service.receive(self.number(), number);
             let mut deliveries = leaves.iter().map(open).collect::<Result<Vec<_>, _>>()?;

@@ -29,6 +29,7 @@ impl Cluster {
             ordinals,
             timestamp,
             freshness: Freshness::Latest,
+            limits: Default::default(),
         };
         read_chunk(leaf.look_up(setup, encode(query).ok()?)?).ok()
     }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use stoa_catalog::{Privilege, Scope};
+use stoa_catalog::{FeatureLevel, Privilege, Scope};
 use stoa_engine::{ClusterStore, Error, Outcome, Result, SequenceAccess, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
@@ -12,6 +12,22 @@ use stoa_rpc::peer::ForLeader;
 use stoa_sql::{SessionNames, Statement};
 
 use super::{Cluster, in_parallel, routing};
+
+impl Cluster {
+    /// A text for the leader, preceded by the limits of its statement.
+    fn with_limits(&self, sql: &str, cancel: &CancelToken) -> String {
+        let (catalog, text) = (self.shared.admin.catalog(), stoa_sql::Source::of(sql).text());
+        let mut limited = sql[..sql.len() - text.len()].to_owned();
+        if let Some(left) = cancel.time_left().filter(|_| catalog.feature_level >= FeatureLevel::V1) {
+            limited += &format!("SET statement_timeout = {}; ", left.as_millis().clamp(1, u32::MAX.into()));
+        }
+        let pool = cancel.pool().map_or(stoa_admin::DEFAULT_POOL, |pool| pool.name());
+        if cancel.has_limits() && pool != catalog.resource_pools.of_user(&self.user) {
+            limited += &format!("SET resource_pool = '{pool}'; ");
+        }
+        limited + text
+    }
+}
 
 impl ClusterStore for Cluster {
     fn session(&self) -> SessionNames {
@@ -79,8 +95,14 @@ impl ClusterStore for Cluster {
     }
 
     fn forward(&self, sql: &str, cancel: &CancelToken) -> Result<Option<(Outcome, Option<u64>)>> {
-        let statement = ForLeader { user: self.user.clone(), database: self.database.clone(), sql: sql.to_owned() };
-        self.shared.admin.forward(&statement, cancel)
+        let statement =
+            ForLeader { user: self.user.clone(), database: self.database.clone(), sql: self.with_limits(sql, cancel) };
+        // Only the leader knows whether it has committed, so it enforces the timeout.
+        cancel.check()?;
+        cancel.stop_timer();
+        let forwarded = self.shared.admin.forward(&statement, cancel)?;
+        cancel.start_timer()?;
+        Ok(forwarded)
     }
 
     fn is_forwarded(&self) -> bool {

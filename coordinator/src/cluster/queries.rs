@@ -34,7 +34,7 @@ impl Shared {
         QueryContext {
             settings: self.settings.clone(),
             cancel: cancel.clone(),
-            memory: self.admission.memory().part(self.query_memory),
+            memory: self.admission.query_memory(cancel, self.query_memory),
         }
     }
 

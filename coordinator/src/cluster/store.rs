@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use stoa_admin::AdminCommand;
+use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
 use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
 use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
-    RecycleBin, Result, RetryLimit, Rows, Sequences, Store, TableCheck, Transaction, existing, writable,
+    RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, Transaction, existing, writable,
 };
 use stoa_exec::{
-    CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery, Tables, TemporarySpace,
-    stream_query_on,
+    Admission, CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery, Tables,
+    TemporarySpace, stream_query_on,
 };
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
@@ -390,6 +390,19 @@ impl Store for Cluster {
 
     fn write_context(&self, cancel: &CancelToken) -> QueryContext {
         self.shared.context(cancel)
+    }
+
+    fn admission(&self) -> Option<&Arc<Admission>> {
+        Some(&self.shared.admission)
+    }
+
+    fn resource_pools(&self) -> Arc<dyn AsRef<ResourcePools>> {
+        self.shared.admin.catalog()
+    }
+
+    fn session_defaults(&self) -> SessionDefaults {
+        let is_client = self.user != crate::access::CLUSTER && !self.principal.is_forwarded();
+        if is_client { self.shared.admin.session_defaults.clone() } else { SessionDefaults::default() }
     }
 
     fn temporary_space(&self) -> Option<Arc<TemporarySpace>> {

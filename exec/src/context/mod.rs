@@ -3,9 +3,12 @@
 pub(crate) mod disk;
 pub(crate) mod held;
 pub(crate) mod kept;
+mod limits;
 pub mod metrics_history;
 pub(crate) mod piece;
 pub mod profile;
+pub(crate) mod resource_pool;
+pub(crate) mod timer;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -68,14 +71,14 @@ impl Settings {
 /// Rows of whole columns between two looks at the cancel token: well below a millisecond each for the slowest operators.
 pub(crate) const PIECE: usize = 16 * 1024;
 
-/// Cancels a query from another thread.
+/// Cancels a query from another thread, and carries the limits of its statement.
 #[derive(Clone, Debug, Default)]
-pub struct CancelToken(Arc<AtomicBool>);
+pub struct CancelToken(Arc<AtomicBool>, Option<Arc<limits::StatementLimits>>);
 
 /// A token whose flag other code sets.
 impl From<Arc<AtomicBool>> for CancelToken {
     fn from(flag: Arc<AtomicBool>) -> CancelToken {
-        CancelToken(flag)
+        CancelToken(flag, None)
     }
 }
 
@@ -115,7 +118,7 @@ impl CancelToken {
 pub struct MemoryBudget {
     /// The budget of which this one is a part.
     whole: Option<Arc<MemoryBudget>>,
-    limit: usize,
+    limit: AtomicUsize,
     used: AtomicUsize,
     peak: AtomicUsize,
     /// Where that goes which does not fit.
@@ -144,7 +147,7 @@ impl MemoryBudget {
 
     fn of(whole: Option<Arc<MemoryBudget>>, limit: usize, space: Option<Arc<TemporarySpace>>) -> Arc<MemoryBudget> {
         let (used, peak) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Arc::new(MemoryBudget { whole, limit, used, peak, space, file: Mutex::default() })
+        Arc::new(MemoryBudget { whole, limit: limit.into(), used, peak, space, file: Mutex::default() })
     }
 
     /// Where that goes which does not fit.
@@ -155,13 +158,13 @@ impl MemoryBudget {
 
     /// Whether `more` bytes would leave too little for what cannot wait on disk.
     fn is_full(&self, more: usize) -> bool {
-        self.used().saturating_add(more) > self.limit / 4 * 3 || self.whole.as_ref().is_some_and(|whole| whole.is_full(more))
+        self.used().saturating_add(more) > self.limit() / 4 * 3 || self.whole.as_ref().is_some_and(|whole| whole.is_full(more))
     }
 
     /// The bytes that may be held.
     #[must_use]
     pub fn limit(&self) -> usize {
-        self.limit
+        self.limit.load(Ordering::Relaxed)
     }
 
     /// The bytes that are held.
@@ -174,7 +177,7 @@ impl MemoryBudget {
     fn take(&self, bytes: usize) -> std::result::Result<(), usize> {
         let used = self.used.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
         let taken =
-            if used > self.limit { Err(self.limit) } else { self.whole.as_ref().map_or(Ok(()), |whole| whole.take(bytes)) };
+            if used > self.limit() { Err(self.limit()) } else { self.whole.as_ref().map_or(Ok(()), |whole| whole.take(bytes)) };
         match taken {
             Ok(()) => drop(self.peak.fetch_max(used, Ordering::Relaxed)),
             Err(_) => drop(self.used.fetch_sub(bytes, Ordering::Relaxed)),
@@ -205,7 +208,7 @@ impl MemoryBudget {
 impl MemoryPool for MemoryBudget {
     fn acquire(&self, bytes: usize) -> std::result::Result<(), usize> {
         // A hopeless request must not make those of other threads fail while it is counted.
-        if bytes > self.limit { Err(self.limit) } else { self.take(bytes) }
+        if bytes > self.limit() { Err(self.limit()) } else { self.take(bytes) }
     }
 
     fn release(&self, bytes: usize) {
@@ -306,12 +309,12 @@ impl QueryContext {
 
     /// Whether so few bytes stay in memory although they were refused.
     pub(crate) fn is_little(&self, bytes: usize) -> bool {
-        bytes < FLOOR.min(self.memory.limit / 16) && !self.settings.spill
+        bytes < FLOOR.min(self.memory.limit() / 16) && !self.settings.spill
     }
 
     /// Bytes that one worker gathers before it writes them to disk.
     pub(crate) fn piece(&self) -> usize {
-        if self.settings.spill { 0 } else { (self.memory.limit / 32).clamp(64 << 10, 64 << 20) }
+        if self.settings.spill { 0 } else { (self.memory.limit() / 32).clamp(64 << 10, 64 << 20) }
     }
 
     /// The query's file.

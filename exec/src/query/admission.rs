@@ -1,15 +1,17 @@
 //! Admission control: how many queries run at once, how many wait, and which are rejected.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::{CancelToken, Error, MemoryBudget, Result};
+use crate::{CancelToken, Error, MemoryBudget, PoolLimits, ResourcePool, Result};
 
 /// How often a waiting query checks for cancellation and free memory.
 const POLL: Duration = Duration::from_millis(20);
+/// Above this number, unused resource pools are forgotten.
+const CACHED_POOLS: usize = 256;
 
 /// Limits of a node's queries.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +29,9 @@ pub struct AdmissionLimits {
 pub struct Admission {
     limits: AdmissionLimits,
     memory: Arc<MemoryBudget>,
+    /// The bytes that the percentages of resource pools refer to.
+    pool_memory: usize,
+    pools: Mutex<BTreeMap<String, Arc<ResourcePool>>>,
     state: Mutex<AdmissionQueue>,
     changed: Condvar,
 }
@@ -92,7 +97,40 @@ impl Admission {
     /// Admission to a node whose queries share `memory`.
     #[must_use]
     pub fn new(limits: AdmissionLimits, memory: Arc<MemoryBudget>) -> Arc<Admission> {
-        Arc::new(Admission { limits, memory, state: Mutex::default(), changed: Condvar::new() })
+        let pool_memory = memory.limit();
+        Admission::with_pool_memory(limits, memory, pool_memory)
+    }
+
+    /// The same, where the percentages of resource pools refer to `pool_memory` bytes.
+    #[must_use]
+    pub fn with_pool_memory(limits: AdmissionLimits, memory: Arc<MemoryBudget>, pool_memory: usize) -> Arc<Admission> {
+        Arc::new(Admission {
+            limits,
+            memory,
+            pool_memory,
+            pools: Mutex::default(),
+            state: Mutex::default(),
+            changed: Condvar::new(),
+        })
+    }
+
+    /// The node's resource pool of this name, which has these limits from now on.
+    #[must_use]
+    pub fn pool(&self, name: &str, limits: PoolLimits) -> Arc<ResourcePool> {
+        let mut pools = self.pools.lock();
+        if pools.len() > CACHED_POOLS {
+            pools.retain(|_, pool| Arc::strong_count(pool) > 1);
+        }
+        let create = || Arc::new(ResourcePool::new(name, self.memory.part(self.pool_memory)));
+        let pool = pools.entry(name.to_owned()).or_insert_with(create);
+        pool.configure(limits, self.pool_memory);
+        pool.clone()
+    }
+
+    /// The budget of a new query: at most `limit` bytes, within its resource pool and the node.
+    #[must_use]
+    pub fn query_memory(&self, cancel: &CancelToken, limit: usize) -> Arc<MemoryBudget> {
+        cancel.pool().map_or_else(|| self.memory.part(limit), |pool| pool.query_memory(limit))
     }
 
     /// What all queries share.
@@ -114,13 +152,14 @@ impl Admission {
         self.changed.notify_all();
     }
 
-    /// Admits a query, at once or when its turn comes.
+    /// Admits a query, at once or when its turn comes. Only the first query of a statement waits: a nested one would wait for its own caller.
     ///
     /// # Errors
     /// [`Error::Overloaded`] if too many wait, it waited too long, or the node ends; [`Error::Cancelled`].
     pub fn enter(self: &Arc<Self>, cancel: &CancelToken) -> Result<AdmissionPermit> {
         let mut state = self.state.lock();
-        if state.waiting.is_empty() && !state.closed && self.has_room(&state) {
+        if !state.closed && (cancel.is_admitted() || state.waiting.is_empty() && self.has_room(&state)) {
+            cancel.set_admitted();
             state.running += 1;
             return Ok(AdmissionPermit::new(self));
         }
@@ -133,12 +172,14 @@ impl Admission {
         state.last += 1;
         let (ticket, began) = (state.last, Instant::now());
         state.waiting.push_back(ticket);
+        cancel.set_queued(true);
         let outcome = loop {
             if state.closed {
                 break Err(Error::Overloaded("the node is shutting down".into()));
             }
             if state.waiting.front() == Some(&ticket) && self.has_room(&state) {
                 state.running += 1;
+                cancel.set_admitted();
                 break Ok(AdmissionPermit::new(self));
             }
             if began.elapsed() > self.limits.queue_timeout {
@@ -152,6 +193,7 @@ impl Admission {
         };
         state.waiting.retain(|other| *other != ticket);
         drop(state);
+        cancel.set_queued(false);
         self.changed.notify_all();
         outcome
     }

@@ -15,6 +15,26 @@ const ORDERS = [
   ["rows_read", "Rows", (row) => (row.rows_read === null ? "" : brief(row.rows_read)), true],
 ];
 
+/** The numeric columns of the resource pool panel, and their titles. */
+const POOL_COLUMNS = {
+  running: "Running",
+  queued: "Queued",
+  max_concurrency: "Max running",
+  max_queue_depth: "Max queued",
+  memory_percentage: "Memory %",
+  query_memory_percentage: "Query memory %",
+  soft_cpu_limit_percentage: "CPU %",
+  query_timeout: "Timeout (s)",
+};
+const POOLS = `SELECT pool_name, ${Object.keys(POOL_COLUMNS).join(", ")} FROM information_schema.RESOURCE_POOLS LEFT JOIN (
+  SELECT resource_pool, count(*) FILTER (WHERE state = 'executing') AS running, count(*) FILTER (WHERE state = 'queued') AS queued
+  FROM information_schema.PROCESSLIST GROUP BY resource_pool) AS used ON resource_pool = pool_name ORDER BY pool_name`;
+
+function pools(rows) {
+  const numbers = Object.entries(POOL_COLUMNS).map(([column, title]) => [title, (row) => row[column] ?? "", true]);
+  return small("Resource pools", [["Pool", (row) => row.pool_name], ...numbers], rows);
+}
+
 const open = (sql) => element("a", { href: `#/sql/${encodeURIComponent(sql)}` }, "Open");
 
 /** A statement that unfolds to its whole text and what it did. */
@@ -46,7 +66,7 @@ function ended(row, go) {
 export function queries(main, { parts, go }) {
   const running = (rows) => {
     // Panels look with statements too.
-    const others = rows.filter((row) => !/ FROM information_schema\.(PROCESSLIST|STATEMENTS) /.test(row.info ?? ""));
+    const others = rows.filter((row) => !/ FROM information_schema\.(PROCESSLIST|STATEMENTS|RESOURCE_POOLS) /.test(row.info ?? ""));
     if (!others.length) return element("p", { class: "dim" }, "No statement runs.");
     const done = (row) => (row.progress ? element("span", { class: "row" }, bar(Number(row.progress) / 100), `${Math.round(row.progress)} %`) : "");
     const columns = [
@@ -54,7 +74,8 @@ export function queries(main, { parts, go }) {
       ["User", (row) => row.user],
       ["Database", (row) => row.db],
       ["Time", (row) => time(Number(row.time_ms)), true],
-      ["Progress", done],
+      ["Pool", (row) => row.resource_pool],
+      ["Progress", (row) => (row.state === "queued" ? element("span", { class: "tag" }, "queued") : done(row))],
       ["Statement", (row) => element("code", { class: "clip" }, (row.info ?? "").slice(0, 2000)), "wide"],
       ["", (row) => element("span", { class: "row" }, open(row.info ?? ""), row.id !== "0" ? doing("Kill", `KILL QUERY ${row.id}`) : undefined)],
     ];
@@ -76,7 +97,8 @@ export function queries(main, { parts, go }) {
   const columns = "id, user, db, began, microseconds, memory_bytes, rows_read, bytes_read, error, info, host, port";
   const last = `SELECT ${columns} FROM information_schema.STATEMENTS ORDER BY ${order} DESC NULLS LAST LIMIT 100`;
   return watch(main, [
-    { title: "Running statements", sql: "SELECT id, user, db, time_ms, progress, info FROM information_schema.PROCESSLIST WHERE command = 'Query' ORDER BY time_ms DESC", make: running, every: 1000 },
+    { title: "Running statements", sql: "SELECT id, user, db, time_ms, resource_pool, state, progress, info FROM information_schema.PROCESSLIST WHERE command = 'Query' ORDER BY time_ms DESC", make: running, every: 1000 },
     { title: "Ended statements", sql: last, make, every: 5000 },
+    { title: "Resource pools", sql: POOLS, make: pools, every: 5000 },
   ]);
 }

@@ -135,6 +135,8 @@ impl Clients for Connections {
             time: connection.since.lock().elapsed(),
             text: connection.text.clone(),
             progress: connection.activity.as_ref().map_or((0, 0), |activity| activity.progress()),
+            pool: connection.activity.as_ref().and_then(|activity| activity.pool()),
+            queued: connection.activity.as_ref().is_some_and(|activity| activity.is_queued()),
         };
         self.0.lock().iter().map(process).collect()
     }

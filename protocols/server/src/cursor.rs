@@ -37,7 +37,7 @@ impl Cursor {
             if let Some((rows, at)) = &mut self.current {
                 rows.write(*at, reply.out())?;
                 *at += 1;
-                reply.hand_on().map_err(Stop::Gone)?;
+                reply.hand_on().map_err(stoa_engine::Error::from)?;
             }
         }
         Ok(!self.has_next()?)

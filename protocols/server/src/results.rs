@@ -131,7 +131,7 @@ impl<'a> Output<'a> {
                     let rows = Rows::new(batch, self.form)?;
                     for row in 0..rows.len() {
                         rows.write(row, self.reply.out())?;
-                        self.reply.hand_on().map_err(Stop::Gone)?;
+                        self.reply.hand_on().map_err(stoa_engine::Error::from)?;
                     }
                 }
             }

@@ -296,6 +296,10 @@ impl MySqlSession for ClientSession {
         !self.is_over() && self.answer_at_once(payload, reply)
     }
 
+    fn idle_timeout(&self) -> Option<std::time::Duration> {
+        self.inner.session().wait_timeout()
+    }
+
     fn is_over(&self) -> bool {
         self.listed.is_killed()
     }

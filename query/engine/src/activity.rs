@@ -39,6 +39,8 @@ pub(crate) struct Listed {
     pub time: Duration,
     /// Morsels that are done, and those of what has begun.
     pub progress: (u64, u64),
+    pub pool: Option<String>,
+    pub queued: bool,
 }
 
 /// A statement runs until this is dropped.
@@ -101,13 +103,39 @@ impl Activity {
         self.running.lock().as_ref().map(|running| running.cancel.clone()).unwrap_or_default()
     }
 
+    /// Runs one statement of the request, with the token that has its limits.
+    pub(crate) fn with_token<T>(&self, cancel: &CancelToken, run: impl FnOnce() -> T) -> T {
+        let replace = |token: CancelToken| {
+            let mut running = self.running.lock();
+            // Concurrent requests of a session share this list entry.
+            let own = running.as_mut().filter(|running| std::sync::Arc::ptr_eq(running.cancel.flag(), token.flag()))?;
+            Some(std::mem::replace(&mut own.cancel, token))
+        };
+        let outer = replace(cancel.clone());
+        let ran = run();
+        drop(outer.and_then(replace));
+        ran
+    }
+
+    /// The resource pool of the statement, unless that is the built-in one.
+    #[must_use]
+    pub fn pool(&self) -> Option<String> {
+        self.cancel().pool().map(|pool| pool.name().to_owned())
+    }
+
+    /// Whether the statement waits for admission.
+    #[must_use]
+    pub fn is_queued(&self) -> bool {
+        self.cancel().is_queued()
+    }
+
     pub(crate) fn listed(&self) -> Option<Listed> {
         let running = self.running.lock();
         let Running { number, database, text, since, progress, .. } = running.as_ref()?;
         let (number, time, followed) = (*number, since.elapsed(), progress.clone());
         let (database, text) = (database.clone(), text.clone());
         drop(running);
-        Some(Listed { number, database, text, time, progress: followed.now() })
+        Some(Listed { number, database, text, time, progress: followed.now(), pool: self.pool(), queued: self.is_queued() })
     }
 
     /// Ends the statement with this number; false if it does not run here.

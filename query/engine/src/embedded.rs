@@ -7,27 +7,32 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
-use stoa_admin::AdminCommand;
+use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_columnstore::{
     AlterTable, CheckedSegments, Database, MergeStatus, Options, SchemaChange, Snapshot, StorageListing, StorageRequest, Table,
     TableDef, TableWriter,
 };
 use stoa_exec::scheduler::{self, Scheduler};
 use stoa_exec::{
-    Answer, CancelToken, ExternalTable, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink,
-    Settings, SmallQuery, Tables, TemporarySpace, stream_query_on,
+    Admission, AdmissionLimits, Answer, CancelToken, ExternalTable, FoundResult, MemoryBudget, Profile, Progress, QueryContext,
+    QueryResult, ResultSink, Settings, SmallQuery, Tables, TemporarySpace, stream_query_on,
 };
 use stoa_plan::distribute::{self, Net};
-use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
+use stoa_plan::{Literal, Node, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
 use crate::databases::{self, Names};
 use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
 use crate::recycle_bin::{DEFAULT_DROP_RETENTION, ExpiryThread, RecycleBin};
+use crate::resource_pools::{PoolFile, show_resource_pools};
 use crate::session::{PlanBasis, Plans, Sequences, repair_interrupted_ddl};
 use crate::{
-    Error, FileTables, History, NodeRows, Outcome, Result, Rows, Store, TableCheck, Transaction, admin, information_schema,
+    Error, FileTables, History, NodeRows, Outcome, Result, Rows, SessionDefaults, Store, TableCheck, Transaction, admin,
+    information_schema,
 };
+
+/// A query bypasses the admission queue if no operator is estimated to produce more rows.
+const SMALL_QUERY_ROWS: f64 = 65_536.0;
 
 /// One data directory, and the threads and the memory that queries over it may use.
 #[derive(Clone)]
@@ -38,6 +43,8 @@ pub struct Embedded {
     history: Arc<History>,
     sequences: Arc<Sequences>,
     ddl_locks: Arc<DdlLocks>,
+    pools: Arc<PoolFile>,
+    session_defaults: SessionDefaults,
     pub(crate) names: Names,
     pub(crate) drop_retention: Duration,
     _expiry: Option<Arc<ExpiryThread>>,
@@ -51,13 +58,40 @@ struct Workers {
     pool: Arc<OnceLock<rayon::ThreadPool>>,
     settings: Settings,
     memory_limit: usize,
+    admission: Arc<Admission>,
     /// Where that waits which does not fit memory.
     space: Arc<TemporarySpace>,
 }
 
+fn is_small(query: &Query) -> bool {
+    let mut small = true;
+    for plan in query.plans() {
+        plan.walk(&mut |plan| small &= plan.rows <= SMALL_QUERY_ROWS && !matches!(plan.node, Node::Recursive(_)));
+    }
+    small
+}
+
 impl Workers {
-    /// Runs a query. Workers do not wait while the sink takes rows.
+    /// Runs a query once it is admitted. It does not count as running while the sink takes rows.
     fn stream(
+        &self,
+        query: &Query,
+        tables: &dyn stoa_exec::Storage,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        if is_small(query) {
+            return self.run(query, tables, cancel, progress, sink);
+        }
+        let permit = self.admission.enter(cancel)?;
+        let mut take = |schema: &_, batches| permit.release_while(|| (sink.take)(schema, batches));
+        let mut sink = ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay: None };
+        self.run(query, tables, cancel, progress, &mut sink)
+    }
+
+    /// Runs a query. Workers do not wait while the sink takes rows.
+    fn run(
         &self,
         query: &Query,
         tables: &dyn stoa_exec::Storage,
@@ -69,7 +103,7 @@ impl Workers {
     }
 
     fn context(&self, cancel: &CancelToken) -> QueryContext {
-        let memory = MemoryBudget::with_disk(self.memory_limit, self.space.clone());
+        let memory = self.admission.query_memory(cancel, self.memory_limit);
         QueryContext { settings: self.settings.clone(), cancel: cancel.clone(), memory }
     }
 }
@@ -90,11 +124,26 @@ impl Embedded {
     pub fn with_database(database: Arc<Database>, settings: Settings, threads: usize, memory_limit: usize) -> Result<Embedded> {
         let scheduler = database.options().scheduler.clone();
         scheduler.start(threads).map_err(|e| Error::Invalid(format!("cannot start {threads} threads: {e}")))?;
-        let workers =
-            Workers { scheduler, pool: Arc::default(), settings, memory_limit, space: TemporarySpace::new(database.root()) };
+        let space = TemporarySpace::new(database.root());
+        let unlimited = AdmissionLimits { running: usize::MAX, waiting: 0, queue_timeout: Duration::ZERO };
+        let admission = Admission::with_pool_memory(unlimited, MemoryBudget::with_disk(usize::MAX, space.clone()), memory_limit);
+        let (pools, session_defaults) = (Arc::new(PoolFile::open(database.root())?), SessionDefaults::default());
+        let workers = Workers { scheduler, pool: Arc::default(), settings, memory_limit, admission, space };
         let (plans, history, sequences, ddl_locks, names) = Default::default();
         let drop_retention = DEFAULT_DROP_RETENTION;
-        let store = Embedded { database, workers, plans, history, sequences, ddl_locks, names, drop_retention, _expiry: None };
+        let store = Embedded {
+            database,
+            workers,
+            plans,
+            history,
+            sequences,
+            ddl_locks,
+            pools,
+            session_defaults,
+            names,
+            drop_retention,
+            _expiry: None,
+        };
         for name in store.databases() {
             let home: Arc<dyn Store> = Arc::new(store.on(&name));
             roll_back_abandoned_ddl(&*home)?;
@@ -111,6 +160,21 @@ impl Embedded {
     #[must_use]
     pub fn with_drop_retention(self, drop_retention: Duration) -> Embedded {
         Embedded { drop_retention, ..self }
+    }
+
+    /// Makes the memory limit a total for all queries, which wait for admission and may use `query_memory` bytes each.
+    #[must_use]
+    pub fn with_admission(mut self, limits: AdmissionLimits, query_memory: usize) -> Embedded {
+        let Workers { admission, memory_limit, space, .. } = &mut self.workers;
+        *admission = Admission::new(limits, MemoryBudget::with_disk(*memory_limit, space.clone()));
+        *memory_limit = query_memory.min(*memory_limit);
+        self
+    }
+
+    /// Sets the initial variables of new sessions.
+    #[must_use]
+    pub fn with_session_defaults(self, session_defaults: SessionDefaults) -> Embedded {
+        Embedded { session_defaults, ..self }
     }
 
     fn on(&self, database: &str) -> Embedded {
@@ -292,7 +356,7 @@ impl Store for Embedded {
 
     fn execute_over(&self, query: &Query, table: Table, cancel: &CancelToken) -> Result<QueryResult> {
         let table = OneTable(Arc::new(table));
-        QueryResult::collect(|sink| self.workers.stream(query, &table, cancel, &Progress::default(), sink))
+        QueryResult::collect(|sink| self.workers.run(query, &table, cancel, &Progress::default(), sink))
     }
 
     fn alter_table(&self, table: &str, change: AlterTable) -> Result<()> {
@@ -359,7 +423,9 @@ impl Store for Embedded {
 
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
         match command {
-            AdminCommand::ProcessList => self.history.show_running(),
+            AdminCommand::ProcessList => self.history.show_running(&self.pools.current()),
+            AdminCommand::ResourcePool(command) => self.pools.apply(command),
+            AdminCommand::ResourcePools => show_resource_pools(&self.pools.current()),
             AdminCommand::KillQuery { query } => self.history.kill(*query),
             command => admin::administer(self, command, cancel),
         }
@@ -367,6 +433,18 @@ impl Store for Embedded {
 
     fn write_context(&self, cancel: &CancelToken) -> QueryContext {
         self.workers.context(cancel)
+    }
+
+    fn admission(&self) -> Option<&Arc<Admission>> {
+        Some(&self.workers.admission)
+    }
+
+    fn resource_pools(&self) -> Arc<dyn AsRef<ResourcePools>> {
+        self.pools.current()
+    }
+
+    fn session_defaults(&self) -> SessionDefaults {
+        self.session_defaults.clone()
     }
 
     fn temporary_space(&self) -> Option<Arc<TemporarySpace>> {

@@ -125,6 +125,12 @@ impl Error {
         !matches!(self, Error::Unknown(_) | Error::Delivered(_)) && self.kind().is_retryable()
     }
 
+    /// The statement exceeded a time limit.
+    #[must_use]
+    pub fn is_timeout(&self) -> bool {
+        matches!(self.cause(), Cause::StatementTimeout | Cause::MaxStatementTime)
+    }
+
     /// Another transaction came first.
     #[must_use]
     pub fn is_conflict(&self) -> bool {

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray, TimestampMicrosecondArray};
 use arrow::util::display::array_value_to_string;
 use parking_lot::Mutex;
+use stoa_admin::{DEFAULT_POOL, ResourcePools};
 use stoa_error::Cause;
 use stoa_exec::Profile;
 use stoa_plan::Query;
@@ -170,12 +171,12 @@ impl History {
     }
 
     /// SHOW PROCESSLIST of a data directory.
-    pub(crate) fn show_running(&self) -> Result<Outcome> {
+    pub(crate) fn show_running(&self, pools: &ResourcePools) -> Result<Outcome> {
         let row = |listed: Listed| {
             let (number, time) = (listed.number.to_string(), format!("{:.3}", listed.time.as_secs_f64()));
-            [number, "root".into(), "localhost".into(), String::new(), listed.database, time, listed.text]
+            ([number, "root".into(), "localhost".into(), String::new(), listed.database, time, listed.text], listed.pool)
         };
-        text_table(&PROCESS_COLUMNS, &self.running().into_iter().map(row).collect::<Vec<_>>())
+        process_table(self.running().into_iter().map(row).collect(), pools)
     }
 
     /// KILL QUERY of a data directory.
@@ -226,3 +227,19 @@ impl History {
 
 /// The columns of SHOW PROCESSLIST.
 pub const PROCESS_COLUMNS: [&str; 7] = ["Id", "User", "Host", "Port", "Database", "Time", "Info"];
+
+/// SHOW PROCESSLIST from [`PROCESS_COLUMNS`] and the resource pool of each row, which is shown if any pools are defined.
+///
+/// # Errors
+/// As [`text_table`].
+pub fn process_table(rows: Vec<([String; 7], Option<String>)>, pools: &ResourcePools) -> Result<Outcome> {
+    fn append<T: Clone>(row: &[T; 7], last: &T) -> [T; 8] {
+        std::array::from_fn(|at| row.get(at).unwrap_or(last).clone())
+    }
+    if pools.is_empty() {
+        return text_table(&PROCESS_COLUMNS, &rows.into_iter().map(|(row, _)| row).collect::<Vec<_>>());
+    }
+    let rows: Vec<_> =
+        rows.into_iter().map(|(row, pool)| append(&row, &pool.unwrap_or_else(|| DEFAULT_POOL.to_owned()))).collect();
+    text_table(&append(&PROCESS_COLUMNS, &"Resource_Pool"), &rows)
+}

@@ -27,6 +27,7 @@ mod memory;
 mod recycle_bin;
 #[cfg(feature = "backup")]
 mod remote;
+mod resource_pools;
 mod retry;
 mod session;
 mod store;
@@ -45,11 +46,14 @@ pub use file_access::FileAccess;
 pub use file_tables::FileTables;
 pub use files::{FileRows, file_table, with_folders};
 pub use given_tables::GivenTable;
-pub use history::{History, PROCESS_COLUMNS, StatementCounts, error_without_password, has_password, without_password};
+pub use history::{
+    History, PROCESS_COLUMNS, StatementCounts, error_without_password, has_password, process_table, without_password,
+};
 pub use information_schema::{ClientProcess, Clients, Granted};
 pub use lock_wait::LockWaiter;
 pub use memory::available_memory;
 pub use recycle_bin::{DEFAULT_DROP_RETENTION, Dropped, Expiry, RecycleBin, drop_database, parse_retention};
+pub use resource_pools::show_resource_pools;
 pub use retry::{RetryLimit, wait};
 pub use session::repair_interrupted_ddl;
 pub use session::{
@@ -57,4 +61,4 @@ pub use session::{
     Session, check_modifiable, definition, is_sequence, is_temporary, sql_type_name, text_table,
 };
 pub use stoa_error::count;
-pub use store::{NodeRows, Rows, Store, TableCheck, Transaction, existing};
+pub use store::{NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, existing};

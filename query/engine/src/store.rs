@@ -4,11 +4,11 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
-use stoa_admin::AdminCommand;
+use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_columnstore::{AlterTable, MergeStatus, RowSet, SchemaChange, StorageRequest, Table, TableDef};
 use stoa_exec::{
-    Answer, CancelToken, FoundResult, MemoryBudget, MetricsHistory, Profile, Progress, QueryContext, QueryResult, ResultSink,
-    Settings, SmallQuery, TemporarySpace,
+    Admission, Answer, CancelToken, FoundResult, MemoryBudget, MetricsHistory, Profile, Progress, QueryContext, QueryResult,
+    ResultSink, Settings, SmallQuery, TemporarySpace,
 };
 use stoa_plan::distribute::Net;
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
@@ -18,6 +18,9 @@ use crate::activity::Listed;
 use crate::retry::RetryLimit;
 use crate::session::{PlanBasis, Plans, Sequences};
 use crate::{ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, RecycleBin, Result};
+
+/// Names of session variables, with their initial values on a server.
+pub type SessionDefaults = Arc<[(&'static str, String)]>;
 
 /// Tables and views, and what runs queries over them.
 pub trait Store: Send + Sync {
@@ -112,6 +115,8 @@ pub trait Store: Send + Sync {
             time: listed.time,
             text: Some(listed.text),
             progress: listed.progress,
+            pool: listed.pool,
+            queued: listed.queued,
         };
         Ok(self.history().running().into_iter().map(process).collect())
     }
@@ -291,6 +296,21 @@ pub trait Store: Send + Sync {
     /// Whether scans can yield row addresses as bitmaps ([`stoa_plan::ROW_ADDRESS`]).
     fn scans_bitmaps(&self) -> bool {
         false
+    }
+
+    /// The memory budget and the queues of this process.
+    fn admission(&self) -> Option<&Arc<Admission>> {
+        None
+    }
+
+    /// The definitions of the resource pools.
+    fn resource_pools(&self) -> Arc<dyn AsRef<ResourcePools>> {
+        Arc::new(ResourcePools::default())
+    }
+
+    /// The variables that a new session starts with, and that `SET name = DEFAULT` restores.
+    fn session_defaults(&self) -> SessionDefaults {
+        SessionDefaults::default()
     }
 
     /// Disk space for what does not fit memory.

@@ -1,8 +1,10 @@
 //! SQL text with its dialect: the input of the plan cache and the parser.
 
+use std::time::Duration;
+
 use sqlparser::tokenizer::TokenWithSpan;
 
-use crate::{Dialect, MySqlSource, SqlError, token};
+use crate::{Dialect, MySqlSource, Quoting, SqlError, mysql_statements, token};
 
 /// SQL text and its dialect.
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +71,21 @@ impl<'a> Source<'a> {
     #[must_use]
     pub fn written(self) -> &'a str {
         self.marked.unwrap_or(self.text)
+    }
+
+    /// The limit of its `MAX_EXECUTION_TIME` optimizer hint, if the text is one statement and has one.
+    #[must_use]
+    pub fn max_execution_time(self) -> Option<Duration> {
+        if let Some(lexed) = self.lexed {
+            return lexed.statement.max_execution_time();
+        }
+        if !self.text.contains("/*+") {
+            return None;
+        }
+        match &mysql_statements(self.text.as_bytes(), Quoting { ansi_quotes: true, plain_backslashes: true }).ok()?[..] {
+            [statement] => statement.max_execution_time(),
+            _ => None,
+        }
     }
 
     /// An owned copy.

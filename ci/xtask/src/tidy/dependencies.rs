@@ -19,7 +19,7 @@ const LAYERS: [(&str, &[&str]); 33] = [
     ("query/sql", &["error", "admin", "plan", "functions"]),
     ("exec", &["kernels", "error", "scheduler", "columnstore", "plan", "functions", "files"]),
     ("io/backup", &["error", "columnstore"]),
-    ("cluster/catalog", &["schema", "error", "replication", "columnstore", "plan"]),
+    ("cluster/catalog", &["schema", "error", "admin", "replication", "columnstore", "plan"]),
     ("query/engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "catalog"]),
     ("protocols/mysql", &["kernels"]),
     ("protocols/mysql/fuzz", &["mysql"]),

@@ -21,22 +21,22 @@ use stoa_exec::{CancelToken, Progress, Settings};
 
 use crate::leaves::Leaves;
 
-fn options() -> Options {
+pub fn options() -> Options {
     Options { fsync: false, default_partitions: 2, ..Options::default() }
 }
 
-fn open(folder: &Path) -> Session {
+pub fn open(folder: &Path) -> Session {
     Session::new(Arc::new(Embedded::open(folder, options(), Settings::default(), 1, 1 << 28).unwrap()))
 }
 
-fn embedded_and_on_leaves(test: impl Fn(&Session)) {
+pub fn embedded_and_on_leaves(test: impl Fn(&Session)) {
     let folder = tempfile::tempdir().unwrap();
     test(&open(&folder.path().join("embedded")));
     test(&Leaves::start(folder.path(), 2, 3, &Settings::default(), &options()).session);
 }
 
 /// The rows of all statements, with commas between values; NULL is empty.
-fn run(session: &Session, sql: &str) -> Result<Vec<String>, Error> {
+pub fn run(session: &Session, sql: &str) -> Result<Vec<String>, Error> {
     let mut rows = vec![];
     session.run(sql, &CancelToken::default(), &Progress::default(), &mut |outcome| {
         if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
@@ -51,7 +51,7 @@ fn run(session: &Session, sql: &str) -> Result<Vec<String>, Error> {
     Ok(rows)
 }
 
-fn ok(session: &Session, sql: &str) -> Vec<String> {
+pub fn ok(session: &Session, sql: &str) -> Vec<String> {
     run(session, sql).unwrap_or_else(|error| panic!("{sql}: {error}"))
 }
 

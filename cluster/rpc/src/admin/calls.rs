@@ -8,11 +8,11 @@ use stoa_schema::admin_capnp::admin;
 
 use super::messages::{read_rows, read_text, write_rows, write_text};
 use super::{AdminCommand, AdminReply, BackupsCommand, Grant, Password, UserCommand};
-use crate::Result;
 use crate::io::blocking;
 use crate::messages::read_texts;
 use crate::peer::server::CancelOnDrop;
 use crate::session::{Cancelled, SessionService};
+use crate::{Cause, Failure, FailureKind, Result};
 
 /// The administration of a session's cluster as an RPC object.
 pub(crate) struct AdminServer(pub Arc<dyn SessionService>);
@@ -83,6 +83,10 @@ macro_rules! commands {
                     $(set!($kind request $set $field);)*
                     reply!($reply read request.send().promise.await?.get()?.get_result()?)
                 })*
+                AdminCommand::ResourcePool(_) | AdminCommand::ResourcePools | AdminCommand::User(UserCommand::CreateInPool { .. }) => {
+                    let message = "resource pools have no administrative call: run the SQL statement";
+                    Err(Failure::new(FailureKind::User, message).because(Cause::NotSupported))
+                }
                 AdminCommand::Restore { database, new_name, from } => restore(admin, [database, new_name, from, String::new()]).await,
                 AdminCommand::Backups(BackupsCommand::Restore { database, new_name, place, backup }) => {
                     restore(admin, [database, new_name, place, backup]).await

@@ -40,6 +40,9 @@ pub(super) fn status(error: FlightError) -> Status {
         FlightError::Unsupported(_) => Code::Unimplemented,
         FlightError::NoLogin(_) => Code::Unauthenticated,
         FlightError::Failed(failure) => match failure.kind {
+            FailureKind::User if matches!(failure.cause, crate::Cause::StatementTimeout | crate::Cause::MaxStatementTime) => {
+                Code::DeadlineExceeded
+            }
             FailureKind::User => Code::InvalidArgument,
             FailureKind::Denied => Code::PermissionDenied,
             FailureKind::DuplicateKey => Code::AlreadyExists,

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::ipc::RowForm;
 pub use crate::query::{
-    Awaited, Filter, FilterMembers, FragmentRequest, Freshness, LeafQuery, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination,
-    RunProfile, SmallOutput,
+    Awaited, Filter, FilterMembers, FragmentRequest, Freshness, LeafQuery, MAX_CHAIN, NodeProfile, QueryLimits, QuerySetup,
+    RowDestination, RunProfile, SmallOutput,
 };
 use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report};
 pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};

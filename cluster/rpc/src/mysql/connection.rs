@@ -73,7 +73,8 @@ impl Connection {
             let payload = match self.incoming.payload() {
                 Ok(Some(payload)) => payload,
                 Ok(None) => {
-                    self.read().await?;
+                    let timeout = self.session.lock().idle_timeout().unwrap_or(Duration::MAX);
+                    tokio::time::timeout(timeout, self.read()).await.unwrap_or(Err(Ended))?;
                     continue;
                 }
                 Err(error) => {
@@ -156,7 +157,7 @@ impl Connection {
         let on_gone = CancelOnDrop(cancelled.clone());
         let run = blocking(move || {
             let _call = call;
-            let mut reply = MySqlReply { out: Outgoing::new(number), chunks: Some(chunks) };
+            let mut reply = MySqlReply { out: Outgoing::new(number), chunks: Some((chunks, cancelled.clone())) };
             session.lock().run(&payload, &mut reply, &cancelled)?;
             reply.flush()
         });

@@ -13,6 +13,7 @@ mod threads;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use stoa_mysql::{Capabilities, Digest, ErrorCode, FilePiece, Outgoing, PasswordKey};
@@ -20,6 +21,7 @@ use tokio::sync::mpsc::Sender;
 
 use crate::io::gone;
 use crate::listen::{Calls, accept_on, lacks_for_clients};
+use crate::reply_stream::wait_for;
 use crate::session::Cancelled;
 use crate::{Io, Limits, Listener, Result, Security};
 
@@ -99,6 +101,11 @@ pub trait MySqlSession: Send {
         false
     }
 
+    /// How long the client may be silent before its connection is closed.
+    fn idle_timeout(&self) -> Option<Duration> {
+        None
+    }
+
     /// Whether the connection ends after this command.
     fn is_over(&self) -> bool {
         false
@@ -117,7 +124,7 @@ enum Piece {
 pub struct MySqlReply {
     out: Outgoing,
     /// Where pieces go; without, the response is sent when it is whole.
-    chunks: Option<Sender<Piece>>,
+    chunks: Option<(Sender<Piece>, Cancelled)>,
 }
 
 impl MySqlReply {
@@ -129,9 +136,14 @@ impl MySqlReply {
     /// Hands on what is written if it is much; waits for a client that reads slowly.
     ///
     /// # Errors
-    /// If the client is gone.
+    /// If the client is gone, or the command is cancelled meanwhile. What is written then stays in the response.
     pub fn hand_on(&mut self) -> Result<()> {
-        if self.out.len() < CHUNK { Ok(()) } else { self.flush() }
+        if self.out.len() >= CHUNK
+            && let Some((chunks, cancelled)) = &self.chunks
+        {
+            wait_for(cancelled, async { chunks.reserve().await.ok() })?.send(Piece::Bytes(self.out.take()));
+        }
+        Ok(())
     }
 
     /// A file of the client for what the command does next. The response goes on once [`ClientFile::end`] was called.
@@ -140,12 +152,12 @@ impl MySqlReply {
     /// If the client is gone.
     pub fn client_file(&mut self) -> Result<ClientFile> {
         self.flush()?;
-        Ok(ClientFile::new(self.chunks.clone().ok_or_else(gone)?, self.out.number()))
+        Ok(ClientFile::new(self.chunks.clone().ok_or_else(gone)?.0, self.out.number()))
     }
 
     fn flush(&mut self) -> Result<()> {
         match &self.chunks {
-            Some(chunks) if !self.out.is_empty() => chunks.blocking_send(Piece::Bytes(self.out.take())).map_err(|_| gone()),
+            Some((chunks, _)) if !self.out.is_empty() => chunks.blocking_send(Piece::Bytes(self.out.take())).map_err(|_| gone()),
             _ => Ok(()),
         }
     }

@@ -97,6 +97,8 @@ pub(super) fn write_process(from: &ListedProcess, mut to: process::Builder<'_>) 
     to.set_micros(from.time.as_micros() as u64);
     to.set_done(from.progress.0);
     to.set_total(from.progress.1);
+    from.pool.iter().for_each(|pool| to.set_pool(pool));
+    to.set_queued(from.queued);
 }
 
 pub(super) fn read_process(from: process::Reader<'_>) -> capnp::Result<ListedProcess> {
@@ -107,6 +109,8 @@ pub(super) fn read_process(from: process::Reader<'_>) -> capnp::Result<ListedPro
         text: from.get_text()?.to_string()?,
         time: Duration::from_micros(from.get_micros()),
         progress: (from.get_done(), from.get_total()),
+        pool: Some(from.get_pool()?.to_string()?).filter(|pool| !pool.is_empty()),
+        queued: from.get_queued(),
     })
 }
 
@@ -129,7 +133,16 @@ mod tests {
         let read = round_trip::<peer_status::Owned, _>(|to| write_status(&status, to), |from| read_status(from).unwrap());
         assert_eq!(read, status);
         let (user, database, text) = ("ada".to_owned(), "d".to_owned(), "SELECT 1".to_owned());
-        let process = ListedProcess { number: 4211, user, database, text, time: Duration::from_micros(5), progress: (3, 4) };
+        let process = ListedProcess {
+            number: 4211,
+            user,
+            database,
+            text,
+            time: Duration::from_micros(5),
+            progress: (3, 4),
+            pool: Some("p".into()),
+            queued: true,
+        };
         let read = round_trip::<process::Owned, _>(|to| write_process(&process, to), |from| read_process(from).unwrap());
         assert_eq!(read, process);
     }

@@ -95,6 +95,10 @@ pub struct ListedProcess {
     pub time: Duration,
     /// Morsels that are done, and those of what has begun; zeros: not known.
     pub progress: (u64, u64),
+    /// The resource pool of the statement, unless that is the built-in one.
+    pub pool: Option<String>,
+    /// Whether the statement waits for admission.
+    pub queued: bool,
 }
 
 /// A statement for the leader.

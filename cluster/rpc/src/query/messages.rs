@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use capnp::struct_list;
 use stoa_schema::common_capnp::node_profile;
-use stoa_schema::leaf_capnp::{Freshness as SentFreshness, begun, filter, fragment, query, query_setup, ran, small_output};
+use stoa_schema::leaf_capnp::{
+    Freshness as SentFreshness, begun, filter, fragment, query, query_limits, query_setup, ran, small_output,
+};
 
 use super::{
-    Awaited, Filter, FilterMembers, FragmentRequest, Freshness, MAX_CHAIN, NodeProfile, QuerySetup, RowDestination, RunProfile,
-    SmallOutput,
+    Awaited, Filter, FilterMembers, FragmentRequest, Freshness, MAX_CHAIN, NodeProfile, QueryLimits, QuerySetup, RowDestination,
+    RunProfile, SmallOutput,
 };
 use crate::messages::read_texts;
 use crate::{Failure, Result};
@@ -35,12 +37,34 @@ impl From<SentFreshness> for Freshness {
     }
 }
 
+pub(crate) fn write_limits(from: &QueryLimits, mut to: query_limits::Builder<'_>) {
+    to.set_pool(&from.pool);
+    to.set_memory_percentage(from.memory_percentage.unwrap_or(0));
+    to.set_query_memory_percentage(from.query_memory_percentage.unwrap_or(0));
+    to.set_cpu_percentage(from.cpu_percentage.unwrap_or(0));
+    to.set_timeout_micros(from.timeout.map_or(0, |timeout| u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX).max(1)));
+}
+
+pub(crate) fn read_limits(from: query_limits::Reader<'_>) -> capnp::Result<QueryLimits> {
+    let percentage = |value: u32| (value > 0).then_some(value.min(100));
+    Ok(QueryLimits {
+        pool: from.get_pool()?.to_string()?,
+        memory_percentage: percentage(from.get_memory_percentage()),
+        query_memory_percentage: percentage(from.get_query_memory_percentage()),
+        cpu_percentage: percentage(from.get_cpu_percentage()),
+        timeout: Some(Duration::from_micros(from.get_timeout_micros())).filter(|timeout| !timeout.is_zero()),
+    })
+}
+
 pub(crate) fn write_setup(from: &QuerySetup, mut to: query_setup::Builder<'_>) -> capnp::Result<()> {
     to.set_query(from.query);
     to.set_database(&from.database);
     to.set_address(&from.address);
     to.set_moment(from.timestamp);
     to.set_freshness(from.freshness.into());
+    if from.limits != QueryLimits::default() {
+        write_limits(&from.limits, to.reborrow().init_limits());
+    }
     to.set_ordinals(&from.ordinals[..])
 }
 
@@ -52,6 +76,7 @@ pub(crate) fn read_setup(from: query_setup::Reader<'_>) -> capnp::Result<QuerySe
         ordinals: from.get_ordinals()?.iter().collect(),
         timestamp: from.get_moment(),
         freshness: from.get_freshness()?.into(),
+        limits: read_limits(from.get_limits()?)?,
     })
 }
 
@@ -277,6 +302,13 @@ mod tests {
             ordinals: vec![0, 3],
             timestamp: 5,
             freshness: Freshness::Checked,
+            limits: QueryLimits {
+                pool: "p".into(),
+                memory_percentage: Some(50),
+                query_memory_percentage: None,
+                cpu_percentage: Some(20),
+                timeout: Some(Duration::from_micros(7)),
+            },
         };
         let read = round_trip::<query_setup::Owned, _>(|to| write_setup(&setup, to).unwrap(), |from| read_setup(from).unwrap());
         assert_eq!(read, setup);

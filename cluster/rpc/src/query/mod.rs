@@ -44,6 +44,23 @@ pub struct QuerySetup {
     pub timestamp: u64,
     /// How the leaf treats commits after the timestamp.
     pub freshness: Freshness,
+    /// The limits of its statement.
+    pub limits: QueryLimits,
+}
+
+/// The limits of the statement that a query belongs to. Leaves before protocol 1.9 ignore them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueryLimits {
+    /// Its resource pool; empty: the built-in one.
+    pub pool: String,
+    /// The pool's share of the leaf's memory.
+    pub memory_percentage: Option<u32>,
+    /// The query's share of the pool's memory.
+    pub query_memory_percentage: Option<u32>,
+    /// The pool's CPU weight.
+    pub cpu_percentage: Option<u32>,
+    /// The time that the statement has left.
+    pub timeout: Option<Duration>,
 }
 
 /// How a leaf treats commits that are later than the timestamp of a read. Leaves before protocol 1.9 always ignore them.

@@ -12,11 +12,11 @@ use super::{LeafTransaction, NumberedRows};
 use crate::connection::{LONG, Remote};
 use crate::leaf::load::RemoteLoad;
 use crate::leaf::messages::read_loading;
-use crate::leaf::{LeafQuery, Load};
+use crate::leaf::{LeafQuery, Load, QueryLimits};
 use crate::liveness::Liveness;
 use crate::messages::read_done;
 use crate::query::client::RemoteQuery;
-use crate::query::messages::read_begun;
+use crate::query::messages::{read_begun, write_limits};
 use crate::{Io, Result};
 
 /// A transaction, and the leaf that it is on.
@@ -57,10 +57,15 @@ impl RemoteTransaction {
 
 impl LeafTransaction for RemoteTransaction {
     fn query(&self, query: u64) -> Result<Arc<dyn LeafQuery>> {
+        self.limited_query(query, QueryLimits::default())
+    }
+
+    fn limited_query(&self, query: u64, limits: QueryLimits) -> Result<Arc<dyn LeafQuery>> {
         let io = self.remote.io().clone();
         let query = self.remote.call(self.silence, move |(transaction, leaf)| async move {
             let mut request = transaction.query_request();
             request.get().set_query(query);
+            write_limits(&limits, request.get().init_limits());
             let response = request.send().promise.await?;
             Ok(RemoteQuery::new(read_begun(response.get()?.get_result()?)?, query, io, leaf))
         })?;

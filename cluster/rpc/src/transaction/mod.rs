@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::Result;
 use crate::leaf::{LeafQuery, Load};
-use crate::query::Freshness;
+use crate::query::{Freshness, QueryLimits};
 use locks::{LockReply, LockRequest};
 
 /// Changes of rows on a leaf. An ordinal may be [`crate::leaf::REFERENCE`]. Calls come one after the other.
@@ -19,6 +19,14 @@ pub trait LeafTransaction: Send + Sync {
     /// # Errors
     /// If the leaf has no room for another query.
     fn query(&self, query: u64) -> Result<Arc<dyn LeafQuery>>;
+
+    /// The same within the limits of a statement.
+    ///
+    /// # Errors
+    /// As [`LeafTransaction::query`].
+    fn limited_query(&self, query: u64, _limits: QueryLimits) -> Result<Arc<dyn LeafQuery>> {
+        self.query(query)
+    }
 
     /// Adds rows.
     ///

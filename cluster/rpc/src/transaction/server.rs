@@ -14,7 +14,7 @@ use crate::io::blocking;
 use crate::leaf::messages::write_loading;
 use crate::leaf::server::LoadServer;
 use crate::messages::write_done;
-use crate::query::messages::write_begun;
+use crate::query::messages::{read_limits, write_begun};
 use crate::query::server::QueryServer;
 
 pub(crate) struct TransactionServer {
@@ -39,8 +39,8 @@ impl transaction::Server for TransactionServer {
         params: transaction::QueryParams,
         mut results: transaction::QueryResults,
     ) -> capnp::Result<()> {
-        let query = params.get()?.get_query();
-        let query = self.call(move |transaction| transaction.query(query)).await;
+        let (query, limits) = (params.get()?.get_query(), read_limits(params.get()?.get_limits()?)?);
+        let query = self.call(move |transaction| transaction.limited_query(query, limits)).await;
         write_begun(query.map(|query| new_client(QueryServer(query))), results.get().init_result());
         Ok(())
     }

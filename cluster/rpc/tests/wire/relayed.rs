@@ -164,6 +164,19 @@ fn fields_of_other_calls_keep_their_positions() {
     check_built("peer-entered-node", |m| m.init_root::<peer_entered::Builder<'_>>().init_node().set_level(1));
     check_built("peer-announce", |m| m.init_root::<peer::announce_params::Builder<'_>>().set_address("a:1"));
     check_built("leaf-setup-checked", |m| m.init_root::<query_setup::Builder<'_>>().set_freshness(Freshness::Checked));
+    check_built("leaf-setup-limits", |m| {
+        let mut to = m.init_root::<query_setup::Builder<'_>>().init_limits();
+        to.set_pool("reports");
+        to.set_memory_percentage(50);
+        to.set_query_memory_percentage(25);
+        to.set_cpu_percentage(20);
+        to.set_timeout_micros(7);
+    });
+    check_built("peer-process-pool", |m| {
+        let mut to = m.init_root::<stoa_schema::coordinator_capnp::process::Builder<'_>>();
+        to.set_pool("reports");
+        to.set_queued(true);
+    });
     check_built("leaf-setup-latest", |m| m.init_root::<query_setup::Builder<'_>>().set_freshness(Freshness::Latest));
     check_built("transaction-setup-pinned", |m| m.init_root::<transaction_setup::Builder<'_>>().set_freshness(Freshness::Pinned));
     check_built("admin-restore-table", |m| {

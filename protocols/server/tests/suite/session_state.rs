@@ -184,3 +184,14 @@ fn oversized_input_is_an_error() {
     client.send(0, &vec![3; 70 << 20]);
     assert_eq!(client.response(4), Err(1153));
 }
+
+#[test]
+fn timeouts_have_the_codes_of_mysql_and_mariadb() {
+    let server = serve("");
+    let mut client = Client::new(server.listener.address());
+    let endless = "sum(x % y) FROM generate_series(1, 1000000) a(x), generate_series(1, 1000000) b(y)";
+    assert_eq!(client.results(&format!("SELECT /*+ MAX_EXECUTION_TIME(10) */ {endless}")), Err(3024));
+    assert_eq!(client.results(&format!("SET STATEMENT max_statement_time = 0.01 FOR SELECT {endless}")), Err(1969));
+    client.results("SET wait_timeout = 1").unwrap();
+    assert_eq!(std::io::Read::read(&mut client.stream, &mut [0]).unwrap(), 0);
+}

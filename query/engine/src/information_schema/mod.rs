@@ -57,8 +57,9 @@ const TABLES: &[Definition] = &[
     ("PARAMETERS", fixed::PARAMETERS, nothing),
     ("PARTITIONS", tables::PARTITIONS, tables::partitions),
     ("PLUGINS", fixed::PLUGINS, nothing),
-    ("PROCESSLIST", "#ID USER HOST DB COMMAND #TIME STATE INFO ~PROGRESS ~TIME_MS", users::processes),
+    ("PROCESSLIST", "#ID USER HOST DB COMMAND #TIME STATE INFO ~PROGRESS ~TIME_MS RESOURCE_POOL", users::processes),
     ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, nothing),
+    ("RESOURCE_POOLS", users::RESOURCE_POOLS, users::resource_pools),
     ("ROUTINES", fixed::ROUTINES, nothing),
     ("SCHEMATA", "CATALOG_NAME SCHEMA_NAME DEFAULT_CHARACTER_SET_NAME DEFAULT_COLLATION_NAME SQL_PATH", tables::schemata),
     ("SCHEMA_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA PRIVILEGE_TYPE IS_GRANTABLE", users::of_databases),
@@ -70,6 +71,7 @@ const TABLES: &[Definition] = &[
     ("TABLE_CONSTRAINTS", keys::CONSTRAINTS, keys::constraints),
     ("TABLE_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME PRIVILEGE_TYPE IS_GRANTABLE", users::of_tables),
     ("TRIGGERS", fixed::TRIGGERS, nothing),
+    ("USER_RESOURCE_POOLS", "USER DEFAULT_RESOURCE_POOL", users::pool_users),
     ("USER_PRIVILEGES", "GRANTEE TABLE_CATALOG PRIVILEGE_TYPE IS_GRANTABLE", users::of_users),
     ("VIEWS", tables::VIEWS, tables::views),
 ];

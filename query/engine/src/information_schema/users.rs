@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
+use stoa_admin::DEFAULT_POOL;
 use stoa_plan::Value;
 
 use super::{CATALOG, Rows, Source, number, text, texts};
 use crate::percent;
+use crate::resource_pools::{is_administrator, user_name};
 
 pub(super) const OF_COLUMNS: &str = "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME PRIVILEGE_TYPE IS_GRANTABLE";
+pub(super) const RESOURCE_POOLS: &str = "POOL_NAME #MEMORY_PERCENTAGE #QUERY_TIMEOUT #MAX_CONCURRENCY #SOFT_CPU_LIMIT_PERCENTAGE \
+    #MAX_QUEUE_DEPTH #QUERY_MEMORY_PERCENTAGE";
 
 /// What a user was granted on one scope.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,6 +41,10 @@ pub struct ClientProcess {
     pub text: Option<String>,
     /// Morsels of it that are done, and those of what has begun; zeros if that is not known.
     pub progress: (u64, u64),
+    /// The resource pool of the statement, unless that is the built-in one.
+    pub pool: Option<String>,
+    /// Whether the statement waits for admission.
+    pub queued: bool,
 }
 
 /// The clients of a server.
@@ -91,12 +99,30 @@ pub(super) fn processes(source: &Source<'_>) -> Rows {
         None => store.running()?,
     };
     let row = |process: ClientProcess| {
-        let (command, state) = if process.text.is_some() { ("Query", text("executing")) } else { ("Sleep", text("")) };
+        let state = if process.queued { "queued" } else { "executing" };
+        let pool = process.text.as_ref().map_or(Value::Null, |_| text(process.pool.as_deref().unwrap_or(DEFAULT_POOL)));
+        let (command, state) = if process.text.is_some() { ("Query", text(state)) } else { ("Sleep", text("")) };
         let (user, host, database) = (text(process.user), text(process.host), text(process.database));
         let info = process.text.map_or(Value::Null, Value::Str);
         let progress = percent(process.progress).map_or(Value::Null, Value::Float);
         let (seconds, milliseconds) = (number(process.time.as_secs()), Value::Float(process.time.as_micros() as f64 / 1e3));
-        vec![number(process.id), user, host, database, text(command), seconds, state, info, progress, milliseconds]
+        vec![number(process.id), user, host, database, text(command), seconds, state, info, progress, milliseconds, pool]
     };
     Ok(all.into_iter().map(row).collect())
+}
+
+pub(super) fn resource_pools(source: &Source<'_>) -> Rows {
+    let pools = source.view.store.resource_pools();
+    let rows = crate::resource_pools::listed((*pools).as_ref()).map(|(name, values)| {
+        std::iter::once(text(name)).chain(values.map(|value| value.map_or(Value::Null, Value::Int))).collect()
+    });
+    Ok(rows.collect())
+}
+
+/// The users who are assigned to a pool. Only administrators see others than themselves.
+pub(super) fn pool_users(source: &Source<'_>) -> Rows {
+    let store = source.view.store;
+    let (pools, own, sees_all) = (store.resource_pools(), user_name(store).to_lowercase(), is_administrator(store));
+    let visible = (*pools).as_ref().users.iter().filter(|(user, _)| sees_all || **user == own);
+    Ok(visible.map(|(user, pool)| vec![text(user), text(pool)]).collect())
 }

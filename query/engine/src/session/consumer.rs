@@ -77,7 +77,8 @@ pub(super) fn propagate_consumer_error<E: From<Error>>(
     };
     let ran = run(&mut Out { each: &mut each, relay, rows: None });
     match refused {
-        Some(error) => Err(error),
-        None => Ok(ran?),
+        // A consumer that waits for its client sees a timeout as a cancellation.
+        Some(error) if !ran.as_ref().is_err_and(Error::is_timeout) => Err(error),
+        _ => Ok(ran?),
     }
 }

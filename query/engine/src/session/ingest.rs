@@ -65,7 +65,8 @@ impl Session {
             }
             Ok(cancel.check()?)
         };
-        self.here().ingest_into(ingest, &mut fill, cancel).map_err(databases::visible_error)
+        self.limit(super::Workload::Other, cancel, |cancel| self.here().ingest_into(ingest, &mut fill, cancel))
+            .map_err(databases::visible_error)
     }
 
     fn ingest_into(&self, ingest: &Ingest, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {

@@ -6,7 +6,7 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Query;
 use stoa_sql::{Catalog, QueryText, Shape, Statement};
 
-use super::{Out, Outcome, Session};
+use super::{Out, Outcome, Session, Workload};
 use crate::Result;
 
 impl Session {
@@ -27,7 +27,7 @@ impl Session {
             return Some(out.send(Outcome::Rows { schema, batches }));
         }
         let plan = self.store.plans().get(shape, &self.plan_basis()?)?;
-        match self.catch_panic(|| self.rows(&plan, cancel, progress, out)) {
+        match self.limit(Workload::Select, cancel, |cancel| self.catch_panic(|| self.rows(&plan, cancel, progress, out))) {
             Err(error) if error.is_altered() => None,
             done => Some(done),
         }
@@ -42,8 +42,10 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        let mut run = || self.rows(&*self.plan_to_keep(query, shape, sql)?, cancel, progress, out);
-        self.with_replan(cancel, || self.with_fresh_catalog(&mut run))
+        self.limit(Workload::Select, cancel, |cancel| {
+            let mut run = || self.rows(&*self.plan_to_keep(query, shape, sql)?, cancel, progress, out);
+            self.with_replan(cancel, || self.with_fresh_catalog(&mut run))
+        })
     }
 
     /// The plan of a query that is all of a text: kept for the next time if it will be right then.

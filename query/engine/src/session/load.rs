@@ -1,5 +1,6 @@
 //! Rows that come from elsewhere than a statement, into a table with rules.
 
+use std::borrow::Cow;
 use std::cell::Cell;
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use stoa_exec::{CancelToken, KeptRows};
 
 use super::kinds::{Operation, or_view};
 use super::rules::Rules;
+use super::timeouts::Busy;
 use super::{Session, change};
 use crate::{Error, Result, Rows};
 
@@ -34,7 +36,15 @@ impl Session {
             return Ok(session.keep_rules(rows));
         }
         let (def, rows) = (session.existing(table)?, KeptRows::new(PENDING_BYTES, session.store.temporary_space()));
-        Ok(session.keep_rules(Box::new(PendingRows { session: (*session).clone(), def, rows, names: RowNames::default() })))
+        let _busy = Busy::new(Cow::Owned(self.clone()));
+        self.set_has_written(true);
+        Ok(session.keep_rules(Box::new(PendingRows {
+            _busy,
+            session: (*session).clone(),
+            def,
+            rows,
+            names: RowNames::default(),
+        })))
     }
 
     /// Rows on their way into a table, with what its definition computes and checks.
@@ -49,6 +59,7 @@ impl Session {
 
 /// A load inside a transaction. The rows enter it together at the end, so an abandoned load leaves nothing to undo.
 struct PendingRows {
+    _busy: Busy<'static>,
     session: Session,
     def: Arc<TableDef>,
     rows: KeptRows,

@@ -41,6 +41,7 @@ impl Session {
         last: &mut Option<Arc<Kept>>,
         take: impl FnOnce(Answer<'_>) -> T,
     ) -> Option<T> {
+        let _busy = self.may_be_in_transaction().then(|| self.busy());
         let (began, used) = (Instant::now(), self.used.lock());
         let store = used.as_ref().unwrap_or(&self.store);
         // A cluster has to be waited for.

@@ -23,6 +23,7 @@ mod ingest;
 mod insert;
 mod kept;
 mod kinds;
+mod limits;
 mod load;
 mod lookup;
 mod merge;
@@ -52,6 +53,7 @@ mod statements;
 mod streamed;
 mod submitted;
 mod temporary;
+mod timeouts;
 mod transaction_mode;
 mod unchanged;
 mod upsert;
@@ -75,6 +77,7 @@ use crate::{Activity, Clients, Error, FileTables, Result, Store};
 use consumer::{Out, propagate_consumer_error};
 use diagnostics::Diagnostics;
 use kept::plain_query;
+use limits::Workload;
 use open::Open;
 use state::SessionState;
 use temporary::Temporary;
@@ -112,6 +115,9 @@ pub struct Session {
     /// The transaction that BEGIN opened.
     open: Arc<Mutex<Option<Open>>>,
     mode: Arc<Mutex<TransactionMode>>,
+    idle: Arc<Mutex<timeouts::Idle>>,
+    /// The `MAX_EXECUTION_TIME` hint of the statement.
+    hint: Option<std::time::Duration>,
     state: Arc<Mutex<SessionState>>,
     /// Of the statement that runs, or ran last.
     diagnostics: Arc<Mutex<Diagnostics>>,
@@ -141,13 +147,17 @@ impl Session {
     pub fn new(store: Arc<dyn Store>) -> Session {
         let (temporary, activity) = (Arc::new(Temporary::new(&store)), store.history().session());
         let (files, access) = (FileTables::default(), FileAccess::All);
-        let (used, open, mode, state, diagnostics, ran, numbers) = Default::default();
+        let variables = variables::Variables::with_defaults(store.session_defaults());
+        let state = Arc::new(Mutex::new(SessionState { variables, ..SessionState::default() }));
+        let (used, open, mode, idle, hint, diagnostics, ran, numbers) = Default::default();
         let (mysql, connection, clients, client_files) = Default::default();
         Session {
             store,
             used,
             open,
             mode,
+            idle,
+            hint,
             state,
             diagnostics,
             ran,
@@ -220,7 +230,7 @@ impl Session {
     /// # Errors
     /// If the text is not exactly one query, or it fails.
     pub fn query(&self, sql: &str, cancel: &CancelToken) -> Result<QueryResult> {
-        self.collect_query(&stoa_sql::parse(sql)?, cancel)
+        self.hinted(stoa_sql::Source::of(sql).max_execution_time()).collect_query(&stoa_sql::parse(sql)?, cancel)
     }
 
     /// Runs one query with strings as its parameters.
@@ -234,14 +244,14 @@ impl Session {
 
     fn collect_query(&self, statements: &[Statement], cancel: &CancelToken) -> Result<QueryResult> {
         let here = self.here();
-        let found = match statements {
+        let run = |cancel: &CancelToken| match statements {
             [statement @ Statement::Query(query)] => match here.with_file_tables(statement)? {
                 Some((session, Statement::Query(query))) => session.collect_committed(&session.plan(&query)?, cancel),
                 _ => here.with_replan(cancel, || here.store.execute(&here.plan(query)?, cancel)),
             },
             _ => Err(Error::Known(Cause::Syntax, "expected exactly one query".into())),
         };
-        found.map_err(databases::visible_error)
+        here.limit(Workload::Select, cancel, run).map_err(databases::visible_error)
     }
 
     /// What kept plans hang on; `None`: the names of this session mean something else than those of others.

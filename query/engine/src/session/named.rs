@@ -42,7 +42,7 @@ impl Session {
     pub(super) fn prepare_named(&self, name: &str, written: Source<'_>) -> Result<String> {
         let (positional, parameters) = stoa_sql::parameters(written.text())?;
         let source = Source::new(&positional, written.dialect());
-        let prepared = self.prepare_source(source).ok();
+        let prepared = self.prepare_source(source).ok().map(|prepared| prepared.with_hint(written.max_execution_time()));
         let statement = match &prepared {
             Some(prepared) => prepared.statement().clone(),
             None => <[_; 1]>::try_from(source.parse()?).map(|[one]| one.statement).map_err(|_| not_preparable())?,
@@ -67,13 +67,14 @@ impl Session {
 
     /// `PREPARE name FROM string`. A MySQL client's string has MySQL's quotes and comments.
     pub(super) fn prepare_from(&self, name: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
-        let Value::Str(mut text) = self.evaluate(query, cancel)?.swap_remove(0).value else {
+        let Value::Str(text) = self.evaluate(query, cancel)?.swap_remove(0).value else {
             return Err(Error::Known(Cause::Syntax, "PREPARE ... FROM requires a string".into()));
         };
         if self.mysql {
             let statements = stoa_sql::mysql_statements(text.as_bytes(), self.quoting())?;
             let [statement] = &statements[..] else { return Err(not_preparable()) };
-            text = statement.to_sql();
+            let source = stoa_sql::MySqlSource::new(statement);
+            return self.prepare_named(name, source.in_dialect(query.dialect()));
         }
         self.prepare_named(name, Source::new(&text, query.dialect()))
     }

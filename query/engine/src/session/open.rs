@@ -38,7 +38,7 @@ impl Session {
     /// The same session with transactions of its own.
     #[must_use]
     pub fn with_own_transaction(&self) -> Session {
-        Session { open: Default::default(), mode: Arc::new(Mutex::new(*self.mode.lock())), ..self.apart() }
+        Session { open: Default::default(), idle: Arc::default(), mode: Arc::new(Mutex::new(*self.mode.lock())), ..self.apart() }
     }
 
     /// Runs several statements as one: under a savepoint of the open transaction, or else in a transaction that is retried on conflict.

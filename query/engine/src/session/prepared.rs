@@ -22,6 +22,7 @@ pub struct Prepared {
     database: Option<String>,
     access: Access,
     returns_rows: bool,
+    hint: Option<std::time::Duration>,
     /// The plan by which it last ran at once, which saves the search among those of all sessions.
     last_plan: Mutex<Option<Arc<Kept>>>,
 }
@@ -49,6 +50,10 @@ impl Prepared {
     #[must_use]
     pub fn returns_rows(&self) -> bool {
         self.returns_rows
+    }
+
+    pub(super) fn with_hint(self, hint: Option<std::time::Duration>) -> Prepared {
+        Prepared { hint, ..self }
     }
 
     pub(super) fn statement(&self) -> &Statement {
@@ -89,6 +94,7 @@ impl Session {
     /// # Errors
     /// As [`Session::prepare`].
     pub fn prepare_source(&self, source: Source<'_>) -> Result<Prepared> {
+        let _busy = self.busy();
         let statement = source.prepare()?;
         let named = self.executed_by(statement.statement());
         let runs = named.as_ref().map_or(statement.statement(), |named| &named.statement);
@@ -96,6 +102,7 @@ impl Session {
             database: self.pinned_database(statement.statement()),
             access: runs.access(),
             returns_rows: runs.returns_rows(),
+            hint: source.max_execution_time(),
             source: source.to_buf(),
             statement,
             shape: source.shape(),
@@ -192,6 +199,7 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let session = self.in_pinned(prepared.database())?;
+        let session = session.hinted(prepared.hint);
         let (parsed, sql) = (prepared.statement.parsed(), prepared.source().text());
         if values.is_empty() && prepared.parameters() == 0 {
             let cached = session.run_kept(&prepared.shape, cancel, progress, out);

@@ -13,7 +13,7 @@ use stoa_sql::{
 use super::diagnostics::{Diagnostics, UNKNOWN_CODE};
 use super::open::Open;
 use super::variables::{self, integer, string};
-use super::{Out, Outcome, Session};
+use super::{Out, Outcome, Session, Workload};
 use crate::{Error, Result};
 
 impl Session {
@@ -70,6 +70,15 @@ impl Session {
                     array_value_to_string(self.single_row(query, cancel)?.column(0), 0).map_err(stoa_exec::Error::from)?;
                 self.set_variable(name, Some(&value), cancel)
             }
+            Assignment::Local(name, value) => {
+                let before = self.state.lock().variables.outside_transaction(name)?;
+                self.assign(&Assignment::System(name.clone(), value.clone()), cancel)?;
+                self.state.lock().variables.locals.extend([before]);
+                if !self.writes_in_transaction() {
+                    self.warn("SET LOCAL has no effect outside a transaction".to_owned());
+                }
+                Ok(())
+            }
             Assignment::Global(name) => {
                 let message = format!("variable '{name}' cannot be set globally: use SET SESSION");
                 Err(Error::Known(Cause::ReadOnlyVariable, message))
@@ -97,6 +106,9 @@ impl Session {
     fn set_variable(&self, name: &str, value: Option<&str>, cancel: &CancelToken) -> Result<()> {
         if name == "autocommit" {
             return self.set_autocommit(variables::normalized(name, value)? == "ON", cancel);
+        }
+        if let ("resource_pool", Some(pool)) = (name, value) {
+            self.check_pool_choice(pool)?;
         }
         let warning = self.state.lock().variables.set(name, value).map_err(|error| match error {
             Error::Known(kind @ Cause::UnknownVariable, _) if !self.mysql => {
@@ -146,7 +158,11 @@ impl Session {
         // The SET that restores a session after a failover must work although the transaction is lost.
         let is_lost = matches!(&*self.open.lock(), Some(Open::Lost(_)));
         let session = if is_lost { &self.with_own_transaction() } else { self };
-        session.dispatch(&Statement::Query(query.clone()), query.sql(), cancel, &self.progress(), &mut Out::new(&mut each))?;
+        // Drivers set variables when they connect, which a full pool must not prevent.
+        let has_subquery = query.sql().to_ascii_uppercase().contains("FROM");
+        self.limit(if has_subquery { Workload::Other } else { Workload::Metadata }, cancel, |cancel| {
+            session.dispatch(&Statement::Query(query.clone()), query.sql(), cancel, &self.progress(), &mut Out::new(&mut each))
+        })?;
         row.filter(|_| count == 1)
             .ok_or_else(|| Error::Known(Cause::SeveralRows, format!("expected one value, got {count} rows")))
     }
@@ -155,6 +171,7 @@ impl Session {
     fn setting(&self, name: &str) -> Result<String> {
         Ok(match name {
             "autocommit" => if self.autocommit() { "ON" } else { "OFF" }.to_owned(),
+            "resource_pool" => self.pool_name(),
             "warning_count" => self.conditions(SessionList::Warnings).len().to_string(),
             _ => self.state.lock().variables.get(name)?.to_owned(),
         })

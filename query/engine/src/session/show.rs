@@ -141,7 +141,10 @@ fn listing<'s>(session: &Session, show: &'s Show) -> Result<Listing<'s>> {
             None => Some((value, name.to_owned())),
         }
     };
-    let columns: Vec<(&str, String)> = columns.split('|').collect::<Vec<_>>().iter().filter_map(shown).collect();
+    let mut columns: Vec<(&str, String)> = columns.split('|').collect::<Vec<_>>().iter().filter_map(shown).collect();
+    if show.what == Shown::ProcessList && !(*session.store.resource_pools()).as_ref().is_empty() {
+        columns.push(("RESOURCE_POOL", "Resource_Pool".to_owned()));
+    }
     Ok(Listing { table: from, columns, filter: show.filter.as_ref(), ..conditions })
 }
 

@@ -49,6 +49,7 @@ impl Session {
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
         run: impl FnOnce(&mut Out<'_>) -> Result<()>,
     ) -> std::result::Result<(), E> {
+        let _busy = self.busy();
         propagate_consumer_error(each, relay, |out| {
             self.begin_statement();
             let ended = self.recorded(sql, cancel, progress, || run(out).map_err(databases::visible_error));
@@ -68,12 +69,12 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        let shape = source.shape();
-        if let Some(done) = self.run_kept(&shape, cancel, progress, out) {
+        let (session, shape) = (self.hinted(source.max_execution_time()), source.shape());
+        if let Some(done) = session.run_kept(&shape, cancel, progress, out) {
             return done;
         }
         match source.parse() {
-            Ok(statements) => self.run_parsed(statements, (&shape, source.text()), cancel, progress, out),
+            Ok(statements) => session.run_parsed(statements, (&shape, source.text()), cancel, progress, out),
             Err(error) => self.run_script(self.with_constants(source).ok_or(error)?.as_source(), cancel, progress, out),
         }
     }
@@ -102,7 +103,8 @@ impl Session {
                 self.begin_statement();
             }
             let ParsedStatement { statement, text, .. } = self.inlined(parsed)?;
-            self.run_one(statement, &text, cancel, progress, &mut Out::new(&mut |outcome| out.send(outcome)))?;
+            let session = self.hinted(Source::of(&text).max_execution_time());
+            session.run_one(statement, &text, cancel, progress, &mut Out::new(&mut |outcome| out.send(outcome)))?;
         }
         Ok(())
     }
@@ -144,21 +146,34 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        let (session, access) = (self.here(), statement.access());
+        let session = self.here();
         let statement = session.own_names(statement);
-        let run = |out: &mut Out<'_>| session.with_replan(cancel, || session.dispatch(&statement, text, cancel, progress, out));
+        session
+            .limit_statement(&statement, cancel, out, |cancel, out| session.run_limited(&statement, text, cancel, progress, out))
+    }
+
+    fn run_limited(
+        &self,
+        statement: &Statement,
+        text: &str,
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
+        let access = statement.access();
+        let run = |out: &mut Out<'_>| self.with_replan(cancel, || self.dispatch(statement, text, cancel, progress, out));
         let limit = self.state.lock().variables.effective.select_limit.filter(|_| access == Access::Read);
-        match (&statement, limit) {
+        match (statement, limit) {
             (Statement::Query(query), Some(limit)) if !query.has_limit()? => out.limited(limit, run)?,
             _ => {
                 let result = run(out);
-                session.log_ddl(&statement, text, &result);
+                self.log_ddl(statement, text, &result);
                 result?;
             }
         }
-        if let Statement::Query(query) = &statement
+        if let Statement::Query(query) = statement
             && let Some(count) = query.found_rows_query()
-            && let Value::Int(rows) = session.evaluate(&count, cancel)?[0].value
+            && let Value::Int(rows) = self.evaluate(&count, cancel)?[0].value
         {
             self.diagnostics.lock().found_rows = Some(rows.unsigned_abs());
         }

@@ -3,7 +3,7 @@
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{Node, Phase, Plan, Query, Scan, ScanSource};
 
-use super::{Outcome, Session, databases, propagate_consumer_error};
+use super::{Outcome, Session, Workload, databases, propagate_consumer_error};
 use crate::store::existing;
 use crate::{Error, Result};
 
@@ -21,12 +21,13 @@ impl Session {
     ) -> std::result::Result<(), E> {
         propagate_consumer_error(each, None, |out| {
             let session = self.here();
-            let mut run = || {
+            let mut run = |cancel: &CancelToken| {
                 let mut query = query.clone();
                 session.check_submitted(&mut query)?;
                 session.rows(&session.physical(query)?, cancel, progress, &mut *out)
             };
-            let run = || session.with_replan(cancel, || session.with_fresh_catalog(&mut run)).map_err(databases::visible_error);
+            let run = |cancel: &CancelToken| session.with_replan(cancel, || session.with_fresh_catalog(|| run(cancel)));
+            let run = || session.limit(Workload::Select, cancel, run).map_err(databases::visible_error);
             self.recorded("(a plan)", cancel, progress, run)
         })
     }

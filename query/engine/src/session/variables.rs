@@ -6,7 +6,8 @@ use stoa_error::Cause;
 use stoa_plan::{DataType, Literal, Value, optimizer};
 use stoa_sql::{Dialect, Quoting, Zone};
 
-use crate::{Error, Result};
+use super::timeouts::{Timeouts, parse_milliseconds};
+use crate::{Error, Result, SessionDefaults};
 
 /// The version that MySQL clients see: at 5.7 they ask by SHOW statements, at 8.0 by joins of system tables.
 pub const MYSQL_VERSION: &str = concat!("5.7.99-Stoa-", env!("CARGO_PKG_VERSION"));
@@ -29,15 +30,19 @@ enum Effect {
 enum Form {
     Text,
     Number,
+    /// A number, or a time with a unit.
+    Milliseconds,
+    /// A number that may have a fraction.
+    Seconds,
     /// ON and OFF, in expressions 1 and 0.
     Switch,
 }
 
 use Effect::{Fixed, Ignored, Works};
-use Form::{Number, Switch, Text};
+use Form::{Milliseconds, Number, Seconds, Switch, Text};
 
 /// Name, value of a new session, form and effect; in the order of their names.
-static VARIABLES: [(&str, &str, Form, Effect); 88] = [
+static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("aggregator_id", "1", Number, Fixed),
     ("auto_increment_increment", "1", Number, Ignored),
     ("auto_increment_offset", "1", Number, Ignored),
@@ -67,6 +72,10 @@ static VARIABLES: [(&str, &str, Form, Effect); 88] = [
     ("have_openssl", "YES", Text, Fixed),
     ("have_ssl", "YES", Text, Fixed),
     ("hostname", "", Text, Fixed),
+    ("idle_in_transaction_session_timeout", "0", Milliseconds, Works),
+    ("idle_readonly_transaction_timeout", "0", Number, Works),
+    ("idle_transaction_timeout", "0", Number, Works),
+    ("idle_write_transaction_timeout", "0", Number, Works),
     ("init_connect", "", Text, Fixed),
     ("innodb_lock_wait_timeout", "50", Number, Ignored),
     ("interactive_timeout", "28800", Number, Ignored),
@@ -77,9 +86,9 @@ static VARIABLES: [(&str, &str, Form, Effect); 88] = [
     ("lower_case_table_names", "1", Number, Fixed),
     ("max_allowed_packet", "67108864", Number, Fixed),
     ("max_connections", "1000", Number, Fixed),
-    ("max_execution_time", "0", Number, Ignored),
+    ("max_execution_time", "0", Number, Works),
     ("max_join_size", "18446744073709551615", Number, Ignored),
-    ("max_statement_time", "0", Number, Ignored),
+    ("max_statement_time", "0", Seconds, Works),
     ("memsql_version", "8.5.0", Text, Fixed),
     ("net_buffer_length", "16384", Number, Ignored),
     ("net_read_timeout", "30", Number, Ignored),
@@ -93,6 +102,7 @@ static VARIABLES: [(&str, &str, Form, Effect); 88] = [
     ("query_cache_size", "0", Number, Ignored),
     ("query_cache_type", "OFF", Text, Ignored),
     ("read_only", "OFF", Switch, Fixed),
+    ("resource_pool", "", Text, Works),
     ("session_track_schema", "OFF", Switch, Ignored),
     ("session_track_state_change", "OFF", Switch, Ignored),
     ("session_track_system_variables", "", Text, Ignored),
@@ -107,6 +117,7 @@ static VARIABLES: [(&str, &str, Form, Effect); 88] = [
     ("sql_safe_updates", "OFF", Switch, Fixed),
     ("sql_select_limit", "18446744073709551615", Number, Works),
     ("sql_warnings", "OFF", Switch, Ignored),
+    ("statement_timeout", "0", Milliseconds, Works),
     ("storage_engine", "columnstore", Text, Ignored),
     ("system_time_zone", "UTC", Text, Fixed),
     ("time_zone", "SYSTEM", Text, Works),
@@ -123,7 +134,7 @@ static VARIABLES: [(&str, &str, Form, Effect); 88] = [
     ("version_comment", "Stoa", Text, Fixed),
     ("version_compile_machine", std::env::consts::ARCH, Text, Fixed),
     ("version_compile_os", std::env::consts::OS, Text, Fixed),
-    ("wait_timeout", "28800", Number, Ignored),
+    ("wait_timeout", "28800", Number, Works),
     ("warning_count", "0", Number, Fixed),
     ("windowing_use_high_precision", "ON", Switch, Ignored),
 ];
@@ -136,6 +147,9 @@ const SAME: [(&str, &str); 2] = [("tx_isolation", "transaction_isolation"), ("tx
 pub(super) struct Variables {
     /// The system variables that were set.
     set: BTreeMap<&'static str, String>,
+    defaults: SessionDefaults,
+    /// The values that SET LOCAL has replaced.
+    pub locals: BTreeMap<&'static str, String>,
     pub effective: Effective,
     user: BTreeMap<String, Literal>,
     user_bytes: usize,
@@ -151,13 +165,20 @@ pub(super) struct Effective {
     /// `NO_AUTO_VALUE_ON_ZERO`.
     pub stores_zero_ids: bool,
     pub zone: Zone,
+    pub timeouts: Timeouts,
     pub optimizer: optimizer::Options,
 }
 
 impl Default for Variables {
     fn default() -> Variables {
-        let mut variables =
-            Variables { set: BTreeMap::new(), effective: Effective::default(), user: BTreeMap::new(), user_bytes: 0 };
+        let mut variables = Variables {
+            set: BTreeMap::new(),
+            defaults: SessionDefaults::default(),
+            locals: BTreeMap::new(),
+            effective: Effective::default(),
+            user: BTreeMap::new(),
+            user_bytes: 0,
+        };
         variables.parse_effective();
         variables
     }
@@ -180,6 +201,8 @@ pub(super) fn normalized(name: &str, value: Option<&str>) -> Result<String> {
     let wrong = || Error::Known(Cause::WrongSetting, format!("Variable '{name}' can't be set to the value of '{value}'"));
     Ok(match form {
         Text => value.to_owned(),
+        Milliseconds => parse_milliseconds(value).ok_or_else(wrong)?.to_string(),
+        Seconds => value.parse::<f64>().ok().filter(|seconds| seconds.is_finite()).ok_or_else(wrong)?.max(0.0).to_string(),
         Number => value.parse::<u64>().or_else(|_| value.parse::<i64>().map(|_| 0)).map_err(|_| wrong())?.to_string(),
         Switch => match value.to_ascii_uppercase().as_str() {
             "1" | "ON" | "TRUE" => "ON".to_owned(),
@@ -192,7 +215,10 @@ pub(super) fn normalized(name: &str, value: Option<&str>) -> Result<String> {
 /// A normalized value as expressions see it.
 pub(super) fn typed(name: &str, value: String) -> Result<Literal> {
     Ok(match find(name)?.2 {
-        Number => unsigned(value.parse().unwrap_or_default()),
+        Seconds if value.contains('.') => {
+            Literal { ty: DataType::Float64, value: Value::Float(value.parse().unwrap_or_default()) }
+        }
+        Number | Milliseconds | Seconds => unsigned(value.parse().unwrap_or_default()),
         Switch => integer((value == "ON").into()),
         Text => string(value),
     })
@@ -212,6 +238,30 @@ pub(super) fn string(value: String) -> Literal {
 }
 
 impl Variables {
+    pub fn with_defaults(defaults: SessionDefaults) -> Variables {
+        let mut variables = Variables::default();
+        for (name, value) in &*defaults {
+            if let Err(error) = variables.set(name, Some(value)) {
+                tracing::warn!(%error, "ignoring an invalid session default");
+            }
+        }
+        Variables { defaults, ..variables }
+    }
+
+    /// A variable with the value that it has once the transaction ends.
+    pub fn outside_transaction(&self, name: &str) -> Result<(&'static str, String)> {
+        let name = find(name)?.0;
+        Ok((name, self.locals.get(name).map_or(self.get(name)?, String::as_str).to_owned()))
+    }
+
+    /// Ends the effect of SET LOCAL.
+    pub fn restore_locals(&mut self) {
+        if !self.locals.is_empty() {
+            self.set.append(&mut self.locals);
+            self.parse_effective();
+        }
+    }
+
     /// The value of a variable as SHOW VARIABLES has it.
     pub fn get(&self, name: &str) -> Result<&str> {
         let (name, initial, ..) = find(name)?;
@@ -221,7 +271,9 @@ impl Variables {
     /// Sets a variable, `None`: to the value that a new session has. Returns a warning if that has no effect.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<Option<String>> {
         let (name, _, _, effect) = *find(name)?;
-        let value = normalized(name, value)?;
+        let default = self.defaults.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str());
+        let value = normalized(name, value.or(default))?;
+        self.locals.remove(name);
         if self.get(name)?.eq_ignore_ascii_case(&value) {
             return Ok(None);
         }
@@ -256,6 +308,7 @@ impl Variables {
             dialect: Dialect::mysql(get("sql_mode")),
             stores_zero_ids: has("NO_AUTO_VALUE_ON_ZERO"),
             zone: self.effective.zone,
+            timeouts: Timeouts::parse(get),
             optimizer: optimizer::Options { forced: get("debug_force_optimizers") == "ON", ..self.effective.optimizer },
         };
     }

@@ -7,6 +7,7 @@
 //! - A text that MySQL could not read is an error.
 //! - Lines stay lines, so that errors name the place.
 
+mod hints;
 mod lexer;
 mod tokens;
 mod write;

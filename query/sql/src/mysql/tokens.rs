@@ -13,7 +13,7 @@ use crate::{SqlError, nesting};
 /// A MySQL statement with its text in Stoa's quoting. Tokens are built on demand: a cached plan or an INSERT of literals needs none.
 #[derive(Debug)]
 pub struct MySqlSource<'a> {
-    statement: &'a MySqlStatement<'a>,
+    pub(crate) statement: &'a MySqlStatement<'a>,
     pub(crate) sql: String,
     /// Where each part ends in `sql`.
     ends: Vec<usize>,

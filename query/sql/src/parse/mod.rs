@@ -18,6 +18,7 @@ pub(crate) mod insert;
 mod maintenance;
 pub(crate) mod merge;
 mod recycle;
+mod resource_pools;
 mod sequence;
 mod session;
 mod set;
@@ -123,6 +124,9 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
         "COMMENT" => Ok(session::done("comments are not kept")),
         "PRAGMA" => session::pragma(cursor),
         "PROFILE" => Ok(Statement::Explain { analyze: true, json: false, query: query(&tokens[1..], lines)? }),
+        "CREATE" | "ALTER" | "DROP" | "SHOW" if cursor::is_word(cursor.peek_at(1), "RESOURCE") => {
+            resource_pools::statement(cursor)
+        }
         "CREATE" => create(cursor, lines),
         "DROP" => drop(cursor),
         "UNDROP" | "PURGE" => recycle::undrop_or_purge(cursor),

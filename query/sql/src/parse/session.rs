@@ -9,7 +9,7 @@ use crate::token::{self, Lines};
 use crate::{Dialect, OfSession, Parameter, QueryText, SessionList, SqlError, Statement};
 
 /// Settings of PostgreSQL, MySQL and DuckDB, and the values of them that are what Stoa does in any case.
-const SETTINGS: [(&str, &[&str]); 19] = [
+const SETTINGS: &[(&str, &[&str])] = &[
     ("bytea_output", &["hex"]),
     ("check_function_bodies", &["false", "off"]),
     ("client_encoding", &["utf8", "utf-8", "unicode"]),
@@ -19,14 +19,12 @@ const SETTINGS: [(&str, &[&str]); 19] = [
     ("default_tablespace", &[""]),
     ("default_transaction_isolation", &["read committed", "repeatable read"]),
     ("escape_string_warning", &["on", "off"]),
-    ("idle_in_transaction_session_timeout", &["0"]),
     ("intervalstyle", &["postgres"]),
     ("lock_timeout", &["0"]),
     ("names", &["utf8", "utf8mb4", "utf8mb3", "unicode"]),
     ("row_security", &["off"]),
     ("sql_safe_updates", &["0", "off"]),
     ("standard_conforming_strings", &["on"]),
-    ("statement_timeout", &["0"]),
     ("transaction_isolation", &["read committed", "repeatable read", "read-committed", "repeatable-read"]),
     ("xmloption", &["content"]),
 ];

@@ -48,6 +48,7 @@ fn assignments(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignm
 
 fn item(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, SqlError> {
     let global = ["GLOBAL", "PERSIST", "PERSIST_ONLY"].iter().any(|word| cursor.take(word));
+    let local = !lines.dialect.is_mysql() && is_word(cursor.peek(), "LOCAL");
     let session = !global && (cursor.take("SESSION") || cursor.take("LOCAL"));
     cursor.take_two("CHARACTERISTICS", "AS");
     let assignments = if cursor.take("TRANSACTION") {
@@ -64,6 +65,7 @@ fn item(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, S
     };
     let scoped = |assignment| match assignment {
         Assignment::System(name, _) if global => Assignment::Global(name),
+        Assignment::System(name, value) if local && name.ends_with("_timeout") => Assignment::Local(name, value),
         other => other,
     };
     Ok(assignments.into_iter().map(scoped).collect())

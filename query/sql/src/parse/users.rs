@@ -1,15 +1,16 @@
 //! The statements about users.
 
 use sqlparser::tokenizer::Token;
-use stoa_admin::{AdminCommand, Grant, Password, SESSION, UserCommand};
+use stoa_admin::{AdminCommand, Grant, Password, PoolCommand, SESSION, UserCommand};
 
-use super::cursor::Cursor;
+use super::cursor::{Cursor, is_word};
+use super::resource_pools::default_pool;
 use crate::{SqlError, Statement};
 
 /// How users log in over the MySQL protocol.
 const METHODS: [&str; 2] = ["caching_sha2_password", "mysql_native_password"];
 
-/// `CREATE USER [IF NOT EXISTS] u [IDENTIFIED [WITH method] BY 'password']`, behind CREATE USER.
+/// `CREATE USER [IF NOT EXISTS] u [IDENTIFIED [WITH method] BY 'password'] [WITH DEFAULT RESOURCE POOL = p]`, behind CREATE USER.
 pub(super) fn create(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     let if_not_exists = cursor.take("IF");
     if if_not_exists {
@@ -17,8 +18,13 @@ pub(super) fn create(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
         cursor.expect("EXISTS")?;
     }
     let name = user(&mut cursor)?;
-    let (password, method) = if cursor.peek().is_none() { Default::default() } else { identified(&mut cursor)? };
-    end(&cursor, UserCommand::Create { name, password, if_not_exists, method })
+    let (password, method) =
+        if cursor.peek().is_none() || is_word(cursor.peek(), "WITH") { Default::default() } else { identified(&mut cursor)? };
+    let mut command = UserCommand::Create { name, password, if_not_exists, method };
+    if cursor.take("WITH") {
+        command = UserCommand::CreateInPool { create: Box::new(command), pool: default_pool(&mut cursor)? };
+    }
+    end(&cursor, command)
 }
 
 /// `DROP USER [IF EXISTS] u`, behind DROP USER.
@@ -31,9 +37,13 @@ pub(super) fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     end(&cursor, UserCommand::Drop { name, if_exists })
 }
 
-/// `ALTER USER u IDENTIFIED [WITH method] BY 'password'`, behind ALTER USER.
+/// `ALTER USER u IDENTIFIED [WITH method] BY 'password' | SET DEFAULT RESOURCE POOL = p`, behind ALTER USER.
 pub(super) fn alter(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     let name = user(&mut cursor)?;
+    if cursor.take("SET") {
+        let assign = PoolCommand::Assign { user: name, pool: default_pool(&mut cursor)? };
+        return Ok(Statement::Admin(AdminCommand::ResourcePool(assign)));
+    }
     let (password, method) = identified(&mut cursor)?;
     end(&cursor, UserCommand::SetPassword { name, password, method })
 }

@@ -86,6 +86,8 @@ pub enum Assignment {
     User(String, QueryText),
     /// `[SESSION] name = value`.
     System(String, Setting),
+    /// `LOCAL name = value` for a timeout, which lasts until the transaction ends, as in PostgreSQL.
+    Local(String, Setting),
     /// `GLOBAL name = value`.
     Global(String),
     /// `TRANSACTION READ ONLY` or `READ WRITE`, for the current or next transaction.
