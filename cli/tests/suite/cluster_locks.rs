@@ -75,6 +75,17 @@ fn locks_span_leaves_and_coordinators() {
         one_of_several_skewed_writers_commits(&clients);
     }
 
+    // A hung coordinator loses its locks. An idle transaction keeps them for longer.
+    run(&clients[1], &format!("{BEGIN}; {}", increment("heap", 0))).unwrap();
+    let hung = cluster.client_at(vec![cluster.address(2)]);
+    run(&hung, &format!("{BEGIN}; {}", increment("keyed", 0))).unwrap();
+    cluster.signal(2, "STOP");
+    let updated = run(&clients[0], &increment("keyed", 0));
+    cluster.signal(2, "CONT");
+    updated.unwrap();
+    assert!(run(&hung, "COMMIT").is_err());
+    run(&clients[1], "COMMIT").unwrap();
+
     // The locks of a dead coordinator are released.
     let (before, update) = (sum(&clients[0], "keyed"), "UPDATE keyed SET n = n + 1");
     run(&clients[2], &format!("{BEGIN}; {update}")).unwrap();

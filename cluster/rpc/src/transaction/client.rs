@@ -1,11 +1,12 @@
 //! Transactions on leaves elsewhere, as the [`LeafTransaction`] that they are.
 
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use stoa_schema::leaf_capnp::transaction;
 
+use super::lease::keep_renewing;
 use super::locks::{self, LockReply, LockRequest};
 use super::messages::{read_chunk, read_committed, read_duplicates, read_prepared, write_rows};
 use super::{LeafTransaction, NumberedRows};
@@ -23,12 +24,14 @@ use crate::{Io, Result};
 pub(crate) struct RemoteTransaction {
     remote: Remote<(transaction::Client, Liveness)>,
     silence: Duration,
+    /// Dropping it ends the renewal of the lease on the locks.
+    renewal: OnceLock<tokio::sync::oneshot::Receiver<Result<()>>>,
 }
 
 impl RemoteTransaction {
     /// Call it on the I/O thread.
     pub fn new(io: Io, transaction: transaction::Client, leaf: Liveness, silence: Duration) -> RemoteTransaction {
-        RemoteTransaction { remote: Remote::new(io, (transaction, leaf)), silence }
+        RemoteTransaction { remote: Remote::new(io, (transaction, leaf)), renewal: OnceLock::new(), silence }
     }
 
     fn add(&self, table: &str, ordinal: u32, rows: NumberedRows, keeps_keys: bool) -> Result<()> {
@@ -160,6 +163,7 @@ impl LeafTransaction for RemoteTransaction {
     }
 
     fn lock(&self, request: LockRequest) -> Result<LockReply> {
+        self.renewal.get_or_init(|| self.remote.start(|(transaction, _)| keep_renewing(transaction)));
         self.call(move |transaction| async move {
             let mut call = transaction.lock_request();
             locks::write_request(&request, call.get().init_request())?;

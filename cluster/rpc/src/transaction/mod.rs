@@ -1,6 +1,7 @@
 //! The part of a distributed transaction that is on a leaf: a participant of the two-phase commit.
 
 pub(crate) mod client;
+mod lease;
 pub(crate) mod locks;
 pub(crate) mod messages;
 pub(crate) mod server;

@@ -1,5 +1,6 @@
 //! A [`LeafTransaction`] as an RPC object.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use capnp::capability::Rc;
@@ -7,6 +8,7 @@ use capnp_rpc::new_client;
 use stoa_schema::leaf_capnp::transaction;
 
 use super::LeafTransaction;
+use super::lease::Lease;
 use super::locks::{read_request, write_reply};
 use super::messages::{read_rows, write_chunk, write_committed, write_duplicates, write_prepared};
 use crate::Result;
@@ -19,15 +21,17 @@ use crate::query::server::QueryServer;
 
 pub(crate) struct TransactionServer {
     transaction: Arc<dyn LeafTransaction>,
+    lease: OnceCell<Lease>,
 }
 
 impl TransactionServer {
     pub fn new(transaction: Arc<dyn LeafTransaction>) -> TransactionServer {
-        TransactionServer { transaction }
+        TransactionServer { transaction, lease: OnceCell::new() }
     }
 
     /// Runs a call of the transaction beside the I/O thread.
     async fn call<T: Send + 'static>(&self, call: impl FnOnce(&dyn LeafTransaction) -> Result<T> + Send + 'static) -> Result<T> {
+        self.lease.get().map_or(Ok(()), Lease::renew)?;
         let transaction = self.transaction.clone();
         blocking(move || call(&*transaction)).await
     }
@@ -109,6 +113,11 @@ impl transaction::Server for TransactionServer {
     }
 
     async fn lock(self: Rc<Self>, params: transaction::LockParams, mut results: transaction::LockResults) -> capnp::Result<()> {
+        let lease = self.lease.get_or_init(|| Lease::start(&self.transaction));
+        if !params.get()?.has_request() {
+            write_done(lease.renew(), results.get().init_result());
+            return Ok(());
+        }
         let request = read_request(params.get()?.get_request()?)?;
         write_reply(self.call(move |transaction| transaction.lock(request)).await, results.get())
     }
