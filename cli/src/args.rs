@@ -15,6 +15,7 @@ mod nodes;
 mod serve;
 #[cfg(feature = "cluster")]
 mod sessions;
+mod ttl;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -34,6 +35,7 @@ pub use nodes::{AdminArgs, ClusterCommand, CoordinatorArgs, LeafArgs, LogFormat,
 pub use serve::ServeArgs;
 #[cfg(feature = "cluster")]
 pub use sessions::SessionArgs;
+pub use ttl::TtlArgs;
 
 /// Stoa, a distributed SQL engine for analytics.
 #[derive(Debug, Parser)]
@@ -120,6 +122,9 @@ pub struct EngineArgs {
     /// How long UNDROP can recover dropped tables and databases of a data directory: seconds, or e.g. 30m, 12h, 7d; 0 deletes them at once
     #[arg(long, global = true, value_name = "PERIOD", env = "STOA_DROP_RETENTION", default_value = "1d", value_parser = stoa_engine::parse_retention)]
     pub drop_retention: std::time::Duration,
+    /// Row expiry.
+    #[command(flatten)]
+    pub ttl: TtlArgs,
     /// Number of worker threads [default: one per core]
     #[arg(long, global = true, value_name = "N", env = "STOA_THREADS")]
     pub threads: Option<usize>,

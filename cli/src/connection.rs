@@ -47,7 +47,9 @@ impl Connection {
         {
             return Ok(Connection::Cluster(Box::new(ClusterConnection::through(args, server)?)));
         }
-        Ok(Connection::Embedded(opened?))
+        let engine = opened?;
+        engine.store().ttl_warnings().iter().for_each(|warning| crate::errln!("warning: {warning}"));
+        Ok(Connection::Embedded(engine))
     }
 
     /// Lets other programs use the data directory through this one, until what it returns is dropped.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stoa_columnstore::{Database, Options, TableDef};
-use stoa_engine::{Embedded, Rows, Session};
+use stoa_engine::{Embedded, Rows, Session, TtlOptions};
 use stoa_exec::{CancelToken, Progress, QueryResult, Settings};
 
 use crate::Result;
@@ -55,15 +55,16 @@ impl Engine {
     /// # Errors
     /// As [`Engine::with_setup`].
     pub fn open(args: &EngineArgs) -> Result<Engine> {
-        Engine::open_with(args, |store| store)
+        Engine::open_with(args, args.ttl.into(), |store| store)
     }
 
-    pub(crate) fn open_with(args: &EngineArgs, configure: impl FnOnce(Embedded) -> Embedded) -> Result<Engine> {
+    pub(crate) fn open_with(args: &EngineArgs, ttl: TtlOptions, configure: impl FnOnce(Embedded) -> Embedded) -> Result<Engine> {
         let mut setup = Setup::from_env();
         setup.memory_limit = args.memory_limit.unwrap_or(setup.memory_limit);
         setup.threads = args.threads.unwrap_or(setup.threads).max(1);
         let engine = Engine::configured(args.data(), &setup, |store| configure(store.with_drop_retention(args.drop_retention)))?;
         args.temp_limit.iter().for_each(|limit| engine.limit_temporary(*limit as u64));
+        engine.store.configure_ttl(ttl);
         Ok(engine)
     }
 

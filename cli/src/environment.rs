@@ -46,7 +46,7 @@ pub enum Takes {
 }
 
 /// All variables that are no options, those of tests included. docs/configuration.md has them from here.
-pub const VARIABLES: [Variable; 33] = [
+pub const VARIABLES: [Variable; 34] = [
     production("STOA_ISA", Takes::Level, "detected", "Highest SIMD instruction set to use"),
     production(
         "STOA_DURABILITY",
@@ -64,6 +64,7 @@ pub const VARIABLES: [Variable; 33] = [
         "Maximum bytes of row data in memory per background merge (compaction)",
     ),
     production("STOA_MERGE_REST", Takes::Ratio, "1", "Pause after a background merge, as a multiple of its duration"),
+    production("STOA_RECLAIM_SECONDS", Takes::Count, "86400", "Age at which a segment with any deleted row is rewritten"),
     production("STOA_CHECKPOINT_BYTES", Takes::Count, "268435456", "Write-ahead log size that triggers a checkpoint, in bytes"),
     production("STOA_HISTORY", Takes::Path, "~/.stoa_history", "History file of the SQL shell"),
     test("STOA_FSYNC", Takes::Switch, "1", "0 disables fsync; a machine crash can then lose commits"),

@@ -70,6 +70,8 @@ impl Measured for ServedDirectory {
             gauge!("stoa_memory_limit_bytes").set(admission.memory().limit() as f64);
         }
         crate::scrubbing::record(&self.store.database().options().integrity);
+        gauge!("stoa_ttl_paused_tables").set(self.store.ttl_warnings().len() as f64);
+        stoa_engine::ttl_counters().into_iter().for_each(|(name, value)| counter!(name).absolute(value));
         self.machine.record();
         self.handle.run_upkeep();
         self.handle.render()

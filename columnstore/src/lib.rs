@@ -40,6 +40,7 @@ pub use definition::conform::{RowNames, RowNumbers, conform};
 pub use definition::indexes::IndexDef;
 pub use definition::kind::TableKind;
 pub use definition::schema_change::{SchemaChange, TableState, TableVersion};
+pub use definition::ttl::Ttl;
 pub use definition::{BitmapIndex, ColumnDef, MAX_PARTITIONS, TableDef, UniqueKey};
 pub use disk::mapped::in_memory;
 pub use encoding::{Encoded, EncodedColumn, Encoding, PreparedPredicate, encode, encode_as};

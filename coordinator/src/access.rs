@@ -246,6 +246,7 @@ impl AuthContext<'_> {
             // A renamed table stays in its database and keeps its grants.
             AlterTable::RenameTable(_)
             | AlterTable::Number { .. }
+            | AlterTable::Ttl(_)
             | AlterTable::DropColumn(_)
             | AlterTable::RenameColumn { .. }
             | AlterTable::AddKeys(_)

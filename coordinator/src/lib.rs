@@ -18,6 +18,7 @@ mod processes;
 mod service;
 mod statements;
 mod supervision;
+mod ttl;
 mod verification;
 mod watermark_file;
 

@@ -176,6 +176,8 @@ impl Supervisor {
         let (shared, recovery_ended) = (shared.clone(), ended.clone());
         let (expiry_shared, expiry_ended) = (shared.clone(), recovery_ended.clone());
         thread("stoa-expiry", move || crate::expiry::run(&expiry_shared, &expiry_ended))?;
+        let (ttl_shared, ttl_ended) = (shared.clone(), ended.clone());
+        thread("stoa-ttl", move || crate::ttl::run(&ttl_shared, &ttl_ended))?;
         thread("stoa-ddl-recovery", move || crate::ddl_recovery::run(&shared, &recovery_ended))?;
         Ok(Supervisor(ended))
     }

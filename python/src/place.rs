@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 use parking_lot::Mutex;
 use stoa_client::{Client, Login, Options, Security};
 use stoa_columnstore::{Durability, Error as StorageError, Options as Storage, lock_file};
-use stoa_engine::{Embedded, Error, Session, available_memory};
+use stoa_engine::{Embedded, Error, Session, TtlOptions, available_memory};
 use stoa_error::{Failure, FailureKind};
 use stoa_exec::Settings;
 use stoa_rpc::Io;
@@ -82,7 +82,7 @@ pub enum Place {
     Here {
         session: Session,
         /// Open as long as something runs in it.
-        _directory: Arc<Directory>,
+        directory: Arc<Directory>,
     },
     There(Arc<Client>),
 }
@@ -91,6 +91,8 @@ pub enum Place {
 pub struct Directory {
     store: Option<Arc<Embedded>>,
     sharing: Option<(Sharing, Io)>,
+    /// The settings of expiry, until it is started.
+    ttl: Mutex<Option<TtlOptions>>,
 }
 
 impl Drop for Directory {
@@ -138,14 +140,16 @@ impl Registry {
         let retention = std::env::var("STOA_DROP_RETENTION")
             .map_or(Ok(stoa_engine::DEFAULT_DROP_RETENTION), |text| stoa_engine::parse_retention(&text));
         let retention = retention.map_err(|what| stoa_engine::Error::Invalid(format!("STOA_DROP_RETENTION: {what}")))?;
+        let ttl = Mutex::new(Some(TtlOptions::from_env()?));
         let store =
             Arc::new(Embedded::open(path, storage, Settings::from_env(), threads, memory_limit)?.with_drop_retention(retention));
+        store.configure_ttl(TtlOptions::OFF);
         // Without a port, other processes cannot use it as long as this one does.
         let sharing = Io::start("stoa-sharing").ok().and_then(|io| {
             let sharing = Sharing::start(&io, store.clone(), path).ok()?;
             Some((sharing, io))
         });
-        let directory = Arc::new(Directory { store: Some(store), sharing });
+        let directory = Arc::new(Directory { store: Some(store), sharing, ttl });
         open.insert(known(path), Arc::downgrade(&directory));
         Ok(directory)
     }
@@ -203,7 +207,16 @@ impl Place {
     /// A session of its own; `None`: the directory is being closed.
     fn here(directory: Arc<Directory>) -> Option<Place> {
         let store = directory.store.clone()?;
-        Some(Place::Here { session: Session::new(store), _directory: directory })
+        Some(Place::Here { session: Session::new(store), directory })
+    }
+
+    /// Starts expiry in the data directory. Read-only connections do not.
+    pub fn start_expiry(&self) {
+        if let Place::Here { directory, .. } = self
+            && let (Some(store), Some(options)) = (&directory.store, directory.ttl.lock().take())
+        {
+            store.configure_ttl(options);
+        }
     }
 
     /// Whether a transaction is open.

@@ -242,7 +242,14 @@ impl Session {
 
 fn open(py: Python<'_>, target: &Target, read_only: bool) -> PyResult<Place> {
     let registry: Arc<Registry> = state::registry();
-    let restrict = |place| if read_only { read_only::enable(&place).map(|()| place) } else { Ok(place) };
+    let restrict = |place: Place| {
+        if read_only {
+            read_only::enable(&place).map(|()| place)
+        } else {
+            place.start_expiry();
+            Ok(place)
+        }
+    };
     py.detach(|| target.open(&registry).and_then(restrict)).map_err(|failure| exception(py, &failure, ""))
 }
 

@@ -169,6 +169,17 @@ def test_read_only(directory: Path) -> None:
                 reader.execute("INSERT INTO t VALUES (1)")
 
 
+def test_only_writable_connections_expire_rows(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with stoa.connect(directory) as con:
+        con.execute("CREATE TABLE t TTL d + INTERVAL 1 DAY AS SELECT DATE '2001-01-01' AS d")
+    monkeypatch.setenv("STOA_TTL_INTERVAL", "1")
+    with stoa.connect(directory, read_only=True) as reader:
+        time.sleep(1.5)
+        assert reader.execute("SELECT count(*) FROM t").fetchone() == (1,)
+        with stoa.connect(directory) as con:
+            assert con.execute("SELECT count(*) FROM t").fetchone() == (0,)
+
+
 def test_many_rows_are_inserted_at_once(con: stoa.Connection) -> None:
     con.execute("CREATE TABLE t (id BIGINT, name TEXT, amount DOUBLE, PRIMARY KEY (id))")
     rows = [(i, f"name {i}", i / 2) for i in range(100_000)]

@@ -149,6 +149,9 @@ pub struct CoordinatorArgs {
     /// How long UNDROP can recover dropped tables and databases: seconds, or e.g. 30m, 12h, 7d; 0 deletes them at once
     #[arg(long, value_name = "PERIOD", env = "STOA_DROP_RETENTION", default_value = "1d", value_parser = stoa_engine::parse_retention)]
     pub drop_retention: std::time::Duration,
+    /// Row expiry.
+    #[command(flatten)]
+    pub ttl: super::TtlArgs,
     /// Directory (read and write) or URL prefix (read only) open to users with the FILE privilege; can be repeated
     #[arg(long, value_name = "DIR", env = "STOA_FILES", value_delimiter = ',')]
     pub files: Vec<PathBuf>,

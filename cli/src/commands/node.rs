@@ -226,6 +226,7 @@ fn shared(
         admin: Arc::new(
             ClusterAdmin::new(membership.clone(), leaves.clone(), processes.clone())
                 .with_drop_retention(args.drop_retention)
+                .with_ttl(args.ttl.into())
                 .with_session_defaults(args.sessions.defaults()),
         ),
         leaves,

@@ -78,6 +78,7 @@ mod streaming;
 mod system_tables;
 mod tpch;
 mod transactions;
+mod ttl;
 mod unauthenticated;
 mod upserts;
 mod users;

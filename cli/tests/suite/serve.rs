@@ -10,7 +10,7 @@ use crate::faults::flip_bit;
 use crate::nodes::text;
 use crate::repair::wait;
 
-struct Server {
+pub struct Server {
     child: Child,
     output: BufReader<ChildStdout>,
     address: String,
@@ -20,7 +20,7 @@ fn serve(data: &Path) -> Server {
     start(&mut stoa(&["serve"]), data)
 }
 
-fn start(command: &mut Command, data: &Path) -> Server {
+pub fn start(command: &mut Command, data: &Path) -> Server {
     let mut child = command.args(["--mysql-listen", "127.0.0.1:0", "--data"]).arg(data).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(child.stdout.take().unwrap());
     let mut line = String::new();
@@ -30,7 +30,7 @@ fn start(command: &mut Command, data: &Path) -> Server {
 }
 
 impl Server {
-    fn stop(mut self) -> String {
+    pub fn stop(mut self) -> String {
         let pid = self.child.id().to_string();
         assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
         let ended = self.output.lines().map_while(Result::ok).last().unwrap();

@@ -198,6 +198,8 @@ pub enum Command {
         /// What; none: nothing.
         job: Option<Job>,
     },
+    /// Stores [`Catalog::ttl_clock`].
+    SetTtlClock(String),
     /// A table gets another definition.
     AlterTable {
         /// The database.

@@ -16,7 +16,9 @@ impl Command {
     pub fn level(&self) -> FeatureLevel {
         match self {
             Command::Batch(commands) => commands.iter().map(Command::level).max().unwrap_or_default(),
-            Command::MoveLeaf { .. } | Command::ResourcePool(_) | Command::RenameDatabase { .. } => FeatureLevel::V1,
+            Command::SetTtlClock(_) | Command::MoveLeaf { .. } | Command::ResourcePool(_) | Command::RenameDatabase { .. } => {
+                FeatureLevel::V1
+            }
             _ => FeatureLevel::BASE,
         }
     }

@@ -145,6 +145,9 @@ pub struct Catalog {
     /// The current IDs of leaves by the IDs that they had before a RECOVER.
     #[serde(default)]
     pub renumbered: BTreeMap<NodeId, NodeId>,
+    /// The state of the leader's TTL timer, which the catalog does not interpret.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub ttl_clock: String,
     /// The leaves.
     pub leaves: BTreeMap<NodeId, Leaf>,
     /// The databases, by name in lower case.
@@ -233,6 +236,7 @@ impl Catalog {
             Command::Revoke { user, privileges, scope } => self.revoke(user, privileges, scope)?,
             Command::TakeOut { address, state } => self.take_out(address, *state)?,
             Command::BeginTerm { database, partition, term } => self.begin_term(database, *partition, *term)?,
+            Command::SetTtlClock(state) => self.ttl_clock.clone_from(state),
             Command::SetJob { database, job } => self.set_job(database, *job)?,
             Command::Batch(commands) => self.atomically(|next| commands.iter().try_for_each(|command| next.apply(command)))?,
         }

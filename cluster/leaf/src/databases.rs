@@ -213,6 +213,7 @@ impl Databases {
         let references: Vec<Arc<Database>> = self.open.read().values().map(|parts| parts.reference.clone()).collect();
         // Heartbeats drive it: a partition without writes does not keep old states either.
         copies.iter().map(|copy| copy.database()).chain(references).for_each(|database| database.prune_snapshots());
+        self.open.read().values().for_each(|parts| parts.tracker.resume_maintenance());
         self.whole.prune();
         let explain = |lost: CopyReport| match self.damaged.lock().get(&(lost.database.clone(), lost.ordinal)) {
             Some(copy) => copy.explain(lost),

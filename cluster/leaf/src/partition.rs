@@ -267,6 +267,10 @@ impl Partition {
                 None => (CopyRole::Master, (shipping.failure(), shipping.report(number))),
             },
         };
+        // Any other copy would add records that its master lacks.
+        if matches!(&state.role, Role::Master(shipping) if shipping.behind().is_none()) {
+            database.resume_maintenance();
+        }
         let failure = if state.failure.is_empty() { database.log_failure().unwrap_or(of_role) } else { state.failure.clone() };
         let bytes = segments(&database) + state.beside(&database);
         let (term, position) = (state.term, sent(database.position()));

@@ -79,6 +79,13 @@ impl ReferenceTracker {
         Arc::new(ReferenceTracker { database: database.clone(), reopened, recovered, history, gate, compared: Condvar::new() })
     }
 
+    /// Starts overdue merges, once the tables are known to be current.
+    pub fn resume_maintenance(&self) {
+        if !self.gate.lock().waiting {
+            self.database.resume_maintenance();
+        }
+    }
+
     fn version(&self) -> u64 {
         self.database.tables().iter().map(|table| table.def.version().max(1)).max().unwrap_or(0)
     }

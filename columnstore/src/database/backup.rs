@@ -16,6 +16,7 @@ use super::Database;
 use super::insert::RecordBudget;
 use crate::catalog::{Catalog, Files};
 use crate::definition::TableDef;
+use crate::definition::ttl::Ttl;
 use crate::disk::{Disk, LocalDisk};
 use crate::error::{corrupt, io_error};
 use crate::log::{Change, SegmentEntry};
@@ -307,12 +308,13 @@ impl Database {
     /// Fetches the segments of a table; `offsets` are added to its ID and to theirs.
     fn fetch_table(&self, table: &Table, offsets: (u64, u64), fetch: &mut FetchFile<'_>) -> Result<Table> {
         let (id, mut partitions) = (table.id + offsets.0, vec![]);
+        let def = Arc::new(TableDef::clone(&table.def).with_paused_ttl(Ttl::RESTORED));
         for (number, part) in table.partitions.iter().enumerate() {
             let mut part = Partition::clone(part);
             for stored in &mut part.segments {
                 let (name, entry) = (name(&stored.segment), SegmentEntry::of(&stored.segment, Default::default()));
                 let entry = SegmentEntry { id: entry.id + offsets.1, segment: None, ..entry };
-                stored.segment = self.files().stored(&table.def, id, number, &entry).segment;
+                stored.segment = self.files().stored(&def, id, number, &entry).segment;
                 // Cleared by the commit.
                 stored.segment.set_delete_on_drop(true);
                 fetch_segment(&*self.files().disk, &name, &stored.segment, self.options.fsync, fetch)?;
@@ -322,7 +324,7 @@ impl Database {
             }
             partitions.push(Arc::new(part));
         }
-        Ok(Table::new(id, Arc::clone(&table.def), partitions))
+        Ok(Table::new(id, def, partitions))
     }
 
     /// The changes that lead from the empty state to this one.

@@ -12,6 +12,7 @@ use parking_lot::MutexGuard;
 use super::Database;
 use super::commit_queue::CommitFailure;
 use super::head::{Head, Role};
+use super::headroom;
 use super::log_tail::{LogRecord, position};
 use crate::catalog::Catalog;
 use crate::catalog::directory::remove_logs;
@@ -62,6 +63,7 @@ impl Database {
                 (group_commit.on_disk, group_commit.recovered.len())
             };
             let body = encode_changes(&changes, self.options.record_bytes)?;
+            headroom::admit(&head.log, &next, &changes, body.len())?;
             // From here on the log may name these files: a record whose write failed may still be found after a crash.
             added_segments(&changes).for_each(|segment| segment.set_delete_on_drop(false));
             next.checksum = self.write_record(&mut head, &next, on_disk, &body)?;
@@ -148,7 +150,9 @@ impl Database {
             if let Some(failure) = self.group_commit.lock().failure() {
                 return Err(self.commit_error(failure));
             }
-            (head.log_number, head.log) = self.next_log(&head)?;
+            let next = self.next_log(&head)?;
+            headroom::allocate(&next.1, &head.catalog, 0)?;
+            (head.log_number, head.log) = next;
             (Arc::clone(&head.catalog), head.log_number, self.manifest_lock.lock())
         };
         catalog.store(number, self.options.fsync)?;

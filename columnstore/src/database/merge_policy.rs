@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 
+use super::time_windows::TimeWindows;
 use crate::Result;
+use crate::definition::TableDef;
 use crate::options::Options;
 use crate::table::{Partition, Stored};
 
@@ -24,24 +26,57 @@ pub(super) struct DueMerge {
     pub pending: usize,
 }
 
-/// The next merge of a partition: segments with a quarter or more of their rows deleted, and size classes with [`FAN_IN`] or more
-/// segments.
+/// The next merge of a partition: segments that are due for their deleted rows, and size classes with [`FAN_IN`] or more segments in
+/// one time window.
 ///
 /// # Errors
 /// If the footer of a segment cannot be read.
-pub(super) fn due_merge(part: &Partition, options: &Options) -> Result<DueMerge> {
-    let (most_rows, most_bytes) = (options.segment_rows as u64, options.merge_bytes);
-    let mut all: Vec<&Stored> = Vec::new();
-    let mut classes: Classes<'_> = BTreeMap::new();
+pub(super) fn due_merge(def: &TableDef, part: &Partition, options: &Options) -> Result<DueMerge> {
+    forced_merge(def, part, options, 0)
+}
+
+/// As [`due_merge`], and any deleted row makes a segment with an ID below `before` due.
+pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, before: u64) -> Result<DueMerge> {
+    // Empty segments go first and alone, because that needs no disk space.
+    let empty: Vec<u64> = part.segments.iter().filter(|stored| stored.rows() == 0).map(|stored| stored.segment.id()).collect();
+    if !empty.is_empty() {
+        return Ok(DueMerge { pending: empty.len(), segments: empty });
+    }
+    let windows = TimeWindows::of(def, part)?;
+    let (mut all, mut small) = (Vec::new(), BTreeMap::<Option<i64>, Classes<'_>>::new());
     for stored in &part.segments {
-        let rows = stored.rows();
-        if stored.deleted_rows() * 4 >= stored.segment.rows() as u64 {
+        if is_reclaim_due(stored, options) || (stored.segment.id() < before && stored.deleted_rows() > 0) {
             all.push(stored);
-        } else if rows < most_rows / 2 {
-            let class = (rows / MIN_CLASS_ROWS + 1).ilog(FAN_IN as u64);
-            classes.entry(class).or_default().push(stored);
+        } else if stored.rows() < options.segment_rows as u64 / 2 {
+            let window = windows.as_ref().map(|windows| windows.of_segment(stored)).transpose()?;
+            let class = (stored.rows() / MIN_CLASS_ROWS + 1).ilog(FAN_IN as u64);
+            small.entry(window).or_default().entry(class).or_default().push(stored);
         }
     }
+    for classes in small.into_values() {
+        all.extend(full_classes(classes, options.merge_bytes)?);
+    }
+    let (mut segments, mut budget) = (Vec::new(), options.merge_bytes);
+    for stored in &all {
+        let bytes = decoded_bytes(stored)?;
+        if bytes > budget && !segments.is_empty() {
+            break;
+        }
+        budget = budget.saturating_sub(bytes);
+        segments.push(stored.segment.id());
+    }
+    Ok(DueMerge { segments, pending: all.len() })
+}
+
+/// Whether a quarter of a segment's rows are deleted, or any row of an old one. Deleted data thus leaves the disk within
+/// [`Options::reclaim_age`], across restarts, at the cost of one rewrite in that time.
+pub(super) fn is_reclaim_due(stored: &Stored, options: &Options) -> bool {
+    let deleted = stored.deleted_rows();
+    deleted * 4 >= stored.segment.rows() as u64 || (deleted > 0 && stored.segment.file().age() >= options.reclaim_age)
+}
+
+/// The small segments of a window that are due for a merge.
+fn full_classes(mut classes: Classes<'_>, most_bytes: u64) -> Result<Vec<&Stored>> {
     // Sizes need the footers: files are opened only if there may be a merge.
     if largest_full_class(&classes).is_some() {
         for of in classes.values_mut() {
@@ -52,19 +87,8 @@ pub(super) fn due_merge(part: &Partition, options: &Options) -> Result<DueMerge>
         }
     }
     // A merge of a larger class includes the smaller ones.
-    if let Some(largest) = largest_full_class(&classes) {
-        classes.range(..=largest).for_each(|(_, of)| all.extend(of));
-    }
-    let (mut segments, mut budget) = (Vec::new(), most_bytes);
-    for stored in &all {
-        let bytes = decoded_bytes(stored)?;
-        if bytes > budget && !segments.is_empty() {
-            break;
-        }
-        budget = budget.saturating_sub(bytes);
-        segments.push(stored.segment.id());
-    }
-    Ok(DueMerge { segments, pending: all.len() })
+    let largest = largest_full_class(&classes);
+    Ok(classes.into_iter().filter(|(class, _)| Some(*class) <= largest).flat_map(|(_, of)| of).collect())
 }
 
 /// Small segments, by size class.

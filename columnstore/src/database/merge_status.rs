@@ -70,7 +70,7 @@ impl Database {
         let mut all = Vec::new();
         for table in self.tables() {
             for (number, part) in table.partitions.iter().enumerate() {
-                let pending = due_merge(part, &self.options).map(|due| due.pending as u64);
+                let pending = due_merge(&table.def, part, &self.options).map(|due| due.pending as u64);
                 let to_merge = *pending.as_ref().unwrap_or(&0);
                 let error = self.task_error(table.id, number).or_else(|| pending.err().map(|error| error.to_string()));
                 all.push(MergeStatus {

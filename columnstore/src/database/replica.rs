@@ -68,6 +68,8 @@ impl Database {
         }
         (next.sequence, next.term) = (record.lsn, record.term);
         let on_disk = self.group_commit.lock().on_disk;
+        // The master has accepted the record, so it may use the headroom.
+        let _ = super::headroom::allocate(&head.log, &next, record.body.len());
         next.checksum = head.log.append(next.sequence, next.term, on_disk, &record.body)?;
         head.catalog = Arc::new(next);
         head.note_commit(&changes);

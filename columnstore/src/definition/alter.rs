@@ -16,6 +16,7 @@ use super::conform::{RowNames, canonical_column};
 use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
 use super::schema_change::TableState;
+use super::ttl::Ttl;
 use super::{ColumnDef, TableDef};
 use crate::encoding::{EncodedColumn, Encoding, encode_as};
 use crate::{Error, Result};
@@ -77,6 +78,7 @@ pub struct Layout {
     pub(crate) former_names: Vec<String>,
     pub(crate) indexes: Vec<IndexDef>,
     pub(crate) revision: Revision,
+    pub(crate) ttl: Option<Box<Ttl>>,
     pub(crate) kind: TableKind,
     pub(crate) state: TableState,
     /// See [`TableDef::identity`].
@@ -339,6 +341,12 @@ impl TableDef {
 
     fn drop_column(&mut self, name: &str) -> Result<()> {
         let ordinal = self.existing(name)?;
+        if let Some(ttl) = &mut self.layout.ttl {
+            if ttl.column as usize == ordinal {
+                return Err(self.invalid(&format!("column '{name}' cannot be dropped: the TTL uses it; REMOVE TTL first")));
+            }
+            ttl.column -= u32::from(ttl.column as usize > ordinal);
+        }
         let unique = self.unique_keys.iter().map(|key| (format!("unique key '{}'", key.name), &key.columns));
         let keys = [("SHARD KEY".to_owned(), &self.shard_key), ("SORT KEY".to_owned(), &self.sort_key)];
         for (what, key) in keys.into_iter().chain(unique) {

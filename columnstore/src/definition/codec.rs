@@ -8,9 +8,13 @@ use super::computed::{Check, Computed};
 use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
 use super::schema_change::TableState;
+use super::ttl::Ttl;
 use super::{BitmapIndex, ColumnDef, TableDef, UniqueKey};
 use crate::values::types::{read_type, write_type};
 use crate::{Error, Result};
+
+/// The bit of `Table.required` for a TTL.
+const REQUIRES_TTL: u64 = 1;
 
 /// The message of a table's definition, which [`decode_definition`] reads.
 #[must_use]
@@ -45,6 +49,11 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     if !former.is_empty() {
         let mut names = to.reborrow().init_former_names(former.len() as u32);
         former.iter().enumerate().for_each(|(i, name)| names.set(i as u32, name.as_str()));
+    }
+    if let Some(ttl) = def.ttl() {
+        let required = to.reborrow().get_required();
+        to.set_required(required | REQUIRES_TTL);
+        ttl.write(to.reborrow().init_ttl());
     }
     let extended = def.has_rules();
     let mut columns = to.reborrow().init_columns(def.columns.len() as u32);
@@ -175,7 +184,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
-    if from.get_required() & !REQUIRES_INDEXES != 0 {
+    if from.get_required() & !(REQUIRES_TTL | REQUIRES_INDEXES) != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();
@@ -185,6 +194,9 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
     let mut layout =
         Layout { next: from.get_next_column(), version: from.get_version(), former_names, state, identity, ..Layout::default() };
     read_indexes(from, &mut layout)?;
+    if from.has_ttl() {
+        layout.ttl = Some(Box::new(Ttl::read(from.get_ttl()?)?));
+    }
     for column in from.get_columns()? {
         let ty = match read_type(column.get_type()?) {
             Ok(ty) => ty,

@@ -8,6 +8,7 @@ pub(crate) mod conform;
 pub(crate) mod indexes;
 pub(crate) mod kind;
 pub(crate) mod schema_change;
+pub(crate) mod ttl;
 
 use std::sync::Arc;
 
@@ -278,7 +279,7 @@ impl TableDef {
                 return invalid(format!("unique key '{}' must contain the columns of the SHARD KEY", key.name));
             }
         }
-        if let Err(what) = self.check_layout() {
+        if let Err(what) = self.check_layout().and_then(|()| self.ttl().map_or(Ok(()), |ttl| ttl.check(self))) {
             return invalid(what);
         }
         if self.partitions > MAX_PARTITIONS {

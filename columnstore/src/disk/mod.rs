@@ -29,7 +29,7 @@ pub struct FileStamp {
     inode: u64,
     pub(crate) length: u64,
     /// The ctime, in seconds and nanoseconds.
-    changed: (i64, i64),
+    pub(crate) changed: (i64, i64),
     /// When the stamp was taken, if the ctime is so recent that another write could share it. Such a stamp equals no other.
     racy: Option<Duration>,
 }
@@ -136,6 +136,14 @@ pub trait DiskFile: Send + Sync {
         false
     }
 
+    /// As [`DiskFile::reserve`], for a caller that depends on the space. Does nothing on a disk that cannot preallocate.
+    ///
+    /// # Errors
+    /// Those of the disk. Part of the space may be allocated then.
+    fn allocate(&self, _length: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Cuts the file to a length.
     ///
     /// # Errors
@@ -236,14 +244,18 @@ impl DiskFile for LocalFile {
         (&self.0).write_all(bytes)
     }
 
+    fn reserve(&self, length: u64) -> bool {
+        cfg!(unix) && self.allocate(length).is_ok()
+    }
+
     /// Room that is only allocated would have the file system note with each sync which of it was written.
     #[cfg(unix)]
-    fn reserve(&self, length: u64) -> bool {
+    fn allocate(&self, length: u64) -> io::Result<()> {
         use std::os::unix::fs::FileExt;
         static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
-        let Ok(known) = self.0.metadata() else { return false };
+        let known = self.0.metadata()?;
         let fill = |at: u64| self.0.write_all_at(&ZEROS[..ZEROS.len().min((length - at) as usize)], at);
-        (known.len()..length).step_by(ZEROS.len()).all(|at| fill(at).is_ok())
+        (known.len()..length).step_by(ZEROS.len()).try_for_each(fill)
     }
 
     fn truncate(&self, length: u64) -> io::Result<()> {

@@ -46,6 +46,8 @@ pub struct Options {
     pub flush_bytes: usize,
     /// Bytes of rows that one merge has in memory at most, as long as a single segment is not larger. `STOA_MERGE_BYTES`.
     pub merge_bytes: u64,
+    /// A segment with any deleted row is rewritten once its file is this old. `STOA_RECLAIM_SECONDS`.
+    pub reclaim_age: Duration,
     /// The throttle of background merges, shared by all directories that are opened with a clone of these options.
     /// `STOA_MERGE_REST`.
     pub merge_throttle: MergeThrottle,
@@ -82,6 +84,7 @@ impl Default for Options {
             flush_rows: 1 << 16,
             flush_bytes: 64 << 20,
             merge_bytes: 256 << 20,
+            reclaim_age: Duration::from_secs(24 * 3600),
             merge_throttle: MergeThrottle::resting(1.0),
             scheduler: Scheduler::default(),
             integrity: Integrity::default(),
@@ -113,6 +116,7 @@ impl Options {
             flush_bytes: defaults.flush_bytes,
             flush_age: defaults.flush_age,
             merge_bytes: number("STOA_MERGE_BYTES").map_or(defaults.merge_bytes, |n| n as u64),
+            reclaim_age: number("STOA_RECLAIM_SECONDS").map_or(defaults.reclaim_age, |n| Duration::from_secs(n as u64)),
             merge_throttle: match std::env::var("STOA_MERGE_REST").ok().and_then(|v| v.parse().ok()) {
                 Some(rest) => MergeThrottle::resting(rest),
                 None => defaults.merge_throttle,

@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use arrow::buffer::Buffer;
 use parking_lot::Mutex;
@@ -61,6 +61,8 @@ pub(crate) struct StoredSegment {
 
 #[derive(Default)]
 struct Health {
+    /// When the file was written, in seconds since the Unix epoch.
+    written_at: OnceLock<Option<u64>>,
     /// A reader needs a comparison of the stamp that is at least this recent, in [`ticks`].
     stamp_needed: AtomicU64,
     /// The file is listed in the [`Integrity`].
@@ -139,6 +141,12 @@ impl StoredSegment {
 
     fn stamp(&self) -> Option<FileStamp> {
         self.home()?.disk.stamp(&self.path)
+    }
+
+    /// The age of the file; zero if the disk has no stamps.
+    pub(crate) fn age(&self) -> Duration {
+        let written = self.health.written_at.get_or_init(|| self.stamp().map(|stamp| stamp.changed.0 as u64));
+        written.and_then(|seconds| UNIX_EPOCH.elapsed().ok()?.checked_sub(Duration::from_secs(seconds))).unwrap_or_default()
     }
 
     /// Every opening of the file, the oldest first.

@@ -55,6 +55,7 @@ pub struct ClusterAdmin {
     /// How long dropped tables and databases are kept.
     pub(crate) drop_retention: Duration,
     pub(crate) session_defaults: SessionDefaults,
+    pub(crate) ttl: stoa_engine::TtlOptions,
     supervision: Supervision,
     /// What leaves have reported while this coordinator led.
     pub(crate) watermarks: Mutex<Watermarks>,
@@ -90,6 +91,7 @@ impl ClusterAdmin {
             partitions_per_leaf: cores,
             drop_retention: stoa_engine::DEFAULT_DROP_RETENTION,
             session_defaults: SessionDefaults::default(),
+            ttl: stoa_engine::TtlOptions::default(),
             supervision: Supervision::default(),
             watermarks: Mutex::default(),
             catalog_lease: Mutex::default(),
@@ -114,6 +116,12 @@ impl ClusterAdmin {
     #[must_use]
     pub fn with_session_defaults(self, session_defaults: SessionDefaults) -> ClusterAdmin {
         ClusterAdmin { session_defaults, ..self }
+    }
+
+    /// Sets how this coordinator expires rows while it leads.
+    #[must_use]
+    pub fn with_ttl(self, ttl: stoa_engine::TtlOptions) -> ClusterAdmin {
+        ClusterAdmin { ttl, ..self }
     }
 
     pub(crate) fn catalog(&self) -> Arc<Catalog> {

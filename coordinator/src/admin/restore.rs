@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 
 use stoa_backup::Place;
-use stoa_catalog::{Catalog, Command, Database, LeafState};
+use stoa_catalog::{Catalog, Command, Database, Definition, FeatureLevel, LeafState};
+use stoa_columnstore::{TableDef, Ttl};
 use stoa_engine::{Definitions, Error, Origin, Result, count};
 use stoa_exec::CancelToken;
 use stoa_rpc::backup::BackupPlace;
@@ -108,7 +109,11 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     let create = Command::CreateDatabase { name: name.to_owned(), partitions, redundancy, placement, asynchronous };
     planned.apply(&create).map_err(invalid)?;
     let database = planned.database(name).map_err(invalid)?.clone();
-    let tables = definitions.tables.iter().map(|table| (table.table().name.to_lowercase(), table.clone()));
+    if definitions.tables.iter().any(|table| table.table().ttl().is_some()) {
+        catalog.require(FeatureLevel::V1, "TTL").map_err(invalid)?;
+    }
+    let restored = |def: &TableDef| Definition::new(def.clone().with_paused_ttl(Ttl::RESTORED));
+    let tables = definitions.tables.iter().map(|table| (table.table().name.to_lowercase(), restored(table.table())));
     let views = definitions.views.iter().map(|(name, sql)| (name.to_lowercase(), (name.clone(), sql.clone())));
     Ok(Database { tables: tables.collect(), views: views.collect::<BTreeMap<_, _>>(), ..database })
 }

@@ -50,6 +50,11 @@ impl ClusterStore for Cluster {
         self.auth().check_table(Privilege::Insert, table)
     }
 
+    fn check_ttl(&self, table: &str) -> Result<()> {
+        self.auth().check_table(Privilege::Delete, table)?;
+        self.shared.admin.catalog().require(FeatureLevel::V1, "TTL").map_err(|error| Error::Invalid(error.to_string()))
+    }
+
     fn check_login(&self) -> Result<()> {
         self.auth().check_login()
     }

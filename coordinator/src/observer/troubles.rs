@@ -34,6 +34,8 @@ pub(super) enum Subject {
     Damage(NodeId),
     /// A leaf has set copies aside.
     Orphans(NodeId),
+    /// The expiry of a table is paused.
+    Expiry(String),
     /// A leaf has little room.
     Disk(NodeId),
     /// A node's clock is apart from the one here.
@@ -70,6 +72,7 @@ pub(super) fn troubles(catalog: &Catalog, standing: &Standing, majority: Majorit
     of_coordinators(catalog, standing, majority, &mut add);
     of_leaves(catalog, standing, &mut add);
     of_databases(catalog, &mut add);
+    crate::ttl::warnings(catalog).for_each(|text| add(Subject::Expiry(text.clone()), text));
     all
 }
 

@@ -43,6 +43,14 @@ pub trait ClusterStore {
     /// If the privilege is missing, with the GRANT that gives it.
     fn check_insert(&self, table: &str) -> Result<()>;
 
+    /// Checks that a table may get a TTL.
+    ///
+    /// # Errors
+    /// If the session's user may not delete its rows, or a node is too old.
+    fn check_ttl(&self, _table: &str) -> Result<()> {
+        Ok(())
+    }
+
     /// Checks that the account that opened the session still exists.
     ///
     /// # Errors

@@ -26,6 +26,7 @@ use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
 use crate::recycle_bin::{DEFAULT_DROP_RETENTION, ExpiryThread, RecycleBin};
 use crate::resource_pools::{PoolFile, show_resource_pools};
 use crate::session::{PlanBasis, Plans, Sequences, repair_interrupted_ddl};
+use crate::ttl::TtlThread;
 use crate::{
     Error, FileTables, History, NodeRows, Outcome, Result, Rows, SessionDefaults, Store, TableCheck, Transaction, admin,
     information_schema,
@@ -48,6 +49,7 @@ pub struct Embedded {
     pub(crate) names: Names,
     pub(crate) drop_retention: Duration,
     _expiry: Option<Arc<ExpiryThread>>,
+    pub(crate) ttl: Option<Arc<TtlThread>>,
 }
 
 /// Threads, and what a query may use.
@@ -143,6 +145,7 @@ impl Embedded {
             names,
             drop_retention,
             _expiry: None,
+            ttl: None,
         };
         for name in store.databases() {
             let home: Arc<dyn Store> = Arc::new(store.on(&name));
@@ -153,7 +156,8 @@ impl Embedded {
         for table in store.database.tables().iter().filter(|table| table.def.is_temporary()) {
             store.database.drop_table(table.name(), true)?;
         }
-        Ok(Embedded { _expiry: Some(Arc::new(ExpiryThread::start(store.clone())?)), ..store })
+        let ttl = Some(Arc::new(TtlThread::start(store.clone())?));
+        Ok(Embedded { ttl, _expiry: Some(Arc::new(ExpiryThread::start(store.clone())?)), ..store })
     }
 
     /// Sets how long the tables and databases that are dropped from now on can be recovered; zero deletes them at once.

@@ -31,6 +31,7 @@ mod resource_pools;
 mod retry;
 mod session;
 mod store;
+mod ttl;
 
 pub use activity::{Activity, percent};
 #[cfg(feature = "backup")]
@@ -62,3 +63,4 @@ pub use session::{
 };
 pub use stoa_error::count;
 pub use store::{NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, existing};
+pub use ttl::{TtlOptions, TtlTimer, ttl_counters, ttl_warning};

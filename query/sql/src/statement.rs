@@ -8,6 +8,7 @@ mod recycle;
 mod session;
 mod show;
 mod text;
+mod ttl;
 
 use stoa_admin::{AdminCommand, Effect};
 use stoa_error::Cause;
@@ -21,6 +22,7 @@ pub use recycle::{DroppedKind, DroppedObject, Recycle};
 pub use session::{Assignment, OfSession, SessionList, Setting};
 pub use show::{Show, ShowFilter, Shown};
 pub use text::QueryText;
+pub use ttl::{AlterTtl, TtlClause};
 
 /// A statement. Names are lower-case unless they were quoted.
 #[derive(Clone, Debug, PartialEq)]
@@ -353,6 +355,8 @@ pub struct CreateTable {
     pub indexes: Vec<NewKey>,
     /// Its CHECK constraints.
     pub checks: Vec<Check>,
+    /// When its rows expire.
+    pub ttl: Option<Box<TtlClause>>,
     /// `LIKE`: all else is that of another table.
     pub like: Option<Like>,
     /// Clauses that Stoa has no use for.

@@ -3,7 +3,7 @@
 use arrow::array::Array;
 use stoa_columnstore::{BitmapIndex, Computed, TableDef};
 use stoa_plan::DataType;
-use stoa_sql::{ON_UPDATE, backquote_identifier, in_backquotes};
+use stoa_sql::{ON_UPDATE, Zone, backquote_identifier, in_backquotes};
 
 use super::types::MySqlType;
 use super::{CHARACTERS, COLLATION};
@@ -11,7 +11,7 @@ use crate::Result;
 use crate::session::column_type;
 
 /// The statement that makes a table; `mysql`: for a session whose strings have escapes.
-pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> bool, mysql: bool) -> Result<String> {
+pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> bool, mysql: bool, zone: Zone) -> Result<String> {
     let mut lines = (0..def.columns.len()).map(|at| column(def, at, is_own, mysql)).collect::<Result<Vec<String>>>()?;
     let columns = |key: &[u32]| {
         let names: Vec<String> = key.iter().map(|at| backquote_identifier(&def.columns[*at as usize].name)).collect();
@@ -47,14 +47,17 @@ pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> 
     let is_common = |column: &u32| others.iter().all(|key| key.columns.contains(column));
     let needed = !others.is_empty() && !first.is_some_and(|key| key.columns.iter().any(is_common));
     let options = format!("DEFAULT CHARSET={CHARACTERS} COLLATE={COLLATION}");
+    let ttl = super::ttl::clause(def, zone);
     if mysql {
         own.extend((def.reference && !needed).then(|| "REFERENCE".to_owned()));
+        own.extend(ttl);
         let own = if own.is_empty() { String::new() } else { ours(&own.join(" ")) };
         return Ok(format!("CREATE TABLE {} (\n  {}\n) {options}{own}", backquote_identifier(name), lines.join(",\n  ")));
     }
     lines.splice(keys..keys, own);
     let kind = if def.reference { "REFERENCE TABLE" } else { "TABLE" };
-    Ok(format!("CREATE {kind} {} (\n  {}\n) {options}", backquote_identifier(name), lines.join(",\n  ")))
+    let ttl = ttl.map(|clause| format!(" {clause}")).unwrap_or_default();
+    Ok(format!("CREATE {kind} {} (\n  {}\n) {options}{ttl}", backquote_identifier(name), lines.join(",\n  ")))
 }
 
 /// What other servers do not know, as a comment that they leave out.

@@ -10,6 +10,7 @@ mod fixed;
 mod keys;
 mod nodes;
 mod tables;
+mod ttl;
 mod types;
 mod users;
 
@@ -70,6 +71,7 @@ const TABLES: &[Definition] = &[
     ("TABLES", tables::TABLES, tables::tables),
     ("TABLE_CONSTRAINTS", keys::CONSTRAINTS, keys::constraints),
     ("TABLE_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME PRIVILEGE_TYPE IS_GRANTABLE", users::of_tables),
+    ("TABLE_TTL", ttl::TABLE_TTL, ttl::table_ttl),
     ("TRIGGERS", fixed::TRIGGERS, nothing),
     ("USER_RESOURCE_POOLS", "USER DEFAULT_RESOURCE_POOL", users::pool_users),
     ("USER_PRIVILEGES", "GRANTEE TABLE_CATALOG PRIVILEGE_TYPE IS_GRANTABLE", users::of_users),

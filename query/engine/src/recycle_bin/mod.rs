@@ -178,6 +178,6 @@ pub fn parse_retention(text: &str) -> std::result::Result<Duration, String> {
 }
 
 /// Microseconds since 1970.
-fn wall_clock() -> u64 {
+pub(crate) fn wall_clock() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64
 }

@@ -8,7 +8,7 @@ use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText};
 
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::{Session, ddl, expressions, indexes, sequences, streamed};
+use super::{Session, ddl, expressions, indexes, sequences, streamed, ttl};
 use crate::{Error, Result, Rows, count};
 
 /// Writes the first rows of a table.
@@ -100,6 +100,7 @@ fn publish(
         None => ddl::table_def(create)?,
     };
     indexes::remove_unavailable(session, &mut def);
+    def = ttl::created(session, def, create)?;
     expressions::check(session, &def)?;
     sequences::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| sequences::check_exists(store, name))?;
     let replaced = store.table(&create.name).filter(|_| create.or_replace);
@@ -145,6 +146,8 @@ fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDe
     let copy = TableDef { name, reference, shard_key, unique_keys, partitions: 0, layout: Default::default(), ..other.clone() };
     let copy = if like.all { copy.with_indexes(other.indexes().to_vec()) } else { TableDef { checks: vec![], ..copy } };
     let copy = (0..other.columns.len()).fold(copy, |copy, column| copy.with_nested_type(column, other.nested_type(column)));
+    let ttl = other.ttl().filter(|_| like.all && !copy.is_temporary()).cloned();
+    let copy = copy.with_ttl(ttl)?;
     (0..other.columns.len()).filter(|_| like.all).try_fold(copy, |copy, column| {
         let computed = match other.computed(column).cloned() {
             // The copy has a sequence of its own.

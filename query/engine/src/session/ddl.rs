@@ -55,7 +55,9 @@ pub(super) fn with_common_key<'c>(session: &Session, create: &'c CreateTable) ->
 /// The definition that a CREATE TABLE statement makes.
 pub fn definition(sql: &str) -> Result<TableDef> {
     match stoa_sql::parse(sql)?.as_slice() {
-        [Statement::CreateTable(create)] if create.like.is_none() => table_def(create),
+        [Statement::CreateTable(create)] if create.like.is_none() => {
+            super::ttl::with_clause(table_def(create)?, create.ttl.as_deref(), stoa_sql::Zone::UTC)
+        }
         _ => Err(Error::Known(Cause::Syntax, "expected exactly one CREATE TABLE with columns".into())),
     }
 }

@@ -55,6 +55,7 @@ mod submitted;
 mod temporary;
 mod timeouts;
 mod transaction_mode;
+mod ttl;
 mod unchanged;
 mod upsert;
 mod variables;

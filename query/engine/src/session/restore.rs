@@ -7,7 +7,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use stoa_admin::{AdminCommand, BackupsCommand};
 use stoa_backup::{MANIFEST, Place};
-use stoa_columnstore::TableDef;
+use stoa_columnstore::{TableDef, Ttl};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::names::{TableName, has_reserved_character, qualified, relative};
@@ -59,7 +59,8 @@ fn restore(session: &Session, source: &Source<'_>, table: &str, name: &str, canc
         names.push((used.to_owned(), restored));
     }
     let new_name = |key: &str| names.iter().find(|(from, _)| from == key).map_or(key, |(_, to)| to).to_owned();
-    let def = renamed(&expressions::unqualified(session, &stored)?, &new_name);
+    let def = renamed(&expressions::unqualified(session, &stored)?, &new_name).with_paused_ttl(Ttl::RESTORED);
+    let def = super::ttl::permitted(session, def)?;
     let staged = transaction.stage_table(&TableDef { partitions: 0, ..def }, None)?;
     let rows = source.copy(&stored, store, &staged, cancel)?;
     transaction.commit()?;

@@ -191,7 +191,7 @@ fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {
         return Err(Error::Invalid(format!("'{plain}' is not a view: use SHOW CREATE TABLE")));
     }
     let is_own = |sequence: &str| session.store.table(sequence).is_some_and(|def| is_owned(&def));
-    let text = information_schema::create_table(&def, plain, &is_own, session.mysql)?;
+    let text = information_schema::create_table(&def, plain, &is_own, session.mysql, session.zone())?;
     text_table(&["Table", "Create Table"], &[[plain.to_owned(), text]])
 }
 

@@ -350,7 +350,8 @@ impl Session {
         if !disabled.is_empty() {
             settings += &format!("SET disabled_optimizers = '{}'; ", disabled.join(","));
         }
-        if settings.is_empty() || !matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_)) {
+        let has_ttl = matches!(statement, Statement::CreateTable(table) if table.ttl.is_some());
+        if settings.is_empty() || !(has_ttl || matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_))) {
             return text.to_owned();
         }
         let (dialect, text) = Dialect::of(text);

@@ -134,6 +134,9 @@ fn sequence(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 }
 
 fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
+    if let Some(change) = super::ttl::alter(cursor)? {
+        return Ok(AlterTable::Ttl(change));
+    }
     if cursor.take("ADD") {
         if let Some(check) = computed::check(cursor, lines)? {
             return Ok(AlterTable::AddCheck(check));

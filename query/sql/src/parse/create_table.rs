@@ -36,6 +36,11 @@ pub(super) fn create_table(
         ignored::table_options(&mut cursor, &mut table)?;
         own_options(&mut cursor, &mut table)?;
     }
+    if cursor.take("TTL") {
+        table.ttl = Some(Box::new(super::ttl::clause(&mut cursor)?));
+        ignored::table_options(&mut cursor, &mut table)?;
+        own_options(&mut cursor, &mut table)?;
+    }
     on_commit(&mut cursor)?;
     primary_key_not_null(&mut table);
     let place = cursor.place();

@@ -25,6 +25,7 @@ mod set;
 mod show;
 mod table_names;
 pub(crate) mod target;
+mod ttl;
 mod users;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};

@@ -155,6 +155,8 @@ pub enum AlterTable {
     IfNeeded(Box<AlterTable>),
     /// `ADD [COLUMN]`: it comes last, and holds its default in the rows that are there.
     AddColumn(ColumnDef),
+    /// Sets, removes, pauses or resumes the TTL.
+    Ttl(super::AlterTtl),
     /// `DROP [COLUMN]`.
     DropColumn(String),
     /// `RENAME COLUMN a TO b`, `CHANGE a b`.

@@ -9,7 +9,7 @@ use stoa_sql::{AlterTable, CreateSequence, NewKey, RowQuery, RowValue};
 
 use super::keys;
 use crate::session::expressions::{self, is_generated};
-use crate::session::{Session, ddl, indexes, rules, sequences};
+use crate::session::{Session, ddl, indexes, rules, sequences, ttl};
 use crate::{Error, Result};
 
 /// See the module.
@@ -113,6 +113,7 @@ impl<'s> Draft<'s> {
                 AlterTable::DropIndex(name) if !indexes::is_taken(&self.def, name) => Ok(()),
                 clause => self.apply(clause),
             },
+            AlterTable::Ttl(change) => ttl::altered(self.session, self.def.clone(), change).map(|def| self.def = def),
             AlterTable::AddColumn(column) => self.add_column(column),
             AlterTable::DropColumn(name) => self.drop_column(name),
             AlterTable::RenameColumn { from, to } => self.rename_column(self.ordinal(from)?, to),
@@ -271,6 +272,13 @@ impl<'s> Draft<'s> {
         let (sql_type, nested_type) = ddl::stored_sql_type(ty, declared);
         let new = ColumnDef { ty: ddl::stored_type(ty), sql_type: sql_type.to_owned(), ..old.clone() };
         if using.is_some() || !keeps_values(old, &new) {
+            // Converted values could expire early.
+            if self.def.ttl().is_some_and(|ttl| ttl.column as usize == ordinal) {
+                return Err(Error::Invalid(format!(
+                    "column '{}' cannot be converted: the TTL uses it; REMOVE TTL first",
+                    new.name
+                )));
+            }
             keys::check_conversion(&self.def, ordinal, &new, using.is_some())?;
             self.convert_values(ordinal, ty, using)?;
             let name = LocalName::Displaced(&ordinal.to_string()).encode();

@@ -12,11 +12,11 @@ use std::sync::Arc;
 use stoa_columnstore::{Computed, TableDef, TableState};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{TableName, qualified};
-use stoa_sql::{Alter, AlterTable, CreateSequence};
+use stoa_sql::{Alter, AlterTable, AlterTtl, CreateSequence};
 
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::{Session, expressions, indexes, sequences};
+use super::{Session, expressions, indexes, sequences, ttl};
 use crate::{Error, Result};
 use draft::Draft;
 pub(super) use scan::Scan;
@@ -38,6 +38,12 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
         draft.def = TableDef { name: name.clone(), ..expressions::unqualified(session, &draft.def)? };
     }
     let mut notice = indexes::remove_unavailable(session, &mut draft.def);
+    let sets_ttl = clauses.iter().any(|clause| matches!(clause, AlterTable::Ttl(AlterTtl::Modify(_) | AlterTtl::Resume)));
+    let expiring = sets_ttl.then(|| draft.def.clone());
+    let forecast = || expiring.as_ref().map(|def| ttl::forecast(session, def, cancel)).unwrap_or_default();
+    // Rows are counted before they can expire, unless other clauses may change the table.
+    let counted = alter.more.is_empty().then(forecast);
+    cancel.check()?;
     if draft.def != *table {
         let reindexed = draft.def.indexes() != table.indexes();
         expressions::check(session, &draft.def)?;
@@ -52,7 +58,12 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
             notice = indexes::wait_for_files(session, renamed.unwrap_or(&table.name));
         }
     }
-    Ok(format!("table {} altered{}", alter.table, notice.map(|notice| format!("; {notice}")).unwrap_or_default()))
+    Ok(format!(
+        "table {} altered{}{}",
+        alter.table,
+        counted.unwrap_or_else(forecast),
+        notice.map(|notice| format!("; {notice}")).unwrap_or_default()
+    ))
 }
 
 /// Validates or rewrites the rows, and adds the changes to the transaction.

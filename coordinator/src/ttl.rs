@@ -1,0 +1,34 @@
+//! Expiry of rows on a cluster. The leader runs the timer and keeps its state in the catalog, where the next leader finds it.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use stoa_catalog::{Catalog, Command};
+use stoa_engine::{RetryLimit, TtlTimer, ttl_warning};
+use stoa_exec::CancelToken;
+
+use crate::access::CLUSTER;
+use crate::cluster::{Cluster, Shared};
+
+/// Runs until `ended` is set.
+pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
+    // A table with an offline partition must not hold up the others.
+    let shared = &Shared { retry_limit: RetryLimit::NEVER, ..shared.clone() };
+    let (admin, mut timer) = (&shared.admin, None);
+    let save = |state| drop(admin.change(&Command::SetTtlClock(state)));
+    while !ended.load(Ordering::Relaxed) {
+        if !admin.leads() {
+            timer = None;
+        } else if admin.clock_is_trusted() && (timer.is_some() || admin.confirm().is_ok()) {
+            let timer = timer.get_or_insert_with(|| TtlTimer::new(admin.ttl, &admin.catalog().ttl_clock));
+            timer.tick(&Cluster::named("", CLUSTER, shared), &save, &CancelToken::default());
+        }
+        std::thread::sleep(TtlTimer::TICK);
+    }
+}
+
+/// A warning for each table whose expiry is paused.
+pub(crate) fn warnings(catalog: &Catalog) -> impl Iterator<Item = String> {
+    catalog
+        .live_databases()
+        .flat_map(|(_, database)| database.tables.values().filter_map(|table| ttl_warning(database.sql_name(), table.table())))
+}
