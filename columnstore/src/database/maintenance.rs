@@ -11,8 +11,9 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::Database;
-use super::merge_policy::due_merge;
+use super::merge_policy::{due_merge, forced_merge, is_reclaim_due};
 use super::tasks::{Maintenance, Task};
+use crate::definition::TableDef;
 use crate::options::{Durability, Options};
 use crate::table::{Partition, Table};
 use crate::{Error, Result};
@@ -75,12 +76,12 @@ impl Database {
     pub fn flush_table(self: &Arc<Self>, name: &str) -> Result<()> {
         let table = self.existing(name)?;
         each_partition(&table, |partition| {
-            self.run_job(Task::Flush(table.id, partition), |part| Ok(RewriteJob::flush(part))).map(drop)
+            self.run_job(Task::Flush(table.id, partition), |_, part| Ok(RewriteJob::flush(part))).map(drop)
         })
     }
 
-    /// Runs all merges that are due. With `full`, merges all segments of each partition into one run in the order of the sort
-    /// key, without deleted rows; the partition must fit into memory.
+    /// Runs all merges that are due, and rewrites the segments with deleted rows. With `full`, merges all segments of each partition
+    /// into one sorted run per time window; the partition must fit into memory.
     ///
     /// # Errors
     /// As [`Database::flush_table`].
@@ -92,9 +93,11 @@ impl Database {
         each_partition(&table, |partition| {
             let task = Task::Merge(table.id, partition);
             if full {
-                return self.run_job(task, |part| Ok(RewriteJob::merge_all(part))).map(drop);
+                return self.run_job(task, |_, part| Ok(RewriteJob::merge_all(part))).map(drop);
             }
-            while self.run_merge(task)? {}
+            // Later segments are exempt, so that concurrent deletes cannot keep this running.
+            let before = self.next_segment_id.load(Ordering::Relaxed);
+            while self.run_merge(task, before)? {}
             Ok(())
         })
     }
@@ -103,13 +106,13 @@ impl Database {
         Ok(Arc::clone(self.catalog().named(name)?))
     }
 
-    /// Whether a merge was due and done.
-    fn run_merge(self: &Arc<Self>, task: Task) -> Result<bool> {
-        self.run_job(task, |part| Ok(RewriteJob::merge(due_merge(part, &self.options)?.segments)))
+    /// Whether a merge was due and done. For `before`, see [`forced_merge`].
+    fn run_merge(self: &Arc<Self>, task: Task, before: u64) -> Result<bool> {
+        self.run_job(task, |def, part| Ok(RewriteJob::merge(forced_merge(def, part, &self.options, before)?.segments)))
     }
 
     /// Runs a job on the newest state of a partition. Returns whether there was one that could be done.
-    fn run_job(self: &Arc<Self>, task: Task, of: impl FnOnce(&Partition) -> Result<RewriteJob>) -> Result<bool> {
+    fn run_job(self: &Arc<Self>, task: Task, of: impl FnOnce(&TableDef, &Partition) -> Result<RewriteJob>) -> Result<bool> {
         let (alone, id, partition) = match task {
             Task::Flush(table, partition) => (&self.maintenance.flushing, table, partition),
             Task::Merge(table, partition) => (&self.maintenance.merging, table, partition),
@@ -120,7 +123,7 @@ impl Database {
             let catalog = self.catalog();
             let Some(table) = catalog.table_of(id) else { return Ok(false) };
             let Some(part) = table.partitions.get(partition) else { return Ok(false) };
-            let RewriteJob { segments, through } = of(part)?;
+            let RewriteJob { segments, through } = of(&table.def, part)?;
             if segments.is_empty() && through <= part.memory.first() {
                 return Ok(false);
             }
@@ -171,6 +174,16 @@ impl Database {
         Ok(())
     }
 
+    /// Starts the merges of deleted rows that are due without a commit: by age, or since before a restart. Call it periodically, on a
+    /// copy that may write. It does not block.
+    pub fn resume_maintenance(self: &Arc<Self>) {
+        let catalog = self.catalog();
+        let mut segments = catalog.tables.values().flat_map(|table| &table.partitions).flat_map(|part| &part.segments);
+        if !self.options.eager_maintenance && segments.any(|stored| is_reclaim_due(stored, &self.options)) {
+            self.wake_maintenance();
+        }
+    }
+
     /// Wakes the maintenance thread, or starts it.
     pub(crate) fn wake_maintenance(self: &Arc<Self>) {
         if self.options.eager_maintenance {
@@ -199,9 +212,9 @@ impl Database {
         }
         // An error stays in the state of the task, and is returned by an explicit call.
         for (table, partition) in self.maintained_partitions() {
-            let _ = self.run_job(Task::Flush(table.id, partition), |part| Ok(RewriteJob::flush(part)));
-            let merge = |part: &Partition| match part.segments.len() {
-                0 | 1 => Ok(RewriteJob::merge(due_merge(part, &self.options)?.segments)),
+            let _ = self.run_job(Task::Flush(table.id, partition), |_, part| Ok(RewriteJob::flush(part)));
+            let merge = |def: &TableDef, part: &Partition| match part.segments.len() {
+                0 | 1 => Ok(RewriteJob::merge(due_merge(def, part, &self.options)?.segments)),
                 _ => Ok(RewriteJob::merge_all(part)),
             };
             let _ = self.run_job(Task::Merge(table.id, partition), merge);
@@ -275,7 +288,7 @@ impl MaintenanceLoop {
             let (part, task) = (&table.partitions[partition], Task::Flush(table.id, partition));
             let aged = aged && part.memory.next() > part.memory.first();
             if (aged || is_flush_due(part, &database.options) || database.has_failed(task)) && database.may_start(task) {
-                let _ = database.run_job(task, |part| Ok(RewriteJob::flush(part)));
+                let _ = database.run_job(task, |_, part| Ok(RewriteJob::flush(part)));
             }
         }
         let rested = self.merge(database);
@@ -299,7 +312,7 @@ impl MaintenanceLoop {
         let mut again = None;
         for (table, partition) in parts {
             let task = Task::Merge(table.id, partition);
-            let due = due_merge(&table.partitions[partition], &database.options);
+            let due = due_merge(&table.def, &table.partitions[partition], &database.options);
             let permit = match due.map(|due| due.pending) {
                 Ok(0) if !database.has_failed(task) => continue,
                 // No merge is due: running the task clears the error of the failed one.
@@ -320,7 +333,7 @@ impl MaintenanceLoop {
             let database = Arc::clone(database);
             let merge = move || {
                 let _scope = database.options.scheduler.maintenance_task().enter();
-                let _ = database.run_merge(task);
+                let _ = database.run_merge(task, 0);
                 drop(permit);
             };
             self.merger = std::thread::Builder::new().name("stoa-merge".into()).spawn(merge).ok();

@@ -17,6 +17,7 @@ mod ddl_barrier;
 mod forward;
 mod group_commit;
 mod head;
+mod headroom;
 mod indexer;
 mod insert;
 mod lock_table;
@@ -35,6 +36,7 @@ mod schema;
 mod scrubber;
 mod snapshots;
 mod tasks;
+mod time_windows;
 mod transaction;
 mod waiters;
 mod writer;
@@ -143,10 +145,14 @@ impl Database {
             sync_found(&files, first_log)?;
         }
         let cut = &mut |path: &Path, length| cut_file(&*files.disk, path, length, options.fsync);
-        let last_log = recover(&mut catalog, first_log, cut)?;
+        let (last_log, length) = recover(&mut catalog, first_log, cut)?;
         directory::remove_logs(&files, |number| number < first_log || number > last_log)?;
         directory::remove_leftovers(&catalog)?;
         let log = LogWriter::create(&*files.disk, root, last_log + 1, options.fsync)?;
+        if headroom::allocate(&log, &catalog, 0).is_err() && length > 0 {
+            // After a crash the previous file still has its headroom.
+            let _ = cut(&crate::log::file_path(root, last_log), length).and_then(|()| headroom::allocate(&log, &catalog, 0));
+        }
         let catalog = Arc::new(catalog);
         let database = Arc::new(Database {
             next_table_id: AtomicU64::new(catalog.next_table_id),

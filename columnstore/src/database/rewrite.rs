@@ -18,6 +18,7 @@ use super::Database;
 use super::forward::{Forward, SourceSegment, Sources};
 use super::head::Head;
 use super::prepared_deletes::MovedRows;
+use super::time_windows::TimeWindows;
 use crate::definition::TableDef;
 use crate::disk::DiskFile;
 use crate::error::io_error;
@@ -43,13 +44,24 @@ impl Database {
         }
         let part = &table.partitions[partition];
         // New checksums would hide damage for good, so the sources are verified both before and after they are read.
-        let inputs = part.segments.iter().map(|stored| &stored.segment).filter(|segment| ids.contains(&segment.id()));
-        let verify_sources = || inputs.clone().for_each(|segment| segment.file().verify_mappings());
+        let inputs = part.segments.iter().filter(|stored| stored.rows() > 0 && ids.contains(&stored.segment.id()));
+        let verify_sources = || inputs.clone().for_each(|stored| stored.segment.file().verify_mappings());
         verify_sources();
         let reads = if ids.is_empty() { Reads::default() } else { Reads::of_scan(table) };
         let (columns, sources) = gather_sources(table, part, ids, through)?;
-        let (columns, order) = sorted(columns, &table.def)?;
-        let (written, starts) = self.write_segments(table, partition, &columns)?;
+        let (mut columns, mut order) = sorted(columns, &table.def)?;
+        // A flush is not split, because it would write many tiny segments.
+        let windows = if ids.is_empty() || columns.is_empty() { None } else { TimeWindows::of(&table.def, part)? };
+        let runs = match windows {
+            Some(windows) => step(|| windows.split(&mut columns, &mut order))?,
+            None => std::iter::once(0..sources.rows).collect(),
+        };
+        let (mut written, mut starts) = (vec![], vec![]);
+        for run in &runs {
+            let (segments, offsets) = self.write_segments(table, partition, &slices(&columns, run))?;
+            written.extend(segments);
+            starts.extend(offsets.iter().map(|offset| run.start + offset));
+        }
         verify_sources();
         reads.check()?;
         let destination = order.map(|order| inverse(&order));
@@ -213,6 +225,10 @@ fn gather_sources(table: &Table, part: &Partition, ids: &[u64], through: u64) ->
     let columns = table.def.columns.len();
     for stored in part.segments.iter().filter(|stored| ids.contains(&stored.segment.id())) {
         let (segment, rows) = (&stored.segment, stored.segment.rows());
+        if stored.rows() == 0 {
+            sources.segments.push(SourceSegment { id: segment.id(), first: sources.rows, live: Some(vec![]) });
+            continue;
+        }
         let live: Option<Vec<u32>> =
             stored.deleted.as_ref().map(|deleted| (0..rows as u32).filter(|row| !deleted.contains(*row)).collect());
         let read = |ordinal: usize| step(|| segment.values(ordinal, 0, rows, live.as_deref()));

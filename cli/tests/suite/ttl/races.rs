@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use stoa_columnstore::RowNames;
 use stoa_engine::Session;
 
 use super::space::open;
@@ -112,9 +113,9 @@ fn expiry_respects_a_prepared_transaction() {
     let row = session.query("SELECT id, now()::TIMESTAMP, v FROM t WHERE id = 1", &Default::default()).unwrap();
     let row = row.batches.iter().find(|batch| batch.num_rows() > 0).unwrap();
     let mut update = store.database().begin();
-    let address = update.duplicates("t", row).unwrap()[0].1;
+    let address = update.duplicates("t", row, RowNames::default()).unwrap()[0].1;
     update.delete("t", &[address]).unwrap();
-    update.insert("t", row).unwrap();
+    update.insert("t", row, RowNames::default()).unwrap();
     let (timestamp, resolved) = (update.prepare(7, 0).unwrap(), AtomicBool::new(false));
     let resolve = |second: &Session| {
         // Gives expiry time to meet the transaction.

@@ -11,7 +11,7 @@ use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
 use stoa_sql::{AlterTtl, CreateTable, Statement, TtlClause, Zone, quote_identifier};
 
-use super::{Session, change};
+use super::{Session, write};
 use crate::recycle_bin::wall_clock;
 use crate::{Error, Result, count};
 
@@ -112,7 +112,7 @@ impl Session {
         let mut rows = 0;
         for selection in selections(def, now)? {
             if let [Statement::Delete(delete)] = &stoa_sql::parse(&format!("DELETE {selection}"))?[..] {
-                self.with_replan(cancel, || change::delete_if(self, delete, cancel, &check))?;
+                self.with_replan(cancel, || write::delete_if(self, delete, cancel, &check))?;
                 rows += self.affected_rows().unwrap_or(0);
             }
         }
