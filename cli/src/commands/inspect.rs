@@ -21,7 +21,7 @@ pub fn run(args: &InspectArgs) -> Result<()> {
         let way_out = "omit --connect, unset STOA_CONNECT and specify a directory with --data";
         return Err(crate::Error::Invalid(format!("inspect requires a data directory, not a cluster: {way_out}")));
     }
-    let engine = Engine::with_ttl(&args.engine, stoa_engine::TtlOptions::OFF)?;
+    let engine = Engine::open_with(&args.engine, stoa_engine::TtlOptions::OFF, |store| store)?;
     match &args.table {
         None => overview(&engine),
         Some(name) => {

@@ -33,7 +33,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     renew_certificates(&security.tls)?;
     let signal = signals()?;
     let handle = recorder()?;
-    let engine = Engine::open_with(&args.engine, |store| with_limits(store, args))?;
+    let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), |store| with_limits(store, args))?;
     let (machine, store) = (Machine::watch(engine.directory())?, engine.store().clone());
     let measured = Arc::new(ServedDirectory { handle, machine, store });
     samples::take(&measured)?;

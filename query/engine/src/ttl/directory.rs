@@ -63,7 +63,9 @@ impl Embedded {
     pub fn configure_ttl(&self, options: TtlOptions) {
         let Some(thread) = &self.ttl else { return };
         if let Some((store, timer)) = &mut *thread.state.lock() {
-            timer.options = options;
+            // Expiry counts toward the limits that were set since the start. Its own copy must not keep the thread alive.
+            store.clone_from(self);
+            (store.ttl, timer.options) = (None, options);
             let oldest = tables(store).iter().filter_map(|(_, def)| Some(def.ttl()?.since)).min();
             if oldest.is_some_and(|since| Duration::from_micros(wall_clock().abs_diff(since)) >= options.interval) {
                 timer.last_round = None;
