@@ -46,7 +46,7 @@ pub enum Takes {
 }
 
 /// All variables that are no options, those of tests included. docs/configuration.md has them from here.
-pub const VARIABLES: [Variable; 34] = [
+pub const VARIABLES: [Variable; 35] = [
     production("STOA_ISA", Takes::Level, "detected", "Highest SIMD instruction set to use"),
     production(
         "STOA_DURABILITY",
