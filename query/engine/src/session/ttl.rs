@@ -7,7 +7,7 @@ use arrow::datatypes::{DataType, Int64Type};
 use arrow::temporal_conversions::timestamp_us_to_datetime;
 use stoa_columnstore::{ColumnDef, TableDef, Ttl};
 use stoa_error::Cause;
-use stoa_exec::{CancelToken, Progress};
+use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
 use stoa_sql::{AlterTtl, CreateTable, Statement, TtlClause, Zone, quote_identifier};
 
@@ -110,7 +110,7 @@ impl Session {
             Err(Error::Invalid("the table or the leader changed during expiry".into()))
         };
         // One forgotten transaction must not hold up the other tables, or the writers that queue behind this statement.
-        self.run("SET lock_wait_timeout = 5", cancel, &Progress::default(), &mut |_| Ok::<(), Error>(()))?;
+        self.state.lock().variables.set("lock_wait_timeout", Some("5"))?;
         let mut rows = 0;
         for selection in selections(def, now)? {
             if let [Statement::Delete(delete)] = &stoa_sql::parse(&format!("DELETE {selection}"))?[..] {
