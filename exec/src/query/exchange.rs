@@ -23,6 +23,7 @@ impl Executor<'_> {
     /// The pipeline over an exchange's rows.
     pub fn exchange(&self, plan: &Plan, input: &Plan, kind: &ExchangeKind, scope: &Scope) -> Result<Pipeline> {
         match kind {
+            ExchangeKind::Gather if self.small.is_some() => self.open(input, scope),
             ExchangeKind::Gather => {
                 let rows = self.gather(plan, input)?;
                 Ok(self.rows(rows, false))
@@ -67,7 +68,7 @@ impl Executor<'_> {
     /// Runs a fragment once a partition, partitions in parallel: the results in the order of partitions.
     pub fn fragments<T: Send>(&self, plan: &Plan, run: impl Fn(&Scope) -> Result<T> + Sync) -> Result<Vec<T>> {
         let (partitions, rows) = self.partitions(plan)?;
-        if partitions <= 1 || self.lookups.is_some() || runs_once(plan) || self.prepare(plan)? {
+        if partitions <= 1 || runs_once(plan) || self.prepare(plan)? {
             return Ok(vec![run(&Scope::default())?]);
         }
         if rows < SMALL_FRAGMENTS {
@@ -89,8 +90,12 @@ impl Executor<'_> {
     }
 
     /// Number of partitions of the tables that a fragment reads in parts (1 if none), and the rows of the largest.
+    /// Selective scans read all partitions together.
     pub fn partitions(&self, plan: &Plan) -> Result<(usize, u64)> {
         let mut most = (1, 0);
+        if self.selective {
+            return Ok(most);
+        }
         let mut stack = vec![plan];
         while let Some(plan) = stack.pop() {
             match &plan.node {

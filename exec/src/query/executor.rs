@@ -28,7 +28,7 @@ use crate::query::passing::{Passing, read_by};
 use crate::query::pre_aggregation;
 use crate::query::remote::Leaves;
 use crate::query::required::Required;
-use crate::query::small::{Lookups, SMALL_BUDGET};
+use crate::query::small::{SMALL_BUDGET, ScanLimits};
 use crate::{Batch, Error, Layout, LayoutColumn, QueryContext, Reservation, Result};
 
 /// Rows of a morsel of a source in memory.
@@ -62,8 +62,10 @@ pub(crate) struct Executor<'a> {
     pub passing: Passing,
     /// Rows that leave while the query runs may have codes of dictionaries for strings.
     pub sends_codes: bool,
-    /// Scans look up their rows, and there are few of them.
-    pub lookups: Option<Lookups<'a>>,
+    /// All scans read few rows: see [`ScanInput::selective`].
+    pub selective: bool,
+    /// The limits of a small query.
+    pub small: Option<ScanLimits>,
 }
 
 /// What one fragment sees: its partition, its run-time filters, its join tables.
@@ -111,7 +113,8 @@ impl<'a> Executor<'a> {
             broadcasts: Mutex::default(),
             passing: Passing::default(),
             sends_codes: false,
-            lookups: None,
+            selective: false,
+            small: None,
         }
     }
 
@@ -153,7 +156,7 @@ impl<'a> Executor<'a> {
     /// Compiles an expression.
     pub fn compile(&self, expr: &Expr, layout: &Layout) -> Result<Expression> {
         // A small query cannot be cancelled, so it keeps its fixed budget.
-        let budget = if self.lookups.is_some() { SMALL_BUDGET } else { self.ctx.budget() };
+        let budget = if self.small.is_some() { SMALL_BUDGET } else { self.ctx.budget() };
         let _budget = budget.enter();
         Expression::compile(expr, layout, &self.parameters, &self.ctx.settings)
     }
@@ -216,26 +219,31 @@ impl<'a> Executor<'a> {
         Pipeline { source: Source::Batches(source), stages: vec![], layout, ordered }
     }
 
-    fn scan(&self, plan: &Plan, scan: &Scan, scope: &Scope) -> Result<Pipeline> {
-        if let Some(lookups) = &self.lookups {
-            return self.look_up(plan, scan, scope, lookups);
-        }
-        if let Some(table) = self.storage.external(&scan.table) {
-            return self.external(plan, scan, &*table, scope);
-        }
-        let table = self.storage.table(&scan.table)?;
-        self.reads.add_scan(&table);
+    pub fn scan_input<'s>(&'s self, plan: &Plan, scan: &'s Scan, scope: &Scope) -> Result<ScanInput<'s>> {
         let published = |(id, column): &(FilterId, ColumnId)| self.filter(scope, *id).map(|keys| (*column, keys));
-        let input = ScanInput {
-            table,
+        Ok(ScanInput {
+            table: self.storage.table(&scan.table)?,
             partition: scope.partition,
             filters: scan.runtime_filters.iter().filter_map(published).collect(),
             columns: scan.columns.iter().filter(|c| self.required.wants(plan, c.field.id)).collect(),
             parameters: &self.parameters,
             settings: &self.ctx.settings,
-        };
+            selective: self.selective,
+        })
+    }
+
+    fn scan(&self, plan: &Plan, scan: &Scan, scope: &Scope) -> Result<Pipeline> {
+        if let Some(table) = self.storage.external(&scan.table) {
+            return self.external(plan, scan, &*table, scope);
+        }
+        let input = self.scan_input(plan, scan, scope)?;
+        if let Some(limits) = self.small {
+            return self.small_scan(plan, scan, &input, limits);
+        }
+        self.reads.add_scan(&input.table);
         let _budget = self.ctx.budget().enter();
-        let (source, layout) = ScanSource::new(plan.id, scan, input)?;
+        let source = ScanSource::new(plan.id, scan, &input)?;
+        let layout = source.layout(&input);
         let mut pipeline = Pipeline { source: Source::Scan(Box::new(source)), stages: vec![], layout, ordered: false };
         if !scan.filters.is_empty() || !scan.runtime_filters.is_empty() {
             pipeline.coalesce(plan);

@@ -99,7 +99,7 @@ impl Leaves<'_> {
                 let mut fields = scan.columns.iter().chain(&scan.filter_columns).map(|column| &column.field);
                 let Some(field) = fields.find(|field| field.id == *column).filter(|_| !known.contains(id)) else { continue };
                 let keys = match exec.filter(&exec.once, *id) {
-                    Some(FilterKeys::Integers(keys)) => {
+                    Some(FilterKeys::Integers(keys, _)) => {
                         let sent = sendable(&keys, node.rows, &mut room);
                         if !Arc::ptr_eq(&sent, &keys) {
                             exec.recorder.note(node.id, format!("run-time filter {} is too large: its range was sent", id.0));

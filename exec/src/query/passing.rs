@@ -26,19 +26,19 @@ fn partial_of(aggregate: &Aggregate) -> Option<&Plan> {
 pub(crate) struct Passing {
     parts: Mutex<HashMap<NodeId, (Rows, bool)>>,
     left: Mutex<HashMap<NodeId, (Option<u64>, u64)>>,
-    /// How many rows of a recursive query or of a DISTINCT are read, where that is known.
+    /// How many rows of a scan, a recursive query or a DISTINCT are read, where that is known.
     enough: Mutex<HashMap<NodeId, usize>>,
     /// Aggregations of which only the groups with the first keys are read.
     first: Mutex<HashMap<NodeId, Arc<FirstGroups>>>,
 }
 
 impl Passing {
-    /// Remembers that a limit reads so many rows of its input, if that can end early: a recursive query, or groups that
+    /// Remembers that a limit reads so many rows of its input, if that can end early: a scan, a recursive query, or groups that
     /// further rows would not change.
     pub fn read_at_most(&self, input: &Plan, rows: usize) {
         match &input.node {
             Node::Project { input, .. } => self.read_at_most(input, rows),
-            Node::Recursive(_) => drop(self.enough.lock().insert(input.id, rows)),
+            Node::Recursive(_) | Node::Scan(_) => drop(self.enough.lock().insert(input.id, rows)),
             Node::Aggregate(aggregate) if aggregate.calls.is_empty() && aggregate.grouping_sets.is_empty() => {
                 self.enough.lock().insert(input.id, rows);
                 if let Some(partial) = partial_of(aggregate) {

@@ -168,7 +168,7 @@ pub(crate) fn fragment_executor<'a>(
             exec.shared.insert(number, received_rows(&subplan.plan.fields(), senders, ctx)?.into());
         }
     }
-    received.filters.iter().for_each(|(id, keys)| exec.once.publish(*id, FilterKeys::Integers(keys.clone())));
+    received.filters.iter().for_each(|(id, keys)| exec.once.publish(*id, FilterKeys::Integers(keys.clone(), None)));
     publish_received(query, &exec)?;
     query::run_subplans(query, &mut exec)?;
     Ok(exec)

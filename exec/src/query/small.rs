@@ -1,25 +1,32 @@
-//! Small queries: all of their scans are lookups, and their operators run on the calling thread.
+//! Small queries: a cached plan is tried on the calling thread, without admission, a profile or a copy of the plan.
 //!
-//! Joins and aggregations of a few rows by key need no workers. How much such a query can do at most is known before it runs: the
-//! more joins it has, the fewer rows its scans may give.
+//! The scans and operators are the ordinary ones. The query declines as soon as a scan exceeds its limits, which are lower the more joins
+//! there are.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use stoa_columnstore::{Reads, Table};
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use stoa_columnstore::{Datum, Reads};
 use stoa_functions::budget::Budget;
-use stoa_plan::{Expr, Literal, Node, NodeId, ParameterId, Plan, Query, Scan};
+use stoa_plan::{ColumnId, ExchangeKind, Expr, Literal, Node, ParameterId, Plan, Query, ROW_ADDRESS, Scan, ScanColumn};
 
-use super::lookup::{Answer, Found, FoundResult, Lookup, MOST_ROWS, ScanLookup};
+use crate::batch::columns::concat_typed;
 use crate::context::held::Rows;
 use crate::context::profile::Progress;
 use crate::expression::Parameters;
+use crate::operators::scan::{Effort, ScanInput, ScanSource, ScanState};
 use crate::pipeline::Pipeline;
-use crate::query::executor::{Executor, Scope};
-use crate::query::{Storage, guarded, record_batches, run_subplans};
-use crate::{CancelToken, Error, MemoryBudget, QueryContext, Result, Settings};
+use crate::pipeline::run::SMALL_SOURCE;
+use crate::query::executor::Executor;
+use crate::query::{Storage, guarded, output_schema, record_batches, run_subplans};
+use crate::{CancelToken, Error, Layout, MemoryBudget, QueryContext, Result, Settings};
 
+/// The most rows that a scan yields,
+const MOST_ROWS: usize = 1024;
+/// and about the most bytes that it decodes.
+const MOST_BYTES: usize = 1 << 20;
 /// After so many refusals in a row a plan is tried less often,
 const REFUSALS: u32 = 4;
 /// once in so many times.
@@ -29,92 +36,125 @@ const MEMORY: usize = 16 << 20;
 /// The budget of its expressions.
 pub(crate) const SMALL_BUDGET: Budget = Budget::Fixed(MEMORY);
 
+/// Columns and rows of a result.
+pub type FoundResult = (SchemaRef, Vec<RecordBatch>);
+
+/// The result of a small query in the form that is the quickest to make.
+#[derive(Debug)]
+pub enum Answer<'q> {
+    /// One row, as the values of the columns of a schema; `None` is NULL.
+    Row(&'q SchemaRef, Vec<Option<Datum>>),
+    /// Any rows.
+    Batches(FoundResult),
+}
+
 /// A query that may read no more than a few rows. It is made of a plan once, and runs with other values each time.
 ///
 /// It declines whatever could take long. A plan that was declined several times in a row is tried only now and then.
 #[derive(Debug)]
 pub struct SmallQuery {
     plan: Arc<Query>,
-    kind: Kind,
+    /// The most rows that each scan may yield.
+    rows: usize,
+    bare: Option<BareScan>,
     refused: AtomicU32,
 }
 
+/// A plan that only returns columns of a scan, and so needs no executor.
 #[derive(Debug)]
-enum Kind {
-    /// Of one table.
-    Lookup(Box<Lookup>),
-    /// Of several, or with operators that see all rows.
-    Plan { scans: HashMap<NodeId, ScanLookup>, rows: usize },
+struct BareScan {
+    scan: Scan,
+    /// In the order of the output.
+    columns: Vec<ScanColumn>,
+    limit: usize,
+    schema: SchemaRef,
 }
 
-/// How scans look up their rows.
-pub(crate) struct Lookups<'a> {
-    scans: &'a HashMap<NodeId, ScanLookup>,
+/// What each scan of a small query may do.
+#[derive(Clone, Copy)]
+pub(crate) struct ScanLimits {
     rows: usize,
-    patient: bool,
+    effort: Effort,
 }
 
 impl SmallQuery {
     /// The small query for a distributed plan; `None` if it can be none.
     #[must_use]
     pub fn new(plan: &Arc<Query>) -> Option<SmallQuery> {
-        let kind = match Lookup::new(plan) {
-            Some(lookup) => Kind::Lookup(Box::new(lookup)),
-            None => {
-                let (mut scans, mut joins, mut is_small) = (HashMap::new(), 0, true);
-                for part in plan.plans() {
-                    part.walk(&mut |node| match &node.node {
-                        Node::Scan(scan) => is_small &= ScanLookup::new(scan).map(|scan| scans.insert(node.id, scan)).is_some(),
-                        Node::Join(join) => (joins, is_small) = (joins + 1, is_small && !join.on.is_empty()),
-                        // They can make any number of rows.
-                        Node::Recursive(_) | Node::Repeat { .. } | Node::Generate(_) => is_small = false,
-                        _ => {}
-                    });
+        let (mut scans, mut joins, mut is_small) = (0, 0, true);
+        for part in plan.plans() {
+            part.walk(&mut |node| match &node.node {
+                Node::Scan(scan) => {
+                    scans += 1;
+                    is_small &=
+                        !scan.is_external() && scan.columns.iter().chain(&scan.filter_columns).all(|c| c.ordinal != ROW_ADDRESS);
                 }
-                let rows = MOST_ROWS.checked_shr(2 * joins).unwrap_or_default();
-                if !is_small || scans.is_empty() && !is_constant(plan) || rows == 0 {
-                    return None;
-                }
-                Kind::Plan { scans, rows }
-            }
-        };
-        Some(SmallQuery { plan: plan.clone(), kind, refused: AtomicU32::new(0) })
+                Node::Join(join) => (joins, is_small) = (joins + 1, is_small && !join.on.is_empty()),
+                // They can make any number of rows.
+                Node::Recursive(_) | Node::Repeat { .. } | Node::Generate(_) => is_small = false,
+                _ => {}
+            });
+        }
+        let rows = MOST_ROWS.checked_shr(2 * joins).unwrap_or_default();
+        is_small &= rows > 0 && (scans > 0 || is_constant(plan));
+        is_small.then(|| SmallQuery { plan: plan.clone(), rows, bare: BareScan::of(plan), refused: AtomicU32::new(0) })
     }
 
-    /// Runs it. `None` if the query should take the ordinary way, also with its errors. It may take as long as to make an index, for the
-    /// next times.
+    /// Its plan, with parameters.
+    #[must_use]
+    pub fn plan(&self) -> &Query {
+        &self.plan
+    }
+
+    /// Runs it. `None` if the query should take the ordinary way, also with its errors. It may verify columns on their first use.
     #[must_use]
     pub fn run(&self, tables: &dyn Storage, parameters: Parameters, settings: &Settings) -> Option<FoundResult> {
-        self.search(settings, |reads| match &self.kind {
-            Kind::Lookup(lookup) => lookup.run(&*table(tables, lookup.table(), reads)?, (&parameters, settings)),
-            Kind::Plan { scans, rows } => {
-                let lookups = Lookups { scans, rows: *rows, patient: true };
-                self.execute(lookups, tables, reads, parameters, settings).map(Found::Rows)
-            }
-        })
+        match self.answer(tables, parameters, settings, true)? {
+            Answer::Batches(result) => Some(result),
+            Answer::Row(..) => None,
+        }
     }
 
     /// The same on a thread that must not wait.
     #[must_use]
     pub fn run_at_once(&self, tables: &dyn Storage, parameters: Parameters, settings: &Settings) -> Option<Answer<'_>> {
-        self.search(settings, |reads| match &self.kind {
-            Kind::Lookup(lookup) => lookup.run_at_once(&*table(tables, lookup.table(), reads)?, (&parameters, settings)),
-            Kind::Plan { scans, rows } => {
-                let lookups = Lookups { scans, rows: *rows, patient: false };
-                Ok(Found::Rows(Answer::Batches(self.execute(lookups, tables, reads, parameters, settings)?)))
-            }
-        })
+        self.answer(tables, parameters, settings, false)
     }
 
-    fn search<T>(&self, settings: &Settings, run: impl FnOnce(&Reads) -> Result<Found<T>>) -> Option<T> {
+    /// Only a caller that may not wait gets an [`Answer::Row`].
+    fn answer(&self, tables: &dyn Storage, parameters: Parameters, settings: &Settings, may_wait: bool) -> Option<Answer<'_>> {
         let _budget = SMALL_BUDGET.enter();
-        self.attempt(settings, || guarded(run).unwrap_or(Found::Declined))
+        let limits = ScanLimits { rows: self.rows, effort: Effort { rows: SMALL_SOURCE, may_wait } };
+        let run = |reads: &Reads| {
+            let Some(bare) = &self.bare else {
+                return self.execute(limits, tables, reads, parameters, settings).map(Answer::Batches);
+            };
+            let (table, columns) = (tables.table(&bare.scan.table)?, bare.columns.iter().collect());
+            let input = ScanInput {
+                table,
+                partition: None,
+                filters: vec![],
+                columns,
+                parameters: &parameters,
+                settings,
+                selective: true,
+            };
+            let scan = LimitedScan::new(&self.plan.root, &bare.scan, &input, limits, reads)?;
+            let output = &self.plan.output;
+            let fits = |row: &Vec<Option<Datum>>| row.iter().zip(output).all(|(value, field)| value.is_some() || field.nullable);
+            if !may_wait && let Some(row) = scan.single_row()?.filter(fits) {
+                return Ok(Answer::Row(&bare.schema, row));
+            }
+            let rows = scan.rows(Layout::of(output, &[]), bare.limit)?;
+            record_batches(output, &rows, &CancelToken::default()).map(Answer::Batches)
+        };
+        self.attempt(settings, || guarded(run).ok())
     }
 
     /// Runs the operators of the plan.
     fn execute(
         &self,
-        lookups: Lookups<'_>,
+        limits: ScanLimits,
         tables: &dyn Storage,
         reads: &Reads,
         parameters: Parameters,
@@ -123,9 +163,12 @@ impl SmallQuery {
         let (plan, memory) = (&*self.plan, MemoryBudget::new(MEMORY));
         let ctx = QueryContext { settings: settings.clone(), cancel: CancelToken::default(), memory };
         let mut exec = Executor::new(tables, &ctx, Progress::default()).reading(reads);
-        exec.lookups = Some(lookups);
+        (exec.small, exec.selective) = (Some(limits), true);
         exec.parameters = parameters;
-        run_subplans(plan, &mut exec)?;
+        // Without joins, finding the unused columns costs more than carrying them.
+        if self.rows < MOST_ROWS || !plan.subplans.is_empty() {
+            run_subplans(plan, &mut exec)?;
+        }
         let pipeline = exec.open(&plan.root, &exec.once)?;
         let rows = exec.collect_pipeline(pipeline, &plan.root, "the result")?;
         record_batches(&plan.output, &rows, &ctx.cancel)
@@ -142,26 +185,21 @@ impl SmallQuery {
             let planned = self.plan.output.iter().map(|field| field.ty.to_arrow());
             planned.eq(schema.fields().iter().map(|field| field.data_type().clone()))
         };
-        self.attempt(settings, || ask(&self.plan.with_values(values)).filter(is_planned).map_or(Found::Declined, Found::Rows))
+        self.attempt(settings, || ask(&self.plan.with_values(values)).filter(is_planned))
     }
 
     /// Searches unless the plan was declined lately.
-    fn attempt<T>(&self, settings: &Settings, search: impl FnOnce() -> Found<T>) -> Option<T> {
+    fn attempt<T>(&self, settings: &Settings, search: impl FnOnce() -> Option<T>) -> Option<T> {
         let refused = self.refused.load(Ordering::Relaxed);
         let waits = refused >= REFUSALS && !refused.is_multiple_of(AGAIN) || settings.no_fast_paths;
-        let found = if waits { Found::Declined } else { search() };
-        let now = if let Found::Declined = found { refused.wrapping_add(1) } else { 0 };
+        let found = if waits { None } else { search() };
+        let now = if found.is_none() { refused.wrapping_add(1) } else { 0 };
         // Threads that run one plan share this cache line.
         if now != refused {
             self.refused.store(now, Ordering::Relaxed);
         }
-        if let Found::Rows(found) = found { Some(found) } else { None }
+        found
     }
-}
-
-/// A table, whose read errors count from here on.
-fn table(tables: &dyn Storage, name: &str, reads: &Reads) -> Result<Arc<Table>> {
-    tables.table(name).inspect(|table| reads.add(table))
 }
 
 /// Whether a query computes nothing, as the `SELECT 1` by which pools check their connections.
@@ -174,24 +212,105 @@ fn is_constant(query: &Query) -> bool {
     is_constant
 }
 
-impl Executor<'_> {
-    /// The rows of a scan that are looked up.
-    pub(crate) fn look_up(&self, plan: &Plan, scan: &Scan, scope: &Scope, lookups: &Lookups<'_>) -> Result<Pipeline> {
-        let declined = || Error::Unsupported("a small query that reads more than a few rows".into());
-        let table = table(self.storage, &scan.table, &self.reads)?;
-        let lookup = lookups.scans.get(&plan.id).ok_or_else(declined)?;
-        // The keys of a join's build side, which are few.
-        let keys = scan.runtime_filters.iter().filter_map(|(id, column)| {
-            let column = lookup.columns().find(|own| own.field.id == *column)?;
-            Some((column.ordinal as usize, self.filter(scope, *id)?.predicate()))
+impl BareScan {
+    fn of(query: &Query) -> Option<BareScan> {
+        let mut ids: Vec<ColumnId> = query.output.iter().map(|field| field.id).collect();
+        let (mut plan, mut limit) = (&query.root, usize::MAX);
+        let scan = loop {
+            plan = match &plan.node {
+                Node::Scan(scan) if query.subplans.is_empty() => break scan,
+                Node::Exchange { input, kind: ExchangeKind::Gather } => input,
+                Node::Limit { input, fetch: Some(fetch @ 1..), skip: 0 } => {
+                    limit = limit.min(usize::try_from(*fetch).ok()?);
+                    input
+                }
+                Node::Project { input, exprs } => {
+                    for id in &mut ids {
+                        *id = exprs.iter().find(|(field, _)| field.id == *id)?.1.as_column()?;
+                    }
+                    input
+                }
+                _ => return None,
+            };
+        };
+        let columns = ids.iter().zip(&query.output).map(|(id, output)| {
+            scan.columns.iter().find(|column| column.field.id == *id && column.field.ty == output.ty).cloned()
         });
-        let (keys, most) = (keys.collect(), lookups.rows);
-        let found = lookup.rows(&table, keys, most.saturating_add(1), (&self.parameters, &self.ctx.settings), lookups.patient)?;
-        let Found::Rows(batch) = found else { return Err(declined()) };
-        if batch.rows > most {
+        let schema = output_schema(&query.output, |_| false);
+        Some(BareScan { scan: Scan::clone(scan), columns: columns.collect::<Option<_>>()?, limit, schema })
+    }
+}
+
+/// A scan that fails when it exceeds its limits.
+struct LimitedScan {
+    source: ScanSource,
+    /// Whether its morsels cover all matching rows.
+    complete: bool,
+    limits: ScanLimits,
+}
+
+fn declined() -> Error {
+    Error::Unsupported("a small query that reads more than a few rows".into())
+}
+
+impl LimitedScan {
+    fn new(plan: &Plan, scan: &Scan, input: &ScanInput<'_>, limits: ScanLimits, reads: &Reads) -> Result<LimitedScan> {
+        reads.add(&input.table);
+        let mut source = ScanSource::without_morsels(plan.id, scan, input)?;
+        let complete = source.select_morsels(limits.effort)?;
+        Ok(LimitedScan { source, complete, limits })
+    }
+
+    /// Starts on a morsel, and adds the size of its rows to `bytes`.
+    fn begin(&self, state: &mut ScanState, morsel: usize, bytes: &mut usize) -> Result<()> {
+        self.source.begin(state, morsel)?;
+        *bytes += self.source.selected_bytes(state, self.limits.effort).ok_or_else(declined)?;
+        if *bytes > MOST_BYTES { Err(declined()) } else { Ok(()) }
+    }
+
+    /// The values of its only row, if a single morsel has that.
+    fn single_row(&self) -> Result<Option<Vec<Option<Datum>>>> {
+        if !self.complete || self.source.morsels() != 1 {
+            return Ok(None);
+        }
+        let mut state = self.source.state();
+        self.begin(&mut state, 0, &mut 0)?;
+        self.source.single_row(&state)
+    }
+
+    /// Its first rows, up to a limit, in one batch.
+    fn rows(&self, layout: Layout, limit: usize) -> Result<Rows> {
+        let (mut state, mut batches, mut rows, mut bytes) = (self.source.state(), vec![], 0, 0);
+        let wanted = if self.complete || limit <= self.limits.rows { limit.min(self.limits.rows + 1) } else { 0 };
+        for morsel in 0..self.source.morsels() {
+            if rows == wanted {
+                break;
+            }
+            self.begin(&mut state, morsel, &mut bytes)?;
+            self.source.keep_first(&mut state, wanted - rows);
+            while rows < wanted
+                && let Some(batch) = self.source.next(&mut state)?
+            {
+                let batch = if batch.rows > wanted - rows { batch.slice(0, wanted - rows) } else { batch };
+                rows += batch.rows;
+                batches.push(batch);
+            }
+        }
+        if rows > self.limits.rows || !self.complete && rows < limit {
             return Err(declined());
         }
-        let rows = Rows { layout: lookup.layout(), batches: vec![batch.into()], reservations: vec![] };
-        Ok(self.rows(rows, false))
+        if batches.len() > 1 {
+            let types: Vec<_> = layout.columns.iter().map(|column| column.field.ty).collect();
+            batches = vec![concat_typed(&batches, &types)?];
+        }
+        Ok(Rows { layout, batches: batches.into_iter().map(Into::into).collect(), reservations: vec![] })
+    }
+}
+
+impl Executor<'_> {
+    /// The rows of a scan in a small query.
+    pub(crate) fn small_scan(&self, plan: &Plan, scan: &Scan, input: &ScanInput<'_>, limits: ScanLimits) -> Result<Pipeline> {
+        let scan = LimitedScan::new(plan, scan, input, limits, &self.reads)?;
+        Ok(self.rows(scan.rows(scan.source.layout(input), self.passing.enough(plan))?, false))
     }
 }

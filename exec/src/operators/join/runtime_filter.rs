@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray};
 use arrow::buffer::NullBuffer;
-use arrow::datatypes::DataType as Arrow;
+use arrow::datatypes::{DataType as Arrow, ToByteSlice};
+use arrow::util::bit_iterator::BitIndexIterator;
 use parking_lot::Mutex;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_columnstore::{Datum, KeySet, Predicate};
@@ -26,10 +27,14 @@ pub(crate) const MOST_STRINGS: usize = 10_000;
 /// The same of their bytes.
 const MOST_STRING_BYTES: usize = 1 << 20;
 
+/// The most integer keys that are looked up in an index.
+const MOST_LISTED: usize = 4096;
+
 /// The keys of a run-time filter.
 #[derive(Clone)]
 pub(crate) enum FilterKeys {
-    Integers(Arc<KeySet>),
+    /// With the keys of a Bloom filter, if they are few.
+    Integers(Arc<KeySet>, Option<Arc<[i64]>>),
     /// Each once. Scans filter as by `IN`: with zone maps, indexes and dictionaries.
     Strings(Arc<[String]>),
 }
@@ -39,16 +44,30 @@ impl FilterKeys {
     pub fn of(keys: &[ArrayRef], ty: DataType) -> Result<Option<FilterKeys>> {
         Ok(match ty {
             DataType::Utf8 => strings(keys)?.map(FilterKeys::Strings),
-            _ => key_set(keys).map(Arc::new).map(FilterKeys::Integers),
+            _ => key_set(keys).map(|set| {
+                let is_listed = matches!(set.members, KeyMembers::Bloom(_))
+                    && keys.iter().map(|keys| keys.len()).sum::<usize>() <= MOST_LISTED;
+                let all = keys.iter().filter_map(column_integers).flat_map(|integers| integers.values.into_owned());
+                FilterKeys::Integers(Arc::new(set), is_listed.then(|| all.collect()))
+            }),
         })
     }
 
-    /// What a value has to pass.
-    pub fn predicate(&self) -> Predicate {
-        match self {
-            FilterKeys::Integers(keys) => Predicate::KeySet(keys.clone()),
-            FilterKeys::Strings(keys) => Predicate::In(keys.iter().map(|key| Datum::Bytes(key.clone().into())).collect()),
-        }
+    /// An `IN` list that contains all keys, if they are few and known.
+    pub fn list(&self) -> Option<Predicate> {
+        let int = |key: i64| Datum::Int(key.into());
+        Some(Predicate::In(match self {
+            FilterKeys::Strings(keys) => keys.iter().map(|key| Datum::Bytes(key.clone().into())).collect(),
+            FilterKeys::Integers(_, Some(keys)) => keys.iter().copied().map(int).collect(),
+            FilterKeys::Integers(set, None) => match &set.members {
+                KeyMembers::All if set.max.abs_diff(set.min) < MOST_LISTED as u64 => (set.min..=set.max).map(int).collect(),
+                KeyMembers::Bits(words) if set.len() <= MOST_LISTED => {
+                    let bits = BitIndexIterator::new(words.to_byte_slice(), 0, words.len() * 64);
+                    bits.map(|bit| int(set.min.wrapping_add(bit as i64))).collect()
+                }
+                _ => return None,
+            },
+        }))
     }
 }
 

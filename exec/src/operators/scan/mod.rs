@@ -1,31 +1,35 @@
 //! Scans: which rows of a table's segments pass, decided on encoded data, and only then the columns that are read above.
 //!
-//! A morsel is some blocks of one segment. Its mask starts as all ones; each predicate clears bits, cheap and selective ones first,
-//! in an order that follows what was measured so far. What no column can decide alone is evaluated on the decoded columns of the
-//! rows that are left. Output columns are read for those rows only.
+//! A morsel is some blocks of one segment. Its mask starts as the rows that an index finds, or as all rows. Each predicate clears bits,
+//! cheap and selective ones first, in an order that follows what was measured so far. What no column can decide alone is evaluated on
+//! the decoded columns of the rows that are left. Output columns are read for those rows only.
 
 mod extremes;
+pub(crate) mod keys;
 mod morsel;
 mod predicates;
+mod selective;
 pub(crate) mod statistics;
 mod top;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
-use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Scanned, Table};
+use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Predicate, Scanned, Table};
 use stoa_plan::barrier::may_fail;
 use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::{Recorder, ScanCounters};
-use crate::expression::{Expression, Parameters};
+use crate::expression::{Expression, Parameters, native_predicate, scan_predicate};
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::operators::pushed_key::PushedKey;
 use crate::{Bounds, Error, Layout, LayoutColumn, Result, Settings};
 
 pub(crate) use extremes::asks_for_extremes;
+use keys::{IndexFilter, KeyConditions};
 pub(crate) use morsel::ScanState;
 use predicates::{Prepared, ScanPredicate};
+pub(crate) use selective::Effort;
 use top::Top;
 
 /// Blocks of a morsel: many, so that selective scans give full batches, but enough morsels for every worker to get some.
@@ -43,7 +47,10 @@ pub(crate) struct ScanSource {
     /// Ordinals of the output columns.
     outputs: Vec<usize>,
     predicates: Vec<ScanPredicate>,
+    indexes: IndexFilter,
     residual: Option<Residual>,
+    /// The counters of the blocks that are in no morsel.
+    pruned: ScanCounters,
     /// A sort with a limit above it.
     top: Option<Top>,
     batch_rows: usize,
@@ -90,66 +97,126 @@ pub(crate) struct ScanInput<'a> {
     pub columns: Vec<&'a ScanColumn>,
     pub parameters: &'a Parameters,
     pub settings: &'a Settings,
+    /// Few rows are expected, so work per table or per dictionary does not pay.
+    pub selective: bool,
+}
+
+impl ScanInput<'_> {
+    /// A column of the scan's layout, with what the table's statistics know of its values.
+    fn layout_column(&self, column: &ScanColumn) -> LayoutColumn {
+        if self.selective {
+            return LayoutColumn::new(column.field.clone(), Bounds::default());
+        }
+        let known = self.table.column_statistics(column.ordinal as usize);
+        let without_nulls = known.is_some_and(|known| known.nulls == 0 && known.min.is_some());
+        LayoutColumn { without_nulls, ..LayoutColumn::new(column.field.clone(), bounds(&self.table, column.ordinal as usize)) }
+    }
+
+    /// A filter on one column as a predicate of that column.
+    fn predicate(&self, filter: &Expr, column: &ScanColumn) -> Result<Option<Predicate>> {
+        if self.selective {
+            return native_predicate(filter, column, self.parameters, self.settings);
+        }
+        Ok(scan_predicate(filter, std::slice::from_ref(column), self.parameters, self.settings)?.map(|(_, predicate)| predicate))
+    }
+
+    /// Adds the run-time filters that are worth their cost.
+    fn add_runtime_filters(&self, scan: &Scan, predicates: &mut Vec<ScanPredicate>, conditions: &mut KeyConditions) {
+        for (id, keys) in &self.filters {
+            let Some(column) = stored_columns(scan).find(|column| column.field.id == *id) else { continue };
+            let (table, ordinal) = (&self.table, column.ordinal as usize);
+            if table.def.index_keys().any(|(_, key)| key.contains(&column.ordinal))
+                && let Some(list) = keys.list()
+            {
+                conditions.add(column, &list);
+            }
+            predicates.extend(match keys {
+                FilterKeys::Integers(keys, _) => ScanPredicate::of_keys(ordinal, keys.clone(), self.layout_column(column).bounds),
+                FilterKeys::Strings(strings)
+                    if self.selective || are_selective(strings.len(), table, ordinal, self.columns.len()) =>
+                {
+                    keys.list().map(|predicate| ScanPredicate { ordinal, predicate, optional: true })
+                }
+                FilterKeys::Strings(_) => None,
+            });
+        }
+    }
+
+    /// The segments of the partitions that can hold matching rows.
+    fn segments(&self, scan: &Scan, conditions: &KeyConditions) -> Result<Vec<SegmentSource>> {
+        let (table, mut segments) = (&self.table, Vec::new());
+        let partitions = self.partition.filter(|_| !scan.reference).map_or(0..table.partitions.len(), |one| one..one + 1);
+        let hashes = conditions.hashes(&table.def.shard_key);
+        for partition in partitions.filter(|partition| hashes.as_ref().is_none_or(|hashes| table.may_hold(*partition, hashes))) {
+            let units = table.scanned(partition)?.into_iter();
+            segments.extend(units.map(|scanned| SegmentSource { scanned, prepared: OnceLock::new() }));
+        }
+        Ok(segments)
+    }
 }
 
 impl ScanSource {
-    /// The source of a scan node, and the columns that it yields.
-    pub fn new(node: NodeId, scan: &Scan, input: ScanInput<'_>) -> Result<(ScanSource, Layout)> {
-        let ScanInput { table, partition, filters, columns, parameters, settings } = input;
+    /// The source of a scan node.
+    pub fn new(node: NodeId, scan: &Scan, input: &ScanInput<'_>) -> Result<ScanSource> {
+        let mut source = ScanSource::without_morsels(node, scan, input)?;
+        if !input.selective || !source.select_morsels(Effort { rows: usize::MAX, may_wait: true })? {
+            (source.morsels, source.rows) = morsels(&source.segments);
+            source.pruned = ScanCounters::default();
+        }
+        Ok(source)
+    }
+
+    /// The same before [`ScanSource::select_morsels`].
+    pub fn without_morsels(node: NodeId, scan: &Scan, input: &ScanInput<'_>) -> Result<ScanSource> {
+        let ScanInput { table, parameters, settings, .. } = input;
         table.def.check_revision(scan.revision)?;
-        let every: Vec<ScanColumn> = scan.columns.iter().chain(&scan.filter_columns).cloned().collect();
-        if let Some(bad) = every.iter().find(|c| c.ordinal != ROW_ADDRESS && c.ordinal as usize >= table.def.columns.len()) {
+        if let Some(bad) = stored_columns(scan).find(|c| c.ordinal as usize >= table.def.columns.len()) {
             return Err(Error::Internal(format!("table '{}' has no column {}", scan.table, bad.ordinal)));
         }
-        let segments = segments_of(&table, partition.filter(|_| !scan.reference))?;
-        let has_deleted = segments.iter().any(|source| source.scanned.deleted.is_some());
-        let mut predicates = Vec::new();
-        let mut rest = Vec::new();
+        let (mut predicates, mut rest, mut conditions) = (Vec::new(), Vec::new(), KeyConditions::default());
         for (at, filter) in scan.filters.iter().enumerate() {
-            match crate::expression::scan_predicate(filter, &every, parameters, settings)? {
+            let column = only_column(scan, filter);
+            match column.zip(column.map_or(Ok(None), |column| input.predicate(filter, column))?) {
                 // Predicates are reordered and see whole dictionaries. The residual runs in order, on the remaining rows only.
-                Some((_, stoa_columnstore::Predicate::Function(_))) if (at > 0 || has_deleted) && may_fail(filter) => {
+                Some((_, Predicate::Function(_))) if may_fail(filter) && (at > 0 || has_deleted(table)?) => rest.push(filter),
+                Some((column, predicate)) => {
+                    conditions.add(column, &predicate);
+                    ScanPredicate::add(&mut predicates, column.ordinal as usize, predicate);
+                }
+                None => {
+                    conditions.add_filter(scan, filter, parameters, settings);
                     rest.push(filter);
                 }
-                Some((id, predicate)) if ordinal(&every, id)? != ROW_ADDRESS as usize => {
-                    ScanPredicate::add(&mut predicates, ordinal(&every, id)?, predicate);
-                }
-                _ => rest.push(filter),
             }
         }
-        for (column, keys) in filters {
-            let ordinal = ordinal(&every, column)?;
-            if ordinal != ROW_ADDRESS as usize {
-                predicates.extend(match &keys {
-                    FilterKeys::Integers(keys) => ScanPredicate::of_keys(ordinal, keys.clone(), bounds(&table, ordinal)),
-                    FilterKeys::Strings(strings) => are_selective(strings.len(), &table, ordinal, columns.len())
-                        .then(|| ScanPredicate { ordinal, predicate: keys.predicate(), optional: true }),
-                });
-            }
-        }
+        input.add_runtime_filters(scan, &mut predicates, &mut conditions);
         predicates.sort_by_key(ScanPredicate::guess);
-        let mut outputs = Vec::new();
-        let mut layout = Layout::default();
-        for column in columns {
-            outputs.push(column.ordinal as usize);
-            let numbered = !settings.no_fast_paths && has_few_strings(&table, &segments, column);
-            layout.columns.push(LayoutColumn { numbered, ..layout_column(&table, column) });
-        }
-        let residual = residual((parameters, settings), &table, &every, &rest, &outputs)?;
-        let (morsels, rows) = morsels(&segments);
-        let source = ScanSource {
+        let conditions = if settings.no_fast_paths { KeyConditions::default() } else { conditions };
+        let outputs: Vec<usize> = input.columns.iter().map(|column| column.ordinal as usize).collect();
+        Ok(ScanSource {
             node,
-            table,
-            segments,
-            morsels,
-            rows,
+            table: table.clone(),
+            segments: input.segments(scan, &conditions)?,
+            morsels: Vec::new(),
+            rows: 0,
+            residual: residual(scan, input, &rest, &outputs)?,
             outputs,
             predicates,
-            residual,
+            indexes: conditions.index_filter(&table.def),
+            pruned: ScanCounters::default(),
             top: None,
             batch_rows: settings.vector_size.max(1),
+        })
+    }
+
+    /// The columns that it yields.
+    pub fn layout(&self, input: &ScanInput<'_>) -> Layout {
+        let may_number = !input.selective && !input.settings.no_fast_paths;
+        let column = |column: &&ScanColumn| {
+            let numbered = may_number && has_few_strings(&self.table, &self.segments, column);
+            LayoutColumn { numbered, ..input.layout_column(column) }
         };
-        Ok((source, layout))
+        Layout { columns: input.columns.iter().map(column).collect() }
     }
 
     /// Number of morsels.
@@ -157,7 +224,7 @@ impl ScanSource {
         self.morsels.len()
     }
 
-    /// Rows of all segments.
+    /// The most rows that it reads.
     pub fn rows(&self) -> usize {
         self.rows
     }
@@ -169,8 +236,14 @@ impl ScanSource {
 
     /// Notes what all workers counted together, and what was done to the encoded columns.
     pub fn describe(&self, counted: Option<ScanCounters>, recorder: &Recorder) {
-        if let Some(counted) = counted {
+        if counted.is_some() || self.pruned.blocks > 0 {
+            let mut counted = counted.unwrap_or_default();
+            counted.add(&self.pruned);
             recorder.add_scan(self.node, &ScanCounters { bytes: self.bytes_read(&counted), ..counted });
+        }
+        let path = |source: &SegmentSource| Some(source.prepared.get()?.as_ref().ok()?.candidates.as_ref()?.path);
+        for path in self.segments.iter().filter_map(path).collect::<BTreeSet<_>>() {
+            recorder.note(self.node, format!("searched index {}", self.indexes.describe(path, &self.table.def)));
         }
         for (index, predicate) in self.predicates.iter().enumerate() {
             if let Some(encodings) = self.encodings(predicate.ordinal) {
@@ -238,17 +311,19 @@ impl ScanSource {
     }
 }
 
-/// The ordinal of a column that a scan reads.
-fn ordinal(columns: &[ScanColumn], id: ColumnId) -> Result<usize> {
-    let found = columns.iter().find(|c| c.field.id == id);
-    found.map(|c| c.ordinal as usize).ok_or_else(|| Error::Internal(format!("a scan does not read column {}", id.0)))
+/// The columns of the table that a scan reads.
+fn stored_columns(scan: &Scan) -> impl Iterator<Item = &ScanColumn> {
+    scan.columns.iter().chain(&scan.filter_columns).filter(|column| column.ordinal != ROW_ADDRESS)
 }
 
-/// A column of the scan's layout, with what the table's statistics have of its values.
-fn layout_column(table: &Table, column: &ScanColumn) -> LayoutColumn {
-    let known = table.statistics().columns.get(column.ordinal as usize);
-    let without_nulls = known.is_some_and(|known| known.nulls == 0 && known.min.is_some());
-    LayoutColumn { without_nulls, ..LayoutColumn::new(column.field.clone(), bounds(table, column.ordinal as usize)) }
+/// The column of the table that a filter reads, if it reads nothing else.
+fn only_column<'a>(scan: &'a Scan, filter: &Expr) -> Option<&'a ScanColumn> {
+    let [id] = filter.columns()[..] else { return None };
+    stored_columns(scan).find(|column| column.field.id == id)
+}
+
+fn has_deleted(table: &Table) -> Result<bool> {
+    (0..table.partitions.len()).try_fold(false, |any, at| Ok(any || table.scanned(at)?.iter().any(|unit| unit.deleted.is_some())))
 }
 
 /// Whether a column has few strings, each of which repeats often within the dictionary of a segment.
@@ -257,7 +332,7 @@ fn has_few_strings(table: &Table, segments: &[SegmentSource], column: &ScanColum
     let (ordinal, largest) =
         (column.ordinal as usize, segments.iter().map(|source| &source.scanned.segment).max_by_key(|s| s.rows()));
     column.field.ty == DataType::Utf8
-        && largest.zip(table.statistics().columns.get(ordinal)).is_some_and(|(segment, known)| {
+        && largest.zip(table.column_statistics(ordinal)).is_some_and(|(segment, known)| {
             known.distinct * REPEATS <= segment.rows() as u64 && matches!(segment.encoding(ordinal), Ok(Encoding::Dictionary))
         })
 }
@@ -268,13 +343,13 @@ fn are_selective(keys: usize, table: &Table, ordinal: usize, columns: usize) -> 
     const FEW: usize = 256;
     const VALUES_A_KEY: u64 = 3;
     const ROWS_A_KEY: u64 = 64;
-    let distinct = table.statistics().columns.get(ordinal).map_or(0, |known| known.distinct);
+    let distinct = table.column_statistics(ordinal).map_or(0, |known| known.distinct);
     (columns > 1 || keys <= FEW) && keys as u64 <= (distinct / VALUES_A_KEY).min(table.rows() / ROWS_A_KEY)
 }
 
 /// What the segments know of a column's values.
 fn bounds(table: &Table, ordinal: usize) -> Bounds {
-    let Some(column) = table.statistics().columns.get(ordinal) else { return Bounds::default() };
+    let Some(column) = table.column_statistics(ordinal) else { return Bounds::default() };
     match (&column.min, &column.max) {
         (Some(Datum::Int(min)), Some(Datum::Int(max))) => Bounds { range: Some((*min, *max)) },
         _ => Bounds::default(),
@@ -282,18 +357,13 @@ fn bounds(table: &Table, ordinal: usize) -> Bounds {
 }
 
 /// Compiles the conjuncts that read several columns.
-fn residual(
-    (parameters, settings): (&Parameters, &Settings),
-    table: &Table,
-    columns: &[ScanColumn],
-    conjuncts: &[&Expr],
-    outputs: &[usize],
-) -> Result<Option<Residual>> {
+fn residual(scan: &Scan, input: &ScanInput<'_>, conjuncts: &[&Expr], outputs: &[usize]) -> Result<Option<Residual>> {
     if conjuncts.is_empty() {
         return Ok(None);
     }
     let ids: Vec<_> = conjuncts.iter().map(|c| c.columns()).collect();
-    let read: Vec<&ScanColumn> = columns.iter().filter(|c| ids.iter().any(|ids| ids.contains(&c.field.id))).collect();
+    let columns = scan.columns.iter().chain(&scan.filter_columns);
+    let read: Vec<&ScanColumn> = columns.filter(|c| ids.iter().any(|ids| ids.contains(&c.field.id))).collect();
     let positions =
         |wanted: &dyn Fn(&ScanColumn) -> bool| -> Vec<usize> { (0..read.len()).filter(|i| wanted(read[*i])).collect() };
     let mut compiled = Vec::with_capacity(conjuncts.len());
@@ -301,25 +371,14 @@ fn residual(
         let reads = positions(&|c| ids[n].contains(&c.field.id));
         let is_later =
             |c: &ScanColumn| outputs.contains(&(c.ordinal as usize)) || ids[n + 1..].iter().any(|ids| ids.contains(&c.field.id));
-        let layout = Layout { columns: reads.iter().map(|i| layout_column(table, read[*i])).collect() };
+        let layout = Layout { columns: reads.iter().map(|i| input.layout_column(read[*i])).collect() };
         compiled.push(Conjunct {
-            expression: Expression::compile(conjunct, &layout, parameters, settings)?,
+            expression: Expression::compile(conjunct, &layout, input.parameters, input.settings)?,
             reads,
             later: positions(&is_later),
         });
     }
     Ok(Some(Residual { conjuncts: compiled, columns: read.iter().map(|c| c.ordinal as usize).collect() }))
-}
-
-/// The segments of a partition, or all.
-fn segments_of(table: &Table, partition: Option<usize>) -> Result<Vec<SegmentSource>> {
-    let partitions = partition.map_or(0..table.partitions.len(), |partition| partition..partition + 1);
-    let mut segments = Vec::new();
-    for partition in partitions {
-        segments
-            .extend(table.scanned(partition)?.into_iter().map(|scanned| SegmentSource { scanned, prepared: OnceLock::new() }));
-    }
-    Ok(segments)
 }
 
 /// Cuts segments into morsels.

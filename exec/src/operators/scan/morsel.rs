@@ -24,7 +24,7 @@ const BLOCK_WORDS: usize = BLOCK_ROWS / 64;
 pub(crate) struct ScanState {
     counters: ScanCounters,
     measured: Vec<Measured>,
-    morsel: Option<Morsel>,
+    pub(super) morsel: Option<Morsel>,
     pub(super) mask: Vec<u64>,
     /// Blocks of the morsel that are done.
     done: usize,
@@ -57,6 +57,13 @@ impl ScanSource {
         }
     }
 
+    /// The filters in the terms of a segment.
+    pub(super) fn prepared(&self, segment: usize) -> Result<&Prepared> {
+        let source = &self.segments[segment];
+        let prepare = || Prepared::new(&self.predicates, &self.indexes, &source.scanned.segment).map_err(Arc::new);
+        source.prepared.get_or_init(prepare).as_ref().map_err(|e| storage_error(e))
+    }
+
     /// Starts on a morsel: computes its mask.
     pub fn begin(&self, state: &mut ScanState, index: usize) -> Result<()> {
         let morsel = self.morsels[index];
@@ -66,24 +73,16 @@ impl ScanSource {
         state.counters.blocks += blocks;
         let first = morsel.first_row == 0;
         state.counters.segments += u64::from(first);
-        let prepared = source.prepared.get_or_init(|| Prepared::new(&self.predicates, &source.scanned.segment).map_err(Arc::new));
-        let prepared = prepared.as_ref().map_err(|e| storage_error(e))?;
+        let prepared = self.prepared(morsel.segment)?;
+        let candidates = prepared.candidates.as_ref().map(|found| within(&found.rows, morsel));
+        state.counters.blocks_by_index += candidates.map_or(0, |_| blocks);
         state.morsel = None;
-        if prepared.none {
-            state.counters.segments_skipped += u64::from(first);
+        if prepared.none || candidates.is_some_and(<[u32]>::is_empty) {
+            state.counters.segments_skipped += u64::from(first && prepared.none);
             state.counters.blocks_skipped += blocks;
             return Ok(());
         }
-        state.mask.clear();
-        state.mask.resize(morsel.rows.div_ceil(64), u64::MAX);
-        if !morsel.rows.is_multiple_of(64)
-            && let Some(last) = state.mask.last_mut()
-        {
-            *last = (1 << (morsel.rows % 64)) - 1;
-        }
-        if let Some(deleted) = &source.scanned.deleted {
-            clear(&mut state.mask, deleted, morsel);
-        }
+        state.counters.blocks_skipped += initial_mask(&mut state.mask, morsel, candidates, source.scanned.deleted.as_deref());
         state.counters.blocks_skipped += self.within_top(state, &source.scanned.segment, morsel)?;
         state.counters.blocks_skipped += self.apply(state, &source.scanned.segment, prepared, morsel)?;
         state.counters.rows_selected += count(&state.mask);
@@ -281,12 +280,45 @@ fn storage_error(error: &stoa_columnstore::Error) -> Error {
     }
 }
 
+/// The part of a segment's ascending rows that is in a morsel.
+fn within(rows: &[u32], morsel: Morsel) -> &[u32] {
+    let below = |end: usize| rows.partition_point(|row| (*row as usize) < end);
+    &rows[below(morsel.first_row)..below(morsel.first_row + morsel.rows)]
+}
+
+/// Selects the live rows of a morsel, or those among the candidates of an index. Returns the number of blocks that the index excludes.
+fn initial_mask(words: &mut Vec<u64>, morsel: Morsel, candidates: Option<&[u32]>, deleted: Option<&RoaringBitmap>) -> u64 {
+    words.clear();
+    words.resize(morsel.rows.div_ceil(64), if candidates.is_some() { 0 } else { u64::MAX });
+    let Some(candidates) = candidates else {
+        mask::clear_tail(words, morsel.rows);
+        if let Some(deleted) = deleted {
+            clear(words, deleted, morsel);
+        }
+        return 0;
+    };
+    for row in candidates.iter().filter(|row| deleted.is_none_or(|deleted| !deleted.contains(**row))) {
+        let bit = *row as usize - morsel.first_row;
+        words[bit / 64] |= 1 << (bit % 64);
+    }
+    let blocks = candidates.chunk_by(|a, b| *a as usize / BLOCK_ROWS == *b as usize / BLOCK_ROWS).count();
+    (morsel.rows.div_ceil(BLOCK_ROWS) - blocks) as u64
+}
+
 /// Clears the bits of deleted rows.
 fn clear(mask: &mut [u64], deleted: &RoaringBitmap, morsel: Morsel) {
     let first = morsel.first_row as u32;
-    for row in deleted.range(first..first + morsel.rows as u32) {
-        let bit = (row - first) as usize;
-        mask[bit / 64] &= !(1 << (bit % 64));
+    let mut rows = deleted.range(first..first + morsel.rows as u32);
+    while let Some(run) = rows.next_range() {
+        let (low, high) = ((run.start() - first) as usize, (run.end() - first) as usize);
+        let (from_low, to_high) = (u64::MAX << (low % 64), u64::MAX >> (63 - high % 64));
+        if low / 64 == high / 64 {
+            mask[low / 64] &= !(from_low & to_high);
+        } else {
+            mask[low / 64] &= !from_low;
+            mask[low / 64 + 1..high / 64].fill(0);
+            mask[high / 64] &= !to_high;
+        }
     }
 }
 

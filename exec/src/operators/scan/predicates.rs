@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_columnstore::{Datum, KeySet, Predicate, PreparedFilter, Segment, Verdict};
 
+use super::keys::{Candidates, IndexFilter};
 use crate::Bounds;
 
 /// A filter that keeps more than this of a column's range costs more than it saves.
@@ -67,32 +68,54 @@ impl ScanPredicate {
 }
 
 /// The predicates in the terms of one segment.
-#[derive(Default)]
 pub(super) struct Prepared {
     /// No row can pass.
     pub none: bool,
     /// The predicates that the segment's zone maps leave open, by their index.
     pub open: Vec<(usize, PreparedFilter)>,
+    /// The only rows that can pass, if an index was used.
+    pub candidates: Option<Candidates>,
 }
 
 impl Prepared {
-    /// Asks the segment's zone maps, and prepares what they leave open.
-    pub fn new(predicates: &[ScanPredicate], segment: &Segment) -> stoa_columnstore::Result<Prepared> {
-        for p in predicates {
-            if segment.verdict(p.ordinal, &p.predicate)? == Verdict::None {
-                return Ok(Prepared { none: true, open: vec![] });
+    /// Asks the segment's zone maps and indexes, and prepares the predicates that remain.
+    pub fn new(predicates: &[ScanPredicate], indexes: &IndexFilter, segment: &Segment) -> stoa_columnstore::Result<Prepared> {
+        let prepared = Prepared::new_if(predicates, indexes, segment, &|_| true)?;
+        prepared.ok_or_else(|| stoa_columnstore::Error::Invalid("a scan declined to open a column".into()))
+    }
+
+    /// The same; `None` if it needs a column that it may not open.
+    pub fn new_if(
+        predicates: &[ScanPredicate],
+        indexes: &IndexFilter,
+        segment: &Segment,
+        may_open: &dyn Fn(usize) -> bool,
+    ) -> stoa_columnstore::Result<Option<Prepared>> {
+        let nothing = |candidates| Ok(Some(Prepared { none: true, open: vec![], candidates }));
+        let mut undecided = vec![];
+        for (i, p) in predicates.iter().enumerate() {
+            match segment.verdict(p.ordinal, &p.predicate)? {
+                Verdict::None => return nothing(None),
+                Verdict::All => {}
+                Verdict::Some => undecided.push((i, p)),
             }
         }
-        let mut prepared = Prepared::default();
-        for (i, p) in predicates.iter().enumerate() {
+        let (candidates, mut open) = (indexes.candidates(segment), vec![]);
+        if candidates.as_ref().is_some_and(|found| found.rows.is_empty()) {
+            return nothing(candidates);
+        }
+        for (i, p) in undecided {
+            if !may_open(p.ordinal) {
+                return Ok(None);
+            }
             let filter = segment.column(p.ordinal)?.prepare(&p.predicate);
             match filter.verdict() {
-                Verdict::None => return Ok(Prepared { none: true, open: vec![] }),
+                Verdict::None => return nothing(None),
                 Verdict::All => {}
-                Verdict::Some => prepared.open.push((i, filter)),
+                Verdict::Some => open.push((i, filter)),
             }
         }
-        Ok(prepared)
+        Ok(Some(Prepared { none: false, open, candidates }))
     }
 }
 

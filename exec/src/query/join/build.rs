@@ -37,7 +37,7 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
         BuildRows::OnDisk(rows) => {
             exec.recorder.note(plan.id, "build side on disk".into());
             let filters = rows.filters.finish().filter(|_| choice.side == join.build);
-            filters.for_each(|(id, keys)| exec.publish(scope, id, FilterKeys::Integers(Arc::new(keys))));
+            filters.for_each(|(id, keys)| exec.publish(scope, id, FilterKeys::Integers(Arc::new(keys), None)));
             return Ok((Built::Stored(Arc::new(StoredBuild { side: rows.side, plan: table_plan })), layout));
         }
     };

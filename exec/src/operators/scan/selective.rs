@@ -1,0 +1,142 @@
+//! Selective scans: indexes and zone maps are consulted up front, and only the remaining blocks become morsels.
+
+use stoa_columnstore::{BLOCK_ROWS, Datum, Scanned, Verdict};
+
+use super::predicates::Prepared;
+use super::{MORSEL_BLOCKS, Morsel, ScanSource, ScanState};
+use crate::Result;
+use crate::context::profile::ScanCounters;
+
+/// What an index probe and a candidate row count against [`Effort::rows`].
+const PROBE_COST: usize = 4;
+const CANDIDATE_COST: usize = 16;
+/// Up to this many candidates of a segment get a morsel per block. More share morsels, so that they are read in batches.
+const SPARSE: usize = 16;
+
+/// How much a selective scan may do.
+#[derive(Clone, Copy)]
+pub(crate) struct Effort {
+    /// As much work as filtering this many rows.
+    pub rows: usize,
+    /// Whether it may use a column for the first time, which verifies all of its bytes.
+    pub may_wait: bool,
+}
+
+impl ScanSource {
+    /// Makes morsels of the blocks that can have matching rows. If that exceeds the effort, it returns false and the morsels cover
+    /// only the beginning of the table.
+    pub fn select_morsels(&mut self, effort: Effort) -> Result<bool> {
+        let mut left = effort.rows;
+        let mut spend = |cost: usize| left.checked_sub(cost).map(|rest| left = rest).is_some();
+        for (at, source) in self.segments.iter().enumerate() {
+            let (segment, before) = (&*source.scanned.segment, self.morsels.len());
+            let is_ready = |ordinal| (effort.may_wait || segment.is_ready(ordinal)) && segment.begin_lookup();
+            if !spend((PROBE_COST * self.indexes.keys()).min(segment.rows())) {
+                return Ok(false);
+            }
+            let Some(prepared) = Prepared::new_if(&self.predicates, &self.indexes, segment, &is_ready)? else { return Ok(false) };
+            let Ok(prepared) = source.prepared.get_or_init(|| Ok(prepared)) else { return Ok(false) };
+            let blocks = |first: usize, last: usize| {
+                let first_row = first * BLOCK_ROWS;
+                Morsel { segment: at, first_row, rows: segment.rows().min((last + 1) * BLOCK_ROWS) - first_row }
+            };
+            match &prepared.candidates {
+                _ if prepared.none => {}
+                Some(found) if !spend(CANDIDATE_COST * found.rows.len()) => return Ok(false),
+                Some(found) => {
+                    let block = |row: u32| row as usize / BLOCK_ROWS;
+                    let step = if found.rows.len() <= SPARSE { 1 } else { *MORSEL_BLOCKS.end() };
+                    let groups = found.rows.chunk_by(|a, b| block(*a) / step == block(*b) / step);
+                    self.morsels.extend(groups.map(|rows| blocks(block(rows[0]), block(rows[rows.len() - 1]))));
+                    self.rows += found.rows.len();
+                }
+                None => {
+                    let mut from = 0;
+                    while let Some(block) = self.next_block(&source.scanned, prepared, from)? {
+                        let morsel = blocks(block, block);
+                        if !spend(morsel.rows) {
+                            return Ok(false);
+                        }
+                        self.morsels.push(morsel);
+                        self.rows += morsel.rows;
+                        from = block + 1;
+                    }
+                }
+            }
+            self.pruned.add(&pruned(segment.rows(), &self.morsels[before..], prepared));
+        }
+        Ok(true)
+    }
+
+    /// The next block that has a live row and that no zone map excludes.
+    fn next_block(&self, scanned: &Scanned, prepared: &Prepared, mut block: usize) -> Result<Option<usize>> {
+        let Scanned { segment, deleted, .. } = scanned;
+        'blocks: while block * BLOCK_ROWS < segment.rows() {
+            for (predicate, filter) in &prepared.open {
+                let column = segment.column(self.predicates[*predicate].ordinal)?;
+                if column.block_verdict(filter, block) == Verdict::None {
+                    let Some(next) = column.next_block(filter, block + 1) else { return Ok(None) };
+                    block = next;
+                    continue 'blocks;
+                }
+            }
+            let rows = (block * BLOCK_ROWS) as u32..segment.rows().min((block + 1) * BLOCK_ROWS) as u32;
+            if deleted.as_ref().is_none_or(|deleted| !deleted.contains_range(rows)) {
+                return Ok(Some(block));
+            }
+            block += 1;
+        }
+        Ok(None)
+    }
+
+    /// About how many bytes the selected rows of the current morsel take when decoded; `None` if they cannot be read with this effort.
+    pub fn selected_bytes(&self, state: &ScanState, effort: Effort) -> Option<usize> {
+        let rows = stoa_kernels::mask::popcount(&state.mask);
+        let Some(morsel) = state.morsel.filter(|_| rows > 0) else { return Some(0) };
+        let segment = Some(&self.segments[morsel.segment].scanned.segment).filter(|segment| segment.begin_lookup())?;
+        let read = self.outputs.iter().chain(self.residual.iter().flat_map(|residual| &residual.columns));
+        let bytes = |ordinal: &usize| {
+            let column = (effort.may_wait || segment.is_ready(*ordinal)).then(|| segment.stored_column(*ordinal))?;
+            Some(column.ok()?.raw_bytes as usize / segment.rows() * rows)
+        };
+        read.map(bytes).sum()
+    }
+
+    /// Deselects the rows of the current morsel that a limit does not reach.
+    pub fn keep_first(&self, state: &mut ScanState, mut rows: usize) {
+        if self.residual.is_some() {
+            return;
+        }
+        for word in &mut state.mask {
+            while word.count_ones() as usize > rows {
+                *word = if rows == 0 { 0 } else { *word ^ (1 << word.ilog2()) };
+            }
+            rows -= word.count_ones() as usize;
+        }
+    }
+
+    /// The output of the current morsel as values, if it is a single row. That is faster than building arrays.
+    pub fn single_row(&self, state: &ScanState) -> Result<Option<Vec<Option<Datum>>>> {
+        let morsel = state.morsel.filter(|_| self.residual.is_none() && stoa_kernels::mask::popcount(&state.mask) == 1);
+        let Some((morsel, word)) = morsel.zip(state.mask.iter().position(|word| *word != 0)) else { return Ok(None) };
+        let row = morsel.first_row + word * 64 + state.mask[word].trailing_zeros() as usize;
+        let segment = &self.segments[morsel.segment].scanned.segment;
+        let values = self.outputs.iter().map(|ordinal| segment.column(*ordinal)?.encoded().value(row));
+        Ok(Some(values.collect::<stoa_columnstore::Result<_>>()?))
+    }
+}
+
+/// The counters of the part of a segment that its morsels leave out.
+fn pruned(rows: usize, morsels: &[Morsel], prepared: &Prepared) -> ScanCounters {
+    let rows = (rows - morsels.iter().map(|morsel| morsel.rows).sum::<usize>()) as u64;
+    let blocks = rows.div_ceil(BLOCK_ROWS as u64);
+    ScanCounters {
+        segments: morsels.first().is_none_or(|first| first.first_row > 0).into(),
+        segments_skipped: prepared.none.into(),
+        blocks,
+        blocks_skipped: blocks,
+        blocks_by_index: if prepared.candidates.is_some() { blocks } else { 0 },
+        rows,
+        ..ScanCounters::default()
+    }
+}
