@@ -57,13 +57,13 @@ pub use predicate::{Datum, KeySet, Predicate};
 pub use segment::{Column, ColumnInfo, FilterCounters, PreparedFilter, Segment, StoredColumn, VerifiedFile};
 pub use stoa_schema::names::DroppedName;
 pub use table::address::{address_in_partition, partition_of_address};
+pub use table::deprecated::{FoundRows, LookupOutcome, Wanted};
 pub use table::listing::{StorageDetail, StorageListing, StorageRequest, bound_text};
-pub use table::lookup::{FoundRows, Outcome as LookupOutcome, Wanted};
 pub use table::reads::Reads;
 pub use table::row_set::RowSet;
 pub use table::statistics::{ColumnStatistics, TableStatistics};
 pub use table::{Partition, Scanned, Stored, Table};
-pub use values::sharding::{ShardHasher, partition_of, rows_by_partition, shard_hashes};
+pub use values::sharding::{ShardHasher, partition_of, rows_by_partition, shard_hashes, value_hash};
 pub use values::types::is_storable;
 
 /// Rows of a block, the unit of zone maps, bit-packing and random access.

@@ -157,8 +157,9 @@ fn write_table(from: &Table, mut to: table::Builder<'_>, run_bytes: usize) -> Re
         }
         let memory = &partition.memory;
         out.set_first_row(memory.first());
-        if !memory.deleted().is_empty() {
-            out.set_deleted(&treemap_bytes(memory.deleted()));
+        let deleted = memory.deleted();
+        if !deleted.is_empty() {
+            out.set_deleted(&treemap_bytes(&deleted));
         }
         let runs: Vec<Vec<ArrayRef>> = memory.runs().iter().flat_map(|run| cut(&run.columns, run_bytes)).collect();
         let mut out = out.init_memory(runs.len() as u32);

@@ -59,7 +59,7 @@ impl RewriteJob {
 
 /// Whether a partition has enough rows in memory for a flush.
 pub(super) fn is_flush_due(part: &Partition, options: &Options) -> bool {
-    part.memory.rows() as usize >= options.flush_rows || part.memory.bytes() >= options.flush_bytes
+    part.memory.is_flush_due(options.flush_rows) || part.memory.bytes() >= options.flush_bytes
 }
 
 impl Database {

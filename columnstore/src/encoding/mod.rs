@@ -42,7 +42,6 @@ use body::{Body, FilterPlan};
 use condition::{Condition, Kind};
 use nulls::Nulls;
 pub(crate) use rows::{read_rows, write_rows};
-pub(crate) use single::value_at;
 use stoa_kernels::mask as kernels;
 use width::WORDS;
 
@@ -140,13 +139,6 @@ pub fn encode(array: &ArrayRef) -> Result<Encoded> {
 /// As [`encode`].
 pub fn encode_as(encoding: Encoding, array: &ArrayRef) -> Result<Option<Encoded>> {
     estimate::encode_as(encoding, array)
-}
-
-/// Which values of an array of a canonical type pass a predicate.
-pub(crate) fn passes(predicate: &Predicate, values: &ArrayRef) -> Result<Vec<bool>> {
-    let ty = values.data_type();
-    let kind = Kind::of(ty).ok_or_else(|| Error::Invalid(format!("a column cannot be of type {ty}")))?;
-    values::evaluate(&Condition::compile(predicate, kind)?, values)
 }
 
 /// A predicate made ready for one column of one segment: everything that need not be done per block is done.

@@ -35,7 +35,8 @@ fn mixed(hash: u64) -> u64 {
 /// The number of distinct values by the registers of a HyperLogLog.
 fn estimate(registers: &[u8]) -> f64 {
     let m = registers.len() as f64;
-    let sum: f64 = registers.iter().map(|r| (-f64::from(*r)).exp2()).sum();
+    // The bits of 2^-r.
+    let sum: f64 = registers.iter().map(|r| f64::from_bits((1023 - u64::from(*r)) << 52)).sum();
     let raw = 0.7213 / (1.0 + 1.079 / m) * m * m / sum;
     let empty = registers.iter().filter(|r| **r == 0).count();
     if raw <= 2.5 * m && empty > 0 { m * (m / empty as f64).ln() } else { raw }

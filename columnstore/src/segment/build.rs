@@ -1,15 +1,17 @@
 //! Building a segment file from rows in memory.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::Path;
 
 use arrow::array::ArrayRef;
-use arrow::buffer::{Buffer, MutableBuffer};
+use arrow::buffer::Buffer;
 use rayon::prelude::*;
 
 use super::FileFingerprint;
+use super::column::Column;
 use super::file::{Blob, SegmentWriter};
 use super::footer::{ColumnFooter, encode_footer};
+use super::heap_column::HeapColumn;
 use crate::definition::{BitmapIndex, ColumnDef};
 use crate::disk::{Disk, DiskFile};
 use crate::encoding::{Encoded, Encoding, encode, encode_as};
@@ -49,28 +51,6 @@ pub(crate) fn build_segment(
     Ok(BuiltSegment { file: file.0, written })
 }
 
-/// Makes a segment of a few rows in memory: values as they are, zone maps, no index. `path` is what errors name.
-pub(crate) fn build_in_memory(path: &Path, definitions: &[ColumnDef], columns: &[ArrayRef]) -> Result<(Buffer, FileFingerprint)> {
-    let built = definitions.iter().zip(columns).map(|(_, column)| build_plain_column(column)).collect();
-    let image = Image(MutableBuffer::new(1 << 12));
-    let (Image(bytes), written) = write_columns(SegmentWriter::new(path, image)?, built, columns)?;
-    Ok((bytes.into(), written))
-}
-
-/// Bytes in memory, aligned as those of a file are.
-struct Image(MutableBuffer);
-
-impl Write for Image {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 fn write_columns<W: Write>(
     mut writer: SegmentWriter<W>,
     built: Vec<Result<BuiltColumn>>,
@@ -88,13 +68,19 @@ fn write_columns<W: Write>(
     writer.finish(&encode_footer(rows, &footers))
 }
 
-fn build_plain_column(column: &ArrayRef) -> Result<BuiltColumn> {
+/// Encodes a column of rows in memory: plain values, zone maps, no bitmap index.
+pub(super) fn build_in_memory(column: &ArrayRef) -> Result<HeapColumn> {
     let summary = summarize(column, 0);
     let encoded = match encode_as(Encoding::Plain, column)? {
         Some(plain) => plain,
         None => encode(column)?,
     };
-    Ok(built(column, summary, encoded, Vec::new()))
+    let BuiltColumn { mut footer, data, block_zones, .. } = built(column, summary, encoded, Vec::new());
+    (footer.data.length, footer.block_zones.length) = (data.len() as u64, block_zones.len() as u64);
+    // The copies are aligned like the blobs of a file.
+    let zones = (!block_zones.is_empty()).then(|| Buffer::from_slice_ref(block_zones));
+    let column = Column::from_blobs(&footer, column.len(), Buffer::from_slice_ref(data), zones, None);
+    Ok(HeapColumn { footer, column: column.map_err(crate::Error::Invalid)? })
 }
 
 fn build_column(definition: &ColumnDef, column: &ArrayRef) -> Result<BuiltColumn> {

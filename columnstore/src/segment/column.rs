@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
 
-use super::file::SegmentFile;
+use super::file::{Blob, SegmentFile};
 use super::footer::ColumnFooter;
 use crate::encoding::{EncodedColumn, PreparedPredicate};
 use crate::index::bitmap_index::{PassingValues, ValueIndex};
@@ -25,8 +25,6 @@ pub struct Column {
     blocks: Option<BlockZones>,
     index: Option<ValueIndex>,
     rows: usize,
-    /// The mean size of a value before encoding.
-    pub(crate) row_bytes: u64,
 }
 
 /// Counters of filtered blocks, by the way that they were decided. They only grow.
@@ -89,13 +87,24 @@ impl Column {
     /// Checks and opens the blobs of a column; `Err` describes the damage.
     pub(crate) fn open(file: &SegmentFile, footer: &ColumnFooter, rows: usize) -> std::result::Result<Column, String> {
         let data = file.blob(footer.data, "its data")?;
+        let optional = |blob: Blob, what| (blob.length > 0).then(|| file.blob(blob, what)).transpose();
+        let zones = optional(footer.block_zones, "its block zones")?;
+        Column::from_blobs(footer, rows, data, zones, optional(footer.bitmap_index, "its bitmap index")?)
+    }
+
+    /// Opens a column from its data, block zone maps and bitmap index.
+    pub(super) fn from_blobs(
+        footer: &ColumnFooter,
+        rows: usize,
+        data: Buffer,
+        zones: Option<Buffer>,
+        index: Option<Buffer>,
+    ) -> std::result::Result<Column, String> {
         let encoded = EncodedColumn::open(footer.encoding, &footer.ty, rows, data)?;
         let zone = footer.zone.clone();
         let mut space = KeySpace::of_zone(domain(&footer.ty), &zone);
-        let blocks = if footer.block_zones.length == 0 {
-            None
-        } else {
-            let blocks = BlockZones::open(file.blob(footer.block_zones, "its block zones")?, rows)?;
+        let blocks = if let Some(zones) = zones {
+            let blocks = BlockZones::open(zones, rows)?;
             if let KeySpace::Bytes { prefix, exact } = &mut space {
                 let (length, exact_keys) = blocks.string_keys();
                 // The shared prefix of all values is a prefix of the smallest.
@@ -107,23 +116,11 @@ impl Column {
                 *exact = exact_keys;
             }
             Some(blocks)
-        };
-        let index = if footer.bitmap_index.length == 0 {
-            None
         } else {
-            Some(ValueIndex::open(file.blob(footer.bitmap_index, "its bitmap index")?, &footer.ty, rows)?)
+            None
         };
-        let row_bytes = footer.raw_bytes / rows.max(1) as u64;
-        Ok(Column { encoded, segment_span: space.span(&zone), zone, space, blocks, index, rows, row_bytes })
-    }
-
-    /// Opens a column that has nothing but its data.
-    pub(super) fn without_blocks(footer: &ColumnFooter, rows: usize, data: Buffer) -> std::result::Result<Column, String> {
-        let encoded = EncodedColumn::open(footer.encoding, &footer.ty, rows, data)?;
-        let zone = footer.zone.clone();
-        let space = KeySpace::of_zone(domain(&footer.ty), &zone);
-        let row_bytes = footer.raw_bytes / rows.max(1) as u64;
-        Ok(Column { encoded, segment_span: space.span(&zone), zone, space, blocks: None, index: None, rows, row_bytes })
+        let index = index.map(|index| ValueIndex::open(index, &footer.ty, rows)).transpose()?;
+        Ok(Column { encoded, segment_span: space.span(&zone), zone, space, blocks, index, rows })
     }
 
     /// The encoded values.
@@ -164,7 +161,8 @@ impl Column {
     }
 
     /// The first block from `from` on whose zone map lets a row pass.
-    pub(crate) fn next_block(&self, filter: &PreparedFilter, from: usize) -> Option<usize> {
+    #[must_use]
+    pub fn next_block(&self, filter: &PreparedFilter, from: usize) -> Option<usize> {
         let mut from = from;
         loop {
             let block = match (&self.blocks, filter.test.bounds()) {

@@ -5,8 +5,9 @@ mod build;
 mod column;
 mod file;
 mod footer;
+mod heap_column;
+mod in_memory;
 mod indexes;
-mod initial;
 mod opened;
 pub(crate) mod sort;
 mod stored;
@@ -26,13 +27,14 @@ use crate::index::sketch::Sketch;
 use crate::index::zone::{Verdict, Zone};
 use crate::{Error, Predicate, Result};
 use footer::ColumnFooter;
-use initial::InitialColumn;
+use heap_column::HeapColumn;
 use opened::Opened;
 use stored::{SegmentSource, StoredSegment};
 
 pub(crate) use crate::options::integrity::FileFingerprint;
-pub(crate) use build::{build_in_memory, build_segment};
+pub(crate) use build::build_segment;
 pub use column::{Column, FilterCounters, PreparedFilter};
+pub(crate) use in_memory::IndexedRows;
 pub(crate) use indexes::WakeIndexer;
 pub(crate) use opened::ticks;
 pub use stored::VerifiedFile;
@@ -46,14 +48,16 @@ pub struct Segment {
     foreign: Option<Arc<[u32]>>,
     /// Where the column of each ordinal is, if there are foreign columns; otherwise it is at its ordinal.
     places: Vec<ColumnPlace>,
+    /// The rows, if it has no file.
+    memory: Option<Arc<IndexedRows>>,
 }
 
 /// Where a column of a table is in a segment.
 enum ColumnPlace {
     /// In the file, at this place.
     File(usize),
-    /// Nowhere: every row has its initial value.
-    Initial(OnceLock<Box<InitialColumn>>),
+    /// In no file: it is built on first use.
+    Heap(OnceLock<Box<HeapColumn>>),
 }
 
 /// What `stoa inspect` shows of a column of a segment.
@@ -109,24 +113,15 @@ impl Segment {
         Segment::through(Arc::new(stored), def, foreign.cloned())
     }
 
-    /// A segment of rows in memory, of canonical types. It has no file and no number.
-    pub(crate) fn in_memory(def: &Arc<TableDef>, columns: &[ArrayRef]) -> Result<Segment> {
-        let path = PathBuf::from(format!("rows of table '{}' in memory", def.name));
-        let (bytes, written) = build_in_memory(&path, &def.columns, columns)?;
-        let rows = columns.first().map_or(0, |c| c.len());
-        let stored = StoredSegment::new(0, rows, def.columns.len(), path, SegmentSource::Memory(bytes), written);
-        Ok(Segment::through(Arc::new(stored), def, None))
-    }
-
     fn through(stored: Arc<StoredSegment>, def: &Arc<TableDef>, numbers: Option<Arc<[u32]>>) -> Segment {
         let wanted = def.column_numbers();
         let foreign = numbers.filter(|numbers| **numbers != *wanted);
         let place = |numbers: &[u32], wanted: &u32| match numbers.iter().position(|number| number == wanted) {
             Some(at) => ColumnPlace::File(at),
-            None => ColumnPlace::Initial(OnceLock::new()),
+            None => ColumnPlace::Heap(OnceLock::new()),
         };
         let places = foreign.iter().flat_map(|numbers| wanted.iter().map(|wanted| place(numbers, wanted))).collect();
-        Segment { stored, def: Arc::clone(def), foreign, places }
+        Segment { stored, def: Arc::clone(def), foreign, places, memory: None }
     }
 
     /// The same segment, read through an altered definition of its table.
@@ -190,7 +185,7 @@ impl Segment {
     pub fn column(&self, ordinal: usize) -> Result<&Column> {
         let at = match self.place(ordinal) {
             Ok(at) => at,
-            Err(initial) => return Ok(&self.initial(ordinal, initial)?.column),
+            Err(slot) => return Ok(&self.on_heap(ordinal, slot)?.column),
         };
         let footer = self.footer(ordinal)?;
         let opened = self.stored.opened()?;
@@ -210,31 +205,42 @@ impl Segment {
         column.map_err(|what| self.column_error(ordinal, &what))
     }
 
-    /// A column, if its bytes were checked before.
-    pub(crate) fn column_if_read(&self, ordinal: usize) -> Result<Option<&Column>> {
+    /// Whether [`Segment::column`] returns at once, without verifying, repairing or encoding many values.
+    #[must_use]
+    pub fn is_ready(&self, ordinal: usize) -> bool {
+        const QUICKLY_ENCODED: usize = 4 * crate::BLOCK_ROWS;
         let opened = |at: usize| self.stored.current().filter(|opened| !opened.is_changed(at))?.columns.get(at)?.get();
-        match self.place(ordinal).map(opened) {
-            Ok(column) if column.is_none() || failed() == 0 => Ok(column),
-            _ => self.column(ordinal).map(Some),
+        match self.place(ordinal) {
+            Ok(at) => opened(at).is_some(),
+            Err(slot) => self.memory.is_none() || self.rows() <= QUICKLY_ENCODED || slot.get().is_some(),
         }
     }
 
-    /// Where in the file a column is, or where its initial values are to be.
-    fn place(&self, ordinal: usize) -> std::result::Result<usize, &OnceLock<Box<InitialColumn>>> {
+    /// Checks the file for changes before a point query, unless that was just done. Returns whether it has always been intact.
+    #[must_use]
+    pub fn begin_lookup(&self) -> bool {
+        self.stored.begin_lookup()
+    }
+
+    /// Where in the file a column is, or its slot on the heap.
+    fn place(&self, ordinal: usize) -> std::result::Result<usize, &OnceLock<Box<HeapColumn>>> {
         match self.places.get(ordinal) {
             _ if self.places.is_empty() => Ok(ordinal),
             Some(ColumnPlace::File(at)) => Ok(*at),
-            Some(ColumnPlace::Initial(initial)) => Err(initial),
+            Some(ColumnPlace::Heap(slot)) => Err(slot),
             // An ordinal that no file has.
             None => Ok(usize::MAX),
         }
     }
 
-    fn initial<'a>(&'a self, ordinal: usize, slot: &'a OnceLock<Box<InitialColumn>>) -> Result<&'a InitialColumn> {
-        if let Some(initial) = slot.get() {
-            return Ok(initial);
+    fn on_heap<'a>(&'a self, ordinal: usize, slot: &'a OnceLock<Box<HeapColumn>>) -> Result<&'a HeapColumn> {
+        if let Some(column) = slot.get() {
+            return Ok(column);
         }
-        let made = Box::new(InitialColumn::new(&self.def, ordinal, self.rows())?);
+        let made = Box::new(match &self.memory {
+            Some(memory) => build::build_in_memory(&memory.columns[ordinal])?,
+            None => HeapColumn::initial(&self.def, ordinal, self.rows())?,
+        });
         Ok(slot.get_or_init(|| made))
     }
 
@@ -327,7 +333,7 @@ impl Segment {
     fn footer(&self, ordinal: usize) -> Result<&ColumnFooter> {
         let at = match self.place(ordinal) {
             Ok(at) => at,
-            Err(initial) => return Ok(&self.initial(ordinal, initial)?.footer),
+            Err(slot) => return Ok(&self.on_heap(ordinal, slot)?.footer),
         };
         let (footer, column) = (self.stored.opened()?.footers.get(at), self.def.columns.get(ordinal));
         let (Some(footer), Some(column)) = (footer, column) else { return Err(self.no_column(ordinal)) };

@@ -40,7 +40,8 @@ pub(crate) struct SegmentDisk {
 /// Where the bytes of a segment are.
 pub(super) enum SegmentSource {
     Disk(SegmentDisk),
-    Memory(Buffer),
+    /// Rows in memory, which have no file.
+    Memory,
 }
 
 /// The part of a segment that is independent of the table's definition: shared by the segments before and after an ALTER TABLE.
@@ -183,7 +184,7 @@ impl StoredSegment {
     fn bytes(&self) -> Result<FileBytes> {
         match &self.source {
             SegmentSource::Disk(home) => map(&*home.disk, &self.path),
-            SegmentSource::Memory(bytes) => Ok(bytes.clone().into()),
+            SegmentSource::Memory => Err(Error::Invalid(format!("{} have no file", self.path.display()))),
         }
     }
 

@@ -2,8 +2,8 @@
 //!
 //! Every commit adds a run. As soon as four runs are of like size they are joined, unless that makes too many rows: there are three at
 //! most for every base-four digit of the number of rows, but for large ones, and a row is copied as often as that has digits. This is
-//! the logarithmic method of Bentley and Saxe, with the tiers of log-structured merge trees. A run becomes a segment in memory when
-//! the first query reads it. Rows have numbers, which their run's place gives: a deleted row stays until the flusher takes its
+//! the logarithmic method of Bentley and Saxe, with the tiers of log-structured merge trees. Scans read a run as a segment
+//! with a bitmap of deleted rows. Rows have numbers, which their run's place gives: a deleted row stays until the flusher takes its
 //! neighbours.
 
 use std::sync::{Arc, OnceLock};
@@ -17,7 +17,7 @@ use roaring::{RoaringBitmap, RoaringTreemap};
 use crate::Result;
 use crate::definition::TableDef;
 use crate::index::key_index::KeyIndex;
-use crate::segment::Segment;
+use crate::segment::{IndexedRows, Segment};
 use crate::values::sizes::{self, row_bytes};
 
 /// Runs are not joined beyond this many rows.
@@ -26,6 +26,8 @@ const JOINED_ROWS: usize = 1 << 17;
 const JOINED_BYTES: usize = 1 << 28;
 /// So many runs of a tier are joined.
 const FANOUT: usize = 4;
+/// Fewer deleted rows cost a scan too little to justify an early flush.
+const FEW_DELETED: u64 = 4096;
 
 /// The rows of a partition that are in memory: immutable; a commit makes new ones that share the runs.
 #[derive(Clone, Default)]
@@ -33,7 +35,8 @@ pub(crate) struct MemoryRows {
     /// The number of the first row; earlier ones are in segments.
     first: u64,
     runs: Vec<Arc<Run>>,
-    deleted: Arc<RoaringTreemap>,
+    /// The deleted rows of each run, by their position in it.
+    deleted: Vec<Option<Arc<RoaringBitmap>>>,
 }
 
 /// Consecutive rows.
@@ -47,8 +50,7 @@ pub(crate) struct Run {
     /// Bytes of its values.
     size: usize,
     segment: OnceLock<Arc<Segment>>,
-    /// By unique key, in the order of the definition: ordinals of its columns, and their index.
-    keys: OnceLock<Vec<(Vec<u32>, KeyIndex)>>,
+    indexed: Arc<IndexedRows>,
 }
 
 impl Run {
@@ -56,32 +58,18 @@ impl Run {
         let rows = columns.first().map_or(0, Array::len);
         let bytes = columns.iter().map(arrow::array::Array::get_array_memory_size).sum();
         let size = row_bytes(&columns, None);
-        Run { first, rows, columns, bytes, size, segment: OnceLock::new(), keys: OnceLock::new() }
+        let indexed = Arc::new(IndexedRows::new(Arc::clone(&columns)));
+        Run { first, rows, columns, bytes, size, segment: OnceLock::new(), indexed }
     }
 
     /// The run as a segment.
-    pub(crate) fn segment(&self, def: &Arc<TableDef>) -> Result<&Arc<Segment>> {
-        if let Some(segment) = self.segment.get() {
-            return Ok(segment);
-        }
-        let made = Arc::new(Segment::in_memory(def, &self.columns)?);
-        Ok(self.segment.get_or_init(|| made))
-    }
-
-    /// The same, if it was read so before.
-    pub(crate) fn encoded(&self) -> Option<&Arc<Segment>> {
-        self.segment.get()
+    pub(crate) fn segment(&self, def: &Arc<TableDef>) -> &Arc<Segment> {
+        self.segment.get_or_init(|| Arc::new(Segment::in_memory(def, &self.indexed)))
     }
 
     /// The index of a unique key, by its number.
     pub(crate) fn key(&self, def: &TableDef, number: usize) -> &KeyIndex {
-        let of = |key: &crate::UniqueKey| (key.columns.clone(), self.index(&key.columns));
-        &self.keys.get_or_init(|| def.unique_keys.iter().map(of).collect())[number].1
-    }
-
-    fn index(&self, key: &[u32]) -> KeyIndex {
-        let columns: Vec<ArrayRef> = key.iter().map(|c| Arc::clone(&self.columns[*c as usize])).collect();
-        KeyIndex::of(&columns)
+        self.indexed.index(&def.unique_keys[number].columns)
     }
 
     /// Runs that follow each other as one, with the indexes that the first one has.
@@ -90,19 +78,11 @@ impl Run {
         let column = |i: usize| join(&runs.iter().map(|run| run.columns[i].as_ref()).collect::<Vec<_>>());
         let columns = (0..oldest.columns.len()).map(column).collect::<Result<Vec<_>>>()?;
         let joined = Run::new(oldest.first, columns.into());
-        if let Some(keys) = oldest.keys.get() {
-            let units =
-                |number: usize| runs.iter().map(move |run| ((run.first - oldest.first) as u32, &run.indexed_as(keys)[number].1));
-            let index = |number| KeyIndex::joined(&units(number).collect::<Vec<_>>());
-            let all = keys.iter().enumerate().map(|(number, (key, _))| (key.clone(), index(number)));
-            let _ = joined.keys.set(all.collect());
+        for key in oldest.indexed.keys() {
+            let units: Vec<_> = runs.iter().map(|run| ((run.first - oldest.first) as u32, run.indexed.index(key))).collect();
+            joined.indexed.index_or(key, || KeyIndex::joined(&units));
         }
         Ok(joined)
-    }
-
-    /// The indexes of the unique keys of which another run has some.
-    fn indexed_as(&self, keys: &[(Vec<u32>, KeyIndex)]) -> &[(Vec<u32>, KeyIndex)] {
-        self.keys.get_or_init(|| keys.iter().map(|(key, _)| (key.clone(), self.index(key))).collect())
     }
 
     /// Runs of one tier are of like size.
@@ -134,7 +114,13 @@ impl MemoryRows {
 
     /// Rows that are not deleted.
     pub(crate) fn rows(&self) -> u64 {
-        self.next() - self.first - self.deleted.len()
+        self.next() - self.first - self.deleted.iter().flatten().map(|rows| rows.len()).sum::<u64>()
+    }
+
+    /// Whether it holds enough rows for a flush. Deleted rows count, and bring the flush forward if they are the majority.
+    pub(crate) fn is_flush_due(&self, flush_rows: usize) -> bool {
+        let (held, live, limit) = (self.next() - self.first, self.rows(), flush_rows as u64);
+        held >= limit || held - live > live.max(limit / 4).max(FEW_DELETED)
     }
 
     /// Bytes of the columns.
@@ -146,24 +132,38 @@ impl MemoryRows {
         &self.runs
     }
 
-    pub(crate) fn deleted(&self) -> &RoaringTreemap {
-        &self.deleted
+    /// The numbers of all deleted rows.
+    pub(crate) fn deleted(&self) -> RoaringTreemap {
+        self.deleted_from(0).collect()
+    }
+
+    /// The numbers of the deleted rows from a run on, ascending.
+    fn deleted_from(&self, run: usize) -> impl Iterator<Item = u64> {
+        let runs = self.runs.iter().zip(&self.deleted).skip(run);
+        runs.flat_map(|(run, deleted)| deleted.iter().flat_map(|rows| rows.iter()).map(move |row| run.first + u64::from(row)))
+    }
+
+    /// The run of a row, and its position there.
+    fn locate(&self, number: u64) -> Option<(usize, u32)> {
+        let at = self.runs.partition_point(|run| run.end() <= number);
+        Some((at, number.checked_sub(self.runs.get(at)?.first)? as u32))
     }
 
     /// Whether a row is here and not deleted.
     pub(crate) fn is_live(&self, number: u64) -> bool {
-        (self.first..self.next()).contains(&number) && !self.deleted.contains(number)
+        self.locate(number).is_some_and(|(at, row)| self.deleted[at].as_ref().is_none_or(|rows| !rows.contains(row)))
     }
 
-    /// The deleted rows of a run, by their place in it.
+    /// The deleted rows of one of its runs, by their position in it.
     pub(crate) fn deleted_of(&self, run: &Run) -> Option<Arc<RoaringBitmap>> {
-        if self.deleted.is_empty() {
-            return None;
-        }
-        let from = self.deleted.rank(run.first).saturating_sub(u64::from(self.deleted.contains(run.first)));
-        let numbers = (from..).map_while(|n| self.deleted.select(n)).take_while(|number| *number < run.end());
-        let places: RoaringBitmap = numbers.map(|number| (number - run.first) as u32).collect();
-        (!places.is_empty()).then(|| Arc::new(places))
+        self.deleted[self.locate(run.first)?.0].clone()
+    }
+
+    /// The deleted rows of `runs[from..]` that are in a run which replaces some of them.
+    fn deleted_within(&self, from: usize, run: &Run) -> Option<Arc<RoaringBitmap>> {
+        let numbers = self.deleted_from(from).filter(|number| (run.first..run.end()).contains(number));
+        let rows: RoaringBitmap = numbers.map(|number| (number - run.first) as u32).collect();
+        (!rows.is_empty()).then(|| Arc::new(rows))
     }
 
     /// Adds rows at the end.
@@ -173,8 +173,11 @@ impl MemoryRows {
             return Ok(());
         }
         self.runs.push(Arc::new(run));
+        self.deleted.push(None);
         while let Some(from) = self.joinable() {
             let joined = Run::joined(&self.runs[from..])?;
+            self.deleted[from] = self.deleted_within(from, &joined);
+            self.deleted.truncate(from + 1);
             self.runs.truncate(from);
             self.runs.push(Arc::new(joined));
         }
@@ -199,31 +202,30 @@ impl MemoryRows {
     pub(crate) fn altered(&self, columns: impl Fn(&[ArrayRef]) -> Result<Vec<ArrayRef>>) -> Result<MemoryRows> {
         let altered = |run: &Arc<Run>| Ok(Arc::new(Run::new(run.first, columns(&run.columns)?.into())));
         let runs = self.runs.iter().map(altered).collect::<Result<_>>()?;
-        Ok(MemoryRows { first: self.first, runs, deleted: Arc::clone(&self.deleted) })
+        Ok(MemoryRows { first: self.first, runs, deleted: self.deleted.clone() })
     }
 
     /// Deletes rows that are here.
     pub(crate) fn delete(&mut self, numbers: impl IntoIterator<Item = u64>) {
-        Arc::make_mut(&mut self.deleted).extend(numbers);
+        for number in numbers {
+            if let Some((at, row)) = self.locate(number) {
+                Arc::make_mut(self.deleted[at].get_or_insert_default()).insert(row);
+            }
+        }
     }
 
     /// Removes the rows below `through`, which were flushed to segments.
     pub(crate) fn seal(&mut self, through: u64) {
         let through = through.clamp(self.first, self.next());
-        let mut kept = Vec::new();
-        for run in self.runs.drain(..) {
-            if run.first >= through {
-                kept.push(run);
-            } else if run.end() > through {
-                let skip = (through - run.first) as usize;
-                let columns: Arc<[ArrayRef]> = run.columns.iter().map(|c| c.slice(skip, run.rows - skip)).collect();
-                kept.push(Arc::new(Run::new(through, columns)));
-            }
-        }
-        (self.runs, self.first) = (kept, through);
-        if self.deleted.min().is_some_and(|least| least < through) {
-            let rest = self.deleted.iter().skip_while(|number| *number < through).collect();
-            self.deleted = Arc::new(rest);
+        let flushed = self.runs.partition_point(|run| run.end() <= through);
+        self.runs.drain(..flushed);
+        self.deleted.drain(..flushed);
+        self.first = through;
+        if let Some(run) = self.runs.first().filter(|run| run.first < through) {
+            let skip = (through - run.first) as usize;
+            let rest = Run::new(through, run.columns.iter().map(|c| c.slice(skip, run.rows - skip)).collect());
+            self.deleted[0] = self.deleted_within(0, &rest);
+            self.runs[0] = Arc::new(rest);
         }
     }
 
@@ -279,6 +281,18 @@ mod tests {
             assert_eq!(run.columns[0].as_primitive::<Int64Type>().value(row), number as i64 - 100);
         }
         assert!(!memory.is_live(99) && memory.is_live(1099) && !memory.is_live(1100));
+    }
+
+    #[test]
+    fn deleted_rows_survive_joins_and_count_towards_a_flush() {
+        let mut memory = MemoryRows::default();
+        memory.push(rows(0..1000)).expect("pushed");
+        for rewrite in 1..=20 {
+            memory.delete(memory.next() - 1000..memory.next());
+            memory.push(rows(0..1000)).expect("pushed");
+            assert!(memory.deleted().iter().eq(0..rewrite * 1000));
+            assert_eq!((memory.is_flush_due(3000), memory.is_flush_due(1 << 16)), (rewrite >= 2, rewrite >= 17));
+        }
     }
 
     #[test]

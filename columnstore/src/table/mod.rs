@@ -1,10 +1,10 @@
 //! Tables as immutable snapshots: a query sees the rows that were committed when it started.
 
 pub(crate) mod address;
+pub(crate) mod deprecated;
 pub(crate) mod key_conflict;
 pub(crate) mod keys;
 pub(crate) mod listing;
-pub(crate) mod lookup;
 pub(crate) mod memory;
 pub(crate) mod reads;
 pub(crate) mod row_set;
@@ -19,8 +19,8 @@ use crate::definition::TableDef;
 use crate::segment::Segment;
 use crate::{Error, Result};
 use address::RowLocation;
-use memory::MemoryRows;
-use statistics::{TableStatistics, table_statistics};
+use memory::{MemoryRows, Run};
+use statistics::{LazyColumns, SegmentStatistics, TableStatistics, table_statistics};
 
 /// Rows of a transaction that is not committed have numbers from here on.
 pub(crate) const OWN_ROWS: u64 = 1 << 48;
@@ -36,6 +36,7 @@ pub struct Table {
     /// The ordinal in its database of each partition, where that is not its place here.
     ordinals: Option<Vec<u32>>,
     statistics: OnceLock<TableStatistics>,
+    column_statistics: OnceLock<LazyColumns>,
 }
 
 /// A part of a table's rows: those whose shard key hashes to it.
@@ -47,6 +48,8 @@ pub struct Partition {
     pub(crate) memory: MemoryRows,
     /// Rows of the transaction that reads.
     pub(crate) own: MemoryRows,
+    /// Shared with the states before and after a commit.
+    pub(crate) statistics: Arc<SegmentStatistics>,
 }
 
 /// A segment with its deleted rows.
@@ -92,13 +95,18 @@ impl Stored {
 
 impl Default for Partition {
     fn default() -> Partition {
-        Partition { segments: vec![], memory: MemoryRows::default(), own: MemoryRows::starting_at(OWN_ROWS) }
+        Partition {
+            segments: vec![],
+            memory: MemoryRows::default(),
+            own: MemoryRows::starting_at(OWN_ROWS),
+            statistics: Arc::default(),
+        }
     }
 }
 
 impl Table {
     pub(crate) fn new(id: u64, def: Arc<TableDef>, partitions: Vec<Arc<Partition>>) -> Table {
-        Table { id, def, partitions, ordinals: None, statistics: OnceLock::new() }
+        Table { id, def, partitions, ordinals: None, statistics: OnceLock::new(), column_statistics: OnceLock::new() }
     }
 
     /// A table made of partitions that may belong to several data directories. `def` has as many partitions; `ordinals` are their
@@ -157,7 +165,7 @@ impl Table {
                 |stored: &Stored| Stored { segment: Arc::new(stored.segment.altered(def)), deleted: stored.deleted.clone() };
             let rows = |memory: &MemoryRows| memory.altered(|columns| def.columns_of(&stored, columns));
             let segments = part.segments.iter().map(segment).collect();
-            Ok(Arc::new(Partition { segments, memory: rows(&part.memory)?, own: rows(&part.own)? }))
+            Ok(Arc::new(Partition { segments, memory: rows(&part.memory)?, own: rows(&part.own)?, statistics: Arc::default() }))
         };
         let partitions = self.partitions.iter().map(altered).collect::<Result<_>>()?;
         Ok(Table { ordinals: self.ordinals.clone(), ..Table::new(self.id, Arc::clone(def), partitions) })
@@ -182,10 +190,11 @@ impl Table {
         }
     }
 
-    /// The partitions that can have rows whose shard key has this hash: one, unless the table is a leaf's share of a database.
-    pub(crate) fn partitions_with(&self, hash: u64) -> &[Arc<Partition>] {
-        let home = self.partitions.get(crate::partition_of(hash, self.partitions.len())).filter(|_| self.ordinals.is_none());
-        home.map_or(&self.partitions, std::slice::from_ref)
+    /// Whether a partition can hold a row whose shard key has one of these hashes. A leaf's share of a database does not know the
+    /// number of partitions, so the coordinator prunes those.
+    #[must_use]
+    pub fn may_hold(&self, partition: usize, hashes: &[u64]) -> bool {
+        self.ordinals.is_some() || hashes.iter().any(|hash| crate::partition_of(*hash, self.partitions.len()) == partition)
     }
 
     /// The partition with the fewest rows.
@@ -198,10 +207,10 @@ impl Table {
         self.partitions.iter().flat_map(|p| &p.segments).map(|stored| &stored.segment)
     }
 
-    /// The scan units of a partition: its segments, then its rows in memory.
+    /// The scan units of a partition: its segments, then its runs in memory that have a live row.
     ///
     /// # Errors
-    /// If rows in memory cannot be encoded.
+    /// None: columns are opened when they are read.
     pub fn scanned(&self, partition: usize) -> Result<Vec<Scanned>> {
         let Some(part) = self.partitions.get(partition) else { return Ok(vec![]) };
         let ordinal = self.ordinal(partition);
@@ -211,12 +220,9 @@ impl Table {
             address: RowLocation::Segment { id: stored.segment.id(), row: 0 }.address(ordinal),
         };
         let mut all: Vec<Scanned> = part.segments.iter().map(stored).collect();
-        for memory in [&part.memory, &part.own] {
-            for run in memory.runs() {
-                let deleted = memory.deleted_of(run);
-                let segment = Arc::clone(run.segment(&self.def)?);
-                all.push(Scanned { segment, deleted, address: RowLocation::Memory(run.first).address(ordinal) });
-            }
+        for (run, deleted) in part.live_runs() {
+            let segment = Arc::clone(run.segment(&self.def));
+            all.push(Scanned { segment, deleted, address: RowLocation::Memory(run.first).address(ordinal) });
         }
         Ok(all)
     }
@@ -251,6 +257,13 @@ impl Partition {
     #[must_use]
     pub fn rows(&self) -> u64 {
         self.segments.iter().map(Stored::rows).sum::<u64>() + self.memory.rows() + self.own.rows()
+    }
+
+    /// The runs in memory that have a live row, each with its deleted rows.
+    fn live_runs(&self) -> impl Iterator<Item = (&Run, Option<Arc<RoaringBitmap>>)> {
+        let both = [&self.memory, &self.own].into_iter();
+        let runs = both.flat_map(|memory| memory.runs().iter().map(move |run| (&**run, memory.deleted_of(run))));
+        runs.filter(|(run, deleted)| deleted.as_ref().is_none_or(|rows| rows.len() < run.rows as u64))
     }
 
     /// Whether a row is here and not deleted.

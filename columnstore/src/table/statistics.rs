@@ -1,10 +1,16 @@
-//! Table statistics for the optimizer, merged from the footers of segments.
+//! Table statistics for the optimizer and for scans, merged from the footers of segments.
+//!
+//! Each column is merged on first use. The part that comes from a partition's segments is kept until these change.
 
 use std::cmp::Ordering;
+use std::sync::{Arc, OnceLock, Weak};
 
-use super::Table;
+use parking_lot::Mutex;
+
+use super::{Stored, Table};
 use crate::index::frequent::Frequent;
 use crate::index::sketch::Sketch;
+use crate::segment::Segment;
 use crate::values::native::float_order;
 use crate::values::types::{Domain, domain};
 use crate::{Datum, Result};
@@ -53,47 +59,129 @@ pub(crate) fn compare(a: &Datum, b: &Datum) -> Ordering {
     }
 }
 
-/// Merges the footers. A segment whose footer cannot be read makes bounds unknown; a query that reads it reports the damage.
+/// Statistics by ordinal.
+pub(super) type LazyColumns = Box<[OnceLock<Box<ColumnStatistics>>]>;
+
+/// The merged footers of the segments that a partition had when it was last asked.
+#[derive(Default)]
+pub(crate) struct SegmentStatistics(Mutex<Arc<MergedSegments>>);
+
+#[derive(Default)]
+struct MergedSegments {
+    segments: Vec<Weak<Segment>>,
+    columns: Vec<OnceLock<Merged>>,
+}
+
+impl SegmentStatistics {
+    fn of(&self, stored: &[Stored], columns: usize) -> Arc<MergedSegments> {
+        let (mut cached, segments) = (self.0.lock(), || stored.iter().map(|stored| &stored.segment));
+        if cached.columns.len() != columns || !cached.segments.iter().map(Weak::as_ptr).eq(segments().map(Arc::as_ptr)) {
+            let columns = (0..columns).map(|_| OnceLock::new()).collect();
+            *cached = Arc::new(MergedSegments { segments: segments().map(Arc::downgrade).collect(), columns });
+        }
+        Arc::clone(&cached)
+    }
+}
+
+/// The footers of one column in some segments.
+#[derive(Default)]
+struct Merged {
+    min: Option<Datum>,
+    max: Option<Datum>,
+    min_unknown: bool,
+    max_unknown: bool,
+    inexact: bool,
+    nulls: u64,
+    sketch: Sketch,
+    frequent: Frequent,
+    raw_bytes: u64,
+    encoded_bytes: u64,
+}
+
+impl Merged {
+    fn of(segment: &Segment, ordinal: usize) -> Result<Merged> {
+        let (zone, (raw_bytes, encoded_bytes)) = (segment.zone(ordinal)?, segment.sizes(ordinal)?);
+        let has_values = !zone.is_all_null();
+        Ok(Merged {
+            min: zone.min.clone(),
+            max: zone.max.clone(),
+            min_unknown: has_values && zone.min.is_none(),
+            max_unknown: has_values && zone.max.is_none(),
+            inexact: has_values && !zone.exact,
+            nulls: zone.nulls,
+            sketch: segment.sketch(ordinal)?.clone(),
+            frequent: segment.frequent(ordinal)?,
+            raw_bytes,
+            encoded_bytes,
+        })
+    }
+
+    fn add(&mut self, other: &Merged) {
+        self.min = extreme(self.min.take(), other.min.clone(), Ordering::Less);
+        self.max = extreme(self.max.take(), other.max.clone(), Ordering::Greater);
+        self.min_unknown |= other.min_unknown;
+        self.max_unknown |= other.max_unknown;
+        self.inexact |= other.inexact;
+        self.nulls += other.nulls;
+        self.sketch.merge(&other.sketch);
+        self.frequent.first += other.frequent.first;
+        self.frequent.tenth += other.frequent.tenth;
+        self.raw_bytes += other.raw_bytes;
+        self.encoded_bytes += other.encoded_bytes;
+    }
+
+    fn finish(self, rows: u64, domain: Domain) -> ColumnStatistics {
+        // Deleted NULLs count still.
+        let values = rows.saturating_sub(self.nulls);
+        ColumnStatistics {
+            min: self.min.filter(|_| !self.min_unknown),
+            max: self.max.filter(|_| !self.max_unknown),
+            exact: !self.inexact,
+            nulls: self.nulls,
+            distinct: self.sketch.estimate().min(values),
+            sketch: Some(self.sketch),
+            frequent: self.frequent,
+            average_length: if domain == Domain::Bytes && values > 0 { self.raw_bytes as f64 / values as f64 } else { 0.0 },
+            raw_bytes: self.raw_bytes,
+            encoded_bytes: self.encoded_bytes,
+        }
+    }
+}
+
 pub(crate) fn table_statistics(table: &Table) -> TableStatistics {
-    let columns = (0..table.def.columns.len()).map(|ordinal| {
-        column_statistics(table, ordinal).unwrap_or_else(|_| ColumnStatistics { distinct: table.rows(), ..Default::default() })
-    });
+    let columns = (0..table.def.columns.len()).filter_map(|ordinal| table.column_statistics(ordinal).cloned());
     TableStatistics { rows: table.rows(), columns: columns.collect() }
 }
 
-fn column_statistics(table: &Table, ordinal: usize) -> Result<ColumnStatistics> {
-    let mut merged = ColumnStatistics { exact: true, ..Default::default() };
-    let mut sketch = Sketch::default();
-    let (mut low_known, mut high_known) = (true, true);
-    let units = (0..table.partitions.len()).map(|p| table.scanned(p)).collect::<Result<Vec<_>>>()?;
-    for segment in units.iter().flatten().map(|unit| &unit.segment) {
-        let zone = segment.zone(ordinal)?;
-        if !zone.is_all_null() {
-            low_known &= zone.min.is_some();
-            high_known &= zone.max.is_some();
-            merged.exact &= zone.exact;
+impl Table {
+    /// The statistics of one column, if it exists. An unreadable footer makes its bounds unknown; a scan reports the damage.
+    #[must_use]
+    pub fn column_statistics(&self, ordinal: usize) -> Option<&ColumnStatistics> {
+        let slots = self.column_statistics.get_or_init(|| self.def.columns.iter().map(|_| OnceLock::new()).collect());
+        let merge = || match self.merge_footers(ordinal) {
+            Ok(merged) => merged.finish(self.rows(), domain(&self.def.columns[ordinal].ty)),
+            Err(_) => ColumnStatistics { distinct: self.rows(), ..ColumnStatistics::default() },
+        };
+        Some(&**slots.get(ordinal)?.get_or_init(|| Box::new(merge())))
+    }
+
+    fn merge_footers(&self, ordinal: usize) -> Result<Merged> {
+        let mut all = Merged::default();
+        for part in &self.partitions {
+            let cached = part.statistics.of(&part.segments, self.def.columns.len());
+            let (slot, mut merged) = (&cached.columns[ordinal], Merged::default());
+            if slot.get().is_none() {
+                for stored in &part.segments {
+                    merged.add(&Merged::of(&stored.segment, ordinal)?);
+                }
+            }
+            all.add(slot.get_or_init(|| merged));
+            for (run, _) in part.live_runs() {
+                all.add(&Merged::of(run.segment(&self.def), ordinal)?);
+            }
         }
-        merged.min = extreme(merged.min.take(), zone.min.clone(), Ordering::Less);
-        merged.max = extreme(merged.max.take(), zone.max.clone(), Ordering::Greater);
-        merged.nulls += zone.nulls;
-        sketch.merge(segment.sketch(ordinal)?);
-        let frequent = segment.frequent(ordinal)?;
-        merged.frequent.first += frequent.first;
-        merged.frequent.tenth += frequent.tenth;
-        let (raw, encoded) = segment.sizes(ordinal)?;
-        merged.raw_bytes += raw;
-        merged.encoded_bytes += encoded;
+        Ok(all)
     }
-    merged.min = merged.min.filter(|_| low_known);
-    merged.max = merged.max.filter(|_| high_known);
-    // Deleted NULLs count still.
-    let values = table.rows().saturating_sub(merged.nulls);
-    merged.distinct = sketch.estimate().min(values);
-    merged.sketch = Some(sketch);
-    if domain(&table.def.columns[ordinal].ty) == Domain::Bytes && values > 0 {
-        merged.average_length = merged.raw_bytes as f64 / values as f64;
-    }
-    Ok(merged)
 }
 
 fn extreme(a: Option<Datum>, b: Option<Datum>, better: Ordering) -> Option<Datum> {

@@ -94,8 +94,9 @@ pub fn rows_by_partition(shard_key: &[u32], columns: &[ArrayRef], partitions: us
     rows_of
 }
 
-/// The hash of a value of a column of this type.
-pub(crate) fn value_hash(ty: &DataType, value: &Datum) -> u64 {
+/// The hash of a value of a column of this type, as [`shard_hashes`] computes it.
+#[must_use]
+pub fn value_hash(ty: &DataType, value: &Datum) -> u64 {
     match value {
         Datum::Int(value) if matches!(ty, DataType::Decimal128(..)) => value.hash(),
         Datum::Int(value) => shard_hash(*value as u64),

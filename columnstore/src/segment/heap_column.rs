@@ -1,4 +1,4 @@
-//! A column that was added after the segment was written: its initial value in every row.
+//! A column that is in no file: of rows in memory, or added after the segment was written.
 
 use super::column::Column;
 use super::file::Blob;
@@ -9,14 +9,14 @@ use crate::index::summary::{Summary, summarize};
 use crate::{Error, Result};
 
 /// The column, and the footer entry that it would have.
-pub(super) struct InitialColumn {
+pub(super) struct HeapColumn {
     pub(super) footer: ColumnFooter,
     pub(super) column: Column,
 }
 
-impl InitialColumn {
-    /// The column at an ordinal of a table, for a segment of `rows` rows. Its cost does not depend on them.
-    pub(super) fn new(def: &TableDef, ordinal: usize, rows: usize) -> Result<InitialColumn> {
+impl HeapColumn {
+    /// The initial value of an added column, for a segment of `rows` rows. Its cost does not depend on them.
+    pub(super) fn initial(def: &TableDef, ordinal: usize, rows: usize) -> Result<HeapColumn> {
         let (value, blob) = (def.initial_value(ordinal)?, def.initial_blob(ordinal)?);
         let Summary { mut zone, sketch, frequent, raw_bytes, .. } = summarize(&value, 0);
         (zone.nulls, zone.rows) = (zone.nulls * rows as u64, rows as u64);
@@ -32,7 +32,7 @@ impl InitialColumn {
             frequent,
             raw_bytes: raw_bytes * rows as u64,
         };
-        let column = Column::without_blocks(&footer, rows, blob).map_err(Error::Invalid)?;
-        Ok(InitialColumn { footer, column })
+        let column = Column::from_blobs(&footer, rows, blob, None, None).map_err(Error::Invalid)?;
+        Ok(HeapColumn { footer, column })
     }
 }

@@ -1,0 +1,75 @@
+//! Rows in memory as a segment. Each column is encoded, and each index built, on first use.
+
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use arrow::array::ArrayRef;
+
+use super::stored::{SegmentSource, StoredSegment};
+use super::{ColumnPlace, FileFingerprint, Segment};
+use crate::definition::TableDef;
+use crate::index::key_index::KeyIndex;
+
+/// Columns of canonical types, and the indexes that were built on them.
+pub(crate) struct IndexedRows {
+    pub(super) columns: Arc<[ArrayRef]>,
+    /// An append-only list, so that readers take no lock.
+    indexes: OnceLock<Box<Entry>>,
+}
+
+struct Entry {
+    key: Vec<u32>,
+    index: KeyIndex,
+    next: OnceLock<Box<Entry>>,
+}
+
+impl IndexedRows {
+    pub(crate) fn new(columns: Arc<[ArrayRef]>) -> IndexedRows {
+        IndexedRows { columns, indexes: OnceLock::new() }
+    }
+
+    /// The index on these ordinals.
+    pub(crate) fn index(&self, key: &[u32]) -> &KeyIndex {
+        self.index_or(key, || KeyIndex::of(&key.iter().map(|c| Arc::clone(&self.columns[*c as usize])).collect::<Vec<_>>()))
+    }
+
+    /// The same, made by `build` if it is missing.
+    pub(crate) fn index_or(&self, key: &[u32], build: impl Fn() -> KeyIndex) -> &KeyIndex {
+        let mut slot = &self.indexes;
+        loop {
+            let entry = slot.get_or_init(|| Box::new(Entry { key: key.to_vec(), index: build(), next: OnceLock::new() }));
+            if entry.key == key {
+                return &entry.index;
+            }
+            slot = &entry.next;
+        }
+    }
+
+    /// The ordinals of each index that was built.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &[u32]> {
+        std::iter::successors(self.indexes.get(), |entry| entry.next.get()).map(|entry| &entry.key[..])
+    }
+}
+
+impl Segment {
+    /// A segment without a file and a number.
+    pub(crate) fn in_memory(def: &Arc<TableDef>, memory: &Arc<IndexedRows>) -> Segment {
+        let path = PathBuf::from(format!("rows of table '{}' in memory", def.name));
+        let rows = memory.columns.first().map_or(0, |column| column.len());
+        let stored = StoredSegment::new(0, rows, 0, path, SegmentSource::Memory, FileFingerprint::default());
+        let mut segment = Segment::through(Arc::new(stored), def, None);
+        segment.places = memory.columns.iter().map(|_| ColumnPlace::Heap(OnceLock::new())).collect();
+        segment.memory = Some(Arc::clone(memory));
+        segment
+    }
+
+    /// As [`Segment::index_rows`], for rows in memory too. The hashes are distinct.
+    #[must_use]
+    pub fn candidates(&self, key: &[u32], hashes: &[u64], most: usize) -> Option<Vec<u32>> {
+        let Some(memory) = &self.memory else { return self.index_rows(key, hashes, most) };
+        let index = memory.index(key);
+        let mut rows: Vec<u32> = hashes.iter().flat_map(|hash| index.rows(*hash)).copied().take(most.saturating_add(1)).collect();
+        rows.sort_unstable();
+        (rows.len() <= most).then_some(rows)
+    }
+}
