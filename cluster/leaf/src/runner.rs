@@ -75,7 +75,7 @@ impl Runner {
         Ok(Arc::new(Handle(query)))
     }
 
-    /// The rows of a small query as one chunk. It takes neither a worker nor admission: it reads a few blocks, makes one index at most, or declines.
+    /// The rows of a small query as one chunk. It takes neither a worker nor admission: it reads a few blocks or declines.
     pub fn look_up(&self, plan: &[u8], tables: &Tables) -> Option<Vec<u8>> {
         let query = SmallQuery::new(&Arc::new(decode(plan).ok()?))?;
         let (schema, batches) = query.run(tables, Parameters::default(), &self.setup.settings)?;

@@ -258,6 +258,10 @@ impl LeafTransaction for Transaction {
         self.runner.begin(QuerySetup { query, limits, database, address, ordinals, timestamp, freshness }, tables)
     }
 
+    fn look_up(&self, ordinals: Vec<u32>, plan: Vec<u8>) -> Option<Vec<u8>> {
+        self.runner.look_up(&plan, &Tables::seen_by(&self.reference, &self.partitions, &ordinals).ok()?)
+    }
+
     fn insert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {
         self.add(table, ordinal, rows, false)
     }

@@ -19,7 +19,6 @@ use std::sync::{Arc, OnceLock};
 use arrow::array::ArrayRef;
 
 use crate::definition::TableDef;
-use crate::disk::mapped::failed;
 use crate::encoding::Encoding;
 use crate::error::corrupt;
 use crate::index::frequent::Frequent;

@@ -23,9 +23,9 @@ use arrow::compute::{concat_batches, take_record_batch};
 use parking_lot::Mutex;
 use stoa_columnstore::{Clock, RowNames, RowSet, TableDef, conform, partition_of_address};
 use stoa_engine::{Error, FileTables, LockWaiter, Result, Transaction, is_temporary};
-use stoa_exec::{CancelToken, Profile, Progress, ResultSink};
-use stoa_plan::Query;
+use stoa_exec::{CancelToken, FoundResult, Profile, Progress, ResultSink, SmallQuery};
 use stoa_plan::names::TableName;
+use stoa_plan::{Literal, ParameterId, Query};
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{LeafTransaction, Load, LockRequest, NumberedRows, REFERENCE, TransactionSetup};
 use stoa_rpc::{Failure, FailureKind, LeafPool};
@@ -339,6 +339,12 @@ impl Transaction for ClusterTransaction {
         self.usable()?;
         self.note_reads(query)?;
         self.shared.stream((self.home.clone(), Some(&self.participants)), (query, &self.files), cancel, progress, sink)
+    }
+
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
+        self.usable().and_then(|()| self.note_reads(query.plan())).ok()?;
+        let look_up = |query: &Query| self.shared.look_up(self.home.clone(), &self.participants, query);
+        query.run_elsewhere(&values, &self.shared.settings, look_up)
     }
 
     fn look(&self) -> Result<()> {

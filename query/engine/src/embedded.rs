@@ -309,8 +309,9 @@ impl Store for Embedded {
 
     /// Loads, flushes and merges change statistics; small writes do not change them by much.
     fn plan_basis(&self) -> Option<PlanBasis> {
-        let (definitions, statistics) = self.database.plan_versions();
-        Some(PlanBasis { scope: self.names.scope(), definitions, statistics })
+        let (definitions, segments) = self.database.plan_versions();
+        self.plans.invalidate_changed(segments, &self.database);
+        Some(PlanBasis { scope: self.names.scope(), definitions, statistics: 0 })
     }
 
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {

@@ -376,6 +376,18 @@ pub trait Transaction: Send {
         QueryResult::collect(|sink| self.stream(query, cancel, &Progress::default(), sink))
     }
 
+    /// As [`Store::run_small`], over the state that the transaction sees.
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
+        let _ = (query, values);
+        None
+    }
+
+    /// As [`Store::run_at_once`], over that state.
+    fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
+        let _ = (query, values);
+        None
+    }
+
     /// Takes the snapshots that the transaction reads on all nodes, if it has not: one that stays open for long needs them from the beginning.
     ///
     /// # Errors

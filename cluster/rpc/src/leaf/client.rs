@@ -53,7 +53,7 @@ const CHAINS: u16 = 7;
 /// The minor version from which on leaves check the freshness of reads.
 const FRESHNESS: u16 = 9;
 /// How long a lookup is waited for. Unlike a fragment it cannot be cancelled, and nothing checks its leaf meanwhile.
-const LOOKUP_TIME: Duration = Duration::from_millis(250);
+pub(crate) const LOOKUP_TIME: Duration = Duration::from_millis(250);
 
 /// A leaf, and for how long it may not answer.
 struct RemoteLeaf {

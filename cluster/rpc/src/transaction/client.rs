@@ -1,6 +1,7 @@
 //! Transactions on leaves elsewhere, as the [`LeafTransaction`] that they are.
 
 use std::future::Future;
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -11,6 +12,8 @@ use super::locks::{self, LockReply, LockRequest};
 use super::messages::{read_chunk, read_committed, read_duplicates, read_prepared, write_rows};
 use super::{LeafTransaction, NumberedRows};
 use crate::connection::{LONG, Remote};
+use crate::fragments::within;
+use crate::leaf::client::LOOKUP_TIME;
 use crate::leaf::load::RemoteLoad;
 use crate::leaf::messages::read_loading;
 use crate::leaf::{LeafQuery, Load, QueryLimits};
@@ -73,6 +76,17 @@ impl LeafTransaction for RemoteTransaction {
             Ok(RemoteQuery::new(read_begun(response.get()?.get_result()?)?, query, io, leaf))
         })?;
         Ok(Arc::new(query))
+    }
+
+    /// An older leaf answers that the call is not implemented.
+    fn look_up(&self, ordinals: Vec<u32>, plan: Vec<u8>) -> Option<Vec<u8>> {
+        let mut rows = self.remote.start(move |(transaction, _)| async move {
+            let mut request = transaction.look_up_request();
+            request.get().set_ordinals(&ordinals[..])?;
+            request.get().set_plan(&plan);
+            Ok(request.send().promise.await?.get()?.get_rows()?.to_vec())
+        });
+        within(LOOKUP_TIME, |cx| Pin::new(&mut rows).poll(cx))?.ok()?.ok().filter(|rows| !rows.is_empty())
     }
 
     fn insert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {

@@ -29,6 +29,12 @@ pub trait LeafTransaction: Send + Sync {
         self.query(query)
     }
 
+    /// As [`crate::leaf::LeafService::look_up`], on these partitions as the transaction sees them.
+    fn look_up(&self, ordinals: Vec<u32>, plan: Vec<u8>) -> Option<Vec<u8>> {
+        let _ = (ordinals, plan);
+        None
+    }
+
     /// Adds rows.
     ///
     /// # Errors

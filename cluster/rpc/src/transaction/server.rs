@@ -49,6 +49,19 @@ impl transaction::Server for TransactionServer {
         Ok(())
     }
 
+    async fn look_up(
+        self: Rc<Self>,
+        params: transaction::LookUpParams,
+        mut results: transaction::LookUpResults,
+    ) -> capnp::Result<()> {
+        let params = params.get()?;
+        let (ordinals, plan) = (params.get_ordinals()?.iter().collect(), params.get_plan()?.to_vec());
+        if let Ok(Some(rows)) = self.call(move |transaction| Ok(transaction.look_up(ordinals, plan))).await {
+            results.get().set_rows(&rows);
+        }
+        Ok(())
+    }
+
     async fn insert(
         self: Rc<Self>,
         params: transaction::InsertParams,

@@ -6,8 +6,8 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowNames, RowSet, Savepoint, Table, TableDef};
 use stoa_exec::write::spill_threshold;
-use stoa_exec::{CancelToken, ExternalTable, Profile, Progress, ResultSink};
-use stoa_plan::Query;
+use stoa_exec::{Answer, CancelToken, ExternalTable, FoundResult, Profile, Progress, ResultSink, SmallQuery};
+use stoa_plan::{Literal, ParameterId, Query};
 
 use super::{Embedded, Workers, commit_error};
 use crate::databases::Names;
@@ -61,6 +61,18 @@ impl Transaction for EmbeddedTransaction {
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
         self.workers.stream(query, &Seen(&self.transaction, &self.names, &self.files), cancel, progress, sink)
+    }
+
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
+        query.run(&Seen(&self.transaction, &self.names, &self.files), values.into_iter().collect(), &self.workers.settings)
+    }
+
+    fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
+        query.run_at_once(
+            &Seen(&self.transaction, &self.names, &self.files),
+            values.into_iter().collect(),
+            &self.workers.settings,
+        )
     }
 
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {

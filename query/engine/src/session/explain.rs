@@ -1,13 +1,14 @@
 //! EXPLAIN and EXPLAIN ANALYZE (PROFILE), as text or as JSON.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use stoa_exec::{CancelToken, Profile, ResultSink};
-use stoa_plan::Query;
 use stoa_plan::explain::{self, Explained, tree};
 use stoa_plan::optimizer::PassReport;
+use stoa_plan::{Node, Query};
 use stoa_sql::QueryText;
 
 use super::{Outcome, Session, write};
@@ -26,7 +27,7 @@ pub(super) fn run(
     let start = Instant::now();
     let mut passes = query.traces_optimizer.then(Vec::new);
     let mut optimize = |bound| session.physical_traced(bound, passes.as_mut());
-    let (plans, query) = if let Some(change) = query.explained_change() {
+    let (mut plans, query) = if let Some(change) = query.explained_change() {
         let write = write::plan(session, &session.own_names(change), &mut optimize)?;
         (write.tree(), write.input)
     } else {
@@ -34,6 +35,7 @@ pub(super) fn run(
         (tree(&query), Arc::new(query))
     };
     let reads = session.store.cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();
+    name_indexes(session, &query, &mut plans);
     let planned = start.elapsed();
     let profile = if analyze {
         // The rows are not part of the answer.
@@ -55,6 +57,26 @@ pub(super) fn run(
     } else {
         text(&plans, profile.as_ref(), &reads, times) + &passes.as_deref().map(passes_text).unwrap_or_default()
     }))
+}
+
+/// Adds the indexes that each scan can use to its details.
+fn name_indexes(session: &Session, query: &Query, plans: &mut Plans) {
+    let mut lines = HashMap::new();
+    for part in query.plans() {
+        part.walk(&mut |plan| {
+            if let Node::Scan(scan) = &plan.node
+                && !scan.is_external()
+                && let Some(def) = session.store.table(&scan.table)
+            {
+                lines.insert(plan.id, stoa_exec::explain_indexes(scan, &def));
+            }
+        });
+    }
+    let mut open: Vec<&mut Explained> = plans.iter_mut().map(|(_, plan)| plan).collect();
+    while let Some(plan) = open.pop() {
+        plan.details.extend(lines.remove(&plan.id).into_iter().flatten());
+        open.extend(&mut plan.inputs);
+    }
 }
 
 fn status(pass: &PassReport) -> &'static str {

@@ -22,9 +22,12 @@ impl Session {
             return None;
         }
         if cancel.check().is_ok()
-            && let Some((schema, batches)) = self.found(shape)
+            && let Some(found) = self.found(shape, cancel)
         {
-            return Some(out.send(Outcome::Rows { schema, batches }));
+            return match found {
+                Err(error) if error.is_altered() => None,
+                found => Some(found.and_then(|(schema, batches)| out.send(Outcome::Rows { schema, batches }))),
+            };
         }
         let plan = self.store.plans().get(shape, &self.plan_basis()?)?;
         match self.limit(Workload::Select, cancel, |cancel| self.catch_panic(|| self.rows(&plan, cancel, progress, out))) {

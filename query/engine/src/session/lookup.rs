@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use stoa_exec::{Answer, FoundResult};
+use stoa_exec::{Answer, CancelToken, FoundResult, SmallQuery};
 use stoa_plan::Literal;
 use stoa_sql::{Shape, Source};
 
-use super::plans::{Kept, PlanBasis};
+use super::open::Open;
+use super::plans::{Kept, PlanBasis, Values};
 use super::{Prepared, Session};
-use crate::Store;
 use crate::history::Ended;
+use crate::{Result, Store, Transaction};
 
 impl Session {
     /// Runs a query that this session has prepared at once if it reads a few rows of a table and its plan is known, and hands its result to `take`. `None`:
@@ -58,7 +59,7 @@ impl Session {
                 values
             }
         };
-        let answer = store.run_at_once(last.as_ref()?.small.as_ref()?, values)?;
+        let answer = self.run_at_once(&**store, last.as_ref()?.small.as_ref()?, values)?;
         self.count_lookup(store, began, sql);
         drop(used);
         let rows = match &answer {
@@ -71,14 +72,25 @@ impl Session {
     }
 
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
-    pub(super) fn found(&self, shape: &Shape) -> Option<FoundResult> {
+    pub(super) fn found(&self, shape: &Shape, cancel: &CancelToken) -> Option<Result<FoundResult>> {
         let (kept, values) = self.store.plans().find(shape, shape.literals(), &self.basis_of_small(&*self.store)?)?;
-        self.store.run_small(kept.small.as_ref()?, values)
+        let query = kept.small.as_ref()?;
+        if let Some(open) = &mut *self.open.try_lock()? {
+            return attempt(open, &*self.store, cancel, |transaction| transaction.run_small(query, values.clone()));
+        }
+        self.store.run_small(query, values).map(Ok)
     }
 
-    /// The basis of plans, unless a transaction is open: it sees more than what is committed.
+    fn run_at_once<'q>(&self, store: &dyn Store, query: &'q SmallQuery, values: Values) -> Option<Answer<'q>> {
+        if let Some(open) = &mut *self.open.try_lock()? {
+            let run = |transaction: &dyn Transaction| transaction.run_at_once(query, values.clone());
+            return attempt(open, store, &CancelToken::default(), run)?.ok();
+        }
+        store.run_at_once(query, values)
+    }
+
     fn basis_of_small(&self, store: &dyn Store) -> Option<PlanBasis> {
-        if self.open.try_lock()?.is_some() { None } else { self.plan_basis_in(store) }
+        self.plan_basis_in(store)
     }
 
     fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {
@@ -93,4 +105,19 @@ impl Session {
             });
         }
     }
+}
+
+/// Tries a small query in a transaction. If it declines, the transaction has seen nothing, so its first statement can still be retried.
+fn attempt<T>(
+    open: &mut Open,
+    store: &dyn Store,
+    cancel: &CancelToken,
+    run: impl Fn(&dyn Transaction) -> Option<T>,
+) -> Option<Result<T>> {
+    let Open::Going { used: was_used, .. } = *open else { return None };
+    let found = open.run(store, cancel, &mut |transaction| Ok(run(transaction))).transpose();
+    if let (None, Open::Going { used, .. }) = (&found, open) {
+        *used = was_used;
+    }
+    found
 }

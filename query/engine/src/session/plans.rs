@@ -6,12 +6,16 @@
 #[cfg(test)]
 mod differential_tests;
 
+use std::collections::{HashMap, HashSet};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use lru::LruCache;
 use parking_lot::Mutex;
+use stoa_columnstore::Database;
 use stoa_exec::SmallQuery;
+use stoa_plan::names::TableName;
 use stoa_plan::{Literal, ParameterId, Query};
 use stoa_sql::{Dialect, Shape, Sharing};
 
@@ -19,7 +23,7 @@ use super::Session;
 use crate::Result;
 
 /// The values that the parameters of a plan have.
-type Values = Vec<(ParameterId, Literal)>;
+pub(super) type Values = Vec<(ParameterId, Literal)>;
 
 /// Shapes whose plans are kept; those that were not asked for the longest go first.
 const SHAPES: NonZeroUsize = NonZeroUsize::new(256).unwrap();
@@ -40,7 +44,13 @@ pub struct PlanBasis {
 }
 
 /// See the module.
-pub struct Plans(Mutex<LruCache<String, Vec<Arc<Kept>>>>);
+pub struct Plans {
+    shapes: Mutex<LruCache<String, Vec<Arc<Kept>>>>,
+    /// The version of a data directory's segments that the plans were last checked against,
+    segments_version: AtomicU64,
+    /// and a fingerprint of each table's segments at that time.
+    segments: Mutex<HashMap<u64, (usize, u64)>>,
+}
 
 /// A plan for texts of one shape.
 pub(super) struct Kept {
@@ -49,25 +59,57 @@ pub(super) struct Kept {
     dialect: Dialect,
     /// Whether it is the plan of a part of a statement.
     internal: bool,
+    /// The segments of one of its tables have changed.
+    stale: AtomicBool,
     plan: Arc<Query>,
     /// The same, if it may read no more than a few rows.
     pub small: Option<SmallQuery>,
 }
 
 impl Kept {
+    fn is_valid(&self, basis: &PlanBasis) -> bool {
+        self.basis == *basis && !self.stale.load(Ordering::Relaxed)
+    }
+
     /// The values of its parameters, if it is right for these literals on this basis.
     pub fn values(&self, literals: &[Literal], basis: &PlanBasis) -> Option<Values> {
-        if self.basis == *basis { self.sharing.values(literals) } else { None }
+        if self.is_valid(basis) { self.sharing.values(literals) } else { None }
     }
 }
 
 impl Default for Plans {
     fn default() -> Plans {
-        Plans(Mutex::new(LruCache::new(SHAPES)))
+        Plans {
+            shapes: Mutex::new(LruCache::new(SHAPES)),
+            segments_version: AtomicU64::new(u64::MAX),
+            segments: Mutex::default(),
+        }
     }
 }
 
 impl Plans {
+    /// Invalidates the plans that read a table whose segments, and thus statistics, have changed. `version` changes with any of them.
+    pub(crate) fn invalidate_changed(&self, version: u64, database: &Database) {
+        if self.segments_version.load(Ordering::Relaxed) == version {
+            return;
+        }
+        let Some(mut known) = self.segments.try_lock() else { return };
+        let (before, mut changed) = (std::mem::take(&mut *known), HashSet::new());
+        for table in database.tables() {
+            let fingerprint = (table.segments().count(), table.segments().map(|segment| segment.id()).sum());
+            known.insert(table.id, fingerprint);
+            if before.get(&table.id).copied().unwrap_or_default() != fingerprint {
+                changed.insert(TableName::decode(table.name()).table.to_lowercase());
+            }
+        }
+        for kept in self.shapes.lock().iter().flat_map(|(_, plans)| plans) {
+            if kept.plan.scans().iter().any(|scan| changed.contains(&scan.name().table.to_lowercase())) {
+                kept.stale.store(true, Ordering::Relaxed);
+            }
+        }
+        self.segments_version.store(version, Ordering::Relaxed);
+    }
+
     /// The plan of a text, if one was made on this basis that is right for its literals.
     pub(super) fn get(&self, shape: &Shape, basis: &PlanBasis) -> Option<Arc<Query>> {
         let (kept, values) = self.find(shape, shape.literals(), basis)?;
@@ -79,7 +121,7 @@ impl Plans {
         let is_for_shape = |kept: &&Arc<Kept>| {
             kept.dialect == shape.dialect() && kept.internal == shape.is_internal() && kept.sharing.has_spellings_of(shape)
         };
-        self.0
+        self.shapes
             .lock()
             .get(shape.key())?
             .iter()
@@ -92,16 +134,24 @@ impl Plans {
         if shape.key().len() > MAX_TEXT {
             return;
         }
-        let mut all = self.0.lock();
+        let mut all = self.shapes.lock();
         let kept = all.get_or_insert_mut(shape.key().to_owned(), Vec::new);
         let dialect = shape.dialect();
         let is_other = |kept: &Kept| kept.dialect != dialect || kept.sharing != sharing;
-        let is_right = |kept: &Arc<Kept>| kept.basis.scope != basis.scope || (kept.basis == basis && is_other(kept));
+        let is_right = |kept: &Arc<Kept>| kept.basis.scope != basis.scope || (kept.is_valid(&basis) && is_other(kept));
         kept.retain(is_right);
         if kept.len() == PLANS {
             kept.remove(0);
         }
-        kept.push(Arc::new(Kept { basis, sharing, dialect, internal: shape.is_internal(), small: SmallQuery::new(&plan), plan }));
+        kept.push(Arc::new(Kept {
+            basis,
+            sharing,
+            dialect,
+            internal: shape.is_internal(),
+            stale: false.into(),
+            small: SmallQuery::new(&plan),
+            plan,
+        }));
     }
 }
 
@@ -171,7 +221,10 @@ mod tests {
         let store: Arc<dyn Store> = Arc::new(store);
         let session = Session::new(store.clone());
         let kept = |sql: &str| store.plans().get(&Shape::of(sql), &store.plan_basis().unwrap());
-        number(&session, "CREATE TABLE t (a BIGINT); CREATE VIEW v AS SELECT a FROM t; INSERT INTO t VALUES (1)");
+        number(
+            &session,
+            "CREATE TABLE t (a BIGINT); CREATE TABLE u (a INT); CREATE VIEW v AS SELECT a FROM t; INSERT INTO t VALUES (1)",
+        );
 
         let sum = "SELECT CAST(sum(a) AS BIGINT) FROM v";
         assert!(kept(sum).is_none());
@@ -179,7 +232,7 @@ mod tests {
         let first = kept(sum).unwrap();
         assert_eq!(number(&session, sum), 1);
         assert!(Arc::ptr_eq(&first, &kept(sum).unwrap()));
-        number(&session, "INSERT INTO t VALUES (2)");
+        number(&session, "INSERT INTO t VALUES (2); INSERT INTO u VALUES (2); OPTIMIZE TABLE u FLUSH");
         assert_eq!(number(&session, sum), 3);
         assert!(Arc::ptr_eq(&first, &kept(sum).unwrap()));
         number(&session, "OPTIMIZE TABLE t FLUSH");
@@ -206,7 +259,8 @@ mod tests {
         let session = Session::new(store.clone());
         number(&session, "CREATE TABLE t (a INT PRIMARY KEY, n BIGINT, d DECIMAL(9,2), s TEXT)");
         number(&session, "INSERT INTO t SELECT x, x, 0, 'none' FROM generate_series(0, 9) g(x)");
-        let plans = |sql: &str| store.plans().0.lock().peek(Shape::of_change(sql).under("PLANNED").key()).map_or(0, Vec::len);
+        let plans =
+            |sql: &str| store.plans().shapes.lock().peek(Shape::of_change(sql).under("PLANNED").key()).map_or(0, Vec::len);
         let update = "UPDATE t SET n = n + ?, d = ?, s = ? WHERE a = ?";
         let prepared = session.prepare(update).unwrap();
         let literal = |ty, value| stoa_plan::Literal { ty, value };
@@ -237,7 +291,7 @@ mod tests {
         let session = Session::new(store.clone());
         number(&session, "CREATE TABLE t (a INT PRIMARY KEY, s TEXT, d DECIMAL(9,2), day DATE)");
         number(&session, "INSERT INTO t SELECT x, 'n' || x, x / 2.0, DATE '2024-01-01' + x FROM generate_series(-50, 50) g(x)");
-        let plans = |sql: &str| store.plans().0.lock().peek(Shape::of(sql).key()).map_or(0, Vec::len);
+        let plans = |sql: &str| store.plans().shapes.lock().peek(Shape::of(sql).key()).map_or(0, Vec::len);
         // Text, its result, and how many plans there are for its shape then.
         let cases = [
             ("SELECT a + 1 FROM t WHERE a = 17", 18, 1),
