@@ -60,7 +60,8 @@ fn lookups_see_changes_fail_and_fail_over_as_other_queries_do() {
     cluster.ok("UPDATE orders SET land = 2 WHERE id = 1");
     assert_eq!(share(1).unwrap(), "3");
     run("BEGIN; UPDATE orders SET land = 3 WHERE id = 1");
-    assert_eq!(share(1).unwrap(), "2");
+    let before = lookups(&cluster);
+    assert!((0..5).all(|_| share(1).unwrap() == "2") && lookups(&cluster) > before);
     run("ROLLBACK");
     cluster.signal(1, "KILL");
     assert_eq!(share(1).unwrap(), "3");

@@ -39,6 +39,7 @@ mod full_disk;
 mod full_master;
 mod garbled_answers;
 mod identity;
+mod index_scans;
 #[path = "../leaves/mod.rs"]
 mod leaves;
 mod load;

@@ -201,7 +201,7 @@ fn rows_are_found_in_the_partition_of_their_shard_key_of_any_type() {
 }
 
 #[test]
-fn a_transaction_and_what_is_not_known_take_the_ordinary_way() {
+fn a_small_query_needs_a_valid_plan_and_sees_its_transaction() {
     let folder = tempfile::tempdir().unwrap();
     let session = session(folder.path());
     let prepared = session.prepare("SELECT d FROM t WHERE id = ?").unwrap();
@@ -212,7 +212,7 @@ fn a_transaction_and_what_is_not_known_take_the_ordinary_way() {
     run_prepared(&session, &prepared, &[int(7)]);
     assert!(is_small() && session.look_up(&prepared, &[], found).is_none());
     run(&session, "BEGIN; UPDATE t SET d = 9 WHERE id = 7");
-    assert!(!is_small());
+    assert_eq!(session.look_up(&prepared, &[int(7)], found).unwrap(), ["9.00"]);
     assert_eq!(text(&run_prepared(&session, &prepared, &[int(7)])), ["9.00"]);
     run(&session, "ROLLBACK");
     assert!(is_small());
