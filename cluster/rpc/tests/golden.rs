@@ -608,3 +608,14 @@ fn messages_are_what_they_were() {
         .flatten()
         .for_each(|(name, bytes)| check(name, bytes));
 }
+
+#[test]
+fn point_queries_in_transactions_are_written_as_released() {
+    let params = message(|m| {
+        let mut to: transaction::look_up_params::Builder<'_> = m.init_root();
+        to.set_ordinals(&[3u32, 4][..]).unwrap();
+        to.set_plan(&[5, 6]);
+    });
+    check("transaction-look-up-params", &params);
+    check("transaction-look-up", &message(|m| m.init_root::<transaction::look_up_results::Builder<'_>>().set_rows(&[7, 8])));
+}
