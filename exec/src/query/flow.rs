@@ -94,6 +94,7 @@ fn stream(
         let pool = serial.as_ref().map(|serial| Pool::serial(&serial.0, pool)).or(pool);
         let mut exec = Executor::new(storage, ctx, progress.clone()).reading(reads);
         exec.leaves = leaves;
+        let pool = pool.filter(|_| serial.is_some() || !exec.plan_inline(query));
         on(pool.filter(|_| !query.subplans.is_empty()), || run_subplans(query, &mut exec))?;
         deliver(query, &exec, &Flow::new(&exec, pool), sink)?;
         Ok(exec.recorder.finish(started.elapsed(), ctx.memory.peak()))

@@ -4,12 +4,10 @@ use std::time::Instant;
 
 use arrow::array::RecordBatch;
 use rayon::ThreadPool;
-use stoa_plan::{Node, Plan, Query};
+use stoa_plan::Query;
 use stoa_scheduler::Workers;
 
 use crate::context::profile::{Profile, Progress};
-use crate::pipeline::run::SMALL_SOURCE;
-use crate::query::executor::Executor;
 use crate::query::flow::Flow;
 use crate::query::outbound::Outbound;
 use crate::query::pool::Pool;
@@ -72,9 +70,9 @@ fn stream(
         let started = Instant::now();
         let begin = || fragment_executor(query, storage, received, ctx, progress, reads);
         let computes = query.subplans.iter().any(|subplan| !matches!(subplan.kind, stoa_plan::SubplanKind::Received(_)));
-        let exec = if computes { pool.install(begin) } else { begin() }?.sending_codes(codes);
+        let mut exec = if computes { pool.install(begin) } else { begin() }?.sending_codes(codes);
         let mut outbound = Outbound::new(&query.output, codes);
-        let workers = (!is_small(&exec, &query.root)).then_some(pool);
+        let workers = (!exec.plan_inline(query)).then_some(pool);
         Flow::new(&exec, workers).fragment(&query.root, &mut |rows| {
             let batches = outbound.batches(&rows, &ctx.cancel)?;
             reads.check()?;
@@ -83,15 +81,4 @@ fn stream(
         })?;
         Ok(exec.recorder.finish(started.elapsed(), ctx.memory.peak()))
     })
-}
-
-/// Whether a fragment only reads a table that one thread would scan anyway: to wake a worker would take longer than that.
-fn is_small(exec: &Executor<'_>, plan: &Plan) -> bool {
-    match &plan.node {
-        Node::Scan(scan) => {
-            !scan.is_on_leaves() && exec.storage.table(&scan.table).is_ok_and(|table| table.rows() < SMALL_SOURCE as u64)
-        }
-        Node::Project { input, .. } | Node::Filter { input, .. } => is_small(exec, input),
-        _ => false,
-    }
 }
