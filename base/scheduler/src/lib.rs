@@ -13,6 +13,7 @@ mod task;
 mod thread;
 
 use std::sync::Arc;
+use std::time::Instant;
 
 pub use task::{DEFAULT_WEIGHT, Group, Task, TaskScope};
 pub use thread::{Blocking, blocking, checkpoint, checkpoint_unless, release, step};
@@ -102,8 +103,14 @@ impl Workers {
 
     /// Runs sequential work on the calling thread, which is scheduled like a worker meanwhile.
     pub fn run<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _attached = thread::attach(self);
+        let _attached = thread::attach(self, None);
         checkpoint();
+        work()
+    }
+
+    /// As [`Workers::run`], for work that is expected to be tiny: it only queues if it takes longer than a quantum.
+    pub fn run_small<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _attached = thread::attach(self, Some(Instant::now() + policy::QUANTUM));
         work()
     }
 

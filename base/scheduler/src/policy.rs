@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use crate::thread::Worker;
 use crate::{DEFAULT_WEIGHT, Group, Task};
 
-const QUANTUM: Duration = Duration::from_millis(2);
+pub(crate) const QUANTUM: Duration = Duration::from_millis(2);
 /// A task leaves each level after this many rounds in total. A round is one quantum on every slot.
 const LEVEL_ROUNDS: [u64; 4] = [1, 8, 64, 512];
 const LEVELS: usize = LEVEL_ROUNDS.len() + 1;

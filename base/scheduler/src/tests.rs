@@ -65,6 +65,16 @@ fn one_slot_serves_nested_calls_and_spawned_jobs_of_the_entered_task() {
 }
 
 #[test]
+fn small_work_that_takes_long_is_scheduled() {
+    let workers = scheduler(1).workers();
+    workers.run_small(|| {
+        while workers.task().cpu_time().is_zero() {
+            checkpoint();
+        }
+    });
+}
+
+#[test]
 fn a_panic_returns_the_pool() {
     let workers = scheduler(1).workers();
     let thread = || workers.install(|| std::thread::current().id());

@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
@@ -23,6 +23,8 @@ pub(crate) struct Worker {
     owner: Mutex<Option<Workers>>,
     /// The thread's CPU clock when it was last charged; 0 after a release.
     charged_at: AtomicU64,
+    /// It needs no slot before this time.
+    exempt_until: Option<Instant>,
     thread_id: AtomicI32,
 }
 
@@ -86,7 +88,7 @@ pub fn checkpoint() {
 pub fn checkpoint_unless(is_cancelled: &dyn Fn() -> bool) {
     let must_queue = |worker: &Arc<Worker>| {
         worker.progressed.store(true, Relaxed);
-        !worker.may_run.load(Relaxed)
+        !worker.may_run.load(Relaxed) && worker.exempt_until.is_none_or(|until| Instant::now() >= until)
     };
     if CURRENT.with_borrow(|worker| worker.as_ref().is_some_and(must_queue)) {
         queue(is_cancelled);
@@ -134,8 +136,8 @@ impl Drop for Blocking {
 }
 
 /// Schedules the calling thread as a new worker until the result is dropped.
-pub(crate) fn attach(owner: &Workers) -> Blocking {
+pub(crate) fn attach(owner: &Workers, exempt_until: Option<Instant>) -> Blocking {
     let previous = blocking();
-    Arc::new(Worker { owner: Mutex::new(Some(owner.clone())), ..Worker::default() }).register();
+    Arc::new(Worker { owner: Mutex::new(Some(owner.clone())), exempt_until, ..Worker::default() }).register();
     previous
 }

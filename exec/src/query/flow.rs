@@ -94,7 +94,7 @@ fn stream(
         let pool = serial.as_ref().map(|serial| Pool::serial(&serial.0, pool)).or(pool);
         let mut exec = Executor::new(storage, ctx, progress.clone()).reading(reads);
         exec.leaves = leaves;
-        let pool = pool.filter(|_| serial.is_some() || !exec.plan_inline(query));
+        let pool = pool.and_then(|pool| if serial.is_none() && exec.plan_inline(query) { pool.inline() } else { Some(pool) });
         on(pool.filter(|_| !query.subplans.is_empty()), || run_subplans(query, &mut exec))?;
         deliver(query, &exec, &Flow::new(&exec, pool), sink)?;
         Ok(exec.recorder.finish(started.elapsed(), ctx.memory.peak()))

@@ -72,7 +72,7 @@ fn stream(
         let computes = query.subplans.iter().any(|subplan| !matches!(subplan.kind, stoa_plan::SubplanKind::Received(_)));
         let mut exec = if computes { pool.install(begin) } else { begin() }?.sending_codes(codes);
         let mut outbound = Outbound::new(&query.output, codes);
-        let workers = (!exec.plan_inline(query)).then_some(pool);
+        let workers = if exec.plan_inline(query) { pool.inline() } else { Some(pool) };
         Flow::new(&exec, workers).fragment(&query.root, &mut |rows| {
             let batches = outbound.batches(&rows, &ctx.cancel)?;
             reads.check()?;

@@ -128,7 +128,9 @@ fn long_tasks_do_not_starve() {
 fn equal_tasks_take_turns() {
     let mut clients = [endless(), endless(), endless(), endless(), endless()];
     simulate(&mut clients);
-    assert!(clients.iter().all(|client| client.total.abs_diff(ms(1600)) < ms(20)));
+    // The first to reach a level has its share alone for a moment.
+    let totals = clients.map(|client| client.total);
+    assert!(totals.iter().all(|total| total.abs_diff(ms(1600)) < ms(80)), "{totals:?}");
 }
 
 #[test]
