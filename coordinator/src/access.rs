@@ -168,7 +168,11 @@ impl AuthContext<'_> {
             Statement::DropTemporaryTable { .. } => Ok(()),
             Statement::CheckTable { tables } => tables.iter().try_for_each(|table| self.check_table(Privilege::Select, table)),
             Statement::Optimize { table, .. } => self.check_table(Privilege::Alter, table),
-            Statement::Begin { .. } | Statement::Commit | Statement::Rollback | Statement::Savepoint(_) => Ok(()),
+            Statement::Begin { .. }
+            | Statement::BeginIsolated { .. }
+            | Statement::Commit
+            | Statement::Rollback
+            | Statement::Savepoint(_) => Ok(()),
             Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),
             Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
             Statement::ShowMergeStatus { table: None } => self.check(Privilege::Cluster, &Scope::Everywhere),

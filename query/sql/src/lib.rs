@@ -42,7 +42,9 @@ pub use bind::{
     bind_shared_update, bind_table_query, bind_update, bind_view, check_stored_view, column_tables, temporary_view_text,
     view_text,
 };
-pub use bind::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue, column_references};
+pub use bind::{
+    ColumnReference, LockWait, LockingQuery, RowQuery, RowScope, RowSelection, RowValue, bind_locking, column_references,
+};
 pub use catalog::{Catalog, CatalogEntry, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
 pub use dialect::Dialect;
 pub use embedding::{Parameter, identifiers, insert_from, parameters, replace_qualified_tables, table_names};
@@ -58,7 +60,7 @@ pub use redact::{redact_statement, redact_urls};
 pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
 pub use shape::Shape;
 pub use source::{Source, SourceBuf};
-pub use statement::{Access, Assignment, DroppedKind, DroppedObject, Recycle, SessionList, Setting};
+pub use statement::{Access, Assignment, DroppedKind, DroppedObject, IsolationLevel, Recycle, SessionList, Setting};
 pub use statement::{
     Alter, AlterTable, BitmapIndex, Check, ColumnDef, Computed, Copy, CopyFrom, CreateSequence, CreateTable, Delete, FileOptions,
     FileTable, Ignored, Insert, Like, Merge, NewKey, OfSession, OnDuplicate, Optimize, QueryText, Savepoint, Show, ShowFilter,

@@ -3,6 +3,7 @@
 mod access;
 mod change;
 mod copy;
+mod isolation;
 mod limit;
 mod recycle;
 mod session;
@@ -18,6 +19,7 @@ use crate::{SqlError, TableColumn, TableInfo};
 pub use access::Access;
 pub use change::{Alter, AlterTable, Delete, Insert, Merge, NewKey, OnDuplicate, Optimize, Update};
 pub use copy::{Copy, CopyFrom, FileOptions, FileTable};
+pub use isolation::IsolationLevel;
 pub use recycle::{DroppedKind, DroppedObject, Recycle};
 pub use session::{Assignment, OfSession, SessionList, Setting};
 pub use show::{Show, ShowFilter, Shown};
@@ -142,6 +144,15 @@ pub enum Statement {
         /// `READ ONLY`: it refuses changes.
         read_only: bool,
     },
+    /// `BEGIN` or `START TRANSACTION` with `ISOLATION LEVEL` or `WITH CONSISTENT SNAPSHOT`.
+    BeginIsolated {
+        /// `READ ONLY`.
+        read_only: bool,
+        /// `ISOLATION LEVEL`.
+        level: Option<IsolationLevel>,
+        /// `WITH CONSISTENT SNAPSHOT`: the snapshot is taken at once.
+        snapshot: bool,
+    },
     /// `COMMIT`.
     Commit,
     /// `ROLLBACK`.
@@ -265,6 +276,7 @@ impl Statement {
             | Statement::DropIndex { table: None, .. }
             | Statement::ShowMergeStatus { table: None }
             | Statement::Begin { .. }
+            | Statement::BeginIsolated { .. }
             | Statement::Commit
             | Statement::Rollback
             | Statement::Savepoint(_)
@@ -310,6 +322,7 @@ impl Statement {
             | Statement::DropIndex { .. }
             | Statement::Optimize { .. }
             | Statement::Begin { .. }
+            | Statement::BeginIsolated { .. }
             | Statement::Commit
             | Statement::Rollback
             | Statement::Savepoint(_)

@@ -1,13 +1,16 @@
 //! `WITH moved AS (DELETE ... RETURNING ...) INSERT ...`: queries of WITH that change rows, as statements of their own. The engine runs them
-//! first, in one transaction, and offers their rows as tables.
+//! first, in one transaction, and offers their rows as tables. CTEs and subqueries with FOR UPDATE run in the same way.
+
+use std::ops::Range;
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::functions::{Function, Volatility};
 
 use crate::parse::statement;
+use crate::rewrite::locks::is_for_update;
 use crate::rewrite::respelled;
-use crate::token::{Lines, fold, keyword, on_deep_stack};
+use crate::token::{Lines, behind_with, fold, keyword, on_deep_stack};
 use crate::{QueryText, SqlError, Statement};
 
 /// A part of a statement that changes rows, and the table that its RETURNING is.
@@ -26,17 +29,60 @@ fn changes(token: Option<&TokenWithSpan>) -> bool {
 }
 
 impl QueryText {
-    /// Whether a query of its WITH changes rows.
+    /// Whether a query of its WITH changes rows, or a CTE or subquery locks rows.
     #[must_use]
     pub fn changes_rows(&self) -> bool {
-        if !self.has_tokens() || keyword(self.tokens().first()) != Keyword::WITH {
-            return false;
-        }
-        let begins = |three: &[TokenWithSpan]| {
-            keyword(three.first()) == Keyword::AS && three[1].token == Token::LParen && changes(three.last())
-        };
-        self.tokens().windows(3).any(begins)
+        self.has_tokens() && (has_changing_cte(self.tokens()) || locking_subquery(self.tokens()).is_some())
     }
+
+    /// Whether it contains FOR UPDATE.
+    #[must_use]
+    pub fn locks_rows(&self) -> bool {
+        self.has_tokens() && locks(self.tokens())
+    }
+}
+
+fn locks(tokens: &[TokenWithSpan]) -> bool {
+    (0..tokens.len()).any(|at| is_for_update(tokens, at))
+}
+
+fn has_changing_cte(tokens: &[TokenWithSpan]) -> bool {
+    let begins = |three: &[TokenWithSpan]| {
+        keyword(three.first()) == Keyword::AS && three[1].token == Token::LParen && changes(three.last())
+    };
+    keyword(tokens.first()) == Keyword::WITH && (tokens.windows(3).any(begins) || locks(&tokens[..behind_with(tokens)]))
+}
+
+/// The first subquery with FOR UPDATE, with its parentheses. One that is in the scope of a nested WITH cannot run by itself.
+fn locking_subquery(tokens: &[TokenWithSpan]) -> Option<Range<usize>> {
+    let clause = (0..tokens.len()).find(|at| is_for_update(tokens, *at))?;
+    let (start, mut around) = (behind_with(tokens), vec![]);
+    for (at, token) in tokens.iter().enumerate().take(clause).skip(start) {
+        match token.token {
+            Token::LParen => around.push(at),
+            Token::RParen => drop(around.pop()),
+            _ => {}
+        }
+    }
+    let open = around.pop()?;
+    let end = closing(tokens, open)? + 1;
+    let is_whole = open - start == around.len() && tokens.len() - end == around.len();
+    let in_with =
+        (start..open).any(|at| keyword(tokens.get(at)) == Keyword::WITH && keyword(tokens.get(at + 1)) != Keyword::TIME);
+    (!is_whole && !in_with).then_some(open..end)
+}
+
+/// Makes each locking subquery a part, and has the statement read the rows of that part instead.
+fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<(Vec<Changing>, Statement), SqlError> {
+    let parse = |part: &[TokenWithSpan]| on_deep_stack(part, || statement(part, lines));
+    let (with, mut tokens, mut parts) = (&tokens[..behind_with(tokens)], tokens.to_vec(), vec![]);
+    while let Some(subquery) = locking_subquery(&tokens) {
+        let (name, span) = (format!("$locked {}", parts.len()), tokens[subquery.start].span);
+        let read = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM"), Token::make_word(&name, Some('"'))];
+        parts.push(Changing { name, columns: vec![], statement: parse(&[with, &tokens[subquery.clone()]].concat())? });
+        tokens.splice(subquery.start + 1..subquery.end - 1, read.map(|token| TokenWithSpan::new(token, span)));
+    }
+    Ok((parts, parse(&tokens)?))
 }
 
 /// Whether a plain CTE must give every part the same rows, and so runs as a part of its own.
@@ -86,6 +132,9 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
     let lines = start.line.saturating_sub(1).min(1 << 20) as usize;
     let padded = "\n".repeat(lines) + &" ".repeat(start.column.saturating_sub(1).min(1 << 20) as usize) + text.sql();
     let lines = Lines::new(&padded).of(text.dialect());
+    if !has_changing_cte(tokens) {
+        return without_locking_subqueries(tokens, &lines).map(Some);
+    }
     let recursive = keyword(tokens.get(1)) == Keyword::RECURSIVE;
     let first = 1 + usize::from(recursive);
     let behind = |plain: &[TokenWithSpan], rest: &[TokenWithSpan]| {
@@ -104,7 +153,7 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
         let open = behind_names + usize::from(keyword(tokens.get(behind_names)) == Keyword::AS);
         let close = closing(tokens, open).ok_or_else(end)?;
         let body = tokens.get(open + 1..close).ok_or_else(end)?;
-        if changes(body.first()) || !recursive && is_computed_once(body) {
+        if changes(body.first()) || locks(body) || !recursive && is_computed_once(body) {
             let names = tokens[at + 1..behind_names].iter().filter_map(|token| match &token.token {
                 Token::Word(word) => Some(fold(&word.value, word.quote_style)),
                 _ => None,

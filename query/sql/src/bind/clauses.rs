@@ -3,8 +3,8 @@
 //! Every struct is taken apart field by field, so that a field that a new parser adds does not compile until it has its place here.
 
 use sqlparser::ast::{
-    Expr, GroupByExpr, GroupByWithModifier, Insert, LimitClause, OrderBy, OrderByKind, Query, Select, SelectModifiers, Spanned,
-    TableFactor,
+    Expr, GroupByExpr, GroupByWithModifier, Insert, LimitClause, LockType, OrderBy, OrderByKind, Query, Select, SelectModifiers,
+    Spanned, TableFactor,
 };
 use stoa_error::Cause;
 
@@ -33,7 +33,8 @@ pub(super) fn of_query(query: &Query) -> Result<(), SqlError> {
         other => other.is_some(),
     };
     let clauses = [
-        ("FOR UPDATE or FOR SHARE", !locks.is_empty()),
+        ("FOR SHARE or LOCK IN SHARE MODE", locks.iter().any(|lock| lock.lock_type == LockType::Share)),
+        ("FOR UPDATE in this context", !locks.is_empty()),
         ("FOR XML, JSON or BROWSE", for_clause.is_some()),
         ("SETTINGS", settings.is_some()),
         ("FORMAT", format_clause.is_some()),

@@ -173,8 +173,10 @@ impl Binder<'_> {
             let relation = self.summarized(query)?;
             return Ok(Source { columns: visible(&relation, None), plan: relation.plan });
         }
+        let first_column = self.columns.len();
         let mut relation = self.query(query)?;
         let name = alias.map(|alias| folded(&alias.name));
+        self.note_item(first_column, name.as_deref().unwrap_or_default());
         if let Some(alias) = alias {
             relation = renamed(relation, alias)?;
         }
@@ -190,6 +192,7 @@ impl Binder<'_> {
             _ => return Err(SqlError::at(format!("'{name}' is not a table name"), name.span().start)),
         };
         self.charge(TABLE_SIZE)?;
+        let first_column = self.columns.len();
         let relation = self.relation(own, database).map_err(|error| super::placed(error, name))?;
         let relation = match alias {
             Some(alias) => renamed(relation, alias)?,
@@ -197,6 +200,7 @@ impl Binder<'_> {
         };
         // A forwarded statement names a temporary table by its key, but qualifies columns as the user did.
         let shown = alias.map_or_else(|| without_tags(&folded(own)), |alias| folded(&alias.name));
+        self.note_item(first_column, &shown);
         let mut columns = visible(&relation, Some(&shown));
         if let (Some(database), None) = (database.filter(|database| !self.is_database(database)), alias) {
             let database = folded(database);
@@ -246,7 +250,7 @@ impl Binder<'_> {
             let key = key.iter().filter_map(|at| Some(fields.get(*at as usize)?.id)).collect();
             self.unique_keys.push((key, fields.iter().map(|field| field.id).collect()));
         }
-        let node = Node::Scan(Scan {
+        let scan = Scan {
             table: info.name.clone(),
             columns,
             filters: vec![],
@@ -255,8 +259,9 @@ impl Binder<'_> {
             reference: info.reference,
             shard_key: info.shard_key.clone(),
             revision: info.revision,
-        });
-        Relation { plan: extended(Plan::new(node), intervals), columns: fields }
+        };
+        self.note_scan(&scan);
+        Relation { plan: extended(Plan::new(Node::Scan(scan)), intervals), columns: fields }
     }
 }
 

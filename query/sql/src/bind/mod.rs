@@ -35,6 +35,7 @@ mod known;
 mod lambdas;
 mod listing;
 mod literals;
+mod locking;
 mod mysql;
 mod nodes;
 mod numbers;
@@ -97,6 +98,7 @@ pub use column_tables::column_tables;
 pub use definitions::{DEFINED, Defined};
 pub use listing::Listing;
 pub(crate) use literals::bytes;
+pub use locking::{LockWait, LockingQuery, bind_locking};
 pub use row_query::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue, column_references};
 pub use sharing::Sharing;
 pub(crate) use sharing::number;
@@ -311,6 +313,8 @@ pub(crate) struct Binder<'a> {
     database: Option<String>,
     /// The edits to the text of a view that is being defined.
     definition: Option<view_text::Definition>,
+    /// The tables that FOR UPDATE may cover, while the FROM of a locking query is bound.
+    from_tables: Option<Vec<locking::FromTable>>,
 }
 
 impl<'a> Binder<'a> {
@@ -354,6 +358,7 @@ impl<'a> Binder<'a> {
             wanted: Wanted::default(),
             database: None,
             definition: None,
+            from_tables: None,
         }
     }
 

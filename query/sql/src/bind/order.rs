@@ -76,7 +76,7 @@ impl Count {
 
 impl Rows {
     /// The rows that are kept and those that are dropped, if no rank has to be computed for them.
-    fn constants(&self) -> Option<(Option<u64>, u64)> {
+    pub(super) fn constants(&self) -> Option<(Option<u64>, u64)> {
         let constant = |count: &Option<Count>| match count {
             None => Some(None),
             Some(Count::Constant(count)) => Some(Some(*count)),

@@ -16,7 +16,7 @@ const MAX_SET_OPERATIONS: usize = stoa_plan::stack::MAX_PLAN_DEPTH;
 impl Binder<'_> {
     /// A query, also one in parentheses or in another one.
     pub(crate) fn query(&mut self, query: &Query) -> Result<Relation, SqlError> {
-        self.bounded_plan(|relation: &Relation| &relation.plan, |binder| binder.with_ctes(query))
+        self.bounded_plan(|relation: &Relation| &relation.plan, |binder| binder.unless_subquery(|binder| binder.with_ctes(query)))
     }
 
     fn with_ctes(&mut self, query: &Query) -> Result<Relation, SqlError> {

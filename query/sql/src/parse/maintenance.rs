@@ -15,7 +15,7 @@ pub(super) fn transaction(mut cursor: Cursor<'_>) -> Result<Statement, SqlError>
         if !cursor.take("WORK") {
             cursor.take("TRANSACTION");
         }
-        Statement::Begin { read_only: characteristics(&mut cursor)? }
+        begin(&mut cursor)?
     } else {
         let commit = cursor.take("COMMIT") || cursor.take("END");
         if !commit && !cursor.take("ABORT") {
@@ -48,26 +48,27 @@ pub(super) fn savepoint(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     Ok(Statement::Savepoint(if release { Savepoint::Release(name) } else { Savepoint::Set(name) }))
 }
 
-/// What a transaction is asked to be: all of them read one state. Whether it is to be READ ONLY.
-fn characteristics(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
-    let mut read_only = false;
+/// The transaction modes after BEGIN.
+fn begin(cursor: &mut Cursor<'_>) -> Result<Statement, SqlError> {
+    let (mut read_only, mut level, mut snapshot) = (false, None, false);
     while cursor.peek().is_some() {
         cursor.take_token(&Token::Comma);
-        let isolation = cursor.take_two("ISOLATION", "LEVEL");
-        let known = if isolation {
-            let read = cursor.take_two("READ", "COMMITTED") || cursor.take_two("READ", "UNCOMMITTED");
-            read || cursor.take_two("REPEATABLE", "READ") || cursor.take("SNAPSHOT")
-        } else {
-            let only = cursor.take_two("READ", "ONLY");
-            read_only |= only;
-            only || cursor.take_two("READ", "WRITE") || (cursor.take_two("WITH", "CONSISTENT") && cursor.take("SNAPSHOT"))
-        };
-        if !known {
-            let levels = "expected REPEATABLE READ or a weaker level: transactions use snapshot isolation";
-            return Err(cursor.error(if isolation { levels } else { "expected the end of the statement" }));
+        if cursor.take_two("ISOLATION", "LEVEL") {
+            level = Some(super::set::isolation_level(cursor)?);
+        } else if cursor.take_two("READ", "ONLY") {
+            read_only = true;
+        } else if cursor.take_two("WITH", "CONSISTENT") {
+            cursor.expect("SNAPSHOT")?;
+            snapshot = true;
+        } else if !cursor.take_two("READ", "WRITE") {
+            return Err(cursor.error("expected the end of the statement"));
         }
     }
-    Ok(read_only)
+    Ok(if level.is_some() || snapshot {
+        Statement::BeginIsolated { read_only, level, snapshot }
+    } else {
+        Statement::Begin { read_only }
+    })
 }
 
 /// `TRUNCATE [TABLE] t`.
@@ -130,10 +131,13 @@ mod tests {
     fn transactions() {
         let level = "START TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE";
         for sql in ["BEGIN", "begin work", "BEGIN TRANSACTION", "START TRANSACTION", level] {
-            assert_eq!(one(sql), Statement::Begin { read_only: false });
+            assert!(matches!(
+                one(sql),
+                Statement::Begin { read_only: false } | Statement::BeginIsolated { read_only: false, .. }
+            ));
         }
         for sql in ["BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY", "START TRANSACTION READ ONLY, ISOLATION LEVEL SNAPSHOT"] {
-            assert_eq!(one(sql), Statement::Begin { read_only: true });
+            assert!(matches!(one(sql), Statement::BeginIsolated { read_only: true, level: Some(_), snapshot: false }));
         }
         assert_eq!((one("COMMIT"), one("commit work")), (Statement::Commit, Statement::Commit));
         assert_eq!((one("ROLLBACK"), one("rollback work")), (Statement::Rollback, Statement::Rollback));
@@ -171,7 +175,7 @@ mod tests {
         for (sql, what) in [
             ("START", "expected TRANSACTION"),
             ("ROLLBACK TO x y", "expected the end"),
-            ("BEGIN ISOLATION LEVEL SERIALIZABLE", "snapshot isolation"),
+            ("BEGIN ISOLATION LEVEL READ", "expected READ COMMITTED"),
             ("TRUNCATE a, b", "expected the end"),
             ("OPTIMIZE t", "expected TABLE"),
             ("OPTIMIZE TABLE t NOW", "expected the end"),

@@ -17,22 +17,19 @@ const SETTINGS: &[(&str, &[&str])] = &[
     ("datestyle", &["iso", "iso, mdy", "iso, ymd", "iso, dmy"]),
     ("default_table_access_method", &["heap"]),
     ("default_tablespace", &[""]),
-    ("default_transaction_isolation", &["read committed", "repeatable read"]),
     ("escape_string_warning", &["on", "off"]),
     ("intervalstyle", &["postgres"]),
-    ("lock_timeout", &["0"]),
     ("names", &["utf8", "utf8mb4", "utf8mb3", "unicode"]),
     ("row_security", &["off"]),
     ("sql_safe_updates", &["0", "off"]),
     ("standard_conforming_strings", &["on"]),
-    ("transaction_isolation", &["read committed", "repeatable read", "read-committed", "repeatable-read"]),
     ("xmloption", &["content"]),
 ];
 
 /// MySQL statements that dumps send and that have no effect: their first words (`_` is any token), and the warning.
 const IGNORED: [(&[&str], &str); 10] = [
-    (&["LOCK", "TABLES"], "table locks are ignored: transactions use snapshot isolation"),
-    (&["LOCK", "TABLE"], "table locks are ignored: transactions use snapshot isolation"),
+    (&["LOCK", "TABLES"], "table locks are ignored: use SELECT ... FOR UPDATE or SERIALIZABLE"),
+    (&["LOCK", "TABLE"], "table locks are ignored: use SELECT ... FOR UPDATE or SERIALIZABLE"),
     (&["UNLOCK", "TABLES"], ""),
     (&["UNLOCK", "TABLE"], ""),
     (&["FLUSH"], "FLUSH has no effect: use OPTIMIZE TABLE t FLUSH to write buffered rows to segments"),

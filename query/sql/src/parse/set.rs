@@ -5,7 +5,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::cursor::{Cursor, is_word};
 use super::session::select;
 use crate::token::Lines;
-use crate::{Assignment, OfSession, Setting, SqlError, Statement};
+use crate::{Assignment, IsolationLevel, OfSession, Setting, SqlError, Statement};
 
 /// The items after SET.
 pub(super) fn set(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
@@ -52,7 +52,7 @@ fn item(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, S
     let session = !global && (cursor.take("SESSION") || cursor.take("LOCAL"));
     cursor.take_two("CHARACTERISTICS", "AS");
     let assignments = if cursor.take("TRANSACTION") {
-        transaction_modes(cursor, session || global, lines)?
+        transaction_modes(cursor, session || global)?
     } else if cursor.take("NAMES") || cursor.take("CHARSET") || cursor.take_two("CHARACTER", "SET") {
         let value = if cursor.take("DEFAULT") { Setting::Default } else { Setting::Constant(name(cursor)?) };
         if cursor.take("COLLATE") {
@@ -72,7 +72,7 @@ fn item(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, S
 }
 
 /// The modes after TRANSACTION; `session`: they are the defaults of the session.
-fn transaction_modes(cursor: &mut Cursor<'_>, session: bool, lines: &Lines<'_>) -> Result<Vec<Assignment>, SqlError> {
+fn transaction_modes(cursor: &mut Cursor<'_>, session: bool) -> Result<Vec<Assignment>, SqlError> {
     let system = |name: &str, value: &str| Assignment::System(name.to_owned(), Setting::Constant(value.to_owned()));
     let is_mode = |token| is_word(token, "READ") || is_word(token, "ISOLATION");
     let mut modes = vec![];
@@ -84,22 +84,27 @@ fn transaction_modes(cursor: &mut Cursor<'_>, session: bool, lines: &Lines<'_>) 
                 false => Assignment::TransactionReadOnly(read_only),
             }
         } else if cursor.take_two("ISOLATION", "LEVEL") {
-            let levels = [["READ", "UNCOMMITTED"], ["READ", "COMMITTED"], ["REPEATABLE", "READ"]];
-            match levels.iter().find(|[first, second]| cursor.take_two(first, second)) {
-                Some(level) => system("transaction_isolation", &level.join("-")),
-                None if lines.dialect.is_mysql() && cursor.take("SERIALIZABLE") => {
-                    system("transaction_isolation", "SERIALIZABLE")
-                }
-                None => {
-                    return Err(cursor.error("expected REPEATABLE READ or a weaker level: transactions use snapshot isolation"));
-                }
-            }
+            let level = isolation_level(cursor)?;
+            if session { system("transaction_isolation", level.name()) } else { Assignment::TransactionIsolation(level) }
         } else {
             return Err(cursor.error("expected READ ONLY, READ WRITE or ISOLATION LEVEL"));
         });
         if !(is_mode(cursor.peek()) || is_mode(cursor.peek_at(1)) && cursor.take_token(&Token::Comma)) {
             return Ok(modes);
         }
+    }
+}
+
+/// The words after ISOLATION LEVEL.
+pub(super) fn isolation_level(cursor: &mut Cursor<'_>) -> Result<IsolationLevel, SqlError> {
+    if cursor.take_two("READ", "COMMITTED") || cursor.take_two("READ", "UNCOMMITTED") {
+        Ok(IsolationLevel::ReadCommitted)
+    } else if cursor.take_two("REPEATABLE", "READ") || cursor.take("SNAPSHOT") {
+        Ok(IsolationLevel::RepeatableRead)
+    } else if cursor.take("SERIALIZABLE") {
+        Ok(IsolationLevel::Serializable)
+    } else {
+        Err(cursor.error("expected READ COMMITTED, REPEATABLE READ or SERIALIZABLE"))
     }
 }
 

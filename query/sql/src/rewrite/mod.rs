@@ -13,6 +13,7 @@
 //! | `exclusions` | `EXCLUDE` in a window frame | Frames have no hook, and no field for it |
 //! | `from_first` | `FROM t WHERE ...`, `TABLE t ORDER BY ...` | The parser ends the query after the table |
 //! | `json_keys` | `a::$b`, `a::%b`, `a#>b`, `a@>b` | The tokenizer splits them wrongly, and `$b` would count as a parameter |
+//! | `locks` | `FOR UPDATE OF a, b`, `FOR NO KEY UPDATE`, `LOCK IN SHARE MODE` | Locking clauses have no hook |
 //! | `pivots`, `summaries` | `PIVOT t ON ...`, `SUMMARIZE t` | They can be subqueries, which have no hook |
 //! | `respelled` | `AS [NOT] MATERIALIZED` | The parser accepts it for its own PostgreSQL dialect only |
 //! | `respelled` | `a ? 'key'` | Parameters are counted and replaced before parsing |
@@ -26,6 +27,7 @@ pub(crate) mod dml;
 pub(crate) mod exclusions;
 pub(crate) mod from_first;
 mod json_keys;
+pub(crate) mod locks;
 pub(crate) mod pivots;
 pub(crate) mod respelled;
 mod samples;
@@ -50,5 +52,5 @@ pub(crate) fn after_lexing(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 
 /// The rewriters whose result only the parser sees.
 pub(crate) fn before_parsing(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
-    soft_keywords::as_names(exclusions::as_keys(tokens))
+    soft_keywords::as_names(locks::normalized(exclusions::as_keys(tokens)))
 }

@@ -65,7 +65,11 @@ impl Statement {
                 Effect::None => Access::Read,
                 Effect::Outside | Effect::Catalog => Access::Admin,
             },
-            Statement::Begin { .. } | Statement::Commit | Statement::Rollback | Statement::Savepoint(_) => Access::Transaction,
+            Statement::Begin { .. }
+            | Statement::BeginIsolated { .. }
+            | Statement::Commit
+            | Statement::Rollback
+            | Statement::Savepoint(_) => Access::Transaction,
             Statement::Use { .. } | Statement::SetTimeZone { .. } | Statement::LeaveOut { .. } | Statement::Session(_) => {
                 Access::Session
             }

@@ -1,6 +1,6 @@
 //! Statements that read or change the session state.
 
-use crate::QueryText;
+use crate::{IsolationLevel, QueryText};
 
 /// A statement that is about the session alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,6 +92,8 @@ pub enum Assignment {
     Global(String),
     /// `TRANSACTION READ ONLY` or `READ WRITE`, for the current or next transaction.
     TransactionReadOnly(bool),
+    /// `TRANSACTION ISOLATION LEVEL`, for the current or next transaction.
+    TransactionIsolation(IsolationLevel),
 }
 
 /// The new value of a system variable.

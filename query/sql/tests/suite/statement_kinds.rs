@@ -40,7 +40,7 @@ kinds! {
     DropSequence: Statement::DropSequence { .. },
     Admin: Statement::Admin { .. },
     Recycle: Statement::Recycle { .. },
-    Begin: Statement::Begin { .. },
+    Begin: Statement::Begin { .. } | Statement::BeginIsolated { .. },
     Savepoint: Statement::Savepoint { .. },
     CheckTable: Statement::CheckTable { .. },
     ShowMergeStatus: Statement::ShowMergeStatus { .. },
