@@ -32,7 +32,11 @@ fn class(failure: &Failure) -> &'static str {
             | Cause::WrongNumber
             | Cause::WrongValue
             | Cause::NoText => "DataError",
-            Cause::ReadOnly | Cause::StatementTimeout | Cause::MaxStatementTime => "OperationalError",
+            Cause::ReadOnly
+            | Cause::LockTimeout
+            | Cause::LockNotAvailable
+            | Cause::StatementTimeout
+            | Cause::MaxStatementTime => "OperationalError",
             Cause::NotSupported => "NotSupportedError",
             _ => "ProgrammingError",
         },

@@ -55,6 +55,10 @@ impl ClusterStore for Cluster {
         self.shared.admin.catalog().require(FeatureLevel::V1, "TTL").map_err(|error| Error::Invalid(error.to_string()))
     }
 
+    fn check_lock(&self, table: &str) -> Result<()> {
+        self.auth().check_table(Privilege::Delete, table).or_else(|_| self.auth().check_table(Privilege::Update, table))
+    }
+
     fn check_login(&self) -> Result<()> {
         self.auth().check_login()
     }

@@ -101,7 +101,8 @@ impl Login {
             return Ok(self.complete(work, true, cancelled)?.1.send(reply)?);
         }
         // A statement holds the open transaction until its rows are made, and the client may run another one before it reads them.
-        let mut rows = RowsOut::new(reply, if work.session.in_transaction() { KEPT } else { 0 });
+        let in_transaction = work.session.in_transaction() || work.session.read_begins_transaction();
+        let mut rows = RowsOut::new(reply, if in_transaction { KEPT } else { 0 });
         let cancel = CancelToken::from(cancelled.clone());
         self.inner.run(&work.sql, cancelled, &mut || {
             work.run(&work.session, &cancel, &mut |outcome| rows.take(outcome)).map(drop).map_err(Error::into_failure)

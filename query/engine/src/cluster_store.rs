@@ -51,6 +51,14 @@ pub trait ClusterStore {
         Ok(())
     }
 
+    /// Checks that the session's user may lock rows of a table.
+    ///
+    /// # Errors
+    /// If the user may neither update nor delete them.
+    fn check_lock(&self, table: &str) -> Result<()> {
+        self.check(&stoa_sql::internal_statement("DELETE FROM $table", table, &[])?)
+    }
+
     /// Checks that the account that opened the session still exists.
     ///
     /// # Errors

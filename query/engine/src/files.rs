@@ -78,6 +78,7 @@ fn in_file(error: Error, file: &Path) -> Error {
         error if error.kind() == FailureKind::DuplicateKey => {
             Error::Node(Failure::new(FailureKind::DuplicateKey, format!("{}: {error}", file.display())))
         }
+        error if error.is_conflict() => error,
         error => Error::Known(error.cause(), format!("{}: {error}", file.display())),
     }
 }

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use stoa_error::FailureKind;
+use stoa_error::{Cause, FailureKind};
 use stoa_exec::CancelToken;
 
 use crate::{Error, Result};
@@ -64,6 +64,10 @@ impl Tries {
     /// # Errors
     /// The error for the client if it should not.
     pub fn after(&mut self, error: Error, cancel: &CancelToken) -> Result<()> {
+        // A cancellation must not hide that the statement may have committed. Waiting for locks is up to the session.
+        if matches!(error, Error::Unknown(_)) || error.cause() == Cause::RowLocked {
+            return Err(error);
+        }
         let began = *self.began.get_or_insert_with(Instant::now);
         cancel.check()?;
         if error.is_conflict() {

@@ -1,4 +1,4 @@
-//! INSERT and REPLACE, and the transaction of every statement that changes rows.
+//! INSERT and REPLACE.
 //!
 //! A statement runs in the transaction that is open, or in one of its own, which it commits; that one is tried again when another
 //! transaction came first, or a node failed. A statement that fails has changed nothing, unless its error is [`crate::Error::Unknown`].
@@ -11,6 +11,7 @@ use stoa_plan::write::WriteKind;
 use stoa_sql::{Insert, OnDuplicate};
 
 use super::cast_errors::CastQuery;
+pub(super) use super::lock_waits::within;
 use super::numbers::WrittenIds;
 use super::returning::{self, Returned, Returning};
 use super::rules::{self, Rules};
@@ -19,32 +20,6 @@ use super::upsert::OnKey;
 use super::write::{self, Target};
 use super::{Outcome, Session};
 use crate::{Result, Transaction, count};
-
-/// Runs `work`, which changes a table, in the open transaction, or in one of its own.
-pub(super) fn within<T>(
-    session: &Session,
-    table: &str,
-    cancel: &CancelToken,
-    work: &dyn Fn(&mut dyn Transaction) -> Result<T>,
-) -> Result<T> {
-    session.check_writable(table)?;
-    if let Some(open) = &mut *session.open.lock() {
-        return open.run(&*session.store, cancel, &mut |transaction| {
-            transaction.savepoint();
-            transaction.see_files(&session.files);
-            work(transaction).inspect_err(|_| transaction.undo())
-        });
-    }
-    let mut tries = session.store.retry_limit().tries();
-    loop {
-        let mut transaction = session.store.begin_on(table)?;
-        transaction.see_files(&session.files);
-        match work(&mut *transaction).and_then(|done| transaction.commit(cancel).map(|()| done)) {
-            Err(error) => tries.after(error, cancel)?,
-            done => return done,
-        }
-    }
-}
 
 /// A transaction must see a table as the statement was planned for it.
 pub(super) fn check_same(transaction: &dyn Transaction, def: &TableDef) -> Result<()> {
@@ -103,7 +78,8 @@ pub(super) fn insert(
     source: &Source,
     cancel: &CancelToken,
 ) -> Result<Outcome> {
-    if insert.on_duplicate == OnDuplicate::Refuse && !insert.returning && session.open.lock().is_none() {
+    let validates = matches!(source.given, Given::Query(_)) && session.isolation() == stoa_sql::IsolationLevel::Serializable;
+    if insert.on_duplicate == OnDuplicate::Refuse && !insert.returning && !validates && session.open.lock().is_none() {
         let inserted = insert_alone(session, insert, def, source, cancel)?;
         session.set_changed_rows(inserted);
         return Ok(Outcome::Done(format!("{} inserted", count(inserted, "row"))));

@@ -31,7 +31,9 @@ pub(super) fn run(
         let write = write::plan(session, &session.own_names(change), &mut optimize)?;
         (write.tree(), write.input)
     } else {
-        let query = optimize(stoa_sql::bind_query(query, &session.view())?)?;
+        // EXPLAIN ANALYZE takes no locks, so it refuses FOR UPDATE.
+        let query =
+            optimize(if analyze { stoa_sql::bind_query(query, &session.view())? } else { session.bind_described(query)? })?;
         (tree(&query), Arc::new(query))
     };
     let reads = session.store.cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();

@@ -18,6 +18,7 @@ use stoa_plan::Query;
 use stoa_sql::{Copy, CopyFrom, FileOptions, FileTable, QueryText, Statement};
 
 use super::consumer::Out;
+use super::load::PendingRows;
 use super::rules::Rules;
 use super::upsert::OnKey;
 use super::write::Target;
@@ -209,12 +210,18 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
         Load { def: &def, columns: &copy.columns, paths, options: given.for_reading().map_err(Error::Invalid)?, of_client };
     let on_key = OnKey::of_rows(copy.on_duplicate);
     let (rows, rejected) = if on_key.is_some() || session.open.lock().is_some() {
-        let rules = Rules::of(&def);
+        // A client sends its file only once, but the statement may restart.
+        let mut received = of_client.map(|_| PendingRows::new(session, def.clone()));
+        let left_out = received.as_mut().map(|rows| load.run(rows)).transpose()?.flatten();
+        let rules = Rules::of(&def).filter(|_| received.is_none());
         change::within(session, &def.name, cancel, &|transaction| {
             change::check_same(transaction, &def)?;
             let (rules, on_key) = (rules.as_ref(), on_key.as_ref());
             let mut rows = Within { transaction, def: &def, rules, on_key, session, cancel, rows: 0 };
-            let rejected = load.run(&mut rows)?;
+            let rejected = match &received {
+                Some(received) => received.replay(&mut |batch| rows.push(batch)).map(|()| left_out.clone())?,
+                None => load.run(&mut rows)?,
+            };
             Ok((rows.rows, rejected))
         })?
     } else {

@@ -69,7 +69,10 @@ impl Session {
 pub(super) fn plain_query<'s>(statement: &'s Statement, catalog: &dyn Catalog) -> Result<Option<&'s QueryText>> {
     match statement {
         Statement::Query(query)
-            if !query.calls_numbers() && !query.changes_rows() && stoa_sql::file_tables(statement, catalog)?.is_none() =>
+            if !query.calls_numbers()
+                && !query.changes_rows()
+                && !query.locks_rows()
+                && stoa_sql::file_tables(statement, catalog)?.is_none() =>
         {
             Ok(Some(query))
         }

@@ -1,7 +1,7 @@
 //! Rows that come from elsewhere than a statement, into a table with rules.
 
 use std::borrow::Cow;
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -35,16 +35,8 @@ impl Session {
             Operation::Modify.check(rows.table())?;
             return Ok(session.keep_rules(rows));
         }
-        let (def, rows) = (session.existing(table)?, KeptRows::new(PENDING_BYTES, session.store.temporary_space()));
-        let _busy = Busy::new(Cow::Owned(self.clone()));
         self.set_has_written(true);
-        Ok(session.keep_rules(Box::new(PendingRows {
-            _busy,
-            session: (*session).clone(),
-            def,
-            rows,
-            names: RowNames::default(),
-        })))
+        Ok(Box::new(PendingRows::new(&session, session.existing(table)?)))
     }
 
     /// Rows on their way into a table, with what its definition computes and checks.
@@ -58,12 +50,34 @@ impl Session {
 }
 
 /// A load inside a transaction. The rows enter it together at the end, so an abandoned load leaves nothing to undo.
-struct PendingRows {
+pub(super) struct PendingRows {
     _busy: Busy<'static>,
     session: Session,
     def: Arc<TableDef>,
-    rows: KeptRows,
+    rows: RefCell<KeptRows>,
+    rules: Option<Rules>,
     names: RowNames,
+}
+
+impl PendingRows {
+    pub fn new(session: &Session, def: Arc<TableDef>) -> PendingRows {
+        let rows = RefCell::new(KeptRows::new(PENDING_BYTES, session.store.temporary_space()));
+        let _busy = Busy::new(Cow::Owned(session.clone()));
+        PendingRows { _busy, session: session.clone(), rules: Rules::of(&def), def, rows, names: RowNames::default() }
+    }
+
+    /// Hands on all rows and keeps them, since a statement restarts after a lock wait.
+    pub fn replay(&self, take: &mut dyn FnMut(&RecordBatch) -> Result<()>) -> Result<()> {
+        let mut rows = self.rows.replace(KeptRows::new(PENDING_BYTES, self.session.store.temporary_space()));
+        let mut taken = Ok(());
+        while let Some(batch) = rows.pop()? {
+            let names = self.def.columns.iter().map(|column| &column.name);
+            let batch = RecordBatch::try_from_iter(names.zip(batch.columns)).map_err(stoa_exec::Error::from)?;
+            self.rows.borrow_mut().push(&batch)?;
+            taken = taken.and_then(|()| take(&batch));
+        }
+        taken
+    }
 }
 
 impl Rows for PendingRows {
@@ -76,26 +90,26 @@ impl Rows for PendingRows {
     }
 
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.rows.push(&conform(&self.def, batch, self.names)?)?;
+        if batch.num_rows() == 0 {
+            return Ok(());
+        }
+        let kept =
+            self.rules.as_ref().map(|rules| rules.keep(&self.session, batch, self.names, &CancelToken::default())).transpose()?;
+        self.rows.get_mut().push(&conform(&self.def, kept.as_ref().unwrap_or(batch), self.names)?)?;
         self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
         Ok(())
     }
 
     fn finish(self: Box<Self>) -> Result<u64> {
-        let (session, def, rows) = (self.session, self.def, Cell::new(Some(self.rows)));
+        let (session, def) = (&self.session, &self.def);
         session.begin_implicitly()?;
         if !session.in_transaction() {
             return Err(Error::Invalid("the transaction ended before its load: no row was inserted".into()));
         }
-        change::within(&session, &def.name, &session.cancel_token(), &|transaction| {
-            let mut rows =
-                rows.take().ok_or_else(|| Error::Invalid("a node failed during the load: send the rows again".into()))?;
-            change::check_same(transaction, &def)?;
+        change::within(session, &def.name, &session.cancel_token(), &|transaction| {
+            change::check_same(transaction, def)?;
             let mut inserted = 0;
-            while let Some(batch) = rows.pop()? {
-                let batch = RecordBatch::try_from_iter(def.columns.iter().map(|column| &column.name).zip(batch.columns));
-                inserted += change::insert_all(transaction, &def.name, &[batch.map_err(stoa_exec::Error::from)?])?;
-            }
+            self.replay(&mut |batch| transaction.insert(&def.name, batch).map(|rows| inserted += rows))?;
             Ok(inserted)
         })
     }

@@ -18,13 +18,16 @@ mod explain;
 mod expression_limit_tests;
 mod expressions;
 mod files;
+mod for_update;
 mod indexes;
 mod ingest;
 mod insert;
+mod isolation;
 mod kept;
 mod kinds;
 mod limits;
 mod load;
+mod lock_waits;
 mod lookup;
 mod merge;
 mod named;
@@ -392,6 +395,7 @@ impl Session {
         let statement = numbered.as_ref().unwrap_or(statement);
         let _sequences = self.sequence_scope(statement, cancel);
         let outcome = match statement {
+            Statement::Query(query) if query.locks_rows() => for_update::run(self, query, cancel),
             Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, out),
             Statement::Explain { query, analyze, json } => explain::run(self, query, (*analyze, *json), cancel),
             Statement::CreateTable(table) => done(ddl::created(self, table, &create::create_table(self, table, cancel)?)),
@@ -430,7 +434,9 @@ impl Session {
             Statement::Update(update) => write::update(self, update, cancel),
             Statement::Delete(delete) => write::delete(self, delete, cancel),
             Statement::Merge(merge) => merge::merge(self, merge, cancel),
-            Statement::Begin { .. } | Statement::Commit | Statement::Rollback => done(open::statement(self, statement, cancel)?),
+            Statement::Begin { .. } | Statement::BeginIsolated { .. } | Statement::Commit | Statement::Rollback => {
+                done(open::statement(self, statement, cancel)?)
+            }
             Statement::Savepoint(savepoint) => done(open::savepoint(self, savepoint)?),
             Statement::Truncate { table } => done(ddl::truncate(self, table, cancel)?),
             Statement::Optimize { table, how } => done(ddl::optimize(self, table, *how)?),
@@ -457,8 +463,9 @@ impl Session {
 
     /// Runs a query in the transaction that is open, or else over what is committed.
     fn read(&self, plan: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
+        let joins = self.admit_read(plan)?;
         let mut open = self.open.lock();
-        let profile = match &mut *open {
+        let profile = match open.as_mut().filter(|open| joins || matches!(open, Open::Lost(_))) {
             Some(open) => open.run(&*self.store, cancel, &mut |transaction| {
                 transaction.see_files(&self.files);
                 transaction.stream(plan, cancel, progress, sink)

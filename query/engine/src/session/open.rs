@@ -6,25 +6,43 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stoa_error::{Cause, Failure, FailureKind};
 use stoa_exec::CancelToken;
-use stoa_sql::{AlterTable, Savepoint, Statement};
+use stoa_sql::{AlterTable, IsolationLevel, Savepoint, Statement};
 
+use super::isolation::Setup;
+use super::lock_waits::{OnChange, Retries};
 use super::{Outcome, Session};
 use crate::{Error, Result, Store, Transaction};
 
 /// A transaction that BEGIN opened.
 pub(super) enum Open {
     /// It goes on.
-    Going {
-        transaction: Box<dyn Transaction>,
-        /// A statement has seen or changed something: only the client can run the whole of it again.
-        used: bool,
-        /// The database that unqualified names referred to in its last statement.
-        database: String,
-        /// The names of its savepoints, in their order: the place of each is its number.
-        savepoints: Vec<Option<String>>,
-    },
+    Going(Going),
     /// Nothing of it is there any more, and why.
     Lost(&'static str),
+}
+
+/// A transaction in progress.
+pub(super) struct Going {
+    transaction: Box<dyn Transaction>,
+    setup: Setup,
+    snapshot: Snapshot,
+    /// A statement has seen or changed something: only the client can run the whole of it again.
+    used: bool,
+    /// The database that unqualified names referred to in its last statement.
+    database: String,
+    /// The names of its savepoints, in their order: the place of each is its number.
+    savepoints: Vec<Option<String>>,
+    /// Set while [`Session::atomically`] runs statements, which share one snapshot.
+    compound: Option<OnChange>,
+}
+
+/// What the next statement does about the snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Snapshot {
+    /// Applies the setup and takes the first one.
+    Take,
+    Refresh,
+    Keep,
 }
 
 impl Session {
@@ -48,25 +66,73 @@ impl Session {
     pub fn atomically<T>(&self, cancel: &CancelToken, mut run: impl FnMut(&Session) -> Result<T>) -> Result<T> {
         let session = self.here();
         session.begin_implicitly()?;
-        let savepoint = self.open.lock().as_mut().map(|open| open.set_savepoint(None));
-        if let Some(savepoint) = savepoint {
-            let done = run(&session);
-            if let Some(open) = &mut *self.open.lock() {
-                if done.is_err() {
-                    open.undo_to(savepoint);
-                }
-                open.release(savepoint);
-            }
+        if session.in_transaction() {
+            let done = session.compound(&mut run);
+            session.with_going(|going| going.compound.is_none().then(|| going.transaction.release_unused_locks()));
             return done;
         }
-        let mut tries = self.store.retry_limit().tries();
+        let mut retries = Retries::new(&session);
         loop {
             let own = session.with_own_transaction();
-            statement(&own, &Statement::Begin { read_only: false }, cancel)?;
-            match run(&own).and_then(|done| statement(&own, &Statement::Commit, cancel).map(|_| done)) {
-                Err(error) => tries.after(error, cancel)?,
+            own.mode.lock().explicit = true;
+            *own.open.lock() = Some(Open::begin(&*own.store, retries.setup.clone())?);
+            let done = own.compound(&mut run);
+            let tables = own.with_going(|going| {
+                retries.setup = going.setup.clone();
+                going.transaction.tables_read()
+            });
+            let ended = statement(&own, if done.is_ok() { &Statement::Commit } else { &Statement::Rollback }, cancel);
+            match done.and_then(|done| ended.map(|_| done)) {
+                Err(error) => retries.after(error, Some(tables.unwrap_or_default()), cancel)?,
                 done => return done.inspect(|_| self.changed_as(&own)),
             }
+        }
+    }
+
+    /// Runs statements under a savepoint. If one of them needs a new snapshot, all of them restart.
+    fn compound<T>(&self, run: &mut impl FnMut(&Session) -> Result<T>) -> Result<T> {
+        let Some((savepoint, outer)) = self.with_going(Going::begin_compound) else { return run(self) };
+        loop {
+            let done = run(self);
+            let restarts = outer.is_none() && done.as_ref().is_err_and(|error| error.cause() == Cause::RowChanged);
+            let is_going = self.with_going(|going| {
+                if done.is_err() {
+                    going.undo_to(savepoint);
+                }
+                if restarts {
+                    going.snapshot = Snapshot::Refresh;
+                    return;
+                }
+                going.savepoints.truncate(savepoint as usize);
+                going.compound = outer;
+            });
+            if !restarts || is_going.is_none() {
+                return done;
+            }
+        }
+    }
+
+    fn with_going<T>(&self, work: impl FnOnce(&mut Going) -> T) -> Option<T> {
+        self.open.lock().as_mut()?.going().ok().map(work)
+    }
+
+    /// Begins a transaction at the session's level.
+    pub(super) fn begin_transaction(&self) -> Result<Open> {
+        let level = self.isolation();
+        let open = Open::begin(&*self.store, Setup::of(level))?;
+        self.mode.lock().isolation = Some(level);
+        Ok(open)
+    }
+
+    /// Rolls back after a deadlock or conflict. MySQL clients expect that to end the transaction; others must acknowledge it.
+    pub(super) fn abort_transaction(&self, open: &mut Option<Open>) {
+        if let Some(Open::Going(going)) = open.take() {
+            going.transaction.rollback();
+        }
+        if self.mysql {
+            self.mode.lock().end_transaction();
+        } else {
+            *open = Some(Open::Lost(CONFLICT));
         }
     }
 }
@@ -75,80 +141,140 @@ impl Session {
 const FAILOVER: Duration = Duration::from_secs(5);
 const NODE: &str = "a node failed";
 const ALTERED: &str = "a table was altered";
+const CONFLICT: &str = "a statement conflicted with another transaction";
 
-impl Open {
-    pub fn begin(store: &dyn Store) -> Result<Open> {
-        Ok(Open::Going {
-            transaction: store.begin()?,
-            used: false,
-            database: store.database_name().to_owned(),
-            savepoints: vec![],
-        })
+impl Going {
+    /// Changes the isolation level; false if it is too late for that.
+    pub fn set_level(&mut self, level: IsolationLevel) -> bool {
+        if !self.used {
+            (self.setup, self.snapshot) = (Setup::of(level), Snapshot::Take);
+        }
+        !self.used
+    }
+
+    pub fn on_change(&self) -> OnChange {
+        match self.compound {
+            Some(on_change) => on_change,
+            None if self.setup.locks_writes => OnChange::Restart,
+            None if self.used => OnChange::Abort,
+            None => OnChange::MoveSnapshot,
+        }
+    }
+
+    /// Returns the savepoint of a compound statement, and the state of the enclosing one.
+    fn begin_compound(&mut self) -> (u32, Option<OnChange>) {
+        self.begin_statement();
+        let on_change = if self.on_change() == OnChange::Abort { OnChange::Abort } else { OnChange::RestartOuter };
+        (self.set_savepoint(None), self.compound.replace(on_change))
+    }
+
+    fn begin_statement(&mut self) {
+        if self.snapshot == Snapshot::Keep && self.on_change() == OnChange::Restart {
+            self.snapshot = Snapshot::Refresh;
+        }
+    }
+
+    /// Gives the next statement its database and snapshot. `pins`: a snapshot that outlasts the statement is taken on all nodes now.
+    fn prepare(&mut self, store: &dyn Store, pins: bool, cancel: &CancelToken) -> Result<()> {
+        self.begin_statement();
+        if self.snapshot == Snapshot::Take && self.setup.level != IsolationLevel::Auto {
+            self.begin_again(store)?;
+        }
+        if self.database != store.database_name() {
+            self.transaction.use_database(store.database_name())?;
+            store.database_name().clone_into(&mut self.database);
+        }
+        if self.snapshot == Snapshot::Take {
+            self.setup.apply(&mut *self.transaction, cancel)?;
+            self.snapshot = if self.setup.locks_writes { Snapshot::Refresh } else { Snapshot::Keep };
+        }
+        let refreshes = self.snapshot == Snapshot::Refresh;
+        if refreshes {
+            self.transaction.refresh()?;
+            self.snapshot = Snapshot::Keep;
+        }
+        if pins && (refreshes || !self.used) && self.on_change() != OnChange::Restart { self.transaction.look() } else { Ok(()) }
+    }
+
+    /// Replaces a transaction that has done nothing.
+    fn begin_again(&mut self, store: &dyn Store) -> Result<()> {
+        (self.transaction, self.snapshot) = (store.begin()?, Snapshot::Take);
+        Ok(())
     }
 
     /// Makes a savepoint; its number.
     fn set_savepoint(&mut self, name: Option<String>) -> u32 {
-        let Open::Going { transaction, used, savepoints, .. } = self else { return 0 };
-        let number = savepoints.len() as u32;
-        savepoints.push(name);
+        let number = self.savepoints.len() as u32;
+        self.savepoints.push(name);
         // Without a number in the store, undoing goes back to the beginning.
-        if *used {
-            transaction.set_savepoint(number);
+        if self.used {
+            self.transaction.set_savepoint(number);
         }
         number
     }
 
     /// Undoes what was done since the savepoint of a number.
     fn undo_to(&mut self, number: u32) {
-        if let Open::Going { transaction, used: true, .. } = self {
-            transaction.undo_to(number);
-        }
-    }
-
-    /// Forgets the savepoint of a number and all later ones.
-    fn release(&mut self, number: u32) {
-        if let Open::Going { savepoints, .. } = self {
-            savepoints.truncate(number as usize);
+        if self.used {
+            self.transaction.undo_to(number);
         }
     }
 }
 
 /// BEGIN, COMMIT, ROLLBACK.
 pub(super) fn statement(session: &Session, statement: &Statement, cancel: &CancelToken) -> Result<String> {
-    let mut open = session.open.lock();
-    if !matches!(statement, Statement::Begin { .. }) {
-        let mut mode = session.mode.lock();
-        (mode.explicit, mode.read_only) = (false, None);
+    match *statement {
+        Statement::Begin { read_only } => return begin(session, read_only, None, false, cancel),
+        Statement::BeginIsolated { read_only, level, snapshot } => return begin(session, read_only, level, snapshot, cancel),
+        _ => {}
     }
+    let mut open = session.open.lock();
+    session.mode.lock().end_transaction();
     match (statement, open.take()) {
-        (Statement::Begin { read_only }, None) => {
-            *open = Some(Open::begin(&*session.store)?);
-            let mut mode = session.mode.lock();
-            (mode.explicit, mode.read_only) = (true, read_only.then_some(true).or(mode.read_only));
-            Ok("transaction begun".into())
-        }
-        (Statement::Begin { .. }, Some(other)) => {
-            *open = Some(other);
-            Err(Error::Invalid("a transaction is already in progress: COMMIT or ROLLBACK first".into()))
-        }
-        (Statement::Commit, Some(Open::Going { transaction, .. })) => {
+        (_, None) => Ok("no transaction is open".into()),
+        (Statement::Commit, Some(Open::Going(going))) => {
             let run_again = |error: Error| {
                 let why = if error.is_altered() { Some(ALTERED) } else { error.is_lost_node().then_some(NODE) };
                 if let Some(why) = why { rolled_back(why, Some(error)) } else { error }
             };
-            transaction.commit(cancel).map_err(run_again)?;
+            going.transaction.commit(cancel).map_err(run_again)?;
             Ok("transaction committed".into())
         }
         (Statement::Commit, Some(Open::Lost(why))) => Err(rolled_back(why, None)),
-        (Statement::Commit, None) => Ok("no transaction is open".into()),
-        (_, Some(_)) => Ok("transaction rolled back".into()),
-        (_, None) => Ok("no transaction is open".into()),
+        (_, Some(ended)) => {
+            if let Open::Going(going) = ended {
+                going.transaction.rollback();
+            }
+            Ok("transaction rolled back".into())
+        }
     }
+}
+
+fn begin(
+    session: &Session,
+    read_only: bool,
+    level: Option<IsolationLevel>,
+    snapshot: bool,
+    cancel: &CancelToken,
+) -> Result<String> {
+    let mut open = session.open.lock();
+    if open.is_some() {
+        return Err(Error::Invalid("a transaction is already in progress: COMMIT or ROLLBACK first".into()));
+    }
+    let level = level.unwrap_or_else(|| session.isolation());
+    let mut begun = Open::begin(&*session.store, Setup::of(level))?;
+    if snapshot {
+        begun.run(&*session.store, cancel, &mut |_| Ok(()))?;
+    }
+    *open = Some(begun);
+    let mut mode = session.mode.lock();
+    (mode.explicit, mode.isolation, mode.read_only) = (true, Some(level), read_only.then_some(true).or(mode.read_only));
+    Ok("transaction begun".into())
 }
 
 /// A note behind the message of a definition that the transaction before it is committed; nothing if that did nothing.
 pub(super) fn noted(session: &Session) -> impl Fn(Outcome) -> Outcome + use<> {
-    let used = !session.ddl_commits() && matches!(&*session.open.lock(), Some(Open::Going { used: true, .. }));
+    let used = !session.ddl_commits() && matches!(&*session.open.lock(), Some(Open::Going(Going { used: true, .. })));
     move |outcome| match outcome {
         Outcome::Done(message) if used => Outcome::Done(format!("{message}; the transaction before it is committed")),
         outcome => outcome,
@@ -180,7 +306,7 @@ pub(super) fn between(
     statement(session, &Statement::Commit, cancel)?;
     let done = run();
     if continues {
-        *session.open.lock() = Some(Open::begin(&*session.store)?);
+        *session.open.lock() = Some(Open::begin(&*session.store, Setup::of(mode.isolation.unwrap_or_default()))?);
         *session.mode.lock() = mode;
     }
     done
@@ -212,11 +338,8 @@ pub(super) fn savepoint(session: &Session, savepoint: &Savepoint) -> Result<Stri
         session.warn("no transaction is open: nothing to roll back".to_owned());
         return Ok(String::new());
     }
-    let open = open.as_mut().ok_or_else(|| Error::Invalid(outside.into()))?;
-    let names = match open {
-        Open::Going { savepoints, .. } => savepoints,
-        Open::Lost(why) => return Err(rolled_back(why, None)),
-    };
+    let open = open.as_mut().ok_or_else(|| Error::Invalid(outside.into()))?.going()?;
+    let names = &mut open.savepoints;
     let place = |name: &String| {
         let found = names.iter().rposition(|known| known.as_ref() == Some(name));
         found.ok_or_else(|| Error::Invalid(format!("savepoint '{name}' does not exist")))
@@ -230,6 +353,7 @@ pub(super) fn savepoint(session: &Session, savepoint: &Savepoint) -> Result<Stri
             let place = place(name)?;
             names.truncate(place + 1);
             open.undo_to(place as u32);
+            open.transaction.release_unused_locks();
             Ok(format!("rolled back to savepoint {name}"))
         }
         Savepoint::Release(name) => {
@@ -241,6 +365,20 @@ pub(super) fn savepoint(session: &Session, savepoint: &Savepoint) -> Result<Stri
 }
 
 impl Open {
+    fn begin(store: &dyn Store, setup: Setup) -> Result<Open> {
+        let (transaction, database) = (store.begin()?, store.database_name().to_owned());
+        let snapshot = Snapshot::Take;
+        Ok(Open::Going(Going { transaction, setup, snapshot, used: false, database, savepoints: vec![], compound: None }))
+    }
+
+    /// The transaction, or the error that says why it was rolled back.
+    pub fn going(&mut self) -> Result<&mut Going> {
+        match self {
+            Open::Going(going) => Ok(going),
+            Open::Lost(why) => Err(rolled_back(why, None)),
+        }
+    }
+
     /// Runs a statement in the transaction. The first one that asks for something is run again when a node fails under it; from then on
     /// the transaction is lost with its node.
     pub fn run<T>(
@@ -251,38 +389,30 @@ impl Open {
     ) -> Result<T> {
         let mut tries = store.retry_limit().tries();
         loop {
-            let (transaction, used) = match self {
-                Open::Going { transaction, used, database, .. } => {
-                    if database != store.database_name() {
-                        transaction.use_database(store.database_name())?;
-                        store.database_name().clone_into(database);
-                    }
-                    (transaction, used)
-                }
-                Open::Lost(why) => return Err(rolled_back(why, None)),
-            };
+            let going = self.going()?;
             // A transaction that does not need the partitions that stay off line does not wait for them.
-            let looked = if *used || tries.last_for(FAILOVER) { Ok(()) } else { transaction.look() };
-            match looked.and_then(|()| work(&mut **transaction)) {
+            match going.prepare(store, !tries.last_for(FAILOVER), cancel).and_then(|()| work(&mut *going.transaction)) {
                 Err(error) if error.is_altered() => {
-                    if *used {
+                    if going.used {
                         *self = Open::Lost(ALTERED);
                         return Err(rolled_back(ALTERED, Some(error)));
                     }
                     // The statement is planned again, for a transaction that sees the altered table.
-                    *transaction = store.begin()?;
+                    going.begin_again(store)?;
                     return Err(error);
                 }
                 Err(error) if error.is_lost_node() && cancel.check().is_ok() => {
-                    if *used {
+                    if going.used {
                         *self = Open::Lost(NODE);
                         return Err(rolled_back(NODE, Some(error)));
                     }
                     tries.after(error, cancel)?;
-                    *transaction = store.begin()?;
+                    going.begin_again(store)?;
                 }
+                // The client has seen no rows, so its next attempt may still move the snapshot.
+                Err(error) if matches!(error.cause(), Cause::LockTimeout | Cause::LockNotAvailable) => return Err(error),
                 done => {
-                    *used = true;
+                    going.used = true;
                     return done;
                 }
             }
@@ -293,8 +423,11 @@ impl Open {
 fn rolled_back(what: &str, why: Option<Error>) -> Error {
     let why = why.map(|error| format!(" ({error})")).unwrap_or_default();
     // Drivers retry a transaction after a conflict.
-    let (kind, cause) =
-        if what == ALTERED { (FailureKind::Conflict, Cause::Other) } else { (FailureKind::Retryable, Cause::RolledBack) };
+    let (kind, cause) = if [ALTERED, CONFLICT].contains(&what) {
+        (FailureKind::Conflict, Cause::Other)
+    } else {
+        (FailureKind::Retryable, Cause::RolledBack)
+    };
     Failure::new(kind, format!("{what}, and the transaction was rolled back: run the transaction again{why}"))
         .because(cause)
         .into()

@@ -220,7 +220,7 @@ impl Session {
 
 /// Columns as results have them.
 fn schema(query: &stoa_sql::QueryText, session: &Session) -> Result<SchemaRef> {
-    let output = stoa_sql::bind_query(query, &session.view())?.output;
+    let output = session.bind_described(query)?.output;
     let field = |field: &Field| {
         let column = ArrowField::new(&field.name, field.ty.to_arrow(), field.nullable || field.ty == DataType::Null);
         if field.ty == DataType::Json { column.with_metadata(stoa_plan::json_metadata()) } else { column }

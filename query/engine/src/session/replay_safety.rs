@@ -65,7 +65,7 @@ fn of_all(statements: &[Statement], mut open: bool, autocommit: bool) -> ReplayS
                 (decided, rows) = (!open, rows || statement.returns_rows());
             }
             (Access::Transaction, Statement::Commit) => decided = std::mem::take(&mut open),
-            (Access::Transaction, Statement::Begin { .. }) => open = true,
+            (Access::Transaction, Statement::Begin { .. } | Statement::BeginIsolated { .. }) => open = true,
             (Access::Transaction, Statement::Rollback) => open = false,
             // A client that is in a transaction runs all of it again.
             (Access::Transaction, _) => {}

@@ -117,7 +117,7 @@ impl Session {
     /// Whether [`Session::run_one`] adds nothing to a query.
     pub(super) fn has_default_modes(&self) -> bool {
         let mode = *self.mode.lock();
-        let is_pending = mode.read_only.is_some() && !mode.manual_commit && !self.may_be_in_transaction();
+        let is_pending = mode.has_overrides() && !mode.manual_commit && !self.may_be_in_transaction();
         !is_pending && self.state.lock().variables.effective.select_limit.is_none()
     }
 
@@ -161,7 +161,11 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let access = statement.access();
-        let run = |out: &mut Out<'_>| self.with_replan(cancel, || self.dispatch(statement, text, cancel, progress, out));
+        let run = |out: &mut Out<'_>| {
+            self.until_unlocked(statement, cancel, || {
+                self.with_replan(cancel, || self.dispatch(statement, text, cancel, progress, out))
+            })
+        };
         let limit = self.state.lock().variables.effective.select_limit.filter(|_| access == Access::Read);
         match (statement, limit) {
             (Statement::Query(query), Some(limit)) if !query.has_limit()? => out.limited(limit, run)?,
@@ -178,7 +182,7 @@ impl Session {
             self.diagnostics.lock().found_rows = Some(rows.unsigned_abs());
         }
         if matches!(access, Access::Read | Access::Write | Access::Ddl) {
-            self.end_autocommit_statement();
+            self.end_autocommit_statement(access);
         }
         Ok(())
     }

@@ -5,10 +5,10 @@
 use stoa_admin::AdminCommand;
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_sql::{Access, Savepoint, Statement};
+use stoa_sql::{Access, IsolationLevel, Savepoint, Statement};
 
 use super::Session;
-use super::open::{self, Open};
+use super::open;
 use super::temporary::is_temporary;
 use crate::{Error, Result};
 
@@ -21,6 +21,21 @@ pub(super) struct TransactionMode {
     pub explicit: bool,
     /// Overrides the session's `transaction_read_only` until the current or next transaction ends.
     pub read_only: Option<bool>,
+    /// The level of the current transaction, or the one that SET TRANSACTION chose for the next.
+    pub isolation: Option<IsolationLevel>,
+    /// A query has read a table since SET TRANSACTION chose a level.
+    pub has_read: bool,
+}
+
+impl TransactionMode {
+    pub fn end_transaction(&mut self) {
+        *self = TransactionMode { manual_commit: self.manual_commit, ..TransactionMode::default() };
+    }
+
+    /// Whether anything overrides the session's defaults.
+    pub fn has_overrides(self) -> bool {
+        self.read_only.is_some() || self.isolation.is_some()
+    }
 }
 
 impl Session {
@@ -99,27 +114,31 @@ impl Session {
                 _ => self.check_read_write(),
             },
             Access::Transaction => match statement {
-                Statement::Begin { .. } if self.mysql => self.commit_if_open(cancel),
+                Statement::Begin { .. } | Statement::BeginIsolated { .. } if self.mysql => self.commit_if_open(cancel),
                 Statement::Savepoint(Savepoint::Set(_)) => self.begin_implicitly(),
                 _ => Ok(()),
             },
         }
     }
 
-    /// Begins a transaction if autocommit is off. Reads before it see what is committed when each of them begins.
+    /// Begins a transaction if autocommit is off.
     pub(super) fn begin_implicitly(&self) -> Result<()> {
         let mut open = self.open.lock();
         if open.is_none() && !self.autocommit() {
-            *open = Some(Open::begin(&*self.store)?);
+            *open = Some(self.begin_transaction()?);
         }
         Ok(())
     }
 
     /// Ends the effect of SET TRANSACTION after a statement that was a transaction of its own.
-    pub(super) fn end_autocommit_statement(&self) {
-        let is_set = self.mode.lock().read_only.is_some();
+    pub(super) fn end_autocommit_statement(&self, access: Access) {
+        let is_set = self.mode.lock().has_overrides();
         if is_set && !self.writes_in_transaction() {
-            self.mode.lock().read_only = None;
+            let mut mode = self.mode.lock();
+            mode.read_only = None;
+            if access != Access::Read || mode.has_read {
+                mode.isolation = None;
+            }
         }
     }
 

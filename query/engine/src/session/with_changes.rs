@@ -61,7 +61,7 @@ impl Session {
             }
             if let Some(schema) = schema {
                 let bound = match &part.statement {
-                    Statement::Query(query) => stoa_sql::bind_query(query, &self.with_tables(given.clone()).view()).ok(),
+                    Statement::Query(query) => self.with_tables(given.clone()).bind_described(query).ok(),
                     _ => None,
                 };
                 given.insert(0, table(part, &schema, &rows, &bound.map(|query| query.output).unwrap_or_default())?);

@@ -1,0 +1,220 @@
+//! Statements that write or lock rows: lock waits, restarts and autocommit retries.
+//!
+//! No call of a [`Transaction`] that touches rows waits. A statement that meets a lock is undone, waits on the session's thread, and
+//! runs again. An autocommit statement first runs without locks, and takes them after its first conflict so that it cannot starve.
+
+use std::time::{Duration, Instant};
+
+use stoa_error::Cause;
+use stoa_exec::CancelToken;
+use stoa_sql::{Access, Copy, Statement};
+
+use super::Session;
+use super::isolation::Setup;
+use super::open::Open;
+use crate::retry::{self, Tries};
+use crate::{Error, Result, Transaction};
+
+/// An autocommit statement that conflicted after changing more rows than this locks its table.
+const MAX_ROW_LOCKS: u64 = 1000;
+/// A write locks its table once concurrent changes have restarted it so often.
+const MAX_RESTARTS: u32 = 4;
+/// The longest pause of a statement that polls for a lock.
+const MAX_PAUSE: Duration = Duration::from_millis(500);
+
+/// Runs `work`, which changes a table, in the open transaction or in one of its own. It may run several times.
+pub(super) fn within<T>(
+    session: &Session,
+    table: &str,
+    cancel: &CancelToken,
+    work: &dyn Fn(&mut dyn Transaction) -> Result<T>,
+) -> Result<T> {
+    session.check_writable(table)?;
+    Restartable { session, table, writes: true, cancel, work }.run()
+}
+
+/// What a statement does when a row that it locks has changed since its snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OnChange {
+    /// Restarts on a snapshot of its own.
+    Restart,
+    /// Restarts on a new snapshot for the whole transaction, which has read nothing yet.
+    MoveSnapshot,
+    /// Fails but keeps its claim to the lock, since the enclosing statement restarts.
+    RestartOuter,
+    /// Fails, and the transaction is rolled back.
+    Abort,
+}
+
+/// The part of a statement that runs again after a lock wait or a conflict.
+pub(super) struct Restartable<'a, T> {
+    pub session: &'a Session,
+    pub table: &'a str,
+    /// False for a query, which only locks rows.
+    pub writes: bool,
+    pub cancel: &'a CancelToken,
+    pub work: &'a dyn Fn(&mut dyn Transaction) -> Result<T>,
+}
+
+impl<T> Restartable<'_, T> {
+    pub fn run(&self) -> Result<T> {
+        let mut guard = self.session.open.lock();
+        let Some(open) = &mut *guard else {
+            drop(guard);
+            return self.autocommit();
+        };
+        let on_change = open.going()?.on_change();
+        let done = open.run(&*self.session.store, self.cancel, &mut |transaction| {
+            let mut waited = false;
+            let done = self.with_waits(transaction, on_change, &mut waited);
+            if (waited || done.is_err()) && on_change != OnChange::RestartOuter {
+                transaction.release_unused_locks();
+            }
+            done
+        });
+        done.inspect_err(|error| {
+            if error.cause() == Cause::Deadlock || error.cause() == Cause::RowChanged && on_change == OnChange::Abort {
+                self.session.abort_transaction(&mut guard);
+            }
+        })
+    }
+
+    fn autocommit(&self) -> Result<T> {
+        let session = self.session;
+        let mut retries = Retries::new(session);
+        loop {
+            let mut transaction = session.store.begin_on(self.table)?;
+            let done = retries.setup.apply(&mut *transaction, self.cancel).and_then(|()| {
+                if retries.setup.locks_writes {
+                    transaction.refresh()?;
+                } else if self.writes {
+                    transaction.see_files(&session.files);
+                    return (self.work)(&mut *transaction);
+                }
+                self.with_waits(&mut *transaction, OnChange::Restart, &mut false)
+            });
+            let (error, contended) = match done {
+                Ok(done) => {
+                    let mut tables = transaction.tables_read();
+                    let Err(error) = transaction.commit(self.cancel) else { return Ok(done) };
+                    if session.affected_rows() > Some(MAX_ROW_LOCKS) {
+                        tables.push(self.table.to_owned());
+                    }
+                    (error, Some(tables))
+                }
+                Err(error) => {
+                    transaction.rollback();
+                    let contended = must_wait(&error).then(Vec::new);
+                    (error, contended)
+                }
+            };
+            retries.after(error, contended, self.cancel)?;
+        }
+    }
+
+    /// Runs the work until it has all its locks. After an error, it has changed nothing.
+    fn with_waits(&self, transaction: &mut dyn Transaction, on_change: OnChange, waited: &mut bool) -> Result<T> {
+        let mut changes = 0;
+        loop {
+            transaction.savepoint();
+            transaction.see_files(&self.session.files);
+            let error = match (self.work)(transaction).inspect_err(|_| transaction.undo()) {
+                Err(error) if must_wait(&error) => error,
+                done => return done,
+            };
+            let changed = error.cause() == Cause::RowChanged;
+            if changed && on_change == OnChange::Abort {
+                return Err(error);
+            }
+            (*waited, changes) = (true, changes + u32::from(changed));
+            self.wait(transaction, on_change, self.writes && changes >= MAX_RESTARTS)?;
+            if changed && on_change == OnChange::RestartOuter {
+                return Err(error);
+            }
+        }
+    }
+
+    fn wait(&self, transaction: &mut dyn Transaction, on_change: OnChange, locks_table: bool) -> Result<()> {
+        let timeout = self.session.lock_timeout();
+        self.cancel.check()?;
+        transaction.wait_for_lock(timeout, self.cancel)?;
+        if locks_table {
+            transaction.lock_table(self.table, timeout, self.cancel)?;
+        }
+        match on_change {
+            OnChange::Restart => transaction.refresh(),
+            OnChange::MoveSnapshot => transaction.refresh().and_then(|()| transaction.look()),
+            OnChange::RestartOuter | OnChange::Abort => Ok(()),
+        }
+    }
+}
+
+fn must_wait(error: &Error) -> bool {
+    matches!(error.cause(), Cause::RowLocked | Cause::RowChanged)
+}
+
+/// The attempts of a statement that is a transaction of its own.
+pub(super) struct Retries {
+    /// For the next attempt.
+    pub setup: Setup,
+    tries: Tries,
+    timeout: Duration,
+    /// When the first attempt conflicted.
+    escalated: Option<Instant>,
+}
+
+impl Retries {
+    pub fn new(session: &Session) -> Retries {
+        let mut setup = Setup::of(session.isolation());
+        setup.locks_writes = false;
+        Retries { setup, tries: session.store.retry_limit().tries(), timeout: session.lock_timeout(), escalated: None }
+    }
+
+    /// Prepares the next attempt, or returns the error for the client. `contended` is present if the attempt can have lost to another
+    /// writer, and lists the tables to lock in that case.
+    pub fn after(&mut self, error: Error, contended: Option<Vec<String>>, cancel: &CancelToken) -> Result<()> {
+        let Some(tables) = contended.filter(|_| error.is_conflict()) else { return self.tries.after(error, cancel) };
+        let had_locks = self.setup.locks_writes;
+        self.setup.escalate(tables, self.timeout);
+        match self.escalated {
+            None => {
+                self.escalated = Some(Instant::now());
+                Ok(cancel.check()?)
+            }
+            Some(began) if had_locks => poll(began, self.timeout, &error, cancel),
+            Some(_) => self.tries.after(error, cancel),
+        }
+    }
+}
+
+/// Pauses before another attempt of a statement that has no lock to queue for.
+fn poll(began: Instant, timeout: Duration, conflict: &Error, cancel: &CancelToken) -> Result<()> {
+    let waited = began.elapsed();
+    if waited >= timeout {
+        return Err(Error::Known(Cause::LockTimeout, format!("lock wait timeout exceeded: {conflict}")));
+    }
+    retry::wait((waited / 8).clamp(Duration::from_millis(1), MAX_PAUSE), cancel)
+}
+
+impl Session {
+    /// Runs a top-level statement. TRUNCATE and bulk loads commit without taking locks, so they run again while one is in their way.
+    pub(super) fn until_unlocked(
+        &self,
+        statement: &Statement,
+        cancel: &CancelToken,
+        mut run: impl FnMut() -> Result<()>,
+    ) -> Result<()> {
+        let repeatable = matches!(statement.access(), Access::Write | Access::Ddl)
+            && !matches!(statement, Statement::Copy(Copy::From(from)) if from.local)
+            && !self.may_be_in_transaction();
+        let mut began = None;
+        loop {
+            match run() {
+                Err(error) if repeatable && error.cause() == Cause::RowLocked => {
+                    poll(*began.get_or_insert_with(Instant::now), self.lock_timeout(), &error, cancel)?;
+                }
+                done => return done,
+            }
+        }
+    }
+}
