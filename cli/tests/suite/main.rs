@@ -40,6 +40,7 @@ mod full_master;
 mod garbled_answers;
 mod identity;
 mod index_scans;
+mod isolation;
 #[path = "../leaves/mod.rs"]
 mod leaves;
 mod load;

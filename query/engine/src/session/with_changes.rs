@@ -3,6 +3,7 @@
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{DataType, Field};
 use stoa_sql::{Changing, Statement};
@@ -22,6 +23,17 @@ fn table(part: &Changing, schema: &SchemaRef, rows: &[RecordBatch], bound: &[Fie
     });
     let made = GivenTable::of_rows(part.name.clone(), columns.collect::<Result<_>>()?, rows);
     made.map_err(|error| Error::Exec(error.into()))
+}
+
+/// A locking subquery runs before its statement, so it does not see the columns of that statement.
+fn with_hint(mut error: Error, part: &Changing) -> Error {
+    if let (Error::Sql(error), Statement::Query(query)) = (&mut error, &part.statement)
+        && matches!(error.cause, Cause::NoColumn | Cause::NoTable)
+        && query.locks_rows()
+    {
+        error.message.push_str(" (a subquery with FOR UPDATE cannot be correlated)");
+    }
+    error
 }
 
 impl Session {
@@ -52,7 +64,7 @@ impl Session {
         };
         for part in parts {
             let (mut schema, mut rows) = (None, vec![]);
-            for outcome in run(&part.statement, &given)? {
+            for outcome in run(&part.statement, &given).map_err(|error| with_hint(error, part))? {
                 match outcome {
                     Outcome::Rows { schema: own, batches } => (schema, rows) = (Some(own), batches),
                     Outcome::More(more) => rows.extend(more),

@@ -1,0 +1,98 @@
+//! A minimal MySQL client that can send a statement now and read its result later.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+/// Local files, protocol 4.1, a database in the login, and authentication plugins.
+const CAPABILITIES: u32 = 1 << 3 | 1 << 7 | 1 << 9 | 1 << 15 | 1 << 19;
+const TIMEOUT: Option<Duration> = Some(Duration::from_secs(120));
+
+pub struct Connection(TcpStream);
+
+impl Connection {
+    /// Logs in as a user without a password.
+    pub fn new(address: &str, user: &str) -> Connection {
+        let mut connection = Connection(TcpStream::connect(address).unwrap());
+        connection.0.set_read_timeout(TIMEOUT).unwrap();
+        connection.read();
+        connection.write(
+            1,
+            &[&CAPABILITIES.to_le_bytes()[..], &[0; 28], user.as_bytes(), b"\0\0stoa\0caching_sha2_password\0"].concat(),
+        );
+        assert_eq!(connection.result(), "");
+        connection
+    }
+
+    fn write(&mut self, number: u8, payload: &[u8]) {
+        self.0.write_all(&[&payload.len().to_le_bytes()[..3], &[number], payload].concat()).unwrap();
+    }
+
+    fn read(&mut self) -> Vec<u8> {
+        let mut header = [0; 4];
+        self.0.read_exact(&mut header).unwrap();
+        let mut payload = vec![0; u32::from_le_bytes(header) as usize & 0xff_ffff];
+        self.0.read_exact(&mut payload).unwrap();
+        payload
+    }
+
+    /// Sends a statement. The contents of a local file are its name.
+    pub fn send(&mut self, sql: &str) {
+        self.write(0, &[&[3], sql.as_bytes()].concat());
+        if sql.starts_with("LOAD DATA LOCAL") {
+            let request = self.read();
+            self.write(2, &request[1..]);
+            self.write(3, &[]);
+        }
+    }
+
+    /// Gives the statement a moment, and tells whether it is still running.
+    pub fn is_waiting(&self) -> bool {
+        self.0.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
+        let is_silent = self.0.peek(&mut [0]).is_err();
+        self.0.set_read_timeout(TIMEOUT).unwrap();
+        is_silent
+    }
+
+    /// The values of a result, separated by spaces, or `error CODE message`. Values must be shorter than 251 bytes.
+    pub fn result(&mut self) -> String {
+        let (mut values, mut sections) = (vec![], 0);
+        loop {
+            match &self.read()[..] {
+                [0xff, low, high, text @ ..] => {
+                    return format!("error {} {}", u16::from_le_bytes([*low, *high]), String::from_utf8_lossy(&text[6..]));
+                }
+                [0, ..] if sections == 0 => return String::new(),
+                [0xfe, ..] if sections == 1 => return values.join(" "),
+                [0xfe, ..] => sections += 1,
+                _ if sections == 0 => {}
+                mut row => {
+                    while let [length, rest @ ..] = row {
+                        let value;
+                        (value, row) = if *length == 0xfb { (&b"NULL"[..], rest) } else { rest.split_at(usize::from(*length)) };
+                        values.push(String::from_utf8_lossy(value).into_owned());
+                    }
+                }
+            }
+        }
+    }
+
+    /// Runs statements up to the first error, and returns the last result.
+    pub fn run(&mut self, statements: &str) -> String {
+        let mut result = String::new();
+        for sql in statements.split("; ") {
+            self.send(sql);
+            result = self.result();
+            if result.starts_with("error") {
+                break;
+            }
+        }
+        result
+    }
+
+    pub fn ok(&mut self, statements: &str) -> String {
+        let result = self.run(statements);
+        assert!(!result.starts_with("error"), "{statements}: {result}");
+        result
+    }
+}

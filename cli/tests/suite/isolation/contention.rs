@@ -1,0 +1,119 @@
+//! Workloads whose clients run freely and contend for the same rows.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::{Connection, ROWS};
+
+const CLIENTS: usize = 4;
+
+pub fn check(address: &str) {
+    let mut main = Connection::new(address, "root");
+    for workload in [deadlock, hot_row, bank_transfers, job_queue, large_update] {
+        main.ok(ROWS);
+        workload(address, &mut main);
+    }
+}
+
+/// Runs one client at each level.
+fn clients(address: &str, work: impl Fn(usize, &mut Connection) + Sync) {
+    let levels: [_; CLIENTS] = ["AUTO", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"];
+    std::thread::scope(|scope| {
+        for (number, level) in levels.into_iter().enumerate() {
+            let (mut client, work) = (Connection::new(address, "root"), &work);
+            client.ok(&format!("SET transaction_isolation = '{level}'"));
+            scope.spawn(move || work(number, &mut client));
+        }
+    });
+}
+
+fn deadlock(address: &str, main: &mut Connection) {
+    let mut both = [1, 2].map(|id| (id, Connection::new(address, "root")));
+    for (id, client) in &mut both {
+        client.ok(&format!("BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE t SET n = n + 1 WHERE id = {id}"));
+    }
+    for (id, client) in &mut both {
+        client.send(&format!("UPDATE t SET n = n + 1 WHERE id <> {id}"));
+    }
+    let mut results = both.map(|(_, mut client)| client.result() + &client.ok("COMMIT"));
+    results.sort();
+    assert!(results[0].is_empty() && results[1].starts_with("error 1213"), "{results:?}");
+    assert_eq!(main.ok("SELECT n FROM t ORDER BY id"), "11 21");
+}
+
+fn hot_row(address: &str, main: &mut Connection) {
+    clients(address, |_, client| {
+        for _ in 0..8 {
+            client.ok("UPDATE t SET n = n + 1; INSERT INTO t VALUES (1, 0) ON DUPLICATE KEY UPDATE n = n + 1");
+            client
+                .ok("WITH changed AS (UPDATE t SET n = n + 1 WHERE id = 1 RETURNING id, n) INSERT INTO u SELECT * FROM changed");
+        }
+    });
+    assert_eq!(main.ok("SELECT n, (SELECT count(DISTINCT n) FROM u) FROM t ORDER BY id"), "106 32 52 32");
+}
+
+/// Balances are computed by the client, so only the isolation level prevents lost updates.
+fn bank_transfers(address: &str, main: &mut Connection) {
+    main.ok("DELETE FROM t; INSERT INTO t SELECT x, 100 FROM range(6) s(x)");
+    clients(address, |number, client| {
+        let mut random = StdRng::seed_from_u64(number as u64);
+        for _ in 0..10 {
+            let (from, step, amount) = (random.random_range(0..6), random.random_range(1..6), random.random_range(1..50));
+            let lock = if number == 1 || random.random() { "FOR UPDATE" } else { "" };
+            while let Err(error) = transfer(client, [(from, -amount), ((from + step) % 6, amount)], lock) {
+                assert!(error.starts_with("error 1213"), "{error}");
+            }
+            assert_eq!(client.ok("SELECT sum(n) FROM t"), "600");
+        }
+    });
+    assert_eq!(main.ok("SELECT count(*) FROM u"), "80");
+    assert_eq!(main.ok("SELECT id FROM t WHERE n <> 100 + (SELECT sum(n) FROM u WHERE u.id = t.id)"), "");
+}
+
+fn transfer(client: &mut Connection, changes: [(i32, i32); 2], lock: &str) -> Result<(), String> {
+    let mut run = |sql: &str| match client.run(sql) {
+        error if error.starts_with("error") => Err(error),
+        result => Ok(result),
+    };
+    run("BEGIN")?;
+    for (id, change) in changes {
+        let balance = run(&format!("SELECT n FROM t WHERE id = {id} {lock}"))?;
+        run(&format!("UPDATE t SET n = {balance} + {change} WHERE id = {id}; INSERT INTO u VALUES ({id}, {change})"))?;
+    }
+    run("COMMIT").map(drop)
+}
+
+fn job_queue(address: &str, main: &mut Connection) {
+    main.ok("INSERT INTO t SELECT x, 0 FROM range(3, 31) s(x)");
+    clients(address, |number, client| {
+        let begin = if number == 3 { "BEGIN ISOLATION LEVEL READ COMMITTED" } else { "BEGIN" };
+        while let Ok(id) =
+            client.ok(&format!("{begin}; SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED")).parse::<i32>()
+        {
+            client.ok(&format!("DELETE FROM t WHERE id = {id}; INSERT INTO u VALUES ({id}, 0); COMMIT"));
+        }
+    });
+    assert_eq!(main.ok("SELECT count(*), count(DISTINCT id) FROM u"), "30 30");
+}
+
+fn large_update(address: &str, main: &mut Connection) {
+    main.ok("INSERT INTO t SELECT x, 0 FROM range(3, 5001) s(x)");
+    let done = AtomicBool::new(false);
+    clients(address, |number, client| {
+        if number == 0 {
+            let result = client.run(
+                "UPDATE t SET n = n + 1; BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE t SET n = n + 1; COMMIT; \
+                 SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; INSERT INTO u SELECT count(*), sum(n) FROM t",
+            );
+            done.store(true, Ordering::Relaxed);
+            assert_eq!(result, "");
+        }
+        let mut random = StdRng::seed_from_u64(number as u64);
+        while !done.load(Ordering::Relaxed) {
+            client.ok(&format!("UPDATE t SET n = n + 0 WHERE id = {}", random.random_range(1..5000)));
+        }
+    });
+    assert_eq!(main.ok("SELECT * FROM u"), "5000 10030");
+}

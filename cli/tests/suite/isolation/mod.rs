@@ -1,0 +1,85 @@
+//! Isolation levels and row locks through the MySQL port, on `stoa serve` and on a cluster.
+
+mod connection;
+mod contention;
+
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use crate::binary::stoa;
+use crate::network::Running;
+use crate::nodes::Cluster;
+use connection::Connection;
+
+const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT); CREATE TABLE u (id INT, n INT); \
+    CREATE REFERENCE TABLE r (id INT PRIMARY KEY, n INT); CREATE VIEW v AS SELECT id, n FROM t WHERE id > 0";
+const ROWS: &str = "DELETE FROM t; DELETE FROM u; INSERT INTO t VALUES (1, 10), (2, 20)";
+
+/// Runs one schedule. `schedules.txt` describes the format.
+fn run_schedule(address: &str, level: &str, steps: &str) -> Result<(), String> {
+    let mut sessions = [(); 3].map(|()| Connection::new(address, "root"));
+    sessions[0].ok(ROWS);
+    for session in &mut sessions {
+        session.ok(&format!("SET transaction_isolation = '{level}'"));
+    }
+    for step in steps.lines() {
+        let (action, expected) = step.split_once(" =>").unwrap_or((step, ""));
+        let (session, expected) = (&mut sessions[usize::from(step.as_bytes()[0] - b'a')], expected.trim());
+        let result = match action.get(2..) {
+            None => session.result(),
+            Some(sql) if expected == "waits" => {
+                session.send(sql);
+                if session.is_waiting() { "waits".to_owned() } else { session.result() }
+            }
+            Some(sql) => session.run(sql),
+        };
+        if result != expected && !(expected.starts_with("error") && result.starts_with(expected)) {
+            return Err(format!("{step}\n  got: {result}"));
+        }
+    }
+    Ok(())
+}
+
+fn check(address: &str) {
+    Connection::new(address, "root").ok(TABLES);
+    let mut failures = vec![];
+    for schedule in include_str!("schedules.txt").split("\n\n").skip(1) {
+        let (title, steps) = schedule.split_once('\n').unwrap();
+        let (name, levels) = title.split_once(": ").unwrap();
+        for level in levels.replace("ALL", "AUTO READ-COMMITTED REPEATABLE-READ SERIALIZABLE").split(' ') {
+            failures.extend(run_schedule(address, level, steps).err().map(|failure| format!("{name} at {level}: {failure}")));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    contention::check(address);
+}
+
+#[test]
+fn isolation_levels_hold_on_a_server() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = stoa(&["serve", "--transaction-isolation", "read-committed", "--mysql-listen", "127.0.0.1:0", "--data"]);
+    let mut server = Running(command.arg(folder.path()).stdout(Stdio::piped()).spawn().unwrap());
+    let mut lines = BufReader::new(server.0.stdout.take().unwrap()).lines();
+    let line = lines.next().unwrap().unwrap();
+    let address = line.rsplit(' ').next().unwrap();
+    assert_eq!(Connection::new(address, "root").ok("SELECT @@tx_isolation"), "READ-COMMITTED");
+    check(address);
+}
+
+#[test]
+fn isolation_levels_hold_on_a_cluster() {
+    let cluster = Cluster::start_with(1, 2, &[("STOA_TRANSACTION_ISOLATION", "repeatable-read")]);
+    cluster.ok("CREATE USER root");
+    let record = cluster.record();
+    let address = record["nodes"][0]["mysql"].as_str().unwrap();
+    check(address);
+
+    let mut root = Connection::new(address, "root");
+    assert_eq!(root.ok("SELECT @@default_transaction_isolation"), "REPEATABLE-READ");
+    root.ok("CREATE USER ada; GRANT SELECT ON stoa.* TO ada; GRANT UPDATE ON u TO ada");
+    let mut ada = Connection::new(address, "ada");
+    for query in ["SELECT * FROM t FOR UPDATE", "SELECT * FROM v FOR UPDATE", "SELECT 1 IN (SELECT id FROM t FOR UPDATE)"] {
+        assert!(ada.run(query).starts_with("error 1142"), "{query}");
+    }
+    ada.ok("SELECT * FROM t JOIN u USING (id) FOR UPDATE OF u");
+}
