@@ -7,7 +7,8 @@ use stoa_rpc::{Result, SessionClient};
 use crate::answer::Outputs;
 use crate::{Cancelled, Output, Parameter};
 
-const READ: &str = "SHOW VARIABLES WHERE Variable_name LIKE 'idle%timeout' \
+const READ: &str = "SHOW VARIABLES WHERE Variable_name LIKE 'idle%timeout' OR Variable_name LIKE '%lock%timeout' \
+    OR Variable_name = 'default_transaction_isolation' AND Value <> 'AUTO' \
     OR Variable_name IN ('max_execution_time', 'max_statement_time', 'resource_pool', 'statement_timeout') OR Variable_name IN \
     ('autocommit', 'disabled_optimizers', 'sql_mode', 'sql_select_limit', 'time_zone', 'transaction_read_only')";
 

@@ -1,5 +1,6 @@
 //! The isolation level and lock wait timeout of a session.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use stoa_error::Cause;
@@ -18,7 +19,7 @@ pub(super) struct Setup {
     /// Writes lock their rows, and statements restart on a new snapshot instead of failing.
     pub locks_writes: bool,
     /// Tables to lock first, in a fixed order.
-    tables: std::collections::BTreeSet<String>,
+    tables: BTreeSet<String>,
     timeout: Duration,
 }
 
@@ -48,7 +49,7 @@ impl Setup {
             }
             locking => locking?,
         }
-        self.tables.iter().try_for_each(|table| transaction.lock_table(table, self.timeout, cancel))
+        self.tables.iter().try_for_each(|table| cancel.while_locking(|| transaction.lock_table(table, self.timeout, cancel)))
     }
 }
 

@@ -127,7 +127,7 @@ impl<T> Restartable<'_, T> {
                 return Err(error);
             }
             (*waited, changes) = (true, changes + u32::from(changed));
-            self.wait(transaction, on_change, self.writes && changes >= MAX_RESTARTS)?;
+            self.cancel.while_locking(|| self.wait(transaction, on_change, self.writes && changes >= MAX_RESTARTS))?;
             if changed && on_change == OnChange::RestartOuter {
                 return Err(error);
             }
@@ -193,7 +193,7 @@ fn poll(began: Instant, timeout: Duration, conflict: &Error, cancel: &CancelToke
     if waited >= timeout {
         return Err(Error::Known(Cause::LockTimeout, format!("lock wait timeout exceeded: {conflict}")));
     }
-    retry::wait((waited / 8).clamp(Duration::from_millis(1), MAX_PAUSE), cancel)
+    cancel.while_locking(|| retry::wait((waited / 8).clamp(Duration::from_millis(1), MAX_PAUSE), cancel))
 }
 
 impl Session {

@@ -27,7 +27,7 @@ pub(super) struct Going {
     setup: Setup,
     snapshot: Snapshot,
     /// A statement has seen or changed something: only the client can run the whole of it again.
-    used: bool,
+    pub used: bool,
     /// The database that unqualified names referred to in its last statement.
     database: String,
     /// The names of its savepoints, in their order: the place of each is its number.

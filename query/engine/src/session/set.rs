@@ -83,6 +83,7 @@ impl Session {
                 let message = format!("variable '{name}' cannot be set globally: use SET SESSION");
                 Err(Error::Known(Cause::ReadOnlyVariable, message))
             }
+            Assignment::TransactionIsolation(level) => self.set_transaction_isolation(*level),
             Assignment::TransactionReadOnly(read_only) => self.set_transaction_read_only(*read_only),
         }
     }
@@ -117,13 +118,18 @@ impl Session {
             error => error,
         })?;
         warning.into_iter().for_each(|warning| self.warn(warning));
+        if name.ends_with("_isolation") && self.in_transaction() {
+            self.warn("the open transaction keeps its isolation level".to_owned());
+        }
         Ok(())
     }
 
     /// Runs a statement with other values of some system variables.
     fn with_settings(&self, settings: &[Assignment], cancel: &CancelToken, run: impl FnOnce() -> Result<()>) -> Result<()> {
         let current = |setting: &Assignment| match setting {
-            Assignment::System(name, _) if name != "autocommit" => Ok((name.clone(), self.setting(name)?)),
+            Assignment::System(name, _) if name != "autocommit" => {
+                Ok((name.clone(), self.state.lock().variables.get(name)?.to_owned()))
+            }
             _ => Err(Error::Invalid("SET STATEMENT supports only session variables other than autocommit".into())),
         };
         let before = settings.iter().map(current).collect::<Result<Vec<_>>>()?;
@@ -172,6 +178,7 @@ impl Session {
         Ok(match name {
             "autocommit" => if self.autocommit() { "ON" } else { "OFF" }.to_owned(),
             "resource_pool" => self.pool_name(),
+            "transaction_isolation" | "tx_isolation" => self.reported_isolation().name().to_owned(),
             "warning_count" => self.conditions(SessionList::Warnings).len().to_string(),
             _ => self.state.lock().variables.get(name)?.to_owned(),
         })

@@ -1,10 +1,11 @@
 //! Session variables: those that work, those that are accepted without effect, and those that cannot be set.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use stoa_error::Cause;
 use stoa_plan::{DataType, Literal, Value, optimizer};
-use stoa_sql::{Dialect, Quoting, Zone};
+use stoa_sql::{Dialect, IsolationLevel, Quoting, Zone};
 
 use super::timeouts::{Timeouts, parse_milliseconds};
 use crate::{Error, Result, SessionDefaults};
@@ -36,10 +37,12 @@ enum Form {
     Seconds,
     /// ON and OFF, in expressions 1 and 0.
     Switch,
+    /// An isolation level.
+    Level,
 }
 
 use Effect::{Fixed, Ignored, Works};
-use Form::{Milliseconds, Number, Seconds, Switch, Text};
+use Form::{Level, Milliseconds, Number, Seconds, Switch, Text};
 
 /// Name, value of a new session, form and effect; in the order of their names.
 static VARIABLES: &[(&str, &str, Form, Effect)] = &[
@@ -63,6 +66,7 @@ static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("datadir", "", Text, Fixed),
     ("debug_force_optimizers", "OFF", Switch, Works),
     ("default_storage_engine", "columnstore", Text, Ignored),
+    ("default_transaction_isolation", "AUTO", Level, Works),
     ("disabled_optimizers", "", Text, Works),
     ("div_precision_increment", "4", Number, Fixed),
     ("enable_extended_types_metadata", "OFF", Switch, Ignored),
@@ -77,11 +81,12 @@ static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("idle_transaction_timeout", "0", Number, Works),
     ("idle_write_transaction_timeout", "0", Number, Works),
     ("init_connect", "", Text, Fixed),
-    ("innodb_lock_wait_timeout", "50", Number, Ignored),
+    ("innodb_lock_wait_timeout", "50", Number, Works),
     ("interactive_timeout", "28800", Number, Ignored),
     ("license", "Apache-2.0", Text, Fixed),
     ("local_infile", "ON", Switch, Fixed),
-    ("lock_wait_timeout", "86400", Number, Ignored),
+    ("lock_timeout", "0", Milliseconds, Works),
+    ("lock_wait_timeout", "86400", Number, Works),
     ("lower_case_file_system", "OFF", Switch, Fixed),
     ("lower_case_table_names", "1", Number, Fixed),
     ("max_allowed_packet", "67108864", Number, Fixed),
@@ -123,9 +128,9 @@ static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("time_zone", "SYSTEM", Text, Works),
     ("timestamp", "0", Number, Ignored),
     ("tmp_table_size", "16777216", Number, Ignored),
-    ("transaction_isolation", "REPEATABLE-READ", Text, Ignored),
+    ("transaction_isolation", "AUTO", Level, Works),
     ("transaction_read_only", "OFF", Switch, Works),
-    ("tx_isolation", "REPEATABLE-READ", Text, Ignored),
+    ("tx_isolation", "AUTO", Level, Works),
     ("tx_read_only", "OFF", Switch, Works),
     ("unique_checks", "ON", Switch, Ignored),
     ("updatable_views_with_limit", "YES", Text, Ignored),
@@ -139,8 +144,12 @@ static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("windowing_use_high_precision", "ON", Switch, Ignored),
 ];
 
-/// Older names of variables.
-const SAME: [(&str, &str); 2] = [("tx_isolation", "transaction_isolation"), ("tx_read_only", "transaction_read_only")];
+/// Other names of variables.
+const SAME: [(&str, &str); 3] = [
+    ("transaction_isolation", "default_transaction_isolation"),
+    ("tx_isolation", "default_transaction_isolation"),
+    ("tx_read_only", "transaction_read_only"),
+];
 
 /// The variables of a session. `autocommit` belongs to its transaction mode.
 #[derive(Debug)]
@@ -159,6 +168,8 @@ pub(super) struct Variables {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Effective {
     pub read_only: bool,
+    pub isolation: IsolationLevel,
+    pub lock_timeout: Duration,
     pub select_limit: Option<u64>,
     pub quoting: Quoting,
     pub dialect: Dialect,
@@ -201,6 +212,7 @@ pub(super) fn normalized(name: &str, value: Option<&str>) -> Result<String> {
     let wrong = || Error::Known(Cause::WrongSetting, format!("Variable '{name}' can't be set to the value of '{value}'"));
     Ok(match form {
         Text => value.to_owned(),
+        Level => IsolationLevel::named(value).ok_or_else(wrong)?.name().to_owned(),
         Milliseconds => parse_milliseconds(value).ok_or_else(wrong)?.to_string(),
         Seconds => value.parse::<f64>().ok().filter(|seconds| seconds.is_finite()).ok_or_else(wrong)?.max(0.0).to_string(),
         Number => value.parse::<u64>().or_else(|_| value.parse::<i64>().map(|_| 0)).map_err(|_| wrong())?.to_string(),
@@ -220,7 +232,7 @@ pub(super) fn typed(name: &str, value: String) -> Result<Literal> {
         }
         Number | Milliseconds | Seconds => unsigned(value.parse().unwrap_or_default()),
         Switch => integer((value == "ON").into()),
-        Text => string(value),
+        Text | Level => string(value),
     })
 }
 
@@ -303,6 +315,8 @@ impl Variables {
         let has = |mode: &str| get("sql_mode").split(',').any(|one| one.trim().eq_ignore_ascii_case(mode));
         self.effective = Effective {
             read_only: get("transaction_read_only") == "ON",
+            isolation: IsolationLevel::named(get("transaction_isolation")).unwrap_or_default(),
+            lock_timeout: self.lock_timeout(),
             select_limit: get("sql_select_limit").parse().ok().filter(|limit| *limit < u64::MAX),
             quoting: Quoting { ansi_quotes: has("ANSI_QUOTES") || has("ANSI"), plain_backslashes: has("NO_BACKSLASH_ESCAPES") },
             dialect: Dialect::mysql(get("sql_mode")),
@@ -311,6 +325,16 @@ impl Variables {
             timeouts: Timeouts::parse(get),
             optimizer: optimizer::Options { forced: get("debug_force_optimizers") == "ON", ..self.effective.optimizer },
         };
+    }
+
+    /// The shortest of the lock timeouts that differ from their initial values.
+    fn lock_timeout(&self) -> Duration {
+        let changed = |(name, unit): (&str, u64)| {
+            let value = self.set.get(name).filter(|value| find(name).is_ok_and(|known| known.1 != value.as_str()))?;
+            Some(value.parse::<u64>().ok()?.saturating_mul(unit))
+        };
+        let all = [("innodb_lock_wait_timeout", 1000), ("lock_wait_timeout", 1000), ("lock_timeout", 1)];
+        Duration::from_millis(all.into_iter().filter_map(changed).min().unwrap_or(50_000))
     }
 
     pub fn user(&self, name: &str) -> Option<&Literal> {
