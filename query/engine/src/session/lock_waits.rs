@@ -11,7 +11,6 @@ use stoa_sql::{Access, Copy, Statement};
 
 use super::Session;
 use super::isolation::Setup;
-use super::open::Open;
 use crate::retry::{self, Tries};
 use crate::{Error, Result, Transaction};
 

@@ -8,7 +8,7 @@ use stoa_plan::Literal;
 use stoa_sql::{Shape, Source};
 
 use super::open::Open;
-use super::plans::{Kept, PlanBasis, Values};
+use super::plans::{Kept, Values};
 use super::{Prepared, Session};
 use crate::history::Ended;
 use crate::{Result, Store, Transaction};
@@ -49,7 +49,7 @@ impl Session {
         if store.cluster().is_some() {
             return None;
         }
-        let basis = self.basis_of_small(&**store)?;
+        let basis = self.plan_basis_in(&**store)?;
         let values = match last.as_ref().and_then(|kept| kept.values(literals, &basis)) {
             Some(values) => values,
             None => {
@@ -73,9 +73,11 @@ impl Session {
 
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
     pub(super) fn found(&self, shape: &Shape, cancel: &CancelToken) -> Option<Result<FoundResult>> {
-        let (kept, values) = self.store.plans().find(shape, shape.literals(), &self.basis_of_small(&*self.store)?)?;
+        let (kept, values) = self.store.plans().find(shape, shape.literals(), &self.plan_basis()?)?;
         let query = kept.small.as_ref()?;
+        let joins = self.admit_read(query.plan()).ok()?;
         if let Some(open) = &mut *self.open.try_lock()? {
+            joins.then_some(())?;
             return attempt(open, &*self.store, cancel, |transaction| transaction.run_small(query, values.clone()));
         }
         self.store.run_small(query, values).map(Ok)
@@ -83,14 +85,12 @@ impl Session {
 
     fn run_at_once<'q>(&self, store: &dyn Store, query: &'q SmallQuery, values: Values) -> Option<Answer<'q>> {
         if let Some(open) = &mut *self.open.try_lock()? {
+            // The first statement sets the transaction up, which may wait.
+            open.going().ok()?.used.then_some(())?;
             let run = |transaction: &dyn Transaction| transaction.run_at_once(query, values.clone());
             return attempt(open, store, &CancelToken::default(), run)?.ok();
         }
-        store.run_at_once(query, values)
-    }
-
-    fn basis_of_small(&self, store: &dyn Store) -> Option<PlanBasis> {
-        self.plan_basis_in(store)
+        if self.read_begins_transaction() { None } else { store.run_at_once(query, values) }
     }
 
     fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {
@@ -114,10 +114,10 @@ fn attempt<T>(
     cancel: &CancelToken,
     run: impl Fn(&dyn Transaction) -> Option<T>,
 ) -> Option<Result<T>> {
-    let Open::Going { used: was_used, .. } = *open else { return None };
+    let was_used = open.going().ok()?.used;
     let found = open.run(store, cancel, &mut |transaction| Ok(run(transaction))).transpose();
-    if let (None, Open::Going { used, .. }) = (&found, open) {
-        *used = was_used;
+    if let (None, Open::Going(going)) = (&found, open) {
+        going.used = was_used;
     }
     found
 }

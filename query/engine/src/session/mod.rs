@@ -450,11 +450,7 @@ impl Session {
                 None => Err(Error::Invalid(ALL_THERE.to_owned())),
             },
         };
-        out.send(match outcome? {
-            Outcome::Done(message) => Outcome::Done(databases::visible(&message)),
-            Outcome::Plan(text) => Outcome::Plan(databases::visible(&text)),
-            outcome => outcome,
-        })
+        out.send(with_visible_names(outcome?))
     }
 
     fn rows(&self, plan: &Query, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
@@ -499,5 +495,13 @@ impl Session {
         let options = self.optimizer_options();
         let query = optimizer::optimize_with(query, &self.view(), self.store.net(), options, trace)?;
         Ok(stoa_plan::stack::with_depth(query.depth(), || options.after_distribution(self.store.distribute(query))))
+    }
+}
+
+fn with_visible_names(outcome: Outcome) -> Outcome {
+    match outcome {
+        Outcome::Done(message) => Outcome::Done(databases::visible(&message)),
+        Outcome::Plan(text) => Outcome::Plan(databases::visible(&text)),
+        outcome => outcome,
     }
 }
