@@ -405,6 +405,10 @@ impl Store for Cluster {
         if is_client { self.shared.admin.session_defaults.clone() } else { SessionDefaults::default() }
     }
 
+    fn scans_bitmaps(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
+    }
+
     fn temporary_space(&self) -> Option<Arc<TemporarySpace>> {
         self.shared.admission.memory().space().cloned()
     }

@@ -452,6 +452,10 @@ impl Store for Embedded {
         self.session_defaults.clone()
     }
 
+    fn scans_bitmaps(&self) -> bool {
+        true
+    }
+
     fn temporary_space(&self) -> Option<Arc<TemporarySpace>> {
         Some(self.workers.space.clone())
     }

@@ -8,6 +8,7 @@ mod extremes;
 pub(crate) mod keys;
 mod morsel;
 mod predicates;
+mod row_sets;
 mod selective;
 pub(crate) mod statistics;
 mod top;
@@ -46,6 +47,8 @@ pub(crate) struct ScanSource {
     rows: usize,
     /// Ordinals of the output columns.
     outputs: Vec<usize>,
+    /// The only output is a bitmap of row addresses for each morsel.
+    yields_row_sets: bool,
     predicates: Vec<ScanPredicate>,
     indexes: IndexFilter,
     residual: Option<Residual>,
@@ -201,6 +204,7 @@ impl ScanSource {
             rows: 0,
             residual: residual(scan, input, &rest, &outputs)?,
             outputs,
+            yields_row_sets: row_sets::is_requested(&input.columns)?,
             predicates,
             indexes: conditions.index_filter(&table.def),
             pruned: ScanCounters::default(),

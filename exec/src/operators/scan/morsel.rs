@@ -124,6 +124,10 @@ impl ScanSource {
 
     /// The next batch of the morsel.
     pub fn next(&self, state: &mut ScanState) -> Result<Option<Batch>> {
+        if self.yields_row_sets { self.next_row_set(state) } else { self.next_rows(state) }
+    }
+
+    pub(super) fn next_rows(&self, state: &mut ScanState) -> Result<Option<Batch>> {
         loop {
             if let Some(batch) = self.part(state) {
                 return Ok(Some(batch));
