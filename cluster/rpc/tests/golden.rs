@@ -287,6 +287,18 @@ fn transactions() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
+#[test]
+fn messages_of_large_changes() {
+    let delete = message(|m| {
+        let mut to: transaction::delete_set_params::Builder<'_> = m.init_root();
+        to.set_table("t");
+        to.set_ordinal(3);
+        to.set_rows(b"bitmap");
+    });
+    check("transaction-delete-set", &delete);
+    check("transaction-reinsert", &message(|m| m.init_root::<transaction::insert_params::Builder<'_>>().set_keeps_keys(true)));
+}
+
 fn loads() -> Vec<(&'static str, Vec<u8>)> {
     let load = message(|m| {
         let mut to: transaction::load_params::Builder<'_> = m.init_root();
