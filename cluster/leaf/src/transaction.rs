@@ -211,7 +211,8 @@ impl Transaction {
         let mut memory = self.memory.lock();
         loop {
             let bytes = self.parts().map(|part| part.buffered_bytes()).sum();
-            if bytes <= self.runner.spill_threshold() && memory.resize(bytes).is_ok() {
+            if stoa_exec::write::reserve_buffer(&mut memory, bytes, self.runner.spill_threshold(), self.runner.admission.memory())
+            {
                 return Ok(());
             }
             let largest = self.parts().max_by_key(|part| part.buffered_bytes()).unwrap_or(&self.reference);

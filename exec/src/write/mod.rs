@@ -10,7 +10,7 @@ use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, UInt64Type};
 use stoa_columnstore::{RowSet, TableDef};
 
-use crate::{Error, Settings};
+use crate::{Error, MemoryBudget, Reservation, Settings};
 
 pub use row_program::RowProgram;
 pub use upsert::{Assign, Upsert, UpsertCounts};
@@ -62,6 +62,13 @@ pub trait WriteTarget {
 #[must_use]
 pub fn spill_threshold(memory_limit: usize, settings: &Settings) -> usize {
     if settings.spill { 1 << 10 } else { (memory_limit / 8).min(256 << 20) }
+}
+
+/// Reserves memory for the inserted rows of a transaction; false if it must spill. An idle transaction never gives memory back, so
+/// the threshold is lower once half of the node's budget is used.
+pub fn reserve_buffer(reservation: &mut Reservation, bytes: usize, threshold: usize, node: &MemoryBudget) -> bool {
+    let threshold = if node.used() > node.limit() / 2 { threshold / 8 } else { threshold };
+    bytes <= threshold && reservation.resize(bytes).is_ok()
 }
 
 /// The first column of a batch, as row addresses.

@@ -1,12 +1,13 @@
 //! A transaction on a data directory in this process.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowNames, RowSet, Savepoint, Table, TableDef};
-use stoa_exec::write::spill_threshold;
-use stoa_exec::{Answer, CancelToken, ExternalTable, FoundResult, Profile, Progress, ResultSink, SmallQuery};
+use stoa_exec::write::{reserve_buffer, spill_threshold};
+use stoa_exec::{Answer, CancelToken, ExternalTable, FoundResult, Profile, Progress, Reservation, ResultSink, SmallQuery};
 use stoa_plan::{Literal, ParameterId, Query};
 
 use super::{Embedded, Workers, commit_error};
@@ -20,6 +21,10 @@ pub(super) struct EmbeddedTransaction {
     rows: u64,
     /// From this number on, rows are written as segments.
     segment_threshold_rows: u64,
+    /// Of the inserted rows that are not spilled.
+    memory: Reservation,
+    /// The limit of its latest query, which a resource pool may lower.
+    memory_limit: AtomicUsize,
     workers: Workers,
     names: Names,
     /// What the statement reads besides.
@@ -33,6 +38,8 @@ impl EmbeddedTransaction {
             savepoint: None,
             rows: 0,
             segment_threshold_rows: store.insert_rows() as u64,
+            memory: store.workers.admission.memory().reserve("rows of a transaction"),
+            memory_limit: store.workers.memory_limit.into(),
             workers: store.workers.clone(),
             names: store.names.clone(),
             files: FileTables::default(),
@@ -42,7 +49,9 @@ impl EmbeddedTransaction {
     /// Counts inserted rows, and spills if too many are in memory.
     fn added(&mut self, rows: u64) -> Result<u64> {
         self.rows += rows;
-        while self.transaction.buffered_bytes() > spill_threshold(self.workers.memory_limit, &self.workers.settings) {
+        let node = self.workers.admission.memory();
+        let threshold = spill_threshold(node.limit().min(*self.memory_limit.get_mut()), &self.workers.settings);
+        while !reserve_buffer(&mut self.memory, self.transaction.buffered_bytes(), threshold, node) {
             self.workers.scheduler.workers().install(|| self.transaction.spill())?;
         }
         Ok(rows)
@@ -60,6 +69,7 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
+        self.memory_limit.store(self.workers.context(cancel).memory.limit(), Ordering::Relaxed);
         self.workers.stream(query, &Seen(&self.transaction, &self.names, &self.files), cancel, progress, sink)
     }
 
