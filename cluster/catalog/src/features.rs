@@ -19,6 +19,7 @@ impl Command {
             Command::SetTtlClock(_) | Command::MoveLeaf { .. } | Command::ResourcePool(_) | Command::RenameDatabase { .. } => {
                 FeatureLevel::V1
             }
+            Command::CreateTable { definition, .. } if !definition.table().indexes().is_empty() => FeatureLevel::V1,
             _ => FeatureLevel::BASE,
         }
     }

@@ -191,7 +191,7 @@ impl Transaction {
         if !head.is_modified_since(&self.snapshot, table.id) {
             return Ok(None);
         }
-        let now = head.catalog.table_of(table.id).filter(|now| now.def == table.def);
+        let now = head.catalog.table_of(table.id).filter(|now| now.def.is_compatible_with(&table.def));
         let table = Arc::clone(now.ok_or_else(|| Error::Altered(table.name().into()))?);
         Ok(Some(Newest { catalog: Arc::clone(&head.catalog), table, forwards: head.forwards.clone() }))
     }
