@@ -462,11 +462,11 @@ impl Transaction for ClusterTransaction {
     fn savepoint(&mut self) {
         self.may_hold_locks |= self.participants.locks_writes;
         self.participants.begin_restartable();
-        self.everywhere(|leaf| leaf.savepoint());
+        self.on_current_leaves(|leaf| leaf.savepoint());
     }
 
     fn undo(&mut self) {
-        self.everywhere(|leaf| leaf.undo());
+        self.on_current_leaves(|leaf| leaf.undo());
     }
 
     fn set_savepoint(&mut self, number: u32) {

@@ -487,7 +487,7 @@ pub trait Transaction: Send {
     /// Stops waiting, and releases the locks that only undone statements needed.
     fn release_unused_locks(&mut self) {}
 
-    /// Moves to a new snapshot, keeping changes, savepoints and locks.
+    /// Moves to a new snapshot between statements, keeping changes, numbered savepoints and locks.
     ///
     /// # Errors
     /// A conflict if another transaction changed a row that this one changed.

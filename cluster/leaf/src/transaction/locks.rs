@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use stoa_columnstore::{Locks, address_in_partition};
-use stoa_rpc::leaf::{Freshness, LockReply, LockRequest, REFERENCE};
+use stoa_rpc::leaf::{Freshness, LeafTransaction, LockReply, LockRequest, REFERENCE};
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use super::{Part, Transaction, own_addresses, refused};
@@ -89,7 +89,8 @@ impl Transaction {
         self.check_leases()?;
         let newest = || self.parts().try_fold(0, |newest, part| Ok(part.database.settled_timestamp(CATCH_UP)?.max(newest)));
         let timestamp = self.clock.admit(freshness, timestamp, newest)?;
-        self.in_all_parts(|transaction| transaction.refresh(timestamp, CATCH_UP))
+        self.in_all_parts(|transaction| transaction.refresh(timestamp, CATCH_UP))?;
+        self.savepoint()
     }
 
     /// A master that was replaced may not know it yet, but its lease has expired.

@@ -36,7 +36,7 @@ pub enum LockRequest {
         /// The transaction whose reservations yield.
         preempt: Option<u64>,
     },
-    /// Moves to a newer snapshot.
+    /// Moves to a newer snapshot, and begins a statement.
     Refresh {
         /// The timestamp of the snapshot.
         timestamp: u64,

@@ -13,7 +13,7 @@ use stoa_rpc::{Cause, Failure, FailureKind, Result};
 
 use super::{ClusterTransaction, Participants};
 use crate::cluster::Database;
-use crate::cluster::fragments::at;
+use crate::cluster::fragments::{at, in_parallel};
 use crate::cluster::read_time::ReadTime;
 
 pub(super) enum Snapshot {
@@ -25,6 +25,14 @@ pub(super) enum Snapshot {
 }
 
 impl ClusterTransaction {
+    /// Begins or undoes a statement on the leaves that have its snapshot. The others begin it when they catch up.
+    pub(super) fn on_current_leaves(&mut self, call: impl Fn(&dyn LeafTransaction) -> Result<()> + Sync) {
+        let own = &self.participants;
+        if let Err(failure) = in_parallel(&own.current(), |address| call(&*own.leaf(address)?).map_err(|e| at(address, e))) {
+            self.broken.get_or_insert(failure);
+        }
+    }
+
     /// Discards the snapshot and adopts the newest table definitions. Once it has reached a leaf, a transaction keeps its masters.
     pub(super) fn refresh_snapshot(&mut self) -> stoa_engine::Result<()> {
         let own = &mut self.participants;
