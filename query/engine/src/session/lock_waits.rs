@@ -96,6 +96,10 @@ impl<T> Restartable<'_, T> {
                 Ok(done) => {
                     let mut tables = transaction.tables_read();
                     let Err(error) = transaction.commit(self.cancel) else { return Ok(done) };
+                    // A locked row does not show that validation would fail.
+                    if error.cause() == Cause::RowLocked {
+                        tables.clear();
+                    }
                     if session.affected_rows() > Some(MAX_ROW_LOCKS) {
                         tables.push(self.table.to_owned());
                     }
