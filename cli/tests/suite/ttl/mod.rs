@@ -7,8 +7,8 @@ mod space;
 
 use std::time::Duration;
 
-use stoa_engine::{Session, TtlOptions, TtlTimer};
-use stoa_exec::CancelToken;
+use stoa_engine::{Error, Outcome, Session, TtlOptions, TtlTimer};
+use stoa_exec::{CancelToken, Progress};
 
 use crate::ddl::{embedded_and_on_leaves, ok};
 
@@ -69,6 +69,31 @@ fn the_ttl_follows_ddl_and_reads_back() {
         assert_eq!(ok(session, COUNT), ["5"]);
         ok(session, &format!("DROP TABLE t; {}", &shown[0]["t,".len()..]));
         assert_eq!(ok(session, "SHOW CREATE TABLE t"), shown);
+    });
+}
+
+#[test]
+fn alter_reports_the_rows_that_will_expire() {
+    embedded_and_on_leaves(|session| {
+        ok(session, &format!("CREATE DATABASE other; USE other; CREATE {TABLE}; {}; USE stoa", fill(10)));
+        for (change, report) in [
+            ("MODIFY TTL ts + INTERVAL 1 YEAR", ", 5 rows will expire"),
+            (
+                "ADD d DATE DEFAULT '2001-01-01', MODIFY TTL d, PAUSE TTL",
+                ", 10 rows will expire; expiry is paused until RESUME TTL",
+            ),
+        ] {
+            let mut check = |outcome| {
+                assert!(matches!(outcome, Outcome::Done(message) if message.ends_with(report)), "{change}");
+                Ok::<(), Error>(())
+            };
+            session
+                .run(&format!("ALTER TABLE other.t {change}"), &CancelToken::default(), &Progress::default(), &mut check)
+                .unwrap();
+        }
+        ok(session, "ALTER TABLE other.t RESUME TTL");
+        expire(session);
+        assert_eq!(ok(session, "SELECT count(*) FROM other.t"), ["0"]);
     });
 }
 

@@ -33,8 +33,7 @@ fn a_restart_expires_rows_unless_the_clock_is_wrong() {
     let data = folder.path().join("data");
     let sql = |sql: &str| last_line(&on(&data, &["sql", "--format", "csv", "-c", sql]));
     sql(&format!("CREATE {TABLE}; {}", fill(10)));
-    let altered = text(&on(&data, &["sql", "-c", "ALTER TABLE t MODIFY TTL ts + INTERVAL 1 HOUR"]));
-    assert!(altered.contains("5 rows will expire"), "{altered}");
+    sql("ALTER TABLE t MODIFY TTL ts + INTERVAL 1 HOUR");
     let clock = Control::of(&data);
     clock.shift_clock(2 * MINUTE);
     last_line(&on(&data, &["inspect"]));
@@ -114,7 +113,7 @@ fn expiry_frees_the_full_disk_of_a_server() {
         command.args(&enter[1..]).arg(stoa(&[]).get_program()).args(args).envs([EVERY_SECOND]);
         command
     };
-    let server = crate::serve::start(&mut command(&["serve"]), &data);
+    let server = crate::serve::start(&mut command(&["serve", "--log-level", "error"]), &data);
     let sql = |sql: &str| command(&["sql", "--format", "csv", "-c", sql, "--data"]).arg(&data).output().unwrap();
     let result = std::panic::catch_unwind(|| expires_on_a_full_disk(&disk, &sql));
     server.stop();
