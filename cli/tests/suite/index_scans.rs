@@ -154,11 +154,15 @@ fn explain_names_the_index_and_the_profile_shows_its_use() {
         let explain = |how: &str, condition: &str| sql(&format!("EXPLAIN {how} SELECT x FROM keyed WHERE {condition}")).concat();
         for (condition, index) in [
             ("a = 5", "by_ab (a)"),
+            ("a IN (5, 6.5, 3000000000)", "by_ab (a)"),
+            ("a IS NOT DISTINCT FROM 5", "by_ab (a)"),
             ("(a, b) IN ((5, 'b1'), (6, 'b2'))", "by_ab (a, b)"),
             ("price = 2.5 OR day = '1970-01-01'", "by_price (price) or by_day (day)"),
             ("skewed IN (21, 42)", "by_skewed (skewed)"),
         ] {
             assert!(explain("", condition).contains(&format!("index: {index}")), "{condition}");
+            let count = |condition: &str| sql(&format!("SELECT count(*) FROM keyed WHERE {condition}"));
+            assert_eq!(count(condition), count(&format!("{condition} OR x + skewed < 0")), "{condition}");
             let profile = explain("ANALYZE", condition);
             assert!(profile.contains(&format!("searched index {index}")) && !profile.contains("by index=0"), "{profile}");
         }

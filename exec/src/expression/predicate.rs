@@ -113,12 +113,13 @@ impl Maker<'_> {
                 Some(_) => self.of_function(*op, left, right)?,
                 None => None,
             },
-            Expr::InList { input, list, negated: false } if self.is_column(input) => {
-                let mut values = Vec::new();
+            Expr::InList { input, list, negated: false } if self.is_column(input) || self.is_widened_column(input) => {
+                let (mut values, range) = (Vec::new(), bounds::of_type(self.ty).filter(|_| !self.is_column(input)));
                 for item in list {
                     match self.constant(item)? {
                         None => return Ok(None),
                         Some(DomainValue::At(datum)) if is_zero(&datum) => values.extend(ZEROS),
+                        Some(DomainValue::At(Datum::Int(v))) if range.is_some_and(|(low, high)| v < low || v > high) => {}
                         Some(DomainValue::At(datum)) => values.push(datum),
                         Some(DomainValue::Null | DomainValue::Above(_)) => {}
                     }
@@ -156,6 +157,18 @@ impl Maker<'_> {
 
     fn is_column(&self, expr: &Expr) -> bool {
         matches!(expr, Expr::Column(id, _) if *id == self.id)
+    }
+
+    /// Whether an expression casts the column to a numeric type that holds all of its values exactly.
+    fn is_widened_column(&self, expr: &Expr) -> bool {
+        let Expr::Cast { input, ty, .. } = expr else { return false };
+        let limits = |ty: DataType| bounds::of_type(ty).filter(|_| ty.is_integer() || matches!(ty, DataType::Decimal { .. }));
+        let fits = || {
+            let power = bounds::power_of_ten(u32::try_from(bounds::scale(*ty) - bounds::scale(self.ty)).ok()?)?;
+            let (low, high) = limits(self.ty)?;
+            Some(bounds::within((low.checked_mul(power)?, high.checked_mul(power)?), limits(*ty)?))
+        };
+        self.is_column(input) && fits() == Some(true)
     }
 
     /// The same for what is nothing but a text, or an integer in the unit of the column.
@@ -252,7 +265,9 @@ fn compare(op: BinaryOp, place: DomainValue) -> Option<Predicate> {
         DomainValue::At(datum) => datum,
     };
     Some(match op {
-        BinaryOp::Eq => Predicate::Range { low: Some((datum.clone(), true)), high: Some((datum, true)) },
+        BinaryOp::Eq | BinaryOp::IsNotDistinctFrom => {
+            Predicate::Range { low: Some((datum.clone(), true)), high: Some((datum, true)) }
+        }
         BinaryOp::NotEq => Predicate::NotEqual(datum),
         BinaryOp::Lt => Predicate::Range { low: None, high: Some((datum, false)) },
         BinaryOp::LtEq => Predicate::Range { low: None, high: Some((datum, true)) },

@@ -10,18 +10,18 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::{Datum, Reads};
 use stoa_functions::budget::Budget;
-use stoa_plan::{ColumnId, ExchangeKind, Expr, Literal, Node, ParameterId, Plan, Query, ROW_ADDRESS, Scan, ScanColumn};
+use stoa_plan::{ExchangeKind, Expr, Field, Literal, Node, ParameterId, Plan, Query, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::batch::columns::concat_typed;
 use crate::context::held::Rows;
 use crate::context::profile::Progress;
-use crate::expression::Parameters;
+use crate::expression::{Expression, Parameters};
 use crate::operators::scan::{Effort, ScanInput, ScanSource, ScanState};
 use crate::pipeline::Pipeline;
 use crate::pipeline::run::SMALL_SOURCE;
 use crate::query::executor::Executor;
 use crate::query::{Storage, guarded, output_schema, record_batches, run_subplans};
-use crate::{CancelToken, Error, Layout, MemoryBudget, QueryContext, Result, Settings};
+use crate::{Batch, CancelToken, Error, Layout, MemoryBudget, QueryContext, Result, Settings};
 
 /// The most rows that a scan yields,
 const MOST_ROWS: usize = 1024;
@@ -60,12 +60,14 @@ pub struct SmallQuery {
     refused: AtomicU32,
 }
 
-/// A plan that only returns columns of a scan, and so needs no executor.
+/// A plan that only projects and limits the rows of a scan, and so needs no executor.
 #[derive(Debug)]
 struct BareScan {
     scan: Scan,
-    /// In the order of the output.
+    /// The columns that are read, in the order of the output unless that is computed.
     columns: Vec<ScanColumn>,
+    /// The output, if it is not just these columns.
+    computed: Option<Vec<Expr>>,
     limit: usize,
     schema: SchemaRef,
 }
@@ -139,14 +141,7 @@ impl SmallQuery {
                 settings,
                 selective: true,
             };
-            let scan = LimitedScan::new(&self.plan.root, &bare.scan, &input, limits, reads)?;
-            let output = &self.plan.output;
-            let fits = |row: &Vec<Option<Datum>>| row.iter().zip(output).all(|(value, field)| value.is_some() || field.nullable);
-            if !may_wait && let Some(row) = scan.single_row()?.filter(fits) {
-                return Ok(Answer::Row(&bare.schema, row));
-            }
-            let rows = scan.rows(Layout::of(output, &[]), bare.limit)?;
-            record_batches(output, &rows, &CancelToken::default()).map(Answer::Batches)
+            bare.answer(&LimitedScan::new(&self.plan.root, &bare.scan, &input, limits, reads)?, &input, &self.plan.output)
         };
         self.attempt(settings, || guarded(run).ok())
     }
@@ -214,7 +209,7 @@ fn is_constant(query: &Query) -> bool {
 
 impl BareScan {
     fn of(query: &Query) -> Option<BareScan> {
-        let mut ids: Vec<ColumnId> = query.output.iter().map(|field| field.id).collect();
+        let mut outputs: Vec<Expr> = query.output.iter().map(|field| Expr::Column(field.id, field.ty)).collect();
         let (mut plan, mut limit) = (&query.root, usize::MAX);
         let scan = loop {
             plan = match &plan.node {
@@ -225,19 +220,46 @@ impl BareScan {
                     input
                 }
                 Node::Project { input, exprs } => {
-                    for id in &mut ids {
-                        *id = exprs.iter().find(|(field, _)| field.id == *id)?.1.as_column()?;
+                    // Each is taken once, as a volatile expression must not be evaluated twice.
+                    let mut unused: Vec<_> = exprs.iter().collect();
+                    for output in &mut outputs {
+                        let at = unused.iter().position(|(field, _)| output.as_column() == Some(field.id))?;
+                        *output = unused.remove(at).1.clone();
                     }
                     input
                 }
                 _ => return None,
             };
         };
-        let columns = ids.iter().zip(&query.output).map(|(id, output)| {
-            scan.columns.iter().find(|column| column.field.id == *id && column.field.ty == output.ty).cloned()
-        });
-        let schema = output_schema(&query.output, |_| false);
-        Some(BareScan { scan: Scan::clone(scan), columns: columns.collect::<Option<_>>()?, limit, schema })
+        let stored = |(expr, field): (&Expr, &Field)| {
+            scan.columns.iter().find(|column| expr.as_column() == Some(column.field.id) && column.field.ty == field.ty).cloned()
+        };
+        let (columns, computed) = match outputs.iter().zip(&query.output).map(stored).collect::<Option<Vec<_>>>() {
+            Some(columns) => (columns, None),
+            None => (scan.columns.clone(), Some(outputs)),
+        };
+        Some(BareScan { scan: Scan::clone(scan), columns, computed, limit, schema: output_schema(&query.output, |_| false) })
+    }
+
+    fn answer(&self, scan: &LimitedScan, input: &ScanInput<'_>, output: &[Field]) -> Result<Answer<'_>> {
+        let fits = |row: &Vec<Option<Datum>>| row.iter().zip(output).all(|(value, field)| value.is_some() || field.nullable);
+        if !scan.limits.effort.may_wait
+            && self.computed.is_none()
+            && let Some(row) = scan.single_row()?.filter(fits)
+        {
+            return Ok(Answer::Row(&self.schema, row));
+        }
+        let mut rows = scan.rows(scan.source.layout(input), self.limit)?;
+        if let (Some(exprs), [held]) = (&self.computed, &mut rows.batches[..]) {
+            let batch = held.load()?;
+            let column = |expr: &Expr| match expr.as_column() {
+                Some(id) => Ok(batch.columns[rows.layout.position(id)?].clone()),
+                None => Expression::compile(expr, &rows.layout, input.parameters, input.settings)?.evaluate(&batch),
+            };
+            *held = Batch { columns: exprs.iter().map(column).collect::<Result<_>>()?, rows: batch.rows }.into();
+        }
+        rows.layout = Layout::of(output, &[]);
+        record_batches(output, &rows, &CancelToken::default()).map(Answer::Batches)
     }
 }
 
