@@ -121,6 +121,8 @@ pub struct MemoryBudget {
     limit: AtomicUsize,
     used: AtomicUsize,
     peak: AtomicUsize,
+    /// Operators spill beyond this many quarters of the limit.
+    spill_quarters: AtomicUsize,
     /// Where that goes which does not fit.
     space: Option<Arc<TemporarySpace>>,
     file: Mutex<Option<Arc<TemporaryFile>>>,
@@ -147,7 +149,7 @@ impl MemoryBudget {
 
     fn of(whole: Option<Arc<MemoryBudget>>, limit: usize, space: Option<Arc<TemporarySpace>>) -> Arc<MemoryBudget> {
         let (used, peak) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Arc::new(MemoryBudget { whole, limit: limit.into(), used, peak, space, file: Mutex::default() })
+        Arc::new(MemoryBudget { whole, limit: limit.into(), used, peak, spill_quarters: 3.into(), space, file: Mutex::default() })
     }
 
     /// Where that goes which does not fit.
@@ -156,9 +158,15 @@ impl MemoryBudget {
         self.space.as_ref()
     }
 
+    /// Makes operators spill earlier, which leaves room for a write operator and its transaction.
+    pub(crate) fn leave_room_for_writes(&self) {
+        self.spill_quarters.store(2, Ordering::Relaxed);
+    }
+
     /// Whether `more` bytes would leave too little for what cannot wait on disk.
     fn is_full(&self, more: usize) -> bool {
-        self.used().saturating_add(more) > self.limit() / 4 * 3 || self.whole.as_ref().is_some_and(|whole| whole.is_full(more))
+        self.used().saturating_add(more) > self.limit() / 4 * self.spill_quarters.load(Ordering::Relaxed)
+            || self.whole.as_ref().is_some_and(|whole| whole.is_full(more))
     }
 
     /// The bytes that may be held.

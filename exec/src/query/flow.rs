@@ -82,6 +82,10 @@ fn stream(
     progress: &Progress,
     sink: &mut ResultSink<'_>,
 ) -> Result<Profile> {
+    if sink.complete && query.scans().iter().flat_map(|scan| &scan.columns).any(|column| column.ordinal == stoa_plan::ROW_ADDRESS)
+    {
+        ctx.memory.leave_room_for_writes();
+    }
     let depth = query.depth();
     let run = |reads: &_| {
         let started = Instant::now();
