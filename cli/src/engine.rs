@@ -61,6 +61,7 @@ impl Engine {
     pub(crate) fn open_with(args: &EngineArgs, ttl: TtlOptions, configure: impl FnOnce(Embedded) -> Embedded) -> Result<Engine> {
         let mut setup = Setup::from_env();
         setup.memory_limit = args.memory_limit.unwrap_or(setup.memory_limit);
+        crate::huge_pages::configure(setup.memory_limit);
         setup.threads = args.threads.unwrap_or(setup.threads).max(1);
         let engine = Engine::configured(args.data(), &setup, |store| configure(store.with_drop_retention(args.drop_retention)))?;
         args.temp_limit.iter().for_each(|limit| engine.limit_temporary(*limit as u64));

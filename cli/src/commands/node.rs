@@ -124,6 +124,7 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     let signal = signals()?;
     let defaults = EngineSetup::from_env();
     let (memory_limit, query_memory) = args.node.memory(defaults.memory_limit);
+    crate::huge_pages::configure(memory_limit);
     let setup = Setup {
         threads: args.threads.unwrap_or(defaults.threads).max(1),
         memory_limit,
@@ -220,6 +221,7 @@ fn shared(
     let defaults = EngineSetup::from_env();
     let leaves = Arc::new(LeafPool::new(Io::start("stoa-leaves")?, security.clone()).with_silence(node.leaf_silence()));
     let (memory_limit, query_memory) = node.memory(defaults.memory_limit);
+    crate::huge_pages::configure(memory_limit);
     let memory = MemoryBudget::with_disk(memory_limit, TemporarySpace::new(&node.data));
     node.limit_temporary(&memory);
     Ok(Shared {
