@@ -116,8 +116,10 @@ impl LockTable {
         self.covering(lock).is_some_and(|(_, holder)| holder != owner)
     }
 
+    /// Owners with row locks in the table are exempt: the holder of the table lock may be waiting for their commit.
     pub fn blocks_inserts(&self, owner: u64, table: u64) -> bool {
-        let holder = self.holder((table, Target::Table)).filter(|holder| *holder != owner);
+        let is_exempt = self.owners.get(&owner).is_some_and(|owner| owner.used_in(table) > 0);
+        let holder = self.holder((table, Target::Table)).filter(|holder| *holder != owner && !is_exempt);
         holder.and_then(|holder| self.owners.get(&holder)).is_some_and(|holder| holder.blocks_inserts)
     }
 

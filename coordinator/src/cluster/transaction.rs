@@ -356,7 +356,11 @@ impl Transaction for ClusterTransaction {
     }
 
     fn insert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
-        self.add(table, batch, false)
+        let added = self.add(table, batch, false);
+        if added.as_ref().is_err_and(|error| error.kind() == FailureKind::DuplicateKey) {
+            self.note_read(&self.participants.database, &self.def(table)?.name)?;
+        }
+        added
     }
 
     fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {

@@ -177,6 +177,7 @@ impl Transaction {
         let columns = canonical_columns(&table.def, batch, numbers.names())?;
         let found = self.duplicates_of(&table, &columns)?;
         if let Some((row, key)) = found.repeated.or_else(|| found.there.first().map(|(row, _, key)| (*row, *key))) {
+            self.note_read(name);
             return Err(duplicate(&table.def, key, &columns, row, &numbers));
         }
         self.add(&table, &columns)?;
