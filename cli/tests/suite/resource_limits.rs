@@ -153,6 +153,11 @@ fn leaves_enforce_the_limits() {
     let limited = another(session, "SET statement_timeout = 100");
     fails(&limited, ENDLESS, "statement timeout");
     wait("the leaf to stop", || admission.load() == (0, 0));
+    let finished = admission.enter(&CancelToken::default()).unwrap();
+    for _ in 0..2 {
+        assert_eq!((finished.hold_while(|| admission.load()), admission.load()), ((1, 0), (0, 0)));
+    }
+    drop(finished);
     let _all_slots: Vec<_> = (0..64).map(|_| admission.enter(&CancelToken::default()).unwrap()).collect();
     fails(&limited, ENDLESS, "statement timeout");
 }
@@ -178,6 +183,25 @@ fn only_large_queries_wait_for_admission() {
     fails(&session, hungry, "more memory");
     drop((permit, others));
     ok(&session, hungry);
+}
+
+#[test]
+fn a_burst_of_large_groupings_takes_turns() {
+    let folder = tempfile::tempdir().unwrap();
+    let limits = AdmissionLimits { running: 1, waiting: 2, queue_timeout: Duration::from_secs(600) };
+    let store = Embedded::open(folder.path(), options(), Settings::default(), 1, 1 << 26).unwrap();
+    let store: Arc<dyn stoa_engine::Store> = Arc::new(store.with_admission(limits, usize::MAX));
+    let sessions = [(); 4].map(|()| Session::new(store.clone()));
+    std::thread::scope(|scope| {
+        let _permit = store.admission().unwrap().enter(&CancelToken::default()).unwrap();
+        for session in &sessions {
+            scope.spawn(move || {
+                ok(session, "SELECT max(n) FROM (SELECT count(*) AS n FROM generate_series(1, 200000) g(x) GROUP BY x) s")
+            });
+        }
+        // Only two reach the node's queue, which would reject a third.
+        wait("the queues", || sessions.iter().all(|session| session.activity().is_queued()));
+    });
 }
 
 #[test]

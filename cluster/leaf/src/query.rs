@@ -192,7 +192,7 @@ pub(crate) struct Handle(pub Arc<Query>);
 
 impl LeafQuery for Handle {
     fn run(&self, fragment: FragmentRequest, sink: &mut dyn ChunkSink) -> Result<RunProfile> {
-        self.0.run_all(&fragment, sink)
+        self.0.permit.hold_while(|| self.0.run_all(&fragment, sink))
     }
 
     fn cancel(&self) {

@@ -47,28 +47,20 @@ impl Shared {
         progress: &Progress,
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
-        let permit = self.admission.enter(cancel)?;
-        let context = self.context(cancel);
+        let (context, home, here) = (self.context(cancel), over.0.clone(), Here(files));
         let mut delivered = false;
         let mut take = |schema: &_, batches| {
             delivered = true;
-            permit.release_while(|| (sink.take)(schema, batches))
+            (sink.take)(schema, batches)
         };
-        let relay = sink.relay.map(|relay| |chunk| permit.release_while(|| relay(chunk)));
-        let relay = relay.as_ref().map(|relay| relay as Relay<'_>);
+        let relay = sink.relay.map(|relay| relay as Relay<'_>);
         let mut sink = ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay };
-        let run = |leaves: &dyn Fragments| {
-            stream_query_on(
-                &self.scheduler.workers(),
-                query,
-                Tables::OnLeaves(leaves, &Here(files)),
-                &context,
-                progress,
-                &mut sink,
-            )
-        };
-        let home = over.0.clone();
-        let ran = self.on_leaves(over, (query, files), progress, run).map_err(|error| self.or_altered(error, &home, query));
+        let ran = self.admission.run(query, cancel, &mut sink, |sink| {
+            self.on_leaves(over, (query, files), progress, |leaves| {
+                stream_query_on(&self.scheduler.workers(), query, Tables::OnLeaves(leaves, &here), &context, progress, sink)
+            })
+        })?;
+        let ran = ran.map_err(|error| self.or_altered(error, &home, query));
         ran.map_err(|error| if delivered && cancel.check().is_ok() { error.after_delivery() } else { error })
     }
 

@@ -4,14 +4,35 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use stoa_plan::{Node, Plan, Query};
 
-use crate::{CancelToken, Error, MemoryBudget, PoolLimits, ResourcePool, Result};
+use crate::{CancelToken, Error, MemoryBudget, PoolLimits, Relay, ResourcePool, Result, ResultSink};
 
 /// How often a waiting query checks for cancellation and free memory.
 const POLL: Duration = Duration::from_millis(20);
 /// Above this number, unused resource pools are forgotten.
 const CACHED_POOLS: usize = 256;
+/// An operator is large if it is estimated to produce more rows.
+const SMALL_ROWS: f64 = 65_536.0;
+/// What a large aggregation, sort or join needs even if it spills. A burst of them would all be admitted while memory is still free.
+const WORKING_MEMORY: usize = 64 << 20;
+
+fn any_operator(query: &Query, test: impl Fn(&Plan) -> bool) -> bool {
+    let mut found = false;
+    for plan in query.plans() {
+        plan.walk(&mut |plan| found |= test(plan));
+    }
+    found
+}
+
+fn is_memory_intensive(plan: &Plan) -> bool {
+    match plan.node {
+        Node::Aggregate(_) | Node::Sort { .. } | Node::Window(_) => plan.rows > SMALL_ROWS,
+        Node::Join(_) => plan.inputs().into_iter().all(|input| input.rows > SMALL_ROWS),
+        _ => false,
+    }
+}
 
 /// Limits of a node's queries.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +53,8 @@ pub struct Admission {
     /// The bytes that the percentages of resource pools refer to.
     pool_memory: usize,
     pools: Mutex<BTreeMap<String, Arc<ResourcePool>>>,
+    /// The queue of memory-intensive queries.
+    intensive: ResourcePool,
     state: Mutex<AdmissionQueue>,
     changed: Condvar,
 }
@@ -50,30 +73,51 @@ pub struct AdmissionPermit {
     admission: Arc<Admission>,
     /// Steps of the query that wait for others.
     waiting: Mutex<usize>,
+    /// Calls of [`AdmissionPermit::hold_while`] in progress; `None` before the first.
+    calls: Mutex<Option<usize>>,
 }
 
 impl Drop for AdmissionPermit {
     fn drop(&mut self) {
-        self.admission.state.lock().running -= 1;
+        self.step(|waiting, running| *running -= usize::from(*waiting == 0));
         self.admission.changed.notify_all();
     }
 }
 
 impl AdmissionPermit {
     fn new(admission: &Arc<Admission>) -> AdmissionPermit {
-        AdmissionPermit { admission: admission.clone(), waiting: Mutex::default() }
+        AdmissionPermit { admission: admission.clone(), waiting: Mutex::default(), calls: Mutex::default() }
     }
 
     /// Runs what waits for other nodes or the client, and counts as not running meanwhile: another query may be admitted. Afterwards
     /// one more than the limit may run, until one ends. Several steps of a query may do so at once.
     pub fn release_while<T>(&self, wait: impl FnOnce() -> T) -> T {
+        self.release();
+        let _back = Returned(self);
+        wait()
+    }
+
+    /// Runs a part of the query. After and between such parts it waits for its caller, and counts as not running.
+    pub fn hold_while<T>(&self, work: impl FnOnce() -> T) -> T {
+        let mut calls = self.calls.lock();
+        if *calls == Some(0) {
+            drop(Returned(self));
+        }
+        *calls.get_or_insert(0) += 1;
+        let done = MutexGuard::unlocked(&mut calls, work);
+        *calls = calls.map(|calls| calls - 1);
+        if *calls == Some(0) {
+            self.release();
+        }
+        done
+    }
+
+    fn release(&self) {
         self.step(|waiting, running| {
             *running -= usize::from(*waiting == 0);
             *waiting += 1;
         });
         self.admission.changed.notify_all();
-        let _back = Returned(self);
-        wait()
     }
 
     fn step(&self, change: impl FnOnce(&mut usize, &mut usize)) {
@@ -104,7 +148,11 @@ impl Admission {
     /// The same, where the percentages of resource pools refer to `pool_memory` bytes.
     #[must_use]
     pub fn with_pool_memory(limits: AdmissionLimits, memory: Arc<MemoryBudget>, pool_memory: usize) -> Arc<Admission> {
+        let intensive = ResourcePool::new("", memory.part(0));
+        let concurrency = u32::try_from((memory.limit() / WORKING_MEMORY).max(2)).ok();
+        intensive.configure(PoolLimits { concurrency, ..PoolLimits::default() }, 0);
         Arc::new(Admission {
+            intensive,
             limits,
             memory,
             pool_memory,
@@ -150,6 +198,36 @@ impl Admission {
     pub fn close(&self) {
         self.state.lock().closed = true;
         self.changed.notify_all();
+    }
+
+    /// Whether a query is estimated to need too little to be worth queuing.
+    #[must_use]
+    pub fn is_small(query: &Query) -> bool {
+        !any_operator(query, |plan| plan.rows > SMALL_ROWS || matches!(plan.node, Node::Recursive(_)))
+    }
+
+    /// Runs a whole query once it is admitted. It does not count as running while the sink takes rows.
+    ///
+    /// # Errors
+    /// As [`Admission::enter`].
+    pub fn run<T>(
+        self: &Arc<Self>,
+        query: &Query,
+        cancel: &CancelToken,
+        sink: &mut ResultSink<'_>,
+        run: impl FnOnce(&mut ResultSink<'_>) -> T,
+    ) -> Result<T> {
+        let is_intensive = !cancel.is_admitted() && any_operator(query, is_memory_intensive);
+        let mut slot = is_intensive.then(|| self.intensive.enter(cancel, false, &|| ())).transpose()?;
+        let permit = self.enter(cancel)?;
+        let mut take = |schema: &_, batches| {
+            // By now the budget reflects the query's memory.
+            drop(slot.take());
+            permit.release_while(|| (sink.take)(schema, batches))
+        };
+        let relay = sink.relay.map(|relay| |chunk| permit.release_while(|| relay(chunk)));
+        let relay = relay.as_ref().map(|relay| relay as Relay<'_>);
+        Ok(run(&mut ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay }))
     }
 
     /// Admits a query, at once or when its turn comes. Only the first query of a statement waits: a nested one would wait for its own caller.

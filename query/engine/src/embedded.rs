@@ -18,7 +18,7 @@ use stoa_exec::{
     QueryResult, ResultSink, Settings, SmallQuery, Tables, TemporarySpace, stream_query_on,
 };
 use stoa_plan::distribute::{self, Net};
-use stoa_plan::{Literal, Node, ParameterId, Query, TableStatistics};
+use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
 use crate::databases::{self, Names};
@@ -31,9 +31,6 @@ use crate::{
     Error, FileTables, History, NodeRows, Outcome, Result, Rows, SessionDefaults, Store, TableCheck, Transaction, admin,
     information_schema,
 };
-
-/// A query bypasses the admission queue if no operator is estimated to produce more rows.
-const SMALL_QUERY_ROWS: f64 = 65_536.0;
 
 /// One data directory, and the threads and the memory that queries over it may use.
 #[derive(Clone)]
@@ -65,16 +62,8 @@ struct Workers {
     space: Arc<TemporarySpace>,
 }
 
-fn is_small(query: &Query) -> bool {
-    let mut small = true;
-    for plan in query.plans() {
-        plan.walk(&mut |plan| small &= plan.rows <= SMALL_QUERY_ROWS && !matches!(plan.node, Node::Recursive(_)));
-    }
-    small
-}
-
 impl Workers {
-    /// Runs a query once it is admitted. It does not count as running while the sink takes rows.
+    /// Runs a query once it is admitted. A small one does not wait.
     fn stream(
         &self,
         query: &Query,
@@ -83,13 +72,10 @@ impl Workers {
         progress: &Progress,
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
-        if is_small(query) {
+        if Admission::is_small(query) {
             return self.run(query, tables, cancel, progress, sink);
         }
-        let permit = self.admission.enter(cancel)?;
-        let mut take = |schema: &_, batches| permit.release_while(|| (sink.take)(schema, batches));
-        let mut sink = ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay: None };
-        self.run(query, tables, cancel, progress, &mut sink)
+        self.admission.run(query, cancel, sink, |sink| self.run(query, tables, cancel, progress, sink))?
     }
 
     /// Runs a query. Workers do not wait while the sink takes rows.
