@@ -61,6 +61,10 @@ impl leaf::Server for Checker {
 
 impl transaction::Server for Checker {
     async fn lock(self: Rc<Self>, params: transaction::LockParams, mut results: transaction::LockResults) -> capnp::Result<()> {
+        // A renewal of the lease.
+        if !params.get()?.has_request() {
+            return Ok(());
+        }
         let name = requests()[self.0.replace(self.0.get() + 1)].0;
         check(&format!("transaction-lock-{name}"), &message(|m| m.set_root(params.get().unwrap()).unwrap()));
         results.get().set_waiting(true);
