@@ -145,7 +145,7 @@ fn leaves_enforce_the_limits() {
     let folder = tempfile::tempdir().unwrap();
     let leaves = Leaves::start(folder.path(), 1, 1, &Settings::default(), &options());
     let (session, admission) = (&leaves.session, leaves.nodes[0].1.admission());
-    let hungry = "SELECT md5(repeat('x', 4000000 + a)) FROM t WHERE a + n = 1";
+    let hungry = "SELECT ascii(repeat('x', 24000000 + a)) FROM t WHERE a + n = 1";
     ok(session, &format!("{TABLE}; {hungry}; CREATE RESOURCE POOL p WITH MEMORY_PERCENTAGE = 1, QUERY_MEMORY_PERCENTAGE = 10"));
     for setup in ["SET resource_pool = p", "SET resource_pool = p; BEGIN"] {
         fails(&another(session, setup), hungry, "1073741 bytes");
@@ -173,7 +173,7 @@ fn only_large_queries_wait_for_admission() {
     stalled(&session, LARGE, |_| drop(another(&session, LARGE))).unwrap();
     ok(&session, "CREATE SEQUENCE s; SELECT max(nextval('s')) FROM generate_series(1, 70000)");
 
-    let (store, hungry) = (session.store(), "SELECT md5(repeat('x', 8000000 + a)) FROM t WHERE a + n = 1");
+    let (store, hungry) = (session.store(), "SELECT ascii(repeat('x', 24000000 + a)) FROM t WHERE a + n = 1");
     let admission = store.admission().unwrap();
     let mut others = admission.memory().reserve("other queries");
     others.grow(60 << 20).unwrap();
