@@ -13,7 +13,8 @@ mod task;
 mod thread;
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 pub use task::{DEFAULT_WEIGHT, Group, Task, TaskScope};
 pub use thread::{Blocking, blocking, checkpoint, checkpoint_unless, release, step};
@@ -95,9 +96,16 @@ impl Workers {
             return work();
         }
         release();
+        // The caller queues in place of the first worker, so that waiting tasks hold no pool.
+        let (shared, placeholder) = (&self.scheduler.0, Arc::default());
+        shared.acquire(&placeholder, &self.task, Duration::ZERO, &|| false);
+        let begin = || {
+            shared.release(&placeholder, &self.task, Duration::ZERO);
+            step(work);
+        };
         match Lease::new(self) {
-            Ok(lease) => lease.pool().install(|| step(work)),
-            Err(_) => self.run(work),
+            Ok(lease) => lease.pool().install(begin),
+            Err(_) => self.run(begin),
         }
     }
 
@@ -110,6 +118,7 @@ impl Workers {
 
     /// As [`Workers::run`], for work that is expected to be tiny: it only queues if it takes longer than a quantum.
     pub fn run_small<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.task.0.started.store(true, Ordering::Relaxed);
         let _attached = thread::attach(self, Some(Instant::now() + policy::QUANTUM));
         work()
     }

@@ -16,8 +16,11 @@ pub(crate) const QUANTUM: Duration = Duration::from_millis(2);
 /// A task leaves each level after this many rounds in total. A round is one quantum on every slot.
 const LEVEL_ROUNDS: [u64; 4] = [1, 8, 64, 512];
 const LEVELS: usize = LEVEL_ROUNDS.len() + 1;
-/// Tasks in this many levels are too short to wait for the end of a quantum.
+/// Tasks in this many levels are too short to wait for the end of a quantum, or to take turns with each other.
 const INTERACTIVE_LEVELS: usize = 2;
+/// New tasks do not start while this many interactive workers per slot wait in their group. Interleaving more short tasks would finish
+/// none of them sooner, and each needs threads, memory and cache space.
+const BACKLOG_PER_SLOT: usize = 2;
 /// An idle group or level saves up credit for at most this many rounds of its competitor.
 const CREDIT_ROUNDS: u128 = 4;
 /// How long a worker that reaches no checkpoint may delay a task that is interactive, of an earlier level, or neither.
@@ -95,7 +98,7 @@ impl Policy {
             return;
         }
         let before = task.0.cpu_nanos.fetch_add(nanos, Relaxed);
-        if (before + nanos) / round > before / round {
+        if (before + nanos) / round > before / round && self.level(before + nanos) >= INTERACTIVE_LEVELS {
             self.move_to_back(task);
         }
         // Returns the lowest pass that competitors may keep.
@@ -117,7 +120,8 @@ impl Policy {
         let Some(index) = self.waiting.iter().rposition(|entry| Arc::ptr_eq(&entry.worker, worker)) else { return false };
         if self.running.len() + self.waiting.len() > self.slots {
             let own = self.order(index);
-            if self.blockers(own.0, now) + self.candidates(now).filter(|other| *other < own).count() >= self.slots {
+            let first: Vec<_> = self.candidates(now).filter(|other| *other <= own).collect();
+            if !first.contains(&own) || self.blockers(own.0, now) + first.len() > self.slots {
                 return false;
             }
             let staying = || self.running.iter().filter(|entry| entry.worker.may_run.load(Relaxed));
@@ -127,6 +131,7 @@ impl Policy {
                 last.worker.may_run.store(false, Relaxed);
             }
         }
+        self.waiting[index].task.0.started.store(true, Relaxed);
         self.running.push(Entry { since: now, ..self.waiting.remove(index) });
         worker.may_run.store(true, Relaxed);
         worker.progressed.store(true, Relaxed);
@@ -150,9 +155,15 @@ impl Policy {
     /// The sort keys of the waiting workers for which there is a slot.
     fn candidates(&self, now: Instant) -> impl Iterator<Item = (Rank, u64, usize)> {
         let mut has_slot = vec![[None; LEVELS]; self.groups.len()];
-        (0..self.waiting.len()).map(|index| self.order(index)).filter(move |(rank, ..)| {
-            *has_slot[rank.group][rank.level].get_or_insert_with(|| self.blockers(*rank, now) < self.slots)
-        })
+        let has_started = |entry: &Entry| entry.task.0.started.load(Relaxed);
+        let mut backlog = vec![0; self.groups.len()];
+        for entry in self.waiting.iter().filter(|entry| has_started(entry)) {
+            backlog[entry.group] += usize::from(self.rank(entry, Duration::ZERO).level < INTERACTIVE_LEVELS);
+        }
+        let is_admitted = move |entry: &Entry| has_started(entry) || backlog[entry.group] < BACKLOG_PER_SLOT * self.slots;
+        (0..self.waiting.len()).filter(move |index| is_admitted(&self.waiting[*index])).map(|index| self.order(index)).filter(
+            move |(rank, ..)| *has_slot[rank.group][rank.level].get_or_insert_with(|| self.blockers(*rank, now) < self.slots),
+        )
     }
 
     /// The number of running workers that one of this rank has to wait for.

@@ -13,7 +13,7 @@ use crate::Workers;
 use crate::thread::Worker;
 
 /// The width halves after this many pools, down to one thread.
-const POOLS_PER_WIDTH: usize = 16;
+const POOLS_PER_WIDTH: usize = 8;
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// As for a main thread, because plans are executed recursively. Only touched pages take memory.
 const STACK_BYTES: usize = 8 << 20;

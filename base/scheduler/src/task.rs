@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::marker::PhantomData;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -46,6 +46,8 @@ pub(crate) struct Account {
     pub cpu_nanos: AtomicU64,
     /// Its place in the round robin of its level; 0 until it first queues.
     pub ticket: AtomicU64,
+    /// It has begun to run.
+    pub started: AtomicBool,
     /// The first scheduler that it used.
     pub scheduler: OnceLock<Weak<Shared>>,
     /// The pool of its spawned jobs, while there are any.

@@ -42,7 +42,7 @@ fn workers_that_wait_for_each_other_all_run_and_their_pools_are_retired() {
                 scope.spawn(|| scheduler.workers().install(|| all.wait()));
             }
         });
-        assert_eq!(scheduler.0.pools.lock().idle_threads(), 16 * 2 + 4);
+        assert_eq!(scheduler.0.pools.lock().idle_threads(), 8 * 2 + 12);
     }
     let mut pools = scheduler.0.pools.lock();
     pools.retire(Instant::now() + pools::IDLE_TIMEOUT);

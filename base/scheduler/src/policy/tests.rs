@@ -125,6 +125,14 @@ fn long_tasks_do_not_starve() {
 }
 
 #[test]
+fn many_short_tasks_run_a_few_at_a_time_in_order() {
+    let mut clients: Vec<_> = (0..32).map(|_| repeating(14, 0)).collect();
+    simulate(&mut clients);
+    assert!(clients.iter().filter(|client| client.task.0.started.load(Relaxed)).count() <= 4);
+    assert!(clients.iter().all(|client| (8..=9).contains(&client.latencies.len())));
+}
+
+#[test]
 fn equal_tasks_take_turns() {
     let mut clients = [endless(), endless(), endless(), endless(), endless()];
     simulate(&mut clients);
