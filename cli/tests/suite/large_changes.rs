@@ -92,8 +92,8 @@ fn a_delete_drops_whole_segments_without_decoding_them() {
     place.csv(&table(5000));
     let old = files(place.folder.path(), "segment");
     place.csv("INSERT INTO t SELECT id + 5000, 1, s FROM t; OPTIMIZE TABLE t FLUSH");
-    let plan = place.csv("EXPLAIN (ANALYZE, FORMAT JSON) DELETE FROM t WHERE id <= 5000");
-    for part in ["Delete from t", "by segment bitmaps", "\"values_decoded\": 0", "\"rows_selected\": 5000"] {
+    let plan = place.csv("EXPLAIN (ANALYZE, FORMAT JSON) DELETE FROM t WHERE id <= 5000").replace('"', "");
+    for part in ["Delete from t", "by segment bitmaps", "values_decoded: 0", "rows_selected: 5000"] {
         assert!(plan.contains(part), "{plan}");
     }
     place.csv("DELETE FROM t WHERE id <= 5000");
