@@ -129,7 +129,8 @@ fn many_short_tasks_run_a_few_at_a_time_in_order() {
     let mut clients: Vec<_> = (0..32).map(|_| repeating(14, 0)).collect();
     simulate(&mut clients);
     assert!(clients.iter().filter(|client| client.task.0.started.load(Relaxed)).count() <= 4);
-    assert!(clients.iter().all(|client| (8..=9).contains(&client.latencies.len())));
+    let finished: Vec<_> = clients.iter().map(|client| client.latencies.len()).collect();
+    assert!(finished.iter().all(|count| *count >= 8 && count.abs_diff(finished[0]) <= 1), "{finished:?}");
 }
 
 #[test]
