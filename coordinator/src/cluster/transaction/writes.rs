@@ -18,6 +18,8 @@ impl ClusterTransaction {
     pub(super) fn add(&mut self, table: &str, batch: &RecordBatch, keeps_keys: bool) -> Result<u64> {
         self.usable()?;
         let def = self.def(table)?;
+        // An upsert has locked its new keys in one copy only. In the others, another writer could still prepare them.
+        let keeps_keys = keeps_keys && !(def.reference && self.participants.locks_writes);
         let all = def.marked(&conform(&def, batch, RowNames::default())?)?;
         for first in (0..all.num_rows()).step_by(ROWS_AT_ONCE) {
             let batch = all.slice(first, ROWS_AT_ONCE.min(all.num_rows() - first));
