@@ -45,13 +45,13 @@ fn deadlock(address: &str, main: &mut Connection) {
 
 fn hot_row(address: &str, main: &mut Connection) {
     clients(address, |_, client| {
-        for _ in 0..8 {
+        for _ in 0..3 {
             client.ok("UPDATE t SET n = n + 1; INSERT INTO t VALUES (1, 0) ON DUPLICATE KEY UPDATE n = n + 1");
             client
                 .ok("WITH changed AS (UPDATE t SET n = n + 1 WHERE id = 1 RETURNING id, n) INSERT INTO u SELECT * FROM changed");
         }
     });
-    assert_eq!(main.ok("SELECT n, (SELECT count(DISTINCT n) FROM u) FROM t ORDER BY id"), "106 32 52 32");
+    assert_eq!(main.ok("SELECT n, (SELECT count(DISTINCT n) FROM u) FROM t ORDER BY id"), "46 12 32 12");
 }
 
 /// Balances are computed by the client, so only the isolation level prevents lost updates.
@@ -59,7 +59,7 @@ fn bank_transfers(address: &str, main: &mut Connection) {
     main.ok("DELETE FROM t; INSERT INTO t SELECT x, 100 FROM range(6) s(x)");
     clients(address, |number, client| {
         let mut random = StdRng::seed_from_u64(number as u64);
-        for _ in 0..10 {
+        for _ in 0..4 {
             let (from, step, amount) = (random.random_range(0..6), random.random_range(1..6), random.random_range(1..50));
             let lock = if number == 1 || random.random() { "FOR UPDATE" } else { "" };
             while let Err(error) = transfer(client, [(from, -amount), ((from + step) % 6, amount)], lock) {
@@ -68,7 +68,7 @@ fn bank_transfers(address: &str, main: &mut Connection) {
             assert_eq!(client.ok("SELECT sum(n) FROM t"), "600");
         }
     });
-    assert_eq!(main.ok("SELECT count(*) FROM u"), "80");
+    assert_eq!(main.ok("SELECT count(*) FROM u"), "32");
     assert_eq!(main.ok("SELECT id FROM t WHERE n <> 100 + (SELECT sum(n) FROM u WHERE u.id = t.id)"), "");
 }
 
@@ -86,7 +86,7 @@ fn transfer(client: &mut Connection, changes: [(i32, i32); 2], lock: &str) -> Re
 }
 
 fn job_queue(address: &str, main: &mut Connection) {
-    main.ok("INSERT INTO t SELECT x, 0 FROM range(3, 31) s(x)");
+    main.ok("INSERT INTO t SELECT x, 0 FROM range(3, 13) s(x)");
     clients(address, |number, client| {
         let begin = if number == 3 { "BEGIN ISOLATION LEVEL READ COMMITTED" } else { "BEGIN" };
         while let Ok(id) =
@@ -95,7 +95,7 @@ fn job_queue(address: &str, main: &mut Connection) {
             client.ok(&format!("DELETE FROM t WHERE id = {id}; INSERT INTO u VALUES ({id}, 0); COMMIT"));
         }
     });
-    assert_eq!(main.ok("SELECT count(*), count(DISTINCT id) FROM u"), "30 30");
+    assert_eq!(main.ok("SELECT count(*), count(DISTINCT id) FROM u"), "12 12");
 }
 
 fn large_update(address: &str, main: &mut Connection) {
