@@ -87,6 +87,30 @@ fn spilled_changes_follow_merges_and_detect_conflicts() {
 }
 
 #[test]
+fn a_segment_that_exceeds_the_memory_limit_is_rewritten_in_pieces() {
+    // Time windows also reorder the rows of each piece.
+    for ttl in ["", "TTL day + INTERVAL 1 DAY"] {
+        let folder = tempfile::tempdir().unwrap();
+        let store = open(folder.path());
+        let (first, second) = (Session::new(store.clone()), Session::new(store.clone()));
+        let largest = || store.database().table("t").unwrap().segments().map(|segment| segment.rows()).max().unwrap();
+        let fill = "INSERT INTO t SELECT i, DATE '2999-01-01' + CAST(i % 2 AS INT), concat('row ', i) FROM generate_series";
+        run(&first, &format!("CREATE TABLE t (id INT PRIMARY KEY, day DATE, s TEXT, SORT KEY (id)); {fill}(1, 140000) g(i)"))
+            .unwrap();
+        run(&first, &format!("{fill}(140001, 140100) g(i); OPTIMIZE TABLE t FULL")).unwrap();
+        assert!(largest() > 65_000);
+        if !ttl.is_empty() {
+            run(&first, &format!("ALTER TABLE t MODIFY {ttl}")).unwrap();
+        }
+        run(&first, "BEGIN; DELETE FROM t WHERE id % 7 = 1").unwrap();
+        run(&second, "DELETE FROM t WHERE id % 7 = 0; OPTIMIZE TABLE t").unwrap();
+        assert!(largest() < 29_000, "{}", largest());
+        let left = "COMMIT; SELECT count(DISTINCT id), count(*), min(id % 7) FROM t WHERE s = concat('row ', id)";
+        assert_eq!(run(&first, left).unwrap(), "100071,100071,2");
+    }
+}
+
+#[test]
 fn a_delete_drops_whole_segments_without_decoding_them() {
     let place = Place::new();
     place.csv(&table(5000));

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use roaring::RoaringTreemap;
 
-use crate::table::Table;
 use crate::table::address::RowLocation;
 use crate::table::row_set::segment_addresses;
+use crate::table::{Stored, Table};
 
 /// Forwarding addresses: from the locations of the source rows to their new ones.
 pub(crate) struct Forward {
     pub(super) table: u64,
     pub(super) partition: usize,
     pub(super) sources: Sources,
-    /// By position among the live source rows, the position among the new rows; `None`: the same.
-    pub(super) destination: Option<Vec<u32>>,
+    /// By position among the live source rows, the position among the new rows. Rows past its end keep their position.
+    pub(super) destination: Vec<u32>,
     /// The new segments.
     pub(super) segments: Vec<u64>,
     /// The first row of each.
@@ -37,7 +37,7 @@ impl Forward {
                 let source = self.sources.segments.iter().find(|source| source.id == id)?;
                 let at = match &source.live {
                     None => Some(row as usize),
-                    Some(live) => live.binary_search(&row).ok(),
+                    Some(live) => live.rank(row as usize),
                 };
                 at.map(|at| source.first + at)
             }
@@ -46,7 +46,7 @@ impl Forward {
     }
 
     fn place(&self, at: usize) -> RowLocation {
-        let row = self.destination.as_ref().map_or(at, |destination| destination[at] as usize);
+        let row = self.destination.get(at).map_or(at, |row| *row as usize);
         let segment = self.starts.partition_point(|start| *start <= row) - 1;
         RowLocation::Segment { id: self.segments[segment], row: (row - self.starts[segment]) as u32 }
     }
@@ -67,7 +67,33 @@ pub(super) struct SourceSegment {
     /// The number of live rows in the sources before it.
     pub(super) first: usize,
     /// Its live rows; `None`: all.
-    pub(super) live: Option<Vec<u32>>,
+    pub(super) live: Option<LiveRows>,
+}
+
+/// The live rows of a segment, in two bits per row: each word of a mask, and the number of live rows before it.
+pub(super) struct LiveRows(Vec<(u32, u32)>);
+
+impl LiveRows {
+    /// `None` if the segment has no deleted rows.
+    pub(super) fn of(stored: &Stored) -> Option<LiveRows> {
+        let deleted = stored.deleted.as_deref()?;
+        let mut words = vec![(u32::MAX, 0); stored.segment.rows().div_ceil(32)];
+        for row in deleted.range(..stored.segment.rows() as u32) {
+            words[row as usize / 32].0 &= !(1 << (row % 32));
+        }
+        let mut live = 0;
+        for (mask, before) in &mut words {
+            *before = live;
+            live += mask.count_ones();
+        }
+        Some(LiveRows(words))
+    }
+
+    /// The position of a row among the live ones; `None` if it is deleted.
+    pub(super) fn rank(&self, row: usize) -> Option<usize> {
+        let ((mask, before), bit) = (*self.0.get(row / 32)?, 1u32 << (row % 32));
+        (mask & bit != 0).then(|| (before + (mask & (bit - 1)).count_ones()) as usize)
+    }
 }
 
 /// The addresses of rows after some moves; `None` if one was deleted before it moved. Only rows that moved are visited.

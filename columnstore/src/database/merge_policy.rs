@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use arrow::datatypes::DataType;
+
 use super::time_windows::TimeWindows;
 use crate::Result;
 use crate::definition::TableDef;
@@ -16,6 +18,12 @@ use crate::table::{Partition, Stored};
 const FAN_IN: usize = 8;
 /// Rows of the smallest size class; each next class has [`FAN_IN`] times as many.
 const MIN_CLASS_ROWS: u64 = 1 << 13;
+/// A merge holds its rows as read, as sorted and as encoded.
+const COPIES: u64 = 3;
+/// The size of a string view.
+const VIEW_BYTES: u64 = 16;
+/// Per row: its position in the sort, its index entry, and the scratch space of the encoders.
+const SCRATCH_BYTES: u64 = 48;
 
 /// The next merge of a partition.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -54,15 +62,14 @@ pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, 
         }
     }
     for classes in small.into_values() {
-        all.extend(full_classes(classes, options.merge_bytes)?);
+        all.extend(full_classes(def, classes, options)?);
     }
-    let (mut segments, mut budget) = (Vec::new(), options.merge_bytes);
+    let (mut segments, mut total) = (Vec::new(), 0.0);
     for stored in &all {
-        let bytes = decoded_bytes(stored)?;
-        if bytes > budget && !segments.is_empty() {
+        total += merge_share(def, stored, options)?;
+        if total > 1.0 && !segments.is_empty() {
             break;
         }
-        budget = budget.saturating_sub(bytes);
         segments.push(stored.segment.id());
     }
     Ok(DueMerge { segments, pending: all.len() })
@@ -76,14 +83,14 @@ pub(super) fn is_reclaim_due(stored: &Stored, options: &Options) -> bool {
 }
 
 /// The small segments of a window that are due for a merge.
-fn full_classes(mut classes: Classes<'_>, most_bytes: u64) -> Result<Vec<&Stored>> {
+fn full_classes<'a>(def: &TableDef, mut classes: Classes<'a>, options: &Options) -> Result<Vec<&'a Stored>> {
     // Sizes need the footers: files are opened only if there may be a merge.
     if largest_full_class(&classes).is_some() {
         for of in classes.values_mut() {
             // With this limit two remaining segments always fit into one merge.
-            let sizes = of.iter().map(|stored| decoded_bytes(stored)).collect::<Result<Vec<_>>>()?;
+            let sizes = of.iter().map(|stored| merge_share(def, stored, options)).collect::<Result<Vec<_>>>()?;
             let mut sizes = sizes.into_iter();
-            of.retain(|_| sizes.next().is_some_and(|bytes| bytes < most_bytes / 2));
+            of.retain(|_| sizes.next().is_some_and(|share| share < 0.5));
         }
     }
     // A merge of a larger class includes the smaller ones.
@@ -97,6 +104,19 @@ type Classes<'a> = BTreeMap<u32, Vec<&'a Stored>>;
 /// The largest class with enough segments for a merge.
 fn largest_full_class(classes: &Classes<'_>) -> Option<u32> {
     classes.iter().rev().find(|(_, of)| of.len() >= FAN_IN).map(|(class, _)| *class)
+}
+
+/// The fraction of one merge's capacity that a segment takes.
+fn merge_share(def: &TableDef, stored: &Stored, options: &Options) -> Result<f64> {
+    let of_input = decoded_bytes(stored)? as f64 / options.merge_bytes as f64;
+    Ok(of_input.max(peak_bytes(def, stored)? as f64 / options.merge_memory as f64))
+}
+
+/// Estimated peak memory for rewriting a segment at once.
+pub(super) fn peak_bytes(def: &TableDef, stored: &Stored) -> Result<u64> {
+    let views = def.columns.iter().filter(|column| column.ty == DataType::Utf8View).count() as u64;
+    let overhead = stored.rows() * (views * VIEW_BYTES * COPIES + SCRATCH_BYTES);
+    Ok(decoded_bytes(stored)?.saturating_mul(COPIES).saturating_add(overhead))
 }
 
 /// Estimated size of a segment's live rows in memory.

@@ -4,6 +4,7 @@
 //! Transactions may delete rows of the sources in the meantime; the commit carries these deletes over. Transactions with an older
 //! snapshot find moved rows by forwarding addresses ([`Forward`]), which are kept while one of them is open.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,8 +16,9 @@ use roaring::RoaringBitmap;
 use stoa_scheduler::step;
 
 use super::Database;
-use super::forward::{Forward, SourceSegment, Sources};
+use super::forward::{Forward, LiveRows, SourceSegment, Sources};
 use super::head::Head;
+use super::merge_policy::peak_bytes;
 use super::prepared_deletes::MovedRows;
 use super::time_windows::TimeWindows;
 use crate::definition::TableDef;
@@ -26,9 +28,9 @@ use crate::log::{Change, SegmentEntry, encode_changes};
 use crate::segment::sort::sorted;
 use crate::segment::{Segment, build_segment};
 use crate::table::address::{RowLocation, SEGMENTS};
-use crate::table::{Partition, Table};
+use crate::table::{Partition, Stored, Table};
 use crate::values::sizes::{pieces, slices};
-use crate::{Error, MAX_SEGMENT_ROWS, Reads, Result};
+use crate::{BLOCK_ROWS, Error, MAX_SEGMENT_ROWS, Reads, Result};
 
 /// How long written segments are kept while a prepared bulk change pins their sources.
 const PINNED_TIMEOUT: Duration = Duration::from_secs(1);
@@ -48,25 +50,9 @@ impl Database {
         let verify_sources = || inputs.clone().for_each(|stored| stored.segment.file().verify_mappings());
         verify_sources();
         let reads = if ids.is_empty() { Reads::default() } else { Reads::of_scan(table) };
-        let (columns, sources) = gather_sources(table, part, ids, through)?;
-        let (mut columns, mut order) = sorted(columns, &table.def)?;
-        // A flush is not split, because it would write many tiny segments.
-        let windows = if ids.is_empty() || columns.is_empty() { None } else { TimeWindows::of(&table.def, part)? };
-        let runs = match windows {
-            Some(windows) => step(|| windows.split(&mut columns, &mut order))?,
-            None => std::iter::once(0..sources.rows).collect(),
-        };
-        let (mut written, mut starts) = (vec![], vec![]);
-        for run in &runs {
-            let (segments, offsets) = self.write_segments(table, partition, &slices(&columns, run))?;
-            written.extend(segments);
-            starts.extend(offsets.iter().map(|offset| run.start + offset));
-        }
+        let (written, forward) = self.write_sources(table, partition, ids, through)?;
         verify_sources();
         reads.check()?;
-        let destination = order.map(|order| inverse(&order));
-        let segments = written.iter().map(|segment| segment.id()).collect();
-        let forward = Forward { table: table.id, partition, sources, destination, segments, starts };
         let (forward, began, _waits) = (Arc::new(forward), Instant::now(), stoa_scheduler::blocking());
         loop {
             match self.commit_rewrite(table, &written, &forward) {
@@ -75,6 +61,41 @@ impl Database {
                 done => return done,
             }
         }
+    }
+
+    /// Writes the live rows of the sources as sorted segments.
+    fn write_sources(&self, table: &Table, partition: usize, ids: &[u64], through: u64) -> Result<(Vec<Arc<Segment>>, Forward)> {
+        let part = &table.partitions[partition];
+        let inputs: Vec<&Stored> = part.segments.iter().filter(|stored| ids.contains(&stored.segment.id())).collect();
+        let (sources, mut memory) = list_sources(part, &inputs, through)?;
+        let (mut written, mut starts, mut destination, mut done) = (vec![], vec![], Vec::<u32>::new(), 0);
+        let passes = match inputs[..] {
+            [only] if only.rows() > 0 && memory.is_empty() => passes(&table.def, only, self.options.merge_memory)?,
+            _ => vec![0, MAX_SEGMENT_ROWS],
+        };
+        for (first, end) in passes.iter().zip(&passes[1..]) {
+            let columns = gather(&table.def, &inputs, &sources, &(*first..*end), std::mem::take(&mut memory))?;
+            let Some(rows) = columns.first().map(Array::len) else { continue };
+            let (mut columns, mut order) = sorted(columns, &table.def)?;
+            // A flush is not split, because it would write many tiny segments.
+            let windows = if ids.is_empty() { None } else { TimeWindows::of(&table.def, part)? };
+            let runs = match windows {
+                Some(windows) => step(|| windows.split(&mut columns, &mut order))?,
+                None => std::iter::once(0..rows).collect(),
+            };
+            for run in &runs {
+                let (segments, offsets) = self.write_segments(table, partition, &slices(&columns, run))?;
+                written.extend(segments);
+                starts.extend(offsets.iter().map(|offset| done + run.start + offset));
+            }
+            if let Some(order) = order {
+                destination.extend(destination.len() as u32..done as u32);
+                destination.extend(inverse(&order).iter().map(|row| done as u32 + row));
+            }
+            done += rows;
+        }
+        let segments = written.iter().map(|segment| segment.id()).collect();
+        Ok((written, Forward { table: table.id, partition, sources, destination, segments, starts }))
     }
 
     /// Fails with [`Error::Conflict`] while a prepared transaction pins the sources.
@@ -219,43 +240,60 @@ fn deleted_meanwhile(
     numbers.into_iter().filter(move |n| *n < memory.1).map(RowLocation::Memory).chain(in_segments.flatten())
 }
 
-fn gather_sources(table: &Table, part: &Partition, ids: &[u64], through: u64) -> Result<(Vec<ArrayRef>, Sources)> {
-    let mut parts: Vec<Vec<ArrayRef>> = Vec::new();
+/// Numbers the live rows of the sources. Also returns the columns of those in memory.
+fn list_sources(part: &Partition, inputs: &[&Stored], through: u64) -> Result<(Sources, Vec<ArrayRef>)> {
     let mut sources = Sources { segments: vec![], memory: (part.memory.first(), part.memory.first()), numbers: vec![], rows: 0 };
-    let columns = table.def.columns.len();
-    for stored in part.segments.iter().filter(|stored| ids.contains(&stored.segment.id())) {
-        let (segment, rows) = (&stored.segment, stored.segment.rows());
-        if stored.rows() == 0 {
-            sources.segments.push(SourceSegment { id: segment.id(), first: sources.rows, live: Some(vec![]) });
-            continue;
-        }
-        let live: Option<Vec<u32>> =
-            stored.deleted.as_ref().map(|deleted| (0..rows as u32).filter(|row| !deleted.contains(*row)).collect());
-        let read = |ordinal: usize| step(|| segment.values(ordinal, 0, rows, live.as_deref()));
-        parts.push((0..columns).into_par_iter().map(read).collect::<Result<_>>()?);
-        let first = sources.rows;
-        sources.rows += live.as_ref().map_or(rows, Vec::len);
-        sources.segments.push(SourceSegment { id: segment.id(), first, live });
+    for stored in inputs {
+        sources.segments.push(SourceSegment { id: stored.segment.id(), first: sources.rows, live: LiveRows::of(stored) });
+        sources.rows += stored.rows() as usize;
     }
+    let mut memory = vec![];
     if through > part.memory.first() {
-        let (memory, numbers) = part.memory.live(through)?;
+        (memory, sources.numbers) = part.memory.live(through)?;
         sources.memory.1 = through.min(part.memory.next());
-        sources.rows += numbers.len();
-        sources.numbers = numbers;
-        parts.push(memory);
+        sources.rows += sources.numbers.len();
     }
     if sources.rows > u32::MAX as usize {
         return Err(Error::Invalid(format!("{} rows are too many for one merge", sources.rows)));
     }
-    let parts: Vec<Vec<ArrayRef>> = parts.into_iter().filter(|part| part.first().is_some_and(|c| !c.is_empty())).collect();
-    if parts.is_empty() {
-        return Ok((vec![], sources));
+    Ok((sources, memory))
+}
+
+/// The bounds of the row ranges in which a segment is rewritten, so that each fits in `memory`.
+fn passes(def: &TableDef, stored: &Stored, memory: u64) -> Result<Vec<usize>> {
+    let count = peak_bytes(def, stored)?.div_ceil(memory.max(1));
+    let live = (0..stored.segment.rows()).filter(|row| !stored.is_deleted(*row as u32));
+    Ok(live.step_by(stored.rows().div_ceil(count) as usize).take(count as usize).chain([stored.segment.rows()]).collect())
+}
+
+/// Concatenates the live rows in a range of each input, and those in memory. There are no columns if there are no rows.
+fn gather(
+    def: &TableDef,
+    inputs: &[&Stored],
+    sources: &Sources,
+    range: &Range<usize>,
+    memory: Vec<ArrayRef>,
+) -> Result<Vec<ArrayRef>> {
+    let mut parts: Vec<Vec<ArrayRef>> = Vec::new();
+    for (stored, SourceSegment { live, .. }) in inputs.iter().zip(&sources.segments).filter(|(stored, _)| stored.rows() > 0) {
+        let rows = range.start..range.end.min(stored.segment.rows());
+        let blocks = rows.start / BLOCK_ROWS * BLOCK_ROWS..rows.end.next_multiple_of(BLOCK_ROWS).min(stored.segment.rows());
+        let is_live = |row: &usize| live.as_ref().is_none_or(|live| live.rank(*row).is_some());
+        let selection: Option<Vec<u32>> =
+            (live.is_some() || rows != blocks).then(|| rows.filter(is_live).map(|row| (row - blocks.start) as u32).collect());
+        let read = |ordinal: usize| step(|| stored.segment.values(ordinal, blocks.start, blocks.len(), selection.as_deref()));
+        parts.push((0..def.columns.len()).into_par_iter().map(read).collect::<Result<_>>()?);
     }
-    let joined = (0..columns).into_par_iter().map(|i| {
+    parts.push(memory);
+    parts.retain(|part| part.first().is_some_and(|column| !column.is_empty()));
+    if parts.is_empty() {
+        return Ok(vec![]);
+    }
+    let joined = (0..def.columns.len()).into_par_iter().map(|i| {
         let arrays: Vec<&dyn Array> = parts.iter().map(|part| part[i].as_ref()).collect();
         step(|| crate::values::sizes::joined(&arrays))
     });
-    Ok((joined.collect::<Result<_>>()?, sources))
+    joined.collect()
 }
 
 /// The inverse of a permutation.

@@ -19,6 +19,9 @@ pub const MAX_SEGMENT_ROWS: usize = 1 << 20;
 /// Most bytes of a record of the log.
 pub const MAX_RECORD_BYTES: usize = 1 << 30;
 
+/// With less, the many tiny segments would cost more memory than the merge saves.
+const MIN_MERGE_MEMORY: u64 = 4 << 20;
+
 /// When a commit of rows counts as done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
@@ -46,6 +49,8 @@ pub struct Options {
     pub flush_bytes: usize,
     /// Bytes of rows that one merge has in memory at most, as long as a single segment is not larger. `STOA_MERGE_BYTES`.
     pub merge_bytes: u64,
+    /// The estimated peak memory of one merge, including its sorting and encoding. A segment that needs more is rewritten in pieces.
+    pub merge_memory: u64,
     /// A segment with any deleted row is rewritten once its file is this old. `STOA_RECLAIM_SECONDS`.
     pub reclaim_age: Duration,
     /// The throttle of background merges, shared by all directories that are opened with a clone of these options.
@@ -84,6 +89,7 @@ impl Default for Options {
             flush_rows: 1 << 16,
             flush_bytes: 64 << 20,
             merge_bytes: 256 << 20,
+            merge_memory: u64::MAX,
             reclaim_age: Duration::from_secs(24 * 3600),
             merge_throttle: MergeThrottle::resting(1.0),
             scheduler: Scheduler::default(),
@@ -101,6 +107,12 @@ impl Default for Options {
 }
 
 impl Options {
+    /// Limits merges to half of a process's memory limit.
+    #[must_use]
+    pub fn with_memory_limit(self, bytes: usize) -> Options {
+        Options { merge_memory: self.merge_memory.min((bytes as u64 / 2).max(MIN_MERGE_MEMORY)), ..self }
+    }
+
     /// The defaults, overridden by the environment.
     #[must_use]
     pub fn from_env() -> Options {
@@ -116,6 +128,7 @@ impl Options {
             flush_bytes: defaults.flush_bytes,
             flush_age: defaults.flush_age,
             merge_bytes: number("STOA_MERGE_BYTES").map_or(defaults.merge_bytes, |n| n as u64),
+            merge_memory: defaults.merge_memory,
             reclaim_age: number("STOA_RECLAIM_SECONDS").map_or(defaults.reclaim_age, |n| Duration::from_secs(n as u64)),
             merge_throttle: match std::env::var("STOA_MERGE_REST").ok().and_then(|v| v.parse().ok()) {
                 Some(rest) => MergeThrottle::resting(rest),

@@ -102,7 +102,12 @@ impl Embedded {
     /// # Errors
     /// If it cannot be read or made, another process uses it, or another version wrote it.
     pub fn open(directory: &Path, storage: Options, settings: Settings, threads: usize, memory_limit: usize) -> Result<Embedded> {
-        Embedded::with_database(Database::open(directory, storage)?, settings, threads, memory_limit)
+        Embedded::with_database(
+            Database::open(directory, storage.with_memory_limit(memory_limit))?,
+            settings,
+            threads,
+            memory_limit,
+        )
     }
 
     /// Takes over a data directory that has just been opened, and recovers from interrupted DDL.
