@@ -63,6 +63,25 @@ fn updates_spill_and_a_rollback_removes_their_files() {
 }
 
 #[test]
+fn on_conflict_do_update_spills_and_still_rejects_repeated_keys() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = Session::new(open(folder.path()));
+    run(&session, &table(30_000)).unwrap();
+    let upsert = |key: &str, rows: u32, set: &str| {
+        let rows = format!("SELECT {key}, 1, repeat('x', 40) || i FROM generate_series(1, {rows}) g(i)");
+        run(&session, &format!("INSERT INTO t {rows} ON CONFLICT (id) DO UPDATE SET {set}"))
+    };
+    for (key, set) in [("i % 20000", "v = 2"), ("-(i % 20000)", "v = 2"), ("i % 20000", "v = 2 WHERE t.id > 1")] {
+        let error = upsert(key, 20_001, set).unwrap_err().to_string();
+        assert!(error.contains("twice: input row 20001 "), "{error}");
+    }
+    // The first row frees its key for the last one.
+    assert_eq!(upsert("i % 20000", 20_001, "id = -1 WHERE t.id = 1").unwrap(), "2 rows inserted, 1 updated");
+    assert_eq!(upsert("i", 150_000, "v = 2").unwrap(), "120000 rows inserted, 30000 updated");
+    assert_eq!(run(&session, TOTALS).unwrap(), "150002,11250074999,180001");
+}
+
+#[test]
 fn spilled_changes_follow_merges_and_detect_conflicts() {
     for (concurrent, totals) in [
         ("INSERT INTO t VALUES (0, 5, '')", Some("30000,-450014993,5")),

@@ -51,3 +51,21 @@ fn keys_repeat_across_chunks() {
         SELECT count(*) AS total, min(n) AS low, max(n) AS high FROM t";
     assert_eq!(Place::new().csv(sql), "total,low,high\n5000,8,8\n");
 }
+
+#[test]
+fn errors_name_the_input_row() {
+    let (place, cluster) = (Place::new(), Cluster::start(2));
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL UNIQUE); INSERT INTO t VALUES (1, 1), (20000, 2)";
+    place.csv(table);
+    cluster.ok(table);
+    for (sql, expected) in [
+        ("INSERT INTO t VALUES (1, 7), (1, 8), (3, 2) ON CONFLICT (id) DO NOTHING", "row 3: duplicate key"),
+        ("INSERT INTO t VALUES (5, 5), (1, 7) ON DUPLICATE KEY UPDATE n = NULL", "row 2: NULL"),
+        ("BEGIN; INSERT INTO t SELECT i + 1, -i FROM generate_series(1, 19999) g(i) ORDER BY i", "row 19999: duplicate key"),
+    ] {
+        for output in [place.run(sql), cluster.sql(sql)] {
+            let error = String::from_utf8_lossy(&output.stderr);
+            assert!(error.contains(expected), "{sql}: {error}");
+        }
+    }
+}

@@ -51,6 +51,12 @@ impl RowSet {
         self.0.is_empty()
     }
 
+    /// Whether a row is in the set.
+    #[must_use]
+    pub fn contains(&self, address: u64) -> bool {
+        self.0.contains(address)
+    }
+
     /// Adds the rows of another set.
     pub fn add(&mut self, other: &RowSet) {
         self.0 |= &other.0;

@@ -356,7 +356,11 @@ impl Transaction for ClusterTransaction {
     }
 
     fn insert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
-        let added = self.add(table, batch, false);
+        self.insert_numbered(table, batch, &[])
+    }
+
+    fn insert_numbered(&mut self, table: &str, batch: &RecordBatch, numbers: &[u32]) -> Result<u64> {
+        let added = self.add(table, batch, numbers, false);
         if added.as_ref().is_err_and(|error| error.kind() == FailureKind::DuplicateKey) {
             self.note_read(&self.participants.database, &self.def(table)?.name)?;
         }
@@ -364,7 +368,7 @@ impl Transaction for ClusterTransaction {
     }
 
     fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
-        self.add(table, batch, true)
+        self.add(table, batch, &[], true)
     }
 
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {

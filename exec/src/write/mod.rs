@@ -43,18 +43,18 @@ pub trait WriteTarget {
     /// If a row does not exist.
     fn delete(&mut self, rows: &RowSet) -> Result<(), Self::Error>;
 
-    /// Inserts rows.
+    /// Inserts rows. It takes one of `numbers` for each, by which errors name the row.
     ///
     /// # Errors
     /// If a value does not fit or a unique key exists.
-    fn insert(&mut self, rows: &RecordBatch) -> Result<(), Self::Error>;
+    fn insert(&mut self, rows: &RecordBatch, numbers: &mut dyn Iterator<Item = u64>) -> Result<(), Self::Error>;
 
     /// Inserts rows whose unique keys need no check: they belong to deleted rows, or [`WriteTarget::duplicates`] did not find them.
     ///
     /// # Errors
     /// If a value does not fit.
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<(), Self::Error> {
-        self.insert(rows)
+        self.insert(rows, &mut (1..))
     }
 }
 

@@ -70,7 +70,7 @@ impl Writer {
         Ok(())
     }
 
-    fn spool(&mut self, rows: &RecordBatch, keeps_keys: bool) -> Result<()> {
+    pub(super) fn spool(&mut self, rows: &RecordBatch, keeps_keys: bool) -> Result<()> {
         let bytes = self.memory.bytes() + row_bytes(rows);
         let fits = bytes <= self.ctx.memory.limit() / SPOOL_SHARE || self.ctx.memory.space().is_none();
         let batch = Batch { columns: rows.columns().to_vec(), rows: rows.num_rows() };
@@ -103,11 +103,12 @@ impl Writer {
         target.delete(&self.deleted)?;
         // Unchecked rows go first, so that the other rows are checked against them.
         self.spool.sort_by_key(|(_, keeps_keys)| !keeps_keys);
+        let mut numbers = 1..;
         for (held, keeps_keys) in self.spool {
             self.ctx.cancel.check()?;
             let columns = target.def().columns.iter().map(|column| &column.name).zip(held.load()?.columns);
             let rows = RecordBatch::try_from_iter(columns).map_err(Error::from)?;
-            if keeps_keys { target.reinsert(&rows) } else { target.insert(&rows) }?;
+            if keeps_keys { target.reinsert(&rows) } else { target.insert(&rows, &mut numbers) }?;
         }
         Ok(())
     }

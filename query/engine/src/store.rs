@@ -431,6 +431,14 @@ pub trait Transaction: Send {
         rows.chunks(1 << 16).map(|addresses| self.delete(table, &addresses)).sum()
     }
 
+    /// As [`Transaction::insert`], with the number of each row in the statement's input.
+    ///
+    /// # Errors
+    /// The same. That of a duplicate key names the row by its number.
+    fn insert_numbered(&mut self, table: &str, batch: &RecordBatch, _numbers: &[u32]) -> Result<u64> {
+        self.insert(table, batch)
+    }
+
     /// As [`Transaction::insert`], for new versions of deleted rows whose unique keys are unchanged and need no check.
     ///
     /// # Errors

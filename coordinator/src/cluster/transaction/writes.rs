@@ -15,7 +15,8 @@ const LIST_ROWS: usize = 1 << 17;
 const BITMAP_ROWS: u64 = 1 << 22;
 
 impl ClusterTransaction {
-    pub(super) fn add(&mut self, table: &str, batch: &RecordBatch, keeps_keys: bool) -> Result<u64> {
+    /// Errors name rows by `numbers`, or by position if that is empty.
+    pub(super) fn add(&mut self, table: &str, batch: &RecordBatch, numbers: &[u32], keeps_keys: bool) -> Result<u64> {
         self.usable()?;
         let def = self.def(table)?;
         // An upsert has locked its new keys in one copy only. In the others, another writer could still prepare them.
@@ -30,7 +31,10 @@ impl ClusterTransaction {
             };
             self.touched.extend(parts.iter().map(|(place, _)| place.clone()));
             in_parallel(&parts, |((address, ordinal), rows)| {
-                let rows = numbered(&batch, rows, first + 1)?;
+                let mut rows = numbered(&batch, rows, first + 1)?;
+                for number in &mut rows.numbers {
+                    *number = numbers.get(*number as usize - 1).copied().unwrap_or(*number);
+                }
                 let leaf = self.participants.leaf(address)?;
                 let added =
                     if keeps_keys { leaf.reinsert(&def.name, *ordinal, rows) } else { leaf.insert(&def.name, *ordinal, rows) };

@@ -3,13 +3,13 @@
 //! Updates are deferred and evaluated in rounds: round n has the n-th update of every row. That equals row-by-row execution unless an
 //! update changes a key that another input row has. The caller then folds again without deferring.
 
-use arrow::array::{Array, ArrayRef, UInt32Array, UInt64Array};
+use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array, UInt64Array};
 use arrow::compute::{interleave, take_arrays};
 use stoa_columnstore::{RowNames, TableDef, conform};
 use stoa_plan::write::ConflictAction;
 
 use super::keys::InputKeys;
-use super::{Existing, Upsert, UpsertCounts};
+use super::{Existing, Upsert, UpsertCounts, changed_twice};
 use crate::write::{addresses, equal_rows, without_address};
 use crate::{Error, Result};
 
@@ -32,6 +32,8 @@ pub(super) struct Fold<'a, E> {
     upsert: &'a Upsert<'a, E>,
     def: &'a TableDef,
     keys: &'a InputKeys,
+    /// The number of the first input row in the statement.
+    first: u64,
     /// The input, the existing rows, and the result of each round.
     sources: Vec<Vec<ArrayRef>>,
     slots: Vec<Slot>,
@@ -50,6 +52,7 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
         upsert: &'a Upsert<'a, E>,
         def: &'a TableDef,
         input: &[ArrayRef],
+        first: u64,
         keys: &'a InputKeys,
         existing: &Existing,
     ) -> Self {
@@ -58,6 +61,7 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
             upsert,
             def,
             keys,
+            first,
             sources: vec![input.to_vec(), existing.rows.clone()],
             slots: (0..existing.addresses.len()).map(slot).collect(),
             holders: existing.holders.clone(),
@@ -95,10 +99,7 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
                     self.slots[at].version = None;
                     self.counts.changed += 1;
                 }
-                (ConflictAction::UpdateOnce, Some(first)) => {
-                    let why = format!("input rows {} and {} conflict on a unique key", first + 1, row + 1);
-                    return Err(Error::User(format!("ON CONFLICT DO UPDATE cannot change a row twice: {why}")));
-                }
+                (ConflictAction::UpdateOnce, Some(_)) => return Err(changed_twice(self.number(row))),
                 (ConflictAction::Update | ConflictAction::UpdateOnce, _) => {
                     self.slots[at].input = Some(row);
                     return Ok(Some(at));
@@ -120,11 +121,11 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
         let numbers: ArrayRef = std::sync::Arc::new(UInt64Array::from_iter_values(0..round.len() as u64));
         let assigned = (self.upsert.assign)([numbers].into_iter().chain(old.clone()).chain(proposed).collect())?;
         let passed: Vec<u32> = addresses(&assigned)?.iter().map(|number| *number as u32).collect();
-        let new = conform(self.def, &without_address(&assigned), RowNames::default())?.columns().to_vec();
         if !passed.iter().copied().eq(0..round.len() as u32) {
             old = take_arrays(&old, &UInt32Array::from(passed.clone()), None).map_err(Error::from)?;
         }
         let updated: Vec<(usize, usize)> = passed.iter().map(|number| round[*number as usize]).collect();
+        let new = self.conformed(&without_address(&assigned), &updated)?;
         for (at, (slot, row)) in updated.iter().enumerate() {
             self.written[*row] = Some((self.sources.len(), at));
             self.slots[*slot].version = self.written[*row];
@@ -136,6 +137,21 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
         }
         self.sources.push(new);
         Ok(())
+    }
+
+    /// Updated rows in the table's types. An error names the input row.
+    fn conformed(&self, rows: &RecordBatch, updated: &[(usize, usize)]) -> stoa_columnstore::Result<Vec<ArrayRef>> {
+        let all = conform(self.def, rows, RowNames::default());
+        if all.is_err() {
+            for (at, (_, row)) in updated.iter().enumerate() {
+                conform(self.def, &rows.slice(at, 1), RowNames { first: self.number(*row), ..RowNames::default() })?;
+            }
+        }
+        Ok(all?.columns().to_vec())
+    }
+
+    fn number(&self, row: usize) -> u64 {
+        self.first + row as u64
     }
 
     fn move_keys(&mut self, updated: &[(usize, usize)], old: &[ArrayRef], new: &[ArrayRef]) -> Result<()> {
@@ -161,11 +177,16 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
         self.slots[existing].version != Some((EXISTING, existing))
     }
 
-    /// The rows to insert, in input order.
-    pub fn final_versions(&self) -> Vec<Version> {
+    /// The number of the last input row that matched an existing row.
+    pub fn matched_by(&self, existing: usize) -> Option<u64> {
+        self.slots[existing].input.map(|row| self.number(row))
+    }
+
+    /// The rows to insert, in input order, and the numbers of the input rows that wrote them.
+    pub fn final_versions(&self) -> (Vec<Version>, Vec<u64>) {
         let mut rows: Vec<_> = self.slots.iter().filter_map(|slot| slot.input.zip(slot.version)).collect();
         rows.sort_unstable();
-        rows.into_iter().map(|(_, version)| version).filter(|(source, _)| *source != EXISTING).collect()
+        rows.into_iter().filter(|(_, (source, _))| *source != EXISTING).map(|(row, version)| (version, self.number(row))).unzip()
     }
 
     /// The columns of one or more versions.

@@ -2,16 +2,18 @@
 
 mod fold;
 mod keys;
+mod pending;
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
-use stoa_columnstore::{RowNames, TableDef, conform};
+use stoa_columnstore::{RowNames, RowSet, TableDef, conform};
 use stoa_plan::write::{ConflictAction, OnConflict};
 
 use super::WriteTarget;
 use crate::{Error, QueryContext, row_bytes};
 use fold::{Fold, Version};
 use keys::InputKeys;
+use pending::Pending;
 
 /// Bounds the row versions that a fold holds.
 const CHUNK_ROWS: usize = 16 << 10;
@@ -52,6 +54,10 @@ struct Existing {
     holders: Vec<Option<usize>>,
 }
 
+fn changed_twice(number: u64) -> Error {
+    Error::User(format!("ON CONFLICT DO UPDATE cannot change a row twice: input row {number} conflicts with an earlier one"))
+}
+
 impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
     /// Runs it. Passes the row that each input row wrote to `written`, in input order.
     ///
@@ -64,16 +70,12 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         input: &mut dyn Iterator<Item = crate::Result<RecordBatch>>,
         written: &mut dyn FnMut(RecordBatch) -> Result<(), E>,
     ) -> Result<UpsertCounts, E> {
-        // Rows that are affected twice are detected only within a chunk.
-        let (most_rows, most_bytes) = match self.on_conflict.action {
-            ConflictAction::UpdateOnce => (usize::MAX, usize::MAX),
-            _ => (CHUNK_ROWS, self.ctx.memory.limit() / CHUNK_SHARE),
-        };
+        let (mut input, mut pending) = (input.peekable(), None);
         let (mut names, mut total) = (RowNames::default(), UpsertCounts::default());
         loop {
             let (mut parts, mut rows, mut memory) = (Vec::new(), 0, self.ctx.memory.reserve("upsert"));
-            while rows < most_rows
-                && memory.bytes() <= most_bytes
+            while rows < CHUNK_ROWS
+                && memory.bytes() <= self.ctx.memory.limit() / CHUNK_SHARE
                 && let Some(batch) = input.next()
             {
                 let batch = conform(def, &batch?, names)?;
@@ -82,50 +84,66 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
                 rows += batch.num_rows();
                 parts.push(batch);
             }
-            let Some(schema) = parts.first().map(RecordBatch::schema) else { return Ok(total) };
+            let Some(schema) = parts.first().map(RecordBatch::schema) else { break };
             let all = concat_batches(&schema, &parts).map_err(Error::from)?;
             drop(parts);
-            for first in (0..rows).step_by(most_rows) {
-                let counts = self.chunk(target, def, &all.slice(first, most_rows.min(rows - first)), written)?;
+            if self.on_conflict.action == ConflictAction::UpdateOnce && (rows > CHUNK_ROWS || input.peek().is_some()) {
+                pending.get_or_insert_with(|| Pending::new(self.ctx));
+            }
+            for first in (0..rows).step_by(CHUNK_ROWS) {
+                let (chunk, number) = (all.slice(first, CHUNK_ROWS.min(rows - first)), names.first - (rows - first) as u64);
+                let counts = self.chunk(target, def, &chunk, number, pending.as_mut(), written)?;
                 total.added += counts.added;
                 total.changed += counts.changed;
                 total.unchanged += counts.unchanged;
             }
         }
+        pending.map_or(Ok(()), |pending| pending.finish(target, def))?;
+        Ok(total)
     }
 
+    /// `first` is the number of its first row in the statement.
     fn chunk(
         &self,
         target: &mut dyn WriteTarget<Error = E>,
         def: &TableDef,
         input: &RecordBatch,
+        first: u64,
+        mut pending: Option<&mut Pending>,
         written: &mut dyn FnMut(RecordBatch) -> Result<(), E>,
     ) -> Result<UpsertCounts, E> {
         let keys = InputKeys::new(def, input.columns())?;
-        let existing = self.existing(target, def, input, &keys)?;
-        let mut fold = Fold::new(self, def, input.columns(), &keys, &existing);
+        let existing = self.existing(target, def, input, &keys, pending.as_deref())?;
+        let mut fold = Fold::new(self, def, input.columns(), first, &keys, &existing);
         let deferred = fold.run(true);
         // An error may also come from an update that an earlier key change would have prevented.
         if fold.order_matters || (deferred.is_err() && input.num_rows() > 1) {
-            fold = Fold::new(self, def, input.columns(), &keys, &existing);
+            fold = Fold::new(self, def, input.columns(), first, &keys, &existing);
             fold.run(false).map_err(|error| deferred.err().unwrap_or(error))?;
         } else {
             deferred?;
         }
-        let (last, all): (_, Vec<Version>) = (fold.final_versions(), fold.written.iter().flatten().copied().collect());
+        if let Some(pending) = &mut pending {
+            for (at, address) in existing.addresses.iter().enumerate() {
+                fold.matched_by(at).map_or(Ok(()), |number| pending.note_match(*address, number))?;
+            }
+        }
+        let ((last, numbers), all): (_, Vec<Version>) = (fold.final_versions(), fold.written.iter().flatten().copied().collect());
         if last.is_empty() {
             return Ok(fold.counts);
         }
         let batch = |versions: &[Version]| RecordBatch::try_new(input.schema(), fold.gather(versions)?).map_err(Error::from);
         let rows = batch(&last)?;
-        if (0..existing.addresses.len()).any(|at| fold.is_obsolete(at)) {
-            let obsolete = existing.addresses.iter().enumerate().filter(|(at, _)| fold.is_obsolete(*at));
-            target.delete(&obsolete.map(|(_, address)| *address).collect())?;
-        }
-        if fold.changed_keys || (self.on_conflict.key.is_some() && def.unique_keys.len() > 1) {
-            target.insert(&rows)?;
+        let obsolete = existing.addresses.iter().enumerate().filter(|(at, _)| fold.is_obsolete(*at));
+        let obsolete: RowSet = obsolete.map(|(_, address)| *address).collect();
+        let may_collide = fold.changed_keys || (self.on_conflict.key.is_some() && def.unique_keys.len() > 1);
+        if let Some(pending) = pending {
+            pending.push(&obsolete, &rows, numbers, may_collide)?;
         } else {
-            target.reinsert(&rows)?;
+            if !obsolete.is_empty() {
+                target.delete(&obsolete)?;
+            }
+            if may_collide { target.insert(&rows, &mut numbers.into_iter()) } else { target.reinsert(&rows) }?;
         }
         written(if all == last { rows } else { batch(&all)? })?;
         Ok(fold.counts)
@@ -137,6 +155,7 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         def: &TableDef,
         input: &RecordBatch,
         keys: &InputKeys,
+        pending: Option<&Pending>,
     ) -> Result<Existing, E> {
         let mut found: Vec<(u64, usize)> = Vec::new();
         for group in keys.probes(input.num_rows()) {
@@ -146,6 +165,7 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
             let duplicates = target.duplicates(&rows.map_err(Error::from)?)?;
             found.extend(duplicates.into_iter().map(|(row, address)| (address, group.value(row) as usize)));
         }
+        found.retain(|(address, _)| pending.is_none_or(|pending| !pending.deleted.contains(*address)));
         found.sort_unstable();
         found.dedup_by_key(|(address, _)| *address);
         let addresses: Vec<u64> = found.iter().map(|(address, _)| *address).collect();

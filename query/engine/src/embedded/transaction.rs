@@ -94,6 +94,11 @@ impl Transaction for EmbeddedTransaction {
         self.added(rows)
     }
 
+    fn insert_numbered(&mut self, table: &str, batch: &RecordBatch, numbers: &[u32]) -> Result<u64> {
+        let rows = self.transaction.insert(&self.names.kept(table), batch, numbers)?;
+        self.added(rows)
+    }
+
     fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
         let rows = self.transaction.reinsert(&self.names.kept(table), batch, RowNames::default())?;
         self.added(rows)

@@ -6,7 +6,7 @@
 use arrow::array::RecordBatch;
 use stoa_columnstore::{Computed, RowNames, TableDef, conform};
 use stoa_exec::CancelToken;
-use stoa_exec::write::{UpsertCounts, Writer};
+use stoa_exec::write::{UpsertCounts, WriteTarget, Writer};
 use stoa_plan::write::WriteKind;
 use stoa_sql::{Insert, OnDuplicate};
 
@@ -103,9 +103,12 @@ pub(super) fn insert(
         let written = if let Some(on_key) = &on_key {
             on_key.run(session, Target { transaction, def }, &ctx, &mut spool.rows(def), &mut note)?
         } else {
+            let (mut target, mut numbers) = (Target { transaction, def }, 1..);
             for rows in spool.rows(def) {
                 let rows = rows?;
-                insert_all(transaction, &def.name, std::slice::from_ref(&rows))?;
+                if rows.num_rows() > 0 {
+                    target.insert(&rows, &mut numbers)?;
+                }
                 note(rows)?;
             }
             UpsertCounts { added: given, ..UpsertCounts::default() }

@@ -42,8 +42,9 @@ impl WriteTarget for Target<'_> {
         self.transaction.delete_set(&self.def.name, rows).map(drop)
     }
 
-    fn insert(&mut self, rows: &RecordBatch) -> Result<()> {
-        self.transaction.insert(&self.def.name, rows).map(drop)
+    fn insert(&mut self, rows: &RecordBatch, numbers: &mut dyn Iterator<Item = u64>) -> Result<()> {
+        let numbers: Vec<u32> = numbers.take(rows.num_rows()).map(|number| number.try_into().unwrap_or(u32::MAX)).collect();
+        self.transaction.insert_numbered(&self.def.name, rows, &numbers).map(drop)
     }
 
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {
