@@ -82,6 +82,17 @@ fn on_conflict_do_update_spills_and_still_rejects_repeated_keys() {
 }
 
 #[test]
+fn upserts_of_wide_rows_split_their_chunks() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = Session::new(open(folder.path()));
+    run(&session, &format!("{}; UPDATE t SET s = repeat(s, 100)", table(600))).unwrap();
+    let rows = "INSERT INTO t SELECT i % 600 + 1, 1, '' FROM generate_series(1, 601) g(i)";
+    let error = run(&session, &format!("{rows} ON CONFLICT DO UPDATE SET v = 1")).unwrap_err().to_string();
+    assert!(error.contains("twice: input row 601 "), "{error}");
+    assert_eq!(run(&session, &format!("{rows} ON DUPLICATE KEY UPDATE v = v + 1; {TOTALS}")).unwrap(), "600,180300,601");
+}
+
+#[test]
 fn spilled_changes_follow_merges_and_detect_conflicts() {
     for (concurrent, totals) in [
         ("INSERT INTO t VALUES (0, 5, '')", Some("30000,-450014993,5")),

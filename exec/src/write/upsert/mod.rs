@@ -10,6 +10,7 @@ use stoa_columnstore::{RowNames, RowSet, TableDef, conform};
 use stoa_plan::write::{ConflictAction, OnConflict};
 
 use super::WriteTarget;
+use crate::batch::columns::own_bytes;
 use crate::{Error, QueryContext, row_bytes};
 use fold::{Fold, Version};
 use keys::InputKeys;
@@ -19,6 +20,12 @@ use pending::Pending;
 const CHUNK_ROWS: usize = 16 << 10;
 /// A chunk also ends at this fraction of the memory limit.
 const CHUNK_SHARE: usize = 32;
+/// A chunk is split if the rows that it conflicts with exceed this fraction.
+const EXISTING_SHARE: usize = 16;
+/// Their size is estimated from this many.
+const SAMPLE_ROWS: usize = 16;
+/// With this much room per row, the estimate is not worth a read.
+const AMPLE_ROW_BYTES: usize = 16 << 10;
 
 /// Evaluates the SET list. The input has a row number, the existing row and the proposed row. The output has the number and the new row,
 /// for the rows that pass the WHERE clause.
@@ -87,12 +94,17 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
             let Some(schema) = parts.first().map(RecordBatch::schema) else { break };
             let all = concat_batches(&schema, &parts).map_err(Error::from)?;
             drop(parts);
-            if self.on_conflict.action == ConflictAction::UpdateOnce && (rows > CHUNK_ROWS || input.peek().is_some()) {
-                pending.get_or_insert_with(|| Pending::new(self.ctx));
-            }
-            for first in (0..rows).step_by(CHUNK_ROWS) {
-                let (chunk, number) = (all.slice(first, CHUNK_ROWS.min(rows - first)), names.first - (rows - first) as u64);
-                let counts = self.chunk(target, def, &chunk, number, pending.as_mut(), written)?;
+            let (mut left, mut most_rows) = (rows, CHUNK_ROWS);
+            while left > 0 {
+                let chunk = all.slice(rows - left, most_rows.min(left));
+                if self.on_conflict.action == ConflictAction::UpdateOnce && (rows > most_rows || input.peek().is_some()) {
+                    pending.get_or_insert_with(|| Pending::new(self.ctx));
+                }
+                let Some(counts) = self.chunk(target, def, &chunk, names.first - left as u64, pending.as_mut(), written)? else {
+                    most_rows = chunk.num_rows() / 4;
+                    continue;
+                };
+                left -= chunk.num_rows();
                 total.added += counts.added;
                 total.changed += counts.changed;
                 total.unchanged += counts.unchanged;
@@ -102,7 +114,7 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         Ok(total)
     }
 
-    /// `first` is the number of its first row in the statement.
+    /// `first` is the number of its first row in the statement. `None` if the chunk must be split.
     fn chunk(
         &self,
         target: &mut dyn WriteTarget<Error = E>,
@@ -111,9 +123,9 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         first: u64,
         mut pending: Option<&mut Pending>,
         written: &mut dyn FnMut(RecordBatch) -> Result<(), E>,
-    ) -> Result<UpsertCounts, E> {
+    ) -> Result<Option<UpsertCounts>, E> {
         let keys = InputKeys::new(def, input.columns())?;
-        let existing = self.existing(target, def, input, &keys, pending.as_deref())?;
+        let Some(existing) = self.existing(target, def, input, &keys, pending.as_deref())? else { return Ok(None) };
         let mut fold = Fold::new(self, def, input.columns(), first, &keys, &existing);
         let deferred = fold.run(true);
         // An error may also come from an update that an earlier key change would have prevented.
@@ -130,7 +142,7 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         }
         let ((last, numbers), all): (_, Vec<Version>) = (fold.final_versions(), fold.written.iter().flatten().copied().collect());
         if last.is_empty() {
-            return Ok(fold.counts);
+            return Ok(Some(fold.counts));
         }
         let batch = |versions: &[Version]| RecordBatch::try_new(input.schema(), fold.gather(versions)?).map_err(Error::from);
         let rows = batch(&last)?;
@@ -146,9 +158,10 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
             if may_collide { target.insert(&rows, &mut numbers.into_iter()) } else { target.reinsert(&rows) }?;
         }
         written(if all == last { rows } else { batch(&all)? })?;
-        Ok(fold.counts)
+        Ok(Some(fold.counts))
     }
 
+    /// `None` if the rows are too large to read at once.
     fn existing(
         &self,
         target: &dyn WriteTarget<Error = E>,
@@ -156,7 +169,7 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         input: &RecordBatch,
         keys: &InputKeys,
         pending: Option<&Pending>,
-    ) -> Result<Existing, E> {
+    ) -> Result<Option<Existing>, E> {
         let mut found: Vec<(u64, usize)> = Vec::new();
         for group in keys.probes(input.num_rows()) {
             self.ctx.cancel.check()?;
@@ -172,13 +185,27 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         // With one key, an existing row has the key of the input row that found it.
         let needs_keys = !found.is_empty() && def.unique_keys.len() > 1;
         let updates = matches!(self.on_conflict.action, ConflictAction::Update | ConflictAction::UpdateOnce);
-        let rows = if needs_keys || (updates && !found.is_empty()) { target.read(&addresses)? } else { vec![] };
+        let reads = needs_keys || (updates && !found.is_empty());
+        if reads && input.num_rows() > SAMPLE_ROWS && !self.fit(target, &addresses)? {
+            return Ok(None);
+        }
+        let rows = if reads { target.read(&addresses)? } else { vec![] };
         let own = needs_keys.then(|| keys.look_up(&rows)).transpose()?;
         let mut holders = vec![None; keys.uses.len()];
         for (at, (_, row)) in found.iter().enumerate() {
             let ids = own.as_ref().map_or_else(|| keys.rows.of(*row), |own| own.of(at));
             ids.iter().flatten().for_each(|id| holders[*id] = Some(at));
         }
-        Ok(Existing { addresses, rows, holders })
+        Ok(Some(Existing { addresses, rows, holders }))
+    }
+
+    /// Whether existing rows fit in their share of memory, by a sample. They can be much wider than the input.
+    fn fit(&self, target: &dyn WriteTarget<Error = E>, addresses: &[u64]) -> Result<bool, E> {
+        let per_row = self.ctx.memory.limit() / EXISTING_SHARE / addresses.len();
+        if per_row >= AMPLE_ROW_BYTES {
+            return Ok(true);
+        }
+        let sample: Vec<u64> = addresses.iter().copied().step_by(addresses.len().div_ceil(SAMPLE_ROWS)).collect();
+        Ok(target.read(&sample)?.iter().map(own_bytes).sum::<usize>() <= per_row * sample.len())
     }
 }
