@@ -73,9 +73,9 @@ fn is_skipped(session: &Session, create: &CreateTable) -> bool {
     create.if_not_exists && !create.or_replace && session.store.table(&create.name).is_some()
 }
 
-/// The query of a temporary table runs in the open transaction, if there is one.
+/// The query of a temporary table runs in the open transaction, if there is one. It must not begin one, which would not see the table.
 fn write_query(session: &Session, plan: &Query, rows: &mut dyn Rows, cancel: &CancelToken) -> Result<()> {
-    let run = |plan: &Query, sink: &mut ResultSink<'_>| session.read(plan, cancel, &session.progress(), sink);
+    let run = |plan: &Query, sink: &mut ResultSink<'_>| session.read_admitted(plan, true, cancel, &session.progress(), sink);
     streamed::each(&run, plan, &mut |batch| rows.push(&batch).map_err(Error::after_delivery))?
 }
 

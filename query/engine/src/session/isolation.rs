@@ -105,6 +105,14 @@ impl Session {
         Ok(scans)
     }
 
+    /// Takes the transaction's snapshot now, as a query would.
+    pub(super) fn take_snapshot(&self, cancel: &CancelToken) -> Result<()> {
+        if self.read_begins_transaction() {
+            self.begin_implicitly()?;
+        }
+        self.open.lock().as_mut().map_or(Ok(()), |open| open.run(&*self.store, cancel, &mut |_| Ok(())))
+    }
+
     /// How long a statement waits for one lock.
     pub(super) fn lock_timeout(&self) -> Duration {
         self.state.lock().variables.effective.lock_timeout

@@ -372,6 +372,10 @@ impl Session {
             let define = || self.dispatch_named(statement, text, cancel, progress, &mut Out::new(&mut noted));
             return open::between(self, statement, cancel, define);
         }
+        if matches!(statement, Statement::CreateTableAs { .. }) && temporary::is_temporary_ddl(statement) {
+            // The table is filled outside the transaction. A snapshot taken by its query would show it empty.
+            self.take_snapshot(cancel)?;
+        }
         match self.run_on_leader(statement, text, cancel)? {
             Some((outcome, changed)) => {
                 self.set_affected_rows(changed);
@@ -459,7 +463,18 @@ impl Session {
 
     /// Runs a query in the transaction that is open, or else over what is committed.
     fn read(&self, plan: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
-        let joins = self.admit_read(plan)?;
+        self.read_admitted(plan, self.admit_read(plan)?, cancel, progress, sink)
+    }
+
+    /// As [`Session::read`], but begins no transaction. `joins`: the query runs in the open one.
+    fn read_admitted(
+        &self,
+        plan: &Query,
+        joins: bool,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
         let mut open = self.open.lock();
         let profile = match open.as_mut().filter(|open| joins || matches!(open, Open::Lost(_))) {
             Some(open) => open.run(&*self.store, cancel, &mut |transaction| {
