@@ -4,7 +4,7 @@
 //! Commits check the lock table under the commit lock, and a transaction reads the newest state after it has locked a row. One of
 //! the two therefore always sees the other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
@@ -19,6 +19,7 @@ use super::Database;
 use super::head::Head;
 use super::lock_table::{LockId, LockTable, LockWait, Target};
 use crate::catalog::Catalog;
+use crate::definition::TableDef;
 use crate::index::key_index::has_key;
 use crate::log::Change;
 use crate::segment::Segment;
@@ -42,6 +43,8 @@ pub struct Locks {
     term: u64,
     is_registered: AtomicBool,
     in_flight: Mutex<InFlight>,
+    /// By ID, the tables of its locking reads, as they were defined then.
+    definitions: Mutex<BTreeMap<u64, Arc<TableDef>>>,
 }
 
 /// Commits that passed the lock check before a lock was granted. A statement that restarted before they are visible would fail again.
@@ -56,7 +59,15 @@ struct InFlight {
 impl Locks {
     pub(super) fn new(database: &Arc<Database>, owner: u64, term: u64) -> Locks {
         let (database, id) = (Arc::clone(database), AtomicU64::new(owner));
-        Locks { database, owner, id, term, is_registered: AtomicBool::new(false), in_flight: Mutex::default() }
+        Locks {
+            database,
+            owner,
+            id,
+            term,
+            is_registered: AtomicBool::new(false),
+            in_flight: Mutex::default(),
+            definitions: Mutex::default(),
+        }
     }
 
     /// The ID of the transaction in the wait-for graph.
@@ -156,12 +167,29 @@ impl Locks {
         self.database.lock_waits()
     }
 
-    /// Checks that this copy has been the master since the transaction began.
+    /// Checks that no lock was lost to a failover or to DDL.
     ///
     /// # Errors
-    /// [`Error::NotMaster`].
+    /// [`Error::NotMaster`], [`Error::Altered`].
     pub fn check(&self) -> Result<()> {
-        self.check_term(&self.database.head.lock())
+        let head = self.database.head.lock();
+        self.check_term(&head)?;
+        self.check_definitions(&head.catalog)
+    }
+
+    pub(super) fn note_definition(&self, table: &Table) {
+        self.definitions.lock().insert(table.id, Arc::clone(&table.def));
+    }
+
+    /// DDL can change the ID of a table and the hashes of its rows, so that earlier locks no longer protect them.
+    pub(super) fn check_definitions(&self, catalog: &Catalog) -> Result<()> {
+        for (id, def) in &*self.definitions.lock() {
+            let is_altered = catalog.table_of(*id).is_none_or(|now| !now.def.is_compatible_with(def));
+            if is_altered && self.table().owner(self.owner).used_in(*id) > 0 {
+                return Err(Error::Altered(def.name.clone()));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn check_term(&self, head: &Head) -> Result<()> {

@@ -83,6 +83,7 @@ impl Transaction {
     pub fn lock_rows(&self, name: &str, addresses: &[u64], skip_locked: bool) -> Result<BTreeSet<u64>> {
         let mut skipped = BTreeSet::new();
         let Some(table) = self.lockable(name) else { return Ok(skipped) };
+        self.locks.note_definition(table);
         let mut committed: Vec<_> = (0..table.partitions.len()).map(|partition| (partition, RoaringTreemap::new())).collect();
         for address in addresses {
             let (ordinal, place) = RowLocation::of(*address);
@@ -207,6 +208,9 @@ impl Transaction {
 
     /// Checks a commit against the locks of others.
     pub(super) fn check_locks(&self, head: &Head, changes: &[Change]) -> Result<()> {
+        if !changes.is_empty() {
+            self.locks.check_definitions(&head.catalog)?;
+        }
         let is_locked = |change: &Change| self.locked_writes == LockedWrites::All && matches!(change, Change::Delete { .. });
         self.database.check_locks(head, self.number, changes.iter().filter(|change| !is_locked(change)))
     }
@@ -214,13 +218,14 @@ impl Transaction {
     /// Moves to the snapshot at a timestamp, or to the newest for 0. Keeps changes, savepoints and locks.
     ///
     /// # Errors
-    /// Those of [`crate::Database::snapshot_at`]; a conflict that the commit would report; [`Error::NotMaster`] if locks were lost.
+    /// Those of [`crate::Database::snapshot_at`]; a conflict that the commit would report; those of [`Locks::check`].
     pub fn refresh(&mut self, timestamp: u64, timeout: Duration) -> Result<()> {
         let newer = self.database.catalog_at(timestamp, timeout)?;
         if newer.term != self.snapshot.term {
             self.locks.check()?;
         }
         if newer.sequence > self.snapshot.sequence {
+            self.locks.check_definitions(&newer)?;
             self.snapshot = newer;
         }
         self.rebase()

@@ -145,7 +145,7 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn refresh(&mut self) -> Result<()> {
-        Ok(self.transaction.refresh(0, Duration::ZERO)?)
+        self.transaction.refresh(0, Duration::ZERO).map_err(commit_error)
     }
 
     fn validate_reads(&mut self) -> Result<()> {

@@ -409,6 +409,11 @@ impl Open {
                     tries.after(error, cancel)?;
                     going.begin_again(store)?;
                 }
+                // Its changes no longer apply to a new snapshot, so it can never commit.
+                Err(error) if going.setup.locks_writes && error.is_conflict() && error.cause() == Cause::Other => {
+                    *self = Open::Lost(CONFLICT);
+                    return Err(error);
+                }
                 // The client has seen no rows, so its next attempt may still move the snapshot.
                 Err(error) if matches!(error.cause(), Cause::LockTimeout | Cause::LockNotAvailable) => return Err(error),
                 done => {
