@@ -11,7 +11,7 @@ const CLIENTS: usize = 4;
 
 pub fn check(address: &str) {
     let mut main = Connection::new(address, "root");
-    for workload in [deadlock, hot_row, bank_transfers, job_queue, large_update] {
+    for workload in [deadlock, hot_row, bank_transfers, job_queue, large_update, hot_rows_without_key] {
         main.ok(ROWS);
         workload(address, &mut main);
     }
@@ -116,4 +116,24 @@ fn large_update(address: &str, main: &mut Connection) {
         }
     });
     assert_eq!(main.ok("SELECT * FROM u"), "5000 10030");
+}
+
+/// Some row is locked at almost any time, and each update gives it a new lock.
+fn hot_rows_without_key(address: &str, main: &mut Connection) {
+    main.ok("INSERT INTO u SELECT x, 0 FROM range(3000) s(x)");
+    let done = AtomicBool::new(false);
+    clients(address, |number, client| {
+        if number == 0 {
+            let result = client.run(
+                "SET max_statement_time = 60; SELECT id FROM u FOR UPDATE; \
+                 WITH changed AS (UPDATE u SET n = n + 1 RETURNING id) SELECT count(*) FROM changed; TRUNCATE u",
+            );
+            done.store(true, Ordering::Relaxed);
+            assert_eq!(result, "");
+        }
+        while !done.load(Ordering::Relaxed) {
+            client.ok(&format!("BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE u SET n = n + 1 WHERE id = {number}; COMMIT"));
+        }
+    });
+    assert_eq!(main.ok("SELECT count(*) FROM u"), "0");
 }

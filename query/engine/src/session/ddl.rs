@@ -281,9 +281,17 @@ pub(super) fn describe_query(session: &Session, query: &QueryText) -> Result<Out
 }
 
 pub(super) fn truncate(session: &Session, table: &str, cancel: &CancelToken) -> Result<String> {
-    let _exclusive = SchemaTransaction::begin(&*session.store, &[table], cancel)?;
+    let exclusive = SchemaTransaction::begin(&*session.store, &[table], cancel)?;
     Operation::Modify.target(&*session.store, table)?;
-    session.store.truncate(table, cancel)?;
+    match session.store.truncate(table, cancel) {
+        // A busy table may never be free of locks. DELETE queues for them.
+        Err(error) if error.cause() == Cause::RowLocked => {
+            drop(exclusive);
+            super::write::delete_all(session, table, cancel)?;
+            session.set_affected_rows(None);
+        }
+        truncated => truncated?,
+    }
     Ok(format!("table {table} is empty"))
 }
 

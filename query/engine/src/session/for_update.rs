@@ -49,7 +49,10 @@ pub(super) fn run(session: &Session, text: &QueryText, cancel: &CancelToken) -> 
     session.begin_implicitly()?;
     let table = bound.tables.first().map_or("", |(table, _)| table);
     let work = |transaction: &mut dyn Transaction| locked_rows(session, &bound, transaction, cancel);
-    let rows = Restartable { session, table, writes: false, cancel, work: &work }.run()?;
+    // A table lock would make the other workers of a job queue skip every row.
+    let exclusive = bound.tables.iter().filter(|(_, wait)| *wait != LockWait::Skip || bound.limit.is_none());
+    let escalates_to: Vec<&str> = exclusive.map(|(table, _)| table.as_str()).collect();
+    let rows = Restartable { session, table, escalates_to: &escalates_to, writes: false, cancel, work: &work }.run()?;
     let visible: Vec<usize> = (0..rows.num_columns() - bound.tables.len()).collect();
     let rows = rows.project(&visible).map_err(stoa_exec::Error::from)?;
     let batches = (0..rows.num_rows()).step_by(BATCH_ROWS).map(|at| rows.slice(at, BATCH_ROWS.min(rows.num_rows() - at)));

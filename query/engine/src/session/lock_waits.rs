@@ -16,8 +16,10 @@ use crate::{Error, Result, Transaction};
 
 /// An autocommit statement that conflicted after changing more rows than this locks its table.
 const MAX_ROW_LOCKS: u64 = 1000;
-/// A write locks its table once concurrent changes have restarted it so often.
+/// A statement locks its tables once concurrent changes have restarted it so often.
 const MAX_RESTARTS: u32 = 4;
+/// The same for lock waits. A row without a key gets another lock with each update, so a wait does not secure it.
+const MAX_WAITS: u32 = 8;
 /// The longest pause of a statement that polls for a lock.
 const MAX_PAUSE: Duration = Duration::from_millis(500);
 
@@ -29,7 +31,7 @@ pub(super) fn within<T>(
     work: &dyn Fn(&mut dyn Transaction) -> Result<T>,
 ) -> Result<T> {
     session.check_writable(table)?;
-    Restartable { session, table, writes: true, cancel, work }.run()
+    Restartable { session, table, escalates_to: &[table], writes: true, cancel, work }.run()
 }
 
 /// What a statement does when a row that it locks has changed since its snapshot.
@@ -49,6 +51,8 @@ pub(super) enum OnChange {
 pub(super) struct Restartable<'a, T> {
     pub session: &'a Session,
     pub table: &'a str,
+    /// The tables to lock if it restarts repeatedly.
+    pub escalates_to: &'a [&'a str],
     /// False for a query, which only locks rows.
     pub writes: bool,
     pub cancel: &'a CancelToken,
@@ -62,10 +66,10 @@ impl<T> Restartable<'_, T> {
             drop(guard);
             return self.autocommit();
         };
-        let on_change = open.going()?.on_change();
+        let (on_change, restarts) = open.going().map(|going| (going.on_change(), going.restarts))?;
         let done = open.run(&*self.session.store, self.cancel, &mut |transaction| {
             let mut waited = false;
-            let done = self.with_waits(transaction, on_change, &mut waited);
+            let done = self.with_waits(transaction, on_change, restarts, &mut waited);
             if (waited || done.is_err()) && on_change != OnChange::RestartOuter {
                 transaction.release_unused_locks();
             }
@@ -90,7 +94,7 @@ impl<T> Restartable<'_, T> {
                     transaction.see_files(&session.files);
                     return (self.work)(&mut *transaction);
                 }
-                self.with_waits(&mut *transaction, OnChange::Restart, &mut false)
+                self.with_waits(&mut *transaction, OnChange::Restart, 0, &mut false)
             });
             let (error, contended) = match done {
                 Ok(done) => {
@@ -115,9 +119,15 @@ impl<T> Restartable<'_, T> {
         }
     }
 
-    /// Runs the work until it has all its locks. After an error, it has changed nothing.
-    fn with_waits(&self, transaction: &mut dyn Transaction, on_change: OnChange, waited: &mut bool) -> Result<T> {
-        let mut changes = 0;
+    /// Runs the work until it has all its locks. After an error, it has changed nothing. `restarts`: those of the enclosing statement.
+    fn with_waits(
+        &self,
+        transaction: &mut dyn Transaction,
+        on_change: OnChange,
+        mut restarts: u32,
+        waited: &mut bool,
+    ) -> Result<T> {
+        let mut waits = 0;
         loop {
             transaction.savepoint();
             transaction.see_files(&self.session.files);
@@ -129,8 +139,8 @@ impl<T> Restartable<'_, T> {
             if changed && on_change == OnChange::Abort {
                 return Err(error);
             }
-            (*waited, changes) = (true, changes + u32::from(changed));
-            self.cancel.while_locking(|| self.wait(transaction, on_change, self.writes && changes >= MAX_RESTARTS))?;
+            (*waited, waits, restarts) = (true, waits + 1, restarts + u32::from(changed));
+            self.cancel.while_locking(|| self.wait(transaction, on_change, restarts >= MAX_RESTARTS || waits >= MAX_WAITS))?;
             if changed && on_change == OnChange::RestartOuter {
                 return Err(error);
             }
@@ -142,7 +152,7 @@ impl<T> Restartable<'_, T> {
         self.cancel.check()?;
         transaction.wait_for_lock(timeout, self.cancel)?;
         if locks_table {
-            transaction.lock_table(self.table, timeout, self.cancel)?;
+            self.escalates_to.iter().try_for_each(|table| transaction.lock_table(table, timeout, self.cancel))?;
         }
         match on_change {
             OnChange::Restart => transaction.refresh(),
@@ -200,14 +210,14 @@ fn poll(began: Instant, timeout: Duration, conflict: &Error, cancel: &CancelToke
 }
 
 impl Session {
-    /// Runs a top-level statement. TRUNCATE and bulk loads commit without taking locks, so they run again while one is in their way.
+    /// Runs a top-level statement. Bulk loads commit without taking locks, so they run again while one is in their way.
     pub(super) fn until_unlocked(
         &self,
         statement: &Statement,
         cancel: &CancelToken,
         mut run: impl FnMut() -> Result<()>,
     ) -> Result<()> {
-        let repeatable = matches!(statement.access(), Access::Write | Access::Ddl)
+        let repeatable = statement.access() == Access::Write
             && !matches!(statement, Statement::Copy(Copy::From(from)) if from.local)
             && !self.may_be_in_transaction();
         let mut began = None;

@@ -34,6 +34,8 @@ pub(super) struct Going {
     savepoints: Vec<Option<String>>,
     /// Set while [`Session::atomically`] runs statements, which share one snapshot.
     compound: Option<OnChange>,
+    /// How often those statements have restarted.
+    pub restarts: u32,
 }
 
 /// What the next statement does about the snapshot.
@@ -100,11 +102,14 @@ impl Session {
                     going.undo_to(savepoint);
                 }
                 if restarts {
-                    going.snapshot = Snapshot::Refresh;
+                    (going.snapshot, going.restarts) = (Snapshot::Refresh, going.restarts + 1);
                     return;
                 }
                 going.savepoints.truncate(savepoint as usize);
                 going.compound = outer;
+                if outer.is_none() {
+                    going.restarts = 0;
+                }
             });
             if !restarts || is_going.is_none() {
                 return done;
@@ -368,7 +373,16 @@ impl Open {
     fn begin(store: &dyn Store, setup: Setup) -> Result<Open> {
         let (transaction, database) = (store.begin()?, store.database_name().to_owned());
         let snapshot = Snapshot::Take;
-        Ok(Open::Going(Going { transaction, setup, snapshot, used: false, database, savepoints: vec![], compound: None }))
+        Ok(Open::Going(Going {
+            transaction,
+            setup,
+            snapshot,
+            used: false,
+            database,
+            savepoints: vec![],
+            compound: None,
+            restarts: 0,
+        }))
     }
 
     /// The transaction, or the error that says why it was rolled back.
