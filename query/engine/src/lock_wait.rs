@@ -11,8 +11,12 @@ use stoa_exec::CancelToken;
 
 use crate::{Error, Result};
 
-/// The longest time between two checks for cancellation and deadlocks.
+/// The longest time between two checks for cancellation.
 const MAX_INTERVAL: Duration = Duration::from_millis(100);
+/// With up to this many waiters, each checks for deadlocks as often as for cancellation.
+const FEW_WAITERS: usize = 16;
+/// Each further waiter delays the next check by this much. Otherwise the cost of the checks would be quadratic.
+const DELAY_PER_WAITER: Duration = Duration::from_millis(10);
 
 /// A transaction that waits for locks.
 pub trait LockWaiter {
@@ -37,13 +41,20 @@ pub trait LockWaiter {
     /// As [`crate::Transaction::wait_for_lock`].
     fn acquire(&self, timeout: Duration, cancel: &CancelToken) -> Result<()> {
         let (began, mut interval, mut preempt) = (Instant::now(), Self::FIRST_INTERVAL, None);
-        while !self.wait(interval.min(timeout.saturating_sub(began.elapsed())), preempt)? {
+        let mut next_check = began;
+        while !self.wait(interval.min(timeout.saturating_sub(began.elapsed())), preempt.take())? {
             cancel.check()?;
             if began.elapsed() >= timeout {
                 let message = format!("lock wait timeout exceeded after {timeout:?}: another transaction holds the lock");
                 return Err(Error::Known(Cause::LockTimeout, message));
             }
-            let found = cycle(self.id(), &self.graph());
+            interval = (interval * 2).min(MAX_INTERVAL);
+            if Instant::now() < next_check {
+                continue;
+            }
+            let graph = self.graph();
+            next_check = Instant::now() + DELAY_PER_WAITER * graph.len().saturating_sub(FEW_WAITERS) as u32;
+            let found = cycle(self.id(), &graph);
             let yielding = found.iter().filter(|edge| edge.reserved).min_by_key(|edge| edge.waiter);
             preempt = yielding.filter(|edge| edge.waiter == self.id()).map(|edge| edge.holder);
             let is_victim = yielding.is_none() && found.iter().map(|edge| edge.waiter).max() == Some(self.id());
@@ -52,7 +63,6 @@ pub trait LockWaiter {
                 let message = "deadlock detected while waiting for a lock: run the transaction again";
                 return Err(stoa_columnstore::Error::Known(Cause::Deadlock, message.into()).into());
             }
-            interval = (interval * 2).min(MAX_INTERVAL);
         }
         Ok(())
     }
