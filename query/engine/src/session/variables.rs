@@ -212,7 +212,15 @@ pub(super) fn normalized(name: &str, value: Option<&str>) -> Result<String> {
     let wrong = || Error::Known(Cause::WrongSetting, format!("Variable '{name}' can't be set to the value of '{value}'"));
     Ok(match form {
         Text => value.to_owned(),
-        Level => IsolationLevel::named(value).ok_or_else(wrong)?.name().to_owned(),
+        // MySQL also numbers the levels.
+        Level => match value {
+            "0" | "1" => IsolationLevel::ReadCommitted,
+            "2" => IsolationLevel::RepeatableRead,
+            "3" => IsolationLevel::Serializable,
+            name => IsolationLevel::named(name).ok_or_else(wrong)?,
+        }
+        .name()
+        .to_owned(),
         Milliseconds => parse_milliseconds(value).ok_or_else(wrong)?.to_string(),
         Seconds => value.parse::<f64>().ok().filter(|seconds| seconds.is_finite()).ok_or_else(wrong)?.max(0.0).to_string(),
         Number => value.parse::<u64>().or_else(|_| value.parse::<i64>().map(|_| 0)).map_err(|_| wrong())?.to_string(),
