@@ -260,3 +260,15 @@ fn a_user_cannot_leave_its_pool_on_any_coordinator() {
     expect("ada", &format!("SET statement_timeout = 0; {ENDLESS}"), "QUERY_TIMEOUT");
     expect("root", "DROP USER ada; DROP RESOURCE POOL p; SHOW RESOURCE POOLS", "default_pool,100");
 }
+
+#[test]
+fn idle_connections_close_only_on_request() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = open(folder.path());
+    for (setting, seconds) in
+        [("statement_timeout = '1h'", None), ("wait_timeout = 28800", Some(28800)), ("wait_timeout = DEFAULT", None)]
+    {
+        assert_eq!(ok(&session, &format!("SET {setting}; SELECT @@wait_timeout")), ["28800"]);
+        assert_eq!(session.wait_timeout(), seconds.map(Duration::from_secs));
+    }
+}

@@ -20,7 +20,6 @@ pub(super) struct Timeouts {
     pub max_statement_time: Option<Duration>,
     idle_reader: Option<Duration>,
     idle_writer: Option<Duration>,
-    idle_connection: Option<Duration>,
 }
 
 impl Timeouts {
@@ -37,7 +36,6 @@ impl Timeouts {
             max_statement_time: seconds("max_statement_time"),
             idle_reader: idle("idle_readonly_transaction_timeout"),
             idle_writer: idle("idle_write_transaction_timeout"),
-            idle_connection: seconds("wait_timeout"),
         }
     }
 }
@@ -114,7 +112,9 @@ impl Session {
     /// How long a MySQL connection may be idle before it is closed: `wait_timeout`.
     #[must_use]
     pub fn wait_timeout(&self) -> Option<Duration> {
-        self.state.lock().variables.effective.timeouts.idle_connection
+        let variables = &self.state.lock().variables;
+        variables.effective.closes_idle.then_some(())?;
+        variables.get("wait_timeout").ok()?.parse().ok().filter(|seconds| *seconds > 0).map(Duration::from_secs)
     }
 
     pub(super) fn busy(&self) -> Busy<'_> {

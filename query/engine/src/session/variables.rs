@@ -177,6 +177,8 @@ pub(super) struct Effective {
     pub stores_zero_ids: bool,
     pub zone: Zone,
     pub timeouts: Timeouts,
+    /// `wait_timeout` was set. Its initial value is only for drivers that read it.
+    pub closes_idle: bool,
     pub optimizer: optimizer::Options,
 }
 
@@ -292,8 +294,12 @@ impl Variables {
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<Option<String>> {
         let (name, _, _, effect) = *find(name)?;
         let default = self.defaults.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str());
-        let value = normalized(name, value.or(default))?;
+        let given = value.or(default);
+        let value = normalized(name, given)?;
         self.locals.remove(name);
+        if name == "wait_timeout" {
+            self.effective.closes_idle = given.is_some();
+        }
         if self.get(name)?.eq_ignore_ascii_case(&value) {
             return Ok(None);
         }
@@ -330,6 +336,7 @@ impl Variables {
             dialect: Dialect::mysql(get("sql_mode")),
             stores_zero_ids: has("NO_AUTO_VALUE_ON_ZERO"),
             zone: self.effective.zone,
+            closes_idle: self.effective.closes_idle,
             timeouts: Timeouts::parse(get),
             optimizer: optimizer::Options { forced: get("debug_force_optimizers") == "ON", ..self.effective.optimizer },
         };
