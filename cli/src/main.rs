@@ -13,8 +13,6 @@ static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 /// 0: done; 1: failed, the reason is on standard error; 2: wrong usage (by clap).
 fn main() -> ExitCode {
-    // SAFETY: no other thread is there yet.
-    unsafe { allocator::configure() };
     let arguments: Vec<_> = std::env::args_os().collect();
     let command = || match config::named(&arguments) {
         Some(path) => config::apply(Cli::command(), &path),
@@ -28,6 +26,13 @@ fn main() -> ExitCode {
         }
     };
     let cli = Cli::read(command, arguments).unwrap_or_else(|error| error.exit());
+    let server_limit = match &cli.command {
+        #[cfg(feature = "cluster")]
+        Command::Serve(args) => args.engine.memory_limit,
+        _ => None,
+    };
+    // SAFETY: no other thread is there yet.
+    unsafe { allocator::configure(server_limit) };
     let outcome = match &cli.command {
         Command::Sql(args) => commands::sql::run(args),
         Command::Load(args) => commands::load::run(args),

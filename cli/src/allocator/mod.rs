@@ -15,6 +15,8 @@ const PURGE_DELAY: mi::mi_option_t = 15;
 /// Milliseconds for which freed memory is kept for what comes next: to clear its pages again takes up to a fifth of the time of queries
 /// that hold much, also from one step of a long query to the next.
 const KEPT: std::ffi::c_long = 10_000;
+/// Below this memory limit of a server, kept memory would be a large part of the limit.
+const MIN_LIMIT_TO_KEEP: usize = 256 << 20;
 
 pub struct Allocator;
 
@@ -22,9 +24,10 @@ pub struct Allocator;
 ///
 /// # Safety
 /// No other thread is there yet.
-pub unsafe fn configure() {
+pub unsafe fn configure(server_limit: Option<usize>) {
+    let delay = if server_limit.is_some_and(|limit| limit < MIN_LIMIT_TO_KEEP) { 0 } else { KEPT };
     // SAFETY: by the contract.
-    unsafe { mi::mi_option_set_default(PURGE_DELAY, KEPT) };
+    unsafe { mi::mi_option_set_default(PURGE_DELAY, delay) };
 }
 
 /// The alignment of `mi_malloc` for blocks of at least this size, as that of C's `malloc`.

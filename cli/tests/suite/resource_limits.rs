@@ -272,3 +272,20 @@ fn idle_connections_close_only_on_request() {
         assert_eq!(session.wait_timeout(), seconds.map(Duration::from_secs));
     }
 }
+
+#[test]
+fn a_query_outlasts_others_that_hold_the_memory() {
+    let folder = tempfile::tempdir().unwrap();
+    let limits = AdmissionLimits { running: 9, waiting: 9, queue_timeout: Duration::from_secs(600) };
+    let store = Embedded::open(folder.path(), options(), Settings::default(), 1, 1 << 26).unwrap();
+    let session = Session::new(Arc::new(store.with_admission(limits, usize::MAX)));
+    ok(&session, TABLE);
+    let mut others = session.store().admission().unwrap().memory().reserve("other queries");
+    others.grow(60 << 20).unwrap();
+    std::thread::scope(|scope| {
+        let hungry = scope.spawn(|| ok(&session, "SELECT ascii(repeat('x', 24000000 + a)) FROM t WHERE a + n = 1"));
+        wait("the retry", || session.activity().is_queued());
+        drop(others);
+        assert_eq!(hungry.join().unwrap(), ["120"]);
+    });
+}

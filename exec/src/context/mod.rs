@@ -123,6 +123,8 @@ pub struct MemoryBudget {
     peak: AtomicUsize,
     /// Operators spill beyond this many quarters of the limit.
     spill_quarters: AtomicUsize,
+    /// A request was refused while other queries held a substantial part of the memory.
+    crowded_out: AtomicBool,
     /// Where that goes which does not fit.
     space: Option<Arc<TemporarySpace>>,
     file: Mutex<Option<Arc<TemporaryFile>>>,
@@ -149,7 +151,16 @@ impl MemoryBudget {
 
     fn of(whole: Option<Arc<MemoryBudget>>, limit: usize, space: Option<Arc<TemporarySpace>>) -> Arc<MemoryBudget> {
         let (used, peak) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Arc::new(MemoryBudget { whole, limit: limit.into(), used, peak, spill_quarters: 3.into(), space, file: Mutex::default() })
+        Arc::new(MemoryBudget {
+            whole,
+            limit: limit.into(),
+            used,
+            peak,
+            spill_quarters: 3.into(),
+            crowded_out: false.into(),
+            space,
+            file: Mutex::default(),
+        })
     }
 
     /// Where that goes which does not fit.
@@ -165,8 +176,31 @@ impl MemoryBudget {
 
     /// Whether `more` bytes would leave too little for what cannot wait on disk.
     fn is_full(&self, more: usize) -> bool {
-        self.used().saturating_add(more) > self.limit() / 4 * self.spill_quarters.load(Ordering::Relaxed)
+        self.used().saturating_add(more) > self.allowance() / 4 * self.spill_quarters.load(Ordering::Relaxed)
             || self.whole.as_ref().is_some_and(|whole| whole.is_full(more))
+    }
+
+    /// The limit of each enclosing budget, and the bytes that others hold of it.
+    fn competition(&self) -> impl Iterator<Item = (usize, usize)> {
+        let wholes = std::iter::successors(self.whole.as_deref(), |whole| whole.whole.as_deref());
+        wholes.map(|whole| (whole.limit(), whole.used().saturating_sub(self.used())))
+    }
+
+    /// The bytes by which operators size their buffers and decide to spill: the limit, or down to a quarter of it beside other queries.
+    /// Their bytes count twice, to allow for their uncharged working memory.
+    pub(crate) fn allowance(&self) -> usize {
+        let left = self.competition().map(|(limit, others)| limit.saturating_sub(others.saturating_mul(2)).max(limit / 4));
+        left.fold(self.limit(), usize::min)
+    }
+
+    /// Whether other queries hold a substantial part of the memory.
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.competition().any(|(limit, others)| others > limit / 8)
+    }
+
+    /// Whether a request was refused that may succeed once other queries have ended.
+    pub(crate) fn was_crowded_out(&self) -> bool {
+        self.crowded_out.load(Ordering::Relaxed)
     }
 
     /// The bytes that may be held.
@@ -188,7 +222,10 @@ impl MemoryBudget {
             if used > self.limit() { Err(self.limit()) } else { self.whole.as_ref().map_or(Ok(()), |whole| whole.take(bytes)) };
         match taken {
             Ok(()) => drop(self.peak.fetch_max(used, Ordering::Relaxed)),
-            Err(_) => drop(self.used.fetch_sub(bytes, Ordering::Relaxed)),
+            Err(_) => {
+                self.used.fetch_sub(bytes, Ordering::Relaxed);
+                self.crowded_out.fetch_or(used <= self.limit() && self.is_crowded(), Ordering::Relaxed);
+            }
         }
         taken
     }
@@ -317,12 +354,12 @@ impl QueryContext {
 
     /// Whether so few bytes stay in memory although they were refused.
     pub(crate) fn is_little(&self, bytes: usize) -> bool {
-        bytes < FLOOR.min(self.memory.limit() / 16) && !self.settings.spill
+        bytes < FLOOR.min(self.memory.allowance() / 16) && !self.settings.spill
     }
 
     /// Bytes that one worker gathers before it writes them to disk.
     pub(crate) fn piece(&self) -> usize {
-        if self.settings.spill { 0 } else { (self.memory.limit() / 32).clamp(64 << 10, 64 << 20) }
+        if self.settings.spill { 0 } else { (self.memory.allowance() / 32).clamp(64 << 10, 64 << 20) }
     }
 
     /// The query's file.

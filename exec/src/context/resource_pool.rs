@@ -45,16 +45,30 @@ struct State {
     running: usize,
     /// Running statements that wait for locks.
     locking: usize,
+    /// The running statement has the pool to itself.
+    exclusive: bool,
     queue: VecDeque<u64>,
     last: u64,
 }
 
+/// What a statement waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Turn {
+    Ordinary,
+    /// It may hold the locks that the running statements wait for, so it can take their slots out of turn.
+    InTransaction,
+    /// No other statement runs beside it.
+    Exclusive,
+}
+
 impl State {
-    /// A statement of an open transaction may hold the locks that the running ones wait for, so it can take their slots out of turn.
-    fn admits(&self, ticket: u64, in_transaction: bool) -> bool {
+    fn admits(&self, ticket: u64, turn: Turn) -> bool {
+        if self.running > 0 && (self.exclusive || turn == Turn::Exclusive) {
+            return false;
+        }
         let has_room = |running: usize| self.limits.concurrency.is_none_or(|limit| running < limit as usize);
         self.queue.front() == Some(&ticket) && has_room(self.running)
-            || in_transaction && self.locking > 0 && has_room(self.running.saturating_sub(self.locking))
+            || turn == Turn::InTransaction && self.locking > 0 && has_room(self.running.saturating_sub(self.locking))
     }
 }
 
@@ -114,12 +128,19 @@ impl ResourcePool {
     /// # Errors
     /// [`Error::Overloaded`] if the queue is full; [`Error::Cancelled`].
     pub fn enter(&self, cancel: &CancelToken, in_transaction: bool, refresh: &dyn Fn()) -> Result<PoolSlot<'_>> {
+        let turn = if in_transaction { Turn::InTransaction } else { Turn::Ordinary };
+        self.wait(cancel, turn, &|| cancel.check().map(|()| refresh()))
+    }
+
+    /// Waits for a turn, or until `poll` fails.
+    pub(crate) fn wait(&self, cancel: &CancelToken, turn: Turn, poll: &dyn Fn() -> Result<()>) -> Result<PoolSlot<'_>> {
         let mut state = self.state.lock();
         state.last += 1;
         let (ticket, full) = (state.last, state.limits.queue_depth.filter(|depth| state.queue.len() >= *depth as usize));
         state.queue.push_back(ticket);
         let entered = loop {
-            if state.admits(ticket, in_transaction) {
+            if state.admits(ticket, turn) {
+                state.exclusive = turn == Turn::Exclusive;
                 state.running += 1;
                 break Ok(PoolSlot(self, |state| state.running -= 1));
             }
@@ -129,7 +150,7 @@ impl ResourcePool {
             }
             cancel.set_queued(true);
             self.changed.wait_for(&mut state, POLL);
-            if let Err(error) = MutexGuard::unlocked(&mut state, || cancel.check().map(|()| refresh())) {
+            if let Err(error) = MutexGuard::unlocked(&mut state, poll) {
                 break Err(error);
             }
         };

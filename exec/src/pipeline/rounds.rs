@@ -158,8 +158,7 @@ impl Sink for Outgoing {
         let mut rows = self.made.rows.lock();
         // A round ends between morsels. One that makes far more rows, as a part of the groups or of a join may, goes on on disk.
         let (ctx, all) = (&self.made.ctx, rows.1.bytes() + bytes);
-        let fits =
-            if all <= 2 * self.made.round_bytes { rows.1.resize(all).map(|()| true)? } else { ctx.hold(&mut rows.1, all)? };
+        let fits = all <= 2 * self.made.round_bytes && rows.1.resize(all).is_ok() || ctx.hold(&mut rows.1, all)?;
         rows.0.push((order, if fits { batch.into() } else { Held::store(&ctx.file()?, &batch)? }));
         self.made.bytes.fetch_add(bytes, Ordering::Relaxed);
         Ok(!self.made.is_full())

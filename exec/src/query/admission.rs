@@ -1,13 +1,16 @@
 //! Admission control: how many queries run at once, how many wait, and which are rejected.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use stoa_plan::{Node, Plan, Query};
 
-use crate::{CancelToken, Error, MemoryBudget, PoolLimits, Relay, ResourcePool, Result, ResultSink};
+use crate::context::resource_pool::{PoolSlot, Turn};
+use crate::{CancelToken, Error, MemoryBudget, PoolLimits, QueryContext, Relay, ResourcePool, Result, ResultSink};
 
 /// How often a waiting query checks for cancellation and free memory.
 const POLL: Duration = Duration::from_millis(20);
@@ -17,6 +20,10 @@ const CACHED_POOLS: usize = 256;
 const SMALL_ROWS: f64 = 65_536.0;
 /// What a large aggregation, sort or join needs even if it spills. A burst of them would all be admitted while memory is still free.
 const WORKING_MEMORY: usize = 64 << 20;
+/// How often a query runs again after others took its memory.
+const RETRIES: usize = 2;
+/// How long it first waits for the memory of queries that are sending their results.
+const DRAIN: Duration = Duration::from_secs(1);
 
 fn any_operator(query: &Query, test: impl Fn(&Plan) -> bool) -> bool {
     let mut found = false;
@@ -27,7 +34,8 @@ fn any_operator(query: &Query, test: impl Fn(&Plan) -> bool) -> bool {
 }
 
 fn is_memory_intensive(plan: &Plan) -> bool {
-    match plan.node {
+    match &plan.node {
+        Node::Aggregate(aggregate) if aggregate.calls.iter().any(|(_, call)| call.distinct) => aggregate.input.rows > SMALL_ROWS,
         Node::Aggregate(_) | Node::Sort { .. } | Node::Window(_) => plan.rows > SMALL_ROWS,
         Node::Join(_) => plan.inputs().into_iter().all(|input| input.rows > SMALL_ROWS),
         _ => false,
@@ -218,7 +226,72 @@ impl Admission {
         run: impl FnOnce(&mut ResultSink<'_>) -> T,
     ) -> Result<T> {
         let is_intensive = !cancel.is_admitted() && any_operator(query, is_memory_intensive);
-        let mut slot = is_intensive.then(|| self.intensive.enter(cancel, false, &|| ())).transpose()?;
+        let slot = is_intensive.then(|| self.intensive_slot(cancel, Turn::Ordinary)).transpose()?;
+        self.run_in(slot, cancel, sink, run)
+    }
+
+    /// As [`Admission::run`], for a query over local tables. A small one does not wait. If other queries take the memory that it needs
+    /// before it has returned rows, it runs again as the only memory-intensive query.
+    ///
+    /// # Errors
+    /// As [`Admission::enter`], and those of `run`.
+    pub fn run_local<T>(
+        self: &Arc<Self>,
+        query: &Query,
+        context: impl Fn() -> QueryContext,
+        sink: &mut ResultSink<'_>,
+        run: impl Fn(&QueryContext, &mut ResultSink<'_>) -> Result<T>,
+    ) -> Result<T> {
+        let delivered = Cell::new(false);
+        let mut take = |schema: &_, batches| {
+            delivered.set(true);
+            (sink.take)(schema, batches)
+        };
+        let sink = &mut ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay: None };
+        let mut ctx = context();
+        let mut ran = if Admission::is_small(query) {
+            run(&ctx, sink)
+        } else {
+            self.run(query, &ctx.cancel, sink, |sink| run(&ctx, sink))?
+        };
+        for _ in 0..RETRIES {
+            let may_help = matches!(ran, Err(Error::Memory { .. })) && ctx.memory.was_crowded_out() && !delivered.get();
+            // An internal query might wait for its own caller, and an external table might be readable only once.
+            if !may_help || !ctx.cancel.has_limits() || query.scans().iter().any(|scan| scan.is_external()) {
+                break;
+            }
+            ctx = context();
+            match self.exclusive_slot(&ctx).and_then(|slot| self.run_in(Some(slot), &ctx.cancel, sink, |sink| run(&ctx, sink))) {
+                Err(Error::Overloaded(_)) => break,
+                again => ran = again?,
+            }
+        }
+        ran
+    }
+
+    fn intensive_slot(&self, cancel: &CancelToken, turn: Turn) -> Result<PoolSlot<'_>> {
+        let began = Instant::now();
+        self.intensive.wait(cancel, turn, &|| self.may_wait(&self.state.lock(), cancel, began))
+    }
+
+    fn exclusive_slot(&self, ctx: &QueryContext) -> Result<PoolSlot<'_>> {
+        let (slot, began) = (self.intensive_slot(&ctx.cancel, Turn::Exclusive)?, Instant::now());
+        while ctx.memory.is_crowded() && began.elapsed() < DRAIN {
+            self.may_wait(&self.state.lock(), &ctx.cancel, began)?;
+            ctx.cancel.set_queued(true);
+            std::thread::sleep(POLL);
+            ctx.cancel.set_queued(false);
+        }
+        Ok(slot)
+    }
+
+    fn run_in<T>(
+        self: &Arc<Self>,
+        mut slot: Option<PoolSlot<'_>>,
+        cancel: &CancelToken,
+        sink: &mut ResultSink<'_>,
+        run: impl FnOnce(&mut ResultSink<'_>) -> T,
+    ) -> Result<T> {
         let permit = self.enter(cancel)?;
         let mut take = |schema: &_, batches| {
             // By now the budget reflects the query's memory.
@@ -252,20 +325,13 @@ impl Admission {
         state.waiting.push_back(ticket);
         cancel.set_queued(true);
         let outcome = loop {
-            if state.closed {
-                break Err(Error::Overloaded("the node is shutting down".into()));
-            }
-            if state.waiting.front() == Some(&ticket) && self.has_room(&state) {
+            if !state.closed && state.waiting.front() == Some(&ticket) && self.has_room(&state) {
                 state.running += 1;
                 cancel.set_admitted();
                 break Ok(AdmissionPermit::new(self));
             }
-            if began.elapsed() > self.limits.queue_timeout {
-                let waited = self.limits.queue_timeout;
-                break Err(Error::Overloaded(format!("the query timed out after {waited:?} in the queue (--queue-timeout)")));
-            }
-            if cancel.check().is_err() {
-                break Err(Error::Cancelled);
+            if let Err(error) = self.may_wait(&state, cancel, began) {
+                break Err(error);
             }
             self.changed.wait_for(&mut state, POLL);
         };
@@ -274,6 +340,19 @@ impl Admission {
         cancel.set_queued(false);
         self.changed.notify_all();
         outcome
+    }
+
+    /// Fails if a query that has waited since `began` must give up.
+    fn may_wait(&self, state: &AdmissionQueue, cancel: &CancelToken, began: Instant) -> Result<()> {
+        let timeout = self.limits.queue_timeout;
+        if state.closed {
+            return Err(Error::Overloaded("the node is shutting down".into()));
+        }
+        if began.elapsed() > timeout {
+            return Err(Error::Overloaded(format!("the query timed out after {timeout:?} in the queue (--queue-timeout)")));
+        }
+        // `CancelToken::check` could park a worker under the queue's lock.
+        if cancel.flag().load(Ordering::Relaxed) { Err(Error::Cancelled) } else { Ok(()) }
     }
 
     /// A query that is alone may always try.
@@ -333,6 +412,16 @@ mod tests {
             drop(second);
         });
         assert_eq!(admission.load(), (1, 0));
+    }
+
+    #[test]
+    fn an_exclusive_turn_is_shared_with_nobody_and_waits_time_out() {
+        let (admission, cancel) = (admission(9, 9, 1), CancelToken::default());
+        for (first, second) in [(Turn::Ordinary, Turn::Exclusive), (Turn::Exclusive, Turn::Ordinary)] {
+            let _first = admission.intensive_slot(&cancel, first).unwrap();
+            assert!(admission.intensive_slot(&cancel, second).unwrap_err().to_string().contains("--queue-timeout"));
+        }
+        let _both = [(); 2].map(|()| admission.intensive_slot(&cancel, Turn::Ordinary).unwrap());
     }
 
     #[test]

@@ -72,10 +72,8 @@ impl Workers {
         progress: &Progress,
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
-        if Admission::is_small(query) {
-            return self.run(query, tables, cancel, progress, sink);
-        }
-        self.admission.run(query, cancel, sink, |sink| self.run(query, tables, cancel, progress, sink))?
+        let run = |context: &QueryContext, sink: &mut ResultSink<'_>| self.run(query, tables, context, progress, sink);
+        Ok(self.admission.run_local(query, || self.context(cancel), sink, run)?)
     }
 
     /// Runs a query. Workers do not wait while the sink takes rows.
@@ -83,11 +81,11 @@ impl Workers {
         &self,
         query: &Query,
         tables: &dyn stoa_exec::Storage,
-        cancel: &CancelToken,
+        context: &QueryContext,
         progress: &Progress,
         sink: &mut ResultSink<'_>,
-    ) -> Result<Profile> {
-        Ok(stream_query_on(&self.scheduler.workers(), query, Tables::Local(tables, None), &self.context(cancel), progress, sink)?)
+    ) -> stoa_exec::Result<Profile> {
+        stream_query_on(&self.scheduler.workers(), query, Tables::Local(tables, None), context, progress, sink)
     }
 
     fn context(&self, cancel: &CancelToken) -> QueryContext {
@@ -352,7 +350,8 @@ impl Store for Embedded {
 
     fn execute_over(&self, query: &Query, table: Table, cancel: &CancelToken) -> Result<QueryResult> {
         let table = OneTable(Arc::new(table));
-        QueryResult::collect(|sink| self.workers.run(query, &table, cancel, &Progress::default(), sink))
+        let context = self.workers.context(cancel);
+        Ok(QueryResult::collect(|sink| self.workers.run(query, &table, &context, &Progress::default(), sink))?)
     }
 
     fn alter_table(&self, table: &str, change: AlterTable) -> Result<()> {

@@ -47,7 +47,7 @@ impl AggregateState {
     /// Writes the rest of what is partly on disk, if memory is short: a part whose groups find no room is read again for each of its shares.
     pub(super) fn make_room_for_parts(&mut self) -> Result<()> {
         let Some(ctx) = self.overflow.as_ref().map(|overflow| overflow.parts().ctx.clone()) else { return Ok(()) };
-        if ctx.memory.used() < ctx.memory.limit() / 4 {
+        if ctx.memory.used() < ctx.memory.allowance() / 4 {
             return Ok(());
         }
         self.split_all_sets()?;

@@ -33,7 +33,7 @@ impl Partitioning {
     /// For a build side with these keys, of about so many rows, whose table would take so many bytes.
     pub fn new(ctx: &QueryContext, keys: &[(DataType, Bounds)], rows: f64, bytes: usize) -> Partitioning {
         let threads = rayon::current_num_threads();
-        let needed = bytes.saturating_mul(2 * threads) / ctx.memory.limit().max(1);
+        let needed = bytes.saturating_mul(2 * threads) / ctx.memory.allowance().max(1);
         let parts = needed.max(2 * threads).clamp(FEWEST, PARTS).next_power_of_two();
         let range = match keys {
             [(ty, known)] if !ctx.settings.no_fast_paths && !ctx.settings.hash_zero => bounds::effective(*known, *ty),
