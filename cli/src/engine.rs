@@ -125,7 +125,7 @@ impl Engine {
     /// # Errors
     /// If there is no such table.
     pub fn rows(&self, table: &str) -> Result<Box<dyn Rows>> {
-        Ok(self.session.load(table)?)
+        Ok(self.session.limit_load(|| self.session.load(table))?)
     }
 
     /// Takes the first rows of a new table, which is there once they are.

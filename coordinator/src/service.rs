@@ -255,7 +255,8 @@ impl SessionService for ClientSession {
     fn load(&self, table: &str, statement: u64) -> Result<Box<dyn TableLoad>> {
         self.statements.admin.wait_for_clock()?;
         if self.session.writes_in_transaction() {
-            return Ok(Box::new(ClientLoad::new(self.session.load(table).map_err(Error::into_failure)?)));
+            let rows = self.session.limit_load(|| self.session.load(table)).map_err(Error::into_failure)?;
+            return Ok(Box::new(ClientLoad::new(rows)));
         }
         self.session.check_writable(table).map_err(Error::into_failure)?;
         let hidden = self.session.temporary_name(table);
@@ -269,7 +270,8 @@ impl SessionService for ClientSession {
             Ok(self.session.keep_rules(rows))
         };
         let begin = || self.session.with_fresh_catalog(begin);
-        let rows = self.cluster.retry_limit().retry(&CancelToken::default(), begin).map_err(Error::into_failure)?;
+        let begin = || self.cluster.retry_limit().retry(&CancelToken::default(), begin);
+        let rows = self.session.limit_load(begin).map_err(Error::into_failure)?;
         Ok(Box::new(ClientLoad::new(rows)))
     }
 

@@ -114,7 +114,10 @@ fn a_pool_queues_and_rejects_statements() {
             let queued = std::thread::spawn(move || ok(&queued, "SELECT 2"));
             wait("the queue", || second.activity().is_queued());
             fails(&third, "SELECT 3", "the queue of resource pool 'p' is full");
-            ok(&third, "BEGIN; SHOW PROCESSLIST; SET @a = 1; COMMIT");
+            for list in ["TABLES", "VARIABLES"] {
+                fails(&third, &format!("SHOW {list} WHERE ({LARGE}) > 0"), "is full");
+            }
+            ok(&third, "BEGIN; SHOW VARIABLES LIKE 'a%'; SHOW WARNINGS; SHOW PROCESSLIST; SET @a = 1; COMMIT");
             ok(session, "ALTER RESOURCE POOL p SET MAX_CONCURRENCY = 2");
             assert_eq!(queued.join().unwrap(), ["2"]);
         };
@@ -287,5 +290,24 @@ fn a_query_outlasts_others_that_hold_the_memory() {
         wait("the retry", || session.activity().is_queued());
         drop(others);
         assert_eq!(hungry.join().unwrap(), ["120"]);
+    });
+}
+
+#[test]
+fn streamed_loads_and_optimize_have_limits() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (a BIGINT); CREATE RESOURCE POOL p WITH MAX_CONCURRENCY = 1, MAX_QUEUE_DEPTH = 0");
+        let batch = &session.query("SELECT 1", &CancelToken::default()).unwrap().batches[0];
+        let [loader, other] = [(); 2].map(|()| another(session, "SET resource_pool = p"));
+        let mut rows = loader.limit_load(|| loader.load("t")).unwrap();
+        rows.push(batch).unwrap();
+        stalled(&other, LARGE, |_| assert!(rows.push(batch).unwrap_err().to_string().contains("is full"))).unwrap();
+        ok(&loader, "SET statement_timeout = 1");
+        assert!((0..100_000).any(|_| rows.push(batch).is_err()));
+        assert!(rows.finish().unwrap_err().is_timeout());
+
+        ok(session, "INSERT INTO t SELECT x * 7919 % 100003 FROM generate_series(1, 100000) g(x)");
+        wait("a merge to time out", || run(&loader, "OPTIMIZE TABLE t FULL").is_err_and(|error| error.is_timeout()));
+        assert_eq!(ok(session, "SET statement_timeout = '1h'; OPTIMIZE TABLE t FULL; SELECT count(*) FROM t"), ["100000"]);
     });
 }

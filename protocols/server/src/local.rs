@@ -47,7 +47,7 @@ impl SessionService for LocalSession {
     }
 
     fn load(&self, table: &str, _statement: u64) -> Result<Box<dyn TableLoad>> {
-        Ok(Box::new(ClientLoad::new(self.0.load(table).map_err(Error::into_failure)?)))
+        Ok(Box::new(ClientLoad::new(self.0.limit_load(|| self.0.load(table)).map_err(Error::into_failure)?)))
     }
 
     fn outcome(&self, _sql: &str, _transactions: &[u64], _cancelled: &Cancelled) -> Result<StatementOutcome> {

@@ -9,7 +9,7 @@ use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Literal};
-use stoa_sql::{CreateTable, Optimize, QueryText, Statement};
+use stoa_sql::{CreateTable, QueryText, Statement};
 
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
@@ -293,11 +293,6 @@ pub(super) fn truncate(session: &Session, table: &str, cancel: &CancelToken) -> 
         truncated => truncated?,
     }
     Ok(format!("table {table} is empty"))
-}
-
-pub(super) fn optimize(session: &Session, table: &str, how: Optimize) -> Result<String> {
-    session.store.optimize(&session.described(table)?.name, how)?;
-    Ok(format!("table {table} optimized"))
 }
 
 /// As SingleStore names the columns, as far as they mean something here.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable, Computed, TableDef};
-use stoa_exec::CancelToken;
 use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{DataType, Query};
@@ -85,7 +84,7 @@ pub(super) fn initial_value(session: &Session, column: &stoa_sql::ColumnDef, tex
     if volatile {
         return Ok(None);
     }
-    let rows = session.store.execute(&session.physical(query)?, &CancelToken::default())?;
+    let rows = session.store.execute(&session.physical(query)?, &session.cancel_token())?;
     let value = rows.batches.iter().find(|rows| rows.num_rows() == 1).map(|rows| rows.column(0).clone());
     let value = value.ok_or_else(|| Error::Invalid(format!("the DEFAULT of column '{}' has no value", column.name)))?;
     ddl::as_stored(&value, column.ty).map(Some)

@@ -10,7 +10,7 @@ use std::time::Duration;
 use stoa_admin::{DEFAULT_POOL, PoolSetting, ResourcePools};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::{CancelToken, PoolLimits, ResourcePool};
-use stoa_sql::{Access, OfSession, Statement};
+use stoa_sql::{Access, OfSession, Show, ShowFilter, Statement};
 
 use super::{Out, Session};
 use crate::resource_pools::{is_administrator, user_name};
@@ -28,6 +28,11 @@ pub(super) enum Workload {
 }
 
 impl Workload {
+    /// For SET and SHOW, which drivers run when they connect: they only queue if the text may have a subquery.
+    pub(super) fn of_text(sql: &str) -> Workload {
+        if sql.to_ascii_uppercase().contains("FROM") { Workload::Other } else { Workload::Metadata }
+    }
+
     /// `None` for statements without limits. EXECUTE and SET apply them to the queries that they run.
     fn of(statement: &Statement) -> Option<Workload> {
         Some(match (statement, statement.access()) {
@@ -42,7 +47,9 @@ impl Workload {
                 | Statement::CheckTable { .. },
                 _,
             ) => Workload::Other,
-            (Statement::Session(OfSession::Show { .. }), _) | (_, Access::Read | Access::Ddl) => Workload::Metadata,
+            (Statement::Show(Show { filter: Some(ShowFilter::Where(condition)), .. }), _) => Workload::of_text(condition),
+            (Statement::Session(OfSession::Show { query, .. }), _) => Workload::of_text(query.sql()),
+            (_, Access::Read | Access::Ddl) => Workload::Metadata,
             (_, Access::Admin | Access::Transaction | Access::Session) => return None,
         })
     }
@@ -91,13 +98,27 @@ impl Session {
         cancel: &CancelToken,
         run: impl FnOnce(&CancelToken) -> Result<T>,
     ) -> Result<T> {
+        self.limit_after(Duration::ZERO, workload, cancel, run)
+    }
+
+    /// The same for a step of a statement that began `elapsed` ago.
+    pub(super) fn limit_after<T>(
+        &self,
+        elapsed: Duration,
+        workload: Workload,
+        cancel: &CancelToken,
+        run: impl FnOnce(&CancelToken) -> Result<T>,
+    ) -> Result<T> {
         if cancel.has_limits() {
             return run(cancel);
         }
         let _busy = self.busy();
         let (pool, pool_timeout) = self.pool().unzip();
         let timeout = self.timeout(workload, pool_timeout.flatten());
-        let cancel = cancel.with_limits(pool, timeout.map(|(limit, ..)| limit));
+        if let Some(timeout) = timeout.filter(|(limit, ..)| elapsed > *limit) {
+            return Err(timed_out(timeout));
+        }
+        let cancel = cancel.with_limits(pool, timeout.map(|(limit, ..)| limit.saturating_sub(elapsed)));
         let task = cancel.new_task();
         let _scope = task.enter();
         cancel.start_timer()?;
@@ -111,9 +132,7 @@ impl Session {
         });
         let expired = cancel.stop_timer();
         match (ran, timeout) {
-            (Err(error), Some((limit, name, cause))) if error.is_timeout() || expired && is_cancellation(&error) => {
-                Err(Error::Known(cause, format!("statement timeout: execution exceeded {limit:?} ({name})")))
-            }
+            (Err(error), Some(timeout)) if error.is_timeout() || expired && is_cancellation(&error) => Err(timed_out(timeout)),
             (ran, _) => ran,
         }
     }
@@ -178,6 +197,10 @@ impl Session {
         }
         Err(Error::Denied(format!("user '{user}' cannot switch to resource pool '{name}': the CLUSTER privilege is required")))
     }
+}
+
+fn timed_out((limit, name, cause): (Duration, &str, Cause)) -> Error {
+    Error::Known(cause, format!("statement timeout: execution exceeded {limit:?} ({name})"))
 }
 
 fn is_cancellation(error: &Error) -> bool {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::sync::Arc;
+use std::time::Instant;
 
 use arrow::array::RecordBatch;
 use stoa_columnstore::{RowNames, TableDef, conform};
@@ -11,7 +12,7 @@ use stoa_exec::{CancelToken, KeptRows};
 use super::kinds::{Operation, or_view};
 use super::rules::Rules;
 use super::timeouts::Busy;
-use super::{Session, change};
+use super::{Session, Workload, change};
 use crate::{Error, Result, Rows};
 
 /// Bytes of a load that wait in memory for its transaction; the rest is spilled.
@@ -37,6 +38,16 @@ impl Session {
         }
         self.set_has_written(true);
         Ok(Box::new(PendingRows::new(&session, session.existing(table)?)))
+    }
+
+    /// Opens a load that a client streams, under the session's timeouts and resource pool.
+    ///
+    /// # Errors
+    /// Those of `open`.
+    pub fn limit_load(&self, open: impl FnOnce() -> Result<Box<dyn Rows>>) -> Result<Box<dyn Rows>> {
+        let began = Instant::now();
+        let rows = self.limit(Workload::Metadata, &CancelToken::default(), |_| open())?;
+        Ok(Box::new(LimitedRows { rows, session: self.clone(), began }))
     }
 
     /// Rows on their way into a table, with what its definition computes and checks.
@@ -112,6 +123,32 @@ impl Rows for PendingRows {
             self.replay(&mut |batch| transaction.insert(&def.name, batch).map(|rows| inserted += rows))?;
             Ok(inserted)
         })
+    }
+}
+
+/// Each batch takes its own turn in the pool, so a client that pauses holds no slot.
+struct LimitedRows {
+    rows: Box<dyn Rows>,
+    session: Session,
+    began: Instant,
+}
+
+impl Rows for LimitedRows {
+    fn table(&self) -> &TableDef {
+        self.rows.table()
+    }
+
+    fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
+        self.rows.number_rows(file, unit, first);
+    }
+
+    fn push(&mut self, batch: &RecordBatch) -> Result<()> {
+        self.session.limit_after(self.began.elapsed(), Workload::Other, &CancelToken::default(), |_| self.rows.push(batch))
+    }
+
+    fn finish(self: Box<Self>) -> Result<u64> {
+        let LimitedRows { rows, session, began } = *self;
+        session.limit_after(began.elapsed(), Workload::Metadata, &CancelToken::default(), |_| rows.finish())
     }
 }
 

@@ -33,6 +33,7 @@ mod merge;
 mod named;
 mod numbers;
 mod open;
+mod optimize;
 mod outcome;
 mod plans;
 mod prepared;
@@ -443,7 +444,7 @@ impl Session {
             }
             Statement::Savepoint(savepoint) => done(open::savepoint(self, savepoint)?),
             Statement::Truncate { table } => done(ddl::truncate(self, table, cancel)?),
-            Statement::Optimize { table, how } => done(ddl::optimize(self, table, *how)?),
+            Statement::Optimize { table, how } => done(optimize::run(self, table, *how, cancel)?),
             Statement::CheckTable { tables } => check_table::run(self, tables, cancel),
             Statement::ShowMergeStatus { table } => ddl::show_merge_status(self, table.as_deref()),
             Statement::Alter(alter) => done(alter::alter_table(self, alter, cancel)?),
