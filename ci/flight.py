@@ -309,6 +309,18 @@ def gone(address: str, password: str) -> None:
         expect([name for (name, *_) in cursor.fetchall() if "half" in name], [])
 
 
+def stalled(address: str, password: str) -> None:
+    """A timeout frees the pool slot of a client that does not read."""
+    with connect(address, password) as slow, connect(address, password) as other, slow.cursor() as cursor:
+        rows_of(other, "CREATE RESOURCE POOL single WITH MAX_CONCURRENCY = 1")
+        rows_of(other, "SET resource_pool = single, statement_timeout = '30s'")
+        rows_of(slow, "SET resource_pool = single, statement_timeout = '2s'")
+        cursor.execute("SELECT * FROM generate_series(1, 1000000000)")
+        expect(rows_of(other, "SELECT count(*) FROM generate_series(1, 3)"), [(3,)])
+        refused("statement timeout", cursor.fetch_arrow_table)
+        rows_of(other, "DROP RESOURCE POOL single")
+
+
 def everything(address: str, password: str) -> None:
     """All of it, on one server."""
     with connect(address, password) as connection:
@@ -364,6 +376,7 @@ def main() -> int:
             with connect(address, "secret") as connection:
                 expect(connection.cursor().execute("SELECT 1").fetchall(), [(1,)])
             refused("ccess denied", connect, address, "another")
+            stalled(address, "secret")
         print("a cluster")
         with clustered(stoa, f"{folder}/cluster") as (address, secret):
             everything(address, secret)

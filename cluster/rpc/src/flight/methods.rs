@@ -10,7 +10,6 @@ use arrow_flight::{
     PutResult, Result as ActionResult, SchemaAsIpc, SchemaResult, Ticket,
 };
 use futures_util::stream::{self, Stream};
-use tokio::runtime::Handle;
 use tokio::sync::mpsc::{Receiver, channel};
 use tonic::codegen::BoxStream;
 use tonic::{Code, Extensions, Request, Response, Status, Streaming, async_trait};
@@ -131,7 +130,7 @@ impl FlightService for Methods {
         let gone = CancelOnDrop(cancelled.clone());
         let run = blocking(move || {
             let _call = call;
-            let mut reply = FlightReply::new(sender);
+            let mut reply = FlightReply::new(sender, cancelled.clone());
             Ok(session.get(&ticket, &mut reply, &cancelled))
         });
         let run = async move { run.await.unwrap_or_else(|failure| Err(failure.into())).map_err(status) };
@@ -147,8 +146,11 @@ impl FlightService for Methods {
         let Some(descriptor) = first.flight_descriptor.take() else {
             return Err(Status::invalid_argument("the first message of the stream has no command"));
         };
-        let mut rows = FlightRows::new(first, messages, Handle::current());
-        let answer = self.call(caller, move |session, cancelled| session.put(&descriptor.cmd, &mut rows, cancelled)).await?;
+        let answer = self
+            .call(caller, move |session, cancelled| {
+                session.put(&descriptor.cmd, &mut FlightRows::new(first, messages, cancelled.clone()), cancelled)
+            })
+            .await?;
         Ok(Response::new(one(Some(PutResult { app_metadata: answer.into() }))))
     }
 

@@ -11,26 +11,27 @@ use arrow_flight::decode::FlightRecordBatchStream;
 use arrow_flight::error::FlightError as Refused;
 use arrow_flight::{FlightData, SchemaAsIpc};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use tokio::runtime::Handle;
 use tokio::sync::mpsc::Sender;
 use tonic::Streaming;
 
-use crate::io::gone;
 use crate::ipc::{CHUNK_BYTES, row_bytes, unsendable};
+use crate::reply_stream::wait_for;
+use crate::session::Cancelled;
 use crate::{Failure, FailureKind, Result};
 
 /// Where the rows of a response are written, in pieces of about a megabyte.
 pub struct FlightReply {
     out: Sender<FlightData>,
+    cancelled: Cancelled,
     options: IpcWriteOptions,
     context: IpcWriteContext,
     dictionaries: DictionaryTracker,
 }
 
 impl FlightReply {
-    pub(super) fn new(out: Sender<FlightData>) -> FlightReply {
+    pub(super) fn new(out: Sender<FlightData>, cancelled: Cancelled) -> FlightReply {
         let (options, context) = (IpcWriteOptions::default(), IpcWriteContext::default());
-        FlightReply { out, options, context, dictionaries: DictionaryTracker::new(false) }
+        FlightReply { out, cancelled, options, context, dictionaries: DictionaryTracker::new(false) }
     }
 
     /// Sends the columns, which come before any row; waits for a client that reads slowly.
@@ -60,7 +61,7 @@ impl FlightReply {
     }
 
     fn send(&self, message: FlightData) -> Result<()> {
-        self.out.blocking_send(message).map_err(|_| gone())
+        wait_for(&self.cancelled, async { self.out.send(message).await.ok() })
     }
 }
 
@@ -69,15 +70,15 @@ pub struct FlightRows {
     batches: FlightRecordBatchStream,
     /// The first of them, which were read for the columns.
     first: Option<RecordBatch>,
-    runtime: Handle,
+    cancelled: Cancelled,
 }
 
 impl FlightRows {
-    pub(super) fn new(first: FlightData, others: Streaming<FlightData>, runtime: Handle) -> FlightRows {
+    pub(super) fn new(first: FlightData, others: Streaming<FlightData>, cancelled: Cancelled) -> FlightRows {
         // A command without rows has a message without any content.
         let first = stream::iter((!first.data_header.is_empty()).then_some(Ok(first)));
         let batches = FlightRecordBatchStream::new_from_flight_data(first.chain(others.map_err(Refused::from)));
-        FlightRows { batches, first: None, runtime }
+        FlightRows { batches, first: None, cancelled }
     }
 
     /// The columns of the rows; none if the client sends no rows.
@@ -103,12 +104,12 @@ impl FlightRows {
     }
 
     fn read(&mut self) -> Result<Option<RecordBatch>> {
-        let FlightRows { batches, runtime, .. } = self;
+        let FlightRows { batches, cancelled, .. } = self;
         // A hostile schema may make the decoder panic: that is an error like any other.
-        let read = std::panic::catch_unwind(AssertUnwindSafe(|| runtime.block_on(batches.next())));
+        let read = std::panic::catch_unwind(AssertUnwindSafe(|| wait_for(cancelled, async { Some(batches.next().await) })));
         let refused = |why: &dyn std::fmt::Display| Failure::new(FailureKind::User, format!("the rows cannot be read: {why}"));
         match read {
-            Ok(next) => next.transpose().map_err(|error| match error {
+            Ok(next) => next?.transpose().map_err(|error| match error {
                 Refused::Tonic(status) => refused(&status.message()),
                 Refused::Arrow(ArrowError::IpcError(what)) => refused(&what),
                 error => refused(&error),
