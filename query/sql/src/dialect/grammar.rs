@@ -374,6 +374,11 @@ impl Dialect for StoaGrammar {
         self.own_infix(parser, expr, precedence).map(|parsed| fuel::cloned(expr).and(parsed))
     }
 
+    fn is_column_alias(&self, word: &Keyword, parser: &mut Parser<'_>) -> bool {
+        let locks = *word == Keyword::FOR && matches!(keyword(Some(parser.peek_token_ref())), Keyword::UPDATE | Keyword::SHARE);
+        !locks && GenericDialect.is_column_alias(word, parser)
+    }
+
     fn supports_insert_set(&self) -> bool {
         true
     }

@@ -28,9 +28,25 @@ pub(crate) fn is_for_update(tokens: &[TokenWithSpan], at: usize) -> bool {
     matches!(clause_at(tokens, at), Some((length, "UPDATE")) if keyword(tokens.get(at + length)) != K::IN)
 }
 
+/// Moves a LIMIT, OFFSET or FETCH that follows the locking clauses at the start of the tokens before them.
+fn limit_first(tokens: &mut [TokenWithSpan]) {
+    let mut clauses = tokens.iter().take_while(|next| matches!(next.token, Token::Word(_) | Token::Comma | Token::Period));
+    let Some(limit) = clauses.position(|next| matches!(keyword(Some(next)), K::LIMIT | K::OFFSET | K::FETCH)) else { return };
+    let mut depth = 0;
+    let end = tokens.iter().position(|next| {
+        depth += i32::from(next.token == Token::LParen) - i32::from(next.token == Token::RParen);
+        depth < 0 || matches!(next.token, Token::SemiColon | Token::EOF)
+    });
+    let end = end.unwrap_or(tokens.len());
+    tokens[..end].rotate_left(limit);
+}
+
 /// Spells each clause as FOR UPDATE or FOR SHARE, with one clause per table of its OF list.
-pub(crate) fn normalized(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+pub(crate) fn normalized(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let Some(mut at) = (0..tokens.len()).find(|at| clause_at(&tokens, *at).is_some()) else { return tokens };
+    if is_for_update(&tokens, at) {
+        limit_first(&mut tokens[at..]);
+    }
     let mut all = tokens[..at].to_vec();
     while let Some(token) = tokens.get(at) {
         let Some((length, strength)) = clause_at(&tokens, at) else {
