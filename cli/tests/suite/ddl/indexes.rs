@@ -146,3 +146,20 @@ fn replicas_build_and_drop_their_own_files() {
     cluster.ok("DROP INDEX by_u ON t");
     wait_until(|| contents(cluster.path()).len() == 4);
 }
+
+#[test]
+fn every_kind_of_write_works_after_a_change_of_indexes() {
+    embedded_and_on_leaves(|session| {
+        ok(
+            session,
+            "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT CHECK (u > 0), g INT GENERATED ALWAYS AS (u * 2) STORED)",
+        );
+        let writes = "INSERT INTO t (u) VALUES (9) RETURNING g; INSERT INTO t (id, u) SELECT -1, 1; \
+            INSERT INTO t (id, u) VALUES (-1, 1) ON CONFLICT (id) DO UPDATE SET u = t.u + excluded.u RETURNING g; \
+            MERGE INTO t USING (SELECT 2 AS n) s ON t.u = s.n WHEN MATCHED THEN UPDATE SET u = 3; \
+            UPDATE t SET u = 4 WHERE u = 3 RETURNING g; DELETE FROM t WHERE g = 8 RETURNING u";
+        for ddl in ["CREATE INDEX a ON t (u)", "CREATE INDEX b ON t (g)", "DROP INDEX a, b"] {
+            assert_eq!(ok(session, &format!("{ddl}; {writes}")), ["18", "4", "8", "4"]);
+        }
+    });
+}

@@ -118,6 +118,7 @@ pub(super) fn rows_table(
 ) -> Result<Table> {
     let column = |(name, ty)| ColumnDef { name, ty, nullable: true, bitmap_index: BitmapIndex::None, sql_type: String::new() };
     let columns = columns.into_iter().map(column).collect();
-    let table = TableDef { name: name.into(), columns, partitions: 1, ..TableDef::default() }.with_version(def.version());
+    // Plans over these rows carry the revision of `def`, which lags behind its version after a change of indexes.
+    let table = TableDef { name: name.into(), columns, partitions: 1, ..TableDef::default() }.with_version(def.revision() - 1);
     Ok(Table::of_rows(Arc::new(table), rows)?)
 }
