@@ -163,3 +163,15 @@ fn every_kind_of_write_works_after_a_change_of_indexes() {
         }
     });
 }
+
+#[test]
+fn index_ddl_leaves_the_transaction_open() {
+    embedded_and_on_leaves(|session| {
+        for (kind, begin) in [("", "BEGIN ISOLATION LEVEL SERIALIZABLE"), ("REFERENCE", "BEGIN"), ("", "SET autocommit = 0")] {
+            ok(session, &format!("CREATE OR REPLACE {kind} TABLE t (id INT PRIMARY KEY, u INT); INSERT INTO t VALUES (1, 1)"));
+            ok(session, &format!("{begin}; DELETE FROM t; CREATE INDEX a ON t (u); ROLLBACK"));
+            ok(session, &format!("{begin}; UPDATE t SET u = 2; SAVEPOINT s; DELETE FROM t; DROP INDEX a; ROLLBACK TO s"));
+            assert_eq!(ok(session, "INSERT INTO t VALUES (2, 2); COMMIT; SELECT sum(id) FROM t WHERE u = 2"), ["3"]);
+        }
+    });
+}

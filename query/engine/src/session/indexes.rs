@@ -23,6 +23,15 @@ pub(super) fn is_taken(def: &TableDef, name: &str) -> bool {
     def.index_keys().any(|(taken, _)| taken.eq_ignore_ascii_case(name))
 }
 
+/// Whether a statement changes only secondary indexes. That affects no result, so an open transaction continues.
+pub(super) fn is_index_ddl(statement: &Statement) -> bool {
+    let is_index = |change: &AlterTable| {
+        let change = if let AlterTable::IfNeeded(change) = change { &**change } else { change };
+        matches!(change, AlterTable::AddIndex(_) | AlterTable::DropIndex(_))
+    };
+    matches!(statement, Statement::Alter(alter) if is_index(&alter.change) && alter.more.iter().all(is_index))
+}
+
 /// The definition with another index. As in MySQL, the default name is that of the first column.
 pub(super) fn with_index(def: TableDef, index: &NewKey) -> Result<TableDef> {
     let ordinal = |name: &String| {

@@ -367,7 +367,7 @@ impl Session {
         if !statement.changes_catalog() {
             return self.with_fresh_catalog(|| self.execute(statement, cancel, progress, &mut *out));
         }
-        if self.open.lock().is_some() && !temporary::is_temporary_ddl(statement) {
+        if self.open.lock().is_some() && !temporary::is_temporary_ddl(statement) && !indexes::is_index_ddl(statement) {
             let with_note = open::noted(self);
             let mut noted = |outcome| out.send(with_note(outcome));
             let define = || self.dispatch_named(statement, text, cancel, progress, &mut Out::new(&mut noted));
