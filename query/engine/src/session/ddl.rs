@@ -73,7 +73,8 @@ pub(super) fn table_def(create: &CreateTable) -> Result<TableDef> {
     }
     for (at, key) in create.unique_keys.iter().enumerate() {
         let name = create.unique_names.get(at).filter(|name| !name.is_empty());
-        let name = name.cloned().unwrap_or_else(|| key.join("_"));
+        let is_index = |name: &str| create.indexes.iter().any(|index| index.name.eq_ignore_ascii_case(name));
+        let name = name.cloned().unwrap_or_else(|| super::indexes::free_name(&key.join("_"), is_index));
         unique_keys.push(UniqueKey { name, columns: create.ordinals("UNIQUE KEY", key)? });
     }
     let def = TableDef {

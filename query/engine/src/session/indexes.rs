@@ -14,13 +14,19 @@ use crate::{Error, Result};
 /// Earlier releases ignore indexes too, so DDL keeps working during a rolling upgrade.
 const NOT_UPGRADED: &str = "no index was created: indexes require all nodes to be upgraded (see SHOW CLUSTER NODES)";
 
-fn has_index(def: &TableDef, name: &str) -> bool {
+pub(super) fn has_index(def: &TableDef, name: &str) -> bool {
     def.indexes().iter().any(|index| index.name.eq_ignore_ascii_case(name))
 }
 
 /// Whether an index or a unique key has this name.
 pub(super) fn is_taken(def: &TableDef, name: &str) -> bool {
     def.index_keys().any(|(taken, _)| taken.eq_ignore_ascii_case(name))
+}
+
+/// A default name, with a number if it is in use.
+pub(super) fn free_name(plain: &str, is_used: impl Fn(&str) -> bool) -> String {
+    let numbered = (2..u32::MAX).map(|number| format!("{plain}_{number}"));
+    std::iter::once(plain.to_owned()).chain(numbered).find(|name| !is_used(name)).unwrap_or_default()
 }
 
 /// Whether a statement changes only secondary indexes. That affects no result, so an open transaction continues.
@@ -39,14 +45,16 @@ pub(super) fn with_index(def: TableDef, index: &NewKey) -> Result<TableDef> {
         def.ordinal(name).map(|ordinal| ordinal as u32).ok_or_else(missing)
     };
     let columns = index.columns.iter().map(ordinal).collect::<Result<Vec<u32>>>()?;
-    let is_free = |name: &String| !is_taken(&def, name) && !name.eq_ignore_ascii_case(NewKey::PRIMARY);
-    let name = match index.columns.first().filter(|_| index.name.is_empty()) {
-        Some(first) => {
-            std::iter::once(first.clone()).chain((2..u32::MAX).map(|number| format!("{first}_{number}"))).find(is_free)
-        }
-        None => Some(index.name.clone()).filter(is_free),
-    };
-    let name = name.ok_or_else(|| Error::Invalid(format!("table '{}': index '{}' already exists", def.name, index.name)))?;
+    // A migration that makes a unique index non-unique gets here, because its DROP INDEX was skipped.
+    if def.unique_keys.iter().any(|key| key.name.eq_ignore_ascii_case(&index.name) && key.columns == columns) {
+        return Ok(def);
+    }
+    let is_used = |name: &str| is_taken(&def, name) || name.eq_ignore_ascii_case(NewKey::PRIMARY);
+    let first = index.columns.first().filter(|_| index.name.is_empty());
+    let name = first.map_or_else(|| index.name.clone(), |first| free_name(first, is_used));
+    if is_used(&name) {
+        return Err(Error::Invalid(format!("table '{}': index '{name}' already exists", def.name)));
+    }
     let indexes = [def.indexes(), &[IndexDef { name, columns }]].concat();
     let def = def.with_indexes(indexes);
     def.check_indexes()?;
@@ -106,8 +114,13 @@ impl Session {
         }
         let mut messages = vec![];
         for name in names.iter().map(|name| TableName::decode(name)) {
-            let table = table.map_or_else(|| self.table_with_index(&name), |table| Ok(Some(table.to_owned())))?;
-            let (name, def) = (name.table, table.as_deref().map(|table| self.described(table)).transpose()?);
+            let table = table.map_or_else(|| self.table_with_index(&name), |table| Ok(Some(table.to_owned())));
+            let found = table.and_then(|table| table.map(|table| self.described(&table).map(|def| (table, def))).transpose());
+            let (table, def) = match found {
+                Err(error) if if_exists && matches!(error.cause(), Cause::NoTable | Cause::NoDatabase) => (None, None),
+                found => found?.unzip(),
+            };
+            let name = name.table;
             let Some(table) = table.filter(|_| def.as_deref().is_some_and(|def| has_index(def, name))) else {
                 let notice = format!("{}, skipping", not_droppable(def.as_deref(), name));
                 let is_expected = if_exists && def.is_none_or(|def| !is_taken(&def, name));

@@ -53,7 +53,7 @@ enum Key {
 /// `ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE [KEY | INDEX] [name]} (a, b)`, `ADD {KEY | INDEX} [name] (a, b)`, if it is next.
 fn key(cursor: &mut Cursor<'_>) -> Result<Option<Key>, SqlError> {
     let start = cursor.clone();
-    let is_option = ["AUTO_INCREMENT", "ENGINE"].iter().any(|option| is_word(cursor.peek(), option));
+    let is_option = ["ALGORITHM", "AUTO_INCREMENT", "ENGINE", "LOCK"].iter().any(|option| is_word(cursor.peek(), option));
     if is_option && cursor.peek_at(1) == Some(&Token::Eq) {
         for _ in 0..3 {
             cursor.next();

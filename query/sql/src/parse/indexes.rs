@@ -15,6 +15,11 @@ const UNSUPPORTED: &str = "no index was created: expression indexes and methods 
 pub(super) fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     cursor.take("CONCURRENTLY");
     let if_needed = if_not_exists(&mut cursor);
+    // SQLite and Oracle qualify the name.
+    if cursor.peek_at(1) == Some(&Token::Period) {
+        cursor.word()?;
+        cursor.next();
+    }
     let name = if is_word(cursor.peek(), "ON") { String::new() } else { cursor.name()? };
     let is_supported = method(&mut cursor);
     cursor.expect("ON")?;
@@ -71,11 +76,12 @@ fn columns(cursor: &mut Cursor<'_>) -> Result<Option<Vec<String>>, SqlError> {
     let (is_supported, mut names) = (method(cursor), vec![]);
     cursor.expect_token(&Token::LParen)?;
     while names.is_empty() || cursor.take_token(&Token::Comma) {
-        if !matches!(cursor.peek(), None | Some(Token::Word(_) | Token::RParen)) {
+        if !matches!(cursor.peek(), None | Some(Token::Word(_) | Token::RParen)) || is_word(cursor.peek(), "CASE") {
             return Ok(None);
         }
         names.push(cursor.name()?);
-        let has_length = cursor.peek() == Some(&Token::LParen) && matches!(cursor.peek_at(1), Some(Token::Number(..)));
+        let has_length =
+            matches!([0, 1, 2].map(|at| cursor.peek_at(at)), [Some(Token::LParen), Some(Token::Number(..)), Some(Token::RParen)]);
         if !has_length && !matches!(cursor.peek(), None | Some(Token::Word(_) | Token::Comma | Token::RParen)) {
             return Ok(None);
         }
@@ -83,8 +89,8 @@ fn columns(cursor: &mut Cursor<'_>) -> Result<Option<Vec<String>>, SqlError> {
     }
     cursor.expect_token(&Token::RParen)?;
     let is_supported = method(cursor) && is_supported;
-    let options =
-        "ALGORITHM COMMENT IGNORED INCLUDE INVISIBLE KEY_BLOCK_SIZE LOCK NOT NOWAIT NULLS TABLESPACE VISIBLE WAIT WHERE WITH";
+    let options = "ALGORITHM COMMENT ENGINE_ATTRIBUTE IGNORED INCLUDE INVISIBLE KEY_BLOCK_SIZE LOCK NOT NOWAIT NULLS \
+        SECONDARY_ENGINE_ATTRIBUTE STORING TABLESPACE TYPE VISIBLE WAIT WHERE WITH";
     skip_options(cursor, options);
     Ok(is_supported.then_some(names))
 }

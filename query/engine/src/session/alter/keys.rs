@@ -20,7 +20,8 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
             let why = "which cannot be part of a key";
             return Err(Error::Invalid(format!("'{}' is INTERVAL, {why}", column.name)));
         }
-        let name = if key.name.is_empty() { key.columns.join("_") } else { key.name.clone() };
+        let default = || indexes::free_name(&key.columns.join("_"), |name| indexes::has_index(def, name));
+        let name = if key.name.is_empty() { default() } else { key.name.clone() };
         if indexes::is_taken(&keyed, &name) {
             return Err(Error::Invalid(format!("table '{}': key '{name}' already exists", def.name)));
         }
