@@ -24,14 +24,17 @@ static BUILDING: Mutex<()> = Mutex::new(());
 
 impl Database {
     /// Builds the missing index files of a table and removes those of dropped indexes. Readers and writers are not blocked.
+    /// Once `is_cancelled`, the remaining segments are left to the background pass.
     ///
     /// # Errors
     /// [`Error::NoSuchTable`]; [`Error::Io`] or [`Error::Corrupt`].
-    pub fn update_indexes(&self, name: &str) -> Result<()> {
+    pub fn update_indexes(&self, name: &str, is_cancelled: &dyn Fn() -> bool) -> Result<()> {
         let segments: Vec<Weak<Segment>> = self.catalog().named(name)?.segments().map(Arc::downgrade).collect();
         let alive = || segments.iter().filter_map(Weak::upgrade);
         alive().for_each(|segment| segment.remove_dropped_indexes());
-        let built = alive().filter(|segment| !segment.file().is_damaged()).try_for_each(|segment| segment.build_indexes());
+        let workers = self.options.scheduler.workers();
+        let lacking = alive().filter(|segment| segment.lacks_indexes() && !segment.file().is_damaged());
+        let built = lacking.take_while(|_| !is_cancelled()).try_for_each(|segment| workers.run(|| segment.build_indexes()));
         // The definition may have changed meanwhile.
         self.wake_indexer(&self.catalog());
         built
@@ -91,8 +94,9 @@ fn pass(database: &Weak<Database>) -> Result<()> {
     let mut outcome = Ok(());
     for segment in lacking {
         let _building = BUILDING.lock();
-        let (Some(_open), Some(segment)) = (database.upgrade(), segment.upgrade()) else { continue };
-        match segment.build_indexes() {
+        let (Some(open), Some(segment)) = (database.upgrade(), segment.upgrade()) else { continue };
+        let _scope = open.options.scheduler.maintenance_task().enter();
+        match open.options.scheduler.workers().run(|| segment.build_indexes()) {
             // The disk takes no files, so the other builds would be wasted too.
             Err(error @ Error::Io { .. }) if !segment.file().is_damaged() => return Err(error),
             built => outcome = outcome.and(built),

@@ -33,8 +33,10 @@ pub(crate) type WakeIndexer = Arc<OnceLock<Box<dyn Fn() + Send + Sync>>>;
 pub(super) struct Indexes {
     /// By [`Segment::index_owner`]. `None`: the file is not opened yet.
     known: RwLock<BTreeMap<u64, Option<Arc<SegmentIndex>>>>,
-    /// Held while a file is built or removed.
+    /// Held while a file is written or removed. Commits may wait for it, so its holder never yields to the scheduler.
     writing: Mutex<()>,
+    /// Keeps a statement and the background pass from doing the same build.
+    building: Mutex<()>,
 }
 
 impl StoredSegment {
@@ -153,7 +155,7 @@ impl Segment {
             return Ok(found);
         }
         let invalid = |Damaged| corrupt(self.path(), "an index was damaged in memory");
-        let bytes = self.build_index(owner, columns)?;
+        let bytes = self.build_index(owner, columns, || ())?;
         let mapped = stored.write_index(owner, &bytes).ok().and_then(|()| stored.map_index(owner));
         let built = SegmentIndex::open(owner, bytes).map_err(invalid)?;
         let found = probe(&built).map_err(invalid)?;
@@ -162,11 +164,14 @@ impl Segment {
         Ok(found)
     }
 
-    fn build_index(&self, owner: u64, columns: &[u32]) -> Result<Buffer> {
+    /// `pause` is called before each batch of rows.
+    fn build_index(&self, owner: u64, columns: &[u32], pause: fn()) -> Result<Buffer> {
         let (began, since) = (ticks(), failed());
         self.stored.begin_scan(began);
-        let read =
-            |rows: Range<usize>| columns.iter().map(|at| self.values(*at as usize, rows.start, rows.len(), None)).collect();
+        let read = |rows: Range<usize>| {
+            pause();
+            columns.iter().map(|at| self.values(*at as usize, rows.start, rows.len(), None)).collect()
+        };
         let bytes = SegmentIndex::build(owner, self.rows(), &read);
         // An index of damaged values would outlive their repair.
         self.stored.verify_mappings();
@@ -193,9 +198,14 @@ impl Segment {
     /// Builds the index files that are missing.
     pub(crate) fn build_indexes(&self) -> Result<()> {
         for (owner, columns) in self.index_files() {
+            let _building = self.stored.indexes.building.lock();
+            if self.stored.has_index(owner) {
+                continue;
+            }
+            let bytes = self.build_index(owner, columns, stoa_scheduler::checkpoint)?;
             let _writing = self.stored.indexes.writing.lock();
             if !self.stored.has_index(owner) {
-                self.stored.write_index(owner, &self.build_index(owner, columns)?)?;
+                self.stored.write_index(owner, &bytes)?;
             }
         }
         Ok(())

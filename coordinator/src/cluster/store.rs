@@ -1,6 +1,8 @@
 //! The tables of a cluster, as sessions use them.
 
 use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
@@ -352,6 +354,23 @@ impl Store for Cluster {
             self.shared.leaves.leaf(address)?.optimize(&database.name, &def.name, how).map_err(|e| at(address, e))
         })?;
         Ok(())
+    }
+
+    /// The calls to the leaves cannot be interrupted, so another thread makes them.
+    fn wait_for_indexes(&self, table: &str, cancel: &CancelToken) -> Result<()> {
+        const POLL: Duration = Duration::from_millis(10);
+        let (cluster, name, (sender, done)) = (self.on(&self.database), table.to_owned(), mpsc::channel());
+        let build = move || drop(sender.send(cluster.optimize(&name, Optimize::Flush)));
+        drop(std::thread::Builder::new().name("stoa-indexer".into()).spawn(build));
+        loop {
+            cancel.check()?;
+            match done.recv_timeout(POLL) {
+                Ok(built) => return built,
+                Err(RecvTimeoutError::Timeout) => {}
+                // The thread did not start.
+                Err(RecvTimeoutError::Disconnected) => return self.optimize(table, Optimize::Flush),
+            }
+        }
     }
 
     /// Of the masters; of REFERENCE tables, one copy.

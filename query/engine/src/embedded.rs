@@ -397,7 +397,14 @@ impl Store for Embedded {
             Optimize::Merge => self.database.optimize_table(&table, false),
             Optimize::Full => self.database.optimize_table(&table, true),
         }?;
-        Ok(self.database.update_indexes(&table)?)
+        Ok(self.database.update_indexes(&table, &|| false)?)
+    }
+
+    fn wait_for_indexes(&self, table: &str, cancel: &CancelToken) -> Result<()> {
+        let table = self.names.kept(table);
+        self.database.flush_table(&table)?;
+        self.database.update_indexes(&table, &|| cancel.check().is_err())?;
+        Ok(cancel.check()?)
     }
 
     fn merge_status(&self) -> Result<Vec<MergeStatus>> {

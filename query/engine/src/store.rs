@@ -268,6 +268,14 @@ pub trait Store: Send + Sync {
     /// If there is no such table, or it cannot be written.
     fn optimize(&self, table: &str, how: Optimize) -> Result<()>;
 
+    /// Flushes a table and waits until its index files match its definition.
+    ///
+    /// # Errors
+    /// As [`Store::optimize`], or if the wait is cancelled. The build then continues in the background.
+    fn wait_for_indexes(&self, table: &str, _cancel: &CancelToken) -> Result<()> {
+        self.optimize(table, Optimize::Flush)
+    }
+
     /// Verifies the files of all copies of a table, and repairs those that have a healthy copy.
     ///
     /// # Errors

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use stoa_columnstore::{Database, Options, RowNames};
 use stoa_engine::{Embedded, Session};
-use stoa_exec::Settings;
+use stoa_exec::{CancelToken, Settings};
 
 use super::recycle_bin::wait_until;
 use super::{embedded_and_on_leaves, ok, open, options, run};
 use crate::binary::files;
 use crate::nodes::Cluster;
+use crate::rebalance::new_leaf;
 
 const CREATE: &str = "CREATE TABLE t (id BIGINT PRIMARY KEY, x BIGINT, u INT, s TEXT, SORT KEY (x))";
 const ROWS: &str = "SELECT x * 7919 % 100003, x, x % 1000, concat('s', x % 777) FROM generate_series(1, 12000) g(x)";
@@ -137,14 +138,19 @@ fn a_load_meets_the_keys_that_arrive_after_its_check() {
 }
 
 #[test]
-fn replicas_build_and_drop_their_own_files() {
+fn replicas_and_moved_copies_build_and_drop_their_own_files() {
     let cluster = Cluster::start(2);
     cluster.ok("DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 2");
     cluster.wait_for_replicas(2);
     cluster.ok(&filled());
     wait_until(|| contents(cluster.path()).len() == 8);
+    let third = new_leaf(&cluster, "third");
+    cluster.ok(&format!("ADD LEAF '{}'; REBALANCE PARTITIONS ON stoa; REMOVE LEAF '{}'", third.address, cluster.address(1)));
+    wait_until(|| contents(&cluster.path().join("third")).len() == 4);
+    let found = cluster.ok(&format!("INSERT IGNORE INTO t {ROWS}; {LOOKUPS}"));
+    assert!(FOUND.iter().all(|value| found.lines().any(|line| line == *value)), "{found}");
     cluster.ok("DROP INDEX by_u ON t");
-    wait_until(|| contents(cluster.path()).len() == 4);
+    wait_until(|| contents(&cluster.path().join("third")).len() == 2);
 }
 
 #[test]
@@ -174,4 +180,16 @@ fn index_ddl_leaves_the_transaction_open() {
             assert_eq!(ok(session, "INSERT INTO t VALUES (2, 2); COMMIT; SELECT sum(id) FROM t WHERE u = 2"), ["3"]);
         }
     });
+}
+
+#[test]
+fn a_cancelled_build_is_finished_in_the_background() {
+    let (folder, cancel) = (tempfile::tempdir().unwrap(), CancelToken::default());
+    ok(&open(folder.path()), &filled());
+    files(folder.path(), "index").iter().try_for_each(fs::remove_file).unwrap();
+    let session = open(folder.path());
+    cancel.cancel();
+    assert!(session.store().wait_for_indexes("t", &cancel).is_err());
+    wait_until(|| contents(folder.path()).len() == 4);
+    assert_answers(&session);
 }

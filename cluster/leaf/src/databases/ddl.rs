@@ -60,7 +60,7 @@ impl Databases {
         };
         let homes = self.homes(name, table)?;
         homes.iter().try_for_each(optimize)?;
-        Ok(homes.iter().try_for_each(|database| database.update_indexes(table))?)
+        Ok(homes.iter().try_for_each(|database| database.update_indexes(table, &|| false))?)
     }
 
     /// The data directories that have a part of a table that is there.

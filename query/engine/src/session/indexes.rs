@@ -6,7 +6,7 @@ use stoa_columnstore::{IndexDef, TableDef};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::names::TableName;
-use stoa_sql::{Alter, AlterTable, Catalog, NewKey, Optimize, Statement, quote_identifier};
+use stoa_sql::{Alter, AlterTable, Catalog, NewKey, Statement, quote_identifier};
 
 use super::{Out, Outcome, Session, is_listed};
 use crate::{Error, Result};
@@ -89,9 +89,9 @@ pub(super) fn remove_unavailable(session: &Session, def: &mut TableDef) -> Optio
 }
 
 /// Waits until the index files match a committed definition. A failure is only a notice, since the background build takes over.
-pub(super) fn wait_for_files(session: &Session, table: &str) -> Option<String> {
-    let error = session.store.optimize(table, Optimize::Flush).err()?;
-    Some(warned(session, format!("indexes are not up to date yet: {error}")))
+pub(super) fn wait_for_files(session: &Session, table: &str, cancel: &CancelToken) -> Option<String> {
+    let error = session.store.wait_for_indexes(table, cancel).err()?;
+    Some(warned(session, format!("the index build continues in the background: {error}")))
 }
 
 fn warned(session: &Session, notice: String) -> String {

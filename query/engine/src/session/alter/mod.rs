@@ -55,7 +55,7 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
         prepare(&mut transaction, &Scan { session, table: &table, cancel }, draft)?;
         transaction.commit()?;
         if reindexed {
-            notice = indexes::wait_for_files(session, renamed.unwrap_or(&table.name));
+            notice = indexes::wait_for_files(session, renamed.unwrap_or(&table.name), cancel);
         }
     }
     Ok(format!(
