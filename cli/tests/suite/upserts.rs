@@ -45,6 +45,17 @@ fn folding_equals_row_by_row_execution() {
 }
 
 #[test]
+fn a_long_upsert_keeps_all_its_rows() {
+    // Numbers in quotes need the binder, which reads the syntax tree.
+    for quote in ["", "'"] {
+        let rows: Vec<String> = (0..400).map(|row| format!("({}, {quote}1{quote})", row % 100)).collect();
+        let upsert = format!("INSERT INTO t VALUES {} ON DUPLICATE KEY UPDATE n = n + VALUES(n)", rows.join(", "));
+        let sql = format!("CREATE TABLE t (id INT PRIMARY KEY, n INT); {upsert}; SELECT sum(n) AS total FROM t");
+        assert_eq!(Place::new().csv(&sql), "total\n400\n");
+    }
+}
+
+#[test]
 fn keys_repeat_across_chunks() {
     let sql = "CREATE TABLE t (id BIGINT PRIMARY KEY, n BIGINT CHECK (n > 0));
         INSERT INTO t SELECT x % 5000, 1 FROM generate_series(1, 40000) g(x) ON DUPLICATE KEY UPDATE n = n + 1;

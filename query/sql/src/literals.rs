@@ -99,6 +99,8 @@ pub(crate) struct Literals<'a> {
     pub(crate) table: Word<'a>,
     pub(crate) columns: Vec<Word<'a>>,
     rows: Vec<Vec<Constant<'a>>>,
+    /// What follows the first row.
+    pub(crate) after_first_row: Lexemes<'a>,
     /// What follows the rows.
     pub(crate) rest: Lexemes<'a>,
 }
@@ -137,15 +139,14 @@ impl<'a> Literals<'a> {
             columns = reader.list(Reader::name)?;
         }
         reader.takes_word("VALUES").then_some(())?;
-        let mut rows = Vec::new();
-        loop {
+        reader.takes(b'(').then_some(())?;
+        let mut rows = vec![reader.list(Reader::constant)?];
+        let after_first_row = reader.rest;
+        while reader.takes(b',') {
             reader.takes(b'(').then_some(())?;
             rows.push(reader.list(Reader::constant)?);
-            if !reader.takes(b',') {
-                break;
-            }
         }
-        Some(Literals { replace, table, columns, rows, rest: reader.rest })
+        Some(Literals { replace, table, columns, rows, after_first_row, rest: reader.rest })
     }
 }
 

@@ -53,7 +53,9 @@ pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     let tokens = dml::by_name(tokens);
     let tokens = dml::insert_source(&tokens);
     let (parsed, alias) = dml::without_alias(&tokens);
-    let (Ast::Insert(insert), with) = token::parse_change(&parsed)? else {
+    // The tree of a long statement serves only to check its clauses.
+    let shortened = if QueryText::is_long_dml(&parsed) { with_first_row_only(&parsed) } else { None };
+    let (Ast::Insert(insert), with) = token::parse_change(shortened.as_deref().unwrap_or(&parsed[..]))? else {
         return Err(SqlError::at("expected INSERT INTO", place));
     };
     clauses::of_insert(&insert)?;
@@ -73,6 +75,13 @@ pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     let columns = insert.columns.iter().filter_map(column_name).chain(assigned_first).collect();
     let plain = plain(table, columns, source.parsed_dml(Ast::Insert(insert), with));
     Ok(Statement::Insert(Insert { on_duplicate, conflict_key, assigned, returning, alias: Some(alias), ..plain }))
+}
+
+/// An INSERT of plain literals without its later rows.
+fn with_first_row_only(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
+    let found = Literals::read(Lexemes::Tokens(tokens))?;
+    let (Lexemes::Tokens(later), Lexemes::Tokens(clauses)) = (found.after_first_row, found.rest) else { return None };
+    Some([&tokens[..tokens.len() - later.len()], clauses].concat())
 }
 
 /// The column that a list names.

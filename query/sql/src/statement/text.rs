@@ -77,9 +77,14 @@ impl QueryText {
         }
     }
 
+    /// Whether a DML statement is too long to keep its tree.
+    pub(crate) fn is_long_dml(tokens: &[TokenWithSpan]) -> bool {
+        tokens.len() > MAX_DML_TOKENS
+    }
+
     /// The same with the tree of its tokens, which are a DML statement.
     pub(crate) fn parsed_dml(self, statement: Ast, with: Option<With>) -> Self {
-        let keeps = self.tokens().len() <= MAX_DML_TOKENS && token::is_shallow(self.tokens());
+        let keeps = !Self::is_long_dml(self.tokens()) && token::is_shallow(self.tokens());
         QueryText { tree: keeps.then(|| Tree::Dml(Arc::new((statement, with)))), ..self }
     }
 
