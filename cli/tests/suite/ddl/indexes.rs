@@ -144,8 +144,9 @@ fn replicas_and_moved_copies_build_and_drop_their_own_files() {
     cluster.wait_for_replicas(2);
     cluster.ok(&filled());
     wait_until(|| contents(cluster.path()).len() == 8);
-    let third = new_leaf(&cluster, "third");
-    cluster.ok(&format!("ADD LEAF '{}'; REBALANCE PARTITIONS ON stoa; REMOVE LEAF '{}'", third.address, cluster.address(1)));
+    let [third, fourth] = ["third", "fourth"].map(|name| new_leaf(&cluster, name));
+    cluster.ok(&format!("ADD LEAF '{}'; ADD LEAF '{}'; REBALANCE PARTITIONS ON stoa", third.address, fourth.address));
+    cluster.ok(&format!("REMOVE LEAF '{}'; REMOVE LEAF '{}'", cluster.address(1), cluster.address(2)));
     wait_until(|| contents(&cluster.path().join("third")).len() == 4);
     let found = cluster.ok(&format!("INSERT IGNORE INTO t {ROWS}; {LOOKUPS}"));
     assert!(FOUND.iter().all(|value| found.lines().any(|line| line == *value)), "{found}");
