@@ -113,6 +113,9 @@ impl CancelToken {
     }
 }
 
+/// With less, operators spill in tiny pieces.
+const MIN_ALLOWANCE: usize = 12 << 20;
+
 /// The memory that a query may hold, or all queries of a node together.
 #[derive(Debug)]
 pub struct MemoryBudget {
@@ -186,10 +189,11 @@ impl MemoryBudget {
         wholes.map(|whole| (whole.limit(), whole.used().saturating_sub(self.used())))
     }
 
-    /// The bytes by which operators size their buffers and decide to spill: the limit, or down to a quarter of it beside other queries.
+    /// The bytes by which operators size their buffers and decide to spill: the limit, or less beside other queries.
     /// Their bytes count twice, to allow for their uncharged working memory.
     pub(crate) fn allowance(&self) -> usize {
-        let left = self.competition().map(|(limit, others)| limit.saturating_sub(others.saturating_mul(2)).max(limit / 4));
+        let floor = |limit: usize| MIN_ALLOWANCE.clamp(limit / 16, limit / 4);
+        let left = self.competition().map(|(limit, others)| limit.saturating_sub(others.saturating_mul(2)).max(floor(limit)));
         left.fold(self.limit(), usize::min)
     }
 
