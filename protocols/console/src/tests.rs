@@ -137,7 +137,8 @@ fn a_profile_takes_one_query() {
     browser.run("CREATE TABLE t AS SELECT 1 AS a", "");
     for text in ["SELECT 1; DROP TABLE t", "DELETE FROM t", "WITH d AS (DELETE FROM t RETURNING a) SELECT * FROM d"] {
         let request = json!({ "sql": format!("EXPLAIN (ANALYZE, FORMAT JSON) {text}"), "single": true });
-        assert!(browser.post("/api/run", &request).1["error"].is_object(), "{text}");
+        // The profile of a DELETE runs only its scan.
+        assert_eq!(browser.post("/api/run", &request).1["error"].is_object(), !text.starts_with("DELETE"), "{text}");
         assert_eq!(browser.run("SELECT a FROM t", "")["results"][0]["rows"], json!([["1"]]), "{text}");
     }
 }
