@@ -11,12 +11,14 @@ use stoa_exec::CancelToken;
 
 use crate::{Error, Result};
 
-/// The longest time between two checks for cancellation.
+/// The longest time between two checks for cancellation, unless there are many waiters.
 const MAX_INTERVAL: Duration = Duration::from_millis(100);
 /// With up to this many waiters, each checks for deadlocks as often as for cancellation.
 const FEW_WAITERS: usize = 16;
 /// Each further waiter delays the next check by this much. Otherwise the cost of the checks would be quadratic.
 const DELAY_PER_WAITER: Duration = Duration::from_millis(10);
+/// The longest time between two checks for cancellation if there are. A grant still ends a wait at once.
+const MAX_CROWDED_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A transaction that waits for locks.
 pub trait LockWaiter {
@@ -48,12 +50,13 @@ pub trait LockWaiter {
                 let message = format!("lock wait timeout exceeded after {timeout:?}: another transaction holds the lock");
                 return Err(Error::Known(Cause::LockTimeout, message));
             }
-            interval = (interval * 2).min(MAX_INTERVAL);
             if Instant::now() < next_check {
                 continue;
             }
             let graph = self.graph();
-            next_check = Instant::now() + DELAY_PER_WAITER * graph.len().saturating_sub(FEW_WAITERS) as u32;
+            let delay = DELAY_PER_WAITER * graph.len().saturating_sub(FEW_WAITERS) as u32;
+            next_check = Instant::now() + delay;
+            interval = (interval * 2).min(delay.clamp(MAX_INTERVAL, MAX_CROWDED_INTERVAL));
             let found = cycle(self.id(), &graph);
             let yielding = found.iter().filter(|edge| edge.reserved).min_by_key(|edge| edge.waiter);
             preempt = yielding.filter(|edge| edge.waiter == self.id()).map(|edge| edge.holder);

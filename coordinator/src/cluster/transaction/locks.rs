@@ -17,6 +17,9 @@ use super::{ClusterTransaction, Participants, ROWS_AT_ONCE};
 use crate::cluster::Database;
 use crate::cluster::fragments::{at, in_parallel};
 
+/// Bounds the time for which a grant goes unnoticed if the leaf does not block.
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The tables that a SERIALIZABLE transaction has read in one database.
 pub(super) struct ReadSet {
     pub tables: BTreeSet<String>,
@@ -55,7 +58,7 @@ impl LockWaiter for Participants {
         for address in self.current() {
             if self.request(&address, LockRequest::Wait { millis: time.as_millis() as u32, preempt })?.waiting {
                 // A leaf with many waiters replies at once.
-                std::thread::sleep(time.saturating_sub(began.elapsed()));
+                std::thread::sleep(time.min(MAX_POLL_INTERVAL).saturating_sub(began.elapsed()));
                 return Ok(false);
             }
         }
