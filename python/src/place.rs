@@ -80,7 +80,7 @@ impl Drop for Temporary {
 #[derive(Clone)]
 pub enum Place {
     Here {
-        session: Session,
+        session: Box<Session>,
         /// Open as long as something runs in it.
         directory: Arc<Directory>,
     },
@@ -207,7 +207,7 @@ impl Place {
     /// A session of its own; `None`: the directory is being closed.
     fn here(directory: Arc<Directory>) -> Option<Place> {
         let store = directory.store.clone()?;
-        Some(Place::Here { session: Session::new(store), directory })
+        Some(Place::Here { session: Box::new(Session::new(store)), directory })
     }
 
     /// Starts expiry in the data directory. Read-only connections do not.
