@@ -146,20 +146,10 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
         "RESTORE" if cursor.take_two("RESTORE", "REDUNDANCY") => cluster::restore_redundancy(cursor, false),
         "RESTORE" => backups::restore(cursor),
         "CHECK" => backups::check(cursor),
-        "REBALANCE" => cluster::rebalance(cursor, false),
-        "RECOVER" => cluster::recover(cursor, false),
-        "CANCEL" => cluster::cancel(cursor),
-        "CLEAR" => cluster::clear_orphans(cursor, false),
-        "ATTACH" | "DETACH" => cluster::attach_or_detach(cursor),
         "BEGIN" | "START" | "COMMIT" | "END" | "ROLLBACK" | "ABORT" => maintenance::transaction(cursor),
         "SAVEPOINT" | "RELEASE" => maintenance::savepoint(cursor),
         "SHOW" => show::show(cursor, lines),
         "USE" => use_database(cursor),
-        "ADD" => cluster::add(cursor),
-        "REMOVE" => cluster::remove(cursor),
-        "KILL" => cluster::kill(cursor),
-        "GRANT" => users::grant(cursor),
-        "REVOKE" => users::revoke(cursor),
         "ALTER" if cursor.take_two("ALTER", "USER") => users::alter(cursor),
         "RENAME" => alter::rename(cursor),
         "ALTER" if cursor.take_two("ALTER", "VIEW") => create_view(cursor, true, false, lines),
@@ -178,7 +168,24 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
             cursor.take("TABLE");
             show::describe(cursor, lines)
         }
-        _ => Err(no_statement(&tokens[0], &first)),
+        _ => admin_statement(tokens, &first),
+    }
+}
+
+fn admin_statement(tokens: &[TokenWithSpan], first: &str) -> Result<Statement, SqlError> {
+    let cursor = Cursor::new(tokens);
+    match first {
+        "REBALANCE" => cluster::rebalance(cursor, false),
+        "RECOVER" => cluster::recover(cursor, false),
+        "CANCEL" => cluster::cancel(cursor),
+        "CLEAR" => cluster::clear_orphans(cursor, false),
+        "ATTACH" | "DETACH" => cluster::attach_or_detach(cursor),
+        "ADD" => cluster::add(cursor),
+        "REMOVE" => cluster::remove(cursor),
+        "KILL" => cluster::kill(cursor),
+        "GRANT" => users::grant(cursor),
+        "REVOKE" => users::revoke(cursor),
+        _ => Err(no_statement(&tokens[0], first)),
     }
 }
 
