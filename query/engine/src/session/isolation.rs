@@ -28,6 +28,12 @@ impl Setup {
         Setup { level, locks_writes: level == IsolationLevel::ReadCommitted, ..Setup::default() }
     }
 
+    /// For the first attempt of an autocommit statement, which is optimistic. Under SERIALIZABLE it locks: an attempt that is bound to
+    /// fail on a locked row would otherwise claim its tables, and could abort the holder of the lock.
+    pub fn of_autocommit(level: IsolationLevel) -> Setup {
+        Setup { level, locks_writes: level == IsolationLevel::Serializable, ..Setup::default() }
+    }
+
     /// Switches to locking after an optimistic attempt has failed.
     pub fn escalate(&mut self, tables: Vec<String>, timeout: Duration) {
         (self.locks_writes, self.timeout) = (true, timeout);

@@ -1,7 +1,7 @@
 //! Statements that write or lock rows: lock waits, restarts and autocommit retries.
 //!
 //! No call of a [`Transaction`] that touches rows waits. A statement that meets a lock is undone, waits on the session's thread, and
-//! runs again. An autocommit statement first runs without locks, and takes them after its first conflict so that it cannot starve.
+//! runs again. An autocommit statement takes locks after its first conflict at the latest, so that it cannot starve.
 
 use std::time::{Duration, Instant};
 
@@ -178,8 +178,7 @@ pub(super) struct Retries {
 
 impl Retries {
     pub fn new(session: &Session) -> Retries {
-        let mut setup = Setup::of(session.isolation());
-        setup.locks_writes = false;
+        let setup = Setup::of_autocommit(session.isolation());
         Retries { setup, tries: session.store.retry_limit().tries(), timeout: session.lock_timeout(), escalated: None }
     }
 
