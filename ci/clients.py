@@ -251,7 +251,7 @@ def reflection(login: dict[str, Any]) -> None:
     expect([column["name"] for column in found.get_columns("person")], [column.name for column in person.columns])
     expect([str(column["type"]) for column in found.get_columns("person")][:3], ["INTEGER", "VARCHAR(20)", "VARCHAR(50)"])
     expect(found.get_pk_constraint("person")["constrained_columns"], ["id"])
-    expect([(key["column_names"], key["unique"]) for key in found.get_indexes("person")], [(["email"], True)])
+    expect([(key["column_names"], key["unique"]) for key in found.get_indexes("person")], [(["name"], False), (["email"], True)])
     expect((found.has_table("person"), found.has_table("nobody")), (True, False))
     reflected = sa.MetaData()
     reflected.reflect(engine, views=True)
