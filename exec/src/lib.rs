@@ -30,7 +30,7 @@ pub use operators::files::file_table;
 pub use operators::scan::keys::{explain_indexes, scan_shard_hashes};
 pub use operators::scan::statistics::table_statistics;
 pub use query::admission::{Admission, AdmissionLimits, AdmissionPermit};
-pub use query::flow::{Tables, stream_query, stream_query_on};
+pub use query::delivery::{Tables, stream_query, stream_query_on};
 pub use query::received::{Inbox, ReceivedRows};
 pub use query::relay::Relay;
 pub use query::remote::{Destination, Fragment, Fragments, LeafBatches, LeafRows, ReadLeaves, Received};

@@ -9,6 +9,8 @@
 //! Loads ([`super::load`]) and TRUNCATE are such transactions too.
 
 mod locks;
+mod places;
+mod reads;
 mod snapshot;
 mod two_phase_commit;
 mod writes;
@@ -19,29 +21,25 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
-use arrow::compute::{concat_batches, take_record_batch};
+use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
-use stoa_columnstore::{Clock, RowNames, RowSet, TableDef, conform, partition_of_address};
+use stoa_columnstore::{Clock, RowSet, TableDef};
 use stoa_engine::{Error, FileTables, LockWaiter, Result, Transaction, is_temporary};
 use stoa_exec::{CancelToken, FoundResult, Profile, Progress, ResultSink, SmallQuery};
 use stoa_plan::names::TableName;
 use stoa_plan::{Literal, ParameterId, Query};
 use stoa_rpc::ipc::one_chunk;
-use stoa_rpc::leaf::{LeafTransaction, Load, LockRequest, NumberedRows, REFERENCE, TransactionSetup};
+use stoa_rpc::leaf::{LeafTransaction, Load, LockRequest, NumberedRows, TransactionSetup};
 use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use super::elsewhere::one_database;
 use super::fragments::{at, in_parallel};
-use super::load::placed;
-use super::reader::rows_of;
 use super::{ClientTransactions, Database, Shared};
 use locks::ReadSet;
 use snapshot::Snapshot;
 
 /// Rows that one call carries.
 const ROWS_AT_ONCE: usize = 1 << 13;
-/// Consecutive rows that go to one partition when there is no shard key.
-const ROUND_ROBIN_ROWS: u64 = 1 << 16;
 
 /// The leaves that take part in a transaction.
 pub(super) struct Participants {
@@ -190,14 +188,6 @@ impl ClusterTransaction {
         self
     }
 
-    /// Where the rows of a table are: its partitions, by ordinal, or its copies.
-    pub fn homes(&self, def: &TableDef) -> Result<Vec<Place>> {
-        if def.reference {
-            return self.copies();
-        }
-        (0..self.database().masters.len() as u32).map(|ordinal| self.master(ordinal)).collect()
-    }
-
     /// Takes many rows into a place, which are of the transaction once the load is prepared.
     pub fn load(&self, def: &TableDef, (address, ordinal): &Place) -> std::result::Result<Box<dyn Load>, Failure> {
         self.participants.leaf(address)?.load(&def.name, *ordinal).map_err(|e| at(address, e))
@@ -233,68 +223,6 @@ impl ClusterTransaction {
         let newest = || is_temporary(own).then(|| self.shared.admin.database(&self.database().name))?.ok();
         let def = find(self.database()).or_else(|| find(&*newest()?));
         Ok(def.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(table.to_owned()))?)
-    }
-
-    fn master(&self, ordinal: u32) -> Result<Place> {
-        Ok((self.database().master(ordinal)?, ordinal))
-    }
-
-    /// The copy of the REFERENCE tables that queries read: addresses are of that one.
-    fn home(&self) -> Result<Place> {
-        Ok((self.database().home()?.clone(), REFERENCE))
-    }
-
-    /// All copies of the REFERENCE tables, the same ones as long as the transaction lives.
-    fn copies(&self) -> Result<Vec<Place>> {
-        if let Some(copies) = self.copies.get() {
-            return Ok(copies.clone());
-        }
-        let now = self.shared.ready_for_reference(&self.database().name)?;
-        let copies = now.reference.iter().map(|address| (address.clone(), REFERENCE)).collect();
-        Ok(self.copies.get_or_init(|| copies).clone())
-    }
-
-    /// Which rows of a batch go where.
-    fn split(&self, def: &TableDef, batch: &RecordBatch) -> Result<Vec<(Place, Vec<u32>)>> {
-        let all = || (0..batch.num_rows() as u32).collect::<Vec<u32>>();
-        let partitions = self.database().masters.len().max(1);
-        if def.shard_key.is_empty() {
-            // A small transaction stays in one partition and commits without the others. A large one spreads its rows.
-            let turn = if def.unique_keys.is_empty() { self.inserted / ROUND_ROBIN_ROWS } else { 0 };
-            let ordinal = (self.participants.number.wrapping_add(turn) % partitions as u64) as u32;
-            return Ok(vec![(self.master(ordinal)?, all())]);
-        }
-        let parts = placed(def, batch, partitions);
-        parts.into_iter().map(|(ordinal, rows)| Ok((self.master(ordinal as u32)?, rows))).collect()
-    }
-
-    /// Rows by their addresses, which are all of one place.
-    fn read_from(&self, def: &TableDef, place: &Place, addresses: &[u64]) -> std::result::Result<RecordBatch, Failure> {
-        let leaf = self.participants.leaf(&place.0)?;
-        let mut batches = Vec::new();
-        for part in addresses.chunks(ROWS_AT_ONCE) {
-            let read = leaf.read(&def.name, place.1, part).and_then(rows_of);
-            batches.extend(read.map_err(|e| at(&place.0, e))?);
-        }
-        if batches.iter().any(|rows| def.check_rows(rows).is_err()) {
-            return Err(Failure::new(FailureKind::Altered, format!("table '{}' was altered concurrently", def.name)));
-        }
-        let broken = |why: String| Failure::new(FailureKind::Fatal, format!("leaf {}: {why}", place.0));
-        let rows = concat_batches(&def.schema(), &batches).map_err(|e| broken(e.to_string()))?;
-        if rows.num_rows() != addresses.len() {
-            return Err(broken(format!("received {} rows for {} addresses", rows.num_rows(), addresses.len())));
-        }
-        Ok(rows)
-    }
-
-    /// Addresses by the place that they are of, each with its number among all.
-    fn by_place(&self, def: &TableDef, addresses: &[u64]) -> Result<BTreeMap<Place, Vec<(usize, u64)>>> {
-        let mut places: BTreeMap<u32, Vec<(usize, u64)>> = BTreeMap::new();
-        for (i, address) in addresses.iter().enumerate() {
-            places.entry(partition_of_address(*address)).or_default().push((i, *address));
-        }
-        let place = |ordinal| if def.reference { self.home() } else { self.master(ordinal) };
-        places.into_iter().map(|(ordinal, addresses)| Ok((place(ordinal)?, addresses))).collect()
     }
 
     fn usable(&self) -> Result<()> {
@@ -372,42 +300,11 @@ impl Transaction for ClusterTransaction {
     }
 
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
-        self.usable()?;
-        let def = self.def(table)?;
-        let batch = def.marked(&conform(&def, batch, RowNames::default())?)?;
-        if def.unique_keys.is_empty() {
-            return Ok(vec![]);
-        }
-        let parts =
-            if def.reference { vec![(self.home()?, (0..batch.num_rows() as u32).collect())] } else { self.split(&def, &batch)? };
-        self.note_read(&self.participants.database, &def.name)?;
-        self.participants.will_read(parts.iter().map(|((address, _), _)| address))?;
-        let found = self.in_lock_order(&parts, |((address, ordinal), rows)| {
-            let sent = numbered(&batch, rows, 1)?;
-            let found = self.participants.leaf(address)?.duplicates(&def.name, *ordinal, sent).map_err(|e| at(address, e))?;
-            let strange = || Failure::new(FailureKind::Fatal, format!("leaf {address} returned rows that were not requested"));
-            let whole = |(row, there): (u32, u64)| Ok((*rows.get(row as usize).ok_or_else(strange)? as usize, there));
-            found.into_iter().map(whole).collect::<std::result::Result<Vec<_>, Failure>>()
-        })?;
-        let mut found: Vec<(usize, u64)> = found.into_iter().flatten().collect();
-        found.sort_unstable();
-        Ok(found)
+        self.find_duplicates(table, batch)
     }
 
     fn read(&self, table: &str, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
-        self.usable()?;
-        let def = self.def(table)?;
-        let places: Vec<(Place, Vec<(usize, u64)>)> = self.by_place(&def, addresses)?.into_iter().collect();
-        let parts = in_parallel(&places, |(place, asked)| {
-            self.read_from(&def, place, &asked.iter().map(|(_, address)| *address).collect::<Vec<_>>())
-        })?;
-        let rows = concat_batches(&def.schema(), &parts).map_err(stoa_exec::Error::from)?;
-        let mut order = vec![0u32; addresses.len()];
-        for (at, (asked, _)) in (0u32..).zip(places.iter().flat_map(|(_, asked)| asked)) {
-            order[*asked] = at;
-        }
-        let rows = take_record_batch(&rows, &UInt32Array::from(order)).map_err(stoa_exec::Error::from)?;
-        Ok(rows.columns().to_vec())
+        self.read_rows(table, addresses)
     }
 
     fn delete(&mut self, table: &str, addresses: &[u64]) -> Result<u64> {

@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 mod ahead;
+pub(crate) mod delivery;
 pub(crate) mod exchange;
 pub(crate) mod executor;
 pub(crate) mod external;

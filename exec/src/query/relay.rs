@@ -9,8 +9,8 @@ use stoa_plan::{ExchangeKind, Node, Query};
 
 use crate::Result;
 use crate::context::profile::LocalCounts;
+use crate::query::delivery::Delivery;
 use crate::query::executor::Executor;
-use crate::query::flow::Delivery;
 use crate::query::received::passing_rows;
 use crate::query::remote::{Destination, of_leaves};
 

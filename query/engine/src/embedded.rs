@@ -1,21 +1,21 @@
 //! A data directory in this process as a [`Store`].
 
+mod load;
+mod tables;
 mod transaction;
+mod workers;
 
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::RecordBatch;
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_columnstore::{
-    AlterTable, CheckedSegments, Database, MergeStatus, Options, SchemaChange, Snapshot, StorageListing, StorageRequest, Table,
-    TableDef, TableWriter,
+    AlterTable, CheckedSegments, Database, MergeStatus, Options, SchemaChange, StorageListing, StorageRequest, Table, TableDef,
 };
-use stoa_exec::scheduler::{self, Scheduler};
 use stoa_exec::{
-    Admission, AdmissionLimits, Answer, CancelToken, ExternalTable, FoundResult, MemoryBudget, Profile, Progress, QueryContext,
-    QueryResult, ResultSink, Settings, SmallQuery, Tables, TemporarySpace, stream_query_on,
+    Admission, AdmissionLimits, Answer, CancelToken, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult,
+    ResultSink, Settings, SmallQuery, TemporarySpace,
 };
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
@@ -31,6 +31,9 @@ use crate::{
     Error, FileTables, History, NodeRows, Outcome, Result, Rows, SessionDefaults, Store, TableCheck, Transaction, admin,
     information_schema,
 };
+pub use tables::OneTable;
+use tables::{Committed, WithFiles};
+use workers::Workers;
 
 /// One data directory, and the threads and the memory that queries over it may use.
 #[derive(Clone)]
@@ -47,51 +50,6 @@ pub struct Embedded {
     pub(crate) drop_retention: Duration,
     _expiry: Option<Arc<ExpiryThread>>,
     pub(crate) ttl: Option<Arc<TtlThread>>,
-}
-
-/// Threads, and what a query may use.
-#[derive(Clone)]
-struct Workers {
-    scheduler: Scheduler,
-    /// See [`Embedded::pool`].
-    pool: Arc<OnceLock<rayon::ThreadPool>>,
-    settings: Settings,
-    memory_limit: usize,
-    admission: Arc<Admission>,
-    /// Where that waits which does not fit memory.
-    space: Arc<TemporarySpace>,
-}
-
-impl Workers {
-    /// Runs a query once it is admitted. A small one does not wait.
-    fn stream(
-        &self,
-        query: &Query,
-        tables: &dyn stoa_exec::Storage,
-        cancel: &CancelToken,
-        progress: &Progress,
-        sink: &mut ResultSink<'_>,
-    ) -> Result<Profile> {
-        let run = |context: &QueryContext, sink: &mut ResultSink<'_>| self.run(query, tables, context, progress, sink);
-        Ok(self.admission.run_local(query, || self.context(cancel), sink, run)?)
-    }
-
-    /// Runs a query. Workers do not wait while the sink takes rows.
-    fn run(
-        &self,
-        query: &Query,
-        tables: &dyn stoa_exec::Storage,
-        context: &QueryContext,
-        progress: &Progress,
-        sink: &mut ResultSink<'_>,
-    ) -> stoa_exec::Result<Profile> {
-        stream_query_on(&self.scheduler.workers(), query, Tables::Local(tables, None), context, progress, sink)
-    }
-
-    fn context(&self, cancel: &CancelToken) -> QueryContext {
-        let memory = self.admission.query_memory(cancel, self.memory_limit);
-        QueryContext { settings: self.settings.clone(), cancel: cancel.clone(), memory }
-    }
 }
 
 impl Embedded {
@@ -191,11 +149,6 @@ impl Embedded {
     #[must_use]
     pub fn database(&self) -> &Arc<Database> {
         &self.database
-    }
-
-    fn rows_of(&self, writer: TableWriter) -> Box<dyn Rows> {
-        let def = self.names.seen_def(&writer.table().def);
-        Box::new(Writer { writer, def, workers: self.workers.scheduler.workers() })
     }
 
     /// A pool for the caller's own parallel work, with one thread per worker. Statements do not use it.
@@ -467,64 +420,5 @@ fn commit_error(error: stoa_columnstore::Error) -> Error {
     match error {
         stoa_columnstore::Error::NoSuchTable(table) => stoa_columnstore::Error::Altered(table).into(),
         error => error.into(),
-    }
-}
-
-/// One table, whatever its name.
-pub struct OneTable(pub Arc<Table>);
-
-impl stoa_exec::Storage for OneTable {
-    fn table(&self, _name: &str) -> stoa_exec::Result<Arc<Table>> {
-        Ok(self.0.clone())
-    }
-}
-
-struct Committed<'a>(Snapshot, &'a Names);
-
-impl stoa_exec::Storage for Committed<'_> {
-    fn table(&self, name: &str) -> stoa_exec::Result<Arc<Table>> {
-        self.0.table(&self.1.kept(name)).ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
-    }
-}
-
-/// Committed tables, and those of files.
-struct WithFiles<'a> {
-    tables: Committed<'a>,
-    files: FileTables,
-}
-
-impl stoa_exec::Storage for WithFiles<'_> {
-    fn table(&self, name: &str) -> stoa_exec::Result<Arc<Table>> {
-        self.tables.table(name)
-    }
-
-    fn external(&self, name: &str) -> Option<Arc<dyn ExternalTable>> {
-        self.files.table(name)
-    }
-}
-
-struct Writer {
-    writer: TableWriter,
-    /// Its table as the session sees it.
-    def: Arc<TableDef>,
-    workers: scheduler::Workers,
-}
-
-impl Rows for Writer {
-    fn table(&self) -> &TableDef {
-        &self.def
-    }
-
-    fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
-        self.writer.number_rows(file, unit, first);
-    }
-
-    fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        Ok(self.writer.push(batch)?)
-    }
-
-    fn finish(self: Box<Self>) -> Result<u64> {
-        let Writer { writer, workers, .. } = *self;
-        workers.install(|| writer.finish()).map_err(commit_error)
     }
 }

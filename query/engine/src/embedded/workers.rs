@@ -1,0 +1,56 @@
+//! Admits and runs the queries of a data directory.
+
+use std::sync::{Arc, OnceLock};
+
+use stoa_exec::scheduler::Scheduler;
+use stoa_exec::{
+    Admission, CancelToken, Profile, Progress, QueryContext, ResultSink, Settings, Tables, TemporarySpace, stream_query_on,
+};
+use stoa_plan::Query;
+
+use crate::Result;
+
+/// Threads, and what a query may use.
+#[derive(Clone)]
+pub(super) struct Workers {
+    pub scheduler: Scheduler,
+    /// See [`super::Embedded::pool`].
+    pub pool: Arc<OnceLock<rayon::ThreadPool>>,
+    pub settings: Settings,
+    pub memory_limit: usize,
+    pub admission: Arc<Admission>,
+    /// Where that waits which does not fit memory.
+    pub space: Arc<TemporarySpace>,
+}
+
+impl Workers {
+    /// Runs a query once it is admitted. A small one does not wait.
+    pub fn stream(
+        &self,
+        query: &Query,
+        tables: &dyn stoa_exec::Storage,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        let run = |context: &QueryContext, sink: &mut ResultSink<'_>| self.run(query, tables, context, progress, sink);
+        Ok(self.admission.run_local(query, || self.context(cancel), sink, run)?)
+    }
+
+    /// Runs a query. Workers do not wait while the sink takes rows.
+    pub fn run(
+        &self,
+        query: &Query,
+        tables: &dyn stoa_exec::Storage,
+        context: &QueryContext,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> stoa_exec::Result<Profile> {
+        stream_query_on(&self.scheduler.workers(), query, Tables::Local(tables, None), context, progress, sink)
+    }
+
+    pub fn context(&self, cancel: &CancelToken) -> QueryContext {
+        let memory = self.admission.query_memory(cancel, self.memory_limit);
+        QueryContext { settings: self.settings.clone(), cancel: cancel.clone(), memory }
+    }
+}

@@ -1,0 +1,192 @@
+//! The interface of a store's transactions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::array::{ArrayRef, RecordBatch};
+use stoa_columnstore::{RowSet, TableDef};
+use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, QueryResult, ResultSink, SmallQuery};
+use stoa_plan::{Literal, ParameterId, Query};
+
+use crate::{Error, FileTables, Result};
+
+/// Statements that change rows, which others see together or not at all. Dropped before [`Transaction::commit`], nothing has happened.
+pub trait Transaction: Send {
+    /// Resolves unqualified names in another database from now on.
+    ///
+    /// # Errors
+    /// If the store cannot do that.
+    fn use_database(&mut self, name: &str) -> Result<()> {
+        Err(crate::Error::Invalid(format!("cannot use database '{name}' in this transaction: COMMIT or ROLLBACK first")))
+    }
+
+    /// Has the queries of the next statement find these files as tables.
+    fn see_files(&mut self, files: &FileTables);
+
+    /// Runs a query over the state that the transaction sees.
+    ///
+    /// # Errors
+    /// As [`crate::Store::stream`].
+    fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile>;
+
+    /// Runs a query over that state and collects its rows.
+    ///
+    /// # Errors
+    /// Those of the query.
+    fn execute(&self, query: &Query, cancel: &CancelToken) -> Result<QueryResult> {
+        QueryResult::collect(|sink| self.stream(query, cancel, &Progress::default(), sink))
+    }
+
+    /// As [`crate::Store::run_small`], over the state that the transaction sees.
+    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
+        let _ = (query, values);
+        None
+    }
+
+    /// As [`crate::Store::run_at_once`], over that state.
+    fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
+        let _ = (query, values);
+        None
+    }
+
+    /// Takes the snapshots that the transaction reads on all nodes, if it has not: one that stays open for long needs them from the beginning.
+    ///
+    /// # Errors
+    /// If a node does not answer.
+    fn look(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// The definition of a table as the transaction sees it.
+    fn table(&self, name: &str) -> Option<Arc<TableDef>>;
+
+    /// Adds rows; columns are matched by position. How many. Rows that were added before may get new addresses.
+    ///
+    /// # Errors
+    /// If a row does not fit or its unique key is there, naming table, column and row.
+    fn insert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64>;
+
+    /// Which rows have a unique key of a row that is there: the row, and the address of that one.
+    ///
+    /// # Errors
+    /// If two of the rows have the same key.
+    fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>>;
+
+    /// Rows by their addresses, in that order: all columns.
+    ///
+    /// # Errors
+    /// If a row is not there.
+    fn read(&self, table: &str, addresses: &[u64]) -> Result<Vec<ArrayRef>>;
+
+    /// Deletes rows by their addresses; how many.
+    ///
+    /// # Errors
+    /// If a row is not there.
+    fn delete(&mut self, table: &str, addresses: &[u64]) -> Result<u64>;
+
+    /// As [`Transaction::delete`], for any number of rows.
+    ///
+    /// # Errors
+    /// If a row is not there.
+    fn delete_set(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
+        rows.chunks(1 << 16).map(|addresses| self.delete(table, &addresses)).sum()
+    }
+
+    /// As [`Transaction::insert`], with the number of each row in the statement's input.
+    ///
+    /// # Errors
+    /// The same. That of a duplicate key names the row by its number.
+    fn insert_numbered(&mut self, table: &str, batch: &RecordBatch, _numbers: &[u32]) -> Result<u64> {
+        self.insert(table, batch)
+    }
+
+    /// As [`Transaction::insert`], for new versions of deleted rows whose unique keys are unchanged and need no check.
+    ///
+    /// # Errors
+    /// If a row does not fit.
+    fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
+        self.insert(table, batch)
+    }
+
+    /// Begins a statement.
+    fn savepoint(&mut self);
+
+    /// Undoes what the statement did.
+    fn undo(&mut self);
+
+    /// Makes a savepoint with a number, in the place of those that have it or a greater one.
+    fn set_savepoint(&mut self, number: u32);
+
+    /// Undoes what was done since the savepoint of a number, or everything if there is none.
+    fn undo_to(&mut self, number: u32);
+
+    /// Makes later writes lock their rows and keys. They never wait, but fail as [`Transaction::lock_rows`] does.
+    ///
+    /// # Errors
+    /// If the store has no locks.
+    fn lock_writes(&mut self) -> Result<()> {
+        Err(unsupported("row locking"))
+    }
+
+    /// Locks rows without waiting, and returns those that it locked, in the given order.
+    ///
+    /// # Errors
+    /// A conflict with the cause `RowLocked` or `RowChanged`. The caller undoes the statement, calls [`Transaction::wait_for_lock`]
+    /// and restarts the statement.
+    fn lock_rows(&mut self, _table: &str, _addresses: &[u64], _skip_locked: bool) -> Result<Vec<u64>> {
+        Err(unsupported("row locking"))
+    }
+
+    /// Locks all rows of a table that no other transaction has locked. Waits for other table locks.
+    ///
+    /// # Errors
+    /// As [`Transaction::wait_for_lock`].
+    fn lock_table(&mut self, _table: &str, _timeout: Duration, _cancel: &CancelToken) -> Result<()> {
+        Err(unsupported("table locking"))
+    }
+
+    /// Acquires the locks that a statement was refused, and waits until the last changes to their rows are visible.
+    ///
+    /// # Errors
+    /// Cancellation, or the causes `LockTimeout` and `Deadlock`. After a deadlock the transaction must be dropped.
+    fn wait_for_lock(&mut self, _timeout: Duration, _cancel: &CancelToken) -> Result<()> {
+        Err(unsupported("row locking"))
+    }
+
+    /// Stops waiting, and releases the locks that only undone statements needed.
+    fn release_unused_locks(&mut self) {}
+
+    /// Moves to a new snapshot between statements, keeping changes, numbered savepoints and locks.
+    ///
+    /// # Errors
+    /// A conflict if another transaction changed a row that this one changed.
+    fn refresh(&mut self) -> Result<()> {
+        Err(unsupported("READ COMMITTED"))
+    }
+
+    /// Makes the commit of changes fail if a table that is read from now on was modified after the snapshot.
+    ///
+    /// # Errors
+    /// If the store cannot validate reads.
+    fn validate_reads(&mut self) -> Result<()> {
+        Err(unsupported("SERIALIZABLE"))
+    }
+
+    /// The tables that [`Transaction::validate_reads`] has recorded and that the transaction can lock.
+    fn tables_read(&self) -> Vec<String> {
+        vec![]
+    }
+
+    /// Rolls back. Unlike a drop, this waits until other nodes have released the locks.
+    fn rollback(self: Box<Self>) {}
+
+    /// Makes everything last, and shows it.
+    ///
+    /// # Errors
+    /// If another transaction came first. Nothing has happened then, nor after any other error but [`Error::Unknown`].
+    fn commit(self: Box<Self>, cancel: &CancelToken) -> Result<()>;
+}
+
+fn unsupported(feature: &str) -> Error {
+    Error::Known(stoa_error::Cause::NotSupported, format!("{feature} is not supported by this store"))
+}
