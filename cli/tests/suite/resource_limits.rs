@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_engine::{Embedded, Error, Session};
+use stoa_engine::{Embedded, Error, IfExists, Ingest, Session};
 use stoa_exec::{AdmissionLimits, CancelToken, Progress, Settings};
 use stoa_rpc::Cause;
 
@@ -100,6 +100,24 @@ fn timeouts_end_lock_waits_and_idle_transactions() {
         fails(session, "SELECT n FROM t", "idle transaction timeout");
         fails(session, "COMMIT", "rolled back");
         assert_eq!(ok(session, "SELECT sum(n) FROM t"), ["1"]);
+    });
+}
+
+#[test]
+fn an_ingest_waits_for_a_locked_key() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (a BIGINT PRIMARY KEY, n BIGINT AS (a * 2) STORED)");
+        let cancel = CancelToken::default();
+        let batches = session.query("SELECT x FROM generate_series(1, 5000) g(x)", &cancel).unwrap().batches;
+        let columns = vec![("a".into(), stoa_plan::DataType::Int64)];
+        let ingest = Ingest { table: "t".into(), temporary: false, columns, create: false, if_exists: IfExists::Append };
+        let load = |setup| another(session, setup).ingest(&ingest, &mut batches.iter().cloned().map(Ok), &cancel);
+        ok(session, "SET transaction_isolation = 'READ-COMMITTED'; BEGIN; INSERT INTO t (a) VALUES (4999)");
+        assert_eq!(load("SET lock_timeout = 20").unwrap_err().cause(), Cause::LockTimeout);
+        assert!(load("SET statement_timeout = 200").unwrap_err().is_timeout());
+        ok(session, "SET idle_in_transaction_session_timeout = 500");
+        assert_eq!(load("SET lock_timeout = DEFAULT").unwrap(), 5000);
+        assert_eq!(ok(session, "ROLLBACK; SELECT count(*), sum(n) FROM t"), ["5000,25005000"]);
     });
 }
 

@@ -225,7 +225,8 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
             Ok((rows.rows, rejected))
         })?
     } else {
-        let mut rows = Watched { rows: session.load(&def.name)?, cancel };
+        let rows = if copy.local { session.load_stream(&def.name, cancel) } else { session.load(&def.name) }?;
+        let mut rows = Watched { rows, cancel };
         let rejected = load.run(&mut rows)?;
         (rows.rows.finish()?, rejected)
     };

@@ -85,7 +85,7 @@ impl Session {
             (false, _) => {
                 Err(Error::Known(Cause::NoTable, format!("table '{table}' does not exist: use mode 'create' to create it")))
             }
-            (true, IfExists::Append) => session.append(table, fill),
+            (true, IfExists::Append) => session.append(table, fill, cancel),
             (true, IfExists::Replace) => session.create_ingested(&ingest.definition(true), fill, cancel),
             (true, IfExists::Fail) => {
                 Err(Error::Invalid(format!("table '{table}' already exists: use mode 'append' or 'replace'")))
@@ -93,8 +93,8 @@ impl Session {
         }
     }
 
-    fn append(&self, table: &str, fill: &mut Fill<'_>) -> Result<u64> {
-        let mut rows = self.load(table)?;
+    fn append(&self, table: &str, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
+        let mut rows = self.load_stream(table, cancel)?;
         fill(&mut *rows)?;
         rows.finish()
     }
@@ -136,7 +136,7 @@ impl Session {
     /// Creates and fills a temporary table, which no other session sees meanwhile.
     fn create_temporary(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
         self.run_ddl(&create_text(create, "TEMPORARY TABLE"), cancel)?;
-        self.append(&create.name, fill).inspect_err(|_| self.discard_temporary(&create.name))
+        self.append(&create.name, fill, cancel).inspect_err(|_| self.discard_temporary(&create.name))
     }
 
     /// Creates a table from a temporary one, which the leader of a cluster can read.

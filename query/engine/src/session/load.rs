@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use arrow::array::RecordBatch;
 use stoa_columnstore::{RowNames, TableDef, conform};
+use stoa_error::Cause;
 use stoa_exec::{CancelToken, KeptRows};
 
 use super::kinds::{Operation, or_view};
@@ -24,6 +25,15 @@ impl Session {
     /// # Errors
     /// If there is no such table, or the session's user may not insert into it.
     pub fn load(&self, table: &str) -> Result<Box<dyn Rows>> {
+        self.open_load(table, None)
+    }
+
+    /// As [`Session::load`], for rows that cannot be read again: an autocommit load keeps a copy, so that it can wait for locked keys.
+    pub(super) fn load_stream(&self, table: &str, cancel: &CancelToken) -> Result<Box<dyn Rows>> {
+        self.open_load(table, Some(cancel))
+    }
+
+    fn open_load(&self, table: &str, waits: Option<&CancelToken>) -> Result<Box<dyn Rows>> {
         let session = self.here();
         let hidden = self.temporary_name(table);
         if let (Some(cluster), None) = (session.store.cluster(), &hidden) {
@@ -32,8 +42,16 @@ impl Session {
         session.check_writable(table)?;
         if !session.writes_in_transaction() {
             let rows = session.store.rows(hidden.as_deref().unwrap_or(table));
-            let rows = rows.map_err(|error| or_view(error, &*session.store, table, Operation::Modify))?;
+            let mut rows = rows.map_err(|error| or_view(error, &*session.store, table, Operation::Modify))?;
             Operation::Modify.check(rows.table())?;
+            if let Some(cancel) = waits.filter(|_| hidden.is_none() && !rows.table().unique_keys.is_empty()) {
+                // The copy gets rows to which the rules have been applied.
+                let copy = PendingRows {
+                    rules: None,
+                    ..PendingRows::new(&session.with_own_transaction(), Arc::new(rows.table().clone()))
+                };
+                rows = Box::new(RestartableRows { rows, copy: Some(copy), cancel: cancel.clone() });
+            }
             return Ok(session.keep_rules(rows));
         }
         self.set_has_written(true);
@@ -89,6 +107,19 @@ impl PendingRows {
         }
         taken
     }
+
+    /// Inserts all rows as one statement, which waits for locks.
+    fn insert(&self, cancel: &CancelToken) -> Result<u64> {
+        change::within(&self.session, &self.def.name, cancel, &|transaction| {
+            change::check_same(transaction, &self.def)?;
+            let mut inserted = 0;
+            self.replay(&mut |batch| {
+                cancel.check()?;
+                transaction.insert(&self.def.name, batch).map(|rows| inserted += rows)
+            })?;
+            Ok(inserted)
+        })
+    }
 }
 
 impl Rows for PendingRows {
@@ -112,17 +143,46 @@ impl Rows for PendingRows {
     }
 
     fn finish(self: Box<Self>) -> Result<u64> {
-        let (session, def) = (&self.session, &self.def);
+        let session = &self.session;
         session.begin_implicitly()?;
         if !session.in_transaction() {
             return Err(Error::Invalid("the transaction ended before its load: no row was inserted".into()));
         }
-        change::within(session, &def.name, &session.cancel_token(), &|transaction| {
-            change::check_same(transaction, def)?;
-            let mut inserted = 0;
-            self.replay(&mut |batch| transaction.insert(&def.name, batch).map(|rows| inserted += rows))?;
-            Ok(inserted)
-        })
+        self.insert(&session.cancel_token())
+    }
+}
+
+/// A bulk load, which takes no locks. If its commit meets one, a copy of its rows is inserted instead.
+struct RestartableRows {
+    rows: Box<dyn Rows>,
+    /// `None` if it could not be kept. Few loads need it, so that is no error.
+    copy: Option<PendingRows>,
+    cancel: CancelToken,
+}
+
+impl Rows for RestartableRows {
+    fn table(&self) -> &TableDef {
+        self.rows.table()
+    }
+
+    fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
+        self.rows.number_rows(file, unit, first);
+    }
+
+    fn push(&mut self, batch: &RecordBatch) -> Result<()> {
+        self.rows.push(batch)?;
+        if let Some(Err(error)) = self.copy.as_mut().map(|copy| copy.push(batch)) {
+            tracing::debug!(%error, "a load could not keep a copy of its rows, and will not wait for locks");
+            self.copy = None;
+        }
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>) -> Result<u64> {
+        match (self.rows.finish(), self.copy) {
+            (Err(error), Some(copy)) if error.cause() == Cause::RowLocked => copy.insert(&self.cancel),
+            (done, _) => done,
+        }
     }
 }
 
