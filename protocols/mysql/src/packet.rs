@@ -168,6 +168,12 @@ impl Incoming {
         self.of_file -= length;
         Ok(piece.map(FilePiece::Bytes))
     }
+
+    /// The sequence number of the next packet.
+    #[must_use]
+    pub fn expected(&self) -> u8 {
+        self.expected
+    }
 }
 
 /// Length and number of a packet, if its header is there.

@@ -46,6 +46,16 @@ impl Connection {
         }
     }
 
+    /// Begins a load into `t` and never ends its file. Returns the result, after which the connection must close.
+    pub fn stall_load(mut self) -> String {
+        self.write(0, b"\x03LOAD DATA LOCAL INFILE 'x' INTO TABLE t");
+        assert_eq!(self.read(), b"\xfbx");
+        self.write(2, b"-7\t0\n");
+        let result = self.result();
+        assert_eq!(self.0.read(&mut [0]).unwrap(), 0);
+        result
+    }
+
     /// Gives the statement a moment, and tells whether it is still running.
     pub fn is_waiting(&self) -> bool {
         self.0.set_read_timeout(Some(Duration::from_millis(100))).unwrap();

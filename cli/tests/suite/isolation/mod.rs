@@ -51,7 +51,16 @@ fn check(address: &str) {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+    a_stalled_load_times_out(address);
     contention::check(address);
+}
+
+fn a_stalled_load_times_out(address: &str) {
+    let mut loader = Connection::new(address, "root");
+    loader.ok("SET statement_timeout = '2s'");
+    let result = loader.stall_load();
+    assert!(result.starts_with("error 3024"), "{result}");
+    assert_eq!(Connection::new(address, "root").ok("SELECT count(*) FROM t WHERE id = -7"), "0");
 }
 
 #[test]

@@ -180,28 +180,39 @@ impl Connection {
 
     /// Sends pieces of a response. Commands that come meanwhile wait; few of them are read.
     async fn send(&mut self, mut responses: Receiver<Piece>, cancelled: &Cancelled) -> Result<(), Ended> {
-        let mut bytes = vec![0; 4 << 10];
+        let (mut bytes, mut in_sync) = (vec![0; 4 << 10], true);
         loop {
             let room = self.incoming.waiting() < AHEAD;
             tokio::select! {
-                chunk = responses.recv() => match chunk {
-                    Some(Piece::Bytes(chunk)) => self.stream.write_all(&chunk).await?,
-                    Some(Piece::File(to, first)) => {
-                        self.stream.flush().await?;
-                        self.file(&to, first, cancelled).await?;
-                    }
-                    None => return Ok(self.stream.flush().await?),
-                },
-                count = self.stream.read(&mut bytes), if room => match count? {
-                    0 => return Err(Ended),
-                    count => self.incoming.push(&bytes[..count]),
-                },
+                            chunk = responses.recv() => match chunk {
+                                Some(Piece::Bytes(chunk)) => self.stream.write_all(&chunk).await?,
+                                Some(Piece::File(to, first, interrupted)) => {
+                                    self.stream.flush().await?;
+                                    in_sync &= self.file(&to, first, cancelled, &interrupted).await?;
+                                }
+                                None => {
+            self.stream.flush().await?;
+            // The rest of an abandoned file must not be read as commands.
+            return if in_sync { Ok(()) } else { Err(Ended) };
             }
+                            },
+                            count = self.stream.read(&mut bytes), if room => match count? {
+                                0 => return Err(Ended),
+                                count => self.incoming.push(&bytes[..count]),
+                            },
+                        }
         }
     }
 
-    /// Takes a file of the client, whose command may have enough of it before its end.
-    async fn file(&mut self, to: &Sender<FilePiece>, first: u8, cancelled: &Cancelled) -> Result<(), Ended> {
+    /// Takes a file of the client, whose command may have enough of it before its end. Returns false if it was abandoned.
+    async fn file(
+        &mut self,
+        to: &Sender<FilePiece>,
+        first: u8,
+        cancelled: &Cancelled,
+        interrupted: &Cancelled,
+    ) -> Result<bool, Ended> {
+        let mut was_cancelled = false;
         self.incoming.expect(first);
         loop {
             match self.incoming.file() {
@@ -209,13 +220,18 @@ impl Connection {
                     let over = matches!(piece, FilePiece::End { .. });
                     let _ = to.send(piece).await;
                     if over {
-                        return Ok(());
+                        return Ok(true);
                     }
                 }
                 Ok(None) => match tokio::time::timeout(PAUSE, self.read()).await {
                     Ok(read) => read?,
-                    Err(_) if cancelled.load(Ordering::Relaxed) => return Err(Ended),
-                    Err(_) => {}
+                    Err(_) if interrupted.load(Ordering::Relaxed) => {
+                        let _ = to.send(FilePiece::End { next: self.incoming.expected() }).await;
+                        return Ok(false);
+                    }
+                    Err(_) if was_cancelled => return Err(Ended),
+                    // The command gets another pause to notice, so that it can report its error.
+                    Err(_) => was_cancelled = cancelled.load(Ordering::Relaxed),
                 },
                 Err(_) => return Err(Ended),
             }

@@ -2,21 +2,32 @@
 
 use std::io::{self, Cursor, Read};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 use stoa_mysql::{FilePiece, Outgoing};
+use tokio::runtime::Handle;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::{MySqlReply, Piece};
 use crate::Result;
 use crate::io::gone;
+use crate::reply_stream::wait_for;
+use crate::session::Cancelled;
 
 /// Pieces of a file that wait to be read. The client waits for them.
 const WAITING: usize = 8;
 
 /// A file that the client has, for the command that runs. It comes when it is asked for, once.
 #[derive(Clone)]
-pub struct ClientFile(Arc<Mutex<State>>);
+pub struct ClientFile {
+    state: Arc<Mutex<State>>,
+    cancelled: Cancelled,
+    /// A read was cancelled. Unlike `cancelled`, this stays set after a timeout.
+    interrupted: Cancelled,
+    /// Any thread may read the file.
+    runtime: Handle,
+}
 
 enum State {
     /// Nothing was asked for: where that goes, and the number of the packet.
@@ -30,8 +41,9 @@ enum State {
 }
 
 impl ClientFile {
-    pub(super) fn new(chunks: Sender<Piece>, number: u8) -> ClientFile {
-        ClientFile(Arc::new(Mutex::new(State::Closed { chunks, number })))
+    pub(super) fn new(chunks: Sender<Piece>, number: u8, cancelled: Cancelled) -> ClientFile {
+        let state = Arc::new(Mutex::new(State::Closed { chunks, number }));
+        ClientFile { state, cancelled, interrupted: Cancelled::default(), runtime: Handle::current() }
     }
 
     /// Has the client send it, under the name that the statement has.
@@ -39,7 +51,7 @@ impl ClientFile {
     /// # Errors
     /// If it was asked for already, or the client is gone.
     pub fn open(&self, name: &str) -> io::Result<Box<dyn Read + Send>> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let State::Closed { chunks, number } = &*state else {
             return Err(io::Error::other("the statement restarted after the client sent the file: run it again"));
         };
@@ -47,8 +59,9 @@ impl ClientFile {
         let mut out = Outgoing::new(*number);
         stoa_mysql::file_request(&mut out, name);
         let first = out.number();
-        let asked =
-            chunks.blocking_send(Piece::Bytes(out.take())).and_then(|()| chunks.blocking_send(Piece::File(sender, first)));
+        let asked = chunks
+            .blocking_send(Piece::Bytes(out.take()))
+            .and_then(|()| chunks.blocking_send(Piece::File(sender, first, self.interrupted.clone())));
         asked.map_err(|_| lost())?;
         *state = State::Open { pieces, held: Cursor::default() };
         Ok(Box::new(self.clone()))
@@ -59,7 +72,7 @@ impl ClientFile {
     /// # Errors
     /// If the client is gone.
     pub fn end(&self, reply: &mut MySqlReply) -> Result<()> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         while let State::Open { pieces, .. } = &mut *state {
             match pieces.blocking_recv() {
                 Some(FilePiece::Bytes(_)) => {}
@@ -78,8 +91,10 @@ impl ClientFile {
 
 impl Read for ClientFile {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let mut state = self.0.lock();
-        loop {
+        let mut state = self.state.lock();
+        let _runtime = self.runtime.enter();
+        // After an interruption, the end of the pieces is not the end of the file.
+        while !self.interrupted.load(Ordering::Relaxed) {
             let State::Open { pieces, held } = &mut *state else {
                 return if matches!(*state, State::Lost) { Err(lost()) } else { Ok(0) };
             };
@@ -87,12 +102,14 @@ impl Read for ClientFile {
             if read > 0 || buffer.is_empty() {
                 return Ok(read);
             }
-            match pieces.blocking_recv() {
-                Some(FilePiece::Bytes(bytes)) => *held = Cursor::new(bytes),
-                Some(FilePiece::End { next }) => *state = State::Ended(next),
-                None => *state = State::Lost,
+            match wait_for(&self.cancelled, async { Some(pieces.recv().await) }) {
+                Ok(Some(FilePiece::Bytes(bytes))) => *held = Cursor::new(bytes),
+                Ok(Some(FilePiece::End { next })) => *state = State::Ended(next),
+                Ok(None) => *state = State::Lost,
+                Err(_) => self.interrupted.store(true, Ordering::Relaxed),
             }
         }
+        Err(io::Error::other("reading was cancelled"))
     }
 }
 

@@ -116,8 +116,8 @@ pub trait MySqlSession: Send {
 enum Piece {
     /// A part of its response.
     Bytes(Vec<u8>),
-    /// The client sends a file, whose first packet has this number.
-    File(Sender<FilePiece>, u8),
+    /// The client sends a file, whose first packet has this number. The flag is set once a read of it was interrupted.
+    File(Sender<FilePiece>, u8, Cancelled),
 }
 
 /// The response to a command. What is written is sent in pieces.
@@ -152,7 +152,8 @@ impl MySqlReply {
     /// If the client is gone.
     pub fn client_file(&mut self) -> Result<ClientFile> {
         self.flush()?;
-        Ok(ClientFile::new(self.chunks.clone().ok_or_else(gone)?.0, self.out.number()))
+        let (chunks, cancelled) = self.chunks.clone().ok_or_else(gone)?;
+        Ok(ClientFile::new(chunks, self.out.number(), cancelled))
     }
 
     fn flush(&mut self) -> Result<()> {
