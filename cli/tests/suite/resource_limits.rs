@@ -134,7 +134,10 @@ fn a_pool_queues_and_rejects_statements() {
             fails(&third, "SELECT 3", "the queue of resource pool 'p' is full");
             for list in ["TABLES", "VARIABLES"] {
                 fails(&third, &format!("SHOW {list} WHERE ({LARGE}) > 0"), "is full");
+                ok(&third, &format!("SHOW {list} LIKE 'from%'; SHOW {list} WHERE 'from' IS DISTINCT FROM 'a'"));
             }
+            fails(&third, &format!("SET @a = ({LARGE})"), "is full");
+            ok(&third, "SET @a = concat('from', @valid_from), @b = (SELECT extract(YEAR FROM DATE '2020-01-01'))");
             ok(&third, "BEGIN; SHOW VARIABLES LIKE 'a%'; SHOW WARNINGS; SHOW PROCESSLIST; SET @a = 1; COMMIT");
             ok(session, "ALTER RESOURCE POOL p SET MAX_CONCURRENCY = 2");
             assert_eq!(queued.join().unwrap(), ["2"]);

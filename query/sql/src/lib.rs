@@ -30,6 +30,7 @@ mod schemas;
 mod shape;
 mod source;
 mod statement;
+mod table_references;
 mod token;
 mod types;
 mod variables;

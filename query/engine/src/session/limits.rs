@@ -10,7 +10,7 @@ use std::time::Duration;
 use stoa_admin::{DEFAULT_POOL, PoolSetting, ResourcePools};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::{CancelToken, PoolLimits, ResourcePool};
-use stoa_sql::{Access, OfSession, Show, ShowFilter, Statement};
+use stoa_sql::{Access, OfSession, Show, Statement};
 
 use super::{Out, Session};
 use crate::resource_pools::{is_administrator, user_name};
@@ -28,9 +28,9 @@ pub(super) enum Workload {
 }
 
 impl Workload {
-    /// For SET and SHOW, which drivers run when they connect: they only queue if the text may have a subquery.
-    pub(super) fn of_text(sql: &str) -> Workload {
-        if sql.to_ascii_uppercase().contains("FROM") { Workload::Other } else { Workload::Metadata }
+    /// For SET and SHOW, which drivers run when they connect: they only queue if a subquery reads a table.
+    pub(super) fn reading(tables: usize) -> Workload {
+        if tables > 0 { Workload::Other } else { Workload::Metadata }
     }
 
     /// `None` for statements without limits. EXECUTE and SET apply them to the queries that they run.
@@ -47,8 +47,11 @@ impl Workload {
                 | Statement::CheckTable { .. },
                 _,
             ) => Workload::Other,
-            (Statement::Show(Show { filter: Some(ShowFilter::Where(condition)), .. }), _) => Workload::of_text(condition),
-            (Statement::Session(OfSession::Show { query, .. }), _) => Workload::of_text(query.sql()),
+            (Statement::Show(Show { filter: Some(filter), .. }), _) => Workload::reading(filter.table_references()),
+            // One reference is the list itself.
+            (Statement::Session(OfSession::Show { query, .. }), _) => {
+                Workload::reading(query.table_references().saturating_sub(1))
+            }
             (_, Access::Read | Access::Ddl) => Workload::Metadata,
             (_, Access::Admin | Access::Transaction | Access::Session) => return None,
         })

@@ -164,7 +164,7 @@ impl Session {
         // The SET that restores a session after a failover must work although the transaction is lost.
         let is_lost = matches!(&*self.open.lock(), Some(Open::Lost(_)));
         let session = if is_lost { &self.with_own_transaction() } else { self };
-        self.limit(Workload::of_text(query.sql()), cancel, |cancel| {
+        self.limit(Workload::reading(query.table_references()), cancel, |cancel| {
             session.dispatch(&Statement::Query(query.clone()), query.sql(), cancel, &self.progress(), &mut Out::new(&mut each))
         })?;
         row.filter(|_| count == 1)
