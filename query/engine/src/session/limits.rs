@@ -209,8 +209,6 @@ fn timed_out((limit, name, cause): (Duration, &str, Cause)) -> Error {
 fn is_cancellation(error: &Error) -> bool {
     match error {
         Error::Delivered(error) => is_cancellation(error),
-        // File readers report it as an I/O error.
-        Error::File(_) => true,
         error => error.kind() == FailureKind::Cancelled,
     }
 }
