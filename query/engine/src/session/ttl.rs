@@ -1,19 +1,17 @@
 //! The TTL of a table in DDL, and the DELETE that expires its rows. [`crate::ttl`] decides when that runs.
 
-use std::ops::RangeInclusive;
+mod plans;
 
 use arrow::array::AsArray;
-use arrow::datatypes::{DataType, Int64Type};
-use arrow::temporal_conversions::timestamp_us_to_datetime;
-use stoa_columnstore::{ColumnDef, TableDef, Ttl};
+use arrow::datatypes::Int64Type;
+use stoa_columnstore::{TableDef, Ttl};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_plan::names::TableName;
-use stoa_sql::{AlterTtl, CreateTable, Statement, TtlClause, Zone, quote_identifier};
+use stoa_sql::{AlterTtl, Catalog, CreateTable, TtlClause, Zone};
 
 use super::{Session, write};
 use crate::recycle_bin::wall_clock;
-use crate::{Error, Result, count};
+use crate::{Error, Result, count, existing};
 
 /// Sets the TTL of a definition. A pause stays in force.
 pub(super) fn with_clause(def: TableDef, clause: Option<&TtlClause>, session_zone: Zone) -> Result<TableDef> {
@@ -62,39 +60,25 @@ pub(super) fn permitted(session: &Session, def: TableDef) -> Result<TableDef> {
 /// The end of the message of an ALTER TABLE that sets or resumes a TTL. It has no count if the rows cannot be read.
 pub(super) fn forecast(session: &Session, def: &TableDef, cancel: &CancelToken) -> String {
     let Some(ttl) = def.ttl() else { return String::new() };
-    let rows = |selection: &String| {
-        let result = session.query(&format!("SELECT count(*) {selection}"), cancel).ok()?;
-        result.batches.iter().find_map(|batch| batch.column(0).as_primitive_opt::<Int64Type>()?.iter().next()?)
-    };
-    let total = selections(def, wall_clock()).ok().and_then(|all| all.iter().map(rows).sum::<Option<i64>>());
+    let total = session.with_replan(cancel, || count_expired(session, def, ttl, cancel));
     let expiring = total.map(|total| format!(", {} will expire", count(total as u64, "row"))).unwrap_or_default();
     if ttl.paused.is_some() { format!("{expiring}; expiry is paused until RESUME TTL") } else { expiring }
 }
 
-/// Disjoint FROM and WHERE clauses for the rows that have expired at `now`. They compare the bare column, so that zone maps apply.
-fn selections(def: &TableDef, now: u64) -> Result<Vec<String>> {
-    let Some(ttl) = def.ttl() else { return Ok(vec![]) };
-    let zone = if ttl.zone.is_empty() { Zone::UTC } else { parse_zone(&ttl.zone)? };
-    let (column, TableName { database, table }) = (&def.columns[ttl.column as usize], TableName::decode(&def.name));
-    let table = database.into_iter().chain([table]).map(quote_identifier).collect::<Vec<_>>().join(".");
-    let ranges = ttl.expired(now as i64, column.is_instant(), &|instant| zone.clock(instant) - instant);
-    Ok(ranges.iter().filter_map(|range| Some(format!("FROM {table} WHERE {}", condition(column, range)?))).collect())
-}
-
-fn condition(column: &ColumnDef, range: &RangeInclusive<i64>) -> Option<String> {
-    let literal = |micros: i64| {
-        let time = timestamp_us_to_datetime(micros)?;
-        Some(match column.ty {
-            DataType::Date32 => format!("DATE '{}'", time.date()),
-            _ if column.is_instant() => format!("TIMESTAMPTZ '{time}+00'"),
-            _ => format!("TIMESTAMP '{time}'"),
-        })
-    };
-    let (name, end) = (quote_identifier(&column.name), literal(*range.end())?);
-    Some(match *range.start() {
-        i64::MIN => format!("{name} <= {end}"),
-        start => format!("{name} BETWEEN {} AND {end}", literal(start)?),
-    })
+/// Applies the TTL of a draft, which may not be committed yet, to the stored table.
+fn count_expired(session: &Session, draft: &TableDef, ttl: &Ttl, cancel: &CancelToken) -> Result<i64> {
+    session.view().may_read_stored(&draft.name)?;
+    let stored = existing(&*session.store, &draft.name)?;
+    let column = stored.ordinal(&draft.columns[ttl.column as usize].name);
+    let column = column.ok_or_else(|| Error::Invalid("the TTL column was dropped or renamed".into()))? as u32;
+    let def = TableDef::clone(&stored).with_ttl(Some(Ttl { column, ..ttl.clone() }))?;
+    let mut total = 0;
+    for rows in plans::expired(&def, wall_clock())? {
+        let result = session.store.execute(&session.physical(plans::counted(rows))?, cancel)?;
+        let counts = result.batches.iter().filter_map(|batch| batch.column(0).as_primitive_opt::<Int64Type>());
+        total += counts.flatten().flatten().sum::<i64>();
+    }
+    Ok(total)
 }
 
 impl Session {
@@ -112,11 +96,13 @@ impl Session {
         // One forgotten transaction must not hold up the other tables, or the writers that queue behind this statement.
         self.state.lock().variables.set("lock_wait_timeout", Some("5"))?;
         let mut rows = 0;
-        for selection in selections(def, now)? {
-            if let [Statement::Delete(delete)] = &stoa_sql::parse(&format!("DELETE {selection}"))?[..] {
-                self.with_replan(cancel, || write::delete_if(self, delete, cancel, &check))?;
-                rows += self.affected_rows().unwrap_or(0);
-            }
+        for expired in plans::expired(def, now)? {
+            self.with_replan(cancel, || {
+                // The plan is of this definition, so retries must end when it changes.
+                check()?;
+                write::delete_rows(self, def, self.physical(expired.clone())?.into(), None, cancel, &check)
+            })?;
+            rows += self.affected_rows().unwrap_or(0);
         }
         Ok(rows)
     }

@@ -78,8 +78,8 @@ fn update_input(update: &Update, bound: Query) -> Query {
     if update.joined { ordered_by_address(bound) } else { bound }
 }
 
-fn delete_plan(session: &Session, delete: &Delete, input: Arc<Query>) -> Write {
-    let write = Write { table: delete.table.clone(), kind: WriteKind::Delete, input };
+fn delete_plan(session: &Session, table: &str, input: Arc<Query>) -> Write {
+    let write = Write { table: table.to_owned(), kind: WriteKind::Delete, input };
     if session.store.scans_bitmaps() { write.with_bitmap_scan() } else { write }
 }
 
@@ -98,7 +98,7 @@ pub(super) fn plan(session: &Session, statement: &Statement, optimize: &mut dyn 
         }
         Statement::Delete(delete) => {
             session.existing(&delete.table)?;
-            Ok(delete_plan(session, delete, Arc::new(optimize(stoa_sql::bind_delete(delete, &session.view())?)?)))
+            Ok(delete_plan(session, &delete.table, Arc::new(optimize(stoa_sql::bind_delete(delete, &session.view())?)?)))
         }
         _ => Err(Error::Invalid("EXPLAIN supports only queries, UPDATE and DELETE".into())),
     }
@@ -146,24 +146,26 @@ pub(super) fn update_table(session: &Session, def: &TableDef, update: &Update, c
 }
 
 pub(super) fn delete(session: &Session, delete: &Delete, cancel: &CancelToken) -> Result<Outcome> {
-    delete_if(session, delete, cancel, &|| Ok(()))
-}
-
-/// A DELETE that is rolled back if `check` fails at its end.
-pub(super) fn delete_if(
-    session: &Session,
-    delete: &Delete,
-    cancel: &CancelToken,
-    check: &dyn Fn() -> Result<()>,
-) -> Result<Outcome> {
     let (def, view) = (&*session.existing(&delete.table)?, session.view());
     let query =
         CastQuery::shared(session, delete.shape().as_ref(), |shape| Ok(stoa_sql::bind_shared_delete(delete, &view, shape)?))?;
-    let write = delete_plan(session, delete, query.into_physical());
     let returning = Returning::plan(session, delete.returning, None, || Ok(delete.bind_returning(&view)?))?;
+    delete_rows(session, def, query.into_physical(), returning.as_ref(), cancel, &|| Ok(()))
+}
+
+/// Deletes the rows whose addresses a distributed query yields, and rolls back if `check` then fails.
+pub(super) fn delete_rows(
+    session: &Session,
+    def: &TableDef,
+    addresses: Arc<Query>,
+    returning: Option<&Returning>,
+    cancel: &CancelToken,
+    check: &dyn Fn() -> Result<()>,
+) -> Result<Outcome> {
+    let write = delete_plan(session, &def.name, addresses);
     let done = within(session, &def.name, cancel, &|transaction| {
         let ctx = session.store.write_context(cancel);
-        let (mut returned, mut writer) = (Returned::new(returning.as_ref(), session, def, &ctx), Writer::new(ctx.clone()));
+        let (mut returned, mut writer) = (Returned::new(returning, session, def, &ctx), Writer::new(ctx.clone()));
         let mut take = |rows| writer.push(&write.kind, def, rows, &mut Ok);
         streamed::each(&input(session, &*transaction, cancel), &write.input, &mut take)??;
         returned.push_stored(transaction, writer.deleted())?;

@@ -1,0 +1,66 @@
+//! Logical plans over the expired rows of a table.
+
+use std::ops::RangeInclusive;
+
+use stoa_columnstore::TableDef;
+use stoa_plan::{
+    Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, Query,
+    ROW_ADDRESS, Scan, ScanColumn, Value,
+};
+use stoa_sql::Zone;
+
+use super::parse_zone;
+use crate::Result;
+use crate::session::column_type;
+
+const DAY_MICROS: i64 = 86_400_000_000;
+
+const TIME: ColumnId = ColumnId(0);
+const ADDRESS: ColumnId = ColumnId(1);
+const COUNT: ColumnId = ColumnId(2);
+
+/// Disjoint queries for the addresses of the rows that have expired at `now`.
+pub(super) fn expired(def: &TableDef, now: u64) -> Result<Vec<Query>> {
+    let Some(ttl) = def.ttl() else { return Ok(vec![]) };
+    let zone = if ttl.zone.is_empty() { Zone::UTC } else { parse_zone(&ttl.zone)? };
+    let of_instants = def.columns[ttl.column as usize].is_instant();
+    let ranges = ttl.expired(now as i64, of_instants, &|instant| zone.clock(instant) - instant);
+    Ok(ranges.iter().map(|range| addresses(def, ttl.column, range)).collect())
+}
+
+/// The rows whose column is in a range of microseconds. The bare column is compared, so that zone maps apply.
+fn addresses(def: &TableDef, ordinal: u32, range: &RangeInclusive<i64>) -> Query {
+    let column = &def.columns[ordinal as usize];
+    let ty = column_type(column).stored();
+    let time = Field { id: TIME, name: column.name.clone(), ty, nullable: column.nullable };
+    let address = Field { id: ADDRESS, name: "$row".to_owned(), ty: DataType::UInt64, nullable: false };
+    let mut plan = Plan::new(Node::Scan(Scan {
+        table: def.name.clone(),
+        columns: vec![ScanColumn { ordinal, field: time }, ScanColumn { ordinal: ROW_ADDRESS, field: address.clone() }],
+        filters: vec![],
+        filter_columns: vec![],
+        runtime_filters: vec![],
+        reference: def.reference,
+        shard_key: def.shard_key.clone(),
+        revision: def.revision(),
+    }));
+    let start = (*range.start() > i64::MIN).then_some((BinaryOp::GtEq, *range.start()));
+    for (op, micros) in start.into_iter().chain([(BinaryOp::LtEq, *range.end())]) {
+        let value = Value::Int(if ty == DataType::Date { micros.div_euclid(DAY_MICROS) } else { micros });
+        let (left, right) = (Box::new(Expr::Column(TIME, ty)), Box::new(Expr::Literal(Literal { ty, value })));
+        let predicate = Expr::Binary { op, left, right, ty: DataType::Bool };
+        plan = Plan::new(Node::Filter { input: Box::new(plan), predicate });
+    }
+    let exprs = vec![(address.clone(), Expr::Column(ADDRESS, address.ty))];
+    Query { subplans: vec![], root: Plan::new(Node::Project { input: Box::new(plan), exprs }), output: vec![address] }
+}
+
+/// Counts the rows of a query of [`expired`].
+pub(super) fn counted(rows: Query) -> Query {
+    let (function, ty) = (AggregateFunction::Count, DataType::Int64);
+    let count = Field { id: COUNT, name: "count".to_owned(), ty, nullable: false };
+    let call = AggregateCall { function, args: vec![], distinct: false, filter: None, order_by: vec![], ty };
+    let (input, calls) = (rows.root, vec![(count.clone(), call)]);
+    let aggregate = Aggregate { input, keys: vec![], grouping_sets: vec![], grouping_id: None, calls, phase: Phase::Single };
+    Query { subplans: vec![], root: Plan::new(Node::Aggregate(Box::new(aggregate))), output: vec![count] }
+}
