@@ -66,6 +66,7 @@ impl Engine {
         let engine = Engine::configured(args.data(), &setup, |store| configure(store.with_drop_retention(args.drop_retention)))?;
         args.temp_limit.iter().for_each(|limit| engine.limit_temporary(*limit as u64));
         engine.store.configure_ttl(ttl);
+        engine.store.expire_overdue();
         Ok(engine)
     }
 

@@ -216,6 +216,7 @@ impl Place {
             && let (Some(store), Some(options)) = (&directory.store, directory.ttl.lock().take())
         {
             store.configure_ttl(options);
+            store.expire_overdue();
         }
     }
 

@@ -58,16 +58,23 @@ fn tick(store: &Embedded, timer: &mut TtlTimer, cancel: &CancelToken) {
 }
 
 impl Embedded {
-    /// Replaces the default settings of expiry. If a TTL is older than one interval, expired rows are deleted before this returns, so
-    /// that they also go from a directory that is only opened briefly.
+    /// Replaces the default settings of expiry.
     pub fn configure_ttl(&self, options: TtlOptions) {
         let Some(thread) = &self.ttl else { return };
         if let Some((store, timer)) = &mut *thread.state.lock() {
             // Expiry counts toward the limits that were set since the start. Its own copy must not keep the thread alive.
             store.clone_from(self);
             (store.ttl, timer.options) = (None, options);
+        }
+    }
+
+    /// Runs a round of expiry on this thread if a TTL is older than one interval. Call it after opening a directory that may be closed
+    /// again before the timer's first round.
+    pub fn expire_overdue(&self) {
+        let Some(thread) = &self.ttl else { return };
+        if let Some((store, timer)) = &mut *thread.state.lock() {
             let oldest = tables(store).iter().filter_map(|(_, def)| Some(def.ttl()?.since)).min();
-            if oldest.is_some_and(|since| Duration::from_micros(wall_clock().abs_diff(since)) >= options.interval) {
+            if oldest.is_some_and(|since| Duration::from_micros(wall_clock().abs_diff(since)) >= timer.options.interval) {
                 timer.last_round = None;
                 tick(store, timer, &thread.cancel);
             }
