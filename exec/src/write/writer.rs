@@ -88,10 +88,7 @@ impl Writer {
 
     /// The spooled rows, in input order.
     pub fn rows<'a>(&'a self, def: &'a TableDef) -> impl Iterator<Item = Result<RecordBatch>> + 'a {
-        self.spool.iter().map(|(held, _)| {
-            self.ctx.cancel.check()?;
-            Ok(RecordBatch::try_from_iter(def.columns.iter().map(|column| &column.name).zip(held.load()?.columns))?)
-        })
+        self.spool.iter().map(|(held, _)| load(&self.ctx, def, held))
     }
 
     /// Applies the changes. After an error the caller must roll the statement back.
@@ -105,11 +102,15 @@ impl Writer {
         self.spool.sort_by_key(|(_, keeps_keys)| !keeps_keys);
         let mut numbers = 1..;
         for (held, keeps_keys) in self.spool {
-            self.ctx.cancel.check()?;
-            let columns = target.def().columns.iter().map(|column| &column.name).zip(held.load()?.columns);
-            let rows = RecordBatch::try_from_iter(columns).map_err(Error::from)?;
+            let rows = load(&self.ctx, target.def(), &held)?;
             if keeps_keys { target.reinsert(&rows) } else { target.insert(&rows, &mut numbers) }?;
         }
         Ok(())
     }
+}
+
+/// Reads a spooled batch back, unless the statement is cancelled.
+fn load(ctx: &QueryContext, def: &TableDef, held: &Held) -> Result<RecordBatch> {
+    ctx.cancel.check()?;
+    Ok(RecordBatch::try_from_iter(def.columns.iter().map(|column| &column.name).zip(held.load()?.columns))?)
 }

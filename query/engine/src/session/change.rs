@@ -94,7 +94,9 @@ pub(super) fn insert(
         let kind = on_key.as_ref().map_or(WriteKind::Insert, |on_key| WriteKind::Upsert(on_key.on_conflict));
         let (mut spool, mut given) = (Writer::new(ctx.clone()), 0);
         source.each(session, insert, def, cancel, &write::input(session, &*transaction, cancel), &mut |rows| {
-            let rows = conform(def, &rows, RowNames { first: given + 1, ..RowNames::default() })?;
+            let names = RowNames { first: given + 1, ..RowNames::default() };
+            // The upsert operator conforms its own input.
+            let rows = if on_key.is_some() { rows } else { conform(def, &rows, names)? };
             given += rows.num_rows() as u64;
             spool.push(&kind, def, rows, &mut Ok)
         })?;
