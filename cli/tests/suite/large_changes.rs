@@ -156,6 +156,25 @@ fn a_delete_drops_whole_segments_without_decoding_them() {
 }
 
 #[test]
+fn explain_shows_inserts_and_upserts_without_writing() {
+    let place = Place::new();
+    place.csv("CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 10)");
+    for (sql, expected) in [
+        ("INSERT INTO t VALUES (2, 0)", "Insert into t"),
+        ("INSERT INTO t BY NAME SELECT 2 AS id", "Insert into t"),
+        ("WITH o AS (SELECT 2, 0) INSERT INTO t SELECT * FROM o ON CONFLICT DO NOTHING", "Upsert into t"),
+        ("REPLACE INTO t SELECT id, v + 1 FROM t", "on conflict: replace"),
+        ("INSERT IGNORE INTO t VALUES (2, 0)", "on conflict: skip"),
+        ("INSERT INTO t VALUES (1, 0) ON DUPLICATE KEY UPDATE v = v + 1", "on conflict: update"),
+        ("INSERT INTO t VALUES (1, 0) ON CONFLICT (id) DO UPDATE SET v = excluded.v", "update at most once"),
+    ] {
+        let plan = place.csv(&format!("EXPLAIN ANALYZE {sql}"));
+        assert!(plan.contains(expected), "{sql}: {plan}");
+    }
+    assert_eq!(place.csv("SELECT * FROM t"), "id,v\n1,10\n");
+}
+
+#[test]
 fn deletes_of_any_density_match_a_model() {
     let folder = tempfile::tempdir().unwrap();
     let session = Session::new(open(folder.path()));

@@ -76,7 +76,15 @@ impl Write {
     pub fn tree(&self) -> Vec<(String, Explained)> {
         let (verb, detail) = match self.kind {
             WriteKind::Insert => ("Insert into", None),
-            WriteKind::Upsert(_) => ("Upsert into", None),
+            WriteKind::Upsert(OnConflict { action, .. }) => {
+                let detail = match action {
+                    ConflictAction::Replace => "on conflict: replace",
+                    ConflictAction::Skip => "on conflict: skip",
+                    ConflictAction::Update => "on conflict: update",
+                    ConflictAction::UpdateOnce => "on conflict: update at most once",
+                };
+                ("Upsert into", Some(detail))
+            }
             WriteKind::Delete => {
                 let bitmaps = self.input.output.iter().any(|field| field.ty == DataType::Binary);
                 ("Delete from", bitmaps.then_some("by segment bitmaps"))

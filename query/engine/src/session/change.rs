@@ -7,7 +7,6 @@ use arrow::array::RecordBatch;
 use stoa_columnstore::{Computed, RowNames, TableDef, conform};
 use stoa_exec::CancelToken;
 use stoa_exec::write::{UpsertCounts, WriteTarget, Writer};
-use stoa_plan::write::WriteKind;
 use stoa_sql::{Insert, OnDuplicate};
 
 use super::cast_errors::CastQuery;
@@ -91,7 +90,7 @@ pub(super) fn insert(
         check_same(transaction, def)?;
         session.forget_generated_ids();
         let ctx = session.store.write_context(cancel);
-        let kind = on_key.as_ref().map_or(WriteKind::Insert, |on_key| WriteKind::Upsert(on_key.on_conflict));
+        let kind = write::insert_kind(on_key.as_ref());
         let (mut spool, mut given) = (Writer::new(ctx.clone()), 0);
         source.each(session, insert, def, cancel, &write::input(session, &*transaction, cancel), &mut |rows| {
             let names = RowNames { first: given + 1, ..RowNames::default() };

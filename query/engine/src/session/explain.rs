@@ -17,7 +17,7 @@ use crate::Result;
 /// The plans of a statement, each with its purpose.
 type Plans = [(String, Explained)];
 
-/// Plans a query, and runs it if `analyze` is set. Of an UPDATE or DELETE only the input runs.
+/// Plans a query, and runs it if `analyze` is set. Of an INSERT, UPDATE or DELETE only the input runs.
 pub(super) fn run(
     session: &Session,
     query: &QueryText,

@@ -14,6 +14,7 @@ use super::cast_errors::CastQuery;
 use super::change::{check_assigned, check_same, within};
 use super::returning::{self, Returned, Returning};
 use super::rules::Rules;
+use super::upsert::OnKey;
 use super::{Outcome, Session, streamed, unchanged};
 use crate::{Error, Result, Transaction, count};
 
@@ -64,6 +65,11 @@ pub(super) fn input<'a>(
     }
 }
 
+/// The operator of an INSERT or REPLACE.
+pub(super) fn insert_kind(on_key: Option<&OnKey>) -> WriteKind {
+    on_key.map_or(WriteKind::Insert, |on_key| WriteKind::Upsert(on_key.on_conflict))
+}
+
 /// The operator of an UPDATE that assigns these columns.
 pub(super) fn update_kind(def: &TableDef, assigned: &[String], joined: bool) -> WriteKind {
     let may_change = |ordinal: &u32| match def.computed(*ordinal as usize) {
@@ -83,13 +89,21 @@ fn delete_plan(session: &Session, table: &str, input: Arc<Query>) -> Write {
     if session.store.scans_bitmaps() { write.with_bitmap_scan() } else { write }
 }
 
-/// The plan of an UPDATE or DELETE, for EXPLAIN.
+/// The plan of an INSERT, UPDATE or DELETE, for EXPLAIN.
 pub(super) fn plan(session: &Session, statement: &Statement, optimize: &mut dyn FnMut(Query) -> Result<Query>) -> Result<Write> {
     if let Some((session, statement)) = session.resolve_targets(statement)? {
         return plan(&session, &statement, optimize);
     }
     session.check_privileges(statement)?;
     match statement {
+        Statement::Insert(insert) => {
+            let (def, view) = (session.existing(&insert.table)?, session.view());
+            let by_name = insert.with_names(&view)?;
+            let insert = by_name.as_ref().unwrap_or(insert);
+            let input = Arc::new(optimize(stoa_sql::bind_insert(insert, &view)?)?);
+            let kind = insert_kind(OnKey::plan(session, insert, None, &def)?.as_ref());
+            Ok(Write { table: insert.table.clone(), kind, input })
+        }
         Statement::Update(update) => {
             let def = session.existing(&update.table)?;
             check_assigned(&def, &update.assigned)?;
@@ -100,7 +114,7 @@ pub(super) fn plan(session: &Session, statement: &Statement, optimize: &mut dyn 
             session.existing(&delete.table)?;
             Ok(delete_plan(session, &delete.table, Arc::new(optimize(stoa_sql::bind_delete(delete, &session.view())?)?)))
         }
-        _ => Err(Error::Invalid("EXPLAIN supports only queries, UPDATE and DELETE".into())),
+        _ => Err(Error::Invalid("EXPLAIN supports only queries, INSERT, UPDATE and DELETE".into())),
     }
 }
 

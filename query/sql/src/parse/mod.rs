@@ -212,14 +212,15 @@ fn explained(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, Sql
     Ok(Statement::Explain { analyze, json, query })
 }
 
-/// The query, UPDATE or DELETE after EXPLAIN.
+/// The query, INSERT, UPDATE or DELETE after EXPLAIN.
 fn explained_text(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<QueryText, SqlError> {
     let change = match Cursor::new(&tokens[token::behind_with(tokens)..]).peek_word().as_deref() {
+        Some("INSERT" | "REPLACE") => insert::insert(tokens, lines)?,
         Some("UPDATE") => change::update(tokens, lines)?,
         Some("DELETE") => change::delete(tokens, lines)?,
         _ => return query(tokens, lines),
     };
-    let mut text = change.query_text().cloned().ok_or_else(|| SqlError::new("expected UPDATE or DELETE"))?;
+    let mut text = change.query_text().cloned().ok_or_else(|| SqlError::new("expected INSERT, UPDATE or DELETE"))?;
     text.explained = Some(change.into());
     Ok(text)
 }

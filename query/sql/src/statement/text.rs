@@ -36,7 +36,7 @@ pub struct QueryText {
     pub(crate) counts_found_rows: bool,
     /// Whether it is the query of `EXPLAIN (OPTIMIZERS)`.
     pub traces_optimizer: bool,
-    /// The UPDATE or DELETE that it is, if it follows EXPLAIN.
+    /// The INSERT, UPDATE or DELETE that it is, if it follows EXPLAIN.
     pub(crate) explained: Option<Arc<Statement>>,
 }
 
@@ -152,7 +152,7 @@ impl QueryText {
         Some((Source::new(&self.sql, self.dialect).shape_of_change().with_values(&self.values)?, self.sql().to_owned()))
     }
 
-    /// The statement of `EXPLAIN UPDATE` or `EXPLAIN DELETE`.
+    /// The statement of `EXPLAIN INSERT`, `EXPLAIN UPDATE` or `EXPLAIN DELETE`.
     #[must_use]
     pub fn explained_change(&self) -> Option<Statement> {
         Some(self.explained.as_ref()?.with_query_text(self.clone()))
