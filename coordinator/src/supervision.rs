@@ -405,13 +405,16 @@ impl Watch {
             return;
         }
         let fault = admin.monitor().verdicts(&catalog).keeps_out(&catalog, id);
-        let error = fault.or_else(|| admin.rejoin(&self.shared, address, Duration::ZERO).err().map(|error| error.to_string()));
+        let rejoin = || admin.try_rejoin(&self.shared, address, Duration::ZERO).map_err(|error| error.to_string());
+        let rejoined = fault.map_or_else(rejoin, Err);
         // Once, as long as it is the same one.
-        if let Some(error) = error.as_ref().filter(|error| kept_out.is_none_or(|(_, before)| before != **error)) {
+        if let Some(error) = rejoined.as_ref().err().filter(|error| kept_out.is_none_or(|(_, before)| before != **error)) {
             tracing::warn!(leaf = address, error, "leaf is reachable but cannot rejoin yet");
         }
+        // Waiting is not a fault: the running copy is usually that of ADD LEAF, for this same leaf.
+        let reason = rejoined.map_or_else(Some, |done| (!done).then(|| "it is waiting for the REFERENCE tables".to_owned()));
         if let Some(known) = self.supervision().known.lock().get_mut(&id) {
-            known.kept_out = error.map(|error| (Instant::now(), error));
+            known.kept_out = reason.map(|reason| (Instant::now(), reason));
         }
     }
 

@@ -46,6 +46,7 @@ fn logs_metrics_and_health() {
 
     // One number leads from the statement on the coordinator to its fragments on every leaf.
     let of_coordinator = log(&cluster, "coordinator1");
+    assert!(!of_coordinator.contains("cannot rejoin"), "{of_coordinator}");
     let lines: Vec<&str> = of_coordinator.lines().collect();
     let done =
         lines.iter().position(|line| line.contains("SELECT  sum(a) AS a_log_line FROM t") && line.contains("done")).unwrap();

@@ -99,14 +99,22 @@ impl ClusterAdmin {
 
     /// A leaf that takes no part does so again. One that is to be given the REFERENCE tables waits so long at most for others that are.
     pub(crate) fn rejoin(&self, shared: &Shared, address: &str, limit: Duration) -> Result<()> {
-        if self.return_whole(address)? {
+        if self.try_rejoin(shared, address, limit)? {
             return Ok(());
         }
+        Err(Error::retryable("the REFERENCE tables are being copied to another leaf"))
+    }
+
+    /// As [`ClusterAdmin::rejoin`], but returns false if another copy of the REFERENCE tables is still running after `limit`.
+    pub(crate) fn try_rejoin(&self, shared: &Shared, address: &str, limit: Duration) -> Result<bool> {
+        if self.return_whole(address)? {
+            return Ok(true);
+        }
         let Some(_giving) = self.giving.try_lock_for(limit) else {
-            return Err(Error::retryable("the REFERENCE tables are being copied to another leaf"));
+            return Ok(false);
         };
         if self.catalog().leaf(address).is_none_or(|(_, leaf)| is_online(leaf)) {
-            return Ok(());
+            return Ok(true);
         }
         self.give_reference(shared, address)?;
         let _changing = self.changing.lock();
@@ -117,7 +125,7 @@ impl ClusterAdmin {
                 "databases or tables were created while leaf {address} was being synchronized"
             )));
         }
-        self.let_in(address)
+        self.let_in(address).map(|()| true)
     }
 
     /// Has a leaf take part again that has everything: whether it does now.
