@@ -2,6 +2,7 @@
 //!
 //! Their content is also in memory, so a checkpoint repairs them without another copy.
 
+use std::io::Read;
 use std::sync::Arc;
 
 use super::Database;
@@ -58,14 +59,8 @@ impl Database {
         let older = log::files(disk, root).map(|numbers| numbers.into_iter().filter(|number| (first..last).contains(number)))?;
         for (number, length) in older.map(|number| (number, u64::MAX)).chain([(last, length)]) {
             let path = log::file_path(root, number);
-            let bytes = disk.read_start(&path, length).map_err(io_error(&path))?;
-            let read = log::read_file(&path, &bytes, lsn + 1, &mut |record| {
-                lsn = record.lsn;
-                Ok(())
-            })?;
-            if let Some(what) = read.torn {
-                return Err(corrupt(&path, &what));
-            }
+            let file = disk.reader(&path).map_err(io_error(&path))?;
+            lsn = log::verify::verify(&path, file.take(length), lsn + 1)? - 1;
         }
         if lsn != end {
             return Err(corrupt(&log::file_path(root, last), &format!("the log ends at LSN {lsn} instead of {end}")));

@@ -63,6 +63,14 @@ pub trait Disk: Send + Sync {
         Ok(bytes.slice_with_length(0, bytes.len().min(usize::try_from(length).unwrap_or(usize::MAX))))
     }
 
+    /// Opens a file for sequential reading. It may be appended to at the same time.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    fn reader(&self, path: &Path) -> io::Result<Box<dyn Read>> {
+        Ok(Box::new(io::Cursor::new(self.read(path)?.to_vec())))
+    }
+
     /// All bytes of a segment's file. They may be read from the disk only on first access.
     ///
     /// # Errors
@@ -180,6 +188,10 @@ impl Disk for LocalDisk {
         let file = File::open(path)?;
         let length = length.min(file.metadata()?.len());
         read(&file, length)
+    }
+
+    fn reader(&self, path: &Path) -> io::Result<Box<dyn Read>> {
+        Ok(Box::new(File::open(path)?))
     }
 
     fn map(&self, path: &Path) -> io::Result<FileBytes> {

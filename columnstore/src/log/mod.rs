@@ -14,6 +14,7 @@
 
 pub(crate) mod last_write;
 mod record;
+pub(crate) mod verify;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -290,6 +291,7 @@ pub(crate) fn first_lsn(bytes: &[u8]) -> Option<u64> {
 }
 
 struct Header {
+    length: usize,
     lsn: u64,
     term: u64,
     synced: u64,
@@ -298,6 +300,15 @@ struct Header {
 
 /// Parses the record at the start of some bytes; `Err` describes the damage.
 fn parse(bytes: &[u8]) -> std::result::Result<(Header, &[u8]), &'static str> {
+    let header = parse_header(bytes)?;
+    let body = bytes.get(HEADER..HEADER + header.length).ok_or("is truncated")?;
+    if checksum(body) != header.checksum {
+        return Err("does not match its checksum");
+    }
+    Ok((header, body))
+}
+
+fn parse_header(bytes: &[u8]) -> std::result::Result<Header, &'static str> {
     let number = |at: usize| bytes[at..at + 8].try_into().map_or(0, u64::from_le_bytes);
     if bytes.len() < HEADER {
         return Err("is truncated");
@@ -306,11 +317,7 @@ fn parse(bytes: &[u8]) -> std::result::Result<(Header, &[u8]), &'static str> {
         return Err("does not match the checksum of its header");
     }
     let length = u32::from_le_bytes([bytes[4], bytes[5], bytes[6], bytes[7]]) as usize;
-    let body = bytes.get(HEADER..HEADER + length).ok_or("is truncated")?;
-    if checksum(body) != number(32) {
-        return Err("does not match its checksum");
-    }
-    Ok((Header { lsn: number(8), term: number(16), synced: number(24), checksum: number(32) }, body))
+    Ok(Header { length, lsn: number(8), term: number(16), synced: number(24), checksum: number(32) })
 }
 
 /// The LSN of a later complete record that states record `lsn` as synced.
@@ -365,6 +372,22 @@ mod tests {
                 Ok((lsns, _)) => assert!(!first_two && lsns == [5, 6], "byte {at} is of what was synced"),
                 Err(other) => panic!("{other}"),
             }
+        }
+    }
+
+    #[test]
+    fn streaming_verification_finds_any_damage() {
+        let verify = |bytes: &[u8]| verify::verify(Path::new("x.log"), bytes, 5).ok();
+        let (_folder, bytes) = write(&[(5, 4, b"one"), (6, 4, &vec![7; 200_000])]);
+        let padded = [bytes.clone(), vec![0; 100_000]].concat();
+        assert_eq!([verify(&[]), verify(&bytes), verify(&padded)], [Some(5), Some(7), Some(7)]);
+        for wrong in [&bytes[..9], &bytes[..bytes.len() - 1], &bytes[HEADER + 3..]] {
+            assert_eq!(verify(wrong), None);
+        }
+        for at in (0..3 * HEADER).chain([bytes.len() - 1, bytes.len(), padded.len() - 1]) {
+            let mut damaged = padded.clone();
+            damaged[at] ^= 4;
+            assert_eq!(verify(&damaged), None, "byte {at}");
         }
     }
 
