@@ -67,6 +67,30 @@ fn other_programs_go_through_the_server_of_a_data_directory() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn an_update_of_wide_rows_stays_within_the_memory_limit() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    sql(&data, "CREATE TABLE t AS SELECT i, concat(i, repeat('abcd', 1000)) AS s FROM generate_series(1, 16000) g(i)");
+    sql(&data, "OPTIMIZE TABLE t FULL");
+    let server = start(&mut stoa(&["serve", "--threads", "2", "--memory-limit", "32MiB"]), &data);
+    let heap_kib = || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", server.child.id())).unwrap();
+        status.split_whitespace().skip_while(|word| *word != "RssAnon:").nth(1).unwrap().parse::<usize>().unwrap()
+    };
+    sql(&data, "SELECT 1");
+    let (before, mut peak) = (heap_kib(), 0);
+    let update = std::thread::spawn(move || sql(&data, "BEGIN; UPDATE t SET i = 0; ROLLBACK"));
+    while !update.is_finished() {
+        peak = peak.max(heap_kib());
+        std::thread::sleep(std::time::Duration::from_millis(5));
+    }
+    server.stop();
+    update.join().unwrap();
+    assert!(peak < before + (32 << 10), "the heap grew from {before} to {peak} KiB");
+}
+
+#[test]
 fn a_port_for_other_machines_needs_tls_and_a_password() {
     let folder = tempfile::tempdir().unwrap();
     let refused = stoa(&["serve", "--mysql-listen", "0.0.0.0:0", "--data"]).arg(folder.path()).output().unwrap();

@@ -124,6 +124,8 @@ pub struct MemoryBudget {
     limit: AtomicUsize,
     used: AtomicUsize,
     peak: AtomicUsize,
+    /// See [`MemoryBudget::set_overhead`].
+    overhead: AtomicUsize,
     /// Operators spill beyond this many quarters of the limit.
     spill_quarters: AtomicUsize,
     /// A request was refused while other queries held a substantial part of the memory.
@@ -159,6 +161,7 @@ impl MemoryBudget {
             limit: limit.into(),
             used,
             peak,
+            overhead: 0.into(),
             spill_quarters: 3.into(),
             crowded_out: false.into(),
             space,
@@ -177,9 +180,15 @@ impl MemoryBudget {
         self.spill_quarters.store(2, Ordering::Relaxed);
     }
 
+    /// Sets the estimate of memory that is in use but not reserved. Operators spill that much earlier, but no reservation fails for it.
+    pub(crate) fn set_overhead(&self, bytes: usize) {
+        self.overhead.store(bytes.min(self.limit() / 4), Ordering::Relaxed);
+    }
+
     /// Whether `more` bytes would leave too little for what cannot wait on disk.
     fn is_full(&self, more: usize) -> bool {
-        self.used().saturating_add(more) > self.allowance() / 4 * self.spill_quarters.load(Ordering::Relaxed)
+        let used = self.used().saturating_add(self.overhead.load(Ordering::Relaxed));
+        used.saturating_add(more) > self.allowance() / 4 * self.spill_quarters.load(Ordering::Relaxed)
             || self.whole.as_ref().is_some_and(|whole| whole.is_full(more))
     }
 
@@ -195,6 +204,11 @@ impl MemoryBudget {
         let floor = |limit: usize| MIN_ALLOWANCE.clamp(limit / 16, limit / 4);
         let left = self.competition().map(|(limit, others)| limit.saturating_sub(others.saturating_mul(2)).max(floor(limit)));
         left.fold(self.limit(), usize::min)
+    }
+
+    /// The size of a buffer that a worker may fill without reserving it.
+    pub(crate) fn buffer_bytes(&self) -> usize {
+        (self.allowance() / 32).clamp(64 << 10, 64 << 20)
     }
 
     /// Whether other queries hold a substantial part of the memory.
@@ -363,7 +377,7 @@ impl QueryContext {
 
     /// Bytes that one worker gathers before it writes them to disk.
     pub(crate) fn piece(&self) -> usize {
-        if self.settings.spill { 0 } else { (self.memory.allowance() / 32).clamp(64 << 10, 64 << 20) }
+        if self.settings.spill { 0 } else { self.memory.buffer_bytes() }
     }
 
     /// The query's file.

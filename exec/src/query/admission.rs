@@ -20,6 +20,10 @@ const CACHED_POOLS: usize = 256;
 const SMALL_ROWS: f64 = 65_536.0;
 /// What a large aggregation, sort or join needs even if it spills. A burst of them would all be admitted while memory is still free.
 const WORKING_MEMORY: usize = 64 << 20;
+/// What a query over local tables uses without reserving it: batches in flight, small operator states and its threads' heaps.
+const QUERY_OVERHEAD: usize = 12 << 20;
+/// Estimates never hold back this many queries, so that a single long one does not block a node.
+const MIN_CONCURRENCY: usize = 2;
 /// How often a query runs again after others took its memory.
 const RETRIES: usize = 2;
 /// How long it first waits for the memory of queries that are sending their results.
@@ -70,6 +74,8 @@ pub struct Admission {
 #[derive(Debug, Default)]
 struct AdmissionQueue {
     running: usize,
+    /// The overhead of all permits, including those that wait for a client.
+    overhead: usize,
     waiting: VecDeque<u64>,
     last: u64,
     closed: bool,
@@ -79,6 +85,7 @@ struct AdmissionQueue {
 #[derive(Debug)]
 pub struct AdmissionPermit {
     admission: Arc<Admission>,
+    overhead: usize,
     /// Steps of the query that wait for others.
     waiting: Mutex<usize>,
     /// Calls of [`AdmissionPermit::hold_while`] in progress; `None` before the first.
@@ -87,14 +94,21 @@ pub struct AdmissionPermit {
 
 impl Drop for AdmissionPermit {
     fn drop(&mut self) {
-        self.step(|waiting, running| *running -= usize::from(*waiting == 0));
+        let mut state = self.admission.state.lock();
+        state.running -= usize::from(*self.waiting.get_mut() == 0);
+        state.overhead -= self.overhead;
+        self.admission.publish_overhead(&state);
+        drop(state);
         self.admission.changed.notify_all();
     }
 }
 
 impl AdmissionPermit {
-    fn new(admission: &Arc<Admission>) -> AdmissionPermit {
-        AdmissionPermit { admission: admission.clone(), waiting: Mutex::default(), calls: Mutex::default() }
+    fn new(admission: &Arc<Admission>, state: &mut AdmissionQueue, overhead: usize) -> AdmissionPermit {
+        state.running += 1;
+        state.overhead += overhead;
+        admission.publish_overhead(state);
+        AdmissionPermit { admission: admission.clone(), overhead, waiting: Mutex::default(), calls: Mutex::default() }
     }
 
     /// Runs what waits for other nodes or the client, and counts as not running meanwhile: another query may be admitted. Afterwards
@@ -157,7 +171,7 @@ impl Admission {
     #[must_use]
     pub fn with_pool_memory(limits: AdmissionLimits, memory: Arc<MemoryBudget>, pool_memory: usize) -> Arc<Admission> {
         let intensive = ResourcePool::new("", memory.part(0));
-        let concurrency = u32::try_from((memory.limit() / WORKING_MEMORY).max(2)).ok();
+        let concurrency = u32::try_from((memory.limit() / WORKING_MEMORY).max(MIN_CONCURRENCY)).ok();
         intensive.configure(PoolLimits { concurrency, ..PoolLimits::default() }, 0);
         Arc::new(Admission {
             intensive,
@@ -225,9 +239,12 @@ impl Admission {
         sink: &mut ResultSink<'_>,
         run: impl FnOnce(&mut ResultSink<'_>) -> T,
     ) -> Result<T> {
+        self.run_in(self.slot_for(query, cancel)?, 0, cancel, sink, run)
+    }
+
+    fn slot_for(&self, query: &Query, cancel: &CancelToken) -> Result<Option<PoolSlot<'_>>> {
         let is_intensive = !cancel.is_admitted() && any_operator(query, is_memory_intensive);
-        let slot = is_intensive.then(|| self.intensive_slot(cancel, Turn::Ordinary)).transpose()?;
-        self.run_in(slot, cancel, sink, run)
+        is_intensive.then(|| self.intensive_slot(cancel, Turn::Ordinary)).transpose()
     }
 
     /// As [`Admission::run`], for a query over local tables. A small one does not wait. If other queries take the memory that it needs
@@ -252,7 +269,7 @@ impl Admission {
         let mut ran = if Admission::is_small(query) {
             run(&ctx, sink)
         } else {
-            self.run(query, &ctx.cancel, sink, |sink| run(&ctx, sink))?
+            self.run_in(self.slot_for(query, &ctx.cancel)?, QUERY_OVERHEAD, &ctx.cancel, sink, |sink| run(&ctx, sink))?
         };
         for _ in 0..RETRIES {
             let may_help = matches!(ran, Err(Error::Memory { .. })) && ctx.memory.was_crowded_out() && !delivered.get();
@@ -261,7 +278,10 @@ impl Admission {
                 break;
             }
             ctx = context();
-            match self.exclusive_slot(&ctx).and_then(|slot| self.run_in(Some(slot), &ctx.cancel, sink, |sink| run(&ctx, sink))) {
+            match self
+                .exclusive_slot(&ctx)
+                .and_then(|slot| self.run_in(Some(slot), QUERY_OVERHEAD, &ctx.cancel, sink, |sink| run(&ctx, sink)))
+            {
                 Err(Error::Overloaded(_)) => break,
                 again => ran = again?,
             }
@@ -288,11 +308,12 @@ impl Admission {
     fn run_in<T>(
         self: &Arc<Self>,
         mut slot: Option<PoolSlot<'_>>,
+        overhead: usize,
         cancel: &CancelToken,
         sink: &mut ResultSink<'_>,
         run: impl FnOnce(&mut ResultSink<'_>) -> T,
     ) -> Result<T> {
-        let permit = self.enter(cancel)?;
+        let permit = self.enter_with(cancel, overhead)?;
         let mut take = |schema: &_, batches| {
             // By now the budget reflects the query's memory.
             drop(slot.take());
@@ -308,11 +329,14 @@ impl Admission {
     /// # Errors
     /// [`Error::Overloaded`] if too many wait, it waited too long, or the node ends; [`Error::Cancelled`].
     pub fn enter(self: &Arc<Self>, cancel: &CancelToken) -> Result<AdmissionPermit> {
+        self.enter_with(cancel, 0)
+    }
+
+    fn enter_with(self: &Arc<Self>, cancel: &CancelToken, overhead: usize) -> Result<AdmissionPermit> {
         let mut state = self.state.lock();
-        if !state.closed && (cancel.is_admitted() || state.waiting.is_empty() && self.has_room(&state)) {
+        if !state.closed && (cancel.is_admitted() || state.waiting.is_empty() && self.has_room(&state, overhead)) {
             cancel.set_admitted();
-            state.running += 1;
-            return Ok(AdmissionPermit::new(self));
+            return Ok(AdmissionPermit::new(self, &mut state, overhead));
         }
         if state.waiting.len() >= self.limits.waiting && !state.closed {
             let (running, waiting) = (state.running, state.waiting.len());
@@ -325,10 +349,9 @@ impl Admission {
         state.waiting.push_back(ticket);
         cancel.set_queued(true);
         let outcome = loop {
-            if !state.closed && state.waiting.front() == Some(&ticket) && self.has_room(&state) {
-                state.running += 1;
+            if !state.closed && state.waiting.front() == Some(&ticket) && self.has_room(&state, overhead) {
                 cancel.set_admitted();
-                break Ok(AdmissionPermit::new(self));
+                break Ok(AdmissionPermit::new(self, &mut state, overhead));
             }
             if let Err(error) = self.may_wait(&state, cancel, began) {
                 break Err(error);
@@ -355,9 +378,15 @@ impl Admission {
         if cancel.flag().load(Ordering::Relaxed) { Err(Error::Cancelled) } else { Ok(()) }
     }
 
+    /// The spill threshold already leaves room for one query's overhead.
+    fn publish_overhead(&self, state: &AdmissionQueue) {
+        self.memory.set_overhead(state.overhead.saturating_sub(QUERY_OVERHEAD));
+    }
+
     /// A query that is alone may always try.
-    fn has_room(&self, state: &AdmissionQueue) -> bool {
-        let memory_left = self.memory.used() < self.memory.limit() / 10 * 9;
+    fn has_room(&self, state: &AdmissionQueue, overhead: usize) -> bool {
+        let overhead = if state.running < MIN_CONCURRENCY { 0 } else { state.overhead + overhead };
+        let memory_left = self.memory.used().saturating_add(overhead) < self.memory.limit() / 10 * 9;
         state.running < self.limits.running.max(1) && (state.running == 0 || memory_left)
     }
 }
@@ -422,6 +451,20 @@ mod tests {
             assert!(admission.intensive_slot(&cancel, second).unwrap_err().to_string().contains("--queue-timeout"));
         }
         let _both = [(); 2].map(|()| admission.intensive_slot(&cancel, Turn::Ordinary).unwrap());
+    }
+
+    #[test]
+    fn overhead_limits_concurrency_but_refuses_no_reservation() {
+        for (limit, admitted) in [(1 << 20, 2), (64 << 20, 4), (1 << 30, 9)] {
+            let limits = AdmissionLimits { running: 9, waiting: 0, queue_timeout: Duration::ZERO };
+            let admission = Admission::new(limits, MemoryBudget::new(limit));
+            let enter = || admission.enter_with(&CancelToken::default(), QUERY_OVERHEAD).ok();
+            let mut permits: Vec<_> = std::iter::from_fn(enter).collect();
+            assert_eq!(permits.len(), admitted);
+            admission.memory().reserve("test").resize(limit).unwrap();
+            permits.pop();
+            assert!(enter().is_some());
+        }
     }
 
     #[test]

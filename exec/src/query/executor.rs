@@ -242,7 +242,10 @@ impl<'a> Executor<'a> {
         }
         self.reads.add_scan(&input.table);
         let _budget = self.ctx.budget().enter();
-        let source = ScanSource::new(plan.id, scan, &input)?;
+        let mut source = ScanSource::new(plan.id, scan, &input)?;
+        if !input.selective {
+            source.limit_batches(self.ctx.memory.buffer_bytes());
+        }
         let layout = source.layout(&input);
         let mut pipeline = Pipeline { source: Source::Scan(Box::new(source)), stages: vec![], layout, ordered: false };
         if !scan.filters.is_empty() || !scan.runtime_filters.is_empty() {

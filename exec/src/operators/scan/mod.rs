@@ -213,6 +213,13 @@ impl ScanSource {
         })
     }
 
+    /// Shrinks batches of wide rows to about this size, but not below a block.
+    pub fn limit_batches(&mut self, bytes: usize) {
+        let known = self.outputs.iter().filter_map(|ordinal| self.table.column_statistics(*ordinal));
+        let row_bytes = known.map(|column| column.average_length as usize + size_of::<u64>()).sum::<usize>();
+        self.batch_rows = self.batch_rows.min((bytes / row_bytes.max(1)).max(BLOCK_ROWS));
+    }
+
     /// The columns that it yields.
     pub fn layout(&self, input: &ScanInput<'_>) -> Layout {
         let may_number = !input.selective && !input.settings.no_fast_paths;
