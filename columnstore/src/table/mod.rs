@@ -1,10 +1,10 @@
 //! Tables as immutable snapshots: a query sees the rows that were committed when it started.
 
 pub(crate) mod address;
-pub(crate) mod deprecated;
 pub(crate) mod key_conflict;
 pub(crate) mod keys;
 pub(crate) mod listing;
+pub(crate) mod lookup;
 pub(crate) mod memory;
 pub(crate) mod reads;
 pub(crate) mod row_set;
