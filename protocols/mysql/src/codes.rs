@@ -38,12 +38,16 @@ pub enum ErrorCode {
     NotGrouped = 1055,
     /// Two columns of one name.
     ColumnExists = 1060,
+    /// The table has another index of this name.
+    IndexExists = 1061,
     /// A unique key that is there already.
     DuplicateKey = 1062,
     /// The text cannot be parsed.
     Syntax = 1064,
     /// An empty text.
     EmptyQuery = 1065,
+    /// The index to drop does not exist.
+    UnknownIndex = 1091,
     /// KILL of a connection that there is not.
     UnknownThread = 1094,
     /// KILL of another user's connection.
@@ -155,7 +159,8 @@ impl ErrorCode {
             ColumnExists => "42S21",
             UnknownColumn => "42S22",
             DatabaseAccessDenied | UnknownDatabase | NotAllowed | NotGrouped | Syntax | EmptyQuery | TableAccessDenied
-            | PrivilegeDenied | WrongValue | NotSupported | UnknownFunction | UnknownCharacterSet | TooManyStatements => "42000",
+            | PrivilegeDenied | WrongValue | NotSupported | UnknownFunction | UnknownCharacterSet | TooManyStatements
+            | IndexExists | UnknownIndex => "42000",
             OldClient => "08004",
             Interrupted | MaxStatementTime => "70100",
             ReadOnlyTransaction => "25006",

@@ -5,6 +5,8 @@
 
 use stoa_mysql::ErrorCode;
 
+use crate::codes::index_error;
+
 /// The text that a MySQL client receives for an error. `database` is the session's current database.
 pub(crate) fn mysql_message(code: ErrorCode, message: &str, database: &str) -> String {
     with_names(code, message, database).unwrap_or_else(|| match generic_phrase(code) {
@@ -33,6 +35,10 @@ fn generic_phrase(code: ErrorCode) -> Option<&'static str> {
 fn with_names(code: ErrorCode, message: &str, database: &str) -> Option<String> {
     let kind = match code {
         ErrorCode::DuplicateKey => return duplicate_entry(message),
+        ErrorCode::IndexExists => return Some(format!("Duplicate key name '{}': {message}", index_error(message)?.1)),
+        ErrorCode::UnknownIndex => {
+            return Some(format!("Can't DROP '{}'; check that column/key exists", index_error(message)?.1));
+        }
         ErrorCode::NoSuchTable | ErrorCode::TableExists => "",
         ErrorCode::UnknownDatabase | ErrorCode::DatabaseExists => "database ",
         _ => "column ",

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
-use stoa_columnstore::{Database, Options, RowNames};
+use stoa_columnstore::{Database, Datum, FoundRows, LookupOutcome, Options, Predicate, RowNames, Wanted};
 use stoa_engine::{Embedded, Session};
 use stoa_exec::{CancelToken, Settings};
 
@@ -193,4 +193,57 @@ fn a_cancelled_build_is_finished_in_the_background() {
     assert!(session.store().wait_for_indexes("t", &cancel).is_err());
     wait_until(|| contents(folder.path()).len() == 4);
     assert_answers(&session);
+}
+
+#[test]
+fn index_ddl_of_earlier_releases_succeeds() {
+    embedded_and_on_leaves(|session| {
+        let listed = "SELECT table_name || '.' || index_name FROM information_schema.statistics ORDER BY 1";
+        for (sql, indexes) in [
+            ("CREATE TABLE t (a INT, key VARCHAR(MAX), KEY i (a), KEY i (a), KEY i (key), KEY (z))", "t.i t.i_2"),
+            ("DROP INDEX t.i_2; CREATE INDEX i ON t (a, a); CREATE INDEX ON t (a); CREATE INDEX r ON t (rowid)", "t.i"),
+            ("CREATE VIEW v AS SELECT a FROM t; CREATE INDEX i ON v (a); DROP INDEX i ON v", "t.i"),
+            ("CREATE TEMPORARY VIEW w AS SELECT a FROM t; CREATE INDEX i ON w (a); DROP INDEX missing.i", "t.i"),
+            ("CREATE TABLE u LIKE t; DROP INDEX i; CREATE INDEX j ON t (a) PARALLEL 4", "t.i u.i"),
+            ("DROP INDEX public.u.i; CREATE INDEX 'j' ON t (a); CREATE INDEX [k] ON [t] ([a])", "t.i t.j t.k"),
+            ("DROP INDEX 'i'; DROP INDEX [j] ON t; CREATE UNIQUE INDEX k ON t (a)", "t.k"),
+        ] {
+            assert_eq!(ok(session, &format!("{sql}; {listed}")).join(" "), indexes, "{sql}");
+        }
+    });
+}
+
+#[test]
+fn a_dropped_unique_key_is_no_longer_enforced() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (a INT, b INT, UNIQUE KEY k (a), UNIQUE (b)); INSERT INTO t VALUES (1, 1)");
+        ok(session, "BEGIN; INSERT INTO t VALUES (2, 2); DROP INDEX k; INSERT INTO t VALUES (1, 3); COMMIT; DROP INDEX b");
+        assert!(run(session, "INSERT INTO t VALUES (4, 1)").unwrap_err().to_string().contains("duplicate key"));
+        assert_eq!(ok(session, "DROP INDEX b ON t; INSERT INTO t VALUES (1, 1); SELECT count(*) FROM t"), ["4"]);
+    });
+}
+
+#[test]
+fn the_storage_api_looks_up_rows_by_index() {
+    let folder = tempfile::tempdir().unwrap();
+    let load = "INSERT INTO t SELECT x, x, x * 7919 % 40009, NULL FROM generate_series(1, 80018) g(x)";
+    let changes = "DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (0, 0, 15838, 's')";
+    ok(&open(folder.path()), &format!("{CREATE}; {load}; CREATE INDEX by_u ON t (u); {changes}"));
+    let database = Database::open(folder.path(), options()).unwrap();
+    let table = database.table("t").unwrap();
+    let find = |ordinal, predicate, rows| match table
+        .look_up(Wanted { predicates: &[(ordinal, predicate)], columns: &[1], rows, patient: true })
+        .unwrap()
+    {
+        LookupOutcome::Found(found) => Some(found),
+        _ => None,
+    };
+    let equals = |value| Predicate::Range { low: Some((Datum::Int(value), true)), high: Some((Datum::Int(value), true)) };
+    for (ordinal, value, limit, rows) in [(0, 0, 9, 1), (0, 2, 9, 0), (2, 15838, 9, 2), (2, 15838, 1, 1), (2, 15838, 0, 0)] {
+        assert_eq!(find(ordinal, equals(value), limit).unwrap().iter().map(FoundRows::rows).sum::<usize>(), rows);
+    }
+    let found = find(0, equals(70_000), 9).unwrap();
+    assert_eq!(found[0].value(0).unwrap(), Some(Datum::Int(70_000)));
+    assert_eq!(found[0].columns().unwrap(), [Arc::new(Int64Array::from(vec![70_000])) as ArrayRef]);
+    assert!(find(2, Predicate::IsNotNull, usize::MAX).is_none());
 }

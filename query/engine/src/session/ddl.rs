@@ -30,7 +30,16 @@ pub(super) fn check_ignored(session: &Session, create: &CreateTable) -> Result<(
 pub(super) fn created(session: &Session, create: &CreateTable, message: &str) -> String {
     let no_indexes = super::indexes::unavailable(session).filter(|_| !create.indexes.is_empty());
     let left_out = create.ignored.iter().filter(|_| !session.mysql).map(|ignored| ignored.what.as_str());
-    std::iter::once(message).chain(left_out).chain(no_indexes).collect::<Vec<_>>().join("; ")
+    let mut skipped = vec![];
+    if !create.indexes.is_empty() {
+        let _ = table_def_with_notices(create, &mut |notice| skipped.push(super::indexes::warned(session, notice)));
+    }
+    std::iter::once(message)
+        .chain(left_out)
+        .chain(skipped.iter().map(String::as_str))
+        .chain(no_indexes)
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 /// The table with a shard key that all of its unique keys have, if none is given; without one it is a REFERENCE table.
@@ -64,6 +73,10 @@ pub fn definition(sql: &str) -> Result<TableDef> {
 
 /// The definition that storage keeps.
 pub(super) fn table_def(create: &CreateTable) -> Result<TableDef> {
+    table_def_with_notices(create, &mut |_| ())
+}
+
+fn table_def_with_notices(create: &CreateTable, notify: &mut dyn FnMut(String)) -> Result<TableDef> {
     let columns = create.columns.iter().map(column_def);
     // As in SingleStore, a primary key without a shard key is the shard key.
     let shard_key = if create.shard_key.is_empty() { &create.primary_key } else { &create.shard_key };
@@ -77,7 +90,7 @@ pub(super) fn table_def(create: &CreateTable) -> Result<TableDef> {
         let name = name.cloned().unwrap_or_else(|| super::indexes::free_name(&key.join("_"), is_index));
         unique_keys.push(UniqueKey { name, columns: create.ordinals("UNIQUE KEY", key)? });
     }
-    let def = TableDef {
+    let mut def = TableDef {
         name: create.name.clone(),
         columns: columns.collect(),
         shard_key: if create.reference { vec![] } else { create.ordinals("SHARD KEY", shard_key)? },
@@ -88,7 +101,7 @@ pub(super) fn table_def(create: &CreateTable) -> Result<TableDef> {
         partitions: 0,
         layout: Default::default(),
     };
-    let def = create.indexes.iter().try_fold(def, super::indexes::with_index)?;
+    create.indexes.iter().filter_map(|index| super::indexes::declare(&mut def, index)).for_each(notify);
     let def = create.checks.iter().try_fold(def, |mut def, check| {
         let check = named_check(&def, check)?;
         def.checks.push(check);

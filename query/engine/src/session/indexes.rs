@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
-use stoa_columnstore::{IndexDef, TableDef};
+use stoa_columnstore::{IndexDef, TableDef, UniqueKey};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
-use stoa_plan::names::TableName;
+use stoa_plan::names::{TableName, shown};
 use stoa_sql::{Alter, AlterTable, Catalog, NewKey, Statement, quote_identifier};
 
 use super::{Out, Outcome, Session, is_listed};
 use crate::{Error, Result};
 
+/// How every notice about a skipped index begins.
+const SKIPPED: &str = "no index was created";
+/// The pseudo-columns that identify a row in SQLite, DuckDB and MySQL.
+const ROW_IDS: [&str; 4] = ["rowid", "_rowid_", "_rowid", "oid"];
 /// Earlier releases ignore indexes too, so DDL keeps working during a rolling upgrade.
 const NOT_UPGRADED: &str = "no index was created: indexes require all nodes to be upgraded (see SHOW CLUSTER NODES)";
 
@@ -29,50 +33,97 @@ pub(super) fn free_name(plain: &str, is_used: impl Fn(&str) -> bool) -> String {
     std::iter::once(plain.to_owned()).chain(numbered).find(|name| !is_used(name)).unwrap_or_default()
 }
 
-/// Whether a statement changes only secondary indexes. That affects no result, so an open transaction continues.
-pub(super) fn is_index_ddl(statement: &Statement) -> bool {
-    let is_index = |change: &AlterTable| {
-        let change = if let AlterTable::IfNeeded(change) = change { &**change } else { change };
-        matches!(change, AlterTable::AddIndex(_) | AlterTable::DropIndex(_))
-    };
-    matches!(statement, Statement::Alter(alter) if is_index(&alter.change) && alter.more.iter().all(is_index))
+fn unique_key<'d>(def: &'d TableDef, name: &str) -> Option<&'d UniqueKey> {
+    def.unique_keys.iter().find(|key| key.name.eq_ignore_ascii_case(name))
 }
 
-/// The definition with another index. As in MySQL, the default name is that of the first column.
-pub(super) fn with_index(def: TableDef, index: &NewKey) -> Result<TableDef> {
-    let ordinal = |name: &String| {
-        let missing = || Error::Known(Cause::NoColumn, format!("table '{}': column '{name}' does not exist", def.name));
-        def.ordinal(name).map(|ordinal| ordinal as u32).ok_or_else(missing)
-    };
-    let columns = index.columns.iter().map(ordinal).collect::<Result<Vec<u32>>>()?;
-    // A migration that makes a unique index non-unique gets here, because its DROP INDEX was skipped.
-    if def.unique_keys.iter().any(|key| key.name.eq_ignore_ascii_case(&index.name) && key.columns == columns) {
-        return Ok(def);
+/// The clauses without their IF EXISTS or IF NOT EXISTS.
+fn clauses(alter: &Alter) -> impl Iterator<Item = &AlterTable> {
+    std::iter::once(&alter.change)
+        .chain(&alter.more)
+        .map(|change| if let AlterTable::IfNeeded(change) = change { &**change } else { change })
+}
+
+/// Whether a statement changes only secondary indexes. That affects no result, so an open transaction continues.
+pub(super) fn is_index_ddl(session: &Session, statement: &Statement) -> bool {
+    let Statement::Alter(alter) = statement else { return false };
+    clauses(alter).all(|change| match change {
+        AlterTable::AddIndex(_) => true,
+        AlterTable::DropIndex(name) => session.store.table(&alter.table).is_none_or(|def| unique_key(&def, name).is_none()),
+        _ => false,
+    })
+}
+
+/// The notice for a statement on a view, if it only adds indexes.
+pub(super) fn skip_on_view(session: &Session, alter: &Alter) -> Option<String> {
+    let only_adds = clauses(alter).all(|change| matches!(change, AlterTable::AddIndex(_)));
+    only_adds.then(|| warned(session, format!("{SKIPPED}: '{}' is a view", shown(&alter.table))))
+}
+
+/// Adds an index, or returns a notice that says why not. As in MySQL, the default name is that of the first column.
+pub(super) fn add(def: &mut TableDef, index: &NewKey) -> Result<Option<String>> {
+    let mut columns = vec![];
+    for name in &index.columns {
+        match def.ordinal(name).map(|ordinal| ordinal as u32) {
+            Some(ordinal) if columns.contains(&ordinal) => {}
+            Some(ordinal) => columns.push(ordinal),
+            None if ROW_IDS.iter().any(|id| id.eq_ignore_ascii_case(name)) => {
+                return Ok(Some(format!("{SKIPPED}: '{name}' is not a stored column")));
+            }
+            None => return Err(Error::Known(Cause::NoColumn, format!("table '{}': column '{name}' does not exist", def.name))),
+        }
     }
-    let is_used = |name: &str| is_taken(&def, name) || name.eq_ignore_ascii_case(NewKey::PRIMARY);
-    let first = index.columns.first().filter(|_| index.name.is_empty());
-    let name = first.map_or_else(|| index.name.clone(), |first| free_name(first, is_used));
-    if is_used(&name) {
+    let is_reserved = |name: &str| name.eq_ignore_ascii_case(NewKey::PRIMARY);
+    let is_unnamed = index.name.is_empty() || is_reserved(&index.name);
+    let is_same = |other: &&IndexDef| other.columns == columns && (is_unnamed || other.name.eq_ignore_ascii_case(&index.name));
+    let same_key = unique_key(def, &index.name).filter(|key| key.columns == columns).map(|key| &key.name);
+    if let Some(name) = def.indexes().iter().find(is_same).map(|same| &same.name).or(same_key) {
+        return Ok(Some(format!("{SKIPPED}: index '{name}' already exists")));
+    }
+    let first = index.columns.first().filter(|_| is_unnamed);
+    let name =
+        first.map_or_else(|| index.name.clone(), |first| free_name(first, |name| is_taken(def, name) || is_reserved(name)));
+    if is_taken(def, &name) {
         return Err(Error::Invalid(format!("table '{}': index '{name}' already exists", def.name)));
     }
-    let indexes = [def.indexes(), &[IndexDef { name, columns }]].concat();
-    let def = def.with_indexes(indexes);
-    def.check_indexes()?;
-    Ok(def)
+    let indexed = def.clone().with_indexes([def.indexes(), &[IndexDef { name, columns }]].concat());
+    if let Err(limit) = indexed.check_indexes() {
+        return Ok(Some(format!("{SKIPPED}: {limit}")));
+    }
+    *def = indexed;
+    Ok(None)
 }
 
-pub(super) fn without_index(def: TableDef, name: &str) -> Result<TableDef> {
-    if !has_index(&def, name) {
-        return Err(Error::Invalid(format!("table '{}': {}", def.name, not_droppable(Some(&def), name))));
+/// As [`add`], for CREATE TABLE, which never fails because of an index. A name that is taken gets a number.
+pub(super) fn declare(def: &mut TableDef, index: &NewKey) -> Option<String> {
+    let renamed = NewKey { name: free_name(&index.name, |name| is_taken(def, name)), columns: index.columns.clone() };
+    add(def, index).or_else(|_| add(def, &renamed)).unwrap_or_else(|error| Some(format!("{SKIPPED}: {error}")))
+}
+
+/// The definition without a secondary index or a unique key.
+pub(super) fn without_index(mut def: TableDef, name: &str) -> Result<TableDef> {
+    if !is_taken(&def, name) {
+        return Err(Error::Invalid(format!("table '{}': index '{name}' does not exist", def.name)));
+    }
+    if let Some(at) = def.unique_keys.iter().position(|key| key.name.eq_ignore_ascii_case(name)) {
+        def.unique_keys.remove(at);
     }
     let indexes = def.indexes().iter().filter(|index| !index.name.eq_ignore_ascii_case(name)).cloned().collect();
     Ok(def.with_indexes(indexes))
 }
 
-fn not_droppable(def: Option<&TableDef>, name: &str) -> String {
-    match def.is_some_and(|def| is_taken(def, name)) {
-        true => format!("dropping unique key '{name}' is not supported"),
-        false => format!("index '{name}' does not exist"),
+/// Whether a unique key is named after its columns, or is the primary key.
+fn has_default_name(def: &TableDef, key: &UniqueKey) -> bool {
+    let columns: Vec<&str> = key.columns.iter().map(|at| def.columns[*at as usize].name.as_str()).collect();
+    key.name == NewKey::PRIMARY || key.name.eq_ignore_ascii_case(&columns.join("_"))
+}
+
+/// Repeats the leader's warnings about skipped indexes, which arrive only as a part of its message.
+pub(super) fn warn_forwarded(session: &Session, outcome: &Outcome) {
+    if session.mysql
+        && let Outcome::Done(message) = outcome
+    {
+        message.split("; ").filter(|part| part.starts_with(SKIPPED)).for_each(|notice| session.warn(notice.to_owned()));
     }
 }
 
@@ -94,11 +145,26 @@ pub(super) fn wait_for_files(session: &Session, table: &str, cancel: &CancelToke
     Some(warned(session, format!("the index build continues in the background: {error}")))
 }
 
-fn warned(session: &Session, notice: String) -> String {
+pub(super) fn warned(session: &Session, notice: String) -> String {
     if session.mysql {
         session.warn(notice.clone());
     }
     notice
+}
+
+fn unless_missing<T>(found: Result<T>) -> Result<Option<T>> {
+    match found {
+        Err(error) if matches!(error.cause(), Cause::NoTable | Cause::NoDatabase) => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// What DROP INDEX finds for a name.
+enum DropTarget {
+    Table(String),
+    Missing,
+    /// The index stays, for this reason.
+    Kept(&'static str),
 }
 
 impl Session {
@@ -114,18 +180,18 @@ impl Session {
         }
         let mut messages = vec![];
         for name in names.iter().map(|name| TableName::decode(name)) {
-            let table = table.map_or_else(|| self.table_with_index(&name), |table| Ok(Some(table.to_owned())));
-            let found = table.and_then(|table| table.map(|table| self.described(&table).map(|def| (table, def))).transpose());
-            let (table, def) = match found {
-                Err(error) if if_exists && matches!(error.cause(), Cause::NoTable | Cause::NoDatabase) => (None, None),
-                found => found?.unzip(),
-            };
-            let name = name.table;
-            let Some(table) = table.filter(|_| def.as_deref().is_some_and(|def| has_index(def, name))) else {
-                let notice = format!("{}, skipping", not_droppable(def.as_deref(), name));
-                let is_expected = if_exists && def.is_none_or(|def| !is_taken(&def, name));
-                messages.push(if is_expected { notice } else { warned(self, notice) });
-                continue;
+            let (target, name) = (self.drop_target(&name, table)?, name.table);
+            let table = match target {
+                DropTarget::Table(table) => table,
+                DropTarget::Missing => {
+                    let notice = format!("index '{name}' does not exist, skipping");
+                    messages.push(if if_exists { notice } else { warned(self, notice) });
+                    continue;
+                }
+                DropTarget::Kept(why) => {
+                    messages.push(warned(self, format!("index '{name}' was not dropped: {why}")));
+                    continue;
+                }
             };
             let TableName { database, table: plain } = TableName::decode(&table);
             let path: Vec<_> = database.into_iter().chain([plain]).map(quote_identifier).collect();
@@ -142,8 +208,28 @@ impl Session {
         Ok(messages.join("; "))
     }
 
-    /// The one visible table that has an index or a unique key of this name. Temporary tables come first.
-    fn table_with_index(&self, index: &TableName<'_>) -> Result<Option<String>> {
+    /// The qualifier of an index is a database or, failing that, a table as in SQL Server.
+    fn drop_target(&self, index: &TableName<'_>, on: Option<&str>) -> Result<DropTarget> {
+        let found = if on.is_some() { vec![] } else { unless_missing(self.tables_with_index(index))?.unwrap_or_default() };
+        if found.len() > 1 {
+            return Ok(DropTarget::Kept("several tables have it, so ON table is required"));
+        }
+        let Some(table) = on.or(found.first().map(String::as_str)).or(index.database) else { return Ok(DropTarget::Missing) };
+        let Some(def) = unless_missing(self.described(table))?.filter(|def| is_taken(def, index.table)) else {
+            return Ok(DropTarget::Missing);
+        };
+        Ok(match unique_key(&def, index.table) {
+            Some(_) if unavailable(self).is_some() => DropTarget::Kept("all nodes must be upgraded first"),
+            // The statement may mean an index that was never built. A constraint must not go by coincidence.
+            Some(key) if !found.is_empty() && has_default_name(&def, key) => {
+                DropTarget::Kept("it is a unique key with a default name, so ON table is required")
+            }
+            _ => DropTarget::Table(table.to_owned()),
+        })
+    }
+
+    /// The visible tables that have an index or a unique key of this name. Temporary tables come first.
+    fn tables_with_index(&self, index: &TableName<'_>) -> Result<Vec<String>> {
         let database = index.database.filter(|database| !self.view().is_default_schema(database));
         let elsewhere = database.map(|database| self.store.in_database(database)).transpose()?;
         let store = elsewhere.as_deref().unwrap_or(&*self.store);
@@ -154,9 +240,6 @@ impl Session {
         if found.is_empty() {
             found.extend(store.tables().iter().filter(|def| has(def) && is_listed(store, &def.name)).map(|def| def.name.clone()));
         }
-        if found.len() > 1 {
-            return Err(Error::Invalid(format!("index name '{}' is ambiguous: use DROP INDEX ... ON table", index.table)));
-        }
-        Ok(found.first().map(|table| TableName { database, table }.encode()))
+        Ok(found.iter().map(|table| TableName { database, table }.encode()).collect())
     }
 }

@@ -335,6 +335,12 @@ impl Session {
         if let Some(message) = self.drop_temporary_views(statement)? {
             return out.send(Outcome::Done(message));
         }
+        if let Statement::Alter(alter) = statement
+            && self.temporary.view(self.store.database_name(), &alter.table).is_some()
+            && let Some(notice) = indexes::skip_on_view(self, alter)
+        {
+            return out.send(Outcome::Done(notice));
+        }
         let Some((statement, text, renamed)) = self.with_temporary(statement, text)? else {
             return self.dispatch_named(statement, text, cancel, progress, out);
         };
@@ -367,7 +373,7 @@ impl Session {
         if !statement.changes_catalog() {
             return self.with_fresh_catalog(|| self.execute(statement, cancel, progress, &mut *out));
         }
-        if self.open.lock().is_some() && !temporary::is_temporary_ddl(statement) && !indexes::is_index_ddl(statement) {
+        if self.open.lock().is_some() && !temporary::is_temporary_ddl(statement) && !indexes::is_index_ddl(self, statement) {
             let with_note = open::noted(self);
             let mut noted = |outcome| out.send(with_note(outcome));
             let define = || self.dispatch_named(statement, text, cancel, progress, &mut Out::new(&mut noted));
@@ -379,6 +385,7 @@ impl Session {
         }
         match self.run_on_leader(statement, text, cancel)? {
             Some((outcome, changed)) => {
+                indexes::warn_forwarded(self, &outcome);
                 self.set_affected_rows(changed);
                 out.send(outcome)
             }

@@ -77,7 +77,7 @@ fn key(cursor: &mut Cursor<'_>) -> Result<Option<Key>, SqlError> {
     let is_plain = ["KEY", "INDEX", "FULLTEXT", "SPATIAL", "FOREIGN"].into_iter().any(begins);
     let is_named =
         (is_word(cursor.peek(), "KEY") || is_word(cursor.peek(), "INDEX")) && cursor.peek_at(2) == Some(&Token::LParen);
-    if is_plain || is_named {
+    if is_plain || is_named && !indexes::is_column(cursor) {
         // All of it, up to the next change.
         let mut depth = 0;
         while let Some(token) = cursor.peek().filter(|token| depth > 0 || **token != Token::Comma) {

@@ -44,6 +44,9 @@ fn note(table: &mut CreateTable, what: String, error: SqlError, matters: bool) {
 
 /// Takes an unsupported index or a foreign key, if one is next.
 pub(super) fn key(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> bool {
+    if super::indexes::is_column(cursor) {
+        return false;
+    }
     let clauses = ["KEY", "INDEX", "FULLTEXT", "SPATIAL", "FOREIGN"];
     let Some(clause) = clauses.iter().find(|clause| starts_key(cursor, clause) || has_name(cursor, clause)) else { return false };
     let error = cursor.error(&format!("{clause} is not supported in CREATE TABLE")).because(Cause::NotSupported);

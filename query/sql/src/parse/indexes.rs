@@ -3,6 +3,7 @@
 //! Sort orders, prefix lengths, INCLUDE and WHERE are skipped, because an index of whole columns and all rows serves the same lookups.
 
 use sqlparser::tokenizer::Token;
+use stoa_plan::names::qualified;
 
 use super::cursor::{Cursor, is_word};
 use super::{alter, ignored, session};
@@ -11,46 +12,90 @@ use crate::{Alter, AlterTable, NewKey, OfSession, SqlError, Statement};
 
 const UNSUPPORTED: &str = "no index was created: expression indexes and methods other than HASH and BTREE are not supported";
 
-/// `[CONCURRENTLY] [IF NOT EXISTS] [name] ON t [USING method] (a, b)`, after CREATE INDEX.
-pub(super) fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
+/// The statement after CREATE INDEX. Earlier releases accepted any text here, so unknown syntax is only a warning.
+pub(super) fn create(cursor: Cursor<'_>, lines: &Lines<'_>) -> Statement {
+    try_create(cursor, lines)
+        .unwrap_or_else(|_| skipped("no index was created: expected CREATE INDEX name ON table (column, ...)", lines))
+}
+
+/// The statement after DROP INDEX, as lenient as [`create`].
+pub(super) fn drop(cursor: Cursor<'_>, lines: &Lines<'_>) -> Statement {
+    try_drop(cursor).unwrap_or_else(|_| skipped("no index was dropped: expected DROP INDEX name [ON table]", lines))
+}
+
+fn skipped(why: &'static str, lines: &Lines<'_>) -> Statement {
+    if lines.dialect.is_mysql() { Statement::Session(OfSession::Ignored(Some(why))) } else { session::done(why) }
+}
+
+/// `[CONCURRENTLY] [IF NOT EXISTS] [name] ON t [USING method] (a, b)`.
+fn try_create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     cursor.take("CONCURRENTLY");
     let if_needed = if_not_exists(&mut cursor);
+    let mut name = if is_word(cursor.peek(), "ON") { String::new() } else { identifier(&mut cursor)? };
     // SQLite and Oracle qualify the name.
-    if cursor.peek_at(1) == Some(&Token::Period) {
-        cursor.word()?;
-        cursor.next();
+    if cursor.take_token(&Token::Period) {
+        name = identifier(&mut cursor)?;
     }
-    let name = if is_word(cursor.peek(), "ON") { String::new() } else { cursor.name()? };
     let is_supported = method(&mut cursor);
     cursor.expect("ON")?;
     let _ = matches!(cursor.peek_at(1), Some(Token::Word(_))) && cursor.take("ONLY");
-    let table = cursor.table()?;
-    let Some(columns) = columns(&mut cursor)?.filter(|_| is_supported) else {
-        let warning = Statement::Session(OfSession::Ignored(Some(UNSUPPORTED)));
-        return Ok(if lines.dialect.is_mysql() { warning } else { session::done(UNSUPPORTED) });
-    };
+    let table = path(&mut cursor)?;
+    let Some(columns) = columns(&mut cursor)?.filter(|_| is_supported) else { return Ok(skipped(UNSUPPORTED, lines)) };
     cursor.expect_end()?;
     Ok(Statement::Alter(Alter::of(table, alter::needed(if_needed, AlterTable::AddIndex(NewKey { name, columns })))))
 }
 
-/// `[CONCURRENTLY] [IF EXISTS] name, ... [ON t]`, after DROP INDEX.
-pub(super) fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+/// `[CONCURRENTLY] [IF EXISTS] name, ... [ON t]`, or SQL Server's `schema.t.name`.
+fn try_drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.take("CONCURRENTLY");
     let if_exists = cursor.take_two("IF", "EXISTS");
-    let mut names = vec![cursor.table()?];
-    while cursor.take_token(&Token::Comma) {
-        names.push(cursor.table()?);
-    }
-    let table = if cursor.take("ON") { Some(cursor.table()?) } else { None };
-    skip_options(&mut cursor, "CASCADE RESTRICT ALGORITHM LOCK WAIT NOWAIT");
+    let mut names = vec![path(&mut cursor)?];
+    let table = if cursor.take_token(&Token::Period) {
+        Some(std::mem::replace(&mut names[0], identifier(&mut cursor)?))
+    } else {
+        while cursor.take_token(&Token::Comma) {
+            names.push(path(&mut cursor)?);
+        }
+        cursor.take("ON").then(|| path(&mut cursor)).transpose()?
+    };
+    skip_options(&mut cursor, "CASCADE RESTRICT ALGORITHM LOCK WAIT NOWAIT ONLINE WITH");
     cursor.expect_end()?;
     Ok(Statement::DropIndex { names, table, if_exists })
+}
+
+/// A name, which may also be written `'i'` or `[i]`, as in SQLite.
+fn identifier(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+    if !cursor.take_token(&Token::LBracket) {
+        // Control characters encode internal names.
+        return match super::copy::text(cursor) {
+            Some(text) if text.contains(char::is_control) => Err(cursor.error("expected a name")),
+            Some(text) => Ok(text),
+            None => cursor.word(),
+        };
+    }
+    let mut words = vec![cursor.word()?];
+    while !cursor.take_token(&Token::RBracket) {
+        words.push(cursor.word()?);
+    }
+    Ok(words.join(" "))
+}
+
+/// An [`identifier`] with an optional qualifier.
+fn path(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+    let first = identifier(cursor)?;
+    Ok(if cursor.take_token(&Token::Period) { qualified(&first, &identifier(cursor)?) } else { first })
+}
+
+/// Whether a column like `key VARCHAR(MAX)` is next, which has the shape of `KEY name (column)`.
+pub(super) fn is_column(cursor: &Cursor<'_>) -> bool {
+    ["VARCHAR", "NVARCHAR", "VARBINARY", "CHAR", "CHARACTER"].iter().any(|ty| is_word(cursor.peek_at(1), ty))
+        && is_word(cursor.peek_at(3), "MAX")
 }
 
 /// Takes `{KEY | INDEX} [IF NOT EXISTS] [name] (a, b)`, if that is next and supported. Also returns whether it has IF NOT EXISTS.
 pub(super) fn clause(cursor: &mut Cursor<'_>) -> Option<(NewKey, bool)> {
     let mut ahead = cursor.clone();
-    if !ahead.take("KEY") && !ahead.take("INDEX") {
+    if is_column(cursor) || !ahead.take("KEY") && !ahead.take("INDEX") {
         return None;
     }
     let if_needed = if_not_exists(&mut ahead);
@@ -76,10 +121,12 @@ fn columns(cursor: &mut Cursor<'_>) -> Result<Option<Vec<String>>, SqlError> {
     let (is_supported, mut names) = (method(cursor), vec![]);
     cursor.expect_token(&Token::LParen)?;
     while names.is_empty() || cursor.take_token(&Token::Comma) {
-        if !matches!(cursor.peek(), None | Some(Token::Word(_) | Token::RParen)) || is_word(cursor.peek(), "CASE") {
+        if !matches!(cursor.peek(), None | Some(Token::Word(_) | Token::LBracket | Token::RParen))
+            || is_word(cursor.peek(), "CASE")
+        {
             return Ok(None);
         }
-        names.push(cursor.name()?);
+        names.push(identifier(cursor)?);
         let has_length =
             matches!([0, 1, 2].map(|at| cursor.peek_at(at)), [Some(Token::LParen), Some(Token::Number(..)), Some(Token::RParen)]);
         if !has_length && !matches!(cursor.peek(), None | Some(Token::Word(_) | Token::Comma | Token::RParen)) {

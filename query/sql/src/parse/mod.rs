@@ -129,7 +129,7 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
             resource_pools::statement(cursor)
         }
         "CREATE" => create(cursor, lines),
-        "DROP" => drop(cursor),
+        "DROP" => drop(cursor, lines),
         "UNDROP" | "PURGE" => recycle::undrop_or_purge(cursor),
         "INSERT" | "DELETE" if cursor::is_word(tokens.get(2).map(|token| &token.token), "SQLITE_SEQUENCE") => {
             Ok(session::done("numbers go on behind the largest one"))
@@ -342,7 +342,7 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
         return sequence::create(cursor);
     }
     if cursor.take("INDEX") {
-        return indexes::create(cursor, lines);
+        return Ok(indexes::create(cursor, lines));
     }
     if is_index(&cursor) && cursor.take("UNIQUE") {
         return alter::unique_index(cursor);
@@ -435,7 +435,7 @@ fn create_view(mut cursor: Cursor<'_>, or_replace: bool, temporary: bool, lines:
     })
 }
 
-fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+fn drop(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     cursor.next();
     if cursor.take("DATABASE") || cursor.take("SCHEMA") {
         return cluster::drop_database(cursor);
@@ -447,7 +447,7 @@ fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
         return sequence::drop(cursor);
     }
     if cursor.take("INDEX") {
-        return indexes::drop(cursor);
+        return Ok(indexes::drop(cursor, lines));
     }
     if cursor.take("BACKUP") {
         return backups::drop(cursor);

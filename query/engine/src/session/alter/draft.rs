@@ -27,6 +27,8 @@ pub(super) struct Draft<'s> {
     pub dropped_sequences: Vec<String>,
     /// Whether the rows are copied into a new table.
     pub rebuilds: bool,
+    /// Why indexes were skipped.
+    pub notices: Vec<String>,
 }
 
 /// Where a column gets its value in existing rows.
@@ -60,7 +62,16 @@ impl<'s> Draft<'s> {
     pub fn of(session: &'s Session, table: &TableDef, clauses: &[&AlterTable]) -> Result<Draft<'s>> {
         let columns = table.columns.iter().enumerate().map(|(slot, column)| Source::new(slot, column.nullable)).collect();
         let (def, query) = (table.clone(), RowQuery::new(table.columns.len()));
-        let mut draft = Draft { session, def, query, columns, new_checks: vec![], dropped_sequences: vec![], rebuilds: false };
+        let mut draft = Draft {
+            session,
+            def,
+            query,
+            columns,
+            new_checks: vec![],
+            dropped_sequences: vec![],
+            rebuilds: false,
+            notices: vec![],
+        };
         let mut deferred = vec![];
         for clause in clauses {
             session.activity.cancel().check()?;
@@ -123,8 +134,12 @@ impl<'s> Draft<'s> {
                 (self.def, self.rebuilds) = (keys::with_keys(&self.def, new)?, true);
                 Ok(())
             }
-            AlterTable::AddIndex(index) => indexes::with_index(self.def.clone(), index).map(|def| self.def = def),
-            AlterTable::DropIndex(name) => indexes::without_index(self.def.clone(), name).map(|def| self.def = def),
+            AlterTable::AddIndex(index) => indexes::add(&mut self.def, index).map(|notice| self.notices.extend(notice)),
+            AlterTable::DropIndex(name) => {
+                // Row locks identify a unique key by its position, so the keys of a stored table never change.
+                self.rebuilds |= !indexes::has_index(&self.def, name);
+                indexes::without_index(self.def.clone(), name).map(|def| self.def = def)
+            }
             AlterTable::AddCheck(check) => {
                 let check = ddl::named_check(&self.def, check)?;
                 self.new_checks.push(check.name.clone());

@@ -22,6 +22,9 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
         }
         let default = || indexes::free_name(&key.columns.join("_"), |name| indexes::has_index(def, name));
         let name = if key.name.is_empty() { default() } else { key.name.clone() };
+        if keyed.indexes().iter().any(|index| index.name.eq_ignore_ascii_case(&name) && index.columns == columns) {
+            keyed = indexes::without_index(keyed, &name)?;
+        }
         if indexes::is_taken(&keyed, &name) {
             return Err(Error::Invalid(format!("table '{}': key '{name}' already exists", def.name)));
         }

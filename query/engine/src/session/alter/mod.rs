@@ -28,6 +28,9 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
     if alter.if_exists && session.store.table(&alter.table).is_none() {
         return Ok(format!("table {} does not exist, skipping", alter.table));
     }
+    if let Some(notice) = session.store.view(&alter.table).and_then(|_| indexes::skip_on_view(session, alter)) {
+        return Ok(notice);
+    }
     let table = Operation::Alter.target(&*session.store, &alter.table)?;
     let mut draft = Draft::of(session, &table, &clauses)?;
     if let Some(name) = renamed {
@@ -37,7 +40,8 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
         }
         draft.def = TableDef { name: name.clone(), ..expressions::unqualified(session, &draft.def)? };
     }
-    let mut notice = indexes::remove_unavailable(session, &mut draft.def);
+    let mut messages: Vec<String> = draft.notices.iter().map(|notice| indexes::warned(session, notice.clone())).collect();
+    messages.extend(indexes::remove_unavailable(session, &mut draft.def));
     let sets_ttl = clauses.iter().any(|clause| matches!(clause, AlterTable::Ttl(AlterTtl::Modify(_) | AlterTtl::Resume)));
     let expiring = sets_ttl.then(|| draft.def.clone());
     let forecast = || expiring.as_ref().map(|def| ttl::forecast(session, def, cancel)).unwrap_or_default();
@@ -55,15 +59,11 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
         prepare(&mut transaction, &Scan { session, table: &table, cancel }, draft)?;
         transaction.commit()?;
         if reindexed {
-            notice = indexes::wait_for_files(session, renamed.unwrap_or(&table.name), cancel);
+            messages.extend(indexes::wait_for_files(session, renamed.unwrap_or(&table.name), cancel));
         }
     }
-    Ok(format!(
-        "table {} altered{}{}",
-        alter.table,
-        counted.unwrap_or_else(forecast),
-        notice.map(|notice| format!("; {notice}")).unwrap_or_default()
-    ))
+    messages.insert(0, format!("table {} altered{}", alter.table, counted.unwrap_or_else(forecast)));
+    Ok(messages.join("; "))
 }
 
 /// Validates or rewrites the rows, and adds the changes to the transaction.
