@@ -64,10 +64,27 @@ struct Type {
     }
     date @14 :Void;          # days since 1970-01-01
     timestamp @15 :Void;     # microseconds since 1970-01-01 00:00:00, no time zone
-    interval @16 :Void;      # months, days, nanoseconds; in expressions only
+    interval @16 :Void;      # months, days, nanoseconds
     utf8 @17 :Void;
     binary @18 :Void;
     time @19 :Void;          # microseconds since midnight
+    list @20 :Type;          # of the elements
+    structure @21 :List(StructField);
+    map @22 :List(Type);     # of the key and the value
+    vector @23 :UInt32;      # the number of float32 values
+    # The others occur only inside nested types. Elsewhere they are sent as timestamp or utf8.
+    timestampTz @24 :Void;
+    json @25 :Void;
+    jsonArray @26 :Void;
+    jsonMember @27 :Void;
+    uuid @28 :Void;
+    collated @29 :UInt16;
+    enumeration @30 :List(Text);
+  }
+
+  struct StructField {
+    name @0 :Text;
+    type @1 :Type;
   }
 }
 
@@ -91,6 +108,8 @@ struct Literal {
       days @11 :Int32;
       nanos @12 :Int64;
     }
+    list @13 :List(Literal);       # list, vector, map (of two-field structures); the children have no type
+    structure @14 :List(Literal);
   }
 }
 

@@ -162,6 +162,7 @@ fn literal(literal: &Literal, out: &mut String) {
         Value::Str(v) => write!(out, "'{v}'"),
         Value::Bytes(v) => write!(out, "{} bytes", v.len()),
         Value::Interval { months, days, nanos } => write!(out, "INTERVAL {months} months {days} days {nanos} ns"),
+        Value::List(values) | Value::Struct(values) => write!(out, "[{} values]", values.len()),
     };
     let _ = written;
 }

@@ -50,6 +50,9 @@ pub fn array_of(literal: &Literal) -> Result<ArrayRef> {
             }
             other => return refused(format!("cannot convert a DECIMAL to {other:?}")),
         },
+        Value::List(_) | Value::Struct(_) => {
+            return refused(format!("constants of type {} are not supported", literal.ty.name()));
+        }
         Value::Str(value) => Arc::new(StringViewArray::from(vec![value.as_str()])),
         Value::Bytes(value) => Arc::new(BinaryArray::from(vec![value.as_slice()])),
         Value::Interval { months, days, nanos } => {

@@ -21,6 +21,7 @@ pub(crate) mod scan_source;
 mod statistics;
 #[cfg(test)]
 mod strategy;
+mod types;
 mod values;
 mod window;
 

@@ -28,7 +28,6 @@ mod sequences;
 pub mod stack;
 pub mod statistics;
 mod traverse;
-pub mod types;
 pub mod unnest;
 pub mod validate;
 mod window;
@@ -39,5 +38,8 @@ pub use generate::{Generate, TableFunction};
 pub use ir::*;
 pub use nameless::{is_repeatable, nameless};
 pub use statistics::{ColumnStatistics, StatisticsSource, TableStatistics};
-pub use types::{DataType, JSON_EXTENSION, Literal, Value, json_metadata};
+pub use stoa_types as types;
+pub use stoa_types::{
+    Collation, DataType, EnumType, JSON_EXTENSION, ListType, Literal, MapType, StructType, TypeError, Value, json_metadata,
+};
 pub use window::{FirstRows, Frame, FrameBound, FrameExclusion, FrameUnits, Window, WindowCall, WindowFunction};

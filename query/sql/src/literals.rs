@@ -281,7 +281,7 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
             Constant::Bytes(digits) => crate::bind::bytes(digits),
             _ => None,
         })?)),
-        DataType::Null | DataType::Instant | DataType::Interval => return None,
+        _ => return None,
     })
 }
 

@@ -191,7 +191,7 @@ pub(crate) fn literal(literal: &Literal) -> Option<Vec<Token>> {
             let (seconds, micros) = (nanos.div_euclid(1_000_000_000), nanos.rem_euclid(1_000_000_000) / 1000);
             typed("INTERVAL", format!("{months} months {days} days {seconds} seconds {micros} microseconds"))
         }
-        (Value::Decimal(_), _) => return None,
+        (Value::Decimal(_) | Value::List(_) | Value::Struct(_), _) => return None,
     })
 }
 

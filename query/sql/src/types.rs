@@ -92,6 +92,7 @@ pub(crate) fn to_sql(ty: DataType) -> Sql {
         DataType::Json => Sql::JSON,
         DataType::Uuid => Sql::Uuid,
         DataType::Binary => Sql::Bytea,
+        _ => Sql::Custom(vec![sqlparser::ast::Ident::new(ty.name())].into(), vec![]),
     }
 }
 

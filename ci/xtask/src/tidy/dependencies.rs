@@ -4,7 +4,7 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 33] = [
+const LAYERS: [(&str, &[&str]); 34] = [
     ("kernels", &[]),
     ("base/packing", &["kernels"]),
     ("schema", &[]),
@@ -12,8 +12,9 @@ const LAYERS: [(&str, &[&str]); 33] = [
     ("base/admin", &[]),
     ("base/replication", &[]),
     ("base/scheduler", &[]),
-    ("columnstore", &["kernels", "schema", "error", "scheduler"]),
-    ("query/plan", &["kernels", "schema"]),
+    ("base/types", &[]),
+    ("columnstore", &["kernels", "types", "schema", "error", "scheduler"]),
+    ("query/plan", &["kernels", "types", "schema"]),
     ("query/functions", &["kernels", "error", "plan"]),
     ("io/files", &["kernels", "schema", "error", "scheduler", "plan"]),
     ("query/sql", &["error", "admin", "plan", "functions"]),

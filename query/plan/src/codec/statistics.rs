@@ -67,7 +67,7 @@ fn encode_column(column: &ColumnStatistics, mut to: wire::column::Builder<'_>) {
 /// A value as a literal of the widest type of its kind; the reader knows the column's own.
 fn bare(value: &Value) -> Literal {
     let ty = match value {
-        Value::Null => DataType::Null,
+        Value::Null | Value::List(_) | Value::Struct(_) => DataType::Null,
         Value::Bool(_) => DataType::Bool,
         Value::Int(_) => DataType::Int64,
         Value::UInt(_) => DataType::UInt64,

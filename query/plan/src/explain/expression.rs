@@ -160,7 +160,17 @@ fn text(literal: &Literal) -> String {
         (Value::Str(value), _) => format!("'{}'", value.replace('\'', "''")),
         (Value::Bytes(value), _) => format!("X'{}'", value.iter().map(|b| format!("{b:02X}")).collect::<String>()),
         (Value::Interval { months, days, nanos }, _) => format!("INTERVAL {months} months {days} days {nanos} ns"),
+        (Value::List(entries), DataType::Map(_)) => format!("MAP {{{}}}", items(entries, std::iter::repeat(literal.ty))),
+        (Value::List(values), ty) => format!("[{}]", items(values, ty.element().into_iter().cycle())),
+        (Value::Struct(values), ty) => format!("({})", items(values, ty.children().into_iter())),
     }
+}
+
+/// The first items of a nested constant; a query vector has hundreds.
+fn items(values: &[Value], types: impl Iterator<Item = DataType>) -> String {
+    const SHOWN: usize = 8;
+    let shown = values.iter().zip(types).take(SHOWN).map(|(value, ty)| text(&Literal { ty: ty.stored(), value: value.clone() }));
+    shown.chain((values.len() > SHOWN).then(|| "...".to_owned())).collect::<Vec<_>>().join(", ")
 }
 
 const MICROS_A_DAY: i64 = 86_400_000_000;

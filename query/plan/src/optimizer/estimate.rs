@@ -371,7 +371,7 @@ fn place(value: &Value, ty: DataType, texts: Option<&TextScale>) -> Option<f64> 
             Some(*v as f64 / 10f64.powi(i32::from(scale)))
         }
         Value::Str(_) | Value::Bytes(_) => Some(texts?.number(bytes(value)?)),
-        Value::Null | Value::Interval { .. } => None,
+        Value::Null | Value::Interval { .. } | Value::List(_) | Value::Struct(_) => None,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Checks of expressions: what they name is in scope, and their types fit.
 
 use super::{Check, Columns, Context, find};
-use crate::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
+use crate::{BinaryOp, DataType, Expr, UnaryOp, Value};
 
 /// What an expression may name: the columns of the inputs, the parameters of the query.
 #[derive(Clone, Copy)]
@@ -31,7 +31,9 @@ pub(super) fn check(expr: &Expr, scope: Scope<'_>) -> Check<DataType> {
             None => Err(format!("parameter {} is not defined before", id.0)),
             Some(found) => expect(*found == ty, || format!("parameter {} is {found:?} and is read as {ty:?}", id.0)),
         },
-        Expr::Literal(literal) => expect(fits(literal), || format!("{:?} is not a value of type {ty:?}", literal.value)),
+        Expr::Literal(literal) => {
+            expect(fits(&literal.value, ty), || format!("{:?} is not a value of type {ty:?}", literal.value))
+        }
         Expr::Binary { op, left, right, .. } => binary(*op, left.data_type(), right.data_type(), ty),
         Expr::Unary { op, input } => unary(*op, input.data_type()),
         Expr::Cast { .. } | Expr::Function { .. } => Ok(()),
@@ -59,12 +61,15 @@ fn expect(holds: bool, problem: impl FnOnce() -> String) -> Check {
     if holds { Ok(()) } else { Err(problem()) }
 }
 
-/// Whether precision and scale of a decimal are in range.
+/// Whether the parameters of a type are in range.
 pub(super) fn valid_type(ty: DataType) -> Check {
     match ty {
         DataType::Decimal { precision, scale } => {
             let valid = (1..=38).contains(&precision) && u8::try_from(scale).is_ok_and(|scale| scale <= precision);
             expect(valid, || format!("DECIMAL({precision}, {scale}) is out of range"))
+        }
+        _ if ty.is_nested() => {
+            ty.check_limits().map_err(|error| error.to_string())?.children().into_iter().try_for_each(valid_type)
         }
         _ => Ok(()),
     }
@@ -127,9 +132,9 @@ fn case(branches: &[(Expr, Expr)], otherwise: Option<&Expr>, ty: DataType) -> Ch
 }
 
 /// Whether the value of a literal is one of its type.
-fn fits(literal: &Literal) -> bool {
+fn fits(value: &Value, ty: DataType) -> bool {
     let int = |min: i64, max: i64, value: i64| (min..=max).contains(&value);
-    match (&literal.value, literal.ty) {
+    match (value, ty) {
         (Value::Null, _)
         | (Value::Bool(_), DataType::Bool)
         | (Value::Int(_), DataType::Int64 | DataType::Timestamp)
@@ -148,6 +153,18 @@ fn fits(literal: &Literal) -> bool {
         (Value::Decimal(v), DataType::Decimal { precision, .. }) => {
             10u128.checked_pow(precision.into()).is_some_and(|limit| v.unsigned_abs() < limit)
         }
+        (Value::List(values), DataType::List(list)) => values.iter().all(|value| fits(value, list.element().stored())),
+        (Value::List(values), DataType::Vector(n)) => {
+            values.len() == n as usize && values.iter().all(|value| fits(value, DataType::Float32))
+        }
+        (Value::List(entries), DataType::Map(map)) => entries.iter().all(
+            |entry| matches!(entry, Value::Struct(pair) if all_fit(pair, &[map.key(), map.value()]) && pair[0] != Value::Null),
+        ),
+        (Value::Struct(values), DataType::Struct(_)) => all_fit(values, &ty.children()),
         _ => false,
     }
+}
+
+fn all_fit(values: &[Value], types: &[DataType]) -> bool {
+    values.len() == types.len() && values.iter().zip(types).all(|(value, ty)| fits(value, ty.stored()))
 }

@@ -1,0 +1,16 @@
+//! Logical types and values, shared by the planner, the executor and storage.
+
+mod arrow;
+mod collation;
+mod data_type;
+mod nested;
+mod registry;
+mod value;
+
+pub use arrow::{JSON_EXTENSION, LOGICAL_TYPE_KEY, json_metadata};
+pub use collation::Collation;
+pub use data_type::DataType;
+pub use nested::{
+    EnumType, ListType, MAX_ENUM_LABELS, MAX_TYPE_DEPTH, MAX_TYPE_LEAVES, MAX_VECTOR_DIMENSIONS, MapType, StructType, TypeError,
+};
+pub use value::{Literal, Value};
