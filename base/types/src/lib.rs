@@ -8,7 +8,7 @@ mod registry;
 mod value;
 
 pub use arrow::{JSON_EXTENSION, LOGICAL_TYPE_KEY, json_metadata};
-pub use collation::Collation;
+pub use collation::{Collation, KeyColumn};
 pub use data_type::DataType;
 pub use nested::{
     EnumType, ListType, MAX_ENUM_LABELS, MAX_TYPE_DEPTH, MAX_TYPE_LEAVES, MAX_VECTOR_DIMENSIONS, MapType, StructType, TypeError,

@@ -50,7 +50,7 @@ fn per_byte(function: Function) -> usize {
         Function::Json(J::Set | J::Insert | J::Replace | J::Remove | J::Merge | J::Concat) => 3,
         Function::Json(J::Object | J::Unquote | J::Keys | J::Sorted | J::Distinct | J::Histogram | J::Key) => 2,
         Function::Json(J::Array | J::WithoutNulls | J::Normal | J::Overlaps | J::MostFrequent) => 1,
-        Function::Operator(O::NumberKey | O::JsonNumberKey | O::LeftBytes) => 2,
+        Function::Operator(O::NumberKey | O::CollationKey | O::CollationFold | O::JsonNumberKey | O::LeftBytes) => 2,
         _ => 0,
     }
 }

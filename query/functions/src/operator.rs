@@ -3,6 +3,7 @@
 use arrow::array::{Array, ArrayRef};
 use arrow::datatypes::Int64Type;
 use stoa_error::Cause;
+use stoa_plan::Collation;
 use stoa_plan::functions::OperatorFunction;
 
 use crate::arguments::Arguments;
@@ -23,6 +24,8 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::ScientificField => text::printf::float_field(arguments, false),
         OperatorFunction::GeneralField => text::printf::float_field(arguments, true),
         OperatorFunction::PadField => text::printf::pad_field(arguments),
+        OperatorFunction::CollationKey => text::collation::map(arguments, Collation::write_key),
+        OperatorFunction::CollationFold => text::collation::map(arguments, Collation::write_folded),
         OperatorFunction::NextValue
         | OperatorFunction::SetValue
         | OperatorFunction::CurrentValue

@@ -2,6 +2,7 @@
 
 mod accents;
 mod case;
+pub(crate) mod collation;
 mod distance;
 mod find;
 mod format;

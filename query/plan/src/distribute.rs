@@ -16,6 +16,7 @@
 pub(crate) mod aggregates;
 mod databases;
 mod files;
+mod hash_key;
 mod join_keys;
 pub(crate) mod joins;
 mod limits;
@@ -29,8 +30,10 @@ use std::mem::discriminant;
 
 use crate::functions::Function;
 use crate::optimizer::is_volatile;
+use crate::types::KeyColumn;
 use crate::{Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey};
 use aggregates::{Reader, place_aggregate};
+pub(crate) use hash_key::HashKey;
 
 /// The most keys of which leaves make a run-time filter for another fragment: one thread of each does that.
 pub const FILTER_KEYS: usize = 8 << 20;
@@ -43,9 +46,9 @@ pub(crate) enum Place {
     /// Every fragment has, or may compute, all of them: REFERENCE tables, literal rows, shared subplans.
     Everywhere,
     /// Each in one partition's fragment. Each entry is a list of columns by whose hash they are partitioned, in shard key order.
-    Partitioned(Vec<Vec<ColumnId>>),
+    Partitioned(Vec<Vec<HashKey>>),
     /// Each on one leaf, in a fragment that runs once there. Each entry is a list of columns by whose hash they were shuffled.
-    Spread(Vec<Vec<ColumnId>>),
+    Spread(Vec<Vec<HashKey>>),
 }
 
 impl Place {
@@ -55,7 +58,7 @@ impl Place {
     }
 
     /// By which columns the rows are apart.
-    fn keys(&self) -> &[Vec<ColumnId>] {
+    fn keys(&self) -> &[Vec<HashKey>] {
         match self {
             Place::Partitioned(keys) | Place::Spread(keys) => keys,
             Place::Merged | Place::Everywhere => &[],
@@ -63,7 +66,7 @@ impl Place {
     }
 
     /// The same place, apart by other columns.
-    fn with_keys(&self, keys: Vec<Vec<ColumnId>>) -> Place {
+    fn with_keys(&self, keys: Vec<Vec<HashKey>>) -> Place {
         match self {
             Place::Partitioned(_) => Place::Partitioned(keys),
             Place::Spread(_) => Place::Spread(keys),
@@ -247,7 +250,7 @@ pub fn spans_partitions(aggregate: &Aggregate) -> bool {
 
 /// Whether all rows of a group are in one place.
 fn has_whole_groups(aggregate: &Aggregate, place: &Place) -> bool {
-    let has = |id| aggregate.keys.iter().any(|(_, key)| key.as_column() == Some(id));
+    let has = |by: HashKey| aggregate.keys.iter().any(|(_, key)| by.is_determined_by(key));
     aggregate.grouping_sets.is_empty() && covers(place, &has)
 }
 
@@ -310,7 +313,7 @@ fn place_node(plan: Plan, reader: Reader<'_>, net: Placing<'_>) -> (Plan, Place)
         }
         Node::Project { input, exprs } => {
             let (input, place) = place(*input, net);
-            let place = rename(&place, &|id| exprs.iter().find(|(_, e)| e.as_column() == Some(id)).map(|(field, _)| field.id));
+            let place = project(&place, &exprs);
             (again(Node::Project { input: Box::new(input), exprs }), place)
         }
         Node::Join(join) => joins::place_join(id, rows, *join, net),
@@ -343,18 +346,32 @@ fn scan_place(scan: &Scan) -> Place {
         return if addressed { Place::Merged } else { Place::Everywhere };
     }
     // Equal floats may be in several partitions: a shard key places NaNs by their bits.
-    let column = |ordinal: &u32| scan.columns.iter().find(|c| c.ordinal == *ordinal && can_route(c.field.ty)).map(|c| c.field.id);
-    let key: Option<Vec<ColumnId>> = scan.shard_key.iter().map(column).collect();
+    let column = |encoded: &u32| {
+        let KeyColumn { ordinal, collation } = KeyColumn::decode(*encoded);
+        let read = scan.columns.iter().find(|c| c.ordinal == ordinal && can_route(c.field.ty))?;
+        Some(HashKey { column: read.field.id, collation })
+    };
+    let key: Option<Vec<HashKey>> = scan.shard_key.iter().map(column).collect();
     Place::Partitioned(key.filter(|k| !k.is_empty()).into_iter().collect())
 }
 
 /// The place under new column names; keys with a column that has none are forgotten.
 fn rename(place: &Place, new: &dyn Fn(ColumnId) -> Option<ColumnId>) -> Place {
-    place.with_keys(place.keys().iter().filter_map(|key| key.iter().map(|id| new(*id)).collect()).collect())
+    map_keys(place, &|key| Some(HashKey { column: new(key.column)?, ..key }))
+}
+
+/// The place of the columns that these expressions compute.
+fn project(place: &Place, exprs: &[(Field, Expr)]) -> Place {
+    let output = |key| exprs.iter().find(|(_, expr)| HashKey::of(expr) == Some(key)).map(|(field, _)| field.id);
+    map_keys(place, &|key| output(key).map(HashKey::from).or_else(|| Some(HashKey { column: output(key.column.into())?, ..key })))
+}
+
+fn map_keys(place: &Place, new: &dyn Fn(HashKey) -> Option<HashKey>) -> Place {
+    place.with_keys(place.keys().iter().filter_map(|key| key.iter().copied().map(new).collect()).collect())
 }
 
 /// Whether rows that agree on the columns `has` accepts are all in one fragment.
-pub(crate) fn covers(place: &Place, has: &dyn Fn(ColumnId) -> bool) -> bool {
+pub(crate) fn covers(place: &Place, has: &dyn Fn(HashKey) -> bool) -> bool {
     match place {
         Place::Partitioned(keys) | Place::Spread(keys) => keys.iter().any(|key| key.iter().all(|id| has(*id))),
         Place::Merged | Place::Everywhere => true,
@@ -450,7 +467,7 @@ fn can_route(ty: DataType) -> bool {
     !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval | DataType::Null)
 }
 
-/// Whether `left` and `right` are the same bare columns on the two sides of one of the equalities.
-fn equates(on: &[(Expr, Expr)], left: ColumnId, right: ColumnId) -> bool {
-    on.iter().any(|(l, r)| l.as_column() == Some(left) && r.as_column() == Some(right) && l.data_type() == r.data_type())
+/// Whether `left` and `right` are the two sides of one of the equalities.
+fn equates(on: &[(Expr, Expr)], left: HashKey, right: HashKey) -> bool {
+    on.iter().any(|(l, r)| HashKey::of(l) == Some(left) && HashKey::of(r) == Some(right) && l.data_type() == r.data_type())
 }

@@ -1,6 +1,6 @@
 //! Where groups are made: where their rows are, of shuffled rows, or of the partial groups of leaves, which are shuffled or gathered.
 
-use super::{Place, Placing, can_shuffle, exchange, has_whole_groups, place, rename, sums};
+use super::{Place, Placing, can_shuffle, exchange, has_whole_groups, place, project, sums};
 use crate::cost::COSTS;
 use crate::optimizer::two_steps::typed_columns;
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
@@ -51,7 +51,7 @@ pub(super) fn place_aggregate(
         return (build(exchange(input, ExchangeKind::Gather), phase), Place::Merged);
     }
     if phase != Phase::Single || whole || !place.is_apart() {
-        let after = rename(&place, &|id| keys.iter().find(|(_, e)| e.as_column() == Some(id)).map(|(field, _)| field.id));
+        let after = project(&place, &keys);
         return (build(input, phase), after);
     }
     let of_window = reader.keys(&keys);
@@ -60,7 +60,7 @@ pub(super) fn place_aggregate(
         input.rows.min(groups * net.leaves as f64) > COSTS.max_gathered_groups || is_read && groups > COSTS.min_shuffled_groups;
     let by = of_window.unwrap_or_else(|| keys.iter().collect());
     let routed = grouping_sets.is_empty() && !by.is_empty() && by.iter().all(|(field, _)| can_shuffle(field.ty));
-    let spread = Place::Spread(vec![by.iter().map(|(field, _)| field.id).collect()]);
+    let spread = Place::Spread(vec![by.iter().map(|(field, _)| field.id.into()).collect()]);
     let any = |of: fn(&AggregateCall) -> bool| calls.iter().any(|(_, call)| of(call));
     let many_values = input.rows > COSTS.max_state_values && groups > COSTS.min_parallel_groups;
     let mostly_new = few_meet(groups, input.rows) || net.always_shuffle && groups > COSTS.max_groups_per_row * input.rows;

@@ -1,6 +1,6 @@
 //! Where a join runs, and which of its inputs move.
 
-use super::{FILTER_KEYS, Place, Placing, Reader, can_route, equates, exchange, merged, place_for};
+use super::{FILTER_KEYS, HashKey, Place, Placing, Reader, can_route, equates, exchange, merged, place_for};
 use crate::cost::COSTS;
 use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, NodeId, Plan, Side};
 
@@ -189,7 +189,7 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
     let shuffled = moves(left, &keys.left, shape.bytes.0) + moves(right, &keys.right, shape.bytes.1);
     let is_cheaper = !shape.filtered && 2.0 * shuffled < cost;
     if shape.net.always_shuffle || is_cheaper || otherwise == Decision::Merge && is_too_large_to_merge(shape) {
-        let place = Place::Spread(keys_after(shape, &[keys.left], &[keys.right]));
+        let place = Place::Spread(keys_after(shape, &[HashKey::columns(&keys.left)], &[HashKey::columns(&keys.right)]));
         return Decision::Shuffle(keys.exprs, place);
     }
     otherwise
@@ -230,8 +230,8 @@ fn shuffle_keys(shape: &Shape<'_>, left: &Place, right: &Place) -> Option<Shuffl
         Some((l.as_column()?, r.as_column()?, l.data_type())).filter(|_| same)
     };
     let pairs: Vec<(ColumnId, ColumnId, DataType)> = shape.on.iter().filter_map(columns).collect();
-    let in_order = |key: &Vec<ColumnId>, is: &dyn Fn(&(ColumnId, ColumnId, DataType)) -> ColumnId| {
-        let found: Option<Vec<_>> = key.iter().map(|id| pairs.iter().find(|pair| is(pair) == *id).copied()).collect();
+    let in_order = |key: &Vec<HashKey>, is: &dyn Fn(&(ColumnId, ColumnId, DataType)) -> ColumnId| {
+        let found: Option<Vec<_>> = key.iter().map(|id| pairs.iter().find(|pair| *id == is(pair).into()).copied()).collect();
         found.filter(|found| !found.is_empty())
     };
     let aligned = left.keys().iter().find_map(|key| in_order(key, &|pair| pair.0));
@@ -249,7 +249,7 @@ fn shuffle_keys(shape: &Shape<'_>, left: &Place, right: &Place) -> Option<Shuffl
 
 /// Whether rows are on the leaves by the hash of exactly these columns.
 fn is_key(place: &Place, columns: &[ColumnId]) -> bool {
-    place.keys().iter().any(|key| key == columns)
+    place.keys().contains(&HashKey::columns(columns))
 }
 
 /// Broadcasts the build side if that is legal; otherwise swaps sides or merges, whichever moves less.
@@ -285,12 +285,12 @@ fn surviving(shape: &Shape<'_>, place: &Place, side: Side) -> Place {
 }
 
 /// Adds, for every key, those with columns replaced by the other side's equal columns.
-fn with_equals(mut keys: Vec<Vec<ColumnId>>, on: &[(Expr, Expr)], side: Side) -> Vec<Vec<ColumnId>> {
+fn with_equals(mut keys: Vec<Vec<HashKey>>, on: &[(Expr, Expr)], side: Side) -> Vec<Vec<HashKey>> {
     let mut at = 0;
     while at < keys.len() && keys.len() < MAX_KEYS {
         for (left, right) in on {
             let (mine, theirs) = if side == Side::Left { (left, right) } else { (right, left) };
-            let (Some(mine), Some(theirs)) = (mine.as_column(), theirs.as_column()) else { continue };
+            let (Some(mine), Some(theirs)) = (HashKey::of(mine), HashKey::of(theirs)) else { continue };
             let Some(position) = keys[at].iter().position(|id| *id == mine) else { continue };
             let mut key = keys[at].clone();
             key[position] = theirs;
@@ -304,18 +304,18 @@ fn with_equals(mut keys: Vec<Vec<ColumnId>>, on: &[(Expr, Expr)], side: Side) ->
 }
 
 /// By which columns the result is apart if the equalities cover both sides' keys in corresponding order.
-fn collocated(shape: &Shape<'_>, left: &[Vec<ColumnId>], right: &[Vec<ColumnId>]) -> Option<Vec<Vec<ColumnId>>> {
+fn collocated(shape: &Shape<'_>, left: &[Vec<HashKey>], right: &[Vec<HashKey>]) -> Option<Vec<Vec<HashKey>>> {
     if needs_all(shape.kind) {
         return None;
     }
-    let matches = |l: &Vec<ColumnId>, r: &Vec<ColumnId>| {
+    let matches = |l: &Vec<HashKey>, r: &Vec<HashKey>| {
         !l.is_empty() && l.len() == r.len() && l.iter().zip(r).all(|(l, r)| equates(shape.on, *l, *r))
     };
     left.iter().any(|l| right.iter().any(|r| matches(l, r))).then(|| keys_after(shape, left, right))
 }
 
 /// By which columns the result of a join is apart whose sides are apart by these, which are equal.
-fn keys_after(shape: &Shape<'_>, left: &[Vec<ColumnId>], right: &[Vec<ColumnId>]) -> Vec<Vec<ColumnId>> {
+fn keys_after(shape: &Shape<'_>, left: &[Vec<HashKey>], right: &[Vec<HashKey>]) -> Vec<Vec<HashKey>> {
     match shape.kind {
         JoinKind::Inner => {
             let mut keys = with_equals(left.to_vec(), shape.on, Side::Left);

@@ -3,7 +3,7 @@
 //! In a plan the root of such a subplan is a shuffle, and so is what is above every scan of it, by the columns by which its rows are apart.
 //! None of them moves a row.
 
-use super::{Net, Place, exchange};
+use super::{HashKey, Net, Place, exchange};
 use crate::cost::COSTS;
 use crate::{ColumnId, DataType, ExchangeKind, Expr, Node, Plan, Query, SubplanKind};
 
@@ -17,7 +17,7 @@ pub(super) fn is_kept(kind: &SubplanKind, placed: &Plan, place: &Place, net: Net
 pub(super) fn keep(query: &mut Query, at: usize, placed: Plan, place: &Place) {
     let SubplanKind::Shared(number) = query.subplans[at].kind else { return };
     let fields = placed.fields();
-    let column = |id: &ColumnId| fields.iter().find(|field| field.id == *id).map(|field| (field.id, field.ty));
+    let column = |key: &HashKey| fields.iter().find(|field| *key == field.id.into()).map(|field| (field.id, field.ty));
     let key =
         place.keys().iter().filter(|key| !key.is_empty()).find_map(|key| key.iter().map(column).collect::<Option<Vec<_>>>());
     let key = key.unwrap_or_default();
@@ -44,7 +44,7 @@ fn read(plan: &mut Plan, number: u32, key: &[(ColumnId, DataType)]) {
 
 /// Where the rows are that leaves keep.
 pub(super) fn place_of(by: &[Expr]) -> Place {
-    let key: Option<Vec<ColumnId>> = by.iter().map(Expr::as_column).collect();
+    let key: Option<Vec<HashKey>> = by.iter().map(HashKey::of).collect();
     Place::Spread(key.filter(|key| !key.is_empty()).into_iter().collect())
 }
 

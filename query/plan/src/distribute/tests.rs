@@ -139,7 +139,7 @@ fn groups_by_the_shard_key_are_whole_where_they_are() {
     let plan = grouped(scan(1e9), 1e9, 0, (AggregateFunction::Count, true));
     let (placed, place) = place(plan, Net { leaves: 3, always_shuffle: false }.into());
     assert!(matches!(placed.node, Node::Aggregate(aggregate) if aggregate.phase == Phase::Single));
-    assert_eq!(place, Place::Partitioned(vec![vec![ColumnId(2)]]));
+    assert_eq!(place, Place::Partitioned(vec![vec![ColumnId(2).into()]]));
 }
 
 /// Ranks of the second column in partitions by a column, or in one.
@@ -391,7 +391,7 @@ fn a_union_of_shuffled_groups_stays_on_the_leaves() {
     let with = |other| {
         place_union(vec![groups(1, [2, 3]), other], &[field(8), field(9)], Net { leaves: 3, always_shuffle: false }.into()).1
     };
-    assert_eq!(with(groups(1, [2, 3])), Place::Spread(vec![vec![ColumnId(8)]]));
+    assert_eq!(with(groups(1, [2, 3])), Place::Spread(vec![vec![ColumnId(8).into()]]));
     assert_eq!(with(groups(1, [3, 2])), Place::Spread(vec![]));
     assert_eq!(with(groups(0, [2, 3])), Place::Merged, "each partition would read all shuffled rows");
 }

@@ -1,7 +1,7 @@
 //! Where window functions are computed: where their partitions are whole, or where they are made whole by a shuffle, else in the merging
 //! fragment, which gets sorted runs.
 
-use super::{Place, Placing, Reader, can_shuffle, covers, exchange, merged, place, place_for};
+use super::{HashKey, Place, Placing, Reader, can_shuffle, covers, exchange, merged, place, place_for};
 use crate::cost::COSTS;
 use crate::{ColumnId, ExchangeKind, Expr, Node, Plan, Window, WindowFunction};
 
@@ -20,7 +20,7 @@ pub(super) fn place_window(mut window: Window, rows: f64, reader: Reader<'_>, ne
     let keys = keys_of_reader(&window, reader).unwrap_or_else(|| window.partition_by.clone());
     let by: Option<Vec<ColumnId>> = keys.iter().map(Expr::as_column).collect();
     let (input, place) = place_for(window.input.take(), by.as_deref().map_or(Reader::Other, Reader::Window), net);
-    if place.is_apart() && covers(&place, &|id| window.partition_by.iter().any(|key| key.as_column() == Some(id))) {
+    if place.is_apart() && covers(&place, &|by| window.partition_by.iter().any(|key| by.is_determined_by(key))) {
         window.input = input;
         return (window, place);
     }
@@ -29,7 +29,7 @@ pub(super) fn place_window(mut window: Window, rows: f64, reader: Reader<'_>, ne
     let input = if place.is_apart() && net.leaves > 1 && drops { first(input, &window) } else { input };
     if let Some(by) = by.filter(|by| moves && !by.is_empty()) {
         window.input = exchange(input, ExchangeKind::Shuffle(keys));
-        return (window, Place::Spread(vec![by]));
+        return (window, Place::Spread(vec![HashKey::columns(&by)]));
     }
     window.input = merged(input, &place);
     // Equal rows may be numbered in another order elsewhere.

@@ -10,6 +10,7 @@
 //!
 //! A new family is a file like `text.rs`, a variant of [`Function`] and a line in `FAMILIES`.
 
+mod collation;
 mod common_type;
 mod condition;
 mod hash;

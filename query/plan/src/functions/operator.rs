@@ -60,6 +60,10 @@ family! {
             "The `%g` conversion of `printf`.";
         PadField "pad field" (text: Text, width: Integer, fill: Text, alignment: Text, sign: Text) -> Gives::TEXT, [fallible],
             "A field of `format`, aligned by `<`, `>`, `^`, `=` (after the sign) or `.` (the same, not counting the sign).";
+        CollationKey "collation key" (text: Text, collation: Text) -> Gives::TEXT, [],
+            "A string whose byte order is the order of a collation.";
+        CollationFold "collation fold" (text: Text, collation: Text) -> Gives::TEXT, [],
+            "A string without the differences between characters that a collation ignores.";
         NextValue "nextval" (sequence: Text) -> Gives::BIGINT, [fallible, volatile],
             "Advances a sequence and returns its new value.";
         SetValue "setval" (sequence: Text, value: Integer; called: Integer) -> Gives::BIGINT, [fallible, volatile],

@@ -1,5 +1,6 @@
 //! Keys that are computed from several columns with few values, as `flag || '-' || mode`, are computed once for each combination: a first
 //! aggregation groups by the columns. Expressions of one column need no plan for that, as they are computed by entry of its dictionary.
+//! Collation keys are deferred too, so that the representative of a group is chosen among distinct values instead of rows.
 
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
@@ -28,7 +29,11 @@ fn rewrite(plan: &mut Plan, limited: bool, estimator: &Estimator<'_>, next: &mut
 fn is_late(key: &Expr) -> bool {
     let columns = typed_columns(key);
     let has_strings = key.data_type() == DataType::Utf8 || columns.iter().any(|column| column.data_type() == DataType::Utf8);
-    columns.len() > 1 && has_strings && columns.iter().all(|column| is_exact(column.data_type())) && !is_volatile(key)
+    let is_collation_key = key.as_collation_key().is_some_and(|(text, _)| text.as_column().is_some());
+    (columns.len() > 1 || is_collation_key)
+        && has_strings
+        && columns.iter().all(|column| is_exact(column.data_type()))
+        && !is_volatile(key)
 }
 
 /// The two aggregations, if the first leaves few rows.

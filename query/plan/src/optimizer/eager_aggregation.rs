@@ -142,7 +142,7 @@ impl Rule<'_> {
 
 /// Whether all rows of a side with equal join keys are on one leaf, where the groups of those keys meet in any case.
 fn is_placed_by_keys(join: &Join, side: Side) -> bool {
-    covers(&partitioning(join.side(side)), &|id| join.keys(side).any(|key| key.as_column() == Some(id)))
+    covers(&partitioning(join.side(side)), &|by| join.keys(side).any(|key| by.is_determined_by(key)))
 }
 
 /// Whether so many rows a group are enough for an aggregation below a join. A leaf with as many rows as there are keys has a third fewer

@@ -25,7 +25,7 @@ use super::region::{Dependent, Region, Set, bit};
 use super::{eager_aggregation, selectivity};
 use crate::cost::COSTS;
 use crate::distribute::joins::row_bytes;
-use crate::distribute::{Place, partitioning};
+use crate::distribute::{HashKey, Place, partitioning};
 use crate::{BinaryOp, ColumnId, DataType, Expr, Join, JoinKind, Node, Plan, Side};
 
 /// Items up to which all orders are tried.
@@ -106,7 +106,9 @@ impl Search<'_> {
         for (at, item) in self.region.items.iter().enumerate() {
             let keys = match partitioning(&item.plan) {
                 Place::Partitioned(keys) | Place::Spread(keys) => {
-                    let known = |key: &Vec<ColumnId>| key.iter().map(|id| self.classes.get(id).copied()).collect();
+                    let known = |key: &Vec<HashKey>| {
+                        key.iter().map(|by| self.classes.get(&by.column).copied().filter(|_| by.collation.is_none())).collect()
+                    };
                     Some(keys.iter().filter_map(known).collect())
                 }
                 Place::Everywhere | Place::Merged => None,

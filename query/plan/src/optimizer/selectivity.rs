@@ -146,7 +146,7 @@ fn comparison(expr: &Expr) -> Option<(BinaryOp, ColumnId, &Literal)> {
 fn bare(expr: &Expr) -> &Expr {
     match expr {
         Expr::Cast { input, .. } => bare(input),
-        other => other,
+        other => other.as_collation_key().map_or(other, |(text, _)| bare(text)),
     }
 }
 

@@ -322,6 +322,9 @@ impl<'a> TwoSteps<'a> {
         let arg = of.args.first();
         match of.function {
             F::Count => Some(function(ConditionFunction::Coalesce, self.count(&of.args), 0)),
+            F::Min | F::Max if let Some(key) = arg?.as_column().and_then(|id| self.shared.get(&id)).cloned() => {
+                Some(self.then(call(of.function, vec![key], of.ty)))
+            }
             F::Min | F::Max => {
                 let ends =
                     self.chosen(arg?, of.ty, &mut |steps, value| steps.first(call(of.function, vec![value.clone()], of.ty)));
