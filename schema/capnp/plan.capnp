@@ -162,7 +162,25 @@ struct Expression {
       args @26 :List(Expression);
       type @27 :Type;             # of the result
     }
+    lambda @28 :LambdaCall;
   }
+}
+
+# Evaluates `body` for each element of a list. Column IDs in the body are local: 0 is the element, 1 its index from 1, 2 the
+# accumulator of a reduction, and 3 onwards are the captures.
+struct LambdaCall {
+  function @0 :LambdaFunction;
+  list @1 :Expression;
+  initial @2 :Expression;    # of a reduction; absent: the first element
+  captures @3 :List(Expression);
+  body @4 :Expression;
+  type @5 :Type;             # of the result
+}
+
+enum LambdaFunction {
+  transform @0;
+  filter @1;
+  reduce @2;
 }
 
 # One `WHEN condition THEN result`.
@@ -339,6 +357,7 @@ enum TableFunction {
   regexpSplitToTable @5;  # a text between the matches of a regular expression, and flags
   jsonElements @6;     # the elements of an array of JSON
   jsonEntries @7;      # of an object of JSON, arrays [key, value]
+  unnest @8;           # the elements of a list, vector or map; for several, a struct with one element of each
 }
 
 # Joins two inputs. Output: the columns of left, then right; for semi and anti joins those of one side; for mark joins those of

@@ -3,7 +3,7 @@
 use stoa_functions::budget::{self, Mark};
 use stoa_functions::unit::Unit;
 use stoa_plan::functions::{Function, NumberFunction, TextFunction, TimeFunction};
-use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
+use stoa_plan::{BinaryOp, DataType, Expr, LambdaCall, LambdaFunction, Literal, UnaryOp, Value};
 
 use super::arithmetic::{Arithmetic, FloatArithmetic};
 use super::bits::Bits;
@@ -13,6 +13,7 @@ use super::cast::Cast;
 use super::compare::Compare;
 use super::entries::{Domain, PerEntry};
 use super::function::{Call, Properties};
+use super::lambda::{self, Lambda};
 use super::list::{InList, Set};
 use super::logic::{Is, Logic};
 use super::node::{Compiled, Node};
@@ -91,6 +92,7 @@ impl Compiler<'_> {
                 let language = Language::Like { escape: *escape, case_insensitive: *case_insensitive };
                 pattern_match(below(input)?, below(pattern)?, language, *negated)
             }
+            Expr::Lambda(call) => self.lambda(call, expr.children().into_iter().map(below).collect::<Result<_>>()?, depth),
             Expr::Function { function: Function::COALESCE, args, ty } => {
                 let parts = args.iter().map(|arg| coerced(below(arg)?, *ty)).collect::<Result<Vec<_>>>()?;
                 let (form, bounds) = self.one_of(parts.iter(), *ty);
@@ -101,6 +103,18 @@ impl Compiler<'_> {
                 call(*function, args, *ty)
             }
         }
+    }
+
+    fn lambda(&self, call: &LambdaCall, operands: Vec<Compiled>, depth: usize) -> Result<Compiled> {
+        let (body, layout) = lambda::body_of(call, &operands);
+        let body = Compiler { layout: &layout, ..*self }.compile(&body, depth + 1)?;
+        let (function, has_initial, ty) = (call.function, call.initial.is_some(), call.ty);
+        let (fallible, volatile) = (body.fallible || function == LambdaFunction::Reduce && !has_initial, body.volatile);
+        let mut node =
+            inner(operands, ty, 100, |operands| Node::Lambda(Box::new(Lambda { function, operands, has_initial, body, ty })));
+        node.fallible |= fallible;
+        node.volatile |= volatile;
+        Ok(node)
     }
 
     /// The operands of nested ANDs (ORs), left to right, without deep recursion on the left.
@@ -457,6 +471,7 @@ impl Node {
             Node::DatePart(node) => vec![&mut node.input],
             Node::Substring(node) => vec![&mut node.input],
             Node::Concat(node) => vec![&mut node.left, &mut node.right],
+            Node::Lambda(node) => node.operands.iter_mut().collect(),
             Node::Call(node) => node.args_mut().iter_mut().collect(),
         }
     }

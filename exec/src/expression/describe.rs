@@ -67,6 +67,11 @@ fn text(expr: &Expr, layout: &Layout, out: &mut String) {
             out.push_str(if *case_insensitive { " ILIKE " } else { " LIKE " });
             operand(pattern, layout, out);
         }
+        Expr::Lambda(call) => {
+            let _ = write!(out, "{}(", call.function.name());
+            text(&call.list, layout, out);
+            out.push_str(", ...)");
+        }
         Expr::Function { function, args, .. } => {
             let _ = write!(out, "{}(", function.name());
             items(args, layout, out);

@@ -18,6 +18,7 @@ mod compile;
 mod describe;
 mod entries;
 mod function;
+mod lambda;
 mod list;
 mod logic;
 mod monotonic;

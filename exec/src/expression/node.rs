@@ -14,6 +14,7 @@ use super::cast::Cast;
 use super::compare::Compare;
 use super::entries::PerEntry;
 use super::function::Call;
+use super::lambda::Lambda;
 use super::list::InList;
 use super::logic::{Is, Logic};
 use super::pattern::Pattern;
@@ -61,6 +62,7 @@ pub(crate) enum Node {
     Substring(Box<Substring>),
     Concat(Box<Concat>),
     Call(Box<Call>),
+    Lambda(Box<Lambda>),
     PerEntry(Box<PerEntry>),
 }
 
@@ -94,6 +96,7 @@ impl Compiled {
             Node::Substring(node) => node.evaluate(batch),
             Node::Concat(node) => node.evaluate(batch),
             Node::Call(node) => node.evaluate(batch),
+            Node::Lambda(node) => node.evaluate(batch),
             Node::PerEntry(node) => node.evaluate(batch),
         }
     }

@@ -16,6 +16,7 @@ use arrow::error::ArrowError;
 use arrow::util::display::FormatOptions;
 
 use crate::calendar::DAY;
+use crate::convert::{convert, logical_type};
 use crate::digits::Number;
 use crate::integer_texts::short_texts;
 use crate::interval::in_words;
@@ -47,6 +48,9 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
     }
     match (from, to) {
         (DataType::Null, _) => Ok(new_null_array(to, array.len())),
+        _ if from.is_nested() || to.is_nested() => {
+            by_arrow(&convert(array, logical_type(from)?, logical_type(to)?, safe, None)?, to, safe)
+        }
         _ if let Some(same) = in_another_width(array, to) => Ok(same),
         (DataType::Dictionary(_, values), _) if values.as_ref() != to => cast(&by_arrow(array, values, safe)?, to, safe),
         (text, DataType::Date32) if is_text(text) => Ok(Arc::new(days(array, safe)?)),

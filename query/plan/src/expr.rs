@@ -83,6 +83,8 @@ pub enum Expr {
         /// Result type.
         ty: DataType,
     },
+    /// A function that evaluates a lambda for the elements of a list.
+    Lambda(Box<crate::LambdaCall>),
 }
 
 /// A binary operator.
@@ -246,6 +248,7 @@ impl Expr {
         match self {
             Expr::Column(_, ty) | Expr::Parameter(_, ty) => *ty,
             Expr::Literal(literal) => literal.ty,
+            Expr::Lambda(call) => call.ty,
             Expr::Binary { ty, .. } | Expr::Cast { ty, .. } | Expr::Case { ty, .. } | Expr::Function { ty, .. } => *ty,
             Expr::Unary { op: UnaryOp::Negate, input } => input.data_type(),
             Expr::Unary { .. } | Expr::InList { .. } | Expr::Like { .. } => DataType::Bool,
@@ -275,6 +278,7 @@ impl Expr {
             Expr::InList { input, list, .. } => std::iter::once(&**input).chain(list).collect(),
             Expr::Like { input, pattern, .. } => vec![input, pattern],
             Expr::Function { args, .. } => args.iter().collect(),
+            Expr::Lambda(call) => std::iter::once(&call.list).chain(&call.initial).chain(&call.captures).collect(),
         }
     }
 
@@ -292,6 +296,7 @@ impl Expr {
             Expr::InList { input, list, .. } => std::iter::once(&mut **input).chain(list).collect(),
             Expr::Like { input, pattern, .. } => vec![input, pattern],
             Expr::Function { args, .. } => args.iter_mut().collect(),
+            Expr::Lambda(call) => std::iter::once(&mut call.list).chain(&mut call.initial).chain(&mut call.captures).collect(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Set-returning functions.
 
-use crate::{Expr, Field, Plan};
+use crate::{DataType, Expr, Field, Plan};
 
 /// Calls a set-returning function for each row of the input. Output columns: the input's, the value, its number.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,9 +38,19 @@ pub enum TableFunction {
     JsonElements,
     /// Of an object of JSON, arrays `[key, value]`.
     JsonEntries,
+    /// The elements of a list or vector, or the entries of a map. Several arguments give a struct with one field each, which is NULL
+    /// after the argument's last element.
+    Unnest,
 }
 
 impl Generate {
+    /// The type of the values that [`TableFunction::Unnest`] returns for one argument.
+    #[must_use]
+    pub fn unnested_type(argument: DataType) -> Option<DataType> {
+        let DataType::Map(map) = argument else { return argument.element() };
+        DataType::structure(vec![("key".to_owned(), map.key()), ("value".to_owned(), map.value())]).ok()
+    }
+
     /// The columns that it adds.
     pub fn defines(&self) -> impl Iterator<Item = &Field> {
         std::iter::once(&self.field).chain(&self.ordinality)

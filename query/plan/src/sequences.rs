@@ -18,7 +18,7 @@ impl Plan {
     pub fn calls(&self, test: fn(Function) -> bool) -> bool {
         let mut found = false;
         for expr in self.expressions() {
-            expr.walk(&mut |part| found |= matches!(part, Expr::Function { function, .. } if test(*function)));
+            expr.walk_with_bodies(&mut |part| found |= matches!(part, Expr::Function { function, .. } if test(*function)));
         }
         found
     }

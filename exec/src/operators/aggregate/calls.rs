@@ -414,6 +414,8 @@ fn nullable(expr: &Expr, layout: &Layout) -> bool {
             layout.columns.iter().find(|c| c.field.id == *id).is_none_or(|c| c.field.nullable && !c.without_nulls)
         }
         Expr::Literal(Literal { value, .. }) => *value == Value::Null,
+        // JSON null becomes NULL.
+        Expr::Cast { ty, .. } if ty.is_nested() => true,
         Expr::Binary { .. } | Expr::InList { .. } | Expr::Like { .. } | Expr::Cast { safe: false, .. } => any(expr.children()),
         Expr::Unary { op: UnaryOp::Not | UnaryOp::Negate, input } => nullable(input, layout),
         Expr::Unary { .. } => false,

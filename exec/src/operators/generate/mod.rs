@@ -6,6 +6,7 @@
 mod later;
 mod series;
 mod text;
+mod unnest;
 mod values;
 
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, UInt32Array};
@@ -13,11 +14,13 @@ use arrow::datatypes::Int64Type;
 use stoa_plan::{DataType, TableFunction};
 
 use crate::batch::columns::gather_batch;
+use crate::batch::repeats::max_repeats;
 use crate::expression::Expression;
 use crate::{Batch, Result};
 pub(crate) use later::LaterSeries;
 use series::Series;
 use text::Pieces;
+use unnest::Unnest;
 use values::Values;
 
 /// A function with compiled arguments, and which columns its node hands on.
@@ -35,12 +38,16 @@ pub(crate) struct Generator {
 
 impl Generator {
     /// The rows for a batch, in batches of at most `limit`.
-    pub fn batches(&self, batch: &Batch, limit: usize) -> Result<impl Iterator<Item = Result<Batch>> + '_> {
+    pub fn batches(&self, batch: &Batch, limit: usize) -> Result<Box<dyn Iterator<Item = Result<Batch>> + '_>> {
         let args = self.args.iter().map(|arg| arg.evaluate(batch)).collect::<Result<Vec<_>>>()?;
-        let args = Args::new(self.function, &args, self.ty)?;
         let kept = batch.columns_at(&self.keep);
-        let mut rows = Rows { args, batch: batch.rows, outer: self.outer, limit: limit.max(1), row: 0, given: 0, cursor: None };
-        Ok(std::iter::from_fn(move || rows.next().transpose()).map(move |piece| self.batch(&kept, piece?)))
+        let limit = limit.clamp(1, max_repeats(&kept.columns));
+        if self.function == TableFunction::Unnest {
+            return Ok(Box::new(Unnest::new(self, &args, kept)?.batches(limit)));
+        }
+        let args = Args::new(self.function, &args, self.ty)?;
+        let mut rows = Rows { args, batch: batch.rows, outer: self.outer, limit, row: 0, given: 0, cursor: None };
+        Ok(Box::new(std::iter::from_fn(move || rows.next().transpose()).map(move |piece| self.batch(&kept, piece?))))
     }
 
     /// The columns of the node for some of the values.
@@ -79,6 +86,7 @@ impl Args {
                 let whole = function == TableFunction::Series;
                 Args::Series { start: canonical(0, ty)?, stop: canonical(1, ty)?, step: canonical(2, step)?, whole }
             }
+            TableFunction::Unnest => return Err(crate::Error::Internal("unnest is not evaluated by row".to_owned())),
             TableFunction::Elements => Args::Elements((0..args.len()).map(|at| canonical(at, ty)).collect::<Result<_>>()?, ty),
             TableFunction::StringToTable | TableFunction::StringSplit | TableFunction::RegexpSplitToTable => {
                 let arguments = (0..args.len()).map(|at| canonical(at, DataType::Utf8)).collect::<Result<Vec<_>>>()?;

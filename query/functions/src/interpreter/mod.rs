@@ -4,6 +4,7 @@
 
 mod arithmetic;
 mod compare;
+mod lambda;
 mod pattern;
 
 use stoa_plan::functions::{ConditionFunction, Function, Volatility};
@@ -45,6 +46,7 @@ pub fn interpret(expr: &Expr, lookup: Lookup<'_>) -> Result<Value> {
             pattern::like(&text, &pattern, *escape, *case_insensitive).map(|matches| negated_if(matches, *negated))
         }
         Expr::Function { function, args, ty } => call(*function, args, *ty, lookup),
+        Expr::Lambda(call) => lambda::call(call, lookup),
     }
 }
 
@@ -56,11 +58,14 @@ pub fn fold(expr: &Expr) -> Option<Value> {
     const MEMORY: usize = 4 << 20;
     /// Bytes by which a result may exceed its operands.
     const GROWTH: usize = 4 << 10;
-    let size = |value: &Value| match value {
-        Value::Str(text) => text.len(),
-        Value::Bytes(bytes) => bytes.len(),
-        _ => 0,
-    };
+    fn size(value: &Value) -> usize {
+        match value {
+            Value::Str(text) => text.len(),
+            Value::Bytes(bytes) => bytes.len(),
+            Value::List(items) | Value::Struct(items) => items.iter().map(|item| size_of::<Value>() + size(item)).sum(),
+            _ => 0,
+        }
+    }
     let mut operands = 0;
     expr.walk(&mut |part| {
         if let Expr::Literal(literal) = part {

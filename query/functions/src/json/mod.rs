@@ -26,7 +26,8 @@ pub(crate) use folds::extreme_element;
 pub(crate) use lists::{has_element, series, write_array, zipped};
 use path::Path;
 pub use path::check_path;
-use scan::{Elements, Kind, Value, quote};
+use scan::Elements;
+pub(crate) use scan::{Kind, Value, quote};
 
 /// Characters of a text that an error shows.
 const SHOWN: usize = 60;
@@ -113,7 +114,7 @@ fn rewritten(arguments: &Arguments<'_>, mut write: impl FnMut(Value<'_>, &mut St
 }
 
 /// What keeps a text from being JSON, and where.
-fn check(text: &str) -> std::result::Result<(), serde_json::Error> {
+pub(crate) fn check(text: &str) -> std::result::Result<(), serde_json::Error> {
     if valid::is_valid(text) { Ok(()) } else { serde_json::from_str::<IgnoredAny>(text).map(drop) }
 }
 

@@ -7,7 +7,7 @@ use super::budget::{Budget, list};
 use super::values::{decode_binary, decode_literal, decode_name, decode_type, decode_unary};
 use super::{CodecError, newer};
 use crate::functions::Function;
-use crate::{ColumnId, Expr, ParameterId, SortKey};
+use crate::{ColumnId, Expr, LambdaCall, LambdaFunction, ParameterId, SortKey};
 
 type From<'a> = capnp::Result<wire::expression::Reader<'a>>;
 type List<'a> = struct_list::Reader<'a, wire::expression::Owned>;
@@ -66,6 +66,7 @@ fn nested(from: From<'_>, present: bool, depth: usize, budget: &mut Budget) -> R
         Which::InList(from) => in_list(from, depth + 1, budget),
         Which::Like(from) => like(from, depth + 1, budget),
         Which::Function(from) => function(from, depth + 1, budget),
+        Which::Lambda(from) => lambda(from?, depth + 1, budget),
     }
 }
 
@@ -146,6 +147,22 @@ fn like(from: wire::expression::like::Reader<'_>, depth: usize, budget: &mut Bud
         negated: from.get_negated(),
         case_insensitive: from.get_case_insensitive(),
     })
+}
+
+#[inline(never)]
+fn lambda(from: wire::lambda_call::Reader<'_>, depth: usize, budget: &mut Budget) -> Result<Expr, CodecError> {
+    Ok(Expr::Lambda(Box::new(LambdaCall {
+        function: match from.get_function().map_err(|e| newer("lambda function", e))? {
+            wire::LambdaFunction::Transform => LambdaFunction::Transform,
+            wire::LambdaFunction::Filter => LambdaFunction::Filter,
+            wire::LambdaFunction::Reduce => LambdaFunction::Reduce,
+        },
+        list: nested(from.get_list(), from.has_list(), depth, budget)?,
+        initial: from.has_initial().then(|| nested(from.get_initial(), true, depth, budget)).transpose()?,
+        captures: all("captures of a lambda", from.get_captures()?, depth, budget)?,
+        body: nested(from.get_body(), from.has_body(), depth, budget)?,
+        ty: decode_type(from.get_type()?)?,
+    })))
 }
 
 #[inline(never)]

@@ -6,7 +6,7 @@ use stoa_schema::plan_capnp as wire;
 use super::CodecError;
 use super::budget::{Budget, list};
 use super::values::{encode_binary, encode_literal, encode_name, encode_type, encode_unary};
-use crate::{Expr, SortKey};
+use crate::{Expr, LambdaCall, LambdaFunction, SortKey};
 
 type To<'a> = wire::expression::Builder<'a>;
 
@@ -64,6 +64,7 @@ fn nested(expr: &Expr, to: To<'_>, depth: usize, budget: &mut Budget) -> Result<
         Expr::InList { .. } => in_list(expr, to, depth, budget),
         Expr::Like { .. } => like(expr, to, depth, budget),
         Expr::Function { .. } => function(expr, to, depth, budget),
+        Expr::Lambda(call) => lambda(call, to, depth + 1, budget),
     }
 }
 
@@ -142,6 +143,23 @@ fn like(expr: &Expr, to: To<'_>, depth: usize, budget: &mut Budget) -> Result<()
     to.set_escape(escape.map_or(0, u32::from));
     nested(input, to.reborrow().init_input(), depth + 1, budget)?;
     nested(pattern, to.init_pattern(), depth + 1, budget)
+}
+
+fn lambda(call: &LambdaCall, to: To<'_>, depth: usize, budget: &mut Budget) -> Result<(), CodecError> {
+    let mut to = to.init_lambda();
+    to.set_function(match call.function {
+        LambdaFunction::Transform => wire::LambdaFunction::Transform,
+        LambdaFunction::Filter => wire::LambdaFunction::Filter,
+        LambdaFunction::Reduce => wire::LambdaFunction::Reduce,
+    });
+    encode_type(call.ty, to.reborrow().init_type());
+    nested(&call.list, to.reborrow().init_list(), depth, budget)?;
+    if let Some(initial) = &call.initial {
+        nested(initial, to.reborrow().init_initial(), depth, budget)?;
+    }
+    let count = list("captures of a lambda", call.captures.len())?;
+    all(&call.captures, to.reborrow().init_captures(count), depth, budget)?;
+    nested(&call.body, to.init_body(), depth, budget)
 }
 
 fn function(expr: &Expr, to: To<'_>, depth: usize, budget: &mut Budget) -> Result<(), CodecError> {

@@ -91,7 +91,12 @@ fn operator(inner: BoxedStrategy<Expr>) -> impl Strategy<Value = Expr> {
 fn list(inner: BoxedStrategy<Expr>) -> impl Strategy<Value = Expr> {
     let boxed = inner.clone().prop_map(Box::new).boxed();
     let some = vec(inner.clone(), 0..3).boxed();
+    let functions = select(vec![crate::LambdaFunction::Transform, crate::LambdaFunction::Filter, crate::LambdaFunction::Reduce]);
+    let lambda = (functions, inner.clone(), option::of(inner.clone()), some.clone(), inner.clone(), data_type());
     prop_oneof![
+        lambda.prop_map(|(function, list, initial, captures, body, ty)| {
+            Expr::Lambda(Box::new(crate::LambdaCall { function, list, initial, captures, body, ty }))
+        }),
         (vec((inner.clone(), inner), 0..3), option::of(boxed.clone()), data_type())
             .prop_map(|(branches, otherwise, ty)| Expr::Case { branches, otherwise, ty }),
         (boxed, some.clone(), any::<bool>()).prop_map(|(input, list, negated)| Expr::InList { input, list, negated }),

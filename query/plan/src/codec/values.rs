@@ -41,7 +41,7 @@ enumeration!(encode_aggregate, decode_aggregate, ALL_AGGREGATES, "aggregate func
 ]);
 
 enumeration!(encode_table_function, decode_table_function, ALL_TABLE_FUNCTIONS, "table function", TableFunction, TableFunction, [
-    Series Range Elements StringToTable StringSplit RegexpSplitToTable JsonElements JsonEntries
+    Series Range Elements StringToTable StringSplit RegexpSplitToTable JsonElements JsonEntries Unnest
 ]);
 
 /// A name for the message, if it is short enough.

@@ -3,7 +3,7 @@
 use stoa_kernels::calendar::{ERA, civil};
 
 use super::{Names, joined};
-use crate::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
+use crate::{BinaryOp, DataType, Expr, LambdaCall, LambdaFunction, Literal, UnaryOp, Value};
 
 impl Names {
     pub(super) fn expr(&self, expr: &Expr) -> String {
@@ -36,10 +36,25 @@ impl Names {
                 let escape = escape.map(|c| format!(" ESCAPE '{c}'")).unwrap_or_default();
                 format!("{}{} {like} {}{escape}", self.atom(input), not(*negated), self.atom(pattern))
             }
+            Expr::Lambda(call) => self.lambda(call),
             Expr::Function { function, args, .. } => {
                 format!("{}({})", function.name(), joined(args.iter().map(|e| self.expr(e))))
             }
         }
+    }
+
+    fn lambda(&self, call: &LambdaCall) -> String {
+        // Variables are numbered by nesting height, so that an inner lambda does not hide those that it captures.
+        let mut inner = 0;
+        call.body.walk_with_bodies(&mut |part| inner += usize::from(matches!(part, Expr::Lambda(_))));
+        let own = ["x", "i", "acc"].map(|name| if inner == 0 { name.to_owned() } else { format!("{name}{inner}") });
+        let accumulator = (call.function == LambdaFunction::Reduce).then_some(&own[2]);
+        let index = call.body.columns().contains(&LambdaCall::INDEX).then_some(&own[1]);
+        let parameters = joined(accumulator.into_iter().chain([&own[0]]).chain(index).cloned());
+        let names = own.into_iter().chain(call.captures.iter().map(|capture| self.atom(capture)));
+        let body = Names { names: call.variables().map(|(id, _)| id).zip(names).collect() }.expr(&call.body);
+        let initial = call.initial.as_ref().map(|initial| format!(", {}", self.expr(initial))).unwrap_or_default();
+        format!("{}({}, lambda {parameters}: {body}{initial})", call.function.name(), self.expr(&call.list))
     }
 
     fn unary(&self, op: UnaryOp, input: &Expr) -> String {

@@ -35,6 +35,11 @@ pub(crate) fn operator_may_fail(expr: &Expr) -> bool {
     use BinaryOp as B;
     match expr {
         Expr::Function { function, args, .. } => function_may_fail(*function, args),
+        Expr::Lambda(call) => {
+            let mut found = call.function == crate::LambdaFunction::Reduce && call.initial.is_none();
+            call.body.walk(&mut |part| found |= operator_may_fail(part));
+            found
+        }
         Expr::Cast { input, ty, safe } => !safe && cast_may_fail(input.data_type().stored(), ty.stored()),
         Expr::Binary { op: B::Div, right, ty: DataType::Decimal { .. }, .. } => !is_divisor(right) || !has_room(expr),
         Expr::Binary { op: B::Div | B::Mod, right, .. } => !is_divisor(right),
@@ -129,6 +134,7 @@ pub fn can_fail(expr: &Expr) -> bool {
     expr.walk(&mut |part| {
         found |= match part {
             Expr::Function { function, .. } => !matches!(function, Function::Condition(_)),
+            Expr::Lambda(_) => true,
             Expr::Cast { input, ty, safe } => !safe && !widens(input.data_type(), *ty),
             Expr::Binary { op: BinaryOp::Div | BinaryOp::Mod, right, .. } => !is_divisor(right),
             _ => false,

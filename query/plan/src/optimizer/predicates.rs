@@ -141,7 +141,7 @@ fn merge_equalities(parts: &mut Vec<Expr>) {
 pub fn is_volatile(expr: &Expr) -> bool {
     let varies = |function: &Function| function.signature().volatility != Volatility::Immutable;
     let mut found = false;
-    expr.walk(&mut |e| found |= matches!(e, Expr::Function { function, .. } if varies(function)));
+    expr.walk_with_bodies(&mut |e| found |= matches!(e, Expr::Function { function, .. } if varies(function)));
     found
 }
 

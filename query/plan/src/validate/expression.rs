@@ -1,7 +1,7 @@
 //! Checks of expressions: what they name is in scope, and their types fit.
 
 use super::{Check, Columns, Context, find};
-use crate::{BinaryOp, DataType, Expr, UnaryOp, Value};
+use crate::{BinaryOp, DataType, Expr, LambdaCall, LambdaFunction, UnaryOp, Value};
 
 /// What an expression may name: the columns of the inputs, the parameters of the query.
 #[derive(Clone, Copy)]
@@ -37,6 +37,7 @@ pub(super) fn check(expr: &Expr, scope: Scope<'_>) -> Check<DataType> {
         Expr::Binary { op, left, right, .. } => binary(*op, left.data_type(), right.data_type(), ty),
         Expr::Unary { op, input } => unary(*op, input.data_type()),
         Expr::Cast { .. } | Expr::Function { .. } => Ok(()),
+        Expr::Lambda(call) => lambda(call),
         Expr::Case { branches, otherwise, .. } => case(branches, otherwise.as_deref(), ty),
         Expr::InList { input, list, .. } => {
             let input = input.data_type();
@@ -120,6 +121,19 @@ fn unary(op: UnaryOp, input: DataType) -> Check {
         U::Not | U::IsTrue | U::IsNotTrue | U::IsFalse | U::IsNotFalse | U::IsUnknown | U::IsNotUnknown => condition(input),
     };
     expect(holds, || format!("{op:?} of {input:?}"))
+}
+
+fn lambda(call: &LambdaCall) -> Check {
+    let (name, list) = (call.function.name(), call.list.data_type());
+    let element = list.element().ok_or_else(|| format!("{name} over {list:?}"))?;
+    let body = check(&call.body, Scope { context: &Context::default(), inputs: &[&call.variables().collect()] })?;
+    let holds = match (call.function, call.ty, &call.initial) {
+        (LambdaFunction::Transform, DataType::List(result), None) => result.element().stored() == body,
+        (LambdaFunction::Filter, DataType::List(result), None) => result.element() == element && body == DataType::Bool,
+        (LambdaFunction::Reduce, ty, initial) => body == ty && initial.as_ref().map_or(element.stored(), Expr::data_type) == ty,
+        _ => false,
+    };
+    expect(holds, || format!("{name} over {list:?} with a body of type {body:?} gives {:?}", call.ty))
 }
 
 fn case(branches: &[(Expr, Expr)], otherwise: Option<&Expr>, ty: DataType) -> Check {

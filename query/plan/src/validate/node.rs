@@ -127,6 +127,13 @@ fn arguments(generate: &Generate, scope: Scope<'_>) -> Check {
             [DataType::Timestamp, DataType::Timestamp, DataType::Interval] => generate.field.ty == DataType::Timestamp,
             _ => false,
         },
+        TableFunction::Unnest => match (&types[..], generate.field.ty) {
+            ([only], ty) => Generate::unnested_type(*only).map(DataType::stored) == Some(ty),
+            (several, DataType::Struct(row)) => {
+                several.iter().map(|ty| Generate::unnested_type(*ty)).eq(row.fields().iter().map(|(_, ty)| Some(*ty)))
+            }
+            _ => false,
+        },
         TableFunction::Elements => types.iter().all(|ty| *ty == generate.field.ty),
         TableFunction::StringToTable | TableFunction::StringSplit => types == [text; 2] && generate.field.ty == text,
         TableFunction::RegexpSplitToTable => types == [text; 3] && generate.field.ty == text,

@@ -92,6 +92,10 @@ fn expression(expr: &mut Expr) {
         | Expr::Cast { ty, .. }
         | Expr::Case { ty, .. }
         | Expr::Function { ty, .. } => *ty = ty.stored(),
+        Expr::Lambda(call) => {
+            call.ty = call.ty.stored();
+            call.body.walk_mut(&mut expression);
+        }
         Expr::Literal(literal) => literal.ty = literal.ty.stored(),
         Expr::Unary { .. } | Expr::InList { .. } | Expr::Like { .. } => {}
     }

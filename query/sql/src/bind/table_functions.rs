@@ -240,6 +240,7 @@ fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Ex
     let as_texts = |args: Vec<Expr>| args.into_iter().map(|arg| cast(arg, DataType::Utf8)).collect::<Result<Vec<_>, _>>();
     match function {
         TableFunction::Series | TableFunction::Range => series(name, args),
+        TableFunction::Unnest => unnested(args),
         TableFunction::Elements => {
             let types: Vec<DataType> = args.iter().map(Expr::data_type).collect();
             let texts = types.contains(&DataType::Utf8);
@@ -268,6 +269,17 @@ fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Ex
             Err(_) => Err(SqlError::new(format!("{name}() requires one JSON document"))),
         },
     }
+}
+
+/// The lists of `unnest`, and the type of its values.
+fn unnested(lists: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlError> {
+    let types: Option<Vec<DataType>> = lists.iter().map(|list| Generate::unnested_type(list.data_type())).collect();
+    let types = types.ok_or_else(|| SqlError::new("unnest() requires a list"))?;
+    if let [only] = types[..] {
+        return Ok((lists, only));
+    }
+    let row = DataType::structure(types.into_iter().zip(1..).map(|(ty, at)| (format!("f{at}"), ty)).collect());
+    Ok((lists, row.map_err(|error| SqlError::new(error.to_string()))?))
 }
 
 /// Whether a function returns a series of TIMESTAMPTZ values.

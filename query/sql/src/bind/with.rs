@@ -203,7 +203,7 @@ pub(super) fn is_volatile(plan: &Plan) -> bool {
     let mut check = |expr: &Expr| {
         found |= matches!(expr, Expr::Function { function, .. } if function.signature().volatility == Volatility::Volatile);
     };
-    plan.walk(&mut |node| node.expressions().into_iter().for_each(|expr| expr.walk(&mut check)));
+    plan.walk(&mut |node| node.expressions().into_iter().for_each(|expr| expr.walk_with_bodies(&mut check)));
     found
 }
 

@@ -14,7 +14,7 @@ pub fn estimate(generate: &Generate, input: Estimate) -> Estimate {
         TableFunction::Elements => generate.args.len() as f64,
         TableFunction::Series | TableFunction::Range => steps(&generate.args).unwrap_or(UNKNOWN_VALUES),
         TableFunction::StringToTable | TableFunction::StringSplit | TableFunction::RegexpSplitToTable => UNKNOWN_VALUES,
-        TableFunction::JsonElements | TableFunction::JsonEntries => UNKNOWN_VALUES,
+        TableFunction::JsonElements | TableFunction::JsonEntries | TableFunction::Unnest => UNKNOWN_VALUES,
     };
     let mut out = input;
     out.rows *= values;
