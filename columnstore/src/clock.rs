@@ -57,13 +57,18 @@ impl Clock {
     }
 
     /// Sets whether the cluster may have nodes before protocol 1.9, which do not mark the commit timestamps that are upper bounds.
+    /// They cannot read format version 4 either, so directories with this clock do not choose its encodings.
     pub fn set_legacy_peers(&self, present: bool) {
         self.legacy_peers.store(present, Ordering::Relaxed);
     }
 
+    pub(crate) fn is_in_mixed_cluster(&self) -> bool {
+        self.legacy_peers.load(Ordering::Relaxed)
+    }
+
     /// Programs that use the default clock choose commit timestamps freely, as those nodes do.
     pub(crate) fn has_legacy_peers(&self) -> bool {
-        self.source.is_none() || self.legacy_peers.load(Ordering::Relaxed)
+        self.source.is_none() || self.is_in_mixed_cluster()
     }
 
     /// Issues a timestamp, larger than all before it.

@@ -6,7 +6,8 @@
 //! form. Rows are addressed in blocks of [`BLOCK_ROWS`].
 //!
 //! Column types are the canonical Arrow types of the plan (`Utf8View` for strings, `Decimal64` up to 18 digits, `Decimal128` above,
-//! `Date32`, `Time64(Microsecond)`, `Timestamp(Microsecond)`, `Binary`, integers, floats, `Boolean`).
+//! `Date32`, `Time64(Microsecond)`, `Timestamp(Microsecond)`, `Binary`, integers, floats, `Boolean`, `Interval(MonthDayNano)`), and `List`,
+//! `Struct`, `Map` and `FixedSizeList<Float32>` of these.
 
 mod catalog;
 mod checksum;

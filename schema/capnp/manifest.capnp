@@ -43,7 +43,7 @@ struct Column {
   index @7 :BitmapIndex;     # if bitmapIndex is `extended`
   computed @8 :Computed;
   expression @9 :Text;       # in SQL
-  nestedType @10 :Text;      # the declared type of an array, struct or map, e.g. INT[]; sqlType is JSON[] or JSON then. Empty: unknown
+  nestedType @10 :Text;      # unused
 }
 
 struct Table {
@@ -58,13 +58,14 @@ struct Table {
   nextColumn @8 :UInt32;     # the number of the next column that is added; 0: columns are numbered by their ordinals
   version @9 :UInt64;        # goes up with every change of the definition
   checks @10 :List(Check);
-  required @11 :UInt64;      # a bit for each feature that readers must know: 1 ttl, 2 indexes
+  required @11 :UInt64;      # a bit for each feature that readers must know: 1 ttl, 2 indexes, 4 native types
   formerNames @12 :List(Text); # that no other table has now; the last one at the end
   state @13 :TableState;
   identity @14 :UInt64;      # the same on all nodes and across renames; 0: none
   ttl @15 :Ttl;              # null: rows do not expire
   indexes @16 :List(UniqueKey); # secondary indexes, which are not unique; `required` has the bit of value 2 if there are any
   revision @17 :UInt64;      # of the previous definition, if only indexes changed since; 0: version + 1
+  collation @18 :Text;       # the default for new text columns; empty: none
 }
 
 # A row expires when its value of a column plus an interval is in the past.

@@ -21,12 +21,27 @@ enum TypeKind {
   utf8 @15;
   binary @16;
   time64Micros @17; # microseconds since midnight
+  interval @18;    # months, days, nanoseconds
+  list @19;
+  record @20;      # STRUCT
+  map @21;         # of records with a key and a value
+  vector @22;
 }
 
 struct ColumnType {
   kind @0 :TypeKind;
   precision @1 :UInt8;
   scale @2 :Int8;
+  width @3 :UInt32;            # the fields of a record, or the dimension of a vector
+  fields @4 :List(TypeField);  # of the outermost type only: all fields within it, in preorder
+}
+
+# An element or field of a nested type, as in Arrow.
+struct TypeField {
+  name @0 :Text;
+  type @1 :ColumnType;
+  nullable @2 :Bool;
+  metadata @3 :List(Text);     # keys and values in turn; they give the logical type
 }
 
 # A range of bytes of the file. `length` 0: absent.
@@ -73,6 +88,8 @@ struct Column {
   rawBytes @9 :UInt64;       # size of the values before encoding
   mostFrequent @10 :UInt32;  # rows of the most frequent value, about; 0: none stands out, or it is not known
   tenthFrequent @11 :UInt32; # the same of the tenth most frequent one
+  children @12 :List(Column); # the fields of a struct, or the shredded paths of JSON
+  rows @13 :UInt32;          # of a child; 0: those of its parent
 }
 
 struct SegmentFooter {

@@ -20,6 +20,13 @@ impl Command {
                 FeatureLevel::V1
             }
             Command::CreateTable { definition, .. } if !definition.table().indexes().is_empty() => FeatureLevel::V1,
+            Command::CreateTable { definition, .. }
+            | Command::AlterTable { definition, .. }
+            | Command::RenameTable { definition, .. }
+                if definition.table().uses_native_types() =>
+            {
+                FeatureLevel::V1
+            }
             _ => FeatureLevel::BASE,
         }
     }

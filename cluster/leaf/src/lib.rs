@@ -149,6 +149,7 @@ impl Leaf {
         peers.set_directory(identity.clone());
         copies.set_directory(identity.clone());
         let clock = Arc::new(ReadClock::new(setup.storage.clock.get_or_insert_with(|| Arc::new(Clock::steady())).clone()));
+        clock.set_feature_level(identity.local().level);
         let sender = Arc::new(ReplicaSender { peers: copies, pace: Pace::new(setup.copy_rate), renewals: Renewals::default() });
         let repair = repair::Peers::new(directory.join("databases"), sender.clone());
         let integrity = Integrity::with_source(repair.clone());

@@ -10,11 +10,13 @@ use super::manifest::{MANIFEST, TEMPORARY};
 use super::{Catalog, Files};
 use crate::disk::Disk;
 use crate::error::{corrupt, io_error};
+use crate::log::Change;
 use crate::{Error, Result, log};
 
-/// Format version of the data directory. Version 1 had no log, version 2 stored its rows as Arrow IPC; both are read, and
-/// upgraded to this one.
-pub const FORMAT_VERSION: u32 = 3;
+/// The newest format version of a data directory, which adds native types and child columns. A directory gets it when it first uses them.
+pub const FORMAT_VERSION: u32 = 4;
+/// The version of other directories. Version 1 had no log and version 2 stored its rows as Arrow IPC; opening upgrades both.
+const BASE_VERSION: u32 = 3;
 const OLDEST_VERSION: u32 = 1;
 
 pub(crate) const VERSION_FILE: &str = "stoa.version";
@@ -50,10 +52,35 @@ pub(crate) fn prepare(files: &Arc<Files>, fsync: bool) -> Result<()> {
     if known.is_none() && !disk.list(root).map_err(io_error(root))?.iter().any(|(name, _)| name == MANIFEST) {
         Catalog::new(Arc::clone(files)).store(1, fsync)?;
     }
-    if known != Some(FORMAT_VERSION) {
-        write_version(&**disk, root, fsync)?;
+    *files.native.lock() = known == Some(FORMAT_VERSION);
+    if known < Some(BASE_VERSION) { files.store_version(fsync) } else { Ok(()) }
+}
+
+impl Files {
+    /// Writes the version file.
+    pub(crate) fn store_version(&self, fsync: bool) -> Result<()> {
+        let native = self.native.lock();
+        write_version(&*self.disk, &self.root, if *native { FORMAT_VERSION } else { BASE_VERSION }, fsync)
     }
-    Ok(())
+
+    /// Raises the directory to [`FORMAT_VERSION`]. This precedes the first commit that older releases cannot read.
+    pub(crate) fn upgrade(&self, fsync: bool) -> Result<()> {
+        let mut native = self.native.lock();
+        if !*native {
+            write_version(&*self.disk, &self.root, FORMAT_VERSION, fsync)?;
+            *native = true;
+        }
+        Ok(())
+    }
+
+    /// As [`Files::upgrade`], if these changes define a table with native types.
+    pub(crate) fn upgrade_for(&self, changes: &[Change], fsync: bool) -> Result<()> {
+        changes.iter().try_for_each(|change| match change {
+            Change::CreateTable { def, .. } | Change::AlterTable { def, .. } if def.uses_native_types() => self.upgrade(fsync),
+            Change::Prepare { changes, .. } => self.upgrade_for(changes, fsync),
+            _ => Ok(()),
+        })
+    }
 }
 
 /// Makes the name of a new directory durable, and those of the folders above it, which may be new too. Folders that must not be
@@ -71,12 +98,12 @@ pub(crate) fn sync_above(disk: &dyn Disk, root: &Path) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn write_version(disk: &dyn Disk, root: &Path, fsync: bool) -> Result<()> {
+fn write_version(disk: &dyn Disk, root: &Path, version: u32, fsync: bool) -> Result<()> {
     let (path, temporary) = (root.join(VERSION_FILE), root.join(VERSION_TEMPORARY));
     let _ = disk.remove(&temporary);
     let write = || -> std::io::Result<()> {
         let file = disk.create(&temporary)?;
-        file.append(format!("{FORMAT_VERSION}\n").as_bytes())?;
+        file.append(format!("{version}\n").as_bytes())?;
         if fsync {
             file.sync()?;
         }

@@ -14,7 +14,7 @@ use stoa_schema::manifest_capnp::{manifest, partition, table};
 use super::{Catalog, Files};
 use crate::checksum::checksum;
 use crate::definition::TableDef;
-use crate::definition::codec::{read_definition, write_definition};
+use crate::definition::codec::{REQUIRES_NATIVE, read_definition, write_definition};
 use crate::encoding::write_rows;
 use crate::error::{corrupt, io_error};
 use crate::log::{self, InsertedRows, MAX_LIST_BYTES, SegmentEntry, read_entry, treemap_bytes, write_entry};
@@ -84,6 +84,11 @@ impl Catalog {
         let mut tables = root.reborrow().init_tables(self.tables.len() as u32);
         for (i, table) in self.tables.values().enumerate() {
             write_table(table, tables.reborrow().get(i as u32), run_bytes)?;
+            // A backup has no version file, so its tables tell older releases to refuse it.
+            if *self.files.native.lock() && table.def.may_use_native_encodings() {
+                let required = tables.reborrow().get(i as u32).get_required();
+                tables.reborrow().get(i as u32).set_required(required | REQUIRES_NATIVE);
+            }
         }
         let pending = self.pending()?;
         let mut bodies = root.reborrow().init_pending(pending.len() as u32);

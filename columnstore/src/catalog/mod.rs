@@ -31,12 +31,14 @@ pub(crate) struct Files {
     pub(crate) integrity: Integrity,
     /// `None`: index files are neither read nor written.
     pub(crate) indexer: Option<WakeIndexer>,
+    /// Whether the directory has format version 4. Locked while the version file is written.
+    pub(crate) native: parking_lot::Mutex<bool>,
 }
 
 impl Files {
     /// Files whose damage is neither reported nor repaired.
     pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf) -> Files {
-        Files { disk, root, integrity: Integrity::default(), indexer: None }
+        Files { disk, root, integrity: Integrity::default(), indexer: None, native: false.into() }
     }
 
     pub(crate) fn segment_disk(&self) -> SegmentDisk {

@@ -318,6 +318,13 @@ impl Database {
                 // Cleared by the commit.
                 stored.segment.set_delete_on_drop(true);
                 fetch_segment(&*self.files().disk, &name, &stored.segment, self.options.fsync, fetch)?;
+                if stored.segment.is_native()? {
+                    if !self.allows_native_encodings() {
+                        let what = format!("the backup of table '{}' has format version 4", def.name);
+                        return Err(Error::Invalid(format!("{what}: upgrade and start all nodes before restoring it")));
+                    }
+                    self.files().upgrade(self.options.fsync)?;
+                }
             }
             if self.options.fsync && !part.segments.is_empty() {
                 self.sync_partition(id, number)?;

@@ -64,6 +64,7 @@ impl Database {
             };
             let body = encode_changes(&changes, self.options.record_bytes)?;
             headroom::admit(&head.log, &next, &changes, body.len())?;
+            self.files.upgrade_for(&changes, self.options.fsync)?;
             // From here on the log may name these files: a record whose write failed may still be found after a crash.
             added_segments(&changes).for_each(|segment| segment.set_delete_on_drop(false));
             next.checksum = self.write_record(&mut head, &next, on_disk, &body)?;

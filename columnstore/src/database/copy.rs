@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use super::Database;
 use super::log_tail::LogRecord;
-use crate::catalog::directory::{sync_above, write_version};
+use crate::catalog::directory::sync_above;
 use crate::catalog::{Catalog, Files};
 use crate::disk::{Disk, DiskFile, LocalDisk};
 use crate::error::{corrupt, io_error};
@@ -91,7 +91,10 @@ impl Database {
             // This copy may become the master before the record arrives, and must not reuse the file's name then.
             self.next_segment_id.fetch_max(segment.saturating_add(1), Ordering::Relaxed);
         }
-        FileReceiver::begin(&self.files, name, self.options.fsync)
+        Ok(FileReceiver {
+            directory: Some(Arc::clone(&self.files)),
+            ..FileReceiver::begin(&self.files, name, self.options.fsync)?
+        })
     }
 }
 
@@ -103,6 +106,8 @@ pub struct FileReceiver {
     path: PathBuf,
     /// Folders to sync with the file.
     folders: Vec<PathBuf>,
+    /// The open directory, whose version may have to be raised. An incomplete copy has no version yet.
+    directory: Option<Arc<Files>>,
     fsync: bool,
 }
 
@@ -118,7 +123,7 @@ impl FileReceiver {
         let file = files.disk.create(&temporary).map_err(io_error(&temporary))?;
         let tables = files.tables();
         let folders = vec![folder, tables.join(table.to_string()), tables];
-        Ok(FileReceiver { disk: Arc::clone(&files.disk), file, temporary, path, folders, fsync })
+        Ok(FileReceiver { disk: Arc::clone(&files.disk), file, temporary, path, folders, directory: None, fsync })
     }
 
     /// Appends bytes.
@@ -137,7 +142,11 @@ impl FileReceiver {
         if self.fsync {
             self.file.sync().map_err(io_error(&self.temporary))?;
         }
-        VerifiedFile::open(&*self.disk, &self.temporary).inspect_err(|_| drop(self.disk.remove(&self.temporary)))?;
+        let verified =
+            VerifiedFile::open(&*self.disk, &self.temporary).inspect_err(|_| drop(self.disk.remove(&self.temporary)))?;
+        if let Some(directory) = self.directory.filter(|_| verified.is_native()) {
+            directory.upgrade(self.fsync)?;
+        }
         self.disk.rename(&self.temporary, &self.path).map_err(io_error(&self.path))?;
         for folder in self.folders.iter().filter(|_| self.fsync) {
             self.disk.sync_folder(folder).map_err(io_error(folder))?;
@@ -195,11 +204,13 @@ impl CopyReceiver {
     pub fn finish(self, manifest: &[u8]) -> Result<()> {
         let Files { disk, root, .. } = &*self.files;
         let (catalog, _) = Catalog::decode(manifest, &self.files).map_err(|what| corrupt(root, &what))?;
+        let mut native = catalog.tables.values().any(|table| table.def.uses_native_types());
         for segment in catalog.segments() {
             check_fingerprint(&**disk, segment.path(), segment.fingerprint())?;
+            native = native || segment.is_native()?;
         }
         catalog.store(1, self.fsync)?;
-        write_version(&**disk, root, self.fsync)?;
+        if native { self.files.upgrade(self.fsync) } else { self.files.store_version(self.fsync) }?;
         if self.fsync { sync_above(&**disk, root) } else { Ok(()) }
     }
 }

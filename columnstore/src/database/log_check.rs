@@ -74,7 +74,7 @@ impl Database {
             return Err(corrupt(root, "the directory is missing"));
         }
         self.write_checkpoint()?;
-        directory::write_version(disk, root, self.options.fsync)?;
+        self.files.store_version(self.options.fsync)?;
         self.verify_log()
     }
 }

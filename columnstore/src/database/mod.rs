@@ -138,7 +138,7 @@ impl Database {
         lock: Box<dyn Any + Send + Sync>,
     ) -> Result<Arc<Database>> {
         let indexer = options.indexes.then(Arc::default);
-        let files = Arc::new(Files { disk, root: root.to_path_buf(), integrity: options.integrity.clone(), indexer });
+        let files = Arc::new(Files { integrity: options.integrity.clone(), indexer, ..Files::new(disk, root.to_path_buf()) });
         directory::prepare(&files, options.fsync)?;
         let (mut catalog, first_log) = Catalog::load(&files)?;
         if options.fsync {

@@ -66,6 +66,7 @@ impl Database {
             removed.extend(removed_segments(&next, change));
             next.apply(change).map_err(|e| refused(format!("it cannot be applied ({e})")))?;
         }
+        self.files.upgrade_for(&changes, self.options.fsync)?;
         (next.sequence, next.term) = (record.lsn, record.term);
         let on_disk = self.group_commit.lock().on_disk;
         // The master has accepted the record, so it may use the headroom.

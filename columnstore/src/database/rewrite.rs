@@ -196,15 +196,23 @@ impl Database {
         columns: &[ArrayRef],
     ) -> Result<(Arc<Segment>, Box<dyn DiskFile>)> {
         let disk = &self.files.disk;
-        let built = build_segment(&**disk, &path, &def.columns, columns).inspect_err(|_| {
+        let built = build_segment(&**disk, &path, &def.columns, columns, self.allows_native_encodings()).inspect_err(|_| {
             let _ = disk.remove(&path);
         })?;
         let rows = columns.first().map_or(0, Array::len);
         let segment = Arc::new(Segment::new(self.files.segment_disk(), id, rows, path, built.written, def, None));
         // The commit clears this.
         segment.set_delete_on_drop(true);
+        if built.native {
+            self.files.upgrade(self.options.fsync)?;
+        }
         segment.write_indexes(columns);
         Ok((segment, built.file))
+    }
+
+    /// Whether every possible replica can read format version 4.
+    pub(super) fn allows_native_encodings(&self) -> bool {
+        !self.options.clock.as_ref().is_some_and(|clock| clock.is_in_mixed_cluster())
     }
 
     /// Syncs the folders of a partition, which makes the names of its segments durable.

@@ -21,6 +21,9 @@ pub(super) fn cast(array: &ArrayRef, ty: &DataType) -> Result<ArrayRef> {
     }
     match from {
         DataType::Dictionary(_, values) => return cast(&by_arrow(array, values)?, ty),
+        DataType::Null => return Ok(new_null_array(ty, array.len())),
+        // Arrow would wrap scalars in lists, match fields by position and truncate elements.
+        _ if ty.is_nested() => return Err(format!("expected values of type {ty}, not {from}")),
         // From there on overflow is an error.
         DataType::Date64 => return cast(&by_arrow(array, &DataType::Timestamp(TimeUnit::Millisecond, None))?, ty),
         // The library knows no way from INTERVALs to views.
@@ -92,7 +95,7 @@ fn first<T: ArrowPrimitiveType>(array: &PrimitiveArray<T>, matches: impl Iterato
 }
 
 /// Rejects decimals with more digits than their type has: readers of files do not check them, and arrow's casts rely on it.
-fn check_digits(array: &ArrayRef) -> Result<()> {
+pub(super) fn check_digits(array: &ArrayRef) -> Result<()> {
     fn check<T: DecimalType>(array: &ArrayRef) -> Result<()> {
         let array = array.as_primitive::<T>();
         let most = T::MAX_FOR_EACH_PRECISION[usize::from(array.precision())];

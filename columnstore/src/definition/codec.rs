@@ -15,6 +15,8 @@ use crate::{Error, Result};
 
 /// The bit of `Table.required` for a TTL.
 const REQUIRES_TTL: u64 = 1;
+/// The bit for the types and encodings of format version 4.
+pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
 /// The message of a table's definition, which [`decode_definition`] reads.
 #[must_use]
@@ -40,6 +42,7 @@ pub fn decode_definition(bytes: &[u8]) -> Result<TableDef> {
 
 pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_name(&def.name);
+    to.set_required(if def.uses_native_types() { REQUIRES_NATIVE } else { 0 });
     to.set_reference(def.reference);
     to.set_next_column(def.layout.next);
     to.set_version(def.layout.version);
@@ -184,7 +187,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
-    if from.get_required() & !(REQUIRES_TTL | REQUIRES_INDEXES) != 0 {
+    if from.get_required() & !(REQUIRES_TTL | REQUIRES_INDEXES | REQUIRES_NATIVE) != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();

@@ -9,8 +9,9 @@ use serde::de::IgnoredAny;
 use stoa_error::Cause;
 use uuid::Uuid;
 
-use super::cast::cast;
+use super::cast::{cast, check_digits};
 use super::{ColumnDef, TableDef};
+use crate::values::nested::Parts;
 use crate::{Error, Result};
 
 /// How messages name the rows of a batch.
@@ -101,51 +102,87 @@ pub(crate) fn canonical_columns(def: &TableDef, batch: &RecordBatch, names: RowN
 
 /// A column in its table's type.
 pub(crate) fn canonical_column(def: &TableDef, column: &ColumnDef, array: &ArrayRef, names: RowNames) -> Result<ArrayRef> {
-    let refused = |cause: Cause, row: usize, what: &dyn std::fmt::Display| {
+    let refused = |Violation { cause, row, path, what }| {
         let (unit, number) = (names.unit, names.first.saturating_add(row as u64));
-        Error::Known(cause, format!("table '{}', column '{}', {unit} {number}: {what}", def.name, column.name))
+        let within = if path.is_empty() { path } else { format!(", at {}{path}", column.name) };
+        Error::Known(cause, format!("table '{}', column '{}', {unit} {number}{within}: {what}", def.name, column.name))
     };
     let array = cast(array, &column.ty).map_err(|e| match first_refused(array, &column.ty) {
         Some((row, e)) => {
             let value = array_value_to_string(array, row).unwrap_or_default();
-            refused(Cause::of_value(&value, column.ty.is_numeric()), row, &e)
+            refused(Violation::new(Cause::of_value(&value, column.ty.is_numeric()), row, e))
         }
         None => Error::Invalid(format!("table '{}', column '{}': {e}", def.name, column.name)),
     })?;
-    let array = match column.second_digits() {
-        Some(digits) => rounded(&array, digits),
-        None => array,
-    };
     if !column.nullable && array.null_count() > 0 {
         let row = (0..array.len()).find(|i| array.is_null(*i)).unwrap_or(0);
-        return Err(refused(Cause::NullValue, row, &"NULL in a NOT NULL column"));
+        return Err(refused(Violation::new(Cause::NullValue, row, "NULL in a NOT NULL column".into())));
     }
-    if let Some(limit) = column.max_length()
-        && let Some((row, length)) = too_long(&array, limit)
-    {
-        return Err(refused(
+    as_declared(column, array).map_err(refused)
+}
+
+/// A value that does not fit its declaration.
+struct Violation {
+    cause: Cause,
+    row: usize,
+    /// Where it is within a nested value, such as `[2].name`.
+    path: String,
+    what: String,
+}
+
+impl Violation {
+    fn new(cause: Cause, row: usize, what: String) -> Violation {
+        Violation { cause, row, path: String::new(), what }
+    }
+}
+
+/// Checks and normalizes values of the column's Arrow type.
+fn as_declared(column: &ColumnDef, array: ArrayRef) -> std::result::Result<ArrayRef, Violation> {
+    use stoa_types::DataType as Logical;
+    let wrong = |row, what| Violation::new(Cause::WrongValue, row, what);
+    if column.ty.is_nested() {
+        return nested_as_declared(column, &array);
+    }
+    if let Some((row, length)) = column.max_length().and_then(|limit| too_long(&array, limit)) {
+        return Err(Violation::new(
             Cause::TooLong,
             row,
-            &format_args!("a value of length {length} is too long for {}", column.sql_type),
+            format!("a value of length {length} is too long for {}", column.sql_type),
         ));
     }
-    if let Some(choices) = column.choices()
-        && let Some(strings) = array.as_string_view_opt()
-        && let Some(row) =
-            (0..strings.len()).find(|row| strings.is_valid(*row) && !choices.iter().any(|c| c == strings.value(*row)))
-    {
-        return Err(refused(Cause::WrongValue, row, &format_args!("'{}' is not one of {}", strings.value(row), column.sql_type)));
+    match column.logical_type() {
+        Logical::Enum(labels) => {
+            let strings = array.as_string_view();
+            match strings.iter().position(|text| text.is_some_and(|text| labels.position(text).is_none())) {
+                Some(row) => Err(wrong(row, format!("'{}' is not one of {}", strings.value(row), column.sql_type))),
+                None => Ok(array),
+            }
+        }
+        Logical::Uuid => uuids(&array).map_err(|(row, text)| wrong(row, format!("'{text}' is not a valid UUID"))),
+        ty if ty.is_json() => no_json(&array).map_or(Ok(array), |(row, what)| Err(wrong(row, format!("invalid JSON: {what}")))),
+        _ => Ok(column.second_digits().map(|digits| rounded(&array, digits)).unwrap_or(array)),
     }
-    if column.is_uuid() {
-        return uuids(&array)
-            .map_err(|(row, text)| refused(Cause::WrongValue, row, &format_args!("'{text}' is not a valid UUID")));
-    }
-    if column.is_json()
-        && let Some((row, what)) = no_json(&array)
-    {
-        return Err(refused(Cause::WrongValue, row, &format_args!("invalid JSON: {what}")));
-    }
-    Ok(array)
+}
+
+fn nested_as_declared(column: &ColumnDef, array: &ArrayRef) -> std::result::Result<ArrayRef, Violation> {
+    let invalid = |error: Error| Violation::new(Cause::WrongValue, 0, error.to_string());
+    let Parts { offsets, children } = Parts::of(array).map_err(invalid)?;
+    let in_parent = |child: &ColumnDef, inner: Violation| match &offsets {
+        Some(offsets) => {
+            let row = offsets.partition_point(|start| *start as usize <= inner.row) - 1;
+            Violation { row, path: format!("[{}]{}", inner.row - offsets[row] as usize + 1, inner.path), ..inner }
+        }
+        None => Violation { path: format!(".{}{}", child.name, inner.path), ..inner },
+    };
+    let checked = |(child, values): (ColumnDef, ArrayRef)| {
+        match check_digits(&values).err().and_then(|_| first_refused(&values, &child.ty)) {
+            Some((row, what)) => Err(Violation::new(Cause::WrongValue, row, what)),
+            None => as_declared(&child, values),
+        }
+        .map_err(|inner| in_parent(&child, inner))
+    };
+    let children = column.children().into_iter().zip(children).map(checked).collect::<std::result::Result<_, _>>()?;
+    Parts { offsets, children }.assemble(&column.ty, array.len(), array.nulls().cloned()).map_err(invalid)
 }
 
 /// UUIDs in lower case with hyphens, or the first string that is none.

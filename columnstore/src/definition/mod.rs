@@ -9,6 +9,7 @@ pub(crate) mod indexes;
 pub(crate) mod kind;
 pub(crate) mod schema_change;
 pub(crate) mod ttl;
+mod types;
 
 use std::sync::Arc;
 
@@ -58,89 +59,6 @@ pub struct ColumnDef {
     pub bitmap_index: BitmapIndex,
     /// Its type as declared in SQL, e.g. `VARCHAR(25)`.
     pub sql_type: String,
-}
-
-impl ColumnDef {
-    /// The declared type of an array, which is a document.
-    pub const ARRAY: &str = "JSON[]";
-
-    /// The most characters of a string (bytes of a binary value) that the declared type allows, as `VARCHAR(25)` does.
-    #[must_use]
-    pub fn max_length(&self) -> Option<usize> {
-        if !matches!(self.ty, DataType::Utf8View | DataType::Binary) {
-            return None;
-        }
-        self.parameter()
-    }
-
-    /// Whether its strings are documents of JSON.
-    #[must_use]
-    pub fn is_json(&self) -> bool {
-        self.ty == DataType::Utf8View
-            && ["JSON", "JSONB", ColumnDef::ARRAY].iter().any(|name| self.sql_type.eq_ignore_ascii_case(name))
-    }
-
-    /// Whether its strings are documents that were declared as an array.
-    #[must_use]
-    pub fn is_array(&self) -> bool {
-        self.sql_type == ColumnDef::ARRAY
-    }
-
-    /// Whether its strings are UUIDs.
-    #[must_use]
-    pub fn is_uuid(&self) -> bool {
-        self.ty == DataType::Utf8View && self.sql_type.eq_ignore_ascii_case("UUID")
-    }
-
-    /// Whether its strings are INTERVALs, which the layers above check and read.
-    #[must_use]
-    pub fn is_interval(&self) -> bool {
-        self.ty == DataType::Utf8View && self.sql_type.eq_ignore_ascii_case("INTERVAL")
-    }
-
-    /// The strings that an ENUM has; `None` for other types.
-    #[must_use]
-    pub fn choices(&self) -> Option<Vec<String>> {
-        let is_enum = self.sql_type.get(..5).is_some_and(|start| start.eq_ignore_ascii_case("ENUM("));
-        let mut rest = self.sql_type.get(5..).filter(|_| is_enum)?;
-        let mut choices = vec![];
-        while let Some((_, mut text)) = rest.split_once('\'') {
-            let mut choice = String::new();
-            loop {
-                let (part, behind) = text.split_once('\'')?;
-                choice.push_str(part);
-                // Two quotes are one of the string.
-                let Some(more) = behind.strip_prefix('\'') else {
-                    rest = behind;
-                    break;
-                };
-                choice.push('\'');
-                text = more;
-            }
-            choices.push(choice);
-        }
-        Some(choices)
-    }
-
-    /// Whether its TIMESTAMPs are points in time, as clocks of UTC show them.
-    #[must_use]
-    pub fn is_instant(&self) -> bool {
-        let declared = self.sql_type.to_ascii_uppercase();
-        matches!(self.ty, DataType::Timestamp(..)) && (declared.contains("TZ") || declared.contains("WITH TIME ZONE"))
-    }
-
-    /// The digits of a second that the declared type keeps, as `TIMESTAMP(0)` does; `None` for all.
-    #[must_use]
-    pub fn second_digits(&self) -> Option<u32> {
-        let digits = self.parameter().filter(|_| matches!(self.ty, DataType::Timestamp(..) | DataType::Time64(_)))?;
-        u32::try_from(digits).ok().filter(|digits| *digits < 6)
-    }
-
-    /// The number in parentheses of the declared type.
-    fn parameter(&self) -> Option<usize> {
-        let (_, number) = self.sql_type.split_once('(')?;
-        number[..number.find(|c: char| !c.is_ascii_digit())?].parse().ok()
-    }
 }
 
 /// Columns whose values no two rows share.

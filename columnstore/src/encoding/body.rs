@@ -1,10 +1,11 @@
 //! The payload of a blob by encoding: the one place that lists them all.
 
+use std::sync::Arc;
+
 use arrow::array::ArrayRef;
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
 
-use super::Encoding;
 use super::bitpacked::BitPacked;
 use super::compressed::{Codec, Compressed};
 use super::condition::{BytesCondition, Condition, IntCondition, Kind};
@@ -15,14 +16,17 @@ use super::entries::{EntrySet, Shape};
 use super::float::ScaledFloat;
 use super::fsst::Fsst;
 use super::layout::Reader;
+use super::nested::Nested;
 use super::plain::Plain;
 use super::residual::{Integer, ResidualCondition};
 use super::runlength::RunLength;
 use super::single;
 use super::text::Framing;
+use super::uuid::{self, Uuids};
 use super::values::{damaged, fixed_array, text_array};
 use super::width::{PACKED, WORDS};
-use crate::{Datum, Result};
+use super::{EncodedColumn, Encoding};
+use crate::{Datum, Error, Result};
 
 /// An opened payload.
 #[derive(Debug)]
@@ -45,6 +49,10 @@ pub(super) enum Body {
     Fsst(Fsst),
     /// See [`super::compressed`].
     Compressed(Compressed),
+    /// See [`super::nested`].
+    Nested(Nested),
+    /// See [`super::uuid`].
+    Uuid(Uuids),
 }
 
 /// A condition made ready for a payload.
@@ -56,6 +64,8 @@ pub(super) enum FilterPlan {
     Residuals(ResidualCondition),
     /// Fixed-width values block by block.
     Values,
+    /// UUIDs by their bytes.
+    Uuids(IntCondition),
     /// Strings by their lengths, from the least to the greatest that passes; unless these decide, the others are read then.
     Lengths { low: u64, high: u64, decide: bool },
     /// Values that are read first: strings, and functions.
@@ -77,11 +87,17 @@ impl Body {
         ty: &DataType,
         kind: Kind,
         rows: usize,
+        children: Vec<Arc<EncodedColumn>>,
     ) -> std::result::Result<Body, String> {
         let integers = matches!(kind, Kind::Int { .. });
         let text = matches!(kind, Kind::Utf8 | Kind::Binary);
         let fits = match encoding {
-            Encoding::Plain | Encoding::Constant => true,
+            Encoding::Constant => true,
+            Encoding::Nested => kind == Kind::Nested,
+            Encoding::Struct => matches!(ty, DataType::Struct(_)),
+            _ if kind == Kind::Nested => false,
+            Encoding::Plain => true,
+            Encoding::Uuid => kind == Kind::Utf8,
             Encoding::RunLength => !text && kind != Kind::Bool,
             Encoding::Dictionary => kind != Kind::Bool,
             Encoding::BitPacked | Encoding::Delta => integers,
@@ -102,13 +118,17 @@ impl Body {
             Encoding::Fsst => Body::Fsst(Fsst::open(reader, rows)?),
             Encoding::Lz4 => Body::Compressed(Compressed::open(Codec::Lz4, reader, rows)?),
             Encoding::Zstd => Body::Compressed(Compressed::open(Codec::Zstd, reader, rows)?),
+            Encoding::Nested => Body::Nested(Nested::open(reader, ty, rows)?),
+            Encoding::Struct => Body::Nested(Nested::of_fields(ty, rows, children)?),
+            Encoding::Uuid => Body::Uuid(Uuids::open(reader, rows)?),
         })
     }
 
     /// Details for EXPLAIN; empty if the encoding's name is enough.
     pub(super) fn describe(&self) -> String {
         match self {
-            Body::Plain(_) | Body::Constant(_) | Body::Compressed(_) => String::new(),
+            Body::Plain(_) | Body::Constant(_) | Body::Compressed(_) | Body::Uuid(_) => String::new(),
+            Body::Nested(body) => body.describe(),
             Body::RunLength(body) => body.describe(),
             Body::Dictionary(body) => body.describe(),
             Body::BitPacked(body) => body.describe(),
@@ -159,6 +179,7 @@ impl Body {
                 FilterPlan::Residuals(body.range(*low, *high))
             }
             (Body::Plain(_) | Body::ScaledFloat(_), Condition::Int(_) | Condition::Float(_)) => FilterPlan::Values,
+            (Body::Uuid(_), Condition::Bytes(c)) => uuid::condition(c).map_or(FilterPlan::Read, FilterPlan::Uuids),
             (_, Condition::Bytes(c)) if self.framing().is_some() => lengths(c).unwrap_or(FilterPlan::Read),
             _ => FilterPlan::Read,
         })
@@ -176,7 +197,7 @@ impl Body {
             (_, FilterPlan::Entries(_)) => "once per entry",
             (Body::Delta(_), FilterPlan::Residuals(_)) => "decoded block",
             (_, FilterPlan::Residuals(condition)) => condition.packed_kernel(),
-            (_, FilterPlan::Values) => "compare",
+            (_, FilterPlan::Values | FilterPlan::Uuids(_)) => "compare",
             (_, FilterPlan::Lengths { decide: true, .. }) => "lengths",
             (_, FilterPlan::Lengths { .. } | FilterPlan::Read) => "decoded values",
         }
@@ -203,6 +224,7 @@ impl Body {
             (Body::Plain(body), FilterPlan::Values, _) => body.mask(kind, condition, block, out),
             (Body::ScaledFloat(body), FilterPlan::Residuals(r), Condition::Float(c)) => body.packed_mask(c, r, block, out),
             (Body::ScaledFloat(body), FilterPlan::Values, Condition::Float(c)) => body.mask(c, block, rows, out),
+            (Body::Uuid(body), FilterPlan::Uuids(c), _) => body.mask(c, block, rows, out),
             (_, FilterPlan::Lengths { low, high, .. }, _) => match self.framing() {
                 Some(framing) => framing.lengths().range(block, *low, *high, out),
                 None => *out = [u64::MAX; WORDS],
@@ -235,6 +257,8 @@ impl Body {
                 _ => self.read_integers::<i128>(ty, first_row, rows, selection, nulls),
             },
             Body::ScaledFloat(body) => fixed_array(ty, body.read(first_row, rows, selection).into(), count, nulls),
+            Body::Nested(body) => body.read(first_row..first_row + rows, selection)?.assemble(ty, count, nulls),
+            Body::Uuid(body) => text_array(kind, body.read(first_row, rows, selection), nulls),
             Body::Fsst(body) => text_array(kind, body.read(first_row, rows, selection).map_err(damaged)?, nulls),
             Body::Compressed(body) => text_array(kind, body.read(first_row, rows, selection).map_err(damaged)?, nulls),
         }
@@ -250,6 +274,8 @@ impl Body {
             Body::BitPacked(body) => Ok(Some(Datum::Int(body.value(row)))),
             Body::Delta(body) => Ok(Some(Datum::Int(body.value(row)))),
             Body::ScaledFloat(body) => Ok(Some(Datum::Float(body.value(row)))),
+            Body::Nested(_) => Err(Error::Invalid("a nested or INTERVAL value can only be read as an array".into())),
+            Body::Uuid(body) => Ok(Some(Datum::Bytes(body.text(row).into()))),
             Body::Fsst(body) => single::text(kind, body.value(row)).map(Some),
             Body::Compressed(body) => single::text(kind, body.value(row)).map(Some),
         }

@@ -10,6 +10,7 @@ use hashbrown::HashSet;
 use stoa_kernels::elementwise;
 
 use crate::predicate::{Datum, KeyMembers, KeySet, Predicate, ValueFunction};
+use crate::values::nested::Shape;
 use crate::{Error, Result};
 
 /// The physical type of a column.
@@ -32,6 +33,8 @@ pub(super) enum Kind {
     Utf8,
     /// Bytes.
     Binary,
+    /// Values with children: see [`Shape`].
+    Nested,
 }
 
 impl Kind {
@@ -55,7 +58,7 @@ impl Kind {
             DataType::Float64 => Kind::Float64,
             DataType::Utf8View => Kind::Utf8,
             DataType::Binary => Kind::Binary,
-            _ => return None,
+            _ => Shape::of(ty).map(|_| Kind::Nested)?,
         })
     }
 }
@@ -174,6 +177,7 @@ impl BytesCondition {
 impl Condition {
     /// Compiles a predicate for a column of this kind.
     pub(super) fn compile(predicate: &Predicate, kind: Kind) -> Result<Condition> {
+        let incomparable = || Error::Invalid("a nested or INTERVAL column cannot be compared with a scalar".into());
         Ok(match predicate {
             Predicate::IsNull => Condition::IsNull,
             Predicate::IsNotNull => Condition::IsNotNull,
@@ -183,16 +187,19 @@ impl Condition {
                 _ => return Err(Error::Invalid(format!("join keys are integers, the column is {kind:?}"))),
             },
             Predicate::Range { low, high } => match kind {
+                Kind::Nested => return Err(incomparable()),
                 Kind::Bool | Kind::Int { .. } => Condition::Int(int_range(low.as_ref(), high.as_ref(), int)?),
                 Kind::Float32 | Kind::Float64 => Condition::Float(int_range(low.as_ref(), high.as_ref(), float)?),
                 Kind::Utf8 | Kind::Binary => Condition::Bytes(BytesCondition::Range(bytes_bound(low)?, bytes_bound(high)?)),
             },
             Predicate::NotEqual(datum) => match kind {
+                Kind::Nested => return Err(incomparable()),
                 Kind::Bool | Kind::Int { .. } => Condition::Int(IntCondition::NotEqual(int(datum)?)),
                 Kind::Float32 | Kind::Float64 => Condition::Float(IntCondition::NotEqual(float(datum)?)),
                 Kind::Utf8 | Kind::Binary => Condition::Bytes(BytesCondition::NotEqual(bytes(datum)?)),
             },
             Predicate::In(list) => match kind {
+                Kind::Nested => return Err(incomparable()),
                 Kind::Bool | Kind::Int { .. } => Condition::Int(int_list(list, int)?),
                 Kind::Float32 | Kind::Float64 => Condition::Float(int_list(list, float)?),
                 Kind::Utf8 | Kind::Binary => Condition::Bytes(BytesCondition::In(list.iter().map(bytes).collect::<Result<_>>()?)),

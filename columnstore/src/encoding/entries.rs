@@ -74,7 +74,7 @@ fn shape(passes: &[bool]) -> Shape {
 /// Opens a blob of entries within a blob, and decodes it.
 pub(super) fn open(reader: &mut Reader, ty: &DataType) -> std::result::Result<(ArrayRef, String), String> {
     let (encoding, count, bytes) = reader.child()?;
-    if !matches!(encoding, Encoding::Plain | Encoding::BitPacked | Encoding::Fsst) {
+    if !matches!(encoding, Encoding::Plain | Encoding::BitPacked | Encoding::Fsst | Encoding::Nested) {
         return Err(format!("entries cannot be {}", encoding.name()));
     }
     if count > 1 << 20 {
@@ -103,7 +103,7 @@ impl EntryOfRows for [u32] {
 /// The array of `entries[code]` for each code, for types other than strings. Every code is below the number of entries.
 pub(super) fn gather(entries: &ArrayRef, kind: Kind, codes: &[u32], nulls: Option<NullBuffer>) -> Result<ArrayRef> {
     match kind {
-        Kind::Binary | Kind::Utf8 | Kind::Bool => gather_other(entries, codes, nulls.as_ref()),
+        Kind::Binary | Kind::Utf8 | Kind::Bool | Kind::Nested => gather_other(entries, codes, nulls.as_ref()),
         Kind::Int { .. } | Kind::Float32 | Kind::Float64 => fixed(entries, kind, codes, codes.len(), nulls),
     }
 }
@@ -123,7 +123,7 @@ pub(super) fn fixed(
         Kind::Int { bytes: 4, .. } | Kind::Float32 => Buffer::from_vec(rows.values(data.buffer::<i32>(0))),
         Kind::Int { bytes: 8, .. } | Kind::Float64 => Buffer::from_vec(rows.values(data.buffer::<i64>(0))),
         Kind::Int { .. } => Buffer::from_vec(rows.values(data.buffer::<i128>(0))),
-        Kind::Binary | Kind::Utf8 | Kind::Bool => return Err(damaged("missing value width")),
+        Kind::Binary | Kind::Utf8 | Kind::Bool | Kind::Nested => return Err(damaged("missing value width")),
     };
     fixed_array(entries.data_type(), buffer, count, nulls)
 }

@@ -11,7 +11,7 @@ use super::nulls::Nulls;
 use super::residual::Residuals;
 use super::values::{Keys, keys, residuals, strings};
 use super::width::PACKED;
-use super::{Encoded, Encoding, bitpacked, constant, delta, dictionary, float, fsst, packed, plain, runlength};
+use super::{Encoded, Encoding, bitpacked, constant, delta, dictionary, float, fsst, nested, packed, plain, runlength, uuid};
 use crate::{Error, Result};
 
 /// A dictionary has no more entries.
@@ -24,7 +24,7 @@ const BULKY: usize = 16 << 20;
 fn weight(encoding: Encoding) -> f64 {
     match encoding {
         Encoding::Plain => 0.95,
-        Encoding::Constant | Encoding::BitPacked | Encoding::Fsst => 1.0,
+        Encoding::Constant | Encoding::BitPacked | Encoding::Fsst | Encoding::Nested | Encoding::Struct | Encoding::Uuid => 1.0,
         Encoding::Dictionary => 1.2,
         Encoding::ScaledFloat => 1.1,
         // A step at a time, and no row without those before it: for keys that are all but consecutive.
@@ -59,6 +59,7 @@ pub(super) fn encode(array: &ArrayRef) -> Result<Encoded> {
     }
     let encoded = match kind {
         Kind::Bool => None,
+        Kind::Nested => encode_as(Encoding::Nested, array)?,
         Kind::Int { .. } => integers(array)?,
         Kind::Float32 | Kind::Float64 => floats(array, kind)?,
         Kind::Utf8 | Kind::Binary => texts(array)?,
@@ -72,11 +73,40 @@ pub(super) fn encode(array: &ArrayRef) -> Result<Encoded> {
     }
 }
 
+/// Encodes any number of values without compression.
+pub(crate) fn encode_plain(array: &ArrayRef) -> Result<Encoded> {
+    match kind_of(&array.slice(0, array.len().min(1)))? {
+        Kind::Nested => blob(array, Encoding::Nested, |out| nested::write(array, encode_plain, out)),
+        kind => blob(array, Encoding::Plain, |out| plain::write(array, kind, out)),
+    }
+}
+
+/// Encodes only the NULLs of a column whose values are in child columns.
+pub(crate) fn encode_validity(encoding: Encoding, array: &ArrayRef) -> Result<Encoded> {
+    blob(array, encoding, |_| Ok(()))
+}
+
+/// Encodes a UUID column: as a dictionary if that pays, otherwise as 16 bytes per row unless most rows are NULL.
+pub(crate) fn encode_uuids(array: &ArrayRef) -> Result<Encoded> {
+    let Some(fixed) = encode_as(Encoding::Uuid, array)? else { return encode(array) };
+    let general = strings(array).is_some_and(|values| texts_repeat(&values)).then(|| encode(array)).transpose()?;
+    Ok(general.filter(|general| general.bytes.len() < fixed.bytes.len()).unwrap_or(fixed))
+}
+
 /// Encodes with the given encoding; `None` if it does not fit the column.
 pub(super) fn encode_as(encoding: Encoding, array: &ArrayRef) -> Result<Option<Encoded>> {
     let kind = kind_of(array)?;
     let fixed = !matches!(kind, Kind::Bool | Kind::Utf8 | Kind::Binary);
     match encoding {
+        Encoding::Nested if kind == Kind::Nested => blob(array, encoding, |out| nested::write(array, encode, out)).map(Some),
+        Encoding::Constant if array.len() == 1 => blob(array, encoding, |out| constant::write(array, 0, out)).map(Some),
+        _ if kind == Kind::Nested => Ok(None),
+        Encoding::Uuid => {
+            let Some(payload) = uuid::payload(array) else { return Ok(None) };
+            let mut encoded = encode_validity(encoding, array)?;
+            encoded.bytes.extend(payload);
+            Ok(Some(encoded))
+        }
         Encoding::Plain => blob(array, encoding, |out| plain::write(array, kind, out)).map(Some),
         Encoding::Constant => {
             let keys = keys(array)?;
@@ -116,7 +146,7 @@ pub(super) fn encode_as(encoding: Encoding, array: &ArrayRef) -> Result<Option<E
             let codec = if encoding == Encoding::Lz4 { Codec::Lz4 } else { Codec::Zstd };
             blob(array, encoding, |out| compressed::write(codec, &values, out)).map(Some)
         }
-        Encoding::RunLength | Encoding::Dictionary => Ok(None),
+        Encoding::RunLength | Encoding::Dictionary | Encoding::Nested | Encoding::Struct => Ok(None),
     }
 }
 
@@ -153,6 +183,9 @@ fn scaled_float(array: &ArrayRef, scaled: &float::Scaled) -> Result<Encoded> {
 /// Entries of another encoding: small, decoded when the column is opened.
 pub(super) fn encode_entries(array: &ArrayRef) -> Result<Encoded> {
     let kind = kind_of(array)?;
+    if kind == Kind::Nested {
+        return encode_plain(array);
+    }
     let without_nulls = |encoding, write: &dyn Fn(&mut Vec<u8>) -> Result<()>| {
         let mut bytes = vec![0];
         write(&mut bytes)?;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! blob    = nulls payload
-//! payload = plain | constant | runlength | dictionary | bitpacked | delta | float | fsst | lz4 | zstd
+//! payload = plain | constant | runlength | dictionary | bitpacked | delta | float | fsst | lz4 | zstd | nested | struct | uuid
 //! ```
 //! Each module draws its part. Numbers are little-endian. The encoding's tag, the column's type and the number of rows are not in the
 //! blob: the segment knows them. [`EncodedColumn::open`] checks all that later reads rely on; what it does not check (UTF-8, compressed
@@ -21,6 +21,7 @@ mod float;
 mod fsst;
 
 mod layout;
+mod nested;
 mod nulls;
 mod packed;
 mod plain;
@@ -30,8 +31,11 @@ mod runlength;
 mod single;
 mod span;
 mod text;
+mod uuid;
 mod values;
 mod width;
+
+use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
@@ -40,6 +44,7 @@ use arrow::datatypes::DataType;
 use crate::{BLOCK_ROWS, Datum, Error, Predicate, Result};
 use body::{Body, FilterPlan};
 use condition::{Condition, Kind};
+pub(crate) use estimate::{encode_plain, encode_uuids, encode_validity};
 use nulls::Nulls;
 pub(crate) use rows::{read_rows, write_rows};
 use stoa_kernels::mask as kernels;
@@ -69,10 +74,16 @@ pub enum Encoding {
     Lz4 = 8,
     /// Strings, each block compressed with zstd.
     Zstd = 9,
+    /// Lists, maps, structs, vectors and intervals, with their children in the same blob.
+    Nested = 10,
+    /// A struct whose fields are child columns.
+    Struct = 11,
+    /// Strings that are UUIDs, as 16 bytes each.
+    Uuid = 12,
 }
 
 impl Encoding {
-    /// Every encoding, in the order of their tags.
+    /// The general-purpose encodings, in the order of their tags.
     pub const ALL: [Encoding; 10] = [
         Encoding::Plain,
         Encoding::Constant,
@@ -86,10 +97,13 @@ impl Encoding {
         Encoding::Zstd,
     ];
 
+    /// The encodings of particular types, whose tags follow. They require format version 4.
+    const NATIVE: &[Encoding] = &[Encoding::Nested, Encoding::Struct, Encoding::Uuid];
+
     /// The encoding of a tag on disk.
     #[must_use]
     pub fn from_tag(tag: u8) -> Option<Encoding> {
-        Encoding::ALL.get(usize::from(tag)).copied()
+        Encoding::ALL.iter().chain(Encoding::NATIVE).nth(usize::from(tag)).copied()
     }
 
     /// The tag on disk.
@@ -112,6 +126,9 @@ impl Encoding {
             Encoding::Fsst => "fsst",
             Encoding::Lz4 => "lz4",
             Encoding::Zstd => "zstd",
+            Encoding::Nested => "nested",
+            Encoding::Struct => "struct",
+            Encoding::Uuid => "uuid",
         }
     }
 }
@@ -174,10 +191,21 @@ impl EncodedColumn {
     /// # Errors
     /// What is wrong with the blob.
     pub fn open(encoding: Encoding, ty: &DataType, rows: usize, bytes: Buffer) -> std::result::Result<Self, String> {
+        EncodedColumn::open_parent(encoding, ty, rows, bytes, Vec::new())
+    }
+
+    /// As [`EncodedColumn::open`], for a blob whose values are partly in child columns.
+    pub(crate) fn open_parent(
+        encoding: Encoding,
+        ty: &DataType,
+        rows: usize,
+        bytes: Buffer,
+        children: Vec<Arc<EncodedColumn>>,
+    ) -> std::result::Result<Self, String> {
         let kind = Kind::of(ty).ok_or_else(|| format!("a column cannot be of type {ty}"))?;
         let mut reader = layout::Reader::new(bytes);
         let nulls = Nulls::open(&mut reader, rows)?;
-        let body = Body::open(encoding, &mut reader, ty, kind, rows)?;
+        let body = Body::open(encoding, &mut reader, ty, kind, rows, children)?;
         Ok(EncodedColumn { encoding, ty: ty.clone(), kind, rows, nulls, body })
     }
 
@@ -327,6 +355,12 @@ impl EncodedColumn {
         }
         let nulls = self.nulls.read(first_row, rows, selection);
         self.body.read(&self.ty, self.kind, first_row, rows, selection, nulls)
+    }
+
+    /// Whether [`EncodedColumn::value`] supports the type. Nested values and intervals have no [`Datum`].
+    #[must_use]
+    pub fn is_scalar(&self) -> bool {
+        self.kind != Kind::Nested
     }
 
     /// The value of one row; `None` is NULL.

@@ -39,7 +39,7 @@ pub(super) fn width(kind: Kind) -> Option<usize> {
         Kind::Int { bytes, .. } => Some(bytes),
         Kind::Float32 => Some(4),
         Kind::Float64 => Some(8),
-        Kind::Bool | Kind::Utf8 | Kind::Binary => None,
+        Kind::Bool | Kind::Utf8 | Kind::Binary | Kind::Nested => None,
     }
 }
 

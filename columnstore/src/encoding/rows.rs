@@ -5,10 +5,12 @@
 //! values = little-endian values                    integers, decimals, dates, floats
 //!        | bit per row, LSB first                  booleans
 //!        | [length:u32; count] bytes               strings, binary
+//!        | [length:u32; count] nulls values        lists and maps, with their elements
+//!        | { nulls values }                        the fields of structs, the floats of vectors, the three parts of intervals
 //! ```
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
-use arrow::buffer::{BooleanBuffer, Buffer};
+use arrow::buffer::{BooleanBuffer, Buffer, OffsetBuffer};
 use arrow::datatypes::DataType;
 
 use super::condition::Kind;
@@ -18,6 +20,7 @@ use super::plain::{aligned, width, write_bits};
 use super::text::Slices;
 use super::values::{damaged, fixed_array, strings, text_array};
 use crate::values::native::with_primitive;
+use crate::values::nested::{Parts, Shape, child_types};
 use crate::{Error, Result};
 
 /// Writes rows of canonical columns.
@@ -26,16 +29,22 @@ pub(crate) fn write_rows(columns: &[ArrayRef]) -> Result<Vec<u8>> {
     let count = u32::try_from(rows).map_err(|_| Error::Invalid(format!("{rows} rows are too many for one commit")))?;
     let mut out = Vec::with_capacity(64 + rows * columns.len() * 8);
     out.extend(count.to_le_bytes());
-    for column in columns {
-        Nulls::write(column.nulls(), &mut out);
-        with_primitive!(column, values => out.extend_from_slice(values.values().inner().as_slice()), _ => {
-            write_others(column, &mut out)?;
-        });
-    }
+    columns.iter().try_for_each(|column| write_column(column, &mut out))?;
     Ok(out)
 }
 
+fn write_column(column: &ArrayRef, out: &mut Vec<u8>) -> Result<()> {
+    Nulls::write(column.nulls(), out);
+    with_primitive!(column, values => out.extend_from_slice(values.values().inner().as_slice()), _ => write_others(column, out)?);
+    Ok(())
+}
+
 fn write_others(column: &ArrayRef, out: &mut Vec<u8>) -> Result<()> {
+    if Shape::of(column.data_type()).is_some() {
+        let Parts { offsets, children } = Parts::of(column)?;
+        offsets.iter().flat_map(OffsetBuffer::lengths).for_each(|length| out.extend((length as u32).to_le_bytes()));
+        return children.iter().try_for_each(|child| write_column(child, out));
+    }
     if let Some(booleans) = column.as_boolean_opt() {
         write_bits(booleans.values(), out);
         return Ok(());
@@ -62,10 +71,25 @@ pub(crate) fn read_rows<'a>(types: impl Iterator<Item = &'a DataType>, bytes: &[
     }
 }
 
+fn read_parts(ty: &DataType, shape: Shape, rows: usize, reader: &mut Reader) -> Result<Parts> {
+    let lengths = (shape == Shape::List).then(|| reader.u32s(rows)).transpose().map_err(damaged)?;
+    let count = match shape {
+        Shape::List => lengths.iter().flatten().map(|length| *length as usize).sum(),
+        Shape::Vector(width) => rows.saturating_mul(width),
+        Shape::Record => rows,
+    };
+    i32::try_from(count).map_err(|_| damaged("too many elements"))?;
+    let offsets = lengths.map(|lengths| OffsetBuffer::from_lengths(lengths.into_iter().map(|length| length as usize)));
+    Ok(Parts { offsets, children: child_types(ty).iter().map(|ty| read_column(ty, count, reader)).collect::<Result<_>>()? })
+}
+
 fn read_column(ty: &DataType, rows: usize, reader: &mut Reader) -> Result<ArrayRef> {
     let kind = Kind::of(ty).ok_or_else(|| damaged(format!("type {ty}")))?;
     let nulls = Nulls::open(reader, rows).map_err(damaged)?;
     let nulls = if rows == 0 { None } else { nulls.read(0, rows, None) };
+    if let Some(shape) = Shape::of(ty) {
+        return read_parts(ty, shape, rows, reader)?.assemble(ty, rows, nulls);
+    }
     if let Some(width) = width(kind) {
         let values = reader.take(rows.checked_mul(width).ok_or_else(|| damaged("too many rows"))?).map_err(damaged)?;
         return fixed_array(ty, aligned(values, width), rows, nulls);

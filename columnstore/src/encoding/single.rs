@@ -14,7 +14,7 @@ pub(crate) fn value_at(array: &ArrayRef, row: usize) -> Result<Option<Datum>> {
         return Ok(None);
     }
     let unknown = || Error::Invalid(format!("a column cannot be of type {}", array.data_type()));
-    let kind = Kind::of(array.data_type()).ok_or_else(unknown)?;
+    let kind = Kind::of(array.data_type()).filter(|kind| *kind != Kind::Nested).ok_or_else(unknown)?;
     Ok(Some(match array.data_type() {
         DataType::Boolean => Datum::Int(array.as_boolean().value(row).into()),
         DataType::Utf8View => Datum::Bytes(array.as_string_view().value(row).into()),

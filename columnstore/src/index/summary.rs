@@ -8,6 +8,9 @@ use super::frequent::{Buckets, Frequent};
 use super::sketch::Sketch;
 use super::zone::{KeySpace, KeySpan, Zone, string_key};
 use crate::values::native::{Native, float_of_order, with_primitive};
+use crate::values::nested::Parts;
+use crate::values::sharding::shard_hashes;
+use crate::values::sizes::row_bytes;
 use crate::values::types::{Domain, domain};
 use crate::{BLOCK_ROWS, Datum};
 
@@ -134,12 +137,31 @@ pub(crate) fn summarize(array: &ArrayRef, most_codes: usize) -> Summary {
             (zone_of(array.data_type(), &blocks), KeySpace::Integer, blocks, values.len().div_ceil(8) as u64)
         }
         ty => with_primitive!(array, values => primitive_summary(ty, values, array, &mut distinct), _ => {
-            (Zone { min: None, max: None, exact: false, nulls: 0, rows: array.len() as u64 }, KeySpace::Integer, Vec::new(), 0)
+            return summarize_unordered(array);
         }),
     };
     let DistinctCounter { sketch, mut buckets, numbering, last, run } = distinct;
     buckets.add(last, run);
     Summary { zone, space, blocks, sketch, frequent: buckets.frequent(), raw_bytes, codes: numbering.map(|n| n.found) }
+}
+
+/// The summary of values without bounds, such as lists: their NULLs, their size and a distinct count from a sample.
+pub(crate) fn summarize_unordered(array: &ArrayRef) -> Summary {
+    const SAMPLE: usize = 16 * BLOCK_ROWS;
+    let (nulls, rows) = (array.null_count() as u64, array.len() as u64);
+    let sample = array.slice(0, array.len().min(SAMPLE));
+    let parts = Parts::of(&sample).ok().filter(|_| matches!(sample.data_type(), DataType::Interval(_)));
+    let mut sketch = Sketch::default();
+    shard_hashes(&parts.map_or_else(|| vec![sample], |parts| parts.children)).into_iter().for_each(|hash| sketch.insert(hash));
+    Summary {
+        zone: Zone { min: None, max: None, exact: nulls == rows, nulls, rows },
+        space: KeySpace::Integer,
+        blocks: Vec::new(),
+        sketch,
+        frequent: Frequent { first: 0, tenth: 0 },
+        raw_bytes: row_bytes(std::slice::from_ref(array), None) as u64,
+        codes: None,
+    }
 }
 
 type SummaryParts = (Zone, KeySpace, Vec<KeySpan>, u64);

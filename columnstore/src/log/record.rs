@@ -172,6 +172,11 @@ fn bytes_of(change: &Change) -> usize {
     let of_definition = |def: &TableDef| {
         let initial = |stored: &crate::definition::alter::StoredColumn| stored.initial.as_ref().map_or(0, |blob| blob.len());
         let columns = def.columns.iter().map(|column| FIXED + column.name.len() + column.sql_type.len()).sum::<usize>();
+        let fields = def.columns.iter().flat_map(|column| crate::values::types::descendants(&column.ty));
+        let columns = columns
+            + fields
+                .map(|field| 2 * FIXED + field.name().len() + field.metadata().values().map(String::len).sum::<usize>())
+                .sum::<usize>();
         let keys = def.unique_keys.iter().map(|key| FIXED + key.name.len()).sum::<usize>();
         let keys = keys + def.bytes_of_rules();
         def.name.len() + columns + keys + def.layout.columns.iter().map(initial).sum::<usize>() + def.partitions as usize * 48

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
+use arrow::datatypes::DataType;
 use rayon::prelude::*;
 
 use super::FileFingerprint;
@@ -12,80 +13,104 @@ use super::column::Column;
 use super::file::{Blob, SegmentWriter};
 use super::footer::{ColumnFooter, encode_footer};
 use super::heap_column::HeapColumn;
+use crate::Result;
 use crate::definition::{BitmapIndex, ColumnDef};
 use crate::disk::{Disk, DiskFile};
-use crate::encoding::{Encoded, Encoding, encode, encode_as};
+use crate::encoding::{Encoded, Encoding, encode, encode_plain, encode_uuids, encode_validity};
 use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
-use crate::index::summary::{Summary, summarize};
+use crate::index::summary::{Summary, summarize, summarize_unordered};
 use crate::index::zone::encode_blocks;
-use crate::{BLOCK_ROWS, Result};
+use crate::values::nested::Parts;
 
 /// A segment file that is written but may not be on disk yet.
 pub(crate) struct BuiltSegment {
     pub(crate) file: Box<dyn DiskFile>,
     pub(crate) written: FileFingerprint,
+    /// Whether it requires format version 4.
+    pub(crate) native: bool,
 }
 
-struct BuiltColumn {
-    footer: ColumnFooter,
+pub(super) struct BuiltColumn {
+    pub(super) footer: ColumnFooter,
     data: Vec<u8>,
     block_zones: Vec<u8>,
     bitmap_index: Vec<u8>,
+    children: Vec<BuiltColumn>,
 }
 
-/// Encodes the columns (of equal length and canonical types), in parallel, and writes the file.
+/// Encodes the columns (of equal length and canonical types), in parallel, and writes the file. `native`: text columns may use
+/// the encodings of format version 4.
 pub(crate) fn build_segment(
     disk: &dyn Disk,
     path: &Path,
     definitions: &[ColumnDef],
     columns: &[ArrayRef],
+    native: bool,
 ) -> Result<BuiltSegment> {
     let built: Vec<Result<BuiltColumn>> = definitions
         .par_iter()
         .zip(columns)
         .with_max_len(1)
-        .map(|(definition, column)| stoa_scheduler::step(|| build_column(definition, column)))
+        .map(|(definition, column)| stoa_scheduler::step(|| build_column(definition, column, native)))
         .collect();
-    let (buffered, written) = write_columns(SegmentWriter::create(disk, path)?, built, columns)?;
+    let mut writer = SegmentWriter::create(disk, path)?;
+    let footers: Vec<_> = built.into_iter().map(|column| write_column(&mut writer, column?)).collect::<Result<_>>()?;
+    let (buffered, written) = writer.finish(&encode_footer(columns.first().map_or(0, |c| c.len()), &footers))?;
     let file = buffered.into_inner().map_err(|e| crate::error::io_error(path)(e.into_error()))?;
-    Ok(BuiltSegment { file: file.0, written })
+    Ok(BuiltSegment { file: file.0, written, native: footers.iter().any(ColumnFooter::is_native) })
 }
 
-fn write_columns<W: Write>(
-    mut writer: SegmentWriter<W>,
-    built: Vec<Result<BuiltColumn>>,
-    columns: &[ArrayRef],
-) -> Result<(W, FileFingerprint)> {
-    let rows = columns.first().map_or(0, |c| c.len());
-    let mut footers = Vec::with_capacity(built.len());
-    for column in built {
-        let mut column = column?;
-        column.footer.data = writer.blob(&column.data)?;
-        column.footer.block_zones = writer.blob(&column.block_zones)?;
-        column.footer.bitmap_index = writer.blob(&column.bitmap_index)?;
-        footers.push(column.footer);
-    }
-    writer.finish(&encode_footer(rows, &footers))
+fn write_column(writer: &mut SegmentWriter<impl Write>, column: BuiltColumn) -> Result<ColumnFooter> {
+    let mut footer = column.footer;
+    footer.data = writer.blob(&column.data)?;
+    footer.block_zones = writer.blob(&column.block_zones)?;
+    footer.bitmap_index = writer.blob(&column.bitmap_index)?;
+    footer.children = column.children.into_iter().map(|child| write_column(writer, child)).collect::<Result<_>>()?;
+    Ok(footer)
 }
 
 /// Encodes a column of rows in memory: plain values, zone maps, no bitmap index.
 pub(super) fn build_in_memory(column: &ArrayRef) -> Result<HeapColumn> {
-    let summary = summarize(column, 0);
-    let encoded = match encode_as(Encoding::Plain, column)? {
-        Some(plain) => plain,
-        None => encode(column)?,
+    let (encoded, children) = if let DataType::Struct(_) = column.data_type() {
+        let fields = Parts::of(column)?.children.iter().map(build_in_memory).collect::<Result<_>>()?;
+        (encode_validity(Encoding::Struct, column)?, fields)
+    } else {
+        (encode_plain(column)?, Vec::new())
     };
-    let BuiltColumn { mut footer, data, block_zones, .. } = built(column, summary, encoded, Vec::new());
+    let BuiltColumn { mut footer, data, block_zones, .. } = built(column, summarize(column, 0), encoded, Vec::new());
     (footer.data.length, footer.block_zones.length) = (data.len() as u64, block_zones.len() as u64);
+    footer.children = children.iter().map(|child| child.footer.clone()).collect();
     // The copies are aligned like the blobs of a file.
     let zones = (!block_zones.is_empty()).then(|| Buffer::from_slice_ref(block_zones));
-    let column = Column::from_blobs(&footer, column.len(), Buffer::from_slice_ref(data), zones, None);
-    Ok(HeapColumn { footer, column: column.map_err(crate::Error::Invalid)? })
+    let fields: Vec<&Column> = children.iter().map(|child| &child.column).collect();
+    let column = Column::from_blobs(&footer, &fields, Buffer::from_slice_ref(data), zones, None);
+    Ok(HeapColumn { footer, column: column.map_err(crate::Error::Invalid)?, children })
 }
 
-fn build_column(definition: &ColumnDef, column: &ArrayRef) -> Result<BuiltColumn> {
+fn build_column(definition: &ColumnDef, column: &ArrayRef, native: bool) -> Result<BuiltColumn> {
+    if native && definition.is_uuid() {
+        return build_leaf(column, definition.bitmap_index, encode_uuids);
+    }
+    build_values(column, definition.bitmap_index)
+}
+
+/// Builds a column with the best encoding. The fields of a struct become child columns.
+pub(super) fn build_values(column: &ArrayRef, index: BitmapIndex) -> Result<BuiltColumn> {
+    if !matches!(column.data_type(), DataType::Struct(_)) {
+        return build_leaf(column, index, encode);
+    }
+    let fields = Parts::of(column)?.children.iter().map(|field| build_values(field, index)).collect::<Result<_>>()?;
+    Ok(build_parent(column, encode_validity(Encoding::Struct, column)?, fields))
+}
+
+/// Builds a column that has children, and no bounds of its own.
+pub(super) fn build_parent(column: &ArrayRef, encoded: Encoded, children: Vec<BuiltColumn>) -> BuiltColumn {
+    BuiltColumn { children, ..built(column, summarize_unordered(column), encoded, Vec::new()) }
+}
+
+fn build_leaf(column: &ArrayRef, index: BitmapIndex, encode: fn(&ArrayRef) -> Result<Encoded>) -> Result<BuiltColumn> {
     let rows = column.len();
-    let most_codes = match definition.bitmap_index {
+    let most_codes = match index {
         BitmapIndex::Declared => DECLARED_VALUES,
         BitmapIndex::Auto if rows >= AUTO_ROWS => AUTO_VALUES,
         BitmapIndex::Auto | BitmapIndex::None => 0,
@@ -95,7 +120,7 @@ fn build_column(definition: &ColumnDef, column: &ArrayRef) -> Result<BuiltColumn
     let Encoded { encoding, bytes: data } = encode(column)?;
     let bitmap_index = match &summary.codes {
         // Without a declaration, the writer adds an index only where it is small beside the column.
-        Some(codes) if definition.bitmap_index == BitmapIndex::Declared || estimate_bytes(codes) * 2 <= data.len() => {
+        Some(codes) if index == BitmapIndex::Declared || estimate_bytes(codes) * 2 <= data.len() => {
             build_index(column, codes)?.unwrap_or_default()
         }
         _ => Vec::new(),
@@ -104,7 +129,7 @@ fn build_column(definition: &ColumnDef, column: &ArrayRef) -> Result<BuiltColumn
 }
 
 fn built(column: &ArrayRef, summary: Summary, encoded: Encoded, bitmap_index: Vec<u8>) -> BuiltColumn {
-    let block_zones = if column.len() > BLOCK_ROWS { encode_blocks(&summary.blocks, &summary.space) } else { Vec::new() };
+    let block_zones = if summary.blocks.len() > 1 { encode_blocks(&summary.blocks, &summary.space) } else { Vec::new() };
     let footer = ColumnFooter {
         ty: column.data_type().clone(),
         encoding: encoded.encoding,
@@ -116,6 +141,7 @@ fn built(column: &ArrayRef, summary: Summary, encoded: Encoded, bitmap_index: Ve
         frequent: summary.frequent,
         zone: summary.zone,
         raw_bytes: summary.raw_bytes,
+        children: Vec::new(),
     };
-    BuiltColumn { footer, data: encoded.bytes, block_zones, bitmap_index }
+    BuiltColumn { footer, data: encoded.bytes, block_zones, bitmap_index, children: Vec::new() }
 }

@@ -1,7 +1,7 @@
 //! A column of an open segment: it skips by zone maps, looks up the bitmap index, filters and reads encoded values.
 
 use std::ops::Range;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
@@ -18,7 +18,7 @@ const BLOCK_WORDS: usize = BLOCK_ROWS / 64;
 
 /// A column of a segment. Its bytes were checked against their checksum when it was opened.
 pub struct Column {
-    encoded: EncodedColumn,
+    encoded: Arc<EncodedColumn>,
     zone: Zone,
     segment_span: KeySpan,
     space: KeySpace,
@@ -85,22 +85,23 @@ impl PreparedFilter {
 
 impl Column {
     /// Checks and opens the blobs of a column; `Err` describes the damage.
-    pub(crate) fn open(file: &SegmentFile, footer: &ColumnFooter, rows: usize) -> std::result::Result<Column, String> {
+    pub(crate) fn open(file: &SegmentFile, footer: &ColumnFooter, children: &[&Column]) -> std::result::Result<Column, String> {
         let data = file.blob(footer.data, "its data")?;
         let optional = |blob: Blob, what| (blob.length > 0).then(|| file.blob(blob, what)).transpose();
         let zones = optional(footer.block_zones, "its block zones")?;
-        Column::from_blobs(footer, rows, data, zones, optional(footer.bitmap_index, "its bitmap index")?)
+        Column::from_blobs(footer, children, data, zones, optional(footer.bitmap_index, "its bitmap index")?)
     }
 
     /// Opens a column from its data, block zone maps and bitmap index.
     pub(super) fn from_blobs(
         footer: &ColumnFooter,
-        rows: usize,
+        children: &[&Column],
         data: Buffer,
         zones: Option<Buffer>,
         index: Option<Buffer>,
     ) -> std::result::Result<Column, String> {
-        let encoded = EncodedColumn::open(footer.encoding, &footer.ty, rows, data)?;
+        let (rows, children) = (footer.zone.rows as usize, children.iter().map(|child| Arc::clone(&child.encoded)).collect());
+        let encoded = Arc::new(EncodedColumn::open_parent(footer.encoding, &footer.ty, rows, data, children)?);
         let zone = footer.zone.clone();
         let mut space = KeySpace::of_zone(domain(&footer.ty), &zone);
         let blocks = if let Some(zones) = zones {

@@ -126,9 +126,9 @@ impl SegmentFile {
         Ok(SegmentFile { footer: ends.map_err(|what| corrupt(path, &what))?, file, fingerprint: expected })
     }
 
-    /// [`crate::Error::Io`] if the disk could not read some of these blobs.
-    pub(crate) fn check(&self, path: &Path, blobs: &[Blob]) -> Result<()> {
-        blobs.iter().try_for_each(|blob| self.file.check(path, &(blob.offset..blob.offset.saturating_add(blob.length)), 0))
+    /// [`crate::Error::Io`] if the disk could not read some of these bytes.
+    pub(crate) fn check(&self, path: &Path, extent: &std::ops::Range<u64>) -> Result<()> {
+        self.file.check(path, extent, 0)
     }
 
     /// [`crate::Error::Io`] if the disk could not read part of the file since that many pages had failed.
@@ -145,7 +145,7 @@ impl SegmentFile {
     }
 
     /// Verifies every byte: the ends, the blobs of each column, and the zeros between them.
-    pub(crate) fn verify(&self, columns: impl Iterator<Item = [Blob; 3]>) -> std::result::Result<(), String> {
+    pub(crate) fn verify(&self, columns: impl Iterator<Item = Vec<Blob>>) -> std::result::Result<(), String> {
         let bytes = self.bytes();
         check_ends(bytes, self.fingerprint)?;
         let padding = |start: usize, end: usize| match bytes.get(start..end).unwrap_or_default().iter().position(|b| *b != 0) {

@@ -10,7 +10,7 @@ use crate::encoding::Encoding;
 use crate::index::frequent::Frequent;
 use crate::index::sketch::Sketch;
 use crate::index::zone::Zone;
-use crate::values::types::{read_type, write_type};
+use crate::values::types::{MAX_DEPTH, read_type, write_type};
 
 /// The footer's entry of one column.
 #[derive(Clone, Debug)]
@@ -25,12 +25,34 @@ pub(crate) struct ColumnFooter {
     pub(crate) sketch: Sketch,
     pub(crate) frequent: Frequent,
     pub(crate) raw_bytes: u64,
+    pub(crate) children: Vec<ColumnFooter>,
 }
 
 impl ColumnFooter {
-    /// Its blobs, in the order of the file.
-    pub(crate) fn blobs(&self) -> [Blob; 3] {
+    fn own_blobs(&self) -> [Blob; 3] {
         [self.data, self.block_zones, self.bitmap_index]
+    }
+
+    /// Its blobs and those of its descendants, in the order of the file.
+    pub(crate) fn blobs(&self) -> Vec<Blob> {
+        self.own_blobs().into_iter().chain(self.children.iter().flat_map(ColumnFooter::blobs)).collect()
+    }
+
+    /// The bytes of the file that contain those blobs.
+    pub(crate) fn extent(&self) -> std::ops::Range<u64> {
+        let own = self.own_blobs().into_iter().map(|blob| blob.offset.saturating_add(blob.length));
+        self.data.offset..own.chain(self.children.last().map(|last| last.extent().end)).max().unwrap_or(0)
+    }
+
+    /// The sizes of the values, block zone maps and bitmap indexes, including those of its descendants.
+    pub(crate) fn sizes(&self) -> [u64; 3] {
+        let add = |sum: [u64; 3], child: [u64; 3]| std::array::from_fn(|at| sum[at].saturating_add(child[at]));
+        self.children.iter().map(ColumnFooter::sizes).fold(self.own_blobs().map(|blob| blob.length), add)
+    }
+
+    /// Whether reading it requires format version 4.
+    pub(crate) fn is_native(&self) -> bool {
+        !Encoding::ALL.contains(&self.encoding) || !self.children.is_empty()
     }
 }
 
@@ -39,7 +61,11 @@ pub(crate) fn encode_footer(rows: usize, columns: &[ColumnFooter]) -> Vec<u8> {
     let mut message = Builder::new_default();
     let mut footer = message.init_root::<segment_footer::Builder<'_>>();
     footer.set_rows(rows as u64);
-    let mut list = footer.init_columns(columns.len() as u32);
+    write_columns(columns, rows as u64, footer.init_columns(columns.len() as u32));
+    capnp::serialize::write_message_to_words(&message)
+}
+
+fn write_columns(columns: &[ColumnFooter], rows: u64, mut list: capnp::struct_list::Builder<'_, column::Owned>) {
     for (i, from) in columns.iter().enumerate() {
         let mut to = list.reborrow().get(i as u32);
         write_type(&from.ty, to.reborrow().init_type());
@@ -54,8 +80,11 @@ pub(crate) fn encode_footer(rows: usize, columns: &[ColumnFooter]) -> Vec<u8> {
         to.set_most_frequent(from.frequent.first as u32);
         to.set_tenth_frequent(from.frequent.tenth as u32);
         to.set_raw_bytes(from.raw_bytes);
+        to.set_rows(if from.zone.rows == rows { 0 } else { from.zone.rows as u32 });
+        if !from.children.is_empty() {
+            write_columns(&from.children, from.zone.rows, to.init_children(from.children.len() as u32));
+        }
     }
-    capnp::serialize::write_message_to_words(&message)
 }
 
 fn write_blob(from: Blob, mut to: blob::Builder<'_>) {
@@ -96,7 +125,7 @@ fn write_bounds(zone: &Zone, mut to: bounds::Builder<'_>) {
 pub(crate) fn decode_footer(bytes: &[u8]) -> Result<(u64, Vec<ColumnFooter>), String> {
     let damaged = |e: capnp::Error| format!("its footer cannot be read ({e})");
     let mut options = ReaderOptions::new();
-    options.traversal_limit_in_words(Some(bytes.len().saturating_mul(2)));
+    options.traversal_limit_in_words(Some(bytes.len().saturating_mul(2))).nesting_limit(2 * MAX_DEPTH as i32);
     let message = capnp::serialize::read_message(bytes, options).map_err(damaged)?;
     let footer = message.get_root::<segment_footer::Reader<'_>>().map_err(damaged)?;
     let rows = footer.get_rows();
@@ -121,6 +150,15 @@ fn read_column(from: column::Reader<'_>, rows: u64) -> capnp::Result<Result<Colu
     if nulls > rows {
         return Ok(Err(format!("{nulls} NULLs in {rows} rows")));
     }
+    let mut children = Vec::new();
+    for child in from.get_children()? {
+        let rows = if child.get_rows() == 0 { rows } else { child.get_rows().into() };
+        match read_column(child, rows)? {
+            _ if rows > crate::MAX_SEGMENT_ROWS as u64 => return Ok(Err(format!("a child column of {rows} rows"))),
+            Ok(child) => children.push(child),
+            Err(what) => return Ok(Err(what)),
+        }
+    }
     Ok(Ok(ColumnFooter {
         ty,
         encoding,
@@ -132,6 +170,7 @@ fn read_column(from: column::Reader<'_>, rows: u64) -> capnp::Result<Result<Colu
         sketch,
         frequent: Frequent { first: from.get_most_frequent().into(), tenth: from.get_tenth_frequent().into() },
         raw_bytes: from.get_raw_bytes(),
+        children,
     }))
 }
 

@@ -12,6 +12,7 @@ use crate::{Error, Result};
 pub(super) struct HeapColumn {
     pub(super) footer: ColumnFooter,
     pub(super) column: Column,
+    pub(super) children: Vec<HeapColumn>,
 }
 
 impl HeapColumn {
@@ -31,8 +32,9 @@ impl HeapColumn {
             sketch,
             frequent,
             raw_bytes: raw_bytes * rows as u64,
+            children: Vec::new(),
         };
-        let column = Column::from_blobs(&footer, rows, blob, None, None).map_err(Error::Invalid)?;
-        Ok(HeapColumn { footer, column })
+        let column = Column::from_blobs(&footer, &[], blob, None, None).map_err(Error::Invalid)?;
+        Ok(HeapColumn { footer, column, children: Vec::new() })
     }
 }

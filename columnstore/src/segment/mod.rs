@@ -2,6 +2,7 @@
 //! read as a segment too, whose bytes are in memory.
 
 mod build;
+mod children;
 mod column;
 mod file;
 mod footer;
@@ -182,22 +183,21 @@ impl Segment {
     /// # Errors
     /// [`Error::Corrupt`] that names file and column; [`Error::Io`].
     pub fn column(&self, ordinal: usize) -> Result<&Column> {
-        let at = match self.place(ordinal) {
-            Ok(at) => at,
-            Err(slot) => return Ok(&self.on_heap(ordinal, slot)?.column),
-        };
-        let footer = self.footer(ordinal)?;
-        let opened = self.stored.opened()?;
-        let read = |opened| self.column_of(opened, footer, at, ordinal);
-        read(opened).or_else(|error| read(self.stored.recover(Some(opened), error)?))
+        self.child(ordinal, &[])
     }
 
-    fn column_of<'a>(&self, opened: &'a Opened, footer: &ColumnFooter, at: usize, ordinal: usize) -> Result<&'a Column> {
+    fn column_of<'a>(
+        &self,
+        opened: &'a Opened,
+        footer: &ColumnFooter,
+        at: usize,
+        ordinal: usize,
+        path: &[usize],
+    ) -> Result<&'a Column> {
         self.stored.compare_stamp_if_needed(opened);
-        let slot = opened.columns.get(at).ok_or_else(|| self.no_column(ordinal))?;
-        let open = || Column::open(&opened.file, footer, self.rows()).map(|column| slot.get_or_init(|| column));
-        let column = slot.get().map_or_else(open, Ok);
-        opened.file.check(self.path(), &footer.blobs())?;
+        let slot = opened.columns.get(at).and_then(|slot| path.iter().try_fold(slot, |slot, at| slot.children.get(*at)));
+        let column = slot.ok_or_else(|| self.no_column(ordinal))?.open(&opened.file, footer);
+        opened.file.check(self.path(), &footer.extent())?;
         if opened.is_changed(at) {
             return Err(self.column_error(ordinal, "its data does not match its checksum"));
         }
@@ -208,7 +208,7 @@ impl Segment {
     #[must_use]
     pub fn is_ready(&self, ordinal: usize) -> bool {
         const QUICKLY_ENCODED: usize = 4 * crate::BLOCK_ROWS;
-        let opened = |at: usize| self.stored.current().filter(|opened| !opened.is_changed(at))?.columns.get(at)?.get();
+        let opened = |at: usize| self.stored.current().filter(|opened| !opened.is_changed(at))?.columns.get(at)?.column.get();
         match self.place(ordinal) {
             Ok(at) => opened(at).is_some(),
             Err(slot) => self.memory.is_none() || self.rows() <= QUICKLY_ENCODED || slot.get().is_some(),
@@ -280,11 +280,12 @@ impl Segment {
     pub fn column_info(&self, ordinal: usize) -> Result<ColumnInfo> {
         let column = self.column(ordinal)?;
         let footer = self.footer(ordinal)?;
+        let [bytes, block_zone_bytes, _] = footer.sizes();
         Ok(ColumnInfo {
             encoding: column.encoded().describe(),
             raw_bytes: footer.raw_bytes,
-            bytes: footer.data.length,
-            block_zone_bytes: footer.block_zones.length,
+            bytes,
+            block_zone_bytes,
             bitmap_index: column.bitmap_index().map(|index| (index.values(), footer.bitmap_index.length)),
             zone: footer.zone.clone(),
             distinct: footer.distinct,
@@ -297,11 +298,12 @@ impl Segment {
     /// If the footer cannot be read, or there is no such column.
     pub fn stored_column(&self, ordinal: usize) -> Result<StoredColumn<'_>> {
         let footer = self.footer(ordinal)?;
+        let [data, block_zones, index_bytes] = footer.sizes();
         Ok(StoredColumn {
             encoding: footer.encoding,
             raw_bytes: footer.raw_bytes,
-            bytes: footer.data.length + footer.block_zones.length,
-            index_bytes: footer.bitmap_index.length,
+            bytes: data + block_zones,
+            index_bytes,
             zone: &footer.zone,
             distinct: footer.distinct,
         })
@@ -326,7 +328,7 @@ impl Segment {
     /// Size of a column's values before encoding, and encoded.
     pub(crate) fn sizes(&self, ordinal: usize) -> Result<(u64, u64)> {
         let footer = self.footer(ordinal)?;
-        Ok((footer.raw_bytes, footer.data.length + footer.block_zones.length + footer.bitmap_index.length))
+        Ok((footer.raw_bytes, footer.sizes().iter().sum()))
     }
 
     fn footer(&self, ordinal: usize) -> Result<&ColumnFooter> {
@@ -356,8 +358,13 @@ impl Segment {
         let opened = self.stored.opened_without_repair()?;
         (0..self.def.columns.len()).try_for_each(|ordinal| {
             let footer = self.footer(ordinal)?;
-            self.place(ordinal).map_or(Ok(()), |at| self.column_of(opened, footer, at, ordinal).map(drop))
+            self.place(ordinal).map_or(Ok(()), |at| self.column_of(opened, footer, at, ordinal, &[]).map(drop))
         })
+    }
+
+    /// Whether its file requires format version 4.
+    pub(crate) fn is_native(&self) -> Result<bool> {
+        Ok(self.stored.opened()?.is_native())
     }
 
     /// Sets whether the file is deleted with the last user of the segment: until its commit, and after its table was dropped.

@@ -23,11 +23,37 @@ pub(crate) fn ticks() -> u64 {
     START.elapsed().as_nanos() as u64 + 1
 }
 
+/// A column and its children, each opened on first use.
+pub(super) struct ColumnSlot {
+    pub column: OnceLock<Box<Column>>,
+    pub children: Vec<ColumnSlot>,
+}
+
+impl ColumnSlot {
+    fn new(footer: &ColumnFooter) -> ColumnSlot {
+        ColumnSlot { column: OnceLock::new(), children: footer.children.iter().map(ColumnSlot::new).collect() }
+    }
+
+    /// Opens the column with its descendants; `Err` describes the damage.
+    pub fn open(&self, file: &SegmentFile, footer: &ColumnFooter) -> std::result::Result<&Column, String> {
+        if let Some(column) = self.column.get() {
+            return Ok(column);
+        }
+        let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer));
+        let column = Column::open(file, footer, &children.collect::<std::result::Result<Vec<_>, _>>()?)?;
+        Ok(self.column.get_or_init(|| Box::new(column)))
+    }
+
+    fn is_used(&self) -> bool {
+        self.column.get().is_some() || self.children.iter().any(ColumnSlot::is_used)
+    }
+}
+
 pub(super) struct Opened {
     pub file: SegmentFile,
     pub rows: u64,
     pub footers: Vec<ColumnFooter>,
-    pub columns: Vec<OnceLock<Column>>,
+    pub columns: Vec<ColumnSlot>,
     /// The columns whose mapped bytes no longer match their checksums.
     changed: Vec<AtomicBool>,
     /// The stamp for which `changed` is valid. Locked while the mapping is verified.
@@ -44,7 +70,7 @@ impl Opened {
     pub fn new(path: &Path, bytes: FileBytes, expected: FileFingerprint, stamp: Option<FileStamp>) -> Result<Opened> {
         let file = SegmentFile::open(path, bytes, expected)?;
         let (rows, footers) = decode_footer(file.footer()).map_err(|what| corrupt(path, &what))?;
-        let (columns, changed) = footers.iter().map(|_| (OnceLock::new(), AtomicBool::new(false))).unzip();
+        let (columns, changed) = footers.iter().map(|footer| (ColumnSlot::new(footer), AtomicBool::new(false))).unzip();
         let (compared, tainted, successor) = Default::default();
         Ok(Opened { file, rows, footers, columns, changed, stamp: Mutex::new(stamp), compared, tainted, successor })
     }
@@ -59,7 +85,12 @@ impl Opened {
 
     /// Whether all columns can be opened: correct checksums do not prove that.
     pub fn is_usable(&self) -> bool {
-        self.footers.iter().all(|footer| Column::open(&self.file, footer, self.rows as usize).is_ok())
+        self.footers.iter().all(|footer| ColumnSlot::new(footer).open(&self.file, footer).is_ok())
+    }
+
+    /// Whether the file requires format version 4.
+    pub fn is_native(&self) -> bool {
+        self.footers.iter().any(ColumnFooter::is_native)
     }
 
     pub fn is_changed(&self, column: usize) -> bool {
@@ -98,7 +129,7 @@ impl Opened {
         for (at, footer) in self.footers.iter().enumerate().filter(|(at, _)| !self.is_changed(*at)) {
             if footer.blobs().into_iter().any(|blob| blob.length > 0 && self.file.blob(blob, "").is_err()) {
                 self.changed[at].store(true, Ordering::SeqCst);
-                if self.columns[at].get().is_some() {
+                if self.columns[at].is_used() {
                     self.tainted.fetch_max(self.compared().max(1), Ordering::AcqRel);
                 }
             }

@@ -96,6 +96,11 @@ impl VerifiedFile {
         file.confirm().map(|()| file)
     }
 
+    /// Whether it requires format version 4.
+    pub(crate) fn is_native(&self) -> bool {
+        self.opened.is_native()
+    }
+
     /// Its bytes, which may be mapped.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {

@@ -8,10 +8,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
+use arrow::array::{Array, ArrayRef, BooleanArray};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::filter;
-use arrow::datatypes::DataType;
 use roaring::{RoaringBitmap, RoaringTreemap};
 
 use crate::Result;
@@ -253,8 +252,7 @@ impl MemoryRows {
 
 /// Columns as one that shares nothing with them.
 fn join(parts: &[&dyn Array]) -> Result<ArrayRef> {
-    let joined = sizes::joined(parts)?;
-    Ok(if let DataType::Utf8View = joined.data_type() { Arc::new(joined.as_string_view().gc()) } else { joined })
+    crate::disk::mapped::compact_strings(sizes::joined(parts)?)
 }
 
 #[cfg(test)]

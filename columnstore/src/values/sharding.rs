@@ -12,6 +12,7 @@ use stoa_kernels::hash::{combine, part, shard_hash, shard_hash_bytes};
 use stoa_kernels::{elementwise, mask};
 
 use super::native::{Native, with_primitive};
+use super::nested::{Parts, Shape};
 use crate::Datum;
 
 /// What a NULL hashes to.
@@ -140,7 +141,21 @@ fn slot_hashes(array: &ArrayRef) -> Vec<u64> {
         },
         DataType::Binary => array.as_binary::<i32>().iter().map(|bytes| shard_hash_bytes(bytes.unwrap_or_default())).collect(),
         DataType::Boolean => array.as_boolean().values().iter().map(|bit| shard_hash(u64::from(bit))).collect(),
+        ty if ty.is_nested() => nested_hashes(array),
         _ => with_primitive!(array, values => elementwise::map(values.values(), Native::hash), _ => vec![0; rows]),
+    }
+}
+
+/// Combines the hashes of the elements or fields of each row, in order.
+fn nested_hashes(array: &ArrayRef) -> Vec<u64> {
+    let Ok(Parts { offsets, children }) = Parts::of(array) else { return vec![0; array.len()] };
+    let hashes = shard_hashes(&children);
+    let fold = |elements: &[u64]| elements.iter().copied().fold(shard_hash(elements.len() as u64), combine);
+    match (offsets, Shape::of(array.data_type())) {
+        (Some(offsets), _) => offsets.windows(2).map(|row| fold(&hashes[row[0] as usize..row[1] as usize])).collect(),
+        (None, Some(Shape::Vector(width))) => hashes.chunks(width).map(fold).collect(),
+        (None, _) if children.is_empty() => vec![0; array.len()],
+        (None, _) => hashes,
     }
 }
 

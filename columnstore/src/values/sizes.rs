@@ -4,8 +4,10 @@ use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::concat;
+use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 
+use super::nested::as_list;
 use crate::{Error, Result};
 
 /// About how many bytes the log takes for rows of canonical columns; `picked`: only for these rows.
@@ -24,6 +26,9 @@ pub(crate) fn row_bytes(columns: &[ArrayRef], picked: Option<&[u32]>) -> usize {
                 None => binary.offsets().last().map_or(0, |end| (*end - binary.offsets()[0]) as usize),
                 Some(picked) => picked.iter().map(|row| binary.value_length(*row as usize) as usize).sum(),
             }
+        } else if column.data_type().is_nested() {
+            let of_row = |row: &u32| content_bytes(column, *row as usize..*row as usize + 1);
+            picked.map_or_else(|| content_bytes(column, 0..rows), |picked| picked.iter().map(of_row).sum())
         } else {
             0
         };
@@ -33,16 +38,29 @@ pub(crate) fn row_bytes(columns: &[ArrayRef], picked: Option<&[u32]>) -> usize {
 }
 
 /// Bytes of each value aside from those of a text: of its length, if it is one.
-fn fixed_bytes(column: &ArrayRef) -> usize {
+fn fixed_bytes(column: &dyn Array) -> usize {
     column.data_type().primitive_width().unwrap_or(if column.as_boolean_opt().is_some() { 1 } else { 4 })
 }
 
-fn value_bytes(column: &ArrayRef, row: usize) -> usize {
-    let text = match column.as_string_view_opt() {
-        Some(strings) => strings.views()[row] as u32 as usize,
-        None => column.as_binary_opt::<i32>().map_or(0, |binary| binary.value_length(row) as usize),
-    };
-    fixed_bytes(column) + text
+/// Bytes of the strings, elements or fields of some rows. An element takes at least one, so a limit on bytes also bounds list offsets.
+fn content_bytes(column: &dyn Array, rows: Range<usize>) -> usize {
+    if let Some((offsets, elements)) = as_list(column) {
+        return range_bytes(elements, offsets[rows.start] as usize..offsets[rows.end] as usize);
+    }
+    match column.data_type() {
+        DataType::Utf8View => column.as_string_view().views()[rows].iter().map(|view| *view as u32 as usize).sum(),
+        DataType::Binary => {
+            let offsets = column.as_binary::<i32>().offsets();
+            (offsets[rows.end] - offsets[rows.start]) as usize
+        }
+        DataType::Struct(_) => column.as_struct().columns().iter().map(|field| range_bytes(field, rows.clone())).sum(),
+        DataType::FixedSizeList(_, width) => rows.len() * *width as usize * size_of::<f32>(),
+        _ => 0,
+    }
+}
+
+fn range_bytes(column: &dyn Array, rows: Range<usize>) -> usize {
+    rows.len() * fixed_bytes(column) + content_bytes(column, rows)
 }
 
 /// Splits rows into pieces of at most `most_rows` rows and `most_bytes` bytes; a larger row is a piece of its own.
@@ -53,7 +71,7 @@ pub(crate) fn pieces(columns: &[ArrayRef], most_rows: usize, most_bytes: usize) 
     }
     let (mut pieces, mut first, mut bytes) = (Vec::new(), 0, 0);
     for row in 0..rows {
-        let more: usize = columns.iter().map(|column| value_bytes(column, row)).sum();
+        let more: usize = columns.iter().map(|column| range_bytes(column, row..row + 1)).sum();
         if row > first && (row - first == most_rows || bytes + more > most_bytes) {
             pieces.push(first..row);
             (first, bytes) = (row, 0);

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, StringViewArray};
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::array::{
+    Array, ArrayRef, AsArray, Int64Array, ListBuilder, RecordBatch, StringViewArray, StringViewBuilder, StructArray,
+};
+use arrow::datatypes::{DataType, Field, Int64Type};
 use rand::Rng;
 use rand::rngs::StdRng;
 use stoa_columnstore::{BitmapIndex, ColumnDef, Result, Table, TableDef, UniqueKey};
@@ -116,7 +118,7 @@ pub fn definition(kind: usize, name: &str) -> TableDef {
         column("serial", DataType::Int64, false),
         column("id", DataType::Int64, false),
         column("key", DataType::Int64, true),
-        column("text", DataType::Utf8View, true),
+        column("text", text_column(kind, std::iter::empty()).data_type().clone(), true),
     ];
     let unique = unique_keys(kind).iter().enumerate();
     TableDef {
@@ -174,6 +176,24 @@ pub fn random_row(rng: &mut StdRng, table: &ModelTable, serial: i64, crowded: bo
     Row { serial, id, key, text, more: random_values(rng, table) }
 }
 
+/// Two kinds of tables store their text as `STRUCT(words TEXT[])`.
+fn text_column<'a>(kind: usize, texts: impl Iterator<Item = Option<&'a str>>) -> ArrayRef {
+    if kind > 1 {
+        return Arc::new(texts.collect::<StringViewArray>());
+    }
+    let mut words = ListBuilder::new(StringViewBuilder::new());
+    words.extend(texts.map(|text| text.map(|text| text.split(' ').map(Some))));
+    let words = words.finish();
+    let (field, nulls) = (Field::new("words", words.data_type().clone(), true), words.nulls().cloned());
+    Arc::new(StructArray::new(vec![field].into(), vec![Arc::new(words)], nulls))
+}
+
+fn text_at(column: &ArrayRef, row: usize) -> Option<String> {
+    let words =
+        column.as_struct_opt().map_or_else(|| column.slice(row, 1), |fields| fields.column(0).as_list::<i32>().value(row));
+    column.is_valid(row).then(|| words.as_string_view().iter().flatten().collect::<Vec<_>>().join(" "))
+}
+
 /// Rows as a table takes them.
 pub fn batch<'a>(table: &ModelTable, rows: impl Iterator<Item = &'a Row> + Clone) -> RecordBatch {
     let more = |at: usize| Arc::new(rows.clone().map(|row| row.more[at]).collect::<Int64Array>()) as ArrayRef;
@@ -182,7 +202,7 @@ pub fn batch<'a>(table: &ModelTable, rows: impl Iterator<Item = &'a Row> + Clone
         Arc::new(rows.clone().map(|row| Some(row.serial)).collect::<Int64Array>()),
         Arc::new(rows.clone().map(|row| Some(row.id)).collect::<Int64Array>()),
         Arc::new(rows.clone().map(|row| row.key).collect::<Int64Array>()),
-        Arc::new(rows.map(|row| row.text.clone()).collect::<StringViewArray>()),
+        text_column(table.kind, rows.map(|row| row.text.as_deref())),
     ];
     columns.extend(more);
     RecordBatch::try_from_iter_with_nullable(
@@ -202,9 +222,8 @@ pub fn read(table: &Table) -> Result<Vec<(u64, Row)>> {
             let column = |ordinal: usize| scanned.segment.values(ordinal, 0, rows, Some(&live));
             let columns = (0..table.def.columns.len()).map(column).collect::<Result<Vec<_>>>()?;
             let number = |c: usize, i: usize| columns[c].is_valid(i).then(|| columns[c].as_primitive::<Int64Type>().value(i));
-            let texts = columns[3].as_string_view();
             for (i, row) in live.iter().enumerate() {
-                let text = texts.is_valid(i).then(|| texts.value(i).to_owned());
+                let text = text_at(&columns[3], i);
                 let (serial, id) = (number(0, i).unwrap(), number(1, i).unwrap());
                 let more = (BASE..columns.len()).map(|column| number(column, i)).collect();
                 found.push((scanned.address + u64::from(*row), Row { serial, id, key: number(2, i), text, more }));

@@ -11,8 +11,9 @@ use stoa_columnstore::{BitmapIndex, CheckReport, Database, Options, RowNames, Ta
 use crate::tables::{options, read_sorted, wide_rows, wide_table};
 
 const ROWS: i64 = 1500;
-/// What this program writes: format 3 with the rules of columns and tables, former names, states, frequent values, TTL and indexes.
-const WRITTEN: &str = "v3-indexes";
+/// What this program writes: format 3 with the rules of columns and tables, former names, states, frequent values, TTL, indexes
+/// and the empty fields for child columns.
+const WRITTEN: &str = "v3-children";
 
 fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
@@ -96,8 +97,8 @@ fn golden_files_are_written_byte_for_byte() {
 
 #[test]
 fn golden_files_are_read() {
-    let later =
-        ["v2", "v3", "v3-rules", "v3-names", "v3-frequent", "v3-states", WRITTEN].map(|version| (version, ROWS as u64 + 36));
+    let later = ["v2", "v3", "v3-rules", "v3-names", "v3-frequent", "v3-states", "v3-indexes", WRITTEN]
+        .map(|version| (version, ROWS as u64 + 36));
     for (version, rows) in [("v1", ROWS as u64)].into_iter().chain(later) {
         let folder = tempfile::tempdir().unwrap();
         copy(&golden(version), folder.path());

@@ -7,6 +7,7 @@ mod directory;
 mod golden;
 mod limits;
 mod maintenance;
+mod nested;
 mod replication;
 mod rows;
 mod snapshots;

@@ -115,6 +115,9 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     if definitions.tables.iter().any(|table| !table.table().indexes().is_empty()) {
         catalog.require(FeatureLevel::V1, "a secondary index").map_err(invalid)?;
     }
+    if definitions.tables.iter().any(|table| table.table().uses_native_types()) {
+        catalog.require(FeatureLevel::V1, "a table with native types").map_err(invalid)?;
+    }
     let restored = |def: &TableDef| Definition::new(def.clone().with_paused_ttl(Ttl::RESTORED));
     let tables = definitions.tables.iter().map(|table| (table.table().name.to_lowercase(), restored(table.table())));
     let views = definitions.views.iter().map(|(name, sql)| (name.to_lowercase(), (name.clone(), sql.clone())));

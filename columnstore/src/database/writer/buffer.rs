@@ -15,6 +15,7 @@ use arrow::datatypes::DataType;
 
 use super::origin::Origin;
 use crate::Result;
+use crate::disk::mapped::compact_strings;
 use crate::values::native::with_primitive;
 use crate::values::sizes::row_bytes;
 
@@ -52,7 +53,7 @@ impl BufferedRows {
             return Ok(BufferedRows { columns: Arc::clone(columns), picked: Some(picked), bytes, origin });
         }
         let picked = UInt32Array::from(picked);
-        let copied = columns.iter().map(|c| Ok(owned(take(c, &picked, None)?))).collect::<Result<Vec<_>>>()?;
+        let copied = columns.iter().map(|c| compact_strings(take(c, &picked, None)?)).collect::<Result<Vec<_>>>()?;
         Ok(BufferedRows::all(copied.into(), origin))
     }
 
@@ -81,11 +82,6 @@ impl BufferedRows {
         self.bytes -= rest.bytes;
         rest
     }
-}
-
-/// Strings without the buffers of the batch that they were taken from.
-fn owned(array: ArrayRef) -> ArrayRef {
-    if let DataType::Utf8View = array.data_type() { Arc::new(array.as_string_view().gc()) } else { array }
 }
 
 /// The buffer.

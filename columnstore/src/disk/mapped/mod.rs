@@ -20,7 +20,7 @@ use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU64, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, make_array};
 use arrow::buffer::Buffer;
 use arrow::datatypes::DataType;
 use arrow::downcast_primitive_array;
@@ -154,14 +154,33 @@ pub fn in_memory(array: &ArrayRef) -> Result<ArrayRef> {
     let values = downcast_primitive_array!(
         array => is_mapped(array.values().inner()),
         DataType::Utf8View => is_mapped(array.as_string_view().views().inner()) || array.as_string_view().data_buffers().iter().any(is_mapped),
-        _ => array.to_data().buffers().iter().any(is_mapped)
+        _ => has_mapped_buffer(&array.to_data())
     );
     if !values && !array.nulls().is_some_and(|nulls| is_mapped(nulls.buffer())) {
         return Ok(Arc::clone(array));
     }
     // One array alone would not be copied.
     let copy = arrow::compute::concat(&[array.as_ref(), &array.slice(0, 0)])?;
-    Ok(copy.as_string_view_opt().map_or_else(|| Arc::clone(&copy), |strings| Arc::new(strings.gc())))
+    compact_strings(copy)
+}
+
+/// Copies the strings of an array, at any depth, out of the buffers that they share with other values.
+pub(crate) fn compact_strings(array: ArrayRef) -> Result<ArrayRef> {
+    if let Some(strings) = array.as_string_view_opt() {
+        return Ok(Arc::new(strings.gc()));
+    }
+    if !array.data_type().is_nested() {
+        return Ok(array);
+    }
+    let data = array.to_data();
+    let children = data.child_data().iter().map(|child| Ok(compact_strings(make_array(child.clone()))?.to_data()));
+    let children = children.collect::<Result<_>>()?;
+    Ok(make_array(data.into_builder().child_data(children).build()?))
+}
+
+fn has_mapped_buffer(data: &ArrayData) -> bool {
+    data.buffers().iter().chain(data.nulls().map(arrow::buffer::NullBuffer::buffer)).any(is_mapped)
+        || data.data_type().is_nested() && data.child_data().iter().any(has_mapped_buffer)
 }
 
 fn is_mapped(buffer: &Buffer) -> bool {

@@ -121,6 +121,9 @@ impl ScanSource {
         let Some((morsel, word)) = morsel.zip(state.mask.iter().position(|word| *word != 0)) else { return Ok(None) };
         let row = morsel.first_row + word * 64 + state.mask[word].trailing_zeros() as usize;
         let segment = &self.segments[morsel.segment].scanned.segment;
+        if self.outputs.iter().any(|ordinal| segment.column(*ordinal).is_ok_and(|column| !column.encoded().is_scalar())) {
+            return Ok(None);
+        }
         let values = self.outputs.iter().map(|ordinal| segment.column(*ordinal)?.encoded().value(row));
         Ok(Some(values.collect::<stoa_columnstore::Result<_>>()?))
     }

@@ -1,0 +1,49 @@
+//! Child columns: parts of a column with their own encoding, zone maps and bitmap index, which can be read alone.
+//!
+//! A path lists child numbers from a column of the table downwards. The children of a struct are its fields, which are NULL wherever
+//! the struct is. A column that was added after the segment was written has no children.
+
+use super::Segment;
+use super::column::{Column, footer_verdict};
+use super::footer::ColumnFooter;
+use crate::{Predicate, Result, Verdict};
+
+impl Segment {
+    /// The column at a path. Its first use verifies only its own bytes and those of its descendants.
+    ///
+    /// # Errors
+    /// As [`Segment::column`].
+    pub fn child(&self, ordinal: usize, path: &[usize]) -> Result<&Column> {
+        let at = match self.place(ordinal) {
+            Ok(at) => at,
+            Err(slot) => {
+                let child = path.iter().try_fold(self.on_heap(ordinal, slot)?, |parent, at| parent.children.get(*at));
+                return child.map(|child| &child.column).ok_or_else(|| self.no_column(ordinal));
+            }
+        };
+        let footer = self.child_footer(ordinal, path)?;
+        let opened = self.stored.opened()?;
+        let read = |opened| self.column_of(opened, footer, at, ordinal, path);
+        read(opened).or_else(|error| read(self.stored.recover(Some(opened), error)?))
+    }
+
+    /// The number of children at a path.
+    ///
+    /// # Errors
+    /// If the footer cannot be read, or there is no such column.
+    pub fn child_count(&self, ordinal: usize, path: &[usize]) -> Result<usize> {
+        Ok(self.child_footer(ordinal, path)?.children.len())
+    }
+
+    /// As [`Segment::verdict`], for the column at a path.
+    ///
+    /// # Errors
+    /// As [`Segment::child_count`].
+    pub fn child_verdict(&self, ordinal: usize, path: &[usize], predicate: &Predicate) -> Result<Verdict> {
+        Ok(footer_verdict(self.child_footer(ordinal, path)?, predicate))
+    }
+
+    pub(super) fn child_footer(&self, ordinal: usize, path: &[usize]) -> Result<&ColumnFooter> {
+        path.iter().try_fold(self.footer(ordinal)?, |parent, at| parent.children.get(*at)).ok_or_else(|| self.no_column(ordinal))
+    }
+}
