@@ -41,6 +41,12 @@ impl fmt::Display for SqlError {
 
 impl std::error::Error for SqlError {}
 
+impl From<stoa_plan::TypeError> for SqlError {
+    fn from(error: stoa_plan::TypeError) -> SqlError {
+        SqlError::of_type(error.to_string())
+    }
+}
+
 impl From<tokenizer::Location> for Location {
     fn from(place: tokenizer::Location) -> Self {
         Location { line: place.line, column: place.column }

@@ -71,5 +71,6 @@ pub use statement::{AlterTtl, TtlClause};
 pub use stoa_admin::{backquote_identifier, quote_identifier};
 pub use stoa_functions::{Zone, cast_value, value_at};
 pub use token::reserved_words;
+pub use types::parse_type;
 pub use variables::{Variable, constant_sql, inline_variables};
 pub use with_changes::{Changing, with_changes};

@@ -1,9 +1,13 @@
 //! SQL type names to logical types.
 
-use sqlparser::ast::{BinaryLength, CharacterLength, DataType as Sql, ExactNumberInfo, TimezoneInfo};
+use sqlparser::ast::{
+    ArrayElemTypeDef, BinaryLength, CharacterLength, DataType as Sql, EnumMember, ExactNumberInfo, TimezoneInfo,
+};
+use stoa_error::Cause;
 use stoa_plan::DataType;
 
-use crate::SqlError;
+use crate::dialect::type_names;
+use crate::{SqlError, token};
 
 /// The most digits of a DECIMAL.
 const MAX_PRECISION: u64 = 38;
@@ -48,8 +52,8 @@ pub(crate) fn from_sql(ty: &Sql) -> Result<DataType, SqlError> {
         | Sql::MediumText
         | Sql::LongText
         | Sql::String(_)
-        | Sql::Clob(_)
-        | Sql::Enum(..) => DataType::Utf8,
+        | Sql::Clob(_) => DataType::Utf8,
+        Sql::Enum(members, _) => DataType::enumeration(members.iter().map(label).collect())?,
         Sql::Binary(_)
         | Sql::Varbinary(_)
         | Sql::Blob(_)
@@ -59,40 +63,66 @@ pub(crate) fn from_sql(ty: &Sql) -> Result<DataType, SqlError> {
         | Sql::Bytea
         | Sql::Bytes(_) => DataType::Binary,
         Sql::Interval { .. } => DataType::Interval,
-        Sql::Array(_) | Sql::Struct(..) | Sql::Map(..) => DataType::Json,
+        Sql::Array(_) | Sql::Struct(..) | Sql::Map(..) => nested(ty)?,
         Sql::Tuple(_) | Sql::Nested(_) => return Err(SqlError::unsupported(format!("the nested type {ty}"))),
         Sql::Custom(name, modifiers) => return named(&name.to_string(), modifiers, ty),
         other => return Err(SqlError::unsupported(format!("the type {other}"))),
     })
 }
 
-/// The type name that stands for a logical type.
-pub(crate) fn to_sql(ty: DataType) -> Sql {
-    match ty {
-        DataType::Bool => Sql::Boolean,
-        DataType::Int8 => Sql::TinyInt(None),
-        DataType::Int16 => Sql::Int16,
-        DataType::Int32 => Sql::Int32,
-        DataType::Int64 => Sql::Int64,
-        DataType::UInt8 => Sql::UInt8,
-        DataType::UInt16 => Sql::UInt16,
-        DataType::UInt32 => Sql::UInt32,
-        DataType::UInt64 => Sql::UInt64,
-        DataType::Float32 => Sql::Float32,
-        DataType::Float64 => Sql::Float64,
-        DataType::Decimal { precision, scale } => {
-            Sql::Decimal(ExactNumberInfo::PrecisionAndScale(precision.into(), scale.into()))
+/// Parses a type name such as `STRUCT(id INT, tags TEXT[])`.
+///
+/// # Errors
+/// If the text is not the name of a supported type.
+pub fn parse_type(text: &str) -> Result<DataType, SqlError> {
+    let tokens = token::tokenize(text)?;
+    token::on_deep_stack(&tokens, || {
+        let mut parser = token::parser(&tokens);
+        let ty = type_names::parse(&mut parser).map_err(SqlError::from_parser)?;
+        token::expect_end(&parser)?;
+        from_sql(&ty)
+    })
+}
+
+fn label(member: &EnumMember) -> String {
+    let (EnumMember::Name(label) | EnumMember::NamedValue(label, _)) = member;
+    label.clone()
+}
+
+/// The element type in the name of an array type.
+pub(crate) fn element(ty: &Sql) -> Option<&Sql> {
+    use ArrayElemTypeDef::{AngleBracket, Parenthesis, SquareBracket};
+    let Sql::Array(AngleBracket(element) | SquareBracket(element, _) | Parenthesis(element)) = ty else { return None };
+    Some(element)
+}
+
+fn nested(ty: &Sql) -> Result<DataType, SqlError> {
+    Ok(match ty {
+        Sql::Map(key, value) => DataType::map(child(key)?, child(value)?)?,
+        Sql::Struct(fields, _) => {
+            let mut named = Vec::with_capacity(fields.len());
+            for field in fields {
+                let Some(name) = &field.field_name else { return Ok(DataType::Json) };
+                named.push((name.value.clone(), child(&field.field_type)?));
+            }
+            if named.is_empty() { DataType::Json } else { DataType::structure(named)? }
         }
-        DataType::Date => Sql::Date,
-        DataType::Time => Sql::Time(None, TimezoneInfo::None),
-        DataType::Timestamp => Sql::Timestamp(None, TimezoneInfo::None),
-        DataType::Instant => Sql::Timestamp(None, TimezoneInfo::Tz),
-        DataType::Interval => Sql::Interval { fields: None, precision: None },
-        DataType::Null | DataType::Utf8 => Sql::Text,
-        DataType::Json => Sql::JSON,
-        DataType::Uuid => Sql::Uuid,
-        DataType::Binary => Sql::Bytea,
-        _ => Sql::Custom(vec![sqlparser::ast::Ident::new(ty.name())].into(), vec![]),
+        _ => match (element(ty).map_or(Ok(DataType::Json), child)?, ty) {
+            (DataType::Json, _) => DataType::JsonArray,
+            (DataType::Float32, Sql::Array(ArrayElemTypeDef::SquareBracket(_, Some(size)))) => DataType::vector(*size)?,
+            // As in PostgreSQL, a declared size does not constrain a list.
+            (element, _) => DataType::list(element).check_limits()?,
+        },
+    })
+}
+
+/// The type of an element or field. JSON stands in for the types of other systems, since it holds any value.
+fn child(ty: &Sql) -> Result<DataType, SqlError> {
+    const STRINGS: [&str; 7] = ["inet", "cidr", "macaddr", "macaddr8", "citext", "ltree", "xml"];
+    match ty {
+        Sql::Custom(name, _) if STRINGS.contains(&name.to_string().to_ascii_lowercase().as_str()) => Ok(DataType::Utf8),
+        _ if is_bare_decimal(ty) => from_sql(&any_decimal()),
+        _ => from_sql(ty).or_else(|error| if error.cause == Cause::NotSupported { Ok(DataType::Json) } else { Err(error) }),
     }
 }
 
@@ -100,6 +130,10 @@ pub(crate) fn to_sql(ty: DataType) -> Sql {
 fn named(name: &str, modifiers: &[String], ty: &Sql) -> Result<DataType, SqlError> {
     let number = |at: usize| modifiers.get(at).and_then(|modifier| modifier.trim().parse().ok());
     match (name.to_ascii_lowercase().as_str(), modifiers.len()) {
+        ("vector", 0) => Ok(DataType::list(DataType::Float32)),
+        ("vector", 1 | 2) if modifiers.get(1).is_none_or(|element| element.eq_ignore_ascii_case("f32")) => {
+            Ok(DataType::vector(number(0).unwrap_or(0))?)
+        }
         ("year", _) => Ok(DataType::Int16),
         ("int1", _) => Ok(DataType::Int8),
         ("uinteger", 0) => Ok(DataType::UInt32),

@@ -12,14 +12,21 @@ pub fn common_type(types: &[DataType]) -> Option<DataType> {
 }
 
 fn pair(a: DataType, b: DataType) -> Option<DataType> {
-    use DataType::{Date, Float32, Float64, Instant, Json, Null, Timestamp, Utf8, Uuid};
+    use DataType::{Collated, Date, Enum, Float32, Float64, Instant, Json, JsonArray, JsonMember, Null, Timestamp, Utf8, Uuid};
     Some(match (a, b) {
         _ if a == b => a,
         (Null, ty) | (ty, Null) => ty,
-        // Not every text is JSON, or a UUID.
-        (Utf8, Json | Uuid) | (Json | Uuid, Utf8) => Utf8,
-        // Every other value is.
-        (Json, _) | (_, Json) => Json,
+        (Enum(_), ty) | (ty, Enum(_)) => return pair(Utf8, ty),
+        (Collated(_), Collated(_)) => return None,
+        (ty @ Collated(_), Utf8) | (Utf8, ty @ Collated(_)) => ty,
+        (Collated(_), ty) | (ty, Collated(_)) => return pair(Utf8, ty),
+        // Not every string is a valid value of these types.
+        (Utf8, ty) | (ty, Utf8) if ty == Uuid || is_document(ty) => Utf8,
+        (JsonMember, _) | (_, JsonMember) => JsonMember,
+        _ if is_document(a) || is_document(b) => {
+            let is_array = |ty: DataType| ty == JsonArray || ty.element().is_some();
+            nested(a, b).unwrap_or(if is_array(a) && is_array(b) { JsonArray } else { Json })
+        }
         (Utf8, ty) | (ty, Utf8) => ty,
         (Date, Timestamp) | (Timestamp, Date) => Timestamp,
         (Date | Timestamp, Instant) | (Instant, Date | Timestamp) => Instant,
@@ -35,6 +42,32 @@ fn pair(a: DataType, b: DataType) -> Option<DataType> {
             }
         }
     })
+}
+
+/// Whether values of the type are JSON or convert to it implicitly.
+fn is_document(ty: DataType) -> bool {
+    ty.is_json() || ty.is_nested()
+}
+
+/// Unifies two nested types of the same shape. Struct fields are matched by name and keep the order of `a`.
+fn nested(a: DataType, b: DataType) -> Option<DataType> {
+    match (a, b) {
+        (DataType::Struct(a), DataType::Struct(b)) if a.fields().len() == b.fields().len() => {
+            let fields = a.fields().iter().enumerate().map(|(at, (name, ty))| {
+                let (other_name, other) = &b.fields()[b.position(name)?];
+                (a.position(other_name) == Some(at)).then_some((name.clone(), child(*ty, *other)?))
+            });
+            DataType::structure(fields.collect::<Option<_>>()?).ok()
+        }
+        (DataType::Map(a), DataType::Map(b)) => DataType::map(child(a.key(), b.key())?, child(a.value(), b.value())?).ok(),
+        _ => DataType::list(child(a.element()?, b.element()?)?).check_limits().ok(),
+    }
+}
+
+/// As [`pair`], but a string inside a nested value is not parsed implicitly.
+fn child(a: DataType, b: DataType) -> Option<DataType> {
+    let is_string = |ty: DataType| ty.stored() == DataType::Utf8 && !ty.is_json();
+    pair(a, b).filter(|_| a == DataType::Null || b == DataType::Null || is_string(a) == is_string(b))
 }
 
 /// Digits before and behind the point.
@@ -99,6 +132,10 @@ mod tests {
             (Date, Utf8, Some(Date)),
             (Null, Utf8, Some(Utf8)),
             (Null, Bool, Some(Bool)),
+            (DataType::list(Int32), DataType::list(Int64), Some(DataType::list(Int64))),
+            (DataType::list(Null), DataType::list(Utf8), Some(DataType::list(Utf8))),
+            (DataType::list(Int32), DataType::list(Utf8), Some(DataType::JsonArray)),
+            (DataType::list(Int32), DataType::Json, Some(DataType::Json)),
             (Date, Int32, None),
             (Bool, Int32, None),
         ];

@@ -154,13 +154,18 @@ pub(super) fn cast_later(expr: Expr, ty: DataType) -> Expr {
 }
 
 impl Binder<'_> {
+    /// `CAST(input AS ty)`.
+    pub(super) fn explicit_cast(&self, input: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
+        refuse_times_of_others(input.data_type(), ty)?;
+        let input = if ty == DataType::Utf8 { self.text(input)? } else { input };
+        self.stored(input, ty, safe)
+    }
+
     /// `CAST(input AS written)`. A length or precision cuts what the cast gives.
     pub(super) fn cast(&self, input: Expr, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
         let exact = types::is_bare_decimal(written) && !self.dialect.is_mysql();
         let ty = if exact { exact_decimal(&input) } else { types::from_sql(written)? };
-        refuse_times_of_others(input.data_type(), ty)?;
-        let input = if ty == DataType::Utf8 { self.text(input)? } else { input };
-        let value = self.stored(input, ty, safe)?;
+        let value = self.explicit_cast(input, ty, safe)?;
         let (function, most, ty) = match types::limit(written) {
             None => return Ok(value),
             Some(Limit::Characters(most)) => (Function::Text(TextFunction::Left), most, DataType::Utf8),

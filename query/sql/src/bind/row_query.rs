@@ -13,7 +13,7 @@ use super::scope::{Clause, Scope, Visible};
 use super::{Binder, Relation, column, extended, filter, project, template};
 use crate::over::OneTable;
 use crate::token::{self, Lines};
-use crate::{Dialect, SessionNames, SqlError, TableInfo, types};
+use crate::{Dialect, SessionNames, SqlError, TableInfo};
 
 /// The names that an expression can use.
 #[derive(Clone, Debug, Default)]
@@ -215,7 +215,7 @@ impl Binder<'_> {
             RowValue::Expression(_, scope) => Ok(self.row_expression(tokens, scope, slots)?.0),
             RowValue::Cast(input, ty) => {
                 let input = self.row_value(input, tokens, slots)?;
-                self.cast(input, &types::to_sql(*ty), false)
+                self.explicit_cast(input, if *ty == DataType::Null { DataType::Utf8 } else { *ty }, false)
             }
             RowValue::IsFalse(input) => {
                 let input = self.row_value(input, tokens, slots)?;

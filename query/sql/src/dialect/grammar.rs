@@ -8,7 +8,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
-use super::{fuel, lambdas};
+use super::{fuel, lambdas, type_names};
 use crate::parse::cursor::is_word;
 use crate::token::keyword;
 
@@ -48,7 +48,7 @@ impl StoaGrammar {
             let left = Box::new(expr.clone());
             return Some(parser.parse_subexpr(precedence).map(|right| Expr::BinaryOp { left, op, right: Box::new(right) }));
         }
-        if let Some(call) = as_call(parser, expr, precedence) {
+        if let Some(call) = as_call(parser, expr, precedence).or_else(|| type_names::postfix_cast(parser, expr)) {
             return Some(call);
         }
         if let Some(test) = is_json(parser, expr) {
@@ -364,7 +364,7 @@ impl Dialect for StoaGrammar {
             {
                 return Some(parser.parse_object_name(false).and_then(|name| parser.parse_function(name)));
             }
-            _ => return plain(parser),
+            _ => return plain(parser).or_else(|| type_names::cast(parser)),
         };
         parser.next_token();
         Some(parser.parse_subexpr(precedence).map(|expr| Expr::UnaryOp { op, expr: Box::new(expr) }))

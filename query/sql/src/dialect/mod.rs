@@ -9,6 +9,7 @@ mod grammar;
 mod lambdas;
 #[cfg(test)]
 mod precedence;
+pub(crate) mod type_names;
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace, Word};

@@ -272,9 +272,6 @@ pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<
         let column = ColumnDef { ty, sql_type: sql_type.to_owned(), nullable: false, ..untyped_column(name) };
         return Ok(ColumnDef { computed: Some(numbered), ..column });
     }
-    if nested_type(cursor)? {
-        return Ok(ColumnDef { ty: DataType::Json, sql_type: written(cursor), ..untyped_column(name) });
-    }
     let declared = match cursor.data_type()? {
         // Only in MySQL it is one of whole numbers.
         declared if types::is_bare_decimal(&declared) && !lines.dialect.is_mysql() => types::any_decimal(),
@@ -290,27 +287,6 @@ pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<
         declared => declared.to_string(),
     };
     Ok(ColumnDef { ty, sql_type, ..untyped_column(name) })
-}
-
-/// Takes `STRUCT(a INT, b TEXT)` or `MAP(TEXT, INT)`, which the parser knows with angle brackets only, if one is next.
-fn nested_type(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
-    if cursor.peek_at(1) != Some(&Token::LParen) || !(cursor.take("STRUCT") || cursor.take("MAP")) {
-        return Ok(false);
-    }
-    cursor.next();
-    let mut depth = 1usize;
-    while depth > 0 {
-        match cursor.next() {
-            Some(Token::LParen) => depth += 1,
-            Some(Token::RParen) => depth -= 1,
-            Some(_) => {}
-            None => return Err(cursor.error("expected )")),
-        }
-    }
-    while cursor.take_token(&Token::LBracket) {
-        cursor.expect_token(&Token::RBracket)?;
-    }
-    Ok(true)
 }
 
 /// Takes one option of a column if there is one.

@@ -6,6 +6,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::names;
 
+use crate::dialect::type_names;
 use crate::{SqlError, token};
 
 /// See the module.
@@ -140,9 +141,19 @@ impl<'a> Cursor<'a> {
     /// A type name.
     pub(super) fn data_type(&mut self) -> Result<SqlType, SqlError> {
         let rest = self.rest();
-        // A type is a few words and a parenthesis: the parser need not copy all of a long definition.
-        let mut parser = token::parser(&rest[..rest.len().min(32)]);
-        let ty = parser.parse_data_type().map_err(SqlError::from_parser)?;
+        // The parser copies its tokens, so it gets only those before the next column.
+        let mut depth = 0isize;
+        let end = rest.iter().position(|token| {
+            depth += match token.token {
+                Token::LParen | Token::Lt => 1,
+                Token::RParen | Token::Gt => -1,
+                Token::ShiftRight => -2,
+                _ => 0,
+            };
+            depth <= 0 && token.token == Token::Comma
+        });
+        let mut parser = token::parser(end.map_or(rest, |end| &rest[..=end]));
+        let ty = type_names::parse(&mut parser).map_err(SqlError::from_parser)?;
         self.at += parser.index();
         Ok(ty)
     }
