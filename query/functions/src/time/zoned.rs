@@ -1,11 +1,11 @@
-//! Functions of an instant in a time zone: its UTC offset, `date_trunc` and `to_char`.
+//! Functions of an instant in a time zone: its UTC offset, addition, `date_trunc` and `to_char`.
 
 use arrow::array::ArrayRef;
-use arrow::datatypes::{Int32Type, TimestampMicrosecondType};
+use arrow::datatypes::{Int32Type, IntervalMonthDayNano, IntervalMonthDayNanoType, TimestampMicrosecondType};
 
 use super::OUT_OF_RANGE;
 use crate::arguments::{Arguments, Last};
-use crate::calendar::DAY;
+use crate::calendar::{DAY, moved};
 use crate::pattern::{Dialect, Item, Pattern};
 use crate::timestamp::padded;
 use crate::unit::Unit;
@@ -63,6 +63,25 @@ fn offset_seconds(zone: Zone, instant: i64) -> i64 {
 pub(crate) fn utc_offset(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (instants, zones, mut last) = (arguments.values::<TimestampMicrosecondType>(0), arguments.texts(1), Last::default());
     arguments.try_compute::<Int32Type>(|row| Ok(offset_seconds(*last.get(zones.at(row), Zone::parse)?, instants.at(row)) as i32))
+}
+
+pub(crate) fn add(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let (instants, spans) = (arguments.values::<TimestampMicrosecondType>(0), arguments.values::<IntervalMonthDayNanoType>(1));
+    let (zones, mut last) = (arguments.texts(2), Last::default());
+    arguments.try_compute::<TimestampMicrosecondType>(|row| {
+        let zone = *last.get(zones.at(row), Zone::parse)?;
+        add_in_zone(instants.at(row), spans.at(row), zone).map_or_else(|| overflow(OUT_OF_RANGE), Ok)
+    })
+}
+
+/// As in PostgreSQL: months, then days, each in local time, and then the elapsed time.
+fn add_in_zone(mut instant: i64, span: IntervalMonthDayNano, zone: Zone) -> Option<i64> {
+    for step in [IntervalMonthDayNano::new(span.months, 0, 0), IntervalMonthDayNano::new(0, span.days, 0)] {
+        if step != IntervalMonthDayNano::ZERO {
+            instant = zone.instant(moved(zone.clock(instant), step, 1)?);
+        }
+    }
+    moved(instant, IntervalMonthDayNano::new(0, 0, span.nanoseconds), 1)
 }
 
 pub(crate) fn truncate(arguments: &Arguments<'_>) -> Result<ArrayRef> {

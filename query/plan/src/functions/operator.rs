@@ -46,6 +46,8 @@ family! {
             "A hash of a group key, another one for each place among the keys. All nodes give the same.";
         TruncateInterval "truncate interval" (unit: Text, interval: Interval) -> Gives::INTERVAL, [fallible],
             "`date_trunc` of an INTERVAL.";
+        AddInZone "add in zone" (instant: Time, interval: Interval, zone: Text) -> Gives::TIMESTAMP, [fallible],
+            "An instant plus an INTERVAL, whose months and days follow the calendar of a time zone.";
         TruncateInZone "truncate in zone" (unit: Text, instant: Time, zone: Text) -> Gives::TIMESTAMP, [fallible],
             "`date_trunc` of an instant in a time zone.";
         IntervalToChar "interval to char" (interval: Interval, pattern: Text) -> Gives::TEXT, [fallible],

@@ -49,12 +49,13 @@ impl Binder<'_> {
     fn between_times(&mut self, name: &str, function: F, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
         let time = std::mem::replace(&mut parts.args[0], integer(0));
         let is_span = time.data_type() == DataType::Interval;
-        let time = if is_span { time } else { cast(time, DataType::Timestamp)? };
+        let ty = if time.data_type() == DataType::Instant { DataType::Instant } else { DataType::Timestamp };
+        let time = if is_span { time } else { cast(time, ty)? };
         parts.args[0] = self.time_part("epoch", time)?;
         let seconds = self.primitive(name, function, parts, over)?;
         let start = Expr::Literal(Literal { ty: DataType::Timestamp, value: Value::Int(0) });
         let span = intervals::spans("1 second", &seconds)?;
-        if is_span { Ok(span) } else { numbers::arithmetic(BinaryOp::Add, start, span) }
+        if is_span { Ok(span) } else { Ok(super::zones::retyped(numbers::arithmetic(BinaryOp::Add, start, span)?, ty)) }
     }
 
     /// The sum or the average of INTERVALs: that of their months, days and seconds.

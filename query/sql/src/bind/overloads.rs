@@ -1,7 +1,7 @@
 //! Overloads of the time functions for intervals and time zones.
 
 use stoa_plan::functions::{Function, OperatorFunction, TimeFunction};
-use stoa_plan::{BinaryOp, DataType, Expr};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
 use super::literals::{cast, string};
@@ -16,6 +16,13 @@ impl Binder<'_> {
             (TimeFunction::DateTrunc, [_, span]) if span.data_type() == DataType::Interval => {
                 (OperatorFunction::TruncateInterval, args.to_vec())
             }
+            (TimeFunction::DateTrunc, [unit, time]) if is_instant(time) && !zones::is_even() => {
+                return self.time_overload(Function::Time(function), &[unit.clone(), time.clone(), self.session_zone()]);
+            }
+            (TimeFunction::DateTrunc, [_, time]) | (TimeFunction::AddMonths, [time, _]) if is_instant(time) => {
+                return cast(self.in_local_time(function, args)?, DataType::Instant).map(Some);
+            }
+            (TimeFunction::DateBin, [_, time] | [_, time, _]) if is_instant(time) => return self.bin_instant(args).map(Some),
             (TimeFunction::DateTrunc, [unit, time, zone]) => {
                 let args = vec![unit.clone(), utc("date_trunc with a time zone", time.clone())?, zone.clone()];
                 let start = self.call(Function::Operator(OperatorFunction::TruncateInZone), args)?;
@@ -33,6 +40,36 @@ impl Binder<'_> {
             _ => return Ok(None),
         };
         self.call(Function::Operator(overload), args).map(Some)
+    }
+
+    /// Calls a function with the session's local time in place of each instant.
+    fn in_local_time(&mut self, function: TimeFunction, args: &[Expr]) -> Result<Expr, SqlError> {
+        let local = |arg: &Expr| if is_instant(arg) { cast(arg.clone(), DataType::Timestamp) } else { Ok(arg.clone()) };
+        self.call(Function::Time(function), args.iter().map(local).collect::<Result<_, _>>()?)
+    }
+
+    /// `date_bin` of an instant. Bins count elapsed time from a TIMESTAMPTZ origin, as in PostgreSQL, and otherwise local time.
+    fn bin_instant(&mut self, args: &[Expr]) -> Result<Expr, SqlError> {
+        const HOUR_NANOS: i64 = 3_600_000_000_000;
+        let width = cast(args[0].clone(), DataType::Interval)?;
+        let (has_months, divides_hour) = match width {
+            Expr::Literal(Literal { value: Value::Interval { months, days, nanos }, .. }) => {
+                (months != 0, (months, days) == (0, 0) && HOUR_NANOS.checked_rem(nanos) == Some(0))
+            }
+            _ => (false, false),
+        };
+        let time = utc("date_bin", args[1].clone())?;
+        if let Some(origin) = args.get(2).filter(|origin| is_instant(origin) && !has_months) {
+            let start = self.call(Function::Time(TimeFunction::DateBin), vec![width, time, utc("date_bin", origin.clone())?])?;
+            return Ok(zones::retyped(start, DataType::Instant));
+        }
+        let start = self.in_local_time(TimeFunction::DateBin, args)?;
+        if zones::is_even() || !divides_hour {
+            return cast(start, DataType::Instant);
+        }
+        // Keeping the offset separates the two hours that have the same local time in autumn.
+        let elapsed = numbers::arithmetic(BinaryOp::Sub, cast(args[1].clone(), DataType::Timestamp)?, start)?;
+        Ok(zones::retyped(numbers::arithmetic(BinaryOp::Sub, time, elapsed)?, DataType::Instant))
     }
 
     /// The fields `timezone`, `timezone_hour` and `timezone_minute` of EXTRACT: the UTC offset of the session at an instant.
@@ -58,6 +95,10 @@ impl Binder<'_> {
     fn session_zone(&self) -> Expr {
         string(&self.catalog.session().zone.name())
     }
+}
+
+fn is_instant(expr: &Expr) -> bool {
+    expr.data_type() == DataType::Instant
 }
 
 /// An instant as the UTC timestamp that kernels take.

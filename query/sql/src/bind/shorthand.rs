@@ -186,6 +186,12 @@ pub(super) fn called(name: &str, function: &Function) -> Option<Ast> {
 fn of_times(name: &str, args: &[Ast]) -> Option<Ast> {
     let first_day = || as_type(text("0001-01-01"), SqlType::Date);
     match (name, args) {
+        ("make_timestamptz", [_, _, _, _, _, _]) => {
+            Some(as_type(of_times("make_timestamp", args)?, crate::types::to_sql(DataType::Instant)))
+        }
+        ("make_timestamptz", [fields @ .., zone]) => {
+            Some(call("timezone", vec![zone.clone(), of_times("make_timestamp", fields)?]))
+        }
         ("make_timestamp", [year, month, day, hour, minute, second]) => {
             let date = call("make_date", vec![year.clone(), month.clone(), day.clone()]);
             Some(sum(date, call("make_time", vec![hour.clone(), minute.clone(), second.clone()])))

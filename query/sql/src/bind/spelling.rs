@@ -23,7 +23,7 @@ const fn line(usage: &'static str, meaning: &'static str, example: (&'static str
 }
 
 /// All of them.
-pub const SPELLINGS: [Spelling; 37] = [
+pub const SPELLINGS: [Spelling; 38] = [
     line("if(condition, a, b), iff, iif", "`CASE WHEN condition THEN a ELSE b END`", ("if(1 > 2, 'a', 'b')", "b")),
     line("isnull(x)", "`x IS NULL`", ("isnull(NULL)", "true")),
     line("nvl2(x, a, b)", "`CASE WHEN x IS NOT NULL THEN a ELSE b END`", ("nvl2(NULL, 1, 2)", "2")),
@@ -112,6 +112,11 @@ pub const SPELLINGS: [Spelling; 37] = [
         "array_append(array, x), array_prepend(x, array), array_cat(a, b)",
         "Appends an element, prepends an element or concatenates arrays, like `||`.",
         ("array_append(ARRAY[1], 2)", "[1,2]"),
+    ),
+    line(
+        "make_timestamptz(year, month, day, hour, minute, second[, zone])",
+        "Builds a TIMESTAMPTZ from its fields in `zone`, or in the session time zone.",
+        ("make_timestamptz(2024, 5, 31, 10, 20, 0, 'Asia/Tokyo')", "2024-05-31 01:20:00"),
     ),
     line(
         "make_timestamp(year, month, day, hour, minute, second)",

@@ -104,9 +104,10 @@ pub(super) fn at_zone(time: Expr, zone: Expr) -> Result<Expr, SqlError> {
 /// Values of which some are points in time and others are not, in one type.
 pub(super) fn beside_others(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
     let is_instant = |expr: &Expr| expr.data_type() == DataType::Instant;
-    let constants = exprs.iter().all(|expr| is_instant(expr) || matches!(expr, Expr::Literal(_)));
-    // A column stays as it is, so that scans compare it.
-    if constants {
+    let converts = |expr: &Expr| {
+        matches!(expr, Expr::Literal(_)) || matches!(expr.data_type(), DataType::Timestamp | DataType::Date | DataType::Null)
+    };
+    if exprs.iter().all(|expr| is_instant(expr) || converts(expr)) {
         return exprs.into_iter().map(|expr| cast(expr, DataType::Instant)).collect();
     }
     exprs.into_iter().map(|expr| if is_instant(&expr) { cast(expr, DataType::Timestamp) } else { Ok(expr) }).collect()
@@ -124,7 +125,10 @@ pub(super) fn arithmetic(op: BinaryOp, left: &Expr, right: &Expr) -> Result<Expr
             if is_short || ZONE.get() == Zone::UTC {
                 return Ok(retyped(numbers::arithmetic(op, as_clock(left.clone()), right.clone())?, Instant));
             }
-            cast(numbers::arithmetic(op, cast(left.clone(), Timestamp)?, right.clone())?, Instant)
+            let negated = || folded(Expr::Unary { op: stoa_plan::UnaryOp::Negate, input: Box::new(right.clone()) });
+            let span = if op == BinaryOp::Sub { negated() } else { right.clone() };
+            let args = vec![as_clock(left.clone()), span, text(ZONE.get().name())];
+            Ok(folded(Expr::Function { function: Function::Operator(OperatorFunction::AddInZone), args, ty: Instant }))
         }
         (_, BinaryOp::Sub, _) => {
             let instant = |value: &Expr| cast(value.clone(), Instant).map(as_clock);
