@@ -85,6 +85,8 @@ struct Failure {
     deadlock @38;            # the transaction is the victim of a deadlock
     statementTimeout @39;    # the statement exceeded its time limit
     maxStatementTime @40;    # the same, where the limit is MariaDB's max_statement_time
+    indexExists @41;         # an index or key of this name already exists
+    noIndex @42;             # the index or key does not exist
   }
 }
 

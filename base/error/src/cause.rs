@@ -120,6 +120,10 @@ causes! {
     StatementTimeout,
     /// The same, where the limit is MariaDB's `max_statement_time`.
     MaxStatementTime,
+    /// An index or key of this name already exists.
+    IndexExists,
+    /// The index or key does not exist.
+    NoIndex,
     /// A node failure rolled the transaction back.
     RolledBack,
     /// Another transaction holds a lock that the statement needs.

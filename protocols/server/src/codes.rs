@@ -8,12 +8,10 @@ use stoa_rpc::MySqlError;
 #[must_use]
 pub fn error_of(failure: &Failure) -> MySqlError {
     let code = match failure.kind {
-        FailureKind::User => {
-            of_cause(failure.cause).or_else(|| Some(index_error(&failure.message)?.0)).unwrap_or(match failure.place {
-                Some(_) => ErrorCode::Syntax,
-                None => ErrorCode::Unknown,
-            })
-        }
+        FailureKind::User => of_cause(failure.cause).unwrap_or(match failure.place {
+            Some(_) => ErrorCode::Syntax,
+            None => ErrorCode::Unknown,
+        }),
         FailureKind::Denied => ErrorCode::TableAccessDenied,
         FailureKind::DuplicateKey => ErrorCode::DuplicateKey,
         FailureKind::Conflict => ErrorCode::Deadlock,
@@ -25,16 +23,6 @@ pub fn error_of(failure: &Failure) -> MySqlError {
     MySqlError::new(code, failure.message.clone())
 }
 
-/// The code and the name in an error about the name of an index. These have no [`Cause`], so they are recognized by their form.
-pub(crate) fn index_error(message: &str) -> Option<(ErrorCode, &str)> {
-    let (_, rest) = message.strip_prefix("table '")?.split_once("': ")?;
-    match rest.strip_prefix("index '").or_else(|| rest.strip_prefix("key '"))?.rsplit_once("' ")? {
-        (name, "already exists") => Some((ErrorCode::IndexExists, name)),
-        (name, "does not exist") => Some((ErrorCode::UnknownIndex, name)),
-        _ => None,
-    }
-}
-
 fn of_cause(cause: Cause) -> Option<ErrorCode> {
     Some(match cause {
         Cause::Other | Cause::Defect => return None,
@@ -42,6 +30,8 @@ fn of_cause(cause: Cause) -> Option<ErrorCode> {
         Cause::NotSupported => ErrorCode::NotSupported,
         Cause::NoTable => ErrorCode::NoSuchTable,
         Cause::TableExists => ErrorCode::TableExists,
+        Cause::IndexExists => ErrorCode::IndexExists,
+        Cause::NoIndex => ErrorCode::UnknownIndex,
         Cause::NoColumn => ErrorCode::UnknownColumn,
         Cause::ColumnExists => ErrorCode::ColumnExists,
         Cause::AmbiguousColumn => ErrorCode::AmbiguousColumn,

@@ -5,7 +5,11 @@
 
 use stoa_mysql::ErrorCode;
 
-use crate::codes::index_error;
+/// The index or key that a message about a table names.
+fn index_name(message: &str) -> Option<&str> {
+    let (_, rest) = message.split_once("': ")?;
+    Some(rest.split_once('\'')?.1.rsplit_once("' ")?.0)
+}
 
 /// The text that a MySQL client receives for an error. `database` is the session's current database.
 pub(crate) fn mysql_message(code: ErrorCode, message: &str, database: &str) -> String {
@@ -35,9 +39,9 @@ fn generic_phrase(code: ErrorCode) -> Option<&'static str> {
 fn with_names(code: ErrorCode, message: &str, database: &str) -> Option<String> {
     let kind = match code {
         ErrorCode::DuplicateKey => return duplicate_entry(message),
-        ErrorCode::IndexExists => return Some(format!("Duplicate key name '{}': {message}", index_error(message)?.1)),
+        ErrorCode::IndexExists => return Some(format!("Duplicate key name '{}': {message}", index_name(message)?)),
         ErrorCode::UnknownIndex => {
-            return Some(format!("Can't DROP '{}'; check that column/key exists", index_error(message)?.1));
+            return Some(format!("Can't DROP '{}'; check that column/key exists", index_name(message)?));
         }
         ErrorCode::NoSuchTable | ErrorCode::TableExists => "",
         ErrorCode::UnknownDatabase | ErrorCode::DatabaseExists => "database ",

@@ -184,23 +184,23 @@ impl Connection {
         loop {
             let room = self.incoming.waiting() < AHEAD;
             tokio::select! {
-                            chunk = responses.recv() => match chunk {
-                                Some(Piece::Bytes(chunk)) => self.stream.write_all(&chunk).await?,
-                                Some(Piece::File(to, first, interrupted)) => {
-                                    self.stream.flush().await?;
-                                    in_sync &= self.file(&to, first, cancelled, &interrupted).await?;
-                                }
-                                None => {
-            self.stream.flush().await?;
-            // The rest of an abandoned file must not be read as commands.
-            return if in_sync { Ok(()) } else { Err(Ended) };
+                chunk = responses.recv() => match chunk {
+                    Some(Piece::Bytes(chunk)) => self.stream.write_all(&chunk).await?,
+                    Some(Piece::File(to, first, interrupted)) => {
+                        self.stream.flush().await?;
+                        in_sync &= self.file(&to, first, cancelled, &interrupted).await?;
+                    }
+                    None => {
+                        self.stream.flush().await?;
+                        // The rest of an abandoned file must not be read as commands.
+                        return if in_sync { Ok(()) } else { Err(Ended) };
+                    }
+                },
+                count = self.stream.read(&mut bytes), if room => match count? {
+                    0 => return Err(Ended),
+                    count => self.incoming.push(&bytes[..count]),
+                },
             }
-                            },
-                            count = self.stream.read(&mut bytes), if room => match count? {
-                                0 => return Err(Ended),
-                                count => self.incoming.push(&bytes[..count]),
-                            },
-                        }
         }
     }
 

@@ -84,7 +84,7 @@ pub(super) fn add(def: &mut TableDef, index: &NewKey) -> Result<Option<String>> 
     let name =
         first.map_or_else(|| index.name.clone(), |first| free_name(first, |name| is_taken(def, name) || is_reserved(name)));
     if is_taken(def, &name) {
-        return Err(Error::Invalid(format!("table '{}': index '{name}' already exists", def.name)));
+        return Err(Error::Known(Cause::IndexExists, format!("table '{}': index '{name}' already exists", def.name)));
     }
     let indexed = def.clone().with_indexes([def.indexes(), &[IndexDef { name, columns }]].concat());
     if let Err(limit) = indexed.check_indexes() {
@@ -103,7 +103,7 @@ pub(super) fn declare(def: &mut TableDef, index: &NewKey) -> Option<String> {
 /// The definition without a secondary index or a unique key.
 pub(super) fn without_index(mut def: TableDef, name: &str) -> Result<TableDef> {
     if !is_taken(&def, name) {
-        return Err(Error::Invalid(format!("table '{}': index '{name}' does not exist", def.name)));
+        return Err(Error::Known(Cause::NoIndex, format!("table '{}': index '{name}' does not exist", def.name)));
     }
     if let Some(at) = def.unique_keys.iter().position(|key| key.name.eq_ignore_ascii_case(name)) {
         def.unique_keys.remove(at);

@@ -26,7 +26,10 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
             keyed = indexes::without_index(keyed, &name)?;
         }
         if indexes::is_taken(&keyed, &name) {
-            return Err(Error::Invalid(format!("table '{}': key '{name}' already exists", def.name)));
+            return Err(Error::Known(
+                stoa_error::Cause::IndexExists,
+                format!("table '{}': key '{name}' already exists", def.name),
+            ));
         }
         if name == NewKey::PRIMARY {
             columns.iter().for_each(|at| keyed.columns[*at as usize].nullable = false);
