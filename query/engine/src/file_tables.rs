@@ -271,6 +271,10 @@ impl Catalog for WithFiles<'_> {
         self.session.variable(variable)
     }
 
+    fn native_types(&self) -> bool {
+        self.session.native_types()
+    }
+
     fn session(&self) -> SessionNames {
         self.view.session()
     }

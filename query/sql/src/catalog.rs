@@ -81,6 +81,10 @@ pub trait Catalog: Send + Sync {
         let _ = variable;
         Err(SqlError::unsupported("a session variable in this context"))
     }
+    /// The session's `native_types` setting.
+    fn native_types(&self) -> bool {
+        false
+    }
     /// User and database of the session, as far as there are several.
     fn session(&self) -> SessionNames {
         SessionNames::default()

@@ -266,9 +266,13 @@ impl Session {
 
     fn plan_basis_in(&self, store: &dyn Store) -> Option<PlanBasis> {
         let has_own = self.temporary.is_used() || self.temporary_sources.is_some() || !self.files.is_empty();
-        let variables::Effective { zone, optimizer, .. } = self.state.lock().variables.effective;
+        let variables::Effective { zone, optimizer, native_types, .. } = self.state.lock().variables.effective;
         let has_settings = zone != Zone::UTC || optimizer != optimizer::Options::default();
-        if has_own || has_settings || !self.has_default_modes() { None } else { store.plan_basis() }
+        let mut basis = if has_own || has_settings || !self.has_default_modes() { None } else { store.plan_basis() }?;
+        if native_types {
+            basis.scope.push_str("\0native_types");
+        }
+        Some(basis)
     }
 
     /// Names of tables and views.

@@ -63,6 +63,12 @@ impl Session {
         self.state.lock().variables.set("time_zone", Some(name)).map(drop)
     }
 
+    /// Whether results and files have native lists, structs, maps, UUIDs and zoned timestamps: the `native_types` variable.
+    #[must_use]
+    pub fn native_types(&self) -> bool {
+        self.state.lock().variables.effective.native_types
+    }
+
     pub(super) fn zone(&self) -> Zone {
         self.state.lock().variables.effective.zone
     }

@@ -95,6 +95,7 @@ static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("max_join_size", "18446744073709551615", Number, Ignored),
     ("max_statement_time", "0", Seconds, Works),
     ("memsql_version", "8.5.0", Text, Fixed),
+    ("native_types", "OFF", Switch, Works),
     ("net_buffer_length", "16384", Number, Ignored),
     ("net_read_timeout", "30", Number, Ignored),
     ("net_write_timeout", "60", Number, Ignored),
@@ -176,6 +177,7 @@ pub(super) struct Effective {
     /// `NO_AUTO_VALUE_ON_ZERO`.
     pub stores_zero_ids: bool,
     pub zone: Zone,
+    pub native_types: bool,
     pub timeouts: Timeouts,
     /// `wait_timeout` was set. Its initial value is only for drivers that read it.
     pub closes_idle: bool,
@@ -336,6 +338,7 @@ impl Variables {
             dialect: Dialect::mysql(get("sql_mode")),
             stores_zero_ids: has("NO_AUTO_VALUE_ON_ZERO"),
             zone: self.effective.zone,
+            native_types: get("native_types") == "ON",
             closes_idle: self.effective.closes_idle,
             timeouts: Timeouts::parse(get),
             optimizer: optimizer::Options { forced: get("debug_force_optimizers") == "ON", ..self.effective.optimizer },

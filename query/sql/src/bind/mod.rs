@@ -263,6 +263,8 @@ pub(crate) struct Binder<'a> {
     catalog: &'a dyn Catalog,
     /// The dialect of what is bound.
     dialect: Dialect,
+    /// See [`Binder::native_types`].
+    native_types: bool,
     /// Whether the statement changes rows.
     changes: bool,
     /// The tokens of the statement, if its columns are called as it was written.
@@ -330,6 +332,7 @@ impl<'a> Binder<'a> {
         Binder {
             catalog,
             dialect,
+            native_types: catalog.native_types(),
             changes: false,
             tokens: None,
             stored: vec![],
@@ -360,6 +363,11 @@ impl<'a> Binder<'a> {
             definition: None,
             from_tables: None,
         }
+    }
+
+    /// The `native_types` setting of the session, or of the view or stored expression that is being bound.
+    pub(crate) fn native_types(&self) -> bool {
+        self.native_types
     }
 
     pub(crate) fn with_table(catalog: &'a dyn Catalog, dialect: Dialect, table: OwnTable) -> Binder<'a> {
