@@ -19,6 +19,7 @@
 pub mod bitpack;
 pub mod calendar;
 pub mod compare;
+pub mod distance;
 pub mod divide;
 pub mod elementwise;
 pub mod filter;

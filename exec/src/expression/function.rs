@@ -36,7 +36,9 @@ impl Call {
             volatile: signature.volatility != Volatility::Immutable,
             fallible: signature.fallible || !types.iter().map(|ty| ty.stored()).eq(given),
         };
-        let passed = types.into_iter().map(argument_type).collect();
+        // Elements of nested values keep their canonical width.
+        let form = if let Function::Nested(_) = function { DataType::to_arrow } else { argument_type };
+        let passed = types.into_iter().map(form).collect();
         Ok((Call { function, args, passed, ty }, properties))
     }
 
@@ -56,7 +58,7 @@ impl Call {
         }
         let constant = !arguments.is_empty() && arguments.iter().all(|a| matches!(a, Argument::Constant(_)));
         let rows = if constant { 1 } else { batch.rows };
-        let result = stoa_functions::evaluate(self.function, &arguments, rows)?;
+        let result = stoa_functions::evaluate_as(self.function, &arguments, rows, self.ty)?;
         let result = cast_array(&result, &self.ty.to_arrow(), false)?;
         Ok(if constant { Evaluated::Scalar(result) } else { Evaluated::Array(result) })
     }

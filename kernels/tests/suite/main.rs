@@ -4,6 +4,7 @@
 mod aggregate;
 mod bitpack;
 mod compare;
+mod distance;
 mod elementwise;
 mod mask;
 mod moves;

@@ -33,8 +33,10 @@ impl Argument {
             Argument::Column(array) => Ok(array.clone()),
             Argument::Constant(array) if rows == 1 => Ok(array.clone()),
             Argument::Constant(array) => {
-                // Strings share their bytes, but binary values are copied.
-                budget::reserve(array.as_binary_opt::<i32>().map_or(0, |bytes| bytes.value(0).len() * rows))?;
+                // Strings share their bytes, but binary and nested values are copied.
+                if footprint::fixed_width(array.data_type()).is_none() {
+                    budget::reserve(footprint::copied_bytes(array, 0..1) * rows)?;
+                }
                 take(array, &UInt32Array::from(vec![0; rows]), None)
             }
         }

@@ -3,11 +3,15 @@
 //! Most functions need a bounded multiple of their input. The others, such as `repeat` and `replace`, reserve their result through
 //! `budget::grow`. The result builders account for the rows as they accumulate.
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use std::ops::Range;
+
+use arrow::array::{Array, ArrayRef, AsArray, ListArray};
 use arrow::buffer::Buffer;
 use arrow::datatypes::{DataType, UInt32Type};
 use stoa_kernels::elementwise;
-use stoa_plan::functions::{Function, HashFunction, JsonFunction, OperatorFunction, PatternFunction, TextFunction};
+use stoa_plan::functions::{
+    Function, HashFunction, JsonFunction, NestedFunction, OperatorFunction, PatternFunction, TextFunction,
+};
 
 use crate::{Argument, Result, budget};
 
@@ -18,6 +22,11 @@ const LARGE_ROW: usize = 64 << 10;
 pub(crate) fn reserve(function: Function, arguments: &[Argument]) -> Result<usize> {
     let arrays = || arguments.iter().map(Argument::array);
     let bytes: usize = arrays().map(longest).sum();
+    if let Function::Nested(function) = function {
+        let elements: usize = arrays().map(longest_list).sum();
+        budget::reserve(elements * per_list_element(function))?;
+        return Ok(if bytes + elements < LARGE_ROW { 0 } else { bytes + elements });
+    }
     if bytes < LARGE_ROW {
         return Ok(0);
     }
@@ -63,6 +72,51 @@ fn per_element(function: Function) -> usize {
         Function::Json(J::Reversed | J::Slice | J::Keys | J::Remove | J::Histogram | J::Entropy | J::MostFrequent) => 16,
         Function::Json(J::Sorted | J::Distinct | J::Overlaps | J::Normal | J::Key) => 64,
         _ => 0,
+    }
+}
+
+/// Bytes of scratch space per element of a list or map. Keys and results are reserved when they are built.
+fn per_list_element(function: NestedFunction) -> usize {
+    use NestedFunction as N;
+    match function {
+        N::ListMedian | N::ListMad | N::ListProduct | N::ListVarSamp | N::ListVarPop | N::ListStddevSamp | N::ListStddevPop => 8,
+        N::ListSort | N::ListGradeUp | N::ListMode | N::ListEntropy | N::ListHistogram | N::ListTopK => 48,
+        N::ListDistinct | N::ListUnique | N::ListHasAny | N::ListHasAll | N::ListIntersect | N::ListExcept => 32,
+        N::MapFromLists | N::MapFromEntries | N::MapConcat => 36,
+        _ => 0,
+    }
+}
+
+/// The length of the longest list or map, or 0 if all of them together are small.
+fn longest_list(array: &ArrayRef) -> usize {
+    match array.as_list_opt::<i32>().map(ListArray::offsets).or_else(|| Some(array.as_map_opt()?.offsets())) {
+        Some(offsets) if (offsets[array.len()] - offsets[0]) as usize >= LARGE_ROW => offsets.lengths().max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
+/// The bytes that a copy of one value takes, if all values of the type take the same. Strings share their bytes.
+pub(crate) fn fixed_width(ty: &DataType) -> Option<usize> {
+    match ty {
+        DataType::Binary | DataType::List(_) | DataType::Map(..) | DataType::FixedSizeList(..) => None,
+        DataType::Utf8View => Some(size_of::<u128>()),
+        DataType::Struct(fields) => fields.iter().map(|field| fixed_width(field.data_type())).sum(),
+        other => Some(other.primitive_width().unwrap_or(1)),
+    }
+}
+
+/// The bytes that a copy of some rows takes, including their elements.
+#[must_use]
+pub fn copied_bytes(array: &dyn Array, rows: Range<usize>) -> usize {
+    let inner = |offsets: &[i32]| offsets[rows.start] as usize..offsets[rows.end] as usize;
+    let offsets = rows.len() * size_of::<i32>();
+    match array.data_type() {
+        DataType::Binary => offsets + inner(array.as_binary::<i32>().offsets()).len(),
+        DataType::List(_) => offsets + copied_bytes(array.as_list::<i32>().values(), inner(array.as_list::<i32>().offsets())),
+        DataType::Map(..) => offsets + copied_bytes(array.as_map().entries(), inner(array.as_map().offsets())),
+        DataType::FixedSizeList(_, size) => rows.len() * *size as usize * size_of::<f32>(),
+        DataType::Struct(_) => array.as_struct().columns().iter().map(|column| copied_bytes(column, rows.clone())).sum(),
+        other => rows.len() * fixed_width(other).unwrap_or(1),
     }
 }
 

@@ -19,6 +19,7 @@ mod interpreter;
 mod interval;
 pub mod json;
 pub mod masks;
+mod nested;
 mod number;
 mod operator;
 mod parse;
@@ -43,7 +44,7 @@ pub use cast::cast;
 pub use constant::{array_of, value_at, wide_type};
 pub use convert::{Conversion, can_convert, convert, from_json_text, to_json_text};
 pub use digits::exact;
-pub use footprint::shared_bytes;
+pub use footprint::{copied_bytes, shared_bytes};
 pub use interpreter::{Lookup, cast as cast_value, compare, fold, interpret, like_expression};
 pub use interval::{by_length, in_words};
 pub use operator::SEVERAL_ROWS;
@@ -69,7 +70,22 @@ const CLOCK: DataType = DataType::Time64(TimeUnit::Microsecond);
 /// # Errors
 /// What an argument makes impossible.
 pub fn evaluate(function: Function, arguments: &[Argument], rows: usize) -> Result<ArrayRef> {
-    let is_null = |argument: &Argument| matches!(argument, Argument::Constant(value) if value.is_null(0));
+    let type_of = |argument: &Argument| stoa_plan::DataType::from_arrow(argument.array().data_type());
+    let types: Vec<_> = arguments.iter().filter_map(type_of).collect();
+    let ty = if let Function::Nested(function) = function {
+        function.signature().result(&types, &[])
+    } else {
+        stoa_plan::DataType::Null
+    };
+    evaluate_as(function, arguments, rows, ty)
+}
+
+/// As [`evaluate`], with the type of the result, from which nested values take their field names and logical types.
+///
+/// # Errors
+/// If an argument is invalid, or a nested result cannot have the type.
+pub fn evaluate_as(function: Function, arguments: &[Argument], rows: usize, ty: stoa_plan::DataType) -> Result<ArrayRef> {
+    let is_null = |argument: &Argument| matches!(argument, Argument::Constant(value) if value.logical_null_count() > 0);
     let strict = function.signature().nulls == Nulls::Propagate;
     if strict && arguments.iter().any(is_null) {
         return Ok(new_null_array(&DataType::Null, rows));
@@ -85,6 +101,7 @@ pub fn evaluate(function: Function, arguments: &[Argument], rows: usize) -> Resu
         Function::Json(function) => json::evaluate(function, &arguments),
         Function::Hash(function) => hash::evaluate(function, &arguments),
         Function::Operator(function) => operator::evaluate(function, &arguments),
+        Function::Nested(function) => nested::evaluate(function, &arguments, ty),
     };
     // An interrupted kernel may have stopped early without an error.
     budget::spend(0)?;

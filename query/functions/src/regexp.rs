@@ -2,6 +2,7 @@
 //! `\1` to `\9`, `\&` and `\\` mean something.
 
 mod characters;
+pub(crate) mod lists;
 mod runs;
 
 use std::cell::RefCell;

@@ -167,7 +167,7 @@ pub(crate) enum Made {
 
 /// The view of a part of a text that has a view.
 #[inline]
-fn part(view: u128, text: &str, from: usize, to: usize) -> u128 {
+pub(crate) fn part(view: u128, text: &str, from: usize, to: usize) -> u128 {
     let (buffer, offset) = ((view >> 64) as u32, (view >> 96) as u32);
     // The part is a text too: the slice ends between characters.
     let bytes = text.as_bytes();
@@ -181,7 +181,7 @@ fn part(view: u128, text: &str, from: usize, to: usize) -> u128 {
 
 /// The array of views that were each made of a text in one of the buffers. They are not validated again, which would cost more than most
 /// functions do.
-fn text_array(views: Vec<u128>, buffers: Vec<Buffer>, nulls: Option<NullBuffer>) -> ArrayRef {
+pub(crate) fn text_array(views: Vec<u128>, buffers: Vec<Buffer>, nulls: Option<NullBuffer>) -> ArrayRef {
     // SAFETY: every view is 0, the empty text, or was made of a `&str` that lies in its buffer at its offset. Kernels only
     // append to what they are given.
     Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), buffers, nulls) })

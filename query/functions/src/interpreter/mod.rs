@@ -10,7 +10,7 @@ mod pattern;
 use stoa_plan::functions::{ConditionFunction, Function, Volatility};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
-use crate::{Argument, Result, array_of, budget, evaluate, overflow, refused, value_at, wide_type};
+use crate::{Argument, Result, array_of, budget, evaluate_as, overflow, refused, value_at, wide_type};
 
 pub use compare::compare;
 pub use pattern::like_expression;
@@ -205,7 +205,7 @@ fn call(function: Function, args: &[Expr], ty: DataType, lookup: Lookup<'_>) -> 
         Ok(Argument::Constant(array_of(&literal)?))
     };
     let arguments = args.iter().map(argument).collect::<Result<Vec<_>>>()?;
-    let result = evaluate(function, &arguments, 1)?;
+    let result = evaluate_as(function, &arguments, 1, ty)?;
     value_at(&crate::cast(&result, &wide_type(ty), false)?, 0)
 }
 

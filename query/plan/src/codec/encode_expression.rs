@@ -165,7 +165,7 @@ fn lambda(call: &LambdaCall, to: To<'_>, depth: usize, budget: &mut Budget) -> R
 fn function(expr: &Expr, to: To<'_>, depth: usize, budget: &mut Budget) -> Result<(), CodecError> {
     let Expr::Function { function, args, ty } = expr else { return Ok(()) };
     let mut to = to.init_function();
-    to.set_name(encode_name(function.name())?);
+    to.set_name(encode_name(&function.encoded_name())?);
     encode_type(*ty, to.reborrow().init_type());
     let count = list("arguments of a function", args.len())?;
     all(args, to.init_args(count), depth + 1, budget)

@@ -15,6 +15,8 @@ mod common_type;
 mod condition;
 mod hash;
 mod json;
+mod nested;
+mod nested_types;
 mod number;
 mod operator;
 mod pattern;
@@ -22,6 +24,7 @@ mod signature;
 mod text;
 mod time;
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -29,6 +32,7 @@ pub use common_type::common_type;
 pub use condition::ConditionFunction;
 pub use hash::HashFunction;
 pub use json::JsonFunction;
+pub use nested::NestedFunction;
 pub use number::NumberFunction;
 pub use operator::OperatorFunction;
 pub use pattern::PatternFunction;
@@ -55,18 +59,24 @@ pub enum Function {
     Hash(HashFunction),
     /// What stands for an operator or a cast.
     Operator(OperatorFunction),
+    /// Of lists, maps, structs and vectors.
+    Nested(NestedFunction),
 }
+
+/// Distinguishes a [`NestedFunction`] from the JSON function of the same name in encoded plans.
+const NESTED_PREFIX: &str = "nested ";
 
 /// The functions of a family.
 type Members = fn() -> Vec<Function>;
 
 /// The functions of each family under the title that they have in the documentation; operators are no functions there.
-pub const FAMILIES: [(&str, Members); 8] = [
+pub const FAMILIES: [(&str, Members); 9] = [
     ("Conditional functions", || ConditionFunction::ALL.iter().copied().map(Function::Condition).collect()),
     ("Strings", || TextFunction::ALL.iter().copied().map(Function::Text).collect()),
     ("Regular expressions", || PatternFunction::ALL.iter().copied().map(Function::Pattern).collect()),
     ("Numbers", || NumberFunction::ALL.iter().copied().map(Function::Number).collect()),
     ("Dates and times", || TimeFunction::ALL.iter().copied().map(Function::Time).collect()),
+    ("Lists, maps, structs and vectors", || NestedFunction::ALL.iter().copied().map(Function::Nested).collect()),
     ("JSON", || JsonFunction::ALL.iter().copied().map(Function::Json).collect()),
     ("Hashes and encodings", || HashFunction::ALL.iter().copied().map(Function::Hash).collect()),
     ("", || OperatorFunction::ALL.iter().copied().map(Function::Operator).collect()),
@@ -76,14 +86,16 @@ impl Function {
     /// What the optimizer writes itself.
     pub const COALESCE: Function = Function::Condition(ConditionFunction::Coalesce);
 
-    /// The function of a name or alias in lower case.
+    /// The function of a name or alias in lower case, or of an [`encoded_name`](Self::encoded_name). SQL names of nested
+    /// functions are resolved by [`NestedFunction::named`].
     #[must_use]
     pub fn named(name: &str) -> Option<Function> {
         static NAMES: LazyLock<HashMap<&str, Function>> = LazyLock::new(|| {
             let all = FAMILIES.iter().flat_map(|(_, functions)| functions());
+            let all = all.filter(|function| !matches!(function, Function::Nested(_)));
             all.flat_map(|function| function.names().map(move |name| (name, function))).collect()
         });
-        NAMES.get(name).copied()
+        NAMES.get(name).copied().or_else(|| NestedFunction::named(name.strip_prefix(NESTED_PREFIX)?).map(Function::Nested))
     }
 
     /// Its line of the table.
@@ -98,10 +110,20 @@ impl Function {
             Function::Json(function) => function.signature(),
             Function::Hash(function) => function.signature(),
             Function::Operator(function) => function.signature(),
+            Function::Nested(function) => function.signature(),
         }
     }
 
-    /// The name by which plans know it.
+    /// Its name in encoded plans.
+    #[must_use]
+    pub fn encoded_name(self) -> Cow<'static, str> {
+        match self {
+            Function::Nested(_) => format!("{NESTED_PREFIX}{}", self.name()).into(),
+            _ => self.name().into(),
+        }
+    }
+
+    /// Its name in messages and in EXPLAIN.
     #[must_use]
     pub fn name(self) -> &'static str {
         self.signature().name
@@ -174,8 +196,9 @@ mod tests {
         for function in FAMILIES.iter().flat_map(|(_, functions)| functions()) {
             for name in function.names() {
                 assert_eq!(name, name.to_lowercase());
-                assert!(seen.insert(name), "{name} is the name of two functions");
-                assert_eq!(Function::named(name), Some(function));
+                let name = function.encoded_name().replace(function.name(), name);
+                assert!(seen.insert(name.clone()), "{name} is the name of two functions");
+                assert_eq!(Function::named(&name), Some(function));
             }
         }
     }

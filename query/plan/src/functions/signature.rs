@@ -1,6 +1,7 @@
 //! Signatures: what a function takes, what it gives, and what holds of it.
 
 use super::common_type::common_type;
+use super::nested_types;
 use crate::{DataType, Value};
 
 /// A line of the table of functions.
@@ -72,6 +73,40 @@ pub enum Takes {
     Interval,
     /// JSON.
     Json,
+    /// Every type, including NULL and TIMESTAMPTZ, unchanged.
+    Value,
+    /// A value of the common type of the list elements or map keys in the call.
+    Element,
+    /// A BOOLEAN.
+    Boolean,
+    /// A list; a vector as a list of FLOAT.
+    List,
+    /// A list whose elements share a type with the other such lists and with `Element` arguments.
+    CommonList,
+    /// A list, map or vector, unchanged.
+    Collection,
+    /// A list of lists.
+    Lists,
+    /// A list of structs with two fields.
+    Entries,
+    /// A list of numbers, unchanged.
+    Numbers,
+    /// A list of numbers, as DOUBLE.
+    Doubles,
+    /// A list of integers, as BIGINT.
+    Integers,
+    /// A list of booleans.
+    Booleans,
+    /// A list, with its elements as strings.
+    Texts,
+    /// A vector, or a list of numbers as FLOAT or DOUBLE.
+    Vector,
+    /// A map.
+    Map,
+    /// A map of one type for all such arguments.
+    CommonMap,
+    /// A struct.
+    Struct,
 }
 
 /// The type of a result.
@@ -183,12 +218,14 @@ impl Signature {
             parameter.takes.pass(*given).ok_or_else(wrong)
         };
         let mut passed = parameters.clone().zip(given).map(pass).collect::<Result<Vec<_>, _>>()?;
+        let mismatch =
+            |types: &[DataType]| format!("{}: {} have no common type: add an explicit cast", self.usage(), listed(types));
+        nested_types::unify(parameters.clone().map(|parameter| parameter.takes), &mut passed)
+            .map_err(|types| mismatch(&types))?;
         let mut shared: Vec<&mut DataType> =
             parameters.zip(&mut passed).filter(|(parameter, _)| parameter.takes == Takes::Common).map(|(_, ty)| ty).collect();
         let types: Vec<DataType> = shared.iter().map(|ty| **ty).collect();
-        let common = common_type(&types);
-        let common =
-            common.ok_or_else(|| format!("{}: {} have no common type: add an explicit cast", self.usage(), listed(&types)))?;
+        let common = common_type(&types).ok_or_else(|| mismatch(&types))?;
         let common = if common == DataType::Null { DataType::Utf8 } else { common };
         shared.iter_mut().for_each(|ty| **ty = common);
         Ok(passed)
@@ -216,7 +253,8 @@ impl Takes {
         let is_time = matches!(clock, Date | Timestamp);
         let (taken, passed) = match self {
             Takes::Any => (true, if given == Null { Utf8 } else { clock }),
-            Takes::Common => (true, given),
+            Takes::Common | Takes::Value | Takes::Element => (true, given),
+            Takes::Boolean => (any || given == DataType::Bool, DataType::Bool),
             Takes::Text => (given != Binary, Utf8),
             Takes::Bytes => (any || given == Binary, Binary),
             Takes::Integer => (any || integer, Int64),
@@ -230,6 +268,7 @@ impl Takes {
             Takes::TimeOrInterval => (any || is_time || given == Interval, if any { Timestamp } else { clock }),
             Takes::Interval => (any || given == Interval, Interval),
             Takes::Json => (any || given == Json, Json),
+            _ => return nested_types::pass(self, given),
         };
         taken.then_some(passed)
     }
@@ -237,7 +276,7 @@ impl Takes {
     /// For errors.
     fn words(self) -> &'static str {
         match self {
-            Takes::Any | Takes::Common => "any value",
+            Takes::Any | Takes::Common | Takes::Value | Takes::Element => "any value",
             Takes::Text => "a string",
             Takes::Bytes => "a string or BINARY",
             Takes::Integer => "an integer",
@@ -248,6 +287,18 @@ impl Takes {
             Takes::TimeOrInterval => "a DATE, TIMESTAMP or INTERVAL",
             Takes::Interval => "an INTERVAL",
             Takes::Json => "JSON",
+            Takes::Boolean => "a BOOLEAN",
+            Takes::List | Takes::CommonList => "a list",
+            Takes::Collection => "a list or map",
+            Takes::Lists => "a list of lists",
+            Takes::Entries => "a list of structs with two fields",
+            Takes::Numbers | Takes::Doubles => "a list of numbers",
+            Takes::Integers => "a list of integers",
+            Takes::Booleans => "a list of booleans",
+            Takes::Texts => "a list of strings",
+            Takes::Vector => "a vector or a list of numbers",
+            Takes::Map | Takes::CommonMap => "a map",
+            Takes::Struct => "a struct",
         }
     }
 }
@@ -267,8 +318,12 @@ fn words(ty: DataType) -> &'static str {
         DataType::Time => "a TIME",
         DataType::Timestamp | DataType::Instant => "a TIMESTAMP",
         DataType::Interval => "an INTERVAL",
-        DataType::Utf8 => "a string",
-        DataType::Json => "JSON",
+        DataType::Utf8 | DataType::Enum(_) | DataType::Collated(_) => "a string",
+        DataType::Json | DataType::JsonArray | DataType::JsonMember => "JSON",
+        DataType::List(_) => "a list",
+        DataType::Struct(_) => "a struct",
+        DataType::Map(_) => "a map",
+        DataType::Vector(_) => "a vector",
         DataType::Uuid => "a UUID",
         DataType::Binary => "a BINARY",
         _ => "an integer",
