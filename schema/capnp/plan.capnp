@@ -470,6 +470,7 @@ enum AggregateFunction {
   product @36;
   skewness @37;
   kurtosis @38;
+  arrayAgg @39;         # a list of all values, including NULLs; version 2
 }
 
 # One key of a sort.

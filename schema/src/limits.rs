@@ -7,7 +7,7 @@
 use capnp::message::ReaderOptions;
 
 /// The version of the plan schema that this release writes and reads; see the head of `plan.capnp`.
-pub const PLAN_VERSION: u32 = 1;
+pub const PLAN_VERSION: u32 = 2;
 
 /// Bytes of a plan message.
 pub const MAX_PLAN_BYTES: usize = 64 << 20;

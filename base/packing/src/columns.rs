@@ -7,7 +7,7 @@ use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 use arrow::datatypes::{DataType, TimeUnit, UInt32Type};
 
 use crate::reader::Reader;
-use crate::{Writer, numbers, strings};
+use crate::{Writer, nested, numbers, strings};
 
 /// Types by their tag, which is never changed.
 const TYPES: [DataType; 17] = [
@@ -51,6 +51,7 @@ pub(crate) fn write(column: &ArrayRef, writer: &mut Writer) -> Option<()> {
             write(coded.values(), writer)?;
             numbers::write(coded.keys().values().inner().typed_data::<i32>(), writer);
         }
+        ty if stoa_nested::is_nested(ty) => nested::write(column, writer)?,
         ty => {
             let (data, rows) = (column.to_data(), column.len());
             match ty.primitive_width()? {
@@ -70,6 +71,7 @@ fn write_type(ty: &DataType, out: &mut Vec<u8>) -> Option<()> {
         DataType::Decimal64(precision, scale) => out.extend([DECIMAL_64, *precision, *scale as u8]),
         DataType::Decimal128(precision, scale) => out.extend([DECIMAL_128, *precision, *scale as u8]),
         DataType::Dictionary(_, values) if **values == DataType::Utf8View => out.push(CODES),
+        _ if let Some((tag, _)) = nested::describe(ty) => out.push(tag),
         _ => out.push(TYPES.iter().position(|known| known == ty)? as u8),
     }
     Some(())
@@ -81,8 +83,13 @@ fn write_bits(bits: &BooleanBuffer, writer: &mut Writer) {
     writer.unpacked += bytes;
 }
 
-pub(crate) fn read(reader: &mut Reader, rows: usize) -> Option<ArrayRef> {
-    let ty = read_type(reader)?;
+pub(crate) fn read(reader: &mut Reader, rows: usize, depth: usize) -> Option<ArrayRef> {
+    let tag = reader.byte()?;
+    if (nested::LIST..=nested::STRUCT).contains(&tag) {
+        let nulls = read_nulls(reader, rows)?;
+        return nested::read(reader, tag, rows, nulls, depth);
+    }
+    let ty = read_type(tag, reader)?;
     let nulls = read_nulls(reader, rows)?;
     Some(match ty {
         DataType::Null => Arc::new(NullArray::new(rows)),
@@ -91,7 +98,7 @@ pub(crate) fn read(reader: &mut Reader, rows: usize) -> Option<ArrayRef> {
         DataType::Binary => Arc::new(strings::read_binary(reader, rows, nulls)?),
         DataType::Dictionary(..) => {
             let entries = reader.count()?;
-            read_type(reader).filter(|ty| *ty == DataType::Utf8View)?;
+            read_type(reader.byte()?, reader).filter(|ty| *ty == DataType::Utf8View)?;
             let entries = read_nulls(reader, entries).and_then(|nulls| strings::read(reader, entries, nulls))?;
             let codes = UInt32Array::new(Buffer::from_vec(numbers::read::<i32>(reader, rows)?).into(), nulls);
             Arc::new(DictionaryArray::try_new(codes, Arc::new(entries)).ok()?)
@@ -109,8 +116,8 @@ pub(crate) fn read(reader: &mut Reader, rows: usize) -> Option<ArrayRef> {
     })
 }
 
-fn read_type(reader: &mut Reader) -> Option<DataType> {
-    Some(match reader.byte()? {
+fn read_type(tag: u8, reader: &mut Reader) -> Option<DataType> {
+    Some(match tag {
         DECIMAL_64 => DataType::Decimal64(reader.byte()?, reader.byte()? as i8),
         DECIMAL_128 => DataType::Decimal128(reader.byte()?, reader.byte()? as i8),
         CODES => DataType::Dictionary(Box::new(DataType::UInt32), Box::new(DataType::Utf8View)),

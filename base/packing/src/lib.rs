@@ -8,7 +8,10 @@
 //! batch   = rows:u32 columns:u32 column*
 //! column  = type has_nulls:u8 bits? values        bits: one a row, set for a value
 //! type    = tag:u8 (precision:u8 scale:i8)?       the latter of decimals
-//! values  = nothing | bits | numbers | strings | entries:u32 column numbers
+//! values  = nothing | bits | numbers | strings | entries:u32 column numbers | nested
+//! nested  = numbers(lengths) child | size:u32 child | fields:u32 child*      list or map, vector, struct
+//! child   = name:text nullable:u8 metadata:u32 (key:text value:text)* column
+//! text    = length:u32 bytes
 //! numbers = width:u8 least? difference*           each of `width` bytes; at the width of the type the values themselves
 //! strings = numbers(lengths) bytes
 //! ```
@@ -16,6 +19,7 @@
 //! for values.
 
 mod columns;
+mod nested;
 mod numbers;
 mod reader;
 mod strings;
@@ -79,7 +83,7 @@ pub fn unpack(chunk: Vec<u8>) -> Option<Vec<RecordBatch>> {
     let mut batches: Vec<RecordBatch> = vec![];
     while !reader.is_at_end() {
         let (rows, columns) = (reader.count()?, reader.count()?);
-        let columns: Vec<ArrayRef> = (0..columns).map(|_| columns::read(&mut reader, rows)).collect::<Option<_>>()?;
+        let columns: Vec<ArrayRef> = (0..columns).map(|_| columns::read(&mut reader, rows, 0)).collect::<Option<_>>()?;
         let schema = schema(&columns, batches.last().map(RecordBatch::schema_ref));
         batches.push(
             RecordBatch::try_new_with_options(schema, columns, &RecordBatchOptions::new().with_row_count(Some(rows))).ok()?,

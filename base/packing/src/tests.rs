@@ -2,7 +2,7 @@
 
 use arrow::array::{
     Array, BooleanArray, Decimal128Array, DictionaryArray, Float64Array, Int64Array, IntervalMonthDayNanoArray, NullArray,
-    StringViewArray, UInt32Array, UInt64Array,
+    StringViewArray, StructArray, UInt32Array, UInt64Array,
 };
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, TimeUnit};
@@ -43,6 +43,28 @@ fn columns(rows: u32) -> RecordBatch {
     let decimals = [DataType::Decimal64(18, 2), DataType::Decimal128(38, 2)];
     all.extend(types.iter().chain(&decimals).map(|ty| cast(&numbers, ty).unwrap()));
     batch(all)
+}
+
+/// A list, a map and a vector around a struct of all other forms.
+fn nested(rows: u32) -> RecordBatch {
+    let structs: ArrayRef = Arc::new(StructArray::from(columns(2 * rows).project(&[0, 1, 3, 4, 7]).unwrap()));
+    let keys: ArrayRef = Arc::new(UInt32Array::from_iter_values(0..2 * rows));
+    let entries: ArrayRef = Arc::new(StructArray::try_from(vec![("key", keys), ("value", structs)]).unwrap());
+    let field = Arc::new(Field::new("item", entries.data_type().clone(), false).with_metadata([("a".into(), "b".into())].into()));
+    let parts = stoa_nested::Parts {
+        offsets: stoa_nested::offsets_of((0..rows as usize).map(|row| row % 4)).ok(),
+        children: vec![entries],
+        nulls: Some((0..rows).map(|row| row % 5 > 0).collect()),
+    };
+    let types = [DataType::List(field.clone()), DataType::Map(field.clone(), false), DataType::FixedSizeList(field, 2)];
+    batch(types.map(|ty| parts.clone().assemble(&ty).unwrap()).into())
+}
+
+#[test]
+fn nested_slices_send_only_their_own_elements() {
+    for (start, rows) in [(0, 0), (3, 61), (999, 1)] {
+        assert!(round_trip(&[nested(1000).slice(start, rows)]) < 1000 + 400 * rows);
+    }
 }
 
 #[test]
@@ -113,7 +135,7 @@ fn a_string_that_ends_within_a_character_is_refused() {
 
 #[test]
 fn damaged_chunks_are_refused_or_valid() {
-    let chunk = pack(&[columns(20), columns(3)], 0).unwrap();
+    let chunk = pack(&[columns(20), columns(3), nested(3)], 0).unwrap();
     for at in 0..chunk.len() {
         assert_eq!(unpack(chunk[..at].to_vec()), None, "cut at {at}");
         for bit in 0..8 {

@@ -174,8 +174,12 @@ pub(crate) fn decode(pieces: impl IntoIterator<Item = Buffer>) -> std::result::R
 /// About how many bytes the rows of a batch take, without what their buffers have besides.
 #[must_use]
 pub(crate) fn row_bytes(batch: &RecordBatch) -> usize {
-    let rows = batch.num_rows();
-    let column = |array: &ArrayRef| match array.data_type() {
+    batch.columns().iter().map(column_bytes).sum()
+}
+
+fn column_bytes(array: &ArrayRef) -> usize {
+    let rows = array.len();
+    match array.data_type() {
         DataType::Utf8View if has_buffers(array.as_string_view()) => 16 * rows + array.as_string_view().total_buffer_bytes_used(),
         DataType::Utf8View => 16 * rows,
         DataType::Binary => {
@@ -187,9 +191,9 @@ pub(crate) fn row_bytes(batch: &RecordBatch) -> usize {
             4 * rows + (offsets[rows] - offsets[0]) as usize
         }
         DataType::Dictionary(..) => 4 * rows,
+        ty if stoa_nested::is_nested(ty) => 4 * rows + stoa_nested::children(array).iter().map(column_bytes).sum::<usize>(),
         ty => ty.primitive_width().map_or_else(|| array.get_array_memory_size(), |width| width * rows),
-    };
-    batch.columns().iter().map(column).sum()
+    }
 }
 
 /// Whether there are strings that their views do not hold, or remains of such.
@@ -204,10 +208,10 @@ fn compact(batch: &RecordBatch) -> Result<RecordBatch> {
         _ => array.clone(),
     };
     let column = |array: &ArrayRef| match array.as_any_dictionary_opt() {
-        Some(codes) => codes.with_values(strings(codes.values())),
-        None => strings(array),
+        Some(codes) => Ok(codes.with_values(strings(codes.values()))),
+        None => stoa_nested::map_leaves(array, &|leaf| Ok(strings(leaf))).map_err(unsendable),
     };
-    let columns = batch.columns().iter().map(column).collect();
+    let columns = batch.columns().iter().map(column).collect::<Result<_>>()?;
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
     RecordBatch::try_new_with_options(batch.schema(), columns, &options).map_err(unsendable)
 }

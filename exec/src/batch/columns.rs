@@ -10,14 +10,18 @@ use arrow::buffer::{Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::{concat, take};
 use arrow::datatypes::{DataType as Arrow, UInt32Type};
 use hashbrown::HashMap;
+use stoa_nested::{children, is_nested};
 use stoa_plan::DataType;
 
-use crate::batch::canonical;
 use crate::batch::selected::Kept;
+use crate::batch::{canonical, nested};
 use crate::{Batch, Error, Layout, Result};
 
 /// The rows of `column` at `indices`; a NULL index gives NULL. Indices must be in range.
 pub(crate) fn gather(column: &ArrayRef, indices: &UInt32Array) -> Result<ArrayRef> {
+    if is_nested(column.data_type()) {
+        return nested::gather(column, indices);
+    }
     if let Some(values) = column.as_binary_opt::<i32>() {
         // Each repeated index copies its value.
         let bytes: usize = indices.iter().flatten().map(|row| values.value(row as usize).len()).sum();
@@ -130,16 +134,10 @@ pub(crate) fn concat_arrays(arrays: &[ArrayRef], ty: DataType) -> Result<ArrayRe
     if same && let Some(joined) = concat_codes(arrays)? {
         return Ok(joined);
     }
-    if same && !matches!(first, Arrow::Dictionary(..) | Arrow::Utf8View) {
-        let all: Vec<&dyn Array> = arrays.iter().map(|a| &**a).collect();
-        return Ok(concat(&all)?);
+    if same && !matches!(first, Arrow::Dictionary(..)) {
+        return nested::concat(arrays);
     }
-    let flat = arrays.iter().map(|a| canonical(a, ty)).collect::<Result<Vec<_>>>()?;
-    if flat[0].data_type() == &Arrow::Utf8View {
-        return Ok(concat_views(&flat));
-    }
-    let all: Vec<&dyn Array> = flat.iter().map(|a| &**a).collect();
-    Ok(concat(&all)?)
+    nested::concat(&arrays.iter().map(|a| canonical(a, ty)).collect::<Result<Vec<_>>>()?)
 }
 
 /// Entries of dictionaries that are joined or written to disk stay entries if a row in so many has one of its own.
@@ -189,7 +187,7 @@ fn concat_codes(arrays: &[ArrayRef]) -> Result<Option<ArrayRef>> {
 }
 
 /// String views of several arrays; buffers that they share are listed once.
-fn concat_views(arrays: &[ArrayRef]) -> ArrayRef {
+pub(super) fn concat_views(arrays: &[ArrayRef]) -> ArrayRef {
     let total = arrays.iter().map(Array::len).sum();
     let mut views: Vec<u128> = Vec::with_capacity(total);
     let mut buffers: Vec<Buffer> = Vec::new();
@@ -274,6 +272,8 @@ pub(crate) fn own_bytes(column: &ArrayRef) -> usize {
             rows * 4 + (offsets[rows] - offsets[0]) as usize
         }
         Arrow::Boolean => rows / 8,
+        Arrow::List(_) | Arrow::Map(..) => rows * 4 + children(column).iter().map(own_bytes).sum::<usize>(),
+        Arrow::Struct(_) | Arrow::FixedSizeList(..) => children(column).iter().map(own_bytes).sum(),
         other => match other.primitive_width() {
             Some(width) => rows * width,
             None => column.to_data().get_slice_memory_size().unwrap_or_else(|_| column.get_array_memory_size()),

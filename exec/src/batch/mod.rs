@@ -9,6 +9,7 @@
 pub mod codes;
 pub(crate) mod columns;
 mod extremes;
+pub(crate) mod nested;
 pub(crate) mod repeats;
 pub(crate) mod selected;
 

@@ -36,6 +36,9 @@ impl<'a> Kept<'a> {
         }
         match self.compressed(column) {
             Some(compressed) => Ok(compressed),
+            None if stoa_nested::is_nested(column.data_type()) => {
+                super::nested::gather(column, &stoa_functions::masks::rows_of(self.mask.values()).into())
+            }
             None => Ok(filter(column, self.mask)?),
         }
     }

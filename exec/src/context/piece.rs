@@ -128,6 +128,7 @@ pub(crate) fn compact(column: &ArrayRef) -> Result<ArrayRef> {
         Arrow::Utf8View => Arc::new(column.as_string_view().gc()),
         Arrow::BinaryView => Arc::new(column.as_binary_view().gc()),
         ty if ty.is_primitive() || ty.is_null() => column.clone(),
+        ty if stoa_nested::is_nested(ty) => stoa_nested::map_leaves(column, &compact)?,
         // One array alone would not be copied.
         _ => concat(&[column, &column.slice(0, 0)])?,
     })

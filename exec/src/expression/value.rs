@@ -19,6 +19,7 @@ use stoa_functions::masks::flags_of;
 use stoa_kernels::elementwise;
 use stoa_plan::{DataType, Literal, Value};
 
+use crate::batch::columns::gather;
 use crate::{Error, Result};
 
 /// The value of an expression for a batch: one per row, or one for all rows.
@@ -47,6 +48,7 @@ impl Evaluated {
         match self {
             Evaluated::Array(array) => Ok(array),
             Evaluated::Scalar(array) if rows == 1 => Ok(array),
+            Evaluated::Scalar(array) if stoa_nested::is_nested(array.data_type()) => gather(&array, &vec![0; rows].into()),
             Evaluated::Scalar(array) if array.is_null(0) || *array.data_type() == Arrow::Null => {
                 Ok(new_null_array(array.data_type(), rows))
             }
@@ -292,15 +294,17 @@ pub fn literal(literal: &Literal) -> Result<ArrayRef> {
             }
             if super::bounds::narrow(ty, (v, v)) { from_i64(vec![v as i64], None, ty)? } else { from_i128(vec![v], None, ty)? }
         }
+        (Value::List(_) | Value::Struct(_), _) => stoa_functions::array_of(literal)?,
         _ => return Err(mismatch()),
     })
 }
 
-/// The length of a string or binary value; 0 for other types.
+/// The bytes that a value owns.
 pub(crate) fn heap_bytes(value: &Value) -> usize {
     match value {
         Value::Str(text) => text.len(),
         Value::Bytes(bytes) => bytes.len(),
+        Value::List(parts) | Value::Struct(parts) => parts.iter().map(|part| size_of::<Value>() + heap_bytes(part)).sum(),
         _ => 0,
     }
 }

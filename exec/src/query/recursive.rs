@@ -100,13 +100,15 @@ struct Seen {
 
 impl Seen {
     fn new(fields: &[Field], ctx: &QueryContext) -> Result<Seen> {
-        let converter = RowConverter::new(fields.iter().map(|field| SortField::new(field.ty.to_arrow())).collect())?;
+        let key = |field: &Field| SortField::new(if field.ty.is_nested() { Arrow::Binary } else { field.ty.to_arrow() });
+        let converter = RowConverter::new(fields.iter().map(key).collect())?;
         Ok(Seen { converter, rows: HashSet::new(), memory: ctx.memory.reserve(OPERATOR) })
     }
 
     /// Those that are there for the first time.
     fn new_rows(&mut self, batch: &Batch) -> Result<Batch> {
-        let columns: Vec<ArrayRef> = batch.columns.iter().map(without_minus_zero).collect();
+        let key = |column| Ok(stoa_functions::keys::comparable(&without_minus_zero(column))?);
+        let columns = batch.columns.iter().map(key).collect::<Result<Vec<_>>>()?;
         let keys = self.converter.convert_columns(&columns)?;
         let mut bytes = 0;
         let is_new = keys.iter().map(|key| {

@@ -89,7 +89,10 @@ fn call(columns: &mut Columns<'_>, frames: &mut Vec<Frame>, field: &Field, call:
     if let WindowFunction::Aggregate(function) = call.function {
         let _budget = columns.exec.ctx.budget().enter();
         constant = constant_argument(function, &call.args, &columns.exec.parameters, &columns.exec.ctx.settings)?;
-        args.truncate(if constant.is_some() { 1 } else { args.len() });
+        if constant.is_some() {
+            args.truncate(1);
+            args.extend(call.key().cloned());
+        }
         args.iter_mut().for_each(|arg| *arg = for_function(function, arg));
     }
     let args = args.iter().map(|arg| columns.position(arg)).collect::<Result<Vec<_>>>()?;

@@ -5,9 +5,10 @@ use arrow::compute::kernels::cmp::{eq, gt, lt};
 use arrow::compute::{and, is_not_null, is_null, nullif, or_kleene};
 use stoa_plan::functions::ConditionFunction;
 
+use crate::Result;
 use crate::arguments::Arguments;
+use crate::keys::comparable;
 use crate::masks::replaced;
-use crate::{Result, by_length};
 
 pub(crate) fn evaluate(function: ConditionFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let values = arguments.expanded()?;
@@ -16,7 +17,7 @@ pub(crate) fn evaluate(function: ConditionFunction, arguments: &Arguments<'_>) -
         ConditionFunction::Greatest => choose(&values, |new, best| gt(new, best).map(Some)),
         ConditionFunction::Least => choose(&values, |new, best| lt(new, best).map(Some)),
         ConditionFunction::NullIf => {
-            let equal = eq(&by_length(values[0].clone()), &by_length(values[1].clone()))?;
+            let equal = eq(&comparable(&values[0])?, &comparable(&values[1])?)?;
             nullif(&values[0], &equal)
         }
     }
@@ -27,7 +28,7 @@ fn choose(values: &[ArrayRef], is_better: impl Fn(&ArrayRef, &ArrayRef) -> Resul
     let mut best = values[0].clone();
     for value in &values[1..] {
         let missing = is_null(&best)?;
-        let chosen = match is_better(&by_length(value.clone()), &by_length(best.clone()))? {
+        let chosen = match is_better(&comparable(value)?, &comparable(&best)?)? {
             Some(better) => or_kleene(&missing, &better)?,
             None => missing,
         };

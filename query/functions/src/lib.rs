@@ -18,6 +18,7 @@ mod integer_texts;
 mod interpreter;
 mod interval;
 pub mod json;
+pub mod keys;
 pub mod masks;
 mod nested;
 mod number;

@@ -7,7 +7,7 @@ use stoa_plan::Collation;
 use stoa_plan::functions::OperatorFunction;
 
 use crate::arguments::Arguments;
-use crate::{Result, Zone, digits, hash, json, refused_for, text, time, zone};
+use crate::{Result, Zone, digits, hash, json, keys, refused_for, text, time, zone};
 
 /// The error of a scalar subquery with more than one row.
 pub const SEVERAL_ROWS: &str = "more than one row returned by a subquery used as an expression";
@@ -48,6 +48,9 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::ExtremeElement => json::extreme_element(arguments),
         OperatorFunction::ZippedRows => json::zipped(arguments, true),
         OperatorFunction::SeriesArray => json::series(arguments),
+        OperatorFunction::SortKey => keys::to_bytes(&expanded()?[0], keys::encode),
+        OperatorFunction::ToBytes => keys::to_bytes(&expanded()?[0], keys::serialize),
+        OperatorFunction::FromBytes => keys::from_bytes(arguments.array(0), &expanded()?[1]),
         OperatorFunction::KeyHash => hash::of_keys(arguments),
         OperatorFunction::SingleRow => single_row(arguments, &expanded()?),
     }

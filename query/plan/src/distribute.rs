@@ -464,7 +464,7 @@ fn can_shuffle(ty: DataType) -> bool {
 
 /// Whether values of a type that are equal have equal hashes.
 fn can_route(ty: DataType) -> bool {
-    !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval | DataType::Null)
+    !ty.is_nested() && !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval | DataType::Null)
 }
 
 /// Whether `left` and `right` are the two sides of one of the equalities.

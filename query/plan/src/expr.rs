@@ -219,6 +219,8 @@ pub enum AggregateFunction {
     Product,
     Skewness,
     Kurtosis,
+    /// A list of all values, including NULLs.
+    ArrayAgg,
 }
 
 impl AggregateFunction {

@@ -19,6 +19,7 @@ pub mod expr;
 pub mod functions;
 mod generate;
 pub mod ir;
+pub mod keys;
 mod lambda;
 mod nameless;
 pub mod names;

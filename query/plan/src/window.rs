@@ -177,6 +177,22 @@ impl WindowFunction {
 }
 
 impl WindowCall {
+    /// For an aggregate that picks a value by order, the position of an optional last argument: a key to compare instead of the value.
+    #[must_use]
+    pub fn key_position(&self) -> Option<usize> {
+        match self.function {
+            WindowFunction::Aggregate(AggregateFunction::Min | AggregateFunction::Max | AggregateFunction::Mode) => Some(1),
+            WindowFunction::Aggregate(AggregateFunction::PercentileDisc) => Some(2),
+            _ => None,
+        }
+    }
+
+    /// The argument at [`WindowCall::key_position`].
+    #[must_use]
+    pub fn key(&self) -> Option<&Expr> {
+        self.args.get(self.key_position()?)
+    }
+
     /// All expressions of the call.
     #[must_use]
     pub fn expressions(&self) -> Vec<&Expr> {

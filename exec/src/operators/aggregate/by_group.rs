@@ -1,4 +1,4 @@
-//! Final values of the calls that keep all their rows: STRING_AGG, and those that pick a row by an order.
+//! Final values of the calls that keep all their rows: STRING_AGG, ARRAY_AGG, and those that pick a row by an order.
 
 use std::sync::Arc;
 
@@ -11,6 +11,8 @@ use super::calls::CallPlan;
 use super::finish::{as_type, mismatch};
 use super::one_row;
 use super::rows::Collected;
+use crate::batch::columns::gather;
+use crate::batch::nested;
 use crate::operators::sort::order::{Prefixed, sort_parts};
 use crate::{CancelToken, Result};
 
@@ -95,6 +97,11 @@ impl ByGroup {
         as_type(Arc::new(builder.finish()), call.ty)
     }
 
+    /// The values of each group as a list.
+    pub(crate) fn lists(self, call: &CallPlan) -> Result<ArrayRef> {
+        nested::collected(gather(&self.columns[0], &self.rows.into())?, &self.starts, call.ty)
+    }
+
     /// One of the rows of each group, which are in the order of the call.
     pub(crate) fn picked(&self, call: &CallPlan) -> Result<ArrayRef> {
         let place = |group: usize| {
@@ -107,7 +114,7 @@ impl ByGroup {
             }
         };
         let places: UInt32Array = (0..self.groups()).map(place).collect();
-        as_type(take(&self.columns[0], &places, None)?, call.ty)
+        as_type(gather(&self.columns[0], &places)?, call.ty)
     }
 }
 

@@ -173,7 +173,8 @@ impl<'a> Builder<'a> {
         let used = if constant.is_some() { 1 } else { call.args.len() };
         let mut args: Vec<Expr> = call.args.iter().take(used).map(|a| for_function(call.function, a)).collect();
         let real = args.len();
-        let ordered = matches!(call.function, F::StringAgg | F::FirstValue | F::LastValue | F::PercentileDisc | F::Mode);
+        let ordered =
+            matches!(call.function, F::StringAgg | F::ArrayAgg | F::FirstValue | F::LastValue | F::PercentileDisc | F::Mode);
         let order_by = if ordered { call.order_by.as_slice() } else { &[] };
         args.extend(order_by.iter().map(|k| k.expr.clone()));
         let order = order_by.iter().map(|k| SortOptions { descending: k.descending, nulls_first: k.nulls_first }).collect();
@@ -182,7 +183,11 @@ impl<'a> Builder<'a> {
         let mut slots = Vec::new();
         let mut list = None;
         if call.distinct && !indifferent(call.function) {
-            let required = if call.function == F::Count { real } else { 1 };
+            let required = match call.function {
+                F::Count => real,
+                F::ArrayAgg => 0,
+                _ => 1,
+            };
             let at = self.list(&args, required, filter)?;
             for (kind, positions) in kinds {
                 slots.push(self.fed(kind, positions, at, false));
@@ -396,7 +401,7 @@ fn kinds(function: F, types: &[DataType], args: usize, ordered: bool) -> Result<
         F::Median | F::PercentileCont | F::ApproxPercentile if number || float => Ok(vec![(SlotKind::Collect, vec![0])]),
         F::Median | F::PercentileCont | F::ApproxPercentile => Err(wrong()),
         F::ApproxDistinct => Ok(vec![(SlotKind::Sketch, vec![0])]),
-        F::StringAgg | F::PercentileDisc | F::Mode => Ok(vec![(SlotKind::Collect, all)]),
+        F::StringAgg | F::ArrayAgg | F::PercentileDisc | F::Mode => Ok(vec![(SlotKind::Collect, all)]),
         F::Product | F::Skewness | F::Kurtosis => Ok(vec![(SlotKind::Collect, vec![0])]),
         F::FirstValue | F::LastValue if ordered => Ok(vec![(SlotKind::Collect, all)]),
         F::FirstValue | F::LastValue => Ok(vec![(SlotKind::Pick { last: function == F::LastValue, skip_nulls: false }, vec![0])]),

@@ -49,6 +49,7 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
         (_, [Slot::Sketch(sketches)]) => from_i64((0..groups).map(|g| sketches.estimate(g) as i64).collect(), None, ty),
         (_, [Slot::Pick(picked)]) => as_type(picked.values()?, ty),
         (F::StringAgg, [Slot::Collect(rows)]) => ByGroup::new(call, rows, groups, cancel)?.strings(call, cancel),
+        (F::ArrayAgg, [Slot::Collect(rows)]) => ByGroup::new(call, rows, groups, cancel)?.lists(call),
         (F::PercentileDisc, [Slot::Collect(rows)]) if let Some(values) = discrete(call, rows, groups, cancel)? => Ok(values),
         (F::FirstValue | F::LastValue | F::PercentileDisc | F::Mode, [Slot::Collect(rows)]) => {
             ByGroup::new(call, rows, groups, cancel)?.picked(call)

@@ -83,6 +83,7 @@ pub(crate) fn column_hashes(column: &ArrayRef) -> Result<Vec<u64>> {
             let ints = Ints::<i128>::of(&Evaluated::Array(column.clone()))?;
             ints.slice().unwrap_or_default().iter().map(|v| wide(*v)).collect()
         }
+        ty if stoa_nested::is_nested(ty) => column_hashes(&stoa_functions::keys::comparable(column)?)?,
         Arrow::Null => vec![0; column.len()],
         _ => {
             let ints = Ints::<i64>::of(&Evaluated::Array(column.clone()))?;

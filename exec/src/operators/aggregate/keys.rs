@@ -143,7 +143,7 @@ impl KeyFormat {
             DataType::Decimal { precision, .. } if precision > 18 => 2,
             _ => 1,
         };
-        let is_text = |ty| matches!(ty, DataType::Utf8 | DataType::Binary);
+        let is_text = |ty: DataType| ty.is_nested() || matches!(ty, DataType::Utf8 | DataType::Binary);
         let of_words = |key: &&(DataType, Bounds)| !is_text(key.0) && key.0 != DataType::Null && packed(key).is_none();
         let mut room = Room { words: keys.iter().filter(of_words).map(|key| whole(key.0)).sum(), free: vec![] };
         let (mut next, mut texts) = (0, 0);

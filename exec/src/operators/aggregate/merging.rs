@@ -125,8 +125,9 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
         return Ok(Merged::Parts(MergedParts::new(states, Cut::Ordered(runs))));
     }
     // Other calls that keep rows share the work on one state between threads.
-    let has_many_rows =
-        plan.functions.contains(&AggregateFunction::StringAgg) && total >= PARTS && kept_rows(&states) >= PARALLEL;
+    let concatenates =
+        plan.functions.iter().any(|call| matches!(call, AggregateFunction::StringAgg | AggregateFunction::ArrayAgg));
+    let has_many_rows = concatenates && total >= PARTS && kept_rows(&states) >= PARALLEL;
     if total < PARALLEL && !has_many_rows || states.len() < 2 || plan.serialize_states {
         let mut states = states.into_iter();
         let mut all = states.next().unwrap_or_else(|| plan.new_state());

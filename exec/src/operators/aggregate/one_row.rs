@@ -47,7 +47,7 @@ pub(super) fn picked(
             let better = if call.function == F::FirstValue { Ordering::Less } else { Ordering::Greater };
             best(ids, &keys.all(), groups, cancel, |a, b| keys.compare(a, b) == better)?
         }
-        F::Mode => most_frequent(call, (&columns[0], keys), ids, groups, cancel)?,
+        F::Mode => most_frequent(call, keys, ids, groups, cancel)?,
         _ => return Ok(None),
     };
     Ok(Some(rows))
@@ -102,21 +102,21 @@ fn best(
     Ok(best.into_iter().map(|(_, row)| (row != NONE).then_some(row)).collect())
 }
 
-/// A row of each group with its most frequent value; of several such values the first in order.
+/// A row of each group with its most frequent key; of several such keys the first in order.
 fn most_frequent(
     call: &CallPlan,
-    (values, keys): (&ArrayRef, &[ArrayRef]),
+    keys: &[ArrayRef],
     ids: &[u32],
     groups: usize,
     cancel: &CancelToken,
 ) -> Result<Vec<Option<u32>>> {
     let groups_of = Bounds { range: Some((0, groups as i128)) };
-    let types = [(DataType::UInt32, groups_of), (call.arg_types[0], Bounds::default())];
+    let types = [(DataType::UInt32, groups_of), (call.arg_types[call.arg_types.len() - keys.len()], Bounds::default())];
     let dense_bits = (ids.len() * 4).max(1).ilog2();
     let choice = Choice { dense_bits, pack: true, hash_zero: false, strings: vec![], cancel: cancel.clone() };
     let mut pairs = Groups::new(&types, choice)?;
     let mut pair_of = Vec::new();
-    pairs.assign(&[Arc::new(UInt32Array::from(ids.to_vec())), values.clone()], ids.len(), &mut pair_of)?;
+    pairs.assign(&[Arc::new(UInt32Array::from(ids.to_vec())), keys[0].clone()], ids.len(), &mut pair_of)?;
     // Of each pair of a group and a value a row, and how many there are.
     let (mut first, mut counts) = (vec![NONE; pairs.len()], vec![0u32; pairs.len()]);
     for (row, pair) in pair_of.iter().enumerate() {

@@ -4,36 +4,29 @@ use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
 use arrow::buffer::Buffer;
-use arrow::compute::{concat, take};
 use stoa_plan::DataType;
 
 use super::by_group::grouped;
 use super::slot::Ids;
-use super::values::{Column, Cursor, Written, put, put_int};
+use super::values::{Column, Cursor, Written, flattened, put, put_int};
 use crate::Result;
 use crate::batch::canonical;
-use crate::batch::columns::own_bytes;
+use crate::batch::columns::{concat_arrays, gather, own_bytes};
 
 const NONE: u32 = u32::MAX;
-
-fn joined(chunks: &[ArrayRef], ty: DataType) -> Result<ArrayRef> {
-    match chunks {
-        [] => Ok(arrow::array::new_empty_array(&ty.to_arrow())),
-        [one] => Ok(one.clone()),
-        _ => {
-            let all: Vec<&dyn Array> = chunks.iter().map(AsRef::as_ref).collect();
-            Ok(concat(&all)?)
-        }
-    }
-}
 
 /// A column as a slot keeps it. Strings are copied if they are a small part of their buffers, which they would keep alive; those of a
 /// dictionary stay there.
 fn kept(column: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
     let flat = canonical(column, ty)?;
-    let Some(strings) = flat.as_string_view_opt().filter(|_| column.as_any_dictionary_opt().is_none()) else { return Ok(flat) };
-    let held: usize = strings.data_buffers().iter().map(Buffer::len).sum();
-    Ok(if held > 2 * own_bytes(&flat) { Arc::new(strings.gc()) } else { flat })
+    if column.as_any_dictionary_opt().is_some() {
+        return Ok(flat);
+    }
+    stoa_nested::map_leaves(&flat, &|leaf| {
+        let Some(strings) = leaf.as_string_view_opt() else { return Ok(leaf.clone()) };
+        let held: usize = strings.data_buffers().iter().map(Buffer::len).sum();
+        Ok(if held > 2 * own_bytes(leaf) { Arc::new(strings.gc()) } else { leaf.clone() })
+    })
 }
 
 /// Rows as bytes, per group.
@@ -41,7 +34,8 @@ fn written(ids: &[u32], columns: &[ArrayRef], types: &[DataType], groups: usize)
     let (order, starts) = grouped(ids, groups);
     // In a gather the cache misses of many rows overlap.
     let order = UInt32Array::from(order);
-    let columns = columns.iter().map(|column| Ok(take(column, &order, None)?)).collect::<Result<Vec<_>>>()?;
+    let columns =
+        columns.iter().zip(types).map(|(column, ty)| flattened(gather(column, &order)?, *ty)).collect::<Result<Vec<_>>>()?;
     Written::each(groups, |group, out| {
         let rows = starts[group]..starts[group + 1];
         put_int(rows.len() as i128, out);
@@ -132,7 +126,7 @@ impl Collected {
     }
 
     pub(crate) fn columns(&self) -> Result<Vec<ArrayRef>> {
-        self.chunks.iter().zip(&self.types).map(|(chunks, ty)| joined(chunks, *ty)).collect()
+        self.chunks.iter().zip(&self.types).map(|(chunks, ty)| concat_arrays(chunks, *ty)).collect()
     }
 
     pub(crate) fn ids(&self) -> &[u32] {
@@ -141,7 +135,7 @@ impl Collected {
 
     /// Keeps these rows alone.
     pub(crate) fn keep(&mut self, rows: &UInt32Array) -> Result<()> {
-        let columns = self.columns()?.iter().map(|column| Ok(take(column, rows, None)?)).collect::<Result<Vec<_>>>()?;
+        let columns = self.columns()?.iter().map(|column| gather(column, rows)).collect::<Result<Vec<_>>>()?;
         self.ids = rows.values().iter().map(|row| self.ids[*row as usize]).collect();
         self.chunks.iter_mut().for_each(Vec::clear);
         self.bytes = 0;
@@ -171,7 +165,7 @@ impl Collected {
     /// Makes each column one array: these.
     pub(crate) fn join(&mut self) -> Result<Vec<ArrayRef>> {
         for (chunks, ty) in self.chunks.iter_mut().zip(&self.types) {
-            *chunks = vec![joined(chunks, *ty)?];
+            *chunks = vec![concat_arrays(chunks, *ty)?];
         }
         self.columns()
     }
@@ -196,7 +190,7 @@ impl Collected {
             }
         }
         let rows = UInt32Array::from(rows);
-        self.push(&other.columns()?.iter().map(|column| Ok(take(column, &rows, None)?)).collect::<Result<Vec<_>>>()?)
+        self.push(&other.columns()?.iter().map(|column| gather(column, &rows)).collect::<Result<Vec<_>>>()?)
     }
 
     pub(crate) fn write(&self, groups: usize) -> Result<Written> {
@@ -262,7 +256,7 @@ impl Picked {
             return Ok(());
         }
         self.rows += rows.len();
-        let values = kept(&take(values, &UInt32Array::from(rows), None)?, self.ty)?;
+        let values = kept(&gather(values, &rows.into())?, self.ty)?;
         self.bytes += own_bytes(&values);
         self.chunks.push(values);
         if self.rows > 2 * self.places.len() + 8192 {
@@ -283,24 +277,24 @@ impl Picked {
 
     /// The value of every group.
     pub(crate) fn values(&self) -> Result<ArrayRef> {
-        let all = joined(&self.chunks, self.ty)?;
+        let all = concat_arrays(&self.chunks, self.ty)?;
         let places = self.places.iter().map(|p| (*p != NONE).then_some(*p)).collect::<UInt32Array>();
         if all.is_empty() {
             return Ok(arrow::array::new_null_array(&self.ty.to_arrow(), places.len()));
         }
-        Ok(take(&all, &places, None)?)
+        gather(&all, &places)
     }
 
     pub(crate) fn merge(&mut self, other: &Picked, pairs: &[(u32, u32)]) -> Result<()> {
         let pairs: Vec<(u32, u32)> = pairs.iter().copied().filter(|(from, _)| other.places[*from as usize] != NONE).collect();
         let places = UInt32Array::from_iter_values(pairs.iter().map(|(from, _)| other.places[*from as usize]));
-        let values = take(&joined(&other.chunks, other.ty)?, &places, None)?;
+        let values = gather(&concat_arrays(&other.chunks, other.ty)?, &places)?;
         let ids: Vec<u32> = pairs.iter().map(|p| p.1).collect();
         self.update(&Ids::Many(&ids), &values)
     }
 
     pub(crate) fn write(&self) -> Result<Written> {
-        let values = self.values()?;
+        let values = flattened(self.values()?, self.ty)?;
         Written::each(self.places.len(), |group, out| {
             let there = self.places[group] != NONE;
             put_int(i128::from(there), out);

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Array};
-use arrow::datatypes::{Float64Type, Int64Type};
-use stoa_functions::masks::nulls_of;
+use arrow::datatypes::{Float64Type, Int64Type, UInt32Type};
+use stoa_functions::masks::{nulls_of, or_else};
 use stoa_plan::DataType;
 
 use super::extremes::BytesFold;
@@ -15,6 +15,7 @@ use super::moments::MomentFold;
 use super::rows::{Collected, Picked};
 use super::sketch::Sketches;
 use super::values::{Cursor, Written, put_int};
+use crate::batch::columns::gather;
 use crate::expression::bounds;
 use crate::{Bounds, Error, Result};
 
@@ -161,6 +162,9 @@ impl Slot {
             Slot::Count(slot) => slot.add(ids, nulls_of(args).as_ref()),
             Slot::Ints(slot) => slot.update(ids, first()?)?,
             Slot::Floats(slot) => slot.update(ids, first()?),
+            Slot::Bytes(slot) if let Some((ids, entries)) = distinct_entries(ids, first()?)? => {
+                slot.update(&Ids::Many(&ids), &entries)
+            }
             Slot::Bytes(slot) => slot.update(ids, &flat(first()?)?),
             Slot::Moments(slot) => slot.update(ids, args),
             Slot::Collect(slot) => slot.update(ids, args)?,
@@ -242,6 +246,26 @@ fn written(groups: usize, write: impl Fn(usize, &mut Vec<u8>)) -> Result<Written
         write(group, out);
         Ok(())
     })
+}
+
+/// The groups and strings of a column with a small dictionary, without the rows whose entry was last seen in the same group.
+fn distinct_entries(ids: &Ids<'_>, column: &ArrayRef) -> Result<Option<(Vec<u32>, ArrayRef)>> {
+    let coded = column.as_dictionary_opt::<UInt32Type>().filter(|coded| coded.values().len() <= coded.len());
+    let (Some(coded), Ids::Many(ids)) = (coded, ids) else { return Ok(None) };
+    let entries = coded.values().len();
+    let (mut last, mut groups, mut codes) = (vec![u32::MAX; entries], vec![], vec![]);
+    for (code, id) in or_else(coded.keys().values(), coded.nulls(), u32::MAX).iter().zip(*ids) {
+        if let Some(last) = last.get_mut(*code as usize).filter(|last| **last != *id) {
+            if codes.len() > entries {
+                // The entries do not determine the groups.
+                return Ok(None);
+            }
+            *last = *id;
+            groups.push(*id);
+            codes.push(*code);
+        }
+    }
+    Ok(Some((groups, gather(coded.values(), &codes.into())?)))
 }
 
 fn flat(array: &ArrayRef) -> Result<ArrayRef> {

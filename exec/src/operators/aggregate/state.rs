@@ -95,7 +95,8 @@ impl AggregateState {
     /// The same state, which reserves its memory and may leave rows and groups to the parts that workers share.
     #[must_use]
     pub(crate) fn with_parts(mut self, parts: &Arc<RadixPartitions>) -> AggregateState {
-        let keeps_order = self.plan.functions.iter().any(|call| matches!(call, F::StringAgg | F::FirstValue | F::LastValue));
+        let keeps_order =
+            self.plan.functions.iter().any(|call| matches!(call, F::StringAgg | F::ArrayAgg | F::FirstValue | F::LastValue));
         self.overflow = Some(Overflow::new(parts.clone(), !self.groups.is_one() && !self.plan.serialize_states, keeps_order));
         if self.plan.serialize_states {
             return self;

@@ -12,6 +12,7 @@ use stoa_kernels::hash::hash_bytes;
 use stoa_plan::DataType;
 
 use super::hash::combine;
+use super::values::flattened;
 use crate::{Error, Result};
 
 /// The view of NULL; no string is that long.
@@ -130,7 +131,8 @@ impl<'a> Views<'a> {
 /// An array as one of views.
 pub(crate) fn as_views(key: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
     match ty {
-        DataType::Binary => Ok(cast(key, &Arrow::BinaryView)?),
+        // SQL groups by comparison keys. A nested key comes from an optimizer rewrite, which needs the exact value back.
+        _ if ty == DataType::Binary || ty.is_nested() => Ok(cast(&flattened(key.clone(), ty)?, &Arrow::BinaryView)?),
         _ => crate::batch::canonical(key, DataType::Utf8),
     }
 }
@@ -235,8 +237,12 @@ impl Texts {
     /// The strings of the first `groups` groups as a column of a type.
     pub(crate) fn array(&self, groups: usize, ty: DataType) -> Result<ArrayRef> {
         let strings = self.strings(groups);
-        if ty == DataType::Binary {
-            return Ok(cast(&strings, &ty.to_arrow())?);
+        if ty == DataType::Binary || ty.is_nested() {
+            if i32::try_from(strings.lengths().map(u64::from).sum::<u64>()).is_err() {
+                return Err(Error::Unsupported("more than 2 GiB of binary or nested group keys in one partition".into()));
+            }
+            let bytes = cast(&strings, &Arrow::Binary)?;
+            return Ok(if ty.is_nested() { stoa_functions::keys::decode(bytes.as_binary(), ty)? } else { bytes });
         }
         let (views, buffers, nulls) = strings.into_parts();
         // SAFETY: the views are those of a column of strings, whose bytes are UTF-8.

@@ -8,6 +8,7 @@ use arrow::array::{
 };
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::{Float32Type, Float64Type, IntervalMonthDayNanoType};
+use stoa_functions::keys::{self, ColumnBuilder};
 use stoa_plan::DataType;
 
 use crate::expression::{bounds, from_i128, int_at};
@@ -150,7 +151,12 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Appends the value at a row of a canonical array.
+/// A canonical array, with nested values as bytes.
+pub(crate) fn flattened(array: ArrayRef, ty: DataType) -> Result<ArrayRef> {
+    Ok(if ty.is_nested() { Arc::new(keys::serialize(&array, ty)?) } else { array })
+}
+
+/// Appends the value at a row of a [`flattened`] array.
 pub(crate) fn put(array: &ArrayRef, row: usize, ty: DataType, out: &mut Vec<u8>) -> Result<()> {
     if array.is_null(row) || ty == DataType::Null {
         out.push(0);
@@ -159,7 +165,7 @@ pub(crate) fn put(array: &ArrayRef, row: usize, ty: DataType, out: &mut Vec<u8>)
     out.push(1);
     match ty {
         DataType::Utf8 => put_bytes(array.as_string_view().value(row).as_bytes(), out),
-        DataType::Binary => put_bytes(array.as_binary::<i32>().value(row), out),
+        _ if ty == DataType::Binary || ty.is_nested() => put_bytes(array.as_binary::<i32>().value(row), out),
         DataType::Float64 => put_float(array.as_primitive::<Float64Type>().value(row), out),
         DataType::Float32 => put_float(array.as_primitive::<Float32Type>().value(row).into(), out),
         DataType::Interval => {
@@ -184,11 +190,21 @@ pub(crate) struct Column {
     floats: Vec<f64>,
     bytes: Vec<Vec<u8>>,
     spans: Vec<(i32, i32, i64)>,
+    nested: Option<ColumnBuilder>,
 }
 
 impl Column {
     pub(crate) fn new(ty: DataType) -> Column {
-        Column { ty, limits: bounds::of_type(ty), valid: vec![], ints: vec![], floats: vec![], bytes: vec![], spans: vec![] }
+        Column {
+            ty,
+            limits: bounds::of_type(ty),
+            valid: vec![],
+            ints: vec![],
+            floats: vec![],
+            bytes: vec![],
+            spans: vec![],
+            nested: ty.is_nested().then(|| ColumnBuilder::new(ty)),
+        }
     }
 
     pub(crate) fn read(&mut self, from: &mut Cursor<'_>) -> Result<()> {
@@ -197,6 +213,9 @@ impl Column {
             1 if self.ty != DataType::Null => true,
             _ => return Err(damaged()),
         };
+        if let Some(nested) = &mut self.nested {
+            return nested.push_bytes(valid.then(|| from.bytes()).transpose()?).map_err(|_| damaged());
+        }
         self.valid.push(valid);
         match self.ty {
             DataType::Null => {}
@@ -227,6 +246,9 @@ impl Column {
     }
 
     pub(crate) fn finish(self) -> Result<ArrayRef> {
+        if let Some(nested) = self.nested {
+            return Ok(nested.finish()?);
+        }
         let nulls = if self.valid.iter().all(|v| *v) { None } else { Some(self.valid.clone().into()) };
         Ok(match self.ty {
             DataType::Null => arrow::array::new_null_array(&arrow::datatypes::DataType::Null, self.valid.len()),

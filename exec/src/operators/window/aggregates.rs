@@ -9,7 +9,7 @@ use super::bags::{self, Combined, Distinct};
 use super::frames::Frames;
 use super::picks::Candidates;
 use super::sliding::{self, Combine};
-use super::{Call, Sorted, column as boxed, whole};
+use super::{Call, Sorted, column as boxed, lists, whole};
 use crate::batch::columns::gather;
 use crate::expression::{Evaluated, Ints, bounds, from_i64};
 use crate::operators::aggregate::{Moments, as_type, integers, statistic};
@@ -32,7 +32,7 @@ pub(super) fn column(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Fra
             from_i64(bags::count_distinct(call, sorted, frames, taken.valid.as_ref())?, None, call.ty)
         }
         F::AnyValue => any(call, sorted, frames, &taken),
-        F::Min | F::Max if matches!(call.arg_type()?, DataType::Utf8 | DataType::Binary | DataType::Interval) => {
+        F::Min | F::Max if matches!(call.key()?.1, DataType::Utf8 | DataType::Binary | DataType::Interval) => {
             extremes(call, function == F::Max, sorted, frames, &taken)
         }
         F::Min | F::Max if call.arg_type()? == DataType::Null => as_type(sorted.rows.columns[call.args[0]].clone(), call.ty),
@@ -45,6 +45,7 @@ pub(super) fn column(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Fra
         F::Median | F::PercentileCont | F::ApproxPercentile if !call.distinct => {
             bags::percentile(call, function, sorted, frames, taken.valid.as_ref())
         }
+        F::ArrayAgg => lists::column(call, sorted, frames, taken.valid.as_ref(), &taken.counts),
         F::StringAgg => bags::joined(call, sorted, frames, taken.valid.as_ref()),
         F::Median | F::PercentileCont | F::ApproxPercentile => Err(unsupported(call, function)),
         F::Mode | F::PercentileDisc | F::Product | F::Skewness | F::Kurtosis if !call.distinct => {
@@ -65,7 +66,7 @@ impl Taken {
     fn new(call: &Call, sorted: &Sorted<'_>, frames: &Frames) -> Result<Taken> {
         let columns = &sorted.rows.columns;
         let mut valid = None;
-        for at in &call.args {
+        for at in call.args.iter().filter(|_| call.function != WindowFunction::Aggregate(F::ArrayAgg)) {
             valid = NullBuffer::union(valid.as_ref(), columns[*at].logical_nulls().as_ref());
         }
         if let Some(at) = call.filter {
@@ -270,7 +271,8 @@ fn any(call: &Call, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Resu
 /// Least or greatest strings, bytes and intervals, by the rows that have them.
 fn extremes(call: &Call, max: bool, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Result<ArrayRef> {
     const NONE: u32 = u32::MAX;
-    let column = crate::batch::canonical(&sorted.rows.columns[call.args[0]], call.arg_type()?)?;
+    let (key, ty) = call.key()?;
+    let column = crate::batch::canonical(&sorted.rows.columns[key], ty)?;
     let rows: Vec<u32> = (0..super::number(sorted.rows.rows)).collect();
     let values = taken.values(&rows, NONE, |row| row);
     let better = |a: u32, b: u32, order: std::cmp::Ordering| if order.is_eq() || order.is_gt() == max { a } else { b };
@@ -281,7 +283,7 @@ fn extremes(call: &Call, max: bool, sorted: &Sorted<'_>, frames: &Frames, taken:
     let results = if let Some(texts) = column.as_string_view_opt() {
         let combine = |a, b| either(a, b, &|a, b| texts.value(a).cmp(texts.value(b)));
         combined(call, sorted, frames, taken, &Fold { values, empty: NONE, combine })?
-    } else if call.arg_type()? == DataType::Interval {
+    } else if ty == DataType::Interval {
         let lengths = stoa_functions::by_length(column.clone());
         let lengths = lengths.as_primitive::<IntervalMonthDayNanoType>();
         let combine = |a, b| either(a, b, &|a, b| lengths.value(a).cmp(&lengths.value(b)));
@@ -292,5 +294,5 @@ fn extremes(call: &Call, max: bool, sorted: &Sorted<'_>, frames: &Frames, taken:
         combined(call, sorted, frames, taken, &Fold { values, empty: NONE, combine })?
     };
     let picked = results.into_iter().map(|row| (row != NONE).then_some(row)).collect();
-    as_type(gather(&column, &picked)?, call.ty)
+    as_type(gather(&sorted.rows.columns[call.args[0]], &picked)?, call.ty)
 }

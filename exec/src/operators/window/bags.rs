@@ -62,7 +62,7 @@ fn enter(known: &Range<usize>, next: &Range<usize>) -> Range<usize> {
 /// Distinct values, numbered.
 pub(super) struct Distinct {
     /// The number of the value of each row.
-    ids: Vec<u32>,
+    pub ids: Vec<u32>,
     /// How many rows of the frame have each value.
     counts: Vec<u32>,
     /// How many values the frame has.

@@ -46,6 +46,12 @@ impl Call {
         }
     }
 
+    /// The column and type by which its values are ordered: the comparison key if it has one.
+    pub fn key(&self) -> Result<(usize, DataType)> {
+        let last = self.args.last().zip(self.arg_types.last()).map(|(at, (ty, _))| (*at, *ty));
+        last.ok_or_else(|| Error::Internal(format!("{} without an argument", self.function.name())))
+    }
+
     /// The type of its first argument.
     pub fn arg_type(&self) -> Result<DataType> {
         let first = self.arg_types.first().map(|(ty, _)| *ty);

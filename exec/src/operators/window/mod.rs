@@ -10,6 +10,7 @@ mod arrange;
 mod bags;
 mod compiled;
 mod frames;
+mod lists;
 mod offsets;
 mod parts;
 mod picks;

@@ -62,7 +62,8 @@ pub(super) fn column(
         })?;
         return as_type(boxed(results.into_iter().collect::<Float64Array>()), call.ty);
     }
-    let compare = make_comparator(column, column, SortOptions::default())?;
+    let keys = stoa_functions::by_length(sorted.rows.columns[call.key()?.0].clone());
+    let compare = make_comparator(&keys, &keys, SortOptions::default())?;
     let places = each(sorted, frames, valid, |rows| {
         rows.sort_by(|a, b| compare(*a as usize, *b as usize));
         match (function, &call.constant) {

@@ -2,10 +2,10 @@
 
 use std::cmp::Ordering;
 
-use stoa_plan::{DataType, Value};
+use stoa_plan::{DataType, Literal, Value};
 
 use super::arithmetic::{exact, to_float};
-use crate::{Result, refused};
+use crate::{Result, array_of, keys, refused};
 
 const DAY: i128 = 86_400_000_000_000;
 
@@ -26,6 +26,10 @@ pub fn compare(left: (&Value, DataType), right: (&Value, DataType)) -> Result<Or
         (Value::Bytes(a), Value::Bytes(b)) => Ok(a.cmp(b)),
         (Value::Bool(a), Value::Bool(b)) => Ok(a.cmp(b)),
         (Value::Interval { .. }, Value::Interval { .. }) => Ok(length(a).cmp(&length(b))),
+        (Value::List(_) | Value::Struct(_), _) if from == to => {
+            let key = |value: &Value| keys::encode(&array_of(&Literal { ty: from, value: value.clone() })?, from);
+            Ok(key(a)?.value(0).cmp(key(b)?.value(0)))
+        }
         _ => refused(format!("cannot compare {from:?} with {to:?}")),
     }
 }

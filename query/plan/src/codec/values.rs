@@ -37,7 +37,7 @@ enumeration!(encode_aggregate, decode_aggregate, ALL_AGGREGATES, "aggregate func
     Count Sum Avg Min Max VarPop VarSamp StddevPop StddevSamp CovarPop CovarSamp Corr Median PercentileCont ApproxDistinct
     ApproxPercentile BoolAnd BoolOr BitAnd BitOr BitXor StringAgg FirstValue LastValue AnyValue RegrSlope RegrIntercept RegrR2
     RegrCount RegrAvgx RegrAvgy RegrSxx RegrSyy RegrSxy PercentileDisc Mode Product Skewness
-    Kurtosis
+    Kurtosis ArrayAgg
 ]);
 
 enumeration!(encode_table_function, decode_table_function, ALL_TABLE_FUNCTIONS, "table function", TableFunction, TableFunction, [

@@ -136,5 +136,5 @@ fn keeps_rows(call: &AggregateCall) -> bool {
     use AggregateFunction::{Kurtosis, Median, Mode, PercentileCont, PercentileDisc, Product, Skewness, StringAgg};
     let keeps =
         matches!(call.function, Median | PercentileCont | PercentileDisc | Mode | StringAgg | Product | Skewness | Kurtosis);
-    keeps && !call.distinct
+    (keeps || call.function == AggregateFunction::ArrayAgg) && !call.distinct
 }

@@ -42,6 +42,12 @@ family! {
             "An object for each place of several arrays, whose keys are the numbers of the arrays that have an element there.";
         SeriesArray "series array" (first: Integer, last: Integer, step: Integer, closed: Integer) -> Gives::JSON, [fallible],
             "The numbers of a series as an array; with `closed` the last one is among them.";
+        SortKey "sort key" (value: Any) -> Gives::BINARY, [],
+            "Bytes that compare as a nested value does. All nodes compute the same bytes.";
+        ToBytes "to bytes" (value: Any) -> Gives::BINARY, [],
+            "A nested value as bytes, without loss.";
+        FromBytes "from bytes" (like: Any, bytes: Bytes) -> Gives::First, [own_nulls],
+            "Decodes a nested value of the first argument's type.";
         KeyHash "key hash" (key: Any, place: Integer) -> Gives::INT, [own_nulls],
             "A hash of a group key, another one for each place among the keys. All nodes give the same.";
         TruncateInterval "truncate interval" (unit: Text, interval: Interval) -> Gives::INTERVAL, [fallible],

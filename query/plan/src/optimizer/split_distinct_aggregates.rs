@@ -21,7 +21,7 @@ pub(super) fn is_worthwhile(aggregate: &Aggregate, arguments: &[Expr], estimator
 pub(super) fn has_parts(aggregate: &Aggregate, arguments: &[Expr]) -> bool {
     let can_be_apart = |call: &AggregateCall| {
         let is_plain = call.filter.is_none() && call.order_by.is_empty();
-        !matches!(call.ty, DataType::Interval | DataType::Null) && (is_plain || !call.distinct)
+        !matches!(call.ty, DataType::Interval | DataType::Null) && !call.ty.is_nested() && (is_plain || !call.distinct)
     };
     aggregate.grouping_sets.is_empty()
         && (arguments.len() > 1 || aggregate.calls.iter().any(|(_, call)| !call.distinct))

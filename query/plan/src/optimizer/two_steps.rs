@@ -48,7 +48,7 @@ pub(crate) fn typed_columns(expr: &Expr) -> Vec<Expr> {
 
 /// Whether the values of a type that are one group are the same: 0 and -0 are not, nor a day and 24 hours.
 pub(crate) fn is_exact(ty: DataType) -> bool {
-    !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval)
+    !ty.is_nested() && !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Interval)
 }
 
 impl Aggregate {

@@ -81,7 +81,14 @@ fn of_partition(call: &WindowCall, window: &Window, ty: DataType) -> Option<Aggr
     let is_alike = matches!(function, F::Count | F::Sum | F::Avg | F::Min | F::Max | F::BoolAnd | F::BoolOr | F::Median)
         || matches!(function, F::VarPop | F::VarSamp | F::StddevPop | F::StddevSamp);
     let (args, filter) = (call.args.clone(), call.filter.clone());
-    (is_whole && is_alike).then_some(AggregateCall { function, args, distinct: call.distinct, filter, order_by: vec![], ty })
+    (is_whole && is_alike && call.key().is_none()).then_some(AggregateCall {
+        function,
+        args,
+        distinct: call.distinct,
+        filter,
+        order_by: vec![],
+        ty,
+    })
 }
 
 /// The rows of the tables that a plan reads; `None` unless it only filters, computes and joins rows of tables, which stay as they are.

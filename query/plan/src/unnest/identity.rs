@@ -5,16 +5,23 @@ use hashbrown::HashMap;
 use super::{Unnester, column};
 use crate::functions::{Function, HashFunction};
 use crate::optimizer::predicates::substitute;
-use crate::{DataType, Expr, Field, Join, Node, Plan};
+use crate::{DataType, Expr, Field, Join, Node, Plan, keys};
+
+/// Whether equal values can give different results: 30 days equal a month, but give another date when added to one.
+pub(super) fn has_variants(ty: DataType) -> bool {
+    !ty.is_json() && !keys::is_invertible(ty)
+}
 
 impl Unnester<'_> {
-    /// Correlates a join on the text of its INTERVAL columns: 30 days equal a month, but give another date when added to one.
-    pub(super) fn distinguish_intervals(&mut self, join: &mut Join, outer: &mut [Field]) {
+    /// Correlates a join on an exact form of each column that [`has_variants`].
+    pub(super) fn distinguish_variants(&mut self, join: &mut Join, outer: &mut [Field]) {
         let (mut texts, mut restored) = (vec![], HashMap::new());
-        for field in outer.iter_mut().filter(|field| field.ty == DataType::Interval) {
-            let text = self.field(&field.name, DataType::Utf8, field.nullable);
-            texts.push((text.clone(), column(field).cast(DataType::Utf8)));
-            restored.insert(field.id, column(&text).cast(DataType::Interval));
+        for field in outer.iter_mut().filter(|field| has_variants(field.ty)) {
+            let (value, ty) = (column(field), field.ty);
+            let exact = if ty.is_nested() { keys::to_bytes(value) } else { value.cast(DataType::Utf8) };
+            let text = self.field(&field.name, exact.data_type(), field.nullable);
+            texts.push((text.clone(), exact));
+            restored.insert(field.id, if ty.is_nested() { keys::from_bytes(column(&text), ty) } else { column(&text).cast(ty) });
             *field = text;
         }
         if !texts.is_empty() {

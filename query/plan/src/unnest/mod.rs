@@ -175,15 +175,15 @@ impl Unnester<'_> {
         if let Some(condition) = conjunction(pulled) {
             join.right = Plan::new(Node::Filter { input: Box::new(join.right.take()), predicate: condition });
         }
-        let has_intervals = outer.iter().any(|field| field.ty == DataType::Interval);
-        if !free_columns(&join.left).is_empty() && (is_volatile || has_intervals || domain::is_shared(&join, &ids)) {
+        let has_variants = outer.iter().any(|field| identity::has_variants(field.ty));
+        if !free_columns(&join.left).is_empty() && (is_volatile || has_variants || domain::is_shared(&join, &ids)) {
             // It can only be shared once it has no columns of the joins around it.
             return Ok(Plan::new(Node::Join(Box::new(join))));
         }
         if is_volatile {
             self.distinguish_rows(&mut join, &mut outer);
         }
-        self.distinguish_intervals(&mut join, &mut outer);
+        self.distinguish_variants(&mut join, &mut outer);
         match aggregates::on_top(&join.right) {
             true => self.aggregated(join, outer),
             false => self.pushed(join, outer),

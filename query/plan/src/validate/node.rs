@@ -300,11 +300,11 @@ fn call(field: &Field, call: &AggregateCall, scope: Scope<'_>) -> Check {
     sort_keys(&call.order_by, scope)?;
     super::expression::valid_type(call.ty)?;
     same_type(call.ty, field)?;
-    aggregate_arguments(call.function, &types)
+    aggregate_arguments(call.function, &types, call.ty)
 }
 
 /// Number and types of the arguments of an aggregate function.
-pub(super) fn aggregate_arguments(function: AggregateFunction, types: &[DataType]) -> Check {
+pub(super) fn aggregate_arguments(function: AggregateFunction, types: &[DataType], result: DataType) -> Check {
     use AggregateFunction as F;
     let arity = match function {
         F::Count => 0..=usize::MAX,
@@ -323,12 +323,15 @@ pub(super) fn aggregate_arguments(function: AggregateFunction, types: &[DataType
     if !arity.contains(&types.len()) {
         return Err(format!("{function:?} has {} arguments", types.len()));
     }
+    if function == F::ArrayAgg && !matches!(result, DataType::List(list) if list.element().stored() == types[0].stored()) {
+        return Err(format!("{function:?} of {} cannot return {}", types[0].name(), result.name()));
+    }
     let fits: fn(DataType) -> bool = match function {
         F::BoolAnd | F::BoolOr => |ty| ty == DataType::Bool,
         F::BitAnd | F::BitOr | F::BitXor => DataType::is_integer,
         F::StringAgg => |ty| matches!(ty, DataType::Utf8 | DataType::Binary),
         F::Sum | F::Avg | F::Median => |ty| ty.is_numeric() || ty == DataType::Interval,
-        F::PercentileDisc | F::Mode => |_| true,
+        F::PercentileDisc | F::Mode | F::ArrayAgg => |_| true,
         F::Count | F::Min | F::Max | F::ApproxDistinct | F::FirstValue | F::LastValue | F::AnyValue => |_| true,
         _ => DataType::is_numeric,
     };

@@ -36,7 +36,8 @@ fn call(window: &Window, field: &Field, call: &WindowCall, scope: Scope<'_>) -> 
             return Err(format!("{:?} is not a window aggregate", call.function));
         }
         F::Aggregate(function) => {
-            aggregate_arguments(function, &types)?;
+            let key = call.key_position().filter(|at| matches!(types.get(*at..), Some([DataType::Utf8 | DataType::Binary])));
+            aggregate_arguments(function, &types[..key.unwrap_or(types.len())], field.ty)?;
             0..=usize::MAX
         }
     };
