@@ -157,7 +157,7 @@ pub(crate) fn parse_statement(tokens: &[TokenWithSpan]) -> Result<Ast, SqlError>
 pub(crate) fn parse_change(tokens: &[TokenWithSpan]) -> Result<(Ast, Option<With>), SqlError> {
     let (with, change) = tokens.split_at(behind_with(tokens));
     let with = if with.is_empty() { None } else { parse_query(&[with, &tokenize("SELECT 1")?].concat())?.with };
-    let mut change = parse_statement(change)?;
+    let mut change = parse_statement(rewrite::element_targets::marked(change).as_deref().unwrap_or(change))?;
     part_assignments(&mut change)?;
     Ok((change, with))
 }

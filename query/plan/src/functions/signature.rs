@@ -267,7 +267,7 @@ impl Takes {
             Takes::DateOrTime => (any || is_time, if any { Timestamp } else { clock }),
             Takes::TimeOrInterval => (any || is_time || given == Interval, if any { Timestamp } else { clock }),
             Takes::Interval => (any || given == Interval, Interval),
-            Takes::Json => (any || given == Json, Json),
+            Takes::Json => (any || given.is_json(), if any { Json } else { given }),
             _ => return nested_types::pass(self, given),
         };
         taken.then_some(passed)

@@ -122,8 +122,8 @@ impl Binder<'_> {
             return Ok(column(field));
         }
         let field = self.field(name, call.ty, !never_null(function));
-        if let Some(arg) = call.args.first().filter(|_| matches!(call.ty, DataType::Decimal { .. } | DataType::Json)) {
-            self.note_value(&field, arg);
+        if let Some(arg) = call.args.first() {
+            self.note_aggregate(&field, function, arg);
         }
         let value = column(&field);
         self.scopes[owner].aggregates.push((field, call));
@@ -203,10 +203,16 @@ impl Binder<'_> {
 
     /// Arguments as the function takes them: in MySQL truth values and texts are numbers.
     pub(super) fn aggregated_parts(&self, function: F, mut parts: Parts) -> Result<Parts, SqlError> {
-        if let (F::StringAgg, false, Some(arg)) = (function, self.dialect.is_mysql(), parts.args.first_mut())
-            && self.is_part(arg)
-        {
-            *arg = self.text(arg.clone())?;
+        let takes_any = matches!(
+            function,
+            F::Count | F::ApproxDistinct | F::Min | F::Max | F::AnyValue | F::FirstValue | F::LastValue | F::Mode
+        );
+        if !takes_any && !matches!(function, F::PercentileDisc | F::StringAgg | F::BoolAnd | F::BoolOr) {
+            parts.args = parts
+                .args
+                .into_iter()
+                .map(|arg| self.numeric_element(arg).map(super::literals::plain_text))
+                .collect::<Result<_, _>>()?;
         }
         // `sum(a > 5)` counts.
         if let (F::Sum | F::Avg, Some(arg)) = (function, parts.args.first_mut().filter(|arg| arg.data_type() == DataType::Bool)) {
@@ -219,7 +225,7 @@ impl Binder<'_> {
             let value = std::mem::replace(arg, super::integer(0));
             *arg = match function {
                 F::StringAgg => self.text(value)?,
-                F::Count | F::ApproxDistinct | F::Min | F::Max | F::AnyValue | F::FirstValue | F::LastValue | F::Mode => value,
+                _ if takes_any => value,
                 _ => self.number(value)?,
             };
         }
@@ -368,7 +374,7 @@ pub(super) fn normalized(mut call: AggregateCall) -> AggregateCall {
         return AggregateCall { function: F::FirstValue, filter: kept, ..call };
     }
     if let (F::Min | F::Max, [arg]) = (call.function, &call.args[..])
-        && matches!(arg.data_type(), DataType::Interval | DataType::Json)
+        && (arg.data_type() == DataType::Interval || arg.data_type().is_json())
     {
         // Equal ones may be written otherwise, so that the value is one of those that are there.
         call.order_by = vec![SortKey { expr: arg.clone(), descending: call.function == F::Max, nulls_first: false }];

@@ -10,9 +10,9 @@ use stoa_plan::functions::{
 use stoa_plan::{DataType, Expr, Literal, Value, WindowFunction};
 
 use super::expression::constant_text;
-use super::literals::{cast, cast_later, folded};
+use super::literals::{cast, cast_later, folded, is_text, plain_text};
 use super::scope::{Visible, matches};
-use super::{Binder, ROW_COLUMN, aggregates, arrays, common_type, defined, json, mysql, null, placed, rows, spelling, zones};
+use super::{Binder, ROW_COLUMN, aggregates, common_type, defined, elements, json, mysql, null, placed, rows, spelling, zones};
 use crate::error::nearest;
 use crate::{Dialect, SqlError};
 
@@ -89,7 +89,7 @@ impl Binder<'_> {
         if name == "columns" {
             self.scope()?.meets_columns = true;
         }
-        if let Some(array) = arrays::of_parts(call) {
+        if let Some(array) = super::json_arrays::of_parts(call) {
             return self.expr(&array);
         }
         if let Some(function) = super::table_functions::named(&name) {
@@ -132,19 +132,13 @@ impl Binder<'_> {
         if let Some(value) = self.time_overload(function, &args)? {
             return Ok(value);
         }
-        if let Some(of_array) = self.of_array(function, &mut args)? {
-            return self.call(of_array, args);
-        }
         match function {
             Function::Condition(_) => args = chosen_arguments(function, self.truths_beside(args, false)?)?,
-            Function::Json(JsonFunction::ToJson) if args.len() == 1 && args[0].data_type() == DataType::Json => {
-                let value = args.swap_remove(0);
-                if !self.is_part(&value) {
-                    return Ok(value);
-                }
-                // It is a document now, whose text has quotes.
-                let (function, args) = (Function::Operator(OperatorFunction::KnownJson), vec![cast(value, DataType::Utf8)?]);
-                return Ok(Expr::Function { function, args, ty: DataType::Json });
+            Function::Json(JsonFunction::ToJson) if args.len() == 1 && super::nested_operators::is_container(&args[0]) => {
+                let value = json::document(self.without_origin(args.swap_remove(0)))?;
+                let stays_array =
+                    value.data_type() == DataType::JsonArray && !self.native_types() && !matches!(value, Expr::Literal(_));
+                return if stays_array { Ok(value) } else { cast(value, DataType::Json) };
             }
             Function::Json(function) => args = json::arguments(function, args)?,
             Function::Time(TimeFunction::ToChar) if args.len() == 2 && args[0].data_type().is_numeric() => {
@@ -167,6 +161,7 @@ impl Binder<'_> {
         // What is passed as another type keeps its constant value as it was written.
         let ty = signature.result(&passed, &constants);
         let ty = if is_instant(function, &passed) { DataType::Instant } else { ty };
+        let ty = if let Function::Json(function) = function { json::result_kind(function, &args).unwrap_or(ty) } else { ty };
         // What comes behind the value of coalesce may never be computed.
         let lazy = function == Function::COALESCE;
         let pass = |(arg, ty): (Expr, DataType)| if lazy { Ok(cast_later(arg, ty)) } else { cast(arg, ty) };
@@ -178,7 +173,6 @@ impl Binder<'_> {
             return Ok(Expr::Function { function, args, ty });
         }
         let value = folded(Expr::Function { function, args, ty });
-        self.note_part(function, &value);
         match (ty, self.cut_digits(function, constants.get(1))) {
             (DataType::Decimal { precision, scale }, Some(digits)) => {
                 cast(value, DataType::Decimal { precision, scale: digits.min(scale) })
@@ -192,16 +186,25 @@ impl Binder<'_> {
         let parameters = signature.parameters.iter().chain(signature.parameters.last().into_iter().cycle());
         for (arg, parameter) in args.iter_mut().zip(parameters) {
             let value = std::mem::replace(arg, null(DataType::Null));
+            let is_member = value.data_type() == DataType::JsonMember;
             *arg = match parameter.takes {
-                Takes::Integer => whole(value),
+                Takes::Common => value,
+                Takes::Integer if is_member => cast(value, DataType::Int64)?,
+                Takes::Integer => whole(plain_text(elements::unmarked(value))),
+                Takes::Number | Takes::Fraction | Takes::Double if is_member => json::as_number(value),
                 Takes::Number | Takes::Fraction | Takes::Double => self.number(value)?,
-                _ => value,
+                Takes::Json if value.data_type().is_nested() => json::document(value)?,
+                Takes::Json => plain_text(self.as_member(value)?),
+                Takes::Bytes | Takes::Time | Takes::Clock | Takes::DateOrTime | Takes::TimeOrInterval if is_member => {
+                    self.text(value)?
+                }
+                _ => plain_text(elements::unmarked(value)),
             };
         }
         let given: Vec<DataType> = args.iter().map(Expr::data_type).collect();
         let passed = signature.pass(&given).map_err(SqlError::of_type)?;
         for (arg, _) in args.iter_mut().zip(&passed).filter(|(_, ty)| **ty == DataType::Utf8) {
-            if self.dialect.is_mysql() || self.is_part(arg) {
+            if self.dialect.is_mysql() {
                 *arg = self.text(std::mem::replace(arg, null(DataType::Utf8)))?;
             }
         }
@@ -282,7 +285,7 @@ fn constant(expr: &Expr) -> Option<Value> {
 
 /// Arguments of which one is the result. A text that is no number makes texts of all.
 fn chosen_arguments(function: Function, args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
-    let text = |arg: &Expr| arg.data_type() == DataType::Utf8;
+    let text = |arg: &Expr| is_text(arg.data_type());
     let number = |arg: &Expr| arg.data_type().is_numeric();
     if !args.iter().any(text) || !args.iter().any(number) {
         return Ok(args);

@@ -4,7 +4,7 @@ use stoa_functions::{cast_value, exact};
 use stoa_plan::functions::{Function, OperatorFunction, common_type};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
-use super::literals::{cast, folded};
+use super::literals::{cast, folded, is_text_literal, plain_text};
 use super::{json, null, zones};
 use crate::SqlError;
 
@@ -18,6 +18,7 @@ enum Family {
     Float,
     Text,
     Json,
+    Nested,
     Uuid,
     Clock,
     Time,
@@ -31,8 +32,9 @@ fn family(ty: DataType) -> Family {
         DataType::Bool => Family::Bool,
         DataType::Float32 | DataType::Float64 => Family::Float,
         DataType::Decimal { .. } => Family::Decimal,
-        DataType::Utf8 => Family::Text,
-        DataType::Json => Family::Json,
+        DataType::Utf8 | DataType::Enum(_) | DataType::Collated(_) => Family::Text,
+        _ if ty.is_json() => Family::Json,
+        _ if ty.is_nested() => Family::Nested,
         DataType::Uuid => Family::Uuid,
         DataType::Time => Family::Clock,
         DataType::Binary => Family::Binary,
@@ -40,10 +42,6 @@ fn family(ty: DataType) -> Family {
         DataType::Interval => Family::Interval,
         _ => Family::Integer,
     }
-}
-
-fn is_text_literal(expr: &Expr) -> bool {
-    matches!(expr, Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(_) }))
 }
 
 /// Expressions in one type, in which they can be compared. A constant takes the type of the others where that loses nothing.
@@ -54,8 +52,17 @@ pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
     }
     let has = |wanted| exprs.iter().any(|expr| family(expr.data_type()) == wanted);
     let number = has(Family::Integer) || has(Family::Decimal) || has(Family::Float);
+    if has(Family::Nested) {
+        return comparable(with_nested(exprs)?);
+    }
+    if exprs.iter().any(|expr| matches!(expr.data_type(), DataType::Enum(_) | DataType::Collated(_))) {
+        return comparable(with_strings(exprs)?);
+    }
     if has(Family::Json) && exprs.iter().any(|expr| !matches!(family(expr.data_type()), Family::Json | Family::Null)) {
         return comparable(json::beside_others(exprs)?);
+    }
+    if has(Family::Json) {
+        return exprs.into_iter().map(|expr| cast(expr, DataType::Json)).collect();
     }
     if has(Family::Uuid) && has(Family::Text) {
         // A constant has to be one; other texts need not.
@@ -95,6 +102,37 @@ pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         return Err(SqlError::new(format!("{} cannot be compared: add an explicit cast", types.join(" and "))));
     };
     exprs.into_iter().map(|expr| to_compare(expr, common)).collect()
+}
+
+/// Nested values in their common type, or as JSON if there is none.
+fn with_nested(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
+    // JSON text is compared as JSON, since a cast could round its numbers or drop its keys.
+    let is_array_literal = |expr: &Expr| is_text_literal(expr) && (!json::is_document(expr) || *expr == json::text("{}"));
+    let types: Vec<DataType> = exprs.iter().filter(|expr| !is_array_literal(expr)).map(Expr::data_type).collect();
+    // A constant takes the type of a column where that is lossless, and the precision of a vector in any case.
+    let own = exprs.iter().find(|expr| !matches!(expr, Expr::Literal(_))).map(Expr::data_type);
+    let suits = |ty: &DataType| {
+        exprs.iter().all(|expr| {
+            expr.data_type() == *ty || matches!(expr, Expr::Literal(_)) && (matches!(ty, DataType::Vector(_)) || fits(expr, *ty))
+        })
+    };
+    if let Some(common) = common_type(&types).filter(|ty| ty.is_nested()) {
+        for ty in own.filter(suits).into_iter().chain([common]) {
+            if let Ok(all) = exprs.iter().map(|expr| cast(expr.clone(), ty)).collect() {
+                return Ok(all);
+            }
+        }
+    }
+    exprs.into_iter().map(|expr| if expr.data_type().is_nested() { cast(expr, DataType::Json) } else { Ok(expr) }).collect()
+}
+
+/// Values of which some are ENUMs or collated strings. A column that is compared with constants keeps its type.
+fn with_strings(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
+    if !exprs.iter().all(|expr| matches!(family(expr.data_type()), Family::Text | Family::Null)) {
+        return Ok(exprs.into_iter().map(plain_text).collect());
+    }
+    let ty = of_types(&exprs.iter().filter(|expr| !is_text_literal(expr)).map(Expr::data_type).collect::<Vec<_>>())?;
+    exprs.into_iter().map(|expr| cast(expr, ty)).collect()
 }
 
 /// Truth values beside integers: `active = 1` is `active = TRUE`, and otherwise they are 1 and 0.
@@ -232,6 +270,7 @@ pub(super) fn result_type(exprs: &[Expr]) -> Result<DataType, SqlError> {
     let literals = || exprs.iter().filter(|expr| is_text_literal(expr));
     Ok(match family(ty) {
         _ if literals().next().is_none() => ty,
+        Family::Text if matches!(ty, DataType::Collated(_)) => ty,
         // As has always been: a number beside a text makes texts of both.
         Family::Time | Family::Interval if literals().all(|text| cast(text.clone(), ty).is_ok()) => ty,
         _ => DataType::Utf8,
@@ -245,7 +284,7 @@ pub(super) fn of_types(types: &[DataType]) -> Result<DataType, SqlError> {
     if has(Family::Time) && number {
         return Err(SqlError::new("a DATE or TIMESTAMP and a number have no common type: add an explicit cast"));
     }
-    if has(Family::Text) {
+    if has(Family::Text) && !types.iter().all(|ty| matches!(family(*ty), Family::Text | Family::Null)) {
         return Ok(if has(Family::Binary) { DataType::Binary } else { DataType::Utf8 });
     }
     common_type(types).ok_or_else(|| SqlError::new("the results have no common type: add an explicit cast"))

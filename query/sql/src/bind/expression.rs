@@ -1,11 +1,11 @@
 //! Scalar expressions.
 
 use sqlparser::ast::{
-    BinaryOperator, CastKind, CeilFloorKind, DataType as SqlType, DateTimeField, Expr as Ast, Ident, TrimWhereField,
-    UnaryOperator, Value as Written,
+    BinaryOperator, CastKind, CeilFloorKind, DataType as SqlType, DateTimeField, Expr as Ast, TrimWhereField, UnaryOperator,
+    Value as Written,
 };
 use stoa_error::Cause;
-use stoa_plan::functions::{Function, JsonFunction};
+use stoa_plan::functions::Function;
 use stoa_plan::{DataType, Expr, Literal, UnaryOp, Value};
 
 use super::literals::{cast, cast_as, folded, literal};
@@ -81,15 +81,14 @@ impl Binder<'_> {
                 if modifiers.is_empty() && name.0.len() == 1 =>
             {
                 let value = self.expr(expr)?;
-                match (written, name.0[0].as_ident().filter(|_| value.data_type() == DataType::Json)) {
-                    (_, Some(name)) => Ok(json::key(value, name)),
+                match (written, name.0[0].as_ident().filter(|_| self.has_keys(&value, written))) {
+                    (_, Some(name)) => Ok(json::key(json::as_json(value)?, name)),
                     (Ast::Cast { data_type, .. }, None) => self.cast(value, data_type, false),
                     _ => Err(SqlError::unsupported(format!("the type {name}"))),
                 }
             }
             Ast::Cast { kind, expr, data_type, array: false, format: None } => {
-                let value = self.expr(expr)?;
-                self.cast(value, data_type, !matches!(kind, CastKind::Cast | CastKind::DoubleColon))
+                self.cast_expr(expr, data_type, !matches!(kind, CastKind::Cast | CastKind::DoubleColon))
             }
             Ast::Convert { is_try, expr, data_type: Some(ty), charset: None, target_before_value: false, styles }
                 if styles.is_empty() =>
@@ -142,13 +141,14 @@ impl Binder<'_> {
             Ast::CompoundFieldAccess { root, access_chain } => self.subscripts(root, access_chain),
             Ast::Array(array) => {
                 let elements = array.elem.iter().map(|element| self.expr(element)).collect::<Result<Vec<_>, _>>()?;
-                self.call(Function::Json(JsonFunction::Array), elements)
+                self.list(elements)
             }
             Ast::Dictionary(fields) => {
-                let text = |key: &Ident| Ast::value(Written::SingleQuotedString(key.value.clone()));
-                self.object(fields.iter().map(|field| (text(&field.key), &*field.value)))
+                let fields = fields.iter().map(|field| Ok((field.key.value.clone(), self.expr(&field.value)?)));
+                let fields = fields.collect::<Result<_, SqlError>>()?;
+                self.structure(fields)
             }
-            Ast::Map(map) => self.object(map.entries.iter().map(|entry| ((*entry.key).clone(), &*entry.value))),
+            Ast::Map(map) => self.map_literal(&map.entries),
             Ast::Struct { .. } => Err(SqlError::unsupported("a nested value of this form: write {'key': value}")),
             Ast::Tuple(_) => {
                 Err(SqlError::new("a row constructor is only supported in comparisons: (a, b) = (1, 2), (a, b) IN (...)"))
@@ -157,15 +157,13 @@ impl Binder<'_> {
         }
     }
 
-    /// `{'a': 1}`, `MAP {'a': 1}`: an object of JSON.
-    fn object<'e>(&mut self, entries: impl Iterator<Item = (Ast, &'e Ast)>) -> Result<Expr, SqlError> {
-        let mut all = vec![];
-        for (key, value) in entries {
-            let key = self.expr(&key)?;
-            all.push(cast(key, DataType::Utf8)?);
-            all.push(self.expr(value)?);
+    /// Whether the name in `value::name` is a key and not a type.
+    fn has_keys(&self, value: &Expr, cast: &Ast) -> bool {
+        let is_type = || matches!(cast, Ast::Cast { data_type, .. } if crate::types::from_sql(data_type).is_ok());
+        match value.data_type() {
+            DataType::Json | DataType::JsonMember | DataType::Struct(_) | DataType::Map(_) => true,
+            ty => (ty.is_json() || ty.is_nested() || self.is_element(value)) && !is_type(),
         }
-        self.call(Function::Json(JsonFunction::Object), all)
     }
 
     fn unary(&mut self, op: &UnaryOperator, operand: &Ast) -> Result<Expr, SqlError> {
@@ -238,7 +236,7 @@ pub(super) fn as_condition(value: Expr) -> Result<Expr, SqlError> {
     match value.data_type() {
         DataType::Bool => Ok(value),
         DataType::Null => Ok(null(DataType::Bool)),
-        DataType::Json => cast_as(value, DataType::Bool, true),
+        ty if ty.is_json() => cast_as(value, DataType::Bool, true),
         DataType::Utf8 if matches!(value, Expr::Literal(_)) => cast(value, DataType::Bool),
         ty => {
             let ty = ty.name();

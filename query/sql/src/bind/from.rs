@@ -232,7 +232,8 @@ impl Binder<'_> {
         let last = info.columns.len().saturating_sub(1);
         let columns = info.columns.iter().enumerate().map(|(at, column)| {
             let ordinal = if addressed && at == last { ROW_ADDRESS } else { at as u32 };
-            ScanColumn { ordinal, field: self.field(&column.name, column.ty, column.nullable) }
+            let ty = if column.array && column.ty == DataType::Json { DataType::JsonArray } else { column.ty };
+            ScanColumn { ordinal, field: self.field(&column.name, ty, column.nullable) }
         });
         let columns: Vec<ScanColumn> = columns.collect();
         let mut fields: Vec<Field> = columns.iter().map(|column| column.field.clone()).collect();
@@ -245,7 +246,6 @@ impl Binder<'_> {
             *field = self.field_of(&field.name, &read);
             intervals.push((field.clone(), read));
         }
-        self.lists.extend(info.columns.iter().zip(&fields).filter(|(column, _)| column.array).map(|(_, field)| field.id));
         for key in &info.unique_keys {
             let key = key.iter().filter_map(|at| Some(fields.get(*at as usize)?.id)).collect();
             self.unique_keys.push((key, fields.iter().map(|field| field.id).collect()));

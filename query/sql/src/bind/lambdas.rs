@@ -3,7 +3,7 @@
 use sqlparser::ast::{BinaryOperator, Expr as Ast, Ident, Value};
 
 use super::spelling::call;
-use super::{arrays, template};
+use super::{json_arrays as arrays, template};
 
 /// The names that an expression gives an element and its number, and the expression.
 struct Lambda {

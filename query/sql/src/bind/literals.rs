@@ -1,12 +1,12 @@
 //! Constants as they are written, and casts.
 
-use sqlparser::ast::{DataType as SqlType, Value as Written, ValueWithSpan};
+use sqlparser::ast::{DataType as SqlType, Expr as Ast, Value as Written, ValueWithSpan};
 use stoa_error::Cause;
 use stoa_functions::{cast_value, interpret};
-use stoa_plan::functions::{Function, JsonFunction, OperatorFunction, TextFunction};
+use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction, TextFunction};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
-use super::{Binder, integer, json, null, zones};
+use super::{Binder, access, constructors, integer, json, null, zones};
 use crate::types::{self, Limit};
 use crate::{SqlError, error};
 
@@ -84,15 +84,10 @@ pub(super) fn folded(expr: Expr) -> Expr {
         return expr;
     }
     match stoa_functions::fold(&expr) {
-        Some(value) => Expr::Literal(Literal { ty: expr.data_type(), value: kept(value) }),
+        Some(value) => Expr::Literal(Literal { ty: expr.data_type(), value }),
         // The executor knows whether it is ever computed.
         None => expr,
     }
-}
-
-/// A constant as it stays: where clocks are never changed, 24 hours are a day.
-fn kept(value: Value) -> Value {
-    if zones::is_even() { whole_days(value) } else { value }
 }
 
 /// An INTERVAL of whole days as that.
@@ -119,16 +114,50 @@ pub(super) fn cast_as(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlE
     match expr {
         expr if expr.data_type() == ty => Ok(expr),
         Expr::Literal(Literal { value: Value::Null, .. }) => Ok(null(ty)),
-        expr if expr.data_type() == DataType::Json || ty == DataType::Json => json::converted(expr, ty, safe),
+        expr if is_text(expr.data_type()) && expr.data_type() != DataType::Utf8 => cast_as(plain_text(expr), ty, safe),
+        // Labels are checked by explicit casts and by the writer, which names the column.
+        expr if is_text(ty) && ty != DataType::Utf8 => Ok(zones::retyped(cast_as(expr, DataType::Utf8, safe)?, ty)),
+        expr if expr.data_type().is_nested() || ty.is_nested() => nested_cast(expr, ty, safe),
+        expr if expr.data_type().is_json() || ty.is_json() => json::converted(expr, ty, safe),
         expr if expr.data_type() == DataType::Instant || ty == DataType::Instant => zones::converted(expr, ty, safe),
         expr if expr.data_type() == DataType::Uuid => cast_as(zones::retyped(expr, DataType::Utf8), ty, safe),
         expr if ty == DataType::Uuid => uuid(cast_as(expr, DataType::Utf8, safe)?, safe),
         Expr::Literal(literal) => match cast_value(literal.value, literal.ty, ty, safe) {
-            Ok(value) => Ok(Expr::Literal(Literal { ty, value: kept(value) })),
+            Ok(value) => Ok(Expr::Literal(Literal { ty, value })),
             Err(error) => Err(error::of_arrow(&error)),
         },
         expr => Ok(Expr::Cast { input: Box::new(expr), ty, safe }),
     }
+}
+
+fn nested_cast(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
+    let from = expr.data_type();
+    if !stoa_functions::can_convert(from, ty) {
+        return Err(SqlError::of_type(format!("cannot cast {} to {}", from.name(), ty.name())));
+    }
+    let Expr::Literal(literal) = expr else { return Ok(Expr::Cast { input: Box::new(expr), ty, safe }) };
+    let value = cast_value(literal.value, from, ty, safe).map_err(|error| error::of_arrow(&error))?;
+    Ok(Expr::Literal(Literal { ty, value }))
+}
+
+/// Whether values of the type are strings to functions and operators.
+pub(super) fn is_text(ty: DataType) -> bool {
+    matches!(ty, DataType::Utf8 | DataType::Enum(_) | DataType::Collated(_))
+}
+
+/// An ENUM or a collated string as TEXT. Other values are unchanged.
+pub(super) fn plain_text(expr: Expr) -> Expr {
+    if is_text(expr.data_type()) && expr.data_type() != DataType::Utf8 { zones::retyped(expr, DataType::Utf8) } else { expr }
+}
+
+pub(super) fn is_text_literal(expr: &Expr) -> bool {
+    matches!(expr, Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(_) }))
+}
+
+/// A string that must be a label of an ENUM. A plan keeps the labels only inside nested types, so the check is the cast of a list.
+fn checked_label(text: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
+    let list = cast_as(constructors::typed_list(vec![text], DataType::Utf8)?, DataType::list(ty), safe)?;
+    Ok(access::extracted(NestedFunction::ListExtract, list, integer(1), ty))
 }
 
 /// A text as a UUID.
@@ -148,7 +177,7 @@ fn uuid(text: Expr, safe: bool) -> Result<Expr, SqlError> {
 /// As [`cast`]; what has no value of the type is left to the executor, which knows the row.
 pub(super) fn cast_later(expr: Expr, ty: DataType) -> Expr {
     cast(expr.clone(), ty).unwrap_or_else(|_| match ty {
-        DataType::Json => json::call(JsonFunction::Parse, vec![expr]),
+        _ if ty.is_json() => Expr::Function { function: Function::Json(JsonFunction::Parse), args: vec![expr], ty },
         _ => Expr::Cast { input: Box::new(expr), ty, safe: false },
     })
 }
@@ -157,8 +186,30 @@ impl Binder<'_> {
     /// `CAST(input AS ty)`.
     pub(super) fn explicit_cast(&self, input: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
         refuse_times_of_others(input.data_type(), ty)?;
-        let input = if ty == DataType::Utf8 { self.text(input)? } else { input };
-        self.stored(input, ty, safe)
+        match ty {
+            DataType::Enum(_) if self.native_types() => checked_label(self.text(input)?, ty, safe),
+            _ if is_text(ty) => cast(self.text(self.without_origin(input))?, ty),
+            _ if ty.is_json() || is_text(input.data_type()) && ty.is_integer() => {
+                self.stored(input, ty, safe).map(|value| self.without_origin(value))
+            }
+            _ => self.stored(self.without_origin(input), ty, safe),
+        }
+    }
+
+    /// A cast as it is written.
+    pub(super) fn cast_expr(&mut self, input: &Ast, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
+        if let Some(array) = self.cast_array_literal(input, written, safe)? {
+            return Ok(array);
+        }
+        let input = if let SqlType::Array(_) = written { self.list_argument(input)? } else { self.expr(input)? };
+        // Arrays and members already count as JSON, and keep their subscripts and their output.
+        if !self.native_types()
+            && matches!(written, SqlType::JSON | SqlType::JSONB)
+            && (self.is_element(&input) || !is_text(input.data_type()))
+        {
+            return json::as_json(self.as_member(input)?);
+        }
+        self.cast(input, written, safe)
     }
 
     /// `CAST(input AS written)`. A length or precision cuts what the cast gives.

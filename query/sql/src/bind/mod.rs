@@ -8,6 +8,7 @@
 //! collects its aggregates, window functions and subqueries. Only a PIVOT without a value list reads rows during binding, through
 //! `Catalog::texts`.
 
+mod access;
 mod aggregates;
 mod arrays;
 mod asof;
@@ -21,22 +22,26 @@ mod column_tables;
 mod common_type;
 mod composite_aggregates;
 mod conditional_subqueries;
+mod constructors;
 mod conversion;
 mod defined;
 mod definitions;
+mod elements;
 mod expression;
+mod fields;
 mod formats;
 mod from;
 mod grouping;
 mod intervals;
 mod join;
 mod json;
-mod known;
+mod json_arrays;
 mod lambdas;
 mod listing;
 mod literals;
 mod locking;
 mod mysql;
+mod nested_operators;
 mod nodes;
 mod numbers;
 mod operators;
@@ -73,7 +78,7 @@ mod with;
 mod zipped;
 mod zones;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -139,7 +144,7 @@ pub fn bind_table_query(query: &QueryText, catalog: &dyn Catalog) -> Result<(Que
         let mut binder = Binder::of(query, catalog);
         let relation = binder.query(&tree)?;
         let relation = binder.shown(relation, Instants::OfColumns)?;
-        let arrays = relation.columns.iter().map(|column| binder.lists.contains(&column.id)).collect();
+        let arrays = relation.columns.iter().map(|column| column.ty == DataType::JsonArray).collect();
         Ok((binder.finish(relation)?.0, arrays))
     })
 }
@@ -275,11 +280,8 @@ pub(crate) struct Binder<'a> {
     lifting: Option<Lifting>,
     /// Unique keys of tables that are read, each with all columns of its table.
     unique_keys: Vec<(Vec<ColumnId>, Vec<ColumnId>)>,
-    /// Columns that hold arrays of SQL.
-    lists: HashSet<ColumnId>,
-    /// Constants that are parts of documents, and the columns that have parts: results show these without the quotes of JSON.
-    parts: Vec<Expr>,
-    unquoted: HashSet<ColumnId>,
+    /// Columns that derive from elements, while `native_types` is off.
+    origins: HashMap<ColumnId, elements::Origin>,
     /// Columns that have more digits behind the point than MySQL shows, and how many it shows.
     quotients: HashMap<ColumnId, i8>,
     /// Where a subquery first names a column of a query around it.
@@ -338,9 +340,7 @@ impl<'a> Binder<'a> {
             stored: vec![],
             lifting: None,
             unique_keys: vec![],
-            lists: HashSet::new(),
-            parts: vec![],
-            unquoted: HashSet::new(),
+            origins: HashMap::new(),
             quotients: HashMap::new(),
             outer_column: None,
             now: chrono::Utc::now().timestamp_micros(),

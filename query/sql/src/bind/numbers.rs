@@ -105,7 +105,7 @@ fn decimal(op: BinaryOp, (p, s): (u8, u8), (q, t): (u8, u8)) -> DataType {
 /// `-operand`: a BIGINT of any integer, else of the type of the operand.
 pub(super) fn negated(operand: Expr) -> Result<Expr, SqlError> {
     let operand = match operand.data_type() {
-        DataType::Utf8 => as_operand(operand, DataType::Int64)?,
+        DataType::Utf8 | DataType::JsonMember => as_operand(operand, DataType::Int64)?,
         ty if ty.is_integer() => cast(operand, DataType::Int64)?,
         _ => operand,
     };

@@ -1,11 +1,11 @@
 //! Operators of two operands, lists and patterns.
 
 use sqlparser::ast::{BinaryOperator, Expr as Ast, ValueWithSpan};
-use stoa_plan::functions::JsonFunction;
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 use super::expression::{comparison_operator, constant_text};
-use super::literals::{cast, folded};
+use super::literals::{cast, folded, is_text};
+use super::nested_operators::is_container;
 use super::rows::row;
 use super::sharing::is_constant;
 use super::{Binder, common_type, json, numbers};
@@ -27,21 +27,22 @@ impl Binder<'_> {
             (left, right) = self.lifted_operands(left, right, written);
         }
         match op {
-            O::Arrow | O::HashArrow => json::at(left, right, false),
-            O::LongArrow | O::HashLongArrow => json::at(left, right, true),
-            O::AtArrow => json::contains(left, right),
-            O::ArrowAt => json::contains(right, left),
-            O::HashMinus => json::without(left, right),
-            O::Minus if left.data_type() == DataType::Json && is_place(&right) => json::without(left, right),
+            O::Arrow | O::HashArrow => json::at(self.as_member(left)?, right, false),
+            O::LongArrow | O::HashLongArrow => json::at(self.as_member(left)?, right, true),
+            O::AtArrow => self.contains(left, right),
+            O::ArrowAt => self.contains(right, left),
+            O::PGOverlap => self.overlaps(left, right),
+            O::HashMinus => json::without(self.as_member(left)?, right),
+            O::Minus if is_container(&left) && is_place(&right) => self.without_member(left, right),
             O::Plus => self.arithmetic(BinaryOp::Add, left, right),
             O::Minus => self.arithmetic(BinaryOp::Sub, left, right),
             O::Multiply => self.arithmetic(BinaryOp::Mul, left, right),
             O::Divide => self.arithmetic(BinaryOp::Div, left, right),
             O::Modulo => self.arithmetic(BinaryOp::Mod, left, right),
-            O::MyIntegerDivide | O::DuckIntegerDivide => whole_quotient(self.number(left)?, self.divisor(right)?),
-            O::StringConcat if left.data_type() == DataType::Json || right.data_type() == DataType::Json => {
-                self.with_document(left, right)
+            O::MyIntegerDivide | O::DuckIntegerDivide => {
+                whole_quotient(self.number(left)?, self.divisor(right)?).map(|quotient| self.without_origin(quotient))
             }
+            O::StringConcat if is_container(&left) || is_container(&right) => self.concatenate(left, right),
             O::StringConcat => concatenation(self.text(left)?, self.text(right)?),
             O::BitwiseAnd => numbers::bits(BinaryOp::BitAnd, left, right),
             O::BitwiseOr => numbers::bits(BinaryOp::BitOr, left, right),
@@ -64,20 +65,6 @@ impl Binder<'_> {
             O::PGNotLikeMatch => like(left, right, None, (true, false)),
             O::PGNotILikeMatch => like(left, right, None, (true, true)),
             other => Err(SqlError::unsupported(format!("the operator {other}"))),
-        }
-    }
-
-    /// `||` where one side is JSON: documents are merged, arrays get a further element, and all else is joined as texts.
-    fn with_document(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
-        let is_json = |side: &Expr| side.data_type() == DataType::Json || json::is_document(side);
-        if is_json(&left) && is_json(&right) {
-            return json::joined(left, right);
-        }
-        let element = |side: Expr| Ok::<_, SqlError>(json::call(JsonFunction::Array, vec![json::as_json(side)?]));
-        match (self.is_list(&left), self.is_list(&right)) {
-            (true, false) => json::joined(left, element(right)?),
-            (false, true) => json::joined(element(left)?, right),
-            _ => concatenation(self.text(left)?, self.text(right)?),
         }
     }
 
@@ -156,8 +143,8 @@ impl Binder<'_> {
 
     pub(super) fn pattern(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         let (value, pattern, escape, how) = match written {
-            Ast::Like { negated, any: false, expr, pattern, escape_char } => (expr, pattern, escape_char, (*negated, false)),
-            Ast::ILike { negated, any: false, expr, pattern, escape_char } => (expr, pattern, escape_char, (*negated, true)),
+            Ast::Like { negated, expr, pattern, escape_char, .. } => (expr, pattern, escape_char, (*negated, false)),
+            Ast::ILike { negated, expr, pattern, escape_char, .. } => (expr, pattern, escape_char, (*negated, true)),
             Ast::RLike { negated, expr, pattern, .. } => {
                 let op = if *negated { BinaryOp::RegexNotMatch } else { BinaryOp::RegexMatch };
                 return regular(op, self.expr(expr)?, self.expr(pattern)?);
@@ -170,13 +157,19 @@ impl Binder<'_> {
                 let op = if *negated { BinaryOp::RegexNotMatch } else { BinaryOp::RegexMatch };
                 return regular(op, value, Expr::Literal(pattern));
             }
-            _ => return Err(SqlError::unsupported("LIKE ANY")),
+            _ => return Err(SqlError::unsupported(format!("the expression {written}"))),
         };
         let mut escape = escape_of(escape.as_ref())?;
         if self.dialect.has(SqlMode::NO_BACKSLASH_ESCAPES) {
             escape = escape.or(Some('\0'));
         }
-        like(self.expr(value)?, self.expr(pattern)?, escape, how)
+        let (value, pattern) = (self.expr(value)?, self.expr(pattern)?);
+        let is_array = pattern.data_type().element().is_some() || pattern.data_type() == DataType::JsonArray;
+        if !is_array || !matches!(written, Ast::Like { any: true, .. } | Ast::ILike { any: true, .. }) {
+            return like(value, pattern, escape, how);
+        }
+        let found = self.quantified(pattern, false, |_, pattern| like(value, pattern, escape, (false, how.1)))?;
+        Ok(if how.0 { not(found) } else { found })
     }
 }
 
@@ -308,10 +301,10 @@ fn as_text(value: Expr) -> Result<Expr, SqlError> {
 
 /// Whether a value can be a key of JSON or a place in an array.
 fn is_place(value: &Expr) -> bool {
-    matches!(value.data_type(), DataType::Utf8) || matches!(value, Expr::Literal(literal) if literal.ty.is_integer())
+    is_text(value.data_type()) || matches!(value, Expr::Literal(literal) if literal.ty.is_integer())
 }
 
-fn concatenation(left: Expr, right: Expr) -> Result<Expr, SqlError> {
+pub(super) fn concatenation(left: Expr, right: Expr) -> Result<Expr, SqlError> {
     let (left, right) = (Box::new(left), Box::new(right));
     Ok(folded(Expr::Binary { op: BinaryOp::Concat, left, right, ty: DataType::Utf8 }))
 }

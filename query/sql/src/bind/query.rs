@@ -102,7 +102,7 @@ impl Binder<'_> {
                 Some(ty) => *ty,
                 None => {
                     let column: Vec<Expr> = rows.iter().map(|row| row[at].clone()).collect();
-                    common_type::result_type(&column)?
+                    common_type::result_type(&self.nested_beside(column)?)?
                 }
             };
             for row in &mut rows {

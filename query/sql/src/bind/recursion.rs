@@ -57,6 +57,9 @@ fn widened(current: DataType, value: &Expr) -> Option<DataType> {
         let has_time = |operand: &Expr| matches!(operand, Expr::Literal(Literal { value: Value::Interval { nanos, .. }, .. }) if *nanos != 0);
         return value.children().into_iter().any(has_time).then_some(DataType::Timestamp);
     }
+    if current.is_nested() {
+        return common_type(&[current, value.data_type()]).filter(|wider| *wider != current);
+    }
     // Digits after the point; a floating-point number counts as having more than any DECIMAL.
     let scale = |ty: DataType| match ty {
         DataType::Decimal { scale, .. } => i64::from(scale),
@@ -148,7 +151,12 @@ impl Binder<'_> {
                 let is_fixed = self.dialect.is_mysql() || has_declared_type(seed, at);
                 let Some(wider) = widened(field.ty, &definition(&step.plan, next)).filter(|_| !is_fixed) else { continue };
                 // A scale that grows with every round, as that of a product does, fits no DECIMAL.
-                *field = self.field(&field.name, if field.ty == initial[at] { wider } else { DataType::Float64 }, true);
+                let widest = match field.ty {
+                    DataType::Struct(_) | DataType::Map(_) => DataType::Json,
+                    DataType::List(_) => DataType::JsonArray,
+                    _ => DataType::Float64,
+                };
+                *field = self.field(&field.name, if field.ty == initial[at] { wider } else { widest }, true);
                 is_stable = false;
             }
             if is_stable {

@@ -8,11 +8,12 @@ use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
 use stoa_plan::functions::{Function as Scalar, JsonFunction};
 use stoa_plan::optimizer::is_volatile;
-use stoa_plan::{AggregateCall, ColumnId, DataType, Expr, Field, JoinKind, Plan};
+use stoa_plan::{AggregateCall, ColumnId, Expr, Field, JoinKind, Plan};
 
+use super::Binder;
+use super::nested_operators::is_container;
 use super::row_markers::RowMarker;
 use super::windows::Call;
-use super::{Binder, json};
 use crate::SqlError;
 use crate::error::nearest;
 use crate::token::folded;
@@ -264,12 +265,13 @@ impl Binder<'_> {
         Ok(None)
     }
 
-    /// `s.a`, `t.s.a.b`: what an object of JSON has by these keys.
+    /// `s.a`, `t.s.a.b`: a field of a struct, map or document.
     fn field_within(&mut self, parts: &[Ident]) -> Result<Expr, SqlError> {
         // `s.a.b` is first what the column `a` of a table `s` has, then what a column `s` has.
         let whole = (1..parts.len().min(4)).rev().find_map(|length| {
             let (column, keys) = parts.split_at(length);
-            let value = self.column_or_alias(column).ok().flatten().filter(|value| value.data_type() == DataType::Json)?;
+            let value =
+                self.column_or_alias(column).ok().flatten().filter(|value| is_container(value) || self.is_element(value))?;
             Some((value, keys))
         });
         let Some((mut value, keys)) = whole else {
@@ -283,7 +285,7 @@ impl Binder<'_> {
             };
         };
         for key in keys {
-            value = self.part(value, json::text(&key.value));
+            value = self.member(value, &key.value)?;
         }
         Ok(value)
     }

@@ -187,7 +187,7 @@ fn of_times(name: &str, args: &[Ast]) -> Option<Ast> {
     let first_day = || as_type(text("0001-01-01"), SqlType::Date);
     match (name, args) {
         ("make_timestamptz", [_, _, _, _, _, _]) => {
-            Some(as_type(of_times("make_timestamp", args)?, crate::types::to_sql(DataType::Instant)))
+            Some(as_type(of_times("make_timestamp", args)?, SqlType::Timestamp(None, sqlparser::ast::TimezoneInfo::Tz)))
         }
         ("make_timestamptz", [fields @ .., zone]) => {
             Some(call("timezone", vec![zone.clone(), of_times("make_timestamp", fields)?]))
@@ -238,7 +238,7 @@ fn of_times(name: &str, args: &[Ast]) -> Option<Ast> {
     }
 }
 
-/// What takes the place of a function of texts, numbers or arrays.
+/// What takes the place of a function of texts or numbers.
 fn of_other_values(name: &str, args: &[Ast]) -> Option<Ast> {
     match (name, args) {
         ("glob", [pattern, value]) => {
@@ -254,7 +254,7 @@ fn of_other_values(name: &str, args: &[Ast]) -> Option<Ast> {
         ("zeroifnull", [value]) => Some(call("coalesce", vec![value.clone(), number(0)])),
         ("nullifzero", [value]) => Some(call("nullif", vec![value.clone(), number(0)])),
         ("to_number", [value, pattern]) => to_number(value, pattern),
-        _ => arrays::rewritten(name, args),
+        _ => super::json_arrays::rewritten(name, args),
     }
 }
 
@@ -300,10 +300,7 @@ fn like_any(written: &Ast) -> Option<Ast> {
     };
     let patterns = match &**pattern {
         Ast::Tuple(patterns) => patterns.clone(),
-        other => arrays::elements(other).or_else(|| match other {
-            Ast::Nested(single) => Some(vec![(**single).clone()]),
-            _ => None,
-        })?,
+        other => arrays::elements(other)?,
     };
     // Each copy would otherwise clone all patterns.
     let mut bare = written.clone();
@@ -326,9 +323,7 @@ fn like_any(written: &Ast) -> Option<Ast> {
 /// What takes the place of an expression, if anything does.
 pub(super) fn written(expr: &Ast) -> Option<Ast> {
     match expr {
-        Ast::Cast { expr: value, data_type, .. } if !matches!(data_type, SqlType::Array(_)) => {
-            named_time(string(value)?, data_type)
-        }
+        Ast::Cast { expr: value, data_type, .. } => named_time(string(value)?, data_type),
         Ast::TypedString(typed) => match &typed.value.value {
             Written::SingleQuotedString(value) => named_time(value, &typed.data_type),
             _ => None,
@@ -341,10 +336,7 @@ pub(super) fn written(expr: &Ast) -> Option<Ast> {
             Some(call("starts_with", vec![(**left).clone(), (**right).clone()]))
         }
         Ast::BinaryOp { left, op, right }
-            if matches!(
-                op,
-                BinaryOperator::Question | BinaryOperator::QuestionPipe | BinaryOperator::QuestionAnd | BinaryOperator::PGOverlap
-            ) =>
+            if matches!(op, BinaryOperator::Question | BinaryOperator::QuestionPipe | BinaryOperator::QuestionAnd) =>
         {
             arrays::operator(left, op, right)
         }
@@ -375,7 +367,6 @@ pub(super) fn written(expr: &Ast) -> Option<Ast> {
             Some(call("regexp_substr", [(**value).clone(), text(pattern)].into_iter().chain(place).collect()))
         }
         Ast::Like { any: true, .. } | Ast::ILike { any: true, .. } => like_any(expr),
-        Ast::Cast { .. } | Ast::BinaryOp { op: BinaryOperator::StringConcat, .. } => arrays::written_otherwise(expr),
         _ => None,
     }
 }

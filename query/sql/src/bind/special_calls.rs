@@ -1,16 +1,21 @@
 //! Calls whose meaning depends on how their arguments are written: mostly date and time functions that take a unit.
 
 use sqlparser::ast::{Expr as Ast, Function as Call};
-use stoa_plan::functions::{Function, JsonFunction, OperatorFunction, TimeFunction};
+use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
-use super::literals::cast;
+use super::literals::{cast, plain_text, string};
 use super::{Binder, intervals, mysql, shorthand, spelling};
 use crate::SqlError;
+use crate::rewrite::element_targets::SET_ELEMENT;
 
 /// Functions that take their meaning from how they are called.
-const BY_ARGUMENTS: [&str; 17] = [
+const BY_ARGUMENTS: [&str; 21] = [
+    SET_ELEMENT,
+    "row",
+    "enum_code",
+    "enum_range",
     "date_part",
     "datepart",
     "datediff",
@@ -66,10 +71,6 @@ impl Binder<'_> {
                 Some(entries) => self.call(Function::Json(JsonFunction::Object), entries).map(Some),
                 None => Ok(None),
             },
-            ("typeof" | "pg_typeof", [value]) => {
-                let name = self.expr(value)?.data_type().name();
-                Ok(Some(Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(name) })))
-            }
             ("date_add" | "adddate" | "date_sub" | "subdate", [time, span]) => {
                 let op = if name.ends_with("sub") || name.starts_with("sub") { BinaryOp::Sub } else { BinaryOp::Add };
                 let (time, mut span) = (mysql::as_time(self.expr(time)?)?, self.expr(span)?);
@@ -97,6 +98,35 @@ impl Binder<'_> {
             ("datediff" | "date_diff", [unit, start, end]) => {
                 let args = vec![self.unit(unit)?, self.expr(start)?, self.expr(end)?];
                 self.call(Function::Time(TimeFunction::DateDiff), args).map(Some)
+            }
+            _ => self.call_by_type(&name, &args),
+        }
+    }
+
+    /// Calls that read or define the type of a value.
+    fn call_by_type(&mut self, name: &str, args: &[Ast]) -> Result<Option<Expr>, SqlError> {
+        match (name, args) {
+            ("typeof" | "pg_typeof", [value]) => {
+                let ty = self.expr(value)?.data_type();
+                Ok(Some(string(&if ty.is_json() && !self.native_types() { DataType::Json } else { ty }.name())))
+            }
+            (SET_ELEMENT, [list, index, value]) => self.with_element_at(list, index, value).map(Some),
+            ("row", [_, ..]) => {
+                let fields = args.iter().zip(1..).map(|(arg, at)| Ok((format!("f{at}"), self.expr(arg)?)));
+                let fields = fields.collect::<Result<_, SqlError>>()?;
+                self.structure(fields).map(Some)
+            }
+            ("enum_code" | "enum_range", [value]) => {
+                let value = self.expr(value)?;
+                let DataType::Enum(ty) = value.data_type() else {
+                    return Err(SqlError::of_type(format!("{name} requires an ENUM, not {}", value.data_type().name())));
+                };
+                let labels = self.list(ty.labels().iter().map(|label| string(label)).collect())?;
+                if name == "enum_range" {
+                    return Ok(Some(labels));
+                }
+                let position = self.call(Function::Nested(NestedFunction::ListPosition), vec![labels, plain_text(value)])?;
+                super::numbers::arithmetic(BinaryOp::Sub, position, super::integer(1)).map(Some)
             }
             _ => Ok(None),
         }

@@ -166,6 +166,7 @@ impl Binder<'_> {
         if self.is_apart(&plan) {
             let repeatable = super::with::volatile(query).is_none() && !super::with::is_volatile(&plan);
             let parameter = self.parameter(plan, value);
+            let parameter = self.with_origin_of(value, parameter);
             if repeatable && self.views == 0 {
                 self.values.push((query.clone(), outside, parameter.clone()));
             }
@@ -181,7 +182,10 @@ impl Binder<'_> {
         let rows = self.counted_rows("rows", vec![]);
         let args = vec![column(&one.0), column(&rows.0)];
         self.wait(JoinKind::Left, grouped(plan, vec![], vec![one, rows]), vec![])?;
-        Ok(Expr::Function { function: Function::Operator(OperatorFunction::SingleRow), args, ty: value.ty })
+        Ok(self.with_origin_of(
+            value,
+            Expr::Function { function: Function::Operator(OperatorFunction::SingleRow), args, ty: value.ty },
+        ))
     }
 
     /// `value IN (query)`. `filters`: only whether it is true matters.
@@ -199,7 +203,7 @@ impl Binder<'_> {
         }
         let mut on = vec![];
         for (value, own) in values.into_iter().zip(&columns) {
-            let mut both = common_type::comparable(vec![value, column(own)])?.into_iter();
+            let mut both = common_type::comparable(self.elements_beside(vec![value, column(own)])?)?.into_iter();
             on.extend(both.next().zip(both.next()));
         }
         let nullable = on.iter().any(|(a, b)| self.is_nullable(a) || self.is_nullable(b));

@@ -23,7 +23,7 @@ pub(super) fn is_summary(alias: Option<&TableAlias>) -> bool {
 fn statistics(ty: DataType) -> [(&'static str, &'static str); 10] {
     let [min, max] = match ty {
         DataType::Binary => ["CAST(NULL AS TEXT)"; 2],
-        DataType::Json => ["min(CAST($1 AS TEXT))", "max(CAST($1 AS TEXT))"],
+        ty if ty.is_json() || ty.is_nested() => ["min(CAST($1 AS TEXT))", "max(CAST($1 AS TEXT))"],
         _ => ["CAST(min($1) AS TEXT)", "CAST(max($1) AS TEXT)"],
     };
     let numeric = |template| if ty.is_numeric() { template } else { "CAST(NULL AS DOUBLE)" };

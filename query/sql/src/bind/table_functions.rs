@@ -111,7 +111,6 @@ impl Binder<'_> {
         let is_zoned = is_zoned_series(call.function, &args);
         let (args, ty) = typed(call.function, &call.name, args)?;
         let field = self.field(named[0].clone(), ty, call.function == TableFunction::Elements);
-        self.note_elements(call.function, &args, &field);
         let ordinality = numbered.then(|| self.field(number, DataType::Int64, false));
         let visible = |name: &str, value| Visible {
             database: None,
@@ -131,18 +130,6 @@ impl Binder<'_> {
         Ok((Generate { input, function: call.function, args, field, ordinality, outer: false }, columns))
     }
 
-    /// Remembers whether the elements of an array are arrays.
-    fn note_elements(&mut self, function: TableFunction, args: &[Expr], field: &Field) {
-        let are_lists = match function {
-            TableFunction::Elements => args.first().is_some_and(|element| self.is_list(element)),
-            TableFunction::JsonElements => args.first().is_some_and(|array| self.has_lists(array)),
-            _ => false,
-        };
-        if are_lists {
-            self.lists.insert(field.id);
-        }
-    }
-
     /// A function of a SELECT list: a row of the result for each of its values.
     pub(super) fn rows_of(&mut self, name: &str, function: TableFunction, call: &Call) -> Result<Expr, SqlError> {
         let scope = self.scope()?;
@@ -160,7 +147,6 @@ impl Binder<'_> {
         let is_zoned = is_zoned_series(call.function, &args);
         let (args, ty) = typed(call.function, name, args)?;
         let field = self.field(name, ty, true);
-        self.note_elements(call.function, &args, &field);
         let mut parts = parts(&call, &field);
         let value = parts.swap_remove(0);
         let value = if is_zoned { cast(value, DataType::Instant)? } else { value };
@@ -260,7 +246,9 @@ fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Ex
             }
             Err(SqlError::new(format!("{name}() requires a string and a delimiter")))
         }
-        TableFunction::JsonElements if name == "unnest" && args.iter().any(|arg| arg.data_type() != DataType::Json) => {
+        TableFunction::JsonElements
+            if name == "unnest" && args.iter().any(|arg| !arg.data_type().is_json() && !arg.data_type().is_nested()) =>
+        {
             Err(SqlError::new("unnest() requires a list such as [1, 2], a JSON array, or a function that splits a string"))
         }
         TableFunction::JsonElements if name == "unnest" && args.len() > 1 => Ok((vec![zipped::rows(args)], DataType::Json)),
@@ -301,7 +289,7 @@ fn series(name: &str, mut args: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlE
         }
         return Ok((args.into_iter().map(|arg| cast(arg, DataType::Int64)).collect::<Result<_, _>>()?, DataType::Int64));
     }
-    let text = |ty: &DataType| matches!(ty, DataType::Utf8 | DataType::Null);
+    let text = |ty: &DataType| super::literals::is_text(*ty) || *ty == DataType::Null;
     let is_time = |ty: &DataType| matches!(ty, DataType::Date | DataType::Timestamp | DataType::Instant);
     if let [start, stop, step] = &types[..]
         && (is_time(start) || is_time(stop))

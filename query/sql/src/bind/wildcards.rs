@@ -7,6 +7,7 @@ use sqlparser::ast::{
     ObjectName, RenameSelectItem, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
 };
 use stoa_error::Cause;
+use stoa_plan::DataType;
 
 use super::query::text_name;
 use super::scope::{Visible, matches};
@@ -23,6 +24,7 @@ impl Binder<'_> {
         table: Option<&SelectItemQualifiedWildcardKind>,
         options: Option<&WildcardAdditionalOptions>,
     ) -> Result<Vec<Item>, SqlError> {
+        let qualifier = table;
         let (mut database, mut own) = (None, false);
         let table = match table {
             None => None,
@@ -42,10 +44,14 @@ impl Binder<'_> {
         };
         let mut columns: Vec<Visible> =
             scope.columns().iter().filter(is_meant).filter(|column| column.name != ROW_COLUMN).cloned().collect();
+        let is_table = !columns.is_empty();
+        if let (false, Some(SelectItemQualifiedWildcardKind::ObjectName(name))) = (is_table, qualifier) {
+            columns = self.struct_columns(name).unwrap_or_default();
+        }
         if columns.is_empty() {
             return Err(match &table {
                 Some(table) => {
-                    let tables = scope.columns().iter().filter_map(|column| column.table.as_deref());
+                    let tables = self.scope()?.columns().iter().filter_map(|column| column.table.as_deref());
                     let message =
                         format!("table '{}' does not exist in FROM{}", folded(table), did_you_mean(&table.value, tables));
                     SqlError::at(message, table.span.start).because(Cause::NoTable)
@@ -54,11 +60,32 @@ impl Binder<'_> {
             });
         }
         let Some(options) = options else { return Ok(columns.into_iter().map(item).collect()) };
-        if is_plain(options) {
+        if is_table && is_plain(options) {
             let star = options.wildcard_token.0.span;
             self.note_star(table.map_or(star, |table| table.span.union(&star)), &columns);
             return Ok(columns.into_iter().map(item).collect());
         }
+        self.with_star_options(columns, options)
+    }
+
+    /// The fields that `name.*` stands for, if the name is that of a struct.
+    fn struct_columns(&mut self, name: &ObjectName) -> Option<Vec<Visible>> {
+        let parts: Vec<Ident> = name.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
+        let whole = self.name(&parts).ok()?;
+        let DataType::Struct(ty) = whole.data_type() else { return None };
+        let columns = ty.fields().iter().enumerate().map(|(at, (name, _))| {
+            let value = self.struct_field(whole.clone(), ty, at);
+            Visible { database: None, table: None, name: name.clone(), value, starred: true, bare: true }
+        });
+        Some(columns.collect())
+    }
+
+    /// Applies ILIKE, EXCLUDE, REPLACE and RENAME.
+    fn with_star_options(
+        &mut self,
+        mut columns: Vec<Visible>,
+        options: &WildcardAdditionalOptions,
+    ) -> Result<Vec<Item>, SqlError> {
         if let Some(pattern) = &options.opt_ilike {
             let expression = stoa_functions::like_expression(&pattern.pattern, None);
             let expression = stoa_functions::regex(&expression, "i").map_err(|error| crate::error::of_arrow(&error))?;

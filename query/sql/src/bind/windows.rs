@@ -234,7 +234,9 @@ impl Binder<'_> {
             return Ok(column(&known.field));
         }
         let field = self.field(name, ty, nullable);
-        if let Some(arg) = call.args.first().filter(|arg| arg.data_type() == ty) {
+        if let (WindowFunction::Aggregate(function), Some(arg)) = (call.function, call.args.first()) {
+            self.note_aggregate(&field, function, arg);
+        } else if let Some(arg) = call.args.first().filter(|arg| arg.data_type() == ty) {
             self.note_value(&field, arg);
         }
         let value = column(&field);

@@ -10,6 +10,7 @@ use sqlparser::tokenizer::Token;
 
 use super::{fuel, lambdas, type_names};
 use crate::parse::cursor::is_word;
+use crate::rewrite::element_targets;
 use crate::token::keyword;
 
 /// The grammar.
@@ -38,7 +39,10 @@ impl StoaGrammar {
     fn own_infix(&self, parser: &mut Parser<'_>, expr: &Expr, precedence: u8) -> Option<Result<Expr, ParserError>> {
         let op = match parser.peek_token_ref().token {
             Token::Overlap if is_overlap(parser) => Some(BinaryOperator::PGOverlap),
-            Token::Overlap => Some(BinaryOperator::And),
+            Token::Overlap => {
+                parser.advance_token();
+                return Some(parser.parse_subexpr(precedence).map(|right| conjunction_or_overlap(expr.clone(), right)));
+            }
             Token::Word(_) if is_mod(parser) => Some(BinaryOperator::Modulo),
             Token::Word(ref word) if word.keyword == Keyword::DIV => Some(BinaryOperator::MyIntegerDivide),
             _ => None,
@@ -157,6 +161,31 @@ fn is_overlap(parser: &Parser<'_>) -> bool {
             Token::SingleQuotedString(text) => text.trim_start().starts_with('{'),
             other => *other == Token::LBracket,
         }
+}
+
+/// `left && right` with the precedence of AND. Between two operands that may be arrays, the binder decides by their types.
+fn conjunction_or_overlap(left: Expr, right: Expr) -> Expr {
+    let may_be_array = |operand: &Expr| {
+        use Expr::{Array, Cast, CompoundFieldAccess, CompoundIdentifier, Function, Identifier, Subquery};
+        matches!(
+            operand,
+            Identifier(_)
+                | CompoundIdentifier(_)
+                | CompoundFieldAccess { .. }
+                | Array(_)
+                | Cast { .. }
+                | Function(_)
+                | Subquery(_)
+        )
+    };
+    let binary = |left, op, right| Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) };
+    match left {
+        Expr::BinaryOp { left, op: BinaryOperator::And, right: last } if may_be_array(&last) && may_be_array(&right) => {
+            binary(*left, BinaryOperator::And, binary(*last, BinaryOperator::PGOverlap, right))
+        }
+        _ if may_be_array(&left) && may_be_array(&right) => binary(left, BinaryOperator::PGOverlap, right),
+        _ => binary(left, BinaryOperator::And, right),
+    }
 }
 
 /// `IS [NOT] JSON [VALUE | OBJECT | ARRAY | SCALAR]`.
@@ -355,6 +384,9 @@ impl Dialect for StoaGrammar {
             Token::Word(word) if word.keyword == Keyword::TRIM && is_trim_from(parser) => return Some(trim_from(parser)),
             Token::Word(word) if word.keyword == Keyword::LAMBDA && lambdas::is_lambda(parser) => {
                 return Some(lambdas::lambda(parser));
+            }
+            Token::Word(word) if word.quote_style.is_none() && word.value == element_targets::SET_ELEMENT => {
+                return Some(element_targets::parse(parser));
             }
             Token::LBracket => return Some(lambdas::list(parser)),
             // The parser knows these only without parentheses.

@@ -10,6 +10,7 @@
 //! | `calls` | `NEXT VALUE FOR s` | Sequence calls are found and replaced among the tokens |
 //! | `dml` | `BY NAME`, `DO NOTHING`, MySQL's joined UPDATE and DELETE | A hook would have to parse the whole statement |
 //! | `dml` | `INSERT INTO t AS a`, `(VALUES ...)`, a trailing comma, `SELECT 1 ON CONFLICT` | The clauses of INSERT have no hook |
+//! | `element_targets` | `SET a[i] = x` | The target of an assignment has no hook |
 //! | `exclusions` | `EXCLUDE` in a window frame | Frames have no hook, and no field for it |
 //! | `from_first` | `FROM t WHERE ...`, `TABLE t ORDER BY ...` | The parser ends the query after the table |
 //! | `json_keys` | `a::$b`, `a::%b`, `a#>b`, `a@>b` | The tokenizer splits them wrongly, and `$b` would count as a parameter |
@@ -24,6 +25,7 @@
 pub(crate) mod asof;
 pub(crate) mod calls;
 pub(crate) mod dml;
+pub(crate) mod element_targets;
 pub(crate) mod exclusions;
 pub(crate) mod from_first;
 mod json_keys;

@@ -1,14 +1,12 @@
 //! INSERT: the rows of its query or VALUES as those of the table.
 
-use std::borrow::Cow;
-
-use sqlparser::ast::{Expr as Written, Ident, ObjectName, Query as Select, SetExpr, Spanned, Statement as Ast, Values};
+use sqlparser::ast::{Ident, ObjectName, Query as Select, SetExpr, Spanned, Statement as Ast};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{DataType, Expr, Field, Literal, Query};
 
 use super::{changed_table, defaults, missing_column, statement};
-use crate::bind::{Binder, Relation, arrays, column, null, placed, project};
+use crate::bind::{Binder, Relation, column, null, placed, project};
 use crate::rewrite::dml::BY_NAME;
 use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo};
 
@@ -73,7 +71,7 @@ impl Binder<'_> {
         let is_plain =
             source.order_by.is_none() && source.limit_clause.is_none() && source.fetch.is_none() && source.with.is_none();
         let relation = match &*source.body {
-            SetExpr::Values(values) if is_plain => self.values(&with_arrays(values, info, &targets), Some(&types))?,
+            SetExpr::Values(values) if is_plain => self.values(values, Some(&types))?,
             _ => self.query(source)?,
         };
         if relation.columns.len() != targets.len() {
@@ -99,25 +97,6 @@ impl Binder<'_> {
         let columns = exprs.iter().map(|(field, _)| field.clone()).collect();
         Ok(Relation { plan: project(relation.plan, exprs), columns })
     }
-}
-
-/// The rows with PostgreSQL's `'{a,b}'` as an array where a column has arrays.
-fn with_arrays<'v>(values: &'v Values, info: &TableInfo, targets: &[usize]) -> Cow<'v, Values> {
-    let places: Vec<usize> = (0..targets.len()).filter(|at| info.columns[targets[*at]].array).collect();
-    if places.is_empty() {
-        return Cow::Borrowed(values);
-    }
-    let mut values = values.clone();
-    for row in &mut values.rows {
-        for at in &places {
-            if let Some(value @ Written::Value(_)) = row.get_mut(*at)
-                && let Some(array) = arrays::of_literal(value)
-            {
-                *value = array;
-            }
-        }
-    }
-    Cow::Owned(values)
 }
 
 /// What a column holds where nothing is given.

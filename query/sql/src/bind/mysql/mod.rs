@@ -7,11 +7,11 @@ mod functions;
 mod names;
 mod quotients;
 
-use stoa_plan::functions::{Function, JsonFunction, NumberFunction, OperatorFunction};
+use stoa_plan::functions::{Function, NumberFunction, OperatorFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::{as_condition, constant_text};
-use super::literals::{cast, cast_as, cast_later};
+use super::literals::{cast, cast_as, cast_later, is_text, plain_text};
 use super::{Binder, boolean, common_type, integer, json, numbers};
 use crate::SqlError;
 
@@ -24,6 +24,7 @@ const DAY: usize = 10;
 impl Binder<'_> {
     /// A value as a condition. In MySQL a number is true unless it is 0.
     pub(super) fn truth(&self, value: Expr) -> Result<Expr, SqlError> {
+        let value = if value.data_type() == DataType::Bool { value } else { self.as_member(value)? };
         if !self.dialect.is_mysql() || matches!(value.data_type(), DataType::Bool | DataType::Null) {
             return as_condition(value);
         }
@@ -42,6 +43,7 @@ impl Binder<'_> {
     /// Values that meet in a comparison or are results of one expression. In MySQL truth values beside numbers are 1 and 0. `order`: it
     /// matters which one is larger.
     pub(super) fn truths_beside(&self, exprs: Vec<Expr>, order: bool) -> Result<Vec<Expr>, SqlError> {
+        let exprs = self.nested_beside(self.elements_beside(exprs)?)?;
         let any = |is: fn(DataType) -> bool| exprs.iter().any(|expr| is(expr.data_type()));
         if !self.dialect.is_mysql() || !any(|ty| ty == DataType::Bool) || !any(DataType::is_numeric) {
             return Ok(exprs);
@@ -56,6 +58,7 @@ impl Binder<'_> {
 
     /// An operand of arithmetic. In MySQL truth values and texts are numbers.
     pub(super) fn number(&self, value: Expr) -> Result<Expr, SqlError> {
+        let value = plain_text(self.numeric_element(value)?);
         match value.data_type() {
             DataType::Bool if self.dialect.is_mysql() => cast(value, DataType::Int64),
             DataType::Utf8 if self.dialect.is_mysql() && !matches!(value, Expr::Literal(_)) => cast(value, DataType::Float64),
@@ -66,8 +69,7 @@ impl Binder<'_> {
     /// A value as a text. In MySQL truth values are 1 and 0, and quotients have the digits that are shown.
     pub(super) fn text(&self, value: Expr) -> Result<Expr, SqlError> {
         let value = match value.data_type() {
-            DataType::Bool => self.number(value)?,
-            DataType::Json if self.is_part(&value) => json::call(JsonFunction::ExtractText, vec![value]),
+            DataType::Bool if !self.is_element(&value) => self.number(value)?,
             _ => self.as_shown(value),
         };
         cast(value, DataType::Utf8)
@@ -75,6 +77,13 @@ impl Binder<'_> {
 
     /// A value as one of a column that it is written to, or of a type that it is cast to. MySQL rounds what becomes an integer.
     pub(super) fn stored(&self, value: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
+        let value = match ty {
+            _ if ty.is_json() && value.data_type() != ty => self.as_member(value)?,
+            _ if ty.is_integer() && is_text(value.data_type()) && self.is_element(&value) => {
+                return cast_as(cast_as(value, json::EXACT, safe)?, ty, safe);
+            }
+            _ => value,
+        };
         let has_fraction = matches!(value.data_type(), DataType::Decimal { .. } | DataType::Float32 | DataType::Float64);
         if !self.dialect.is_mysql() || !ty.is_integer() || !has_fraction {
             return cast_as(value, ty, safe);
@@ -102,6 +111,7 @@ impl Binder<'_> {
 
     /// `left op right` for `+ - * / %`.
     pub(super) fn arithmetic(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let (left, right) = self.element_operands(op, left, right)?;
         if !self.dialect.is_mysql() {
             return numbers::arithmetic(op, left, right);
         }
@@ -150,7 +160,7 @@ fn as_truth(expr: &Expr) -> Option<Expr> {
 pub(super) fn as_time(value: Expr) -> Result<Expr, SqlError> {
     match constant_text(&value).map(|text| text.trim().len()) {
         Some(..=DAY) => cast(value, DataType::Date),
-        None if value.data_type() != DataType::Utf8 => Ok(value),
+        None if !is_text(value.data_type()) => Ok(value),
         _ => cast(value, DataType::Timestamp),
     }
 }

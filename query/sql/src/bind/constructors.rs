@@ -1,0 +1,154 @@
+//! List, struct and map literals. Values without a common type make a JSON document instead.
+
+use sqlparser::ast::{DataType as SqlType, Expr as Ast, MapEntry};
+use stoa_plan::functions::{Function, JsonFunction, NestedFunction, common_type};
+use stoa_plan::{DataType, Expr, Literal, Value};
+
+use super::elements::unmarked;
+use super::literals::{cast, cast_as, folded, is_text_literal, plain_text, string};
+use super::{Binder, arrays, json};
+use crate::{SqlError, types};
+
+impl Binder<'_> {
+    /// `[a, b]`.
+    pub(super) fn list(&mut self, values: Vec<Expr>) -> Result<Expr, SqlError> {
+        let values = values.into_iter().map(child).collect::<Result<Vec<_>, _>>()?;
+        match self.element_type(&values) {
+            Some(element) => typed_list(values, element),
+            None => self.call(Function::Json(JsonFunction::Array), values),
+        }
+    }
+
+    /// `{'a': x, 'b': y}`.
+    pub(super) fn structure(&mut self, fields: Vec<(String, Expr)>) -> Result<Expr, SqlError> {
+        let (names, values): (Vec<String>, Vec<Expr>) = fields.into_iter().unzip();
+        let values = values.into_iter().map(child).collect::<Result<Vec<_>, _>>()?;
+        match DataType::structure(names.iter().cloned().zip(values.iter().map(Expr::data_type)).collect()) {
+            Ok(ty) if self.can_build(ty) => Ok(constructed(NestedFunction::StructPack, values, ty)),
+            Err(error) if self.native_types() && !names.is_empty() => Err(error.into()),
+            _ => self.object(names.iter().map(|name| string(name)).collect(), values),
+        }
+    }
+
+    /// `MAP {key: value}`.
+    pub(super) fn map_literal(&mut self, entries: &[MapEntry]) -> Result<Expr, SqlError> {
+        let (mut keys, mut values) = (vec![], vec![]);
+        for entry in entries {
+            keys.push(child(self.expr(&entry.key)?)?);
+            values.push(child(self.expr(&entry.value)?)?);
+        }
+        let (Some(key), Some(value)) = (self.element_type(&keys), self.element_type(&values)) else {
+            return self.object(keys, values);
+        };
+        let build = |values: Vec<Expr>, value| {
+            let args = vec![typed_list(keys.clone(), key)?, typed_list(values, value)?];
+            let (function, ty) = (Function::Nested(NestedFunction::MapFromLists), DataType::map(key, value)?);
+            Ok::<_, SqlError>(folded(Expr::Function { function, args, ty }))
+        };
+        // An object may repeat a key, which a map rejects.
+        if !self.native_types() && keys.len() > 1 && !matches!(build(keys.clone(), key)?, Expr::Literal(_)) {
+            return self.object(keys, values);
+        }
+        build(values, value)
+    }
+
+    /// The cast of an array literal. Each element is cast by itself, so lengths, precisions and the session time zone apply to it.
+    pub(super) fn cast_array_literal(&mut self, array: &Ast, to: &SqlType, safe: bool) -> Result<Option<Expr>, SqlError> {
+        let Some(element) = types::element(to).filter(|element| types::from_sql(element).is_ok()) else { return Ok(None) };
+        let Some(written) = arrays::elements(array) else { return Ok(None) };
+        let values = written.iter().map(|value| self.cast_expr(value, element, safe)).collect::<Result<Vec<_>, _>>()?;
+        let keeps_digits = types::is_bare_decimal(element) && !values.is_empty();
+        let list = self.list(values)?;
+        if keeps_digits || list.data_type().is_json() {
+            Ok(Some(list))
+        } else {
+            cast_as(list, types::from_sql(to)?, safe).map(Some)
+        }
+    }
+
+    /// Prepares the constants among values that get a common type.
+    pub(super) fn nested_beside(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
+        let nested = || values.iter().filter(|value| value.data_type().is_nested());
+        let types: Vec<DataType> = nested().map(Expr::data_type).collect();
+        let Some(common) = common_type(&types).filter(|ty| ty.is_nested()) else { return Ok(values) };
+        if self.native_types() {
+            let parsed = |value: Expr| if is_text_literal(&value) { cast(value.clone(), common).unwrap_or(value) } else { value };
+            return Ok(values.into_iter().map(parsed).collect());
+        }
+        if types.iter().all(|ty| prints_alike(*ty, common)) || nested().any(|value| !matches!(value, Expr::Literal(_))) {
+            return Ok(values);
+        }
+        values.into_iter().map(|value| if value.data_type().is_nested() { json::document(value) } else { Ok(value) }).collect()
+    }
+
+    /// The element type of a list of these values; `None` if it has to be a JSON array.
+    fn element_type(&self, values: &[Expr]) -> Option<DataType> {
+        let mut types: Vec<DataType> = values.iter().map(Expr::data_type).collect();
+        types.dedup();
+        let common = common_type(&types)?;
+        let fits = |value: &Expr| match value.data_type() {
+            ty if prints_alike(ty, common) => true,
+            _ if !self.native_types() => false,
+            DataType::Utf8 => is_text_literal(value) && cast(value.clone(), common).is_ok(),
+            _ => common.stored() != DataType::Utf8,
+        };
+        let is_valid = self.can_build(common) && DataType::list(common).check_limits().is_ok();
+        (is_valid && values.iter().all(fits)).then_some(common)
+    }
+
+    /// Whether a literal may hold a type. JSON text shows a TIMESTAMPTZ in the session time zone.
+    fn can_build(&self, ty: DataType) -> bool {
+        self.native_types() || !ty.contains(&|leaf| leaf == DataType::Instant)
+    }
+
+    fn object(&mut self, keys: Vec<Expr>, values: Vec<Expr>) -> Result<Expr, SqlError> {
+        let mut args = Vec::with_capacity(2 * keys.len());
+        for (key, value) in keys.into_iter().zip(values) {
+            args.extend([cast(key, DataType::Utf8)?, value]);
+        }
+        self.call(Function::Json(JsonFunction::Object), args)
+    }
+}
+
+/// A value in the type that it has inside a nested one.
+fn child(value: Expr) -> Result<Expr, SqlError> {
+    match value.data_type() {
+        DataType::JsonMember => cast(value, DataType::Json),
+        DataType::Collated(_) => Ok(plain_text(value)),
+        _ => Ok(unmarked(value)),
+    }
+}
+
+/// A list of values that are cast to `element`.
+pub(super) fn typed_list(values: Vec<Expr>, element: DataType) -> Result<Expr, SqlError> {
+    let values = values.into_iter().map(|value| cast(value, element)).collect::<Result<_, _>>()?;
+    Ok(constructed(NestedFunction::ListValue, values, DataType::list(element)))
+}
+
+fn constructed(function: NestedFunction, args: Vec<Expr>, ty: DataType) -> Expr {
+    if !args.iter().all(|arg| matches!(arg, Expr::Literal(_))) {
+        return Expr::Function { function: Function::Nested(function), args, ty };
+    }
+    let values = args.into_iter().filter_map(|arg| if let Expr::Literal(literal) = arg { Some(literal.value) } else { None });
+    let value =
+        if function == NestedFunction::StructPack { Value::Struct(values.collect()) } else { Value::List(values.collect()) };
+    Expr::Literal(Literal { ty, value })
+}
+
+/// Whether a cast leaves the JSON text of every value unchanged. `[1, 2.5]` as a list would print as `[1.0,2.5]`.
+fn prints_alike(from: DataType, to: DataType) -> bool {
+    match (from, to) {
+        _ if from == to => true,
+        (DataType::Null, _) | (DataType::Enum(_) | DataType::Uuid, DataType::Utf8) | (DataType::List(_), DataType::JsonArray) => {
+            true
+        }
+        (DataType::Decimal { scale: a, .. }, DataType::Decimal { scale: b, .. }) => a == b,
+        (DataType::Struct(a), DataType::Struct(b)) => {
+            a.fields().iter().zip(b.fields()).all(|(a, b)| a.0 == b.0 && prints_alike(a.1, b.1))
+        }
+        _ if from.is_nested() && to.is_nested() => {
+            from.children().into_iter().zip(to.children()).all(|(a, b)| prints_alike(a, b))
+        }
+        _ => from.is_integer() && (to.is_integer() || matches!(to, DataType::Decimal { scale: 0, .. })),
+    }
+}

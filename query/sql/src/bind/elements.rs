@@ -1,0 +1,162 @@
+//! Elements and fields while `native_types` is off.
+//!
+//! They have their declared types in either mode. Existing programs know them as JSON members though, which are strings in a result,
+//! divide without truncation and convert to whatever their context needs. An extracted value is therefore marked by a `TRY_CAST` to its
+//! own type, which is removed before optimization. Nothing is marked while `native_types` is on.
+
+use stoa_plan::functions::{Function, JsonFunction, common_type};
+use stoa_plan::{BinaryOp, DataType, Expr, Field, UnaryOp};
+
+use super::literals::{cast, cast_later, plain_text};
+use super::{Binder, Relation, column, json, project, zones};
+use crate::SqlError;
+
+/// How a value derives from an element.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Origin {
+    /// A number computed from elements. Only its division is affected.
+    Arithmetic,
+    /// The element itself.
+    Element,
+}
+
+fn marked(value: Expr) -> Expr {
+    Expr::Cast { ty: value.data_type(), input: Box::new(value), safe: true }
+}
+
+fn is_marked(value: &Expr) -> bool {
+    matches!(value, Expr::Cast { input, ty, safe: true } if input.data_type() == *ty)
+}
+
+/// The value without its marks, which would hide a constant.
+pub(super) fn unmarked(value: Expr) -> Expr {
+    match value {
+        Expr::Cast { input, ty, safe: true } if input.data_type() == ty => unmarked(*input),
+        other => other,
+    }
+}
+
+impl Binder<'_> {
+    /// A value that was extracted from a list, struct or map.
+    pub(super) fn element(&self, value: Expr) -> Expr {
+        match value.data_type() {
+            _ if self.native_types() => value,
+            DataType::JsonMember => value,
+            DataType::Json => json::call(JsonFunction::Part, vec![value]),
+            _ => marked(unmarked(value)),
+        }
+    }
+
+    /// A sum of elements. It is marked twice.
+    pub(super) fn element_sum(&self, sum: Expr) -> Expr {
+        if self.native_types() || !sum.data_type().is_integer() { sum } else { marked(marked(sum)) }
+    }
+
+    pub(super) fn origin(&self, value: &Expr) -> Option<Origin> {
+        // Looks through the implicit cast to the common type of a conditional.
+        let of_result = |result: &Expr| match result {
+            Expr::Cast { input, ty, .. } if input.data_type() != *ty => self.origin(input),
+            other => self.origin(other),
+        };
+        let operand = match value {
+            Expr::Column(id, _) => return self.origins.get(id).copied(),
+            Expr::Cast { input, .. } if is_marked(value) => {
+                return Some(if is_marked(input) { Origin::Arithmetic } else { Origin::Element });
+            }
+            Expr::Case { branches, otherwise, .. } => {
+                return branches.iter().map(|(_, result)| result).chain(otherwise.as_deref()).filter_map(of_result).max();
+            }
+            Expr::Function { function: Function::Condition(_), args, .. } => return args.iter().filter_map(of_result).max(),
+            _ if !value.data_type().is_integer() => None,
+            Expr::Binary { left, right, .. } => self.origin(right).or_else(|| self.origin(left)),
+            Expr::Unary { op: UnaryOp::Negate, input } => of_result(input),
+            Expr::Function { function: Function::Number(_), args, .. } => args.iter().find_map(of_result),
+            _ => None,
+        };
+        operand.map(|_| Origin::Arithmetic)
+    }
+
+    pub(super) fn is_element(&self, value: &Expr) -> bool {
+        self.origin(value) == Some(Origin::Element)
+    }
+
+    /// `value` with the origin of the column of a subquery that it was read from.
+    pub(super) fn with_origin_of(&self, field: &Field, value: Expr) -> Expr {
+        match self.origins.get(&field.id) {
+            Some(Origin::Element) => self.element(value),
+            Some(Origin::Arithmetic) => self.element_sum(value),
+            None => value,
+        }
+    }
+
+    /// The operand of an explicit cast, whose result is an ordinary value.
+    pub(super) fn without_origin(&self, value: Expr) -> Expr {
+        let value = unmarked(value);
+        let ty = value.data_type();
+        if self.origin(&value).is_some() { zones::retyped(value, ty) } else { value }
+    }
+
+    /// An element as a JSON member, for a context that does not take its type. Other values are unchanged.
+    pub(super) fn as_member(&self, value: Expr) -> Result<Expr, SqlError> {
+        if !self.is_element(&value) {
+            return Ok(value);
+        }
+        cast(json::as_json(unmarked(value))?, DataType::JsonMember)
+    }
+
+    /// Reads a string or boolean element as a number.
+    pub(super) fn numeric_element(&self, value: Expr) -> Result<Expr, SqlError> {
+        let converts = matches!(value.data_type().stored(), DataType::Utf8 | DataType::Bool) && self.is_element(&value);
+        if converts { self.as_member(value).map(json::as_number) } else { Ok(value) }
+    }
+
+    /// The operands of arithmetic.
+    pub(super) fn element_operands(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<(Expr, Expr), SqlError> {
+        let (left, right) = (self.numeric_element(left)?, self.numeric_element(right)?);
+        let divides = op == BinaryOp::Div && left.data_type().is_numeric() && right.data_type().is_numeric();
+        if divides && self.origin(&right).or_else(|| self.origin(&left)).is_some() {
+            return Ok((cast(unmarked(left), DataType::Float64)?, unmarked(right)));
+        }
+        Ok((left, right))
+    }
+
+    /// Values that are compared or chosen from. Elements become JSON members if the others have unrelated types.
+    pub(super) fn elements_beside(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
+        let Some(own) = values.iter().find(|value| self.is_element(value)).map(Expr::data_type) else { return Ok(values) };
+        let is_string = |ty: DataType| ty.stored() == DataType::Utf8;
+        let fits = |other: &Expr| match other.data_type() {
+            DataType::Null => true,
+            DataType::Utf8 if matches!(other, Expr::Literal(_)) => !json::is_document(other) && cast(other.clone(), own).is_ok(),
+            ty => !ty.is_json() && is_string(ty) == is_string(own) && common_type(&[own, ty]).is_some(),
+        };
+        if own.is_nested() || own.is_json() || values.iter().all(fits) {
+            return Ok(values);
+        }
+        values.into_iter().map(|value| self.as_member(value)).collect()
+    }
+
+    /// Elements and JSON members are unquoted strings in a result.
+    pub(super) fn without_quotes(&mut self, relation: Relation) -> Relation {
+        let values: Vec<Expr> = relation.columns.iter().map(|own| self.result_value(column(own))).collect();
+        if values.iter().all(|value| value.as_column().is_some()) {
+            return relation;
+        }
+        let exprs = relation.columns.iter().zip(values).map(|(own, value)| (self.field_of(&own.name, &value), value));
+        let exprs: Vec<(Field, Expr)> = exprs.collect();
+        let columns = exprs.iter().map(|(field, _)| field.clone()).collect();
+        Relation { plan: project(relation.plan, exprs), columns }
+    }
+
+    fn result_value(&self, value: Expr) -> Expr {
+        let is_element = !self.native_types() && self.is_element(&value);
+        match value.data_type() {
+            DataType::JsonMember => cast_later(value, DataType::Utf8),
+            DataType::JsonArray if !is_element => zones::retyped(value, DataType::Json),
+            _ if !is_element => value,
+            ty if ty.is_integer() || ty.is_nested() || ty.stored() == DataType::Utf8 => {
+                cast_later(plain_text(value), DataType::Utf8)
+            }
+            _ => cast_later(cast_later(value, DataType::JsonMember), DataType::Utf8),
+        }
+    }
+}

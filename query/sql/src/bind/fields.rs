@@ -1,0 +1,45 @@
+//! New columns for values. A column inherits how its value is presented: the scale that MySQL shows, and whether it is an element.
+
+use stoa_plan::{AggregateFunction, Expr, Field};
+
+use super::elements::Origin;
+use super::{Binder, column};
+
+impl Binder<'_> {
+    /// A column for the value of an expression.
+    pub(super) fn field_of(&mut self, name: impl Into<String>, expr: &Expr) -> Field {
+        let nullable = self.is_nullable(expr);
+        let field = self.field(name, expr.data_type(), nullable);
+        self.note_value(&field, expr);
+        field
+    }
+
+    /// A column that has the values of another one.
+    pub(super) fn copy_of(&mut self, field: &Field, nullable: bool) -> Field {
+        let copy = self.field(&field.name, field.ty, nullable);
+        self.note_value(&copy, &column(field));
+        copy
+    }
+
+    /// Records that a column has the values of an expression, or some of them.
+    pub(super) fn note_value(&mut self, field: &Field, value: &Expr) {
+        self.origins.extend(self.origin(value).map(|origin| (field.id, origin)));
+        if let Some(shown) = self.dialect.is_mysql().then(|| self.shown_scale(value)).flatten() {
+            self.quotients.insert(field.id, shown);
+        }
+    }
+
+    /// Records that a column is an aggregate of `argument`.
+    pub(super) fn note_aggregate(&mut self, field: &Field, function: AggregateFunction, argument: &Expr) {
+        use AggregateFunction as F;
+        let origin = match function {
+            F::Min | F::Max | F::FirstValue | F::LastValue | F::AnyValue | F::Mode | F::PercentileDisc => self.origin(argument),
+            F::Sum => self.origin(argument).map(|_| Origin::Arithmetic),
+            _ => None,
+        };
+        self.origins.extend(origin.map(|origin| (field.id, origin)));
+        if self.dialect.is_mysql() && matches!(field.ty, stoa_plan::DataType::Decimal { .. }) {
+            self.quotients.extend(self.shown_scale(argument).map(|shown| (field.id, shown)));
+        }
+    }
+}

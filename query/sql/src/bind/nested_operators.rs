@@ -1,0 +1,125 @@
+//! Operators on lists and documents. Operands without a native overload are cast to JSON.
+
+use stoa_plan::functions::{Function, JsonFunction, NestedFunction};
+use stoa_plan::{BinaryOp, DataType, Expr};
+
+use super::cases::chosen;
+use super::common_type::comparison;
+use super::elements::unmarked;
+use super::expression::constant_text;
+use super::literals::{cast, folded, is_text_literal, string};
+use super::operators::concatenation;
+use super::{Binder, json, null, numbers};
+use crate::SqlError;
+
+/// Whether a value is JSON or converts to it implicitly.
+pub(super) fn is_container(value: &Expr) -> bool {
+    value.data_type().is_json() || value.data_type().is_nested()
+}
+
+fn is_list(value: &Expr) -> bool {
+    value.data_type().element().is_some()
+}
+
+/// Reads PostgreSQL's `'{a,b}'` as an array like the other operand.
+fn array_literal(value: Expr, other: DataType) -> Expr {
+    let text = constant_text(&value).filter(|_| is_text_literal(&value)).map_or("", str::trim);
+    let ty = match other.element() {
+        _ if !text.starts_with('{') || text != "{}" && json::is_document(&value) => return value,
+        Some(DataType::Null) => DataType::list(DataType::Utf8),
+        Some(element) => DataType::list(element),
+        None if other == DataType::JsonArray => other,
+        None => return value,
+    };
+    cast(value.clone(), ty).unwrap_or(value)
+}
+
+fn with_array_literals(left: Expr, right: Expr) -> (Expr, Expr) {
+    let types = (left.data_type(), right.data_type());
+    (array_literal(left, types.1), array_literal(right, types.0))
+}
+
+impl Binder<'_> {
+    /// `left || right`: arrays are concatenated or get another element, objects are merged, and anything else is joined as text.
+    pub(super) fn concatenate(&mut self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let (left, right) = with_array_literals(left, right);
+        if is_list(&left) && is_list(&right) {
+            return self.call(Function::Nested(NestedFunction::ConcatOperator), vec![unmarked(left), unmarked(right)]);
+        }
+        let is_json = |side: &Expr| side.data_type().is_json() || !self.native_types() && json::is_document(side);
+        let is_whole = |side: &Expr| is_container(side) || json::is_document(side);
+        let takes = |array: &Expr, other: &Expr| is_list(array) && !is_json(other) || json::is_array(array) && !is_whole(other);
+        if takes(&left, &right) {
+            return self.with_element(NestedFunction::ListAppend, [left, right], 1);
+        }
+        if takes(&right, &left) {
+            return self.with_element(NestedFunction::ListPrepend, [left, right], 0);
+        }
+        if !is_whole(&left) || !is_whole(&right) {
+            return concatenation(self.text(left)?, self.text(right)?);
+        }
+        if left.data_type() != DataType::JsonMember || right.data_type() != DataType::JsonMember {
+            return json::joined(left, right);
+        }
+        let (a, b) = (self.has_json_type(&left, "string")?, self.has_json_type(&right, "string")?);
+        let are_strings = folded(Expr::Binary { op: BinaryOp::And, left: Box::new(a), right: Box::new(b), ty: DataType::Bool });
+        let text = concatenation(self.text(left.clone())?, self.text(right.clone())?)?;
+        chosen(vec![are_strings], vec![cast(json::as_json(text)?, DataType::JsonMember)?, json::joined(left, right)?])
+    }
+
+    /// An array and a single value, which is operand `at`.
+    fn with_element(&mut self, function: NestedFunction, operands: [Expr; 2], at: usize) -> Result<Expr, SqlError> {
+        let mut operands = operands.map(unmarked);
+        if self.native_types() && is_list(&operands[1 - at]) {
+            return match operands[at].data_type() {
+                DataType::Null => Ok(null(operands[1 - at].data_type())),
+                _ => self.call(Function::Nested(function), operands.into()),
+            };
+        }
+        operands[at] = self.list(vec![std::mem::replace(&mut operands[at], null(DataType::Null))])?;
+        let [left, right] = operands;
+        self.concatenate(left, right)
+    }
+
+    /// `whole @> part`.
+    pub(super) fn contains(&mut self, whole: Expr, part: Expr) -> Result<Expr, SqlError> {
+        self.set_predicate(NestedFunction::ListHasAll, JsonFunction::Contains, whole, part)
+    }
+
+    /// `left && right`, which is AND unless an operand is an array.
+    pub(super) fn overlaps(&mut self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let is_array = |side: &Expr| is_list(side) || side.data_type() == DataType::JsonArray || is_text_literal(side);
+        if !is_array(&left) && !is_array(&right) {
+            let (left, right) = (Box::new(self.truth(left)?), Box::new(self.truth(right)?));
+            return Ok(folded(Expr::Binary { op: BinaryOp::And, left, right, ty: DataType::Bool }));
+        }
+        let (left, right) = with_array_literals(left, right);
+        let [left, right] = [left, right].map(|side| array_literal(side, DataType::list(DataType::Utf8)));
+        self.set_predicate(NestedFunction::ListHasAny, JsonFunction::Overlaps, left, right)
+    }
+
+    fn set_predicate(&mut self, native: NestedFunction, json: JsonFunction, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let (left, right) = with_array_literals(left, right);
+        // JSON containment is recursive, while lists compare whole elements.
+        let is_native =
+            |side: &Expr| side.data_type().element().is_some_and(|ty| self.native_types() || !ty.is_nested() && !ty.is_json());
+        let function = if is_native(&left) && is_native(&right) { Function::Nested(native) } else { Function::Json(json) };
+        let operand = |side: Expr| if is_list(&side) { Ok(unmarked(side)) } else { json::document(self.as_member(side)?) };
+        let args = vec![operand(left)?, operand(right)?];
+        self.call(function, args)
+    }
+
+    /// `document - key` and `document - index`. A member that turns out to be a number is subtracted from.
+    pub(super) fn without_member(&mut self, document: Expr, key: Expr) -> Result<Expr, SqlError> {
+        if !matches!(document.data_type(), DataType::Json | DataType::JsonMember) || !key.data_type().is_integer() {
+            return json::without(document, key);
+        }
+        let is_number = self.has_json_type(&document, "number")?;
+        let difference = json::as_json(numbers::arithmetic(BinaryOp::Sub, document.clone(), key.clone())?)?;
+        chosen(vec![is_number], vec![json::call(JsonFunction::Normal, vec![difference]), json::without(document, key)?])
+    }
+
+    fn has_json_type(&mut self, document: &Expr, name: &str) -> Result<Expr, SqlError> {
+        comparison(BinaryOp::Eq, json::call(JsonFunction::TypeOf, vec![self.copied(document)?]), string(name))
+    }
+}

@@ -1,0 +1,48 @@
+//! `SET a[i] = x`. The parser takes only a name as the target, so this becomes `SET a = MARKER a[i] = x`, and the grammar reads everything
+//! from the marker on as one operand.
+
+use sqlparser::ast::Expr;
+use sqlparser::keywords::Keyword as K;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+use crate::token::keyword;
+
+/// The marker, and the name of the call that it becomes.
+pub(crate) const SET_ELEMENT: &str = "set element";
+
+/// Marks the subscripted targets of a statement that changes rows.
+pub(crate) fn marked(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
+    let (mut out, mut copied, mut depth, mut in_set) = (vec![], 0, 0usize, false);
+    for (at, token) in tokens.iter().enumerate() {
+        let word = keyword(Some(token));
+        match token.token {
+            Token::LParen | Token::LBracket | Token::LBrace => depth += 1,
+            Token::RParen | Token::RBracket | Token::RBrace => depth = depth.saturating_sub(1),
+            _ if depth == 0 && matches!(word, K::SET | K::RETURNING | K::ORDER) => in_set = word == K::SET,
+            _ => {}
+        }
+        if depth == 0
+            && in_set
+            && (word == K::SET || token.token == Token::Comma)
+            && let [name, TokenWithSpan { token: Token::LBracket, span }, ..] = &tokens[at + 1..]
+        {
+            out.extend_from_slice(&tokens[copied..=at]);
+            out.push(name.clone());
+            out.extend([Token::Eq, Token::make_word(SET_ELEMENT, None)].map(|token| TokenWithSpan::new(token, *span)));
+            copied = at + 1;
+        }
+    }
+    (copied > 0).then(|| [&out, &tokens[copied..]].concat())
+}
+
+/// Reads `MARKER a[i] = x` as a call with the arguments `a`, `i` and `x`.
+pub(crate) fn parse(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
+    parser.advance_token();
+    let list = Expr::Identifier(parser.parse_identifier()?);
+    parser.expect_token(&Token::LBracket)?;
+    let index = parser.parse_expr()?;
+    parser.expect_token(&Token::RBracket)?;
+    parser.expect_token(&Token::Eq)?;
+    Ok(crate::bind::call(SET_ELEMENT, vec![list, index, parser.parse_expr()?]))
+}
