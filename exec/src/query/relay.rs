@@ -22,6 +22,10 @@ pub(super) fn relay_rows(query: &Query, exec: &Executor<'_>, result: &mut Delive
     let (exchange, started) = (&query.root, Instant::now());
     let Node::Exchange { input, kind: ExchangeKind::Gather } = &exchange.node else { return Ok(false) };
     let Some(leaves) = exec.leaves.as_ref().filter(|_| of_leaves(input)) else { return Ok(false) };
+    if query.output.iter().any(|field| field.ty.is_nested()) {
+        // Clients of protocol 1.8 cannot unpack nested columns.
+        return Ok(false);
+    }
     let mut fragment = leaves.fragment(exec, exchange, input, Destination::Client)?;
     fragment.query.output.clone_from(&query.output);
     let profile = leaves.fragments.run(&fragment, exec.ctx, &mut |rows| {

@@ -115,7 +115,10 @@ fn followed(answer: &mut dyn Answer) -> Progress {
 
 /// Hands on what a statement gave.
 fn send(session: &Session, answer: &mut dyn Answer, outcome: Outcome) -> std::result::Result<(), ReplyError> {
-    let form = if answer.takes_packed() { RowForm::Packed } else { RowForm::Canonical };
+    // Clients of protocol 1.8 cannot unpack nested columns.
+    let is_nested = matches!(&outcome, Outcome::Rows { batches, .. } | Outcome::More(batches)
+        if batches.iter().flat_map(|batch| batch.columns()).any(|column| column.data_type().is_nested()));
+    let form = if answer.takes_packed() && !is_nested { RowForm::Packed } else { RowForm::Canonical };
     let sent = match outcome {
         Outcome::Done(text) => answer.part(AnswerPart::Text(text, session.affected_rows())),
         Outcome::Plan(text) => answer.part(AnswerPart::Plan(text)),

@@ -85,7 +85,6 @@ pub fn encode(query: &Query) -> Result<Vec<u8>, CodecError> {
     let mut message = capnp::message::Builder::new_default();
     let mut budget = Budget::default();
     let mut root = message.init_root::<wire::query::Builder<'_>>();
-    root.set_version(PLAN_VERSION);
     let count = budget::length("subplans", query.subplans.len(), MAX_SUBPLANS)?;
     let mut subplans = root.reborrow().init_subplans(count);
     for (i, subplan) in (0..count).zip(&query.subplans) {
@@ -99,6 +98,9 @@ pub fn encode(query: &Query) -> Result<Vec<u8>, CodecError> {
         encode_node::plan(&subplan.plan, to.init_plan(), 1, &mut budget)?;
     }
     encode_node::plan(&query.root, root.reborrow().init_root(), 1, &mut budget)?;
+    let version = query.version();
+    root.set_version(version);
+    root.set_requires(if version > 1 { version } else { 0 });
     let count = budget::length("output columns", query.output.len(), MAX_COLUMNS)?;
     values::encode_fields(&query.output, &mut root.init_output(count))?;
     let bytes = serialize::write_message_to_words(&message);

@@ -20,6 +20,7 @@ mod hash_key;
 mod join_keys;
 pub(crate) mod joins;
 mod limits;
+mod old_leaves;
 pub mod shared;
 mod sums;
 #[cfg(test)]
@@ -34,6 +35,7 @@ use crate::types::KeyColumn;
 use crate::{Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey};
 use aggregates::{Reader, place_aggregate};
 pub(crate) use hash_key::HashKey;
+pub use old_leaves::distribute_over_old_leaves;
 
 /// The most keys of which leaves make a run-time filter for another fragment: one thread of each does that.
 pub const FILTER_KEYS: usize = 8 << 20;
@@ -182,7 +184,10 @@ pub fn distribute_over_leaves(mut query: Query, net: Net) -> Query {
     if elsewhere {
         query.plans_mut().into_iter().for_each(|plan| databases::gather(plan, net));
     }
-    let mut query = distribute_on(query, net, !elsewhere);
+    finish_for_leaves(distribute_on(query, net, !elsewhere), net)
+}
+
+fn finish_for_leaves(mut query: Query, net: Net) -> Query {
     query.plans_mut().into_iter().for_each(files::list_here);
     query.plans_mut().into_iter().for_each(gather_tables);
     if net.leaves > 1 {

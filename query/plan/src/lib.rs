@@ -32,6 +32,7 @@ pub mod statistics;
 mod traverse;
 pub mod unnest;
 pub mod validate;
+mod version;
 mod window;
 pub mod write;
 

@@ -48,7 +48,7 @@ use crate::{Query, StatisticsSource};
 use estimate::Estimator;
 use passes::Context;
 pub use passes::{PASSES, Pass, PassSet};
-pub use predicates::is_volatile;
+pub use predicates::{conjunction, is_volatile};
 pub use runtime_filters::drop_unused_filters;
 
 /// What the optimizer refuses.

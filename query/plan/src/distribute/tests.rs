@@ -59,6 +59,28 @@ fn exchanges(plan: Plan, leaves: usize) -> Vec<&'static str> {
     found
 }
 
+#[test]
+fn old_leaves_get_no_nested_values() {
+    let ty = DataType::list(DataType::Int64);
+    let list =
+        Expr::Function { function: Function::Nested(crate::functions::NestedFunction::ListValue), args: vec![column(1)], ty };
+    let mut filtered = scan(1e6);
+    if let Node::Scan(scan) = &mut filtered.node {
+        scan.filters.push(Expr::Unary { op: crate::UnaryOp::IsNull, input: Box::new(list) });
+    }
+    let mut collected = grouped(scan(1e6), 10.0, 0, (AggregateFunction::ArrayAgg, false));
+    if let Node::Aggregate(aggregate) = &mut collected.node {
+        (aggregate.calls[0].0.ty, aggregate.calls[0].1.ty) = (ty, ty);
+    }
+    for root in [filtered, collected] {
+        let query = Query { subplans: vec![], output: root.fields(), root };
+        let query = distribute_over_old_leaves(query, Net { leaves: 3, always_shuffle: false });
+        let mut fragments = vec![];
+        query.root.walk(&mut |node| fragments.extend(matches!(node.node, Node::Exchange { .. }).then(|| node.needs_version_2())));
+        assert_eq!((query.version(), fragments), (2, vec![false]));
+    }
+}
+
 /// The same plan over files that leaves read.
 fn of_files(mut plan: Plan) -> Plan {
     plan.walk_mut(&mut |node| {

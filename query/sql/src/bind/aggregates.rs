@@ -8,13 +8,14 @@ use stoa_plan::functions::{Function, JsonFunction};
 use stoa_plan::{AggregateCall, AggregateFunction as F, BinaryOp, DataType, Expr, Literal, SortKey, UnaryOp, Value};
 
 use super::expression::as_condition;
+use super::keys::has_key;
 use super::literals::cast;
 use super::operators::balanced;
 use super::scope::Clause;
 use super::{Binder, column, json};
 use crate::SqlError;
 
-const NAMES: [(&str, F); 66] = [
+const NAMES: [(&str, F); 68] = [
     ("count", F::Count),
     ("sum", F::Sum),
     ("avg", F::Avg),
@@ -53,6 +54,8 @@ const NAMES: [(&str, F); 66] = [
     ("bit_or", F::BitOr),
     ("bit_xor", F::BitXor),
     ("string_agg", F::StringAgg),
+    ("array_agg", F::ArrayAgg),
+    ("list", F::ArrayAgg),
     ("listagg", F::StringAgg),
     ("first_value", F::FirstValue),
     ("first", F::FirstValue),
@@ -182,7 +185,9 @@ impl Binder<'_> {
         if !call.within_group.is_empty() {
             parts.order_by = self.order_of(&call.within_group)?;
             // `percentile_cont(p) WITHIN GROUP (ORDER BY x)` is one of x.
-            if let ([key], 1, false) = (&parts.order_by[..], parts.args.len(), matches!(name, "listagg" | "string_agg")) {
+            if let ([key], 1, false) =
+                (&parts.order_by[..], parts.args.len(), matches!(name, "listagg" | "string_agg" | "array_agg" | "list"))
+            {
                 parts.args.insert(0, key.expr.clone());
             }
         }
@@ -203,10 +208,11 @@ impl Binder<'_> {
 
     /// Arguments as the function takes them: in MySQL truth values and texts are numbers.
     pub(super) fn aggregated_parts(&self, function: F, mut parts: Parts) -> Result<Parts, SqlError> {
-        let takes_any = matches!(
-            function,
-            F::Count | F::ApproxDistinct | F::Min | F::Max | F::AnyValue | F::FirstValue | F::LastValue | F::Mode
-        );
+        let takes_any = function == F::ArrayAgg
+            || matches!(
+                function,
+                F::Count | F::ApproxDistinct | F::Min | F::Max | F::AnyValue | F::FirstValue | F::LastValue | F::Mode
+            );
         if !takes_any && !matches!(function, F::PercentileDisc | F::StringAgg | F::BoolAnd | F::BoolOr) {
             parts.args = parts
                 .args
@@ -269,7 +275,7 @@ pub(super) fn typed(name: &str, function: F, parts: Parts) -> Result<AggregateCa
         args.iter_mut().filter(|arg| arg.data_type() == DataType::Null).for_each(|arg| *arg = super::null(DataType::Bool));
     }
     if !matches!(function, F::Count | F::ApproxDistinct | F::Min | F::Max | F::FirstValue | F::LastValue | F::AnyValue | F::Mode)
-        && !matches!(function, F::PercentileDisc | F::StringAgg | F::BoolAnd | F::BoolOr)
+        && !matches!(function, F::PercentileDisc | F::ArrayAgg | F::StringAgg | F::BoolAnd | F::BoolOr)
     {
         args = args.into_iter().map(json::as_number).collect();
     }
@@ -304,6 +310,7 @@ fn result(name: &str, function: F, args: &mut Vec<Expr>) -> Result<DataType, Sql
         F::ApproxDistinct => UInt64,
         F::RegrCount => UInt64,
         F::Min | F::Max | F::FirstValue | F::LastValue | F::AnyValue | F::Mode | F::PercentileDisc => first,
+        F::ArrayAgg => DataType::list(first).check_limits().map_err(|error| SqlError::of_type(error.to_string()))?,
         F::BoolAnd | F::BoolOr => {
             args[0] = as_condition(args[0].clone())?;
             DataType::Bool
@@ -374,7 +381,7 @@ pub(super) fn normalized(mut call: AggregateCall) -> AggregateCall {
         return AggregateCall { function: F::FirstValue, filter: kept, ..call };
     }
     if let (F::Min | F::Max, [arg]) = (call.function, &call.args[..])
-        && (arg.data_type() == DataType::Interval || arg.data_type().is_json())
+        && (arg.data_type() == DataType::Interval || has_key(arg.data_type()))
     {
         // Equal ones may be written otherwise, so that the value is one of those that are there.
         call.order_by = vec![SortKey { expr: arg.clone(), descending: call.function == F::Max, nulls_first: false }];
@@ -389,7 +396,7 @@ pub(super) fn normalized(mut call: AggregateCall) -> AggregateCall {
     call
 }
 
-/// The value that shows a group of INTERVALs: the key of equal ones, such as a day and 24 hours, is their length.
+/// The representative of a group whose equal values can differ, such as a day and 24 hours.
 pub(super) fn one_of(key: &Expr) -> AggregateCall {
     AggregateCall {
         function: F::AnyValue,

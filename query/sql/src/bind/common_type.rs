@@ -4,6 +4,7 @@ use stoa_functions::{cast_value, exact};
 use stoa_plan::functions::{Function, OperatorFunction, common_type};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
+use super::keys::{Purpose, comparison_key};
 use super::literals::{cast, folded, is_text_literal, plain_text};
 use super::{json, null, zones};
 use crate::SqlError;
@@ -211,7 +212,8 @@ pub(super) fn comparison(op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, 
     let (Some(left), Some(right)) = (both.next(), both.next()) else {
         return Err(SqlError::new("a comparison requires two operands"));
     };
-    let (left, right) = (json::to_compare(left, op), json::to_compare(right, op));
+    let purpose = Purpose::of(op).unwrap_or(Purpose::Order);
+    let (left, right) = (comparison_key(left, purpose), comparison_key(right, purpose));
     Ok(folded(Expr::Binary { op, left: Box::new(left), right: Box::new(right), ty: DataType::Bool }))
 }
 

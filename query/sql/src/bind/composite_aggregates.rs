@@ -1,6 +1,6 @@
 //! Aggregates that are computed from other aggregates, over groups and over windows alike.
 
-use stoa_plan::functions::{Function, TextFunction};
+use stoa_plan::functions::{Function, NestedFunction, TextFunction};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{AggregateFunction as F, BinaryOp, DataType, Expr, Literal, SortKey, UnaryOp, Value};
 
@@ -8,6 +8,7 @@ use super::aggregates::{Parts, typed};
 use super::cases::chosen;
 use super::json::text;
 use super::literals::cast;
+use super::operators::balanced;
 use super::windows::Over;
 use super::{Binder, integer, intervals, numbers};
 use crate::SqlError;
@@ -21,6 +22,9 @@ impl Binder<'_> {
         parts: Parts,
         over: Option<&Over>,
     ) -> Result<Expr, SqlError> {
+        if let Some(value) = self.distinct_by_key(name, function, &parts, over)? {
+            return Ok(value);
+        }
         let parts = self.aggregated_parts(function, parts)?;
         let second_varies = matches!(&parts.args[..], [_, second] if !second.columns().is_empty() || is_volatile(second));
         match (function, parts.args.first().map(Expr::data_type)) {
@@ -34,6 +38,30 @@ impl Binder<'_> {
                 Err(SqlError::new("the percentile fraction must be a constant from 0 to 1"))
             }
             _ => self.primitive(name, function, parts, over),
+        }
+    }
+
+    /// DISTINCT in an aggregate that returns its values, if these have a comparison key: the first value of each key remains.
+    fn distinct_by_key(&mut self, name: &str, function: F, parts: &Parts, over: Option<&Over>) -> Result<Option<Expr>, SqlError> {
+        let Some((value, rest)) = parts.args.split_first().filter(|_| parts.distinct) else { return Ok(None) };
+        let separator = match (function, value.data_type(), rest) {
+            (F::ArrayAgg, ty, []) if ty.is_nested() || matches!(ty, DataType::Collated(_) | DataType::Interval) => None,
+            (F::StringAgg, DataType::Collated(_), []) => Some(text(if name == "listagg" { "" } else { "," })),
+            (F::StringAgg, DataType::Collated(_), [separator @ Expr::Literal(_)]) => Some(separator.clone()),
+            _ => return Ok(None),
+        };
+        let mut parts = Parts { args: vec![value.clone()], ..parts.clone() };
+        // Identical values are removed early, except intervals, which would be normalized.
+        parts.distinct = value.data_type() != DataType::Interval;
+        if separator.is_some() {
+            let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(value.clone()) };
+            parts.filter = balanced(BinaryOp::And, parts.filter.into_iter().chain([present]).collect());
+        }
+        let all = self.primitive(name, F::ArrayAgg, parts, over)?;
+        let distinct = self.call(Function::Nested(NestedFunction::ListDistinct), vec![all, super::boolean(true)])?;
+        match separator {
+            Some(separator) => self.call(Function::Nested(NestedFunction::ListToString), vec![distinct, separator]).map(Some),
+            None => Ok(Some(distinct)),
         }
     }
 

@@ -40,8 +40,7 @@ pub(super) fn expanded(name: &str, call: &Function) -> Option<Expr> {
 }
 
 fn is_of_rows(call: &Function) -> bool {
-    let name = call.name.to_string();
-    name == "array_agg" || aggregates::named(&name).is_some()
+    aggregates::named(&call.name.to_string()).is_some()
 }
 
 /// Gives an aggregate of a body the clauses of the call.

@@ -176,7 +176,9 @@ pub const DEFINED: &[Defined] = &[
     of("entropy", &["x"], "coalesce(list_entropy(array_agg(x)), 0)", ("entropy('a')", "0.0"))
         .meaning("Aggregate: Shannon entropy, in bits."),
     of("histogram", &["x"], "list_histogram(array_agg(x))", ("histogram('a')", "{\"a\":1}"))
-        .meaning("Aggregate: an object that maps each distinct value to its count."),
+        .meaning("Aggregate: a map from each distinct value to its count."),
+    of("map_agg", &["k", "v"], "map_from_entries(array_agg({'key': k, 'value': v}) FILTER (WHERE k IS NOT NULL))", ("map_agg('a', 1)", "{\"a\":1}"))
+        .meaning("Aggregate: collects key-value pairs into a map. Skips NULL keys; the others must be unique."),
     of("approx_top_k", &["x", "k"], "list_top_k(array_agg(x), k)", ("approx_top_k('a', 2)", "[\"a\"]"))
         .meaning("Aggregate: the `k` most frequent values, computed exactly."),
     of(
@@ -192,8 +194,8 @@ pub const DEFINED: &[Defined] = &[
         .meaning("Aggregate: array of `x` from the `n` rows with the smallest keys."),
     same("min_by", &["x", "key", "n"], "array_slice(array_agg(x ORDER BY key) FILTER (WHERE x IS NOT NULL AND key IS NOT NULL), 1, n)")
         .meaning("Aggregate: array of `x` from the `n` rows with the smallest keys."),
-    same("collect_list", &["x"], "coalesce(array_agg(x) FILTER (WHERE x IS NOT NULL), json_array())"),
-    same("collect_set", &["x"], "coalesce(array_agg(DISTINCT x) FILTER (WHERE x IS NOT NULL), json_array())"),
+    same("collect_list", &["x"], "coalesce(array_agg(x) FILTER (WHERE x IS NOT NULL), [])"),
+    same("collect_set", &["x"], "coalesce(array_agg(DISTINCT x) FILTER (WHERE x IS NOT NULL), [])"),
     same("approx_percentile", &["x", "share"], "approx_percentile_cont(x, share)"),
     same("count_star", &[], "count(*)"),
     of("quantile_disc", &["x", "share"], "percentile_disc(share) WITHIN GROUP (ORDER BY x)", ("quantile_disc(2, 0.5)", "2")),

@@ -2,11 +2,11 @@
 
 use sqlparser::ast::Ident;
 use stoa_plan::functions::{Function, JsonFunction, OperatorFunction};
-use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
+use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
 use super::literals::{cast, cast_as, folded, plain_text};
-use super::{arrays, null, stored, zones};
+use super::{arrays, null, zones};
 use crate::SqlError;
 
 /// What holds every number that becomes an integer.
@@ -175,16 +175,6 @@ pub(super) fn key(document: Expr, key: &Ident) -> Expr {
         _ => (JsonFunction::Extract, key.value.as_str()),
     };
     call(function, vec![document, text(key)])
-}
-
-/// What an operator compares of a value: of JSON a key, by which equal documents are equal.
-pub(super) fn to_compare(value: Expr, op: BinaryOp) -> Expr {
-    use BinaryOp::{Eq, IsDistinctFrom, IsNotDistinctFrom, NotEq};
-    if !value.data_type().is_json() {
-        return value;
-    }
-    let by_equality = matches!(op, Eq | NotEq | IsDistinctFrom | IsNotDistinctFrom);
-    stored::key(value, if by_equality { JsonFunction::Normal } else { JsonFunction::Key })
 }
 
 /// The number that JSON is, as a DOUBLE.

@@ -36,6 +36,7 @@ mod intervals;
 mod join;
 mod json;
 mod json_arrays;
+pub(crate) mod keys;
 mod lambdas;
 mod listing;
 mod literals;

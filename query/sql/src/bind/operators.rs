@@ -4,6 +4,7 @@ use sqlparser::ast::{BinaryOperator, Expr as Ast, ValueWithSpan};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 use super::expression::{comparison_operator, constant_text};
+use super::keys::{Purpose, comparison_key};
 use super::literals::{cast, folded, is_text};
 use super::nested_operators::is_container;
 use super::rows::row;
@@ -127,7 +128,7 @@ impl Binder<'_> {
         }
         let mut all = common_type::comparable(self.truths_beside(all, false)?)?
             .into_iter()
-            .map(|value| json::to_compare(value, BinaryOp::Eq));
+            .map(|value| comparison_key(value, Purpose::Equality));
         let Some(input) = all.next() else { return Err(SqlError::new("IN without an operand")) };
         let list: Vec<Expr> = all.collect();
         if let ([only], false) = (&list[..], negated) {

@@ -92,7 +92,7 @@ pub const SPELLINGS: [Spelling; 38] = [
         ("timediff('10:30', '10:00') = INTERVAL '30 minutes'", "true"),
     ),
     line(
-        "json_agg(x ORDER BY ...), json_arrayagg, json_group_array, array_agg, list",
+        "json_agg(x ORDER BY ...), json_arrayagg, json_group_array",
         "Aggregate: collects values into a JSON array.",
         ("json_agg('a')", "[\"a\"]"),
     ),
@@ -210,7 +210,7 @@ pub(super) fn rewritten(function: &Function) -> Option<Expr> {
         }
         "json_value" => returning(function),
         "group_concat" => group_concat(function),
-        "json_agg" | "jsonb_agg" | "json_arrayagg" | "json_group_array" | "array_agg" | "list" => json_array(function),
+        "json_agg" | "jsonb_agg" | "json_arrayagg" | "json_group_array" => json_array(function),
         "json_object_agg" | "jsonb_object_agg" | "json_objectagg" | "json_group_object" => json_object(function),
         "jsonb_set" => json_set(plain_args(function)?),
         _ => None,
@@ -440,7 +440,9 @@ fn all_args<const N: usize>(function: &Function) -> Option<[Expr; N]> {
 /// `json_agg(x ORDER BY ...)`.
 fn json_array(function: &Function) -> Option<Expr> {
     let [value] = all_args(function)?;
-    json_of_texts(function, vec![json_text(value)], ("[", "]"))
+    let expr = Box::new(json_of_texts(function, vec![json_text(value)], ("[", "]"))?);
+    let data_type = DataType::Array(sqlparser::ast::ArrayElemTypeDef::SquareBracket(Box::new(DataType::JSON), None));
+    Some(Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None })
 }
 
 /// `json_object_agg(key, value)`.

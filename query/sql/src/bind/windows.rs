@@ -5,17 +5,17 @@ use sqlparser::ast::{
     NamedWindowExpr, Select, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowSpec, WindowType,
 };
 use stoa_error::Cause;
-use stoa_plan::functions::JsonFunction;
 use stoa_plan::{
     AggregateCall, AggregateFunction, DataType, Expr, Field, Frame, FrameBound, FrameExclusion, FrameUnits, Literal, Node, Plan,
     SortKey, UnaryOp, Value, Window, WindowCall, WindowFunction,
 };
 
 use super::aggregates::Parts;
+use super::keys::{Purpose, comparison_key, has_key};
 use super::literals::cast;
 use super::scope::Clause;
 use super::volatile::are_alike;
-use super::{Binder, EXCLUDE, aggregates, column, common_type, extended, stored};
+use super::{Binder, EXCLUDE, aggregates, column, common_type, extended};
 use crate::SqlError;
 use crate::error::did_you_mean;
 use crate::token::folded;
@@ -89,7 +89,7 @@ fn of_aggregate(aggregate: AggregateCall, frame: Frame) -> Result<Typed, SqlErro
             distinct = false;
             if is_first { WindowFunction::FirstValue } else { WindowFunction::LastValue }
         }
-        AggregateFunction::StringAgg => WindowFunction::Aggregate(function),
+        AggregateFunction::StringAgg | AggregateFunction::ArrayAgg => WindowFunction::Aggregate(function),
         AggregateFunction::PercentileDisc if order.iter().any(|key| key.descending) => {
             return Err(SqlError::unsupported("a discrete percentile in descending order over a window"));
         }
@@ -208,9 +208,9 @@ impl Binder<'_> {
         over: &Over,
     ) -> Result<Expr, SqlError> {
         let mut call = aggregates::typed(name, function, parts)?;
-        // The least INTERVAL is otherwise the first one in its own order, which a moving frame cannot have.
+        // The least value is otherwise the first one in its own order, which a moving frame cannot have.
         let is_extreme = matches!(function, AggregateFunction::Min | AggregateFunction::Max);
-        if is_extreme && call.ty == DataType::Interval && !is_whole(&over.frame, &over.order_by) {
+        if is_extreme && (call.ty == DataType::Interval || has_key(call.ty)) && !is_whole(&over.frame, &over.order_by) {
             call.function = function;
         }
         self.window_column(name, of_aggregate(call, over.frame.clone())?, over)
@@ -357,10 +357,7 @@ impl Binder<'_> {
             let mut computed: Vec<(Field, Expr)> = vec![];
             let mut keys = vec![];
             for key in partition_by {
-                let key = match key.data_type() {
-                    DataType::Json => stored::key(key, JsonFunction::Normal),
-                    _ => key,
-                };
+                let key = comparison_key(key, Purpose::Equality);
                 if key.as_column().is_some() {
                     keys.push(key);
                     continue;

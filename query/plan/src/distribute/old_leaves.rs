@@ -1,0 +1,49 @@
+//! Distribution during a rolling upgrade, while leaves may read only plan version 1.
+
+use super::{Net, databases, distribute_over_leaves, finish_for_leaves, merged, place};
+use crate::{Expr, Node, Plan, Query, ScanSource};
+
+/// As [`distribute_over_leaves`], but only the largest subtrees of version 1 are distributed. The merging fragment runs the rest.
+#[must_use]
+pub fn distribute_over_old_leaves(mut query: Query, net: Net) -> Query {
+    if query.version() == 1 {
+        return distribute_over_leaves(query, net);
+    }
+    query.plans_mut().into_iter().for_each(|plan| split(plan, net));
+    super::compute_keys(&mut query);
+    finish_for_leaves(query, net)
+}
+
+fn split(plan: &mut Plan, net: Net) {
+    if plan.defines().iter().any(|field| field.ty.is_nested())
+        && let Node::Scan(scan) = &mut plan.node
+        && scan.is_on_leaves()
+    {
+        scan.set_source(ScanSource::Coordinator);
+    }
+    lift_filters(plan);
+    // Leaves would receive all columns of a shared subplan, including nested ones that are not read here.
+    let mut reads_subplan = false;
+    plan.walk(&mut |node| reads_subplan |= matches!(node.node, Node::SubplanScan(_)));
+    if reads_subplan || plan.needs_version_2() {
+        return plan.inputs_mut().into_iter().for_each(|input| crate::stack::recurse(|| split(input, net)));
+    }
+    databases::gather(plan, net);
+    let (placed, at) = place(plan.take(), net.into());
+    *plan = merged(placed, &at);
+    super::gather_tables(plan);
+}
+
+/// Moves the filters that leaves cannot evaluate out of a scan. Later filters move too, because earlier ones may guard them.
+fn lift_filters(plan: &mut Plan) {
+    let Node::Scan(scan) = &mut plan.node else { return };
+    let Some(first) = scan.filters.iter().position(Expr::needs_version_2) else { return };
+    let exprs =
+        scan.columns.iter().map(|column| (column.field.clone(), Expr::Column(column.field.id, column.field.ty))).collect();
+    scan.columns.append(&mut scan.filter_columns);
+    let rows = plan.rows;
+    for predicate in scan.filters.split_off(first) {
+        *plan = Plan { rows, ..Plan::new(Node::Filter { input: Box::new(plan.take()), predicate }) };
+    }
+    *plan = Plan { rows, ..Plan::new(Node::Project { input: Box::new(plan.take()), exprs }) };
+}

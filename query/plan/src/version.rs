@@ -1,0 +1,50 @@
+//! The forms that plan version 2 added. Nodes below feature level 1 cannot run them.
+
+use crate::functions::{Function, OperatorFunction};
+use crate::{Expr, Node, Plan, Query};
+
+impl Expr {
+    pub(crate) fn needs_version_2(&self) -> bool {
+        let mut found = false;
+        self.walk(&mut |part| {
+            found |= part.data_type().is_nested() || matches!(part, Expr::Function { function, .. } if is_new(*function));
+        });
+        found
+    }
+}
+
+fn is_new(function: Function) -> bool {
+    use OperatorFunction as O;
+    match function {
+        Function::Operator(O::CollationKey | O::CollationFold | O::SortKey | O::ToBytes | O::FromBytes) => true,
+        Function::Operator(O::AddInZone | O::TruncateInZone | O::InstantToChar | O::UtcOffset) => true,
+        Function::Operator(O::TruncateInterval | O::IntervalToChar | O::ScientificField | O::GeneralField | O::PadField) => true,
+        _ => matches!(function, Function::Nested(_)),
+    }
+}
+
+impl Plan {
+    /// Whether this node or any node below it has a form of version 2.
+    pub(crate) fn needs_version_2(&self) -> bool {
+        let mut found = false;
+        self.walk(&mut |node| {
+            found = found
+                || node.defines().iter().any(|field| field.ty.is_nested())
+                || node.expressions().into_iter().any(Expr::needs_version_2)
+                || match &node.node {
+                    Node::Aggregate(aggregate) => aggregate.calls.iter().any(|(_, call)| call.ty.is_nested()),
+                    Node::Window(window) => window.calls.iter().any(|(_, call)| call.key().is_some()),
+                    _ => false,
+                };
+        });
+        found
+    }
+}
+
+impl Query {
+    /// The oldest plan version that can express the query.
+    #[must_use]
+    pub fn version(&self) -> u32 {
+        if self.plans().into_iter().any(Plan::needs_version_2) { 2 } else { 1 }
+    }
+}
