@@ -4,9 +4,10 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 34] = [
+const LAYERS: [(&str, &[&str]); 35] = [
     ("kernels", &[]),
     ("base/nested", &[]),
+    ("base/json", &["kernels"]),
     ("base/packing", &["kernels", "nested"]),
     ("schema", &[]),
     ("base/error", &["schema"]),
@@ -14,9 +15,9 @@ const LAYERS: [(&str, &[&str]); 34] = [
     ("base/replication", &[]),
     ("base/scheduler", &[]),
     ("base/types", &[]),
-    ("columnstore", &["kernels", "types", "schema", "error", "scheduler"]),
+    ("columnstore", &["kernels", "json", "types", "schema", "error", "scheduler"]),
     ("query/plan", &["kernels", "types", "schema"]),
-    ("query/functions", &["kernels", "nested", "error", "plan"]),
+    ("query/functions", &["kernels", "json", "nested", "error", "plan"]),
     ("io/files", &["kernels", "schema", "error", "scheduler", "plan"]),
     ("query/sql", &["error", "admin", "plan", "functions"]),
     ("exec", &["kernels", "nested", "error", "scheduler", "columnstore", "plan", "functions", "files"]),

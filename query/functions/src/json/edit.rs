@@ -1,7 +1,7 @@
 //! Documents with other values at their places: the text is cut there, and all else stays as it is written.
 
 use super::path::{Last, Path};
-use super::scan::{Kind, Value, quote};
+use super::scan::{Kind, Value, member_of, quote};
 use crate::{Result, budget};
 
 /// What is written at a place.
@@ -78,9 +78,9 @@ pub(super) fn merge(target: Option<Value<'_>>, patch: Value<'_>, out: &mut Strin
         out.push(':');
     };
     out.push('{');
-    let of_key = |object: Value<'_>, key: Value<'_>| key.string().is_some_and(|key| object.member(&key).is_some());
+    let of_key = |object: Value<'_>, key: Value<'_>| key.string().is_some_and(|key| member_of(object, &key).is_some());
     for (key, own) in target.into_iter().flat_map(Value::members) {
-        match key.string().and_then(|key| patch.member(&key)) {
+        match key.string().and_then(|key| member_of(patch, &key)) {
             Some(change) if change.kind() == Kind::Null => {}
             Some(change) => {
                 name(key, out);
@@ -109,7 +109,7 @@ pub(super) fn concat(first: Value<'_>, second: Value<'_>, out: &mut String) {
     };
     let objects = first.kind() == Kind::Object && second.kind() == Kind::Object;
     let kept = |(key, value): (Value<'_>, Value<'_>)| {
-        let is_kept = key.string().is_none_or(|key| second.member(&key).is_none());
+        let is_kept = key.string().is_none_or(|key| member_of(second, &key).is_none());
         is_kept.then(|| format!("{}:{}", key.text(), value.text()))
     };
     let (open, close, own) = if objects {

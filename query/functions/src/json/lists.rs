@@ -6,10 +6,10 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::datatypes::Int64Type;
 use memchr::memmem::Finder;
+use stoa_json::special;
 use stoa_plan::functions::JsonFunction;
 
-use super::scan::{Kind, Value, quote};
-use super::valid::special;
+use super::scan::{Kind, Value, member_of, quote};
 use super::{elements_of, json_at, order};
 use crate::arguments::Arguments;
 use crate::digits::Number;
@@ -240,7 +240,7 @@ pub(crate) fn series(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 pub(super) fn has_key(document: Value<'_>, key: &str) -> bool {
     let is = |value: Value<'_>| value.kind() == Kind::String && value.string().is_some_and(|text| text == key);
     match document.kind() {
-        Kind::Object => document.member(key).is_some(),
+        Kind::Object => member_of(document, key).is_some(),
         Kind::Array => document.elements().any(is),
         _ => is(document),
     }

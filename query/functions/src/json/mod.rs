@@ -3,12 +3,10 @@
 mod depth;
 mod edit;
 mod folds;
-mod keys;
 mod lists;
 mod order;
 mod path;
 mod scan;
-mod valid;
 
 use arrow::array::{Array, ArrayRef};
 use arrow::datatypes::{DataType, Float64Type, Int64Type};
@@ -115,7 +113,7 @@ fn rewritten(arguments: &Arguments<'_>, mut write: impl FnMut(Value<'_>, &mut St
 
 /// What keeps a text from being JSON, and where.
 pub(crate) fn check(text: &str) -> std::result::Result<(), serde_json::Error> {
-    if valid::is_valid(text) { Ok(()) } else { serde_json::from_str::<IgnoredAny>(text).map(drop) }
+    if stoa_json::is_valid(text) { Ok(()) } else { serde_json::from_str::<IgnoredAny>(text).map(drop) }
 }
 
 /// What is wrong with a text, and where in it.

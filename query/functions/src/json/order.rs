@@ -1,6 +1,6 @@
 //! Equality, order and containment of documents: by value, whatever blanks, the order of keys and the form of numbers are.
 
-use super::scan::{Kind, Value, quote};
+use super::scan::{Kind, Value, member_of, quote};
 use crate::budget;
 use crate::digits::Number;
 
@@ -89,7 +89,7 @@ pub(super) fn key(value: Value<'_>, number: &mut Number, out: &mut Vec<u8>) {
 pub(super) fn contains(value: Value<'_>, part: Value<'_>) -> bool {
     match (value.kind(), part.kind()) {
         (Kind::Object, Kind::Object) => part.members().all(|(key, part)| {
-            let own = key.string().and_then(|key| value.member(&key));
+            let own = key.string().and_then(|key| member_of(value, &key));
             own.is_some_and(|own| contains(own, part))
         }),
         (Kind::Array, Kind::Array) => part
@@ -135,7 +135,7 @@ pub(super) fn overlaps(value: Value<'_>, other: Value<'_>) -> bool {
     };
     if value.kind() == Kind::Object && other.kind() == Kind::Object {
         let is_there = |(key, part): (std::borrow::Cow<'_, str>, Value<'_>)| {
-            value.member(&key).is_some_and(|own| normal_text(own) == normal_text(part))
+            member_of(value, &key).is_some_and(|own| normal_text(own) == normal_text(part))
         };
         return sorted(other).into_iter().any(is_there);
     }

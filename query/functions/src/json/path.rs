@@ -2,7 +2,7 @@
 
 use arrow::error::ArrowError;
 
-use super::scan::{Kind, Value};
+use super::scan::{Kind, Value, member_of};
 use crate::{Result, budget};
 
 /// A place in a document, or several.
@@ -115,10 +115,10 @@ pub(super) enum Last<'p> {
 
 fn step<'a>(value: Value<'a>, step: &Step) -> Option<Value<'a>> {
     match step {
-        Step::Key(key) => value.member(key),
+        Step::Key(key) => member_of(value, key),
         Step::Index(index) => element(value, *index),
         Step::Either(key) if value.kind() == Kind::Array => element(value, key.parse().ok()?),
-        Step::Either(key) => value.member(key),
+        Step::Either(key) => member_of(value, key),
         Step::Each(_) => None,
     }
 }

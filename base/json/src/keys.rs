@@ -5,7 +5,7 @@ use stoa_kernels::window::{BYTES, Window};
 
 /// What comes of a search.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Colon {
+pub(crate) enum Colon {
     /// The colon behind the last such key is here.
     At(usize),
     /// The object has no such key.
@@ -16,7 +16,7 @@ pub(super) enum Colon {
 
 /// Finds a key in the text of an object, which is valid.
 #[inline]
-pub(super) fn colon_behind(object: &[u8], key: &[u8]) -> Colon {
+pub(crate) fn colon_behind(object: &[u8], key: &[u8]) -> Colon {
     // The quote that ends an empty key is its first byte.
     let first = key.first().copied().unwrap_or(b'"');
     let (mut found, mut depth, mut quoted) = (Colon::Absent, 0, 0);

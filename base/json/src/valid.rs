@@ -8,12 +8,12 @@ const HIGH: u64 = 0x8080_8080_8080_8080;
 
 /// The next place from `at` on with a quote, a backslash or a control character; the end if there is none.
 #[inline(always)]
-pub(super) fn special(bytes: &[u8], at: usize) -> usize {
+pub fn special(bytes: &[u8], at: usize) -> usize {
     stoa_kernels::window::next_mark(bytes, at, *b"\"\\")
 }
 
 /// Whether a text is surely JSON.
-pub(super) fn is_valid(text: &str) -> bool {
+pub fn is_valid(text: &str) -> bool {
     document(text.as_bytes()) == Some(text.len())
 }
 
