@@ -116,7 +116,9 @@ fn merge_share(def: &TableDef, stored: &Stored, options: &Options) -> Result<f64
 pub(super) fn peak_bytes(def: &TableDef, stored: &Stored) -> Result<u64> {
     let views = def.columns.iter().filter(|column| column.ty == DataType::Utf8View).count() as u64;
     let overhead = stored.rows() * (views * VIEW_BYTES * COPIES + SCRATCH_BYTES);
-    Ok(decoded_bytes(stored)?.saturating_mul(COPIES).saturating_add(overhead))
+    // Shredding holds the values of documents once more.
+    let copies = COPIES + u64::from(def.columns.iter().any(crate::ColumnDef::is_json));
+    Ok(decoded_bytes(stored)?.saturating_mul(copies).saturating_add(overhead))
 }
 
 /// Estimated size of a segment's live rows in memory.

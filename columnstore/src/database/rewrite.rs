@@ -26,7 +26,7 @@ use crate::disk::DiskFile;
 use crate::error::io_error;
 use crate::log::{Change, SegmentEntry, encode_changes};
 use crate::segment::sort::sorted;
-use crate::segment::{Segment, build_segment};
+use crate::segment::{Segment, SegmentFormat, build_segment};
 use crate::table::address::{RowLocation, SEGMENTS};
 use crate::table::{Partition, Stored, Table};
 use crate::values::sizes::{pieces, slices};
@@ -196,7 +196,8 @@ impl Database {
         columns: &[ArrayRef],
     ) -> Result<(Arc<Segment>, Box<dyn DiskFile>)> {
         let disk = &self.files.disk;
-        let built = build_segment(&**disk, &path, &def.columns, columns, self.allows_native_encodings()).inspect_err(|_| {
+        let format = SegmentFormat { native: self.allows_native_encodings(), always_shred: self.options.eager_maintenance };
+        let built = build_segment(&**disk, &path, &def.columns, columns, format).inspect_err(|_| {
             let _ = disk.remove(&path);
         })?;
         let rows = columns.first().map_or(0, Array::len);

@@ -20,6 +20,7 @@ use super::nested::Nested;
 use super::plain::Plain;
 use super::residual::{Integer, ResidualCondition};
 use super::runlength::RunLength;
+use super::shredded::{JsonDocuments, RowSpan};
 use super::single;
 use super::text::Framing;
 use super::uuid::{self, Uuids};
@@ -53,6 +54,8 @@ pub(super) enum Body {
     Nested(Nested),
     /// See [`super::uuid`].
     Uuid(Uuids),
+    /// See [`super::shredded`].
+    Shredded(JsonDocuments),
 }
 
 /// A condition made ready for a payload.
@@ -97,7 +100,7 @@ impl Body {
             Encoding::Struct => matches!(ty, DataType::Struct(_)),
             _ if kind == Kind::Nested => false,
             Encoding::Plain => true,
-            Encoding::Uuid => kind == Kind::Utf8,
+            Encoding::Uuid | Encoding::Shredded => kind == Kind::Utf8,
             Encoding::RunLength => !text && kind != Kind::Bool,
             Encoding::Dictionary => kind != Kind::Bool,
             Encoding::BitPacked | Encoding::Delta => integers,
@@ -120,6 +123,7 @@ impl Body {
             Encoding::Zstd => Body::Compressed(Compressed::open(Codec::Zstd, reader, rows)?),
             Encoding::Nested => Body::Nested(Nested::open(reader, ty, rows)?),
             Encoding::Struct => Body::Nested(Nested::of_fields(ty, rows, children)?),
+            Encoding::Shredded => Body::Shredded(JsonDocuments::open(&children, rows).map_err(|error| error.to_string())?),
             Encoding::Uuid => Body::Uuid(Uuids::open(reader, rows)?),
         })
     }
@@ -129,6 +133,7 @@ impl Body {
         match self {
             Body::Plain(_) | Body::Constant(_) | Body::Compressed(_) | Body::Uuid(_) => String::new(),
             Body::Nested(body) => body.describe(),
+            Body::Shredded(body) => body.describe(),
             Body::RunLength(body) => body.describe(),
             Body::Dictionary(body) => body.describe(),
             Body::BitPacked(body) => body.describe(),
@@ -258,6 +263,7 @@ impl Body {
             },
             Body::ScaledFloat(body) => fixed_array(ty, body.read(first_row, rows, selection).into(), count, nulls),
             Body::Nested(body) => body.read(first_row..first_row + rows, selection)?.assemble(ty, count, nulls),
+            Body::Shredded(body) => body.read(RowSpan { first: first_row, rows, selection }),
             Body::Uuid(body) => text_array(kind, body.read(first_row, rows, selection), nulls),
             Body::Fsst(body) => text_array(kind, body.read(first_row, rows, selection).map_err(damaged)?, nulls),
             Body::Compressed(body) => text_array(kind, body.read(first_row, rows, selection).map_err(damaged)?, nulls),
@@ -275,6 +281,7 @@ impl Body {
             Body::Delta(body) => Ok(Some(Datum::Int(body.value(row)))),
             Body::ScaledFloat(body) => Ok(Some(Datum::Float(body.value(row)))),
             Body::Nested(_) => Err(Error::Invalid("a nested or INTERVAL value can only be read as an array".into())),
+            Body::Shredded(body) => body.value(row).map(Some),
             Body::Uuid(body) => Ok(Some(Datum::Bytes(body.text(row).into()))),
             Body::Fsst(body) => single::text(kind, body.value(row)).map(Some),
             Body::Compressed(body) => single::text(kind, body.value(row)).map(Some),

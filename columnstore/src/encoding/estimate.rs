@@ -24,7 +24,13 @@ const BULKY: usize = 16 << 20;
 fn weight(encoding: Encoding) -> f64 {
     match encoding {
         Encoding::Plain => 0.95,
-        Encoding::Constant | Encoding::BitPacked | Encoding::Fsst | Encoding::Nested | Encoding::Struct | Encoding::Uuid => 1.0,
+        Encoding::Constant
+        | Encoding::BitPacked
+        | Encoding::Fsst
+        | Encoding::Nested
+        | Encoding::Struct
+        | Encoding::Shredded
+        | Encoding::Uuid => 1.0,
         Encoding::Dictionary => 1.2,
         Encoding::ScaledFloat => 1.1,
         // A step at a time, and no row without those before it: for keys that are all but consecutive.
@@ -146,7 +152,7 @@ pub(super) fn encode_as(encoding: Encoding, array: &ArrayRef) -> Result<Option<E
             let codec = if encoding == Encoding::Lz4 { Codec::Lz4 } else { Codec::Zstd };
             blob(array, encoding, |out| compressed::write(codec, &values, out)).map(Some)
         }
-        Encoding::RunLength | Encoding::Dictionary | Encoding::Nested | Encoding::Struct => Ok(None),
+        Encoding::RunLength | Encoding::Dictionary | Encoding::Nested | Encoding::Struct | Encoding::Shredded => Ok(None),
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! blob    = nulls payload
-//! payload = plain | constant | runlength | dictionary | bitpacked | delta | float | fsst | lz4 | zstd | nested | struct | uuid
+//! payload = plain | constant | runlength | dictionary | bitpacked | delta | float | fsst | lz4 | zstd | nested | struct | uuid | shredded
 //! ```
 //! Each module draws its part. Numbers are little-endian. The encoding's tag, the column's type and the number of rows are not in the
 //! blob: the segment knows them. [`EncodedColumn::open`] checks all that later reads rely on; what it does not check (UTF-8, compressed
@@ -28,6 +28,7 @@ mod plain;
 mod residual;
 mod rows;
 mod runlength;
+pub mod shredded;
 mod single;
 mod span;
 mod text;
@@ -80,6 +81,8 @@ pub enum Encoding {
     Struct = 11,
     /// Strings that are UUIDs, as 16 bytes each.
     Uuid = 12,
+    /// JSON documents whose frequent paths are child columns.
+    Shredded = 13,
 }
 
 impl Encoding {
@@ -98,7 +101,7 @@ impl Encoding {
     ];
 
     /// The encodings of particular types, whose tags follow. They require format version 4.
-    const NATIVE: &[Encoding] = &[Encoding::Nested, Encoding::Struct, Encoding::Uuid];
+    const NATIVE: &[Encoding] = &[Encoding::Nested, Encoding::Struct, Encoding::Uuid, Encoding::Shredded];
 
     /// The encoding of a tag on disk.
     #[must_use]
@@ -129,6 +132,7 @@ impl Encoding {
             Encoding::Nested => "nested",
             Encoding::Struct => "struct",
             Encoding::Uuid => "uuid",
+            Encoding::Shredded => "shredded",
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
-use arrow::array::ArrayRef;
+use arrow::array::{ArrayRef, AsArray};
 use arrow::buffer::Buffer;
 use arrow::datatypes::DataType;
 use rayon::prelude::*;
@@ -16,11 +16,27 @@ use super::heap_column::HeapColumn;
 use crate::Result;
 use crate::definition::{BitmapIndex, ColumnDef};
 use crate::disk::{Disk, DiskFile};
+use crate::encoding::shredded::{Child, shred};
 use crate::encoding::{Encoded, Encoding, encode, encode_plain, encode_uuids, encode_validity};
 use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
+use crate::index::sketch::Sketch;
 use crate::index::summary::{Summary, summarize, summarize_unordered};
 use crate::index::zone::encode_blocks;
 use crate::values::nested::Parts;
+
+/// With fewer documents, child columns cost more than they save.
+const MIN_SHREDDED_ROWS: usize = 4096;
+/// Documents that repeat this often are left to a dictionary, which evaluates paths once per entry.
+const DOCUMENT_REPEATS: u64 = 256;
+
+/// The encodings that a new segment may use.
+#[derive(Clone, Copy)]
+pub(crate) struct SegmentFormat {
+    /// Text columns may use the encodings of format version 4.
+    pub(crate) native: bool,
+    /// JSON is shredded even where that does not pay, for tests.
+    pub(crate) always_shred: bool,
+}
 
 /// A segment file that is written but may not be on disk yet.
 pub(crate) struct BuiltSegment {
@@ -38,20 +54,19 @@ pub(super) struct BuiltColumn {
     children: Vec<BuiltColumn>,
 }
 
-/// Encodes the columns (of equal length and canonical types), in parallel, and writes the file. `native`: text columns may use
-/// the encodings of format version 4.
+/// Encodes the columns (of equal length and canonical types), in parallel, and writes the file.
 pub(crate) fn build_segment(
     disk: &dyn Disk,
     path: &Path,
     definitions: &[ColumnDef],
     columns: &[ArrayRef],
-    native: bool,
+    format: SegmentFormat,
 ) -> Result<BuiltSegment> {
     let built: Vec<Result<BuiltColumn>> = definitions
         .par_iter()
         .zip(columns)
         .with_max_len(1)
-        .map(|(definition, column)| stoa_scheduler::step(|| build_column(definition, column, native)))
+        .map(|(definition, column)| stoa_scheduler::step(|| build_column(definition, column, format)))
         .collect();
     let mut writer = SegmentWriter::create(disk, path)?;
     let footers: Vec<_> = built.into_iter().map(|column| write_column(&mut writer, column?)).collect::<Result<_>>()?;
@@ -87,11 +102,37 @@ pub(super) fn build_in_memory(column: &ArrayRef) -> Result<HeapColumn> {
     Ok(HeapColumn { footer, column: column.map_err(crate::Error::Invalid)?, children })
 }
 
-fn build_column(definition: &ColumnDef, column: &ArrayRef, native: bool) -> Result<BuiltColumn> {
-    if native && definition.is_uuid() {
+fn build_column(definition: &ColumnDef, column: &ArrayRef, format: SegmentFormat) -> Result<BuiltColumn> {
+    if format.native && definition.is_uuid() {
         return build_leaf(column, definition.bitmap_index, encode_uuids);
     }
+    if format.native
+        && definition.is_json()
+        && let Some(shredded) = build_shredded(column, definition.bitmap_index, format.always_shred)?
+    {
+        return Ok(shredded);
+    }
     build_values(column, definition.bitmap_index)
+}
+
+/// Builds a JSON column whose frequent paths are child columns; `None` if text suits it better.
+fn build_shredded(column: &ArrayRef, index: BitmapIndex, always: bool) -> Result<Option<BuiltColumn>> {
+    let count = column.len() - column.null_count();
+    let Some(documents) = column.as_string_view_opt().filter(|_| always || count >= MIN_SHREDDED_ROWS) else { return Ok(None) };
+    let parent = build_leaf(column, index, |column| encode_validity(Encoding::Shredded, column))?;
+    if !always && parent.footer.distinct * DOCUMENT_REPEATS <= count as u64 {
+        return Ok(None);
+    }
+    let Some(children) = shred(documents)? else { return Ok(None) };
+    let build = |Child { values, is_typed }| {
+        let mut child =
+            if is_typed { build_leaf(&values, index, encode)? } else { build_parent(&values, encode(&values)?, vec![]) };
+        // The paths of different segments are unrelated, so their sketches are never merged.
+        child.footer.sketch = Sketch::default();
+        Ok(child)
+    };
+    let children = children.into_par_iter().with_max_len(1).map(|child| stoa_scheduler::step(|| build(child)));
+    Ok(Some(BuiltColumn { children: children.collect::<Result<_>>()?, ..parent }))
 }
 
 /// Builds a column with the best encoding. The fields of a struct become child columns.

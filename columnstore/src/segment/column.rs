@@ -8,6 +8,7 @@ use arrow::buffer::Buffer;
 
 use super::file::{Blob, SegmentFile};
 use super::footer::ColumnFooter;
+use crate::encoding::shredded::Schema;
 use crate::encoding::{EncodedColumn, PreparedPredicate};
 use crate::index::bitmap_index::{PassingValues, ValueIndex};
 use crate::index::zone::{BlockZones, KeySpace, KeySpan, Verdict, Zone, ZoneTest};
@@ -18,7 +19,9 @@ const BLOCK_WORDS: usize = BLOCK_ROWS / 64;
 
 /// A column of a segment. Its bytes were checked against their checksum when it was opened.
 pub struct Column {
-    encoded: Arc<EncodedColumn>,
+    pub(super) encoded: Arc<EncodedColumn>,
+    /// The decoded rows, if this is the schema child of a shredded column.
+    pub(super) json_schema: OnceLock<Schema>,
     zone: Zone,
     segment_span: KeySpan,
     space: KeySpace,
@@ -121,7 +124,7 @@ impl Column {
             None
         };
         let index = index.map(|index| ValueIndex::open(index, &footer.ty, rows)).transpose()?;
-        Ok(Column { encoded, segment_span: space.span(&zone), zone, space, blocks, index, rows })
+        Ok(Column { encoded, json_schema: OnceLock::new(), segment_span: space.span(&zone), zone, space, blocks, index, rows })
     }
 
     /// The encoded values.

@@ -9,6 +9,7 @@ mod footer;
 mod heap_column;
 mod in_memory;
 mod indexes;
+mod json;
 mod opened;
 pub(crate) mod sort;
 mod stored;
@@ -32,7 +33,7 @@ use opened::Opened;
 use stored::{SegmentSource, StoredSegment};
 
 pub(crate) use crate::options::integrity::FileFingerprint;
-pub(crate) use build::build_segment;
+pub(crate) use build::{SegmentFormat, build_segment};
 pub use column::{Column, FilterCounters, PreparedFilter};
 pub(crate) use in_memory::IndexedRows;
 pub(crate) use indexes::WakeIndexer;
@@ -297,7 +298,15 @@ impl Segment {
     /// # Errors
     /// If the footer cannot be read, or there is no such column.
     pub fn stored_column(&self, ordinal: usize) -> Result<StoredColumn<'_>> {
-        let footer = self.footer(ordinal)?;
+        self.stored_child(ordinal, &[])
+    }
+
+    /// The same for a child column; see [`Segment::child`].
+    ///
+    /// # Errors
+    /// As [`Segment::stored_column`].
+    pub fn stored_child(&self, ordinal: usize, path: &[usize]) -> Result<StoredColumn<'_>> {
+        let footer = self.child_footer(ordinal, path)?;
         let [data, block_zones, index_bytes] = footer.sizes();
         Ok(StoredColumn {
             encoding: footer.encoding,

@@ -118,6 +118,20 @@ pub fn exact(text: &str) -> Option<(i128, u8, i8)> {
     Some((value, (before_point + scale as u8).clamp(1, 38), scale))
 }
 
+/// The DECIMAL, as [`exact`] returns it, whose number key this is.
+#[must_use]
+pub fn number_of_key(key: &[u8]) -> Option<(i128, u8, i8)> {
+    let (sign, bytes): (&str, Vec<u8>) = match key {
+        [1] => return exact("0"),
+        [0, inverted @ .., u8::MAX] => ("-", inverted.iter().map(|byte| !byte).collect()),
+        [2, bytes @ ..] => ("", bytes.to_vec()),
+        _ => return None,
+    };
+    let (exponent, digits) = bytes.split_first_chunk()?;
+    let exponent = i64::from(u32::from_be_bytes(*exponent)) + i64::from(i32::MIN);
+    exact(&format!("{sign}0.{}e{exponent}", std::str::from_utf8(digits).ok()?))
+}
+
 /// `number_key(x)`.
 pub(crate) fn keys(args: &[ArrayRef]) -> Result<ArrayRef> {
     // A decimal's text is exact.

@@ -16,6 +16,7 @@ use stoa_plan::functions::JsonFunction;
 
 use crate::arguments::{Argument, Arguments};
 use crate::digits::Number;
+pub use crate::digits::number_of_key;
 use crate::results::Made;
 use crate::{Result, cast, overflow, refused, refused_for};
 pub(crate) use depth::check_depth;
@@ -23,7 +24,7 @@ use edit::Put;
 pub(crate) use folds::extreme_element;
 pub(crate) use lists::{has_element, series, write_array, zipped};
 use path::Path;
-pub use path::check_path;
+pub use path::{PathStep, check_path, path_steps};
 use scan::Elements;
 pub(crate) use scan::{Kind, Value, quote};
 

@@ -2,7 +2,7 @@
 
 use arrow::error::ArrowError;
 
-use super::scan::{Kind, Value, member_of};
+use super::scan::{Kind, Value, member_of, quote};
 use crate::{Result, budget};
 
 /// A place in a document, or several.
@@ -199,6 +199,34 @@ fn wrong(text: &str) -> ArrowError {
 /// If it begins with `$` and is none.
 pub fn check_path(text: &str) -> Result<()> {
     Path::parse(text).map(drop)
+}
+
+/// One step of a path.
+#[derive(Debug)]
+pub struct PathStep {
+    /// The key, if the step can only select a member of an object.
+    pub key: Option<String>,
+    /// A path that consists of this step.
+    pub text: String,
+}
+
+/// The leading steps of a function's path arguments that select one value each, and whether these are all steps. `None` if the
+/// arguments are invalid or are several paths.
+#[must_use]
+pub fn path_steps(texts: &[String]) -> Option<(Vec<PathStep>, bool)> {
+    let [path] = &Path::parse_all(texts.iter().map(String::as_str)).ok()?[..] else { return None };
+    let single = |step: &Step| match step {
+        Step::Each(_) => None,
+        Step::Index(index) => Some(PathStep { key: None, text: format!("$[{index}]") }),
+        Step::Either(key) if key.parse::<i64>().is_ok() => Some(PathStep { key: None, text: key.clone() }),
+        Step::Key(key) | Step::Either(key) => {
+            let mut text = "$.".to_owned();
+            quote(key, &mut text);
+            // A backslash also matches the escaped spelling of another key.
+            Some(PathStep { key: Some(key.clone()).filter(|key| !key.contains('\\')), text })
+        }
+    };
+    Some((path.steps.iter().map_while(single).collect(), !path.is_plural()))
 }
 
 #[cfg(test)]
