@@ -36,6 +36,7 @@ pub use database::{
 };
 pub use definition::alter::{AlterTable, Layout};
 pub use definition::codec::{decode_definition, encode_definition};
+pub use definition::collation::comparison_key;
 pub use definition::computed::{Check, Computed};
 pub use definition::conform::{RowNames, RowNumbers, conform};
 pub use definition::indexes::IndexDef;

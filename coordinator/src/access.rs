@@ -251,6 +251,7 @@ impl AuthContext<'_> {
             AlterTable::RenameTable(_)
             | AlterTable::Number { .. }
             | AlterTable::Ttl(_)
+            | AlterTable::SetCollation { .. }
             | AlterTable::DropColumn(_)
             | AlterTable::RenameColumn { .. }
             | AlterTable::AddKeys(_)
@@ -319,7 +320,10 @@ impl AuthContext<'_> {
 
     fn check_command(&self, command: &AdminCommand) -> Result<()> {
         match command {
-            AdminCommand::CreateDatabase { name, .. } => self.check(Privilege::Create, &Scope::Database(name.clone())),
+            AdminCommand::SetCollation { database, .. } => self.check(Privilege::Alter, &Scope::Database(database.clone())),
+            AdminCommand::CreateDatabase { name, .. } | AdminCommand::CreateCollatedDatabase { name, .. } => {
+                self.check(Privilege::Create, &Scope::Database(name.clone()))
+            }
             AdminCommand::DropDatabase { name, .. } => self.check(Privilege::Drop, &Scope::Database(name.clone())),
             AdminCommand::Partitions { database } => {
                 let of = Scope::Database(if database.is_empty() { self.database } else { database }.to_owned());

@@ -23,6 +23,8 @@ impl AdminCommand {
             | AdminCommand::AddCoordinator { .. }
             | AdminCommand::RemoveCoordinator { .. }
             | AdminCommand::CreateDatabase { .. }
+            | AdminCommand::CreateCollatedDatabase { .. }
+            | AdminCommand::SetCollation { .. }
             | AdminCommand::DropDatabase { .. }
             | AdminCommand::DetachLeaf { .. }
             | AdminCommand::AttachLeaf { .. }

@@ -58,6 +58,28 @@ pub enum AdminCommand {
         /// `DURABILITY ASYNC`.
         asynchronous: bool,
     },
+    /// `CREATE DATABASE ... COLLATE`.
+    CreateCollatedDatabase {
+        /// Its name.
+        name: String,
+        /// Whether an existing one is fine.
+        if_not_exists: bool,
+        /// Partitions; 0: the default of the cluster.
+        partitions: u32,
+        /// Copies; 0: the default of the cluster.
+        redundancy: u8,
+        /// `DURABILITY ASYNC`.
+        asynchronous: bool,
+        /// The default collation of its tables.
+        collation: String,
+    },
+    /// `ALTER DATABASE ... COLLATE`.
+    SetCollation {
+        /// Its name.
+        database: String,
+        /// The default collation of its new tables.
+        collation: String,
+    },
     /// `DROP DATABASE`.
     DropDatabase {
         /// Its name.
@@ -199,6 +221,17 @@ fn rebalance(database: &str, full: bool) -> String {
     format!("REBALANCE {what}{}", if_set(full, " FULL"))
 }
 
+fn create_database(name: &str, if_not_exists: bool, partitions: u32, redundancy: u8, asynchronous: bool) -> String {
+    let mut sql = format!("CREATE DATABASE {}{}", if_set(if_not_exists, "IF NOT EXISTS "), quote_identifier(name));
+    if partitions > 0 {
+        sql.push_str(&format!(" PARTITIONS {partitions}"));
+    }
+    if redundancy > 0 {
+        sql.push_str(&format!(" REDUNDANCY {redundancy}"));
+    }
+    sql + if_set(asynchronous, " DURABILITY ASYNC")
+}
+
 fn recover(leaves: &[String]) -> String {
     let leaves: Vec<String> = leaves.iter().map(|leaf| text(leaf)).collect();
     format!("RECOVER FROM LEAVES {}", leaves.join(", "))
@@ -214,17 +247,14 @@ impl AdminCommand {
             AdminCommand::RemoveLeaf { address, force } => format!("REMOVE LEAF {}{}", text(address), if_set(*force, " FORCE")),
             AdminCommand::AddCoordinator { address } => format!("ADD AGGREGATOR {}", text(address)),
             AdminCommand::RemoveCoordinator { address } => format!("REMOVE AGGREGATOR {}", text(address)),
-            AdminCommand::CreateDatabase { name: database, if_not_exists, partitions, redundancy, asynchronous } => {
-                let mut sql =
-                    format!("CREATE DATABASE {}{}", if_set(*if_not_exists, "IF NOT EXISTS "), quote_identifier(database));
-                if *partitions > 0 {
-                    sql.push_str(&format!(" PARTITIONS {partitions}"));
-                }
-                if *redundancy > 0 {
-                    sql.push_str(&format!(" REDUNDANCY {redundancy}"));
-                }
-                sql.push_str(if_set(*asynchronous, " DURABILITY ASYNC"));
-                sql
+            AdminCommand::CreateDatabase { name, if_not_exists, partitions, redundancy, asynchronous } => {
+                create_database(name, *if_not_exists, *partitions, *redundancy, *asynchronous)
+            }
+            AdminCommand::CreateCollatedDatabase { name, if_not_exists, partitions, redundancy, asynchronous, collation } => {
+                create_database(name, *if_not_exists, *partitions, *redundancy, *asynchronous) + " COLLATE " + &text(collation)
+            }
+            AdminCommand::SetCollation { database, collation } => {
+                format!("ALTER DATABASE {} COLLATE {}", quote_identifier(database), text(collation))
             }
             AdminCommand::DropDatabase { name: database, if_exists } => {
                 format!("DROP DATABASE {}{}", if_set(*if_exists, "IF EXISTS "), quote_identifier(database))

@@ -53,6 +53,13 @@ pub enum Command {
         /// The new one.
         to: String,
     },
+    /// Sets the default collation of a database.
+    SetCollation {
+        /// Its storage name.
+        database: String,
+        /// The name of the collation.
+        collation: String,
+    },
     /// A table is added.
     CreateTable {
         /// The database.

@@ -16,9 +16,11 @@ impl Command {
     pub fn level(&self) -> FeatureLevel {
         match self {
             Command::Batch(commands) => commands.iter().map(Command::level).max().unwrap_or_default(),
-            Command::SetTtlClock(_) | Command::MoveLeaf { .. } | Command::ResourcePool(_) | Command::RenameDatabase { .. } => {
-                FeatureLevel::V1
-            }
+            Command::SetTtlClock(_)
+            | Command::SetCollation { .. }
+            | Command::MoveLeaf { .. }
+            | Command::ResourcePool(_)
+            | Command::RenameDatabase { .. } => FeatureLevel::V1,
             Command::CreateTable { definition, .. } if !definition.table().indexes().is_empty() => FeatureLevel::V1,
             Command::CreateTable { definition, .. }
             | Command::AlterTable { definition, .. }

@@ -110,6 +110,9 @@ pub struct Database {
     /// Whether rows count before they are on disk: `DURABILITY ASYNC`.
     #[serde(default)]
     pub asynchronous: bool,
+    /// The name of the default collation of its new tables.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub collation: Option<String>,
 }
 
 /// What an operator wants done with the copies of a database. Steps are planned again from the copies that there are, so
@@ -186,6 +189,7 @@ impl Catalog {
             Command::Recover(catalog) => self.recover(catalog)?,
             Command::AddDatabase(database) => self.add_database(database)?,
             Command::DropDatabase(name) => self.drop_database(name)?,
+            Command::SetCollation { database, collation } => self.database_mut(database)?.collation = Some(collation.clone()),
             Command::RenameDatabase { from, to } => self.rename_database(from, to)?,
             Command::CreateTable { database, definition } => {
                 let name = definition.table().name.clone();
@@ -375,6 +379,7 @@ impl Catalog {
             views: BTreeMap::new(),
             job: None,
             alias: None,
+            collation: None,
             asynchronous,
         };
         self.databases.insert(name.to_lowercase(), database);

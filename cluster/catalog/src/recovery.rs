@@ -319,9 +319,11 @@ fn databases(held: &BTreeMap<String, Holdings>, findings: &mut Vec<Finding>) -> 
             format!("{}, redundancy {redundancy}: if it had more, their rows are missing", count(partitions.len(), "partition"));
         findings.push(Finding::of("CREATE DATABASE", what).in_database(&name, None));
         let (tables, views, placement) = (BTreeMap::new(), BTreeMap::new(), PlacementKind::LoadBalanced);
-        let (alias, job, asynchronous) = (None, None, false);
-        databases
-            .insert(name.clone(), Database { name, alias, redundancy, placement, partitions, tables, views, job, asynchronous });
+        let (alias, collation, job, asynchronous) = (None, None, None, false);
+        databases.insert(
+            name.clone(),
+            Database { name, alias, redundancy, placement, partitions, tables, views, job, asynchronous, collation },
+        );
     }
     databases
 }

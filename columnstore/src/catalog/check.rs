@@ -189,7 +189,7 @@ fn look_at_shard(table: &Table, (ordinal, partitions): (u32, u32), stored: &Stor
     if table.def.shard_key.is_empty() {
         return Ok(());
     }
-    let keys = stored.segment.whole(&table.def.shard_key)?;
+    let keys = table.def.comparison_keys(&table.def.shard_key, stored.segment.whole(&table.def.shard_key)?);
     for (row, hash) in (0u32..).zip(crate::shard_hashes(&keys)) {
         let home = crate::partition_of(hash, partitions as usize);
         if home != ordinal as usize && !stored.is_deleted(row) {
@@ -202,7 +202,7 @@ fn look_at_shard(table: &Table, (ordinal, partitions): (u32, u32), stored: &Stor
 
 fn look_at_unique(table: &Arc<Table>, partition: usize, stored: &Stored) -> Result<()> {
     for (number, key) in table.def.unique_keys.iter().enumerate() {
-        let sought = crate::table::keys::SoughtKeys::of_key(stored.segment.whole(&key.columns)?);
+        let sought = crate::table::keys::SoughtKeys::of_key(&table.def, &key.columns, stored.segment.whole(&key.columns)?);
         let mut seen = std::collections::HashMap::new();
         for (row, place) in sought.find(&table.def, number, &table.partitions[partition])? {
             if !stored.is_deleted(row as u32) && seen.insert(row, place).is_some_and(|other| other != place) {

@@ -283,7 +283,7 @@ fn has_any_key(table: &Table, segment: &Segment, targets: &[Target]) -> Result<b
             Some(rows) => read_rows(segment, &key.columns, &rows)?,
             None => segment.whole(&key.columns)?,
         };
-        if shard_hashes(&values).iter().any(|hash| hashes.binary_search(hash).is_ok()) {
+        if shard_hashes(&table.def.comparison_keys(&key.columns, values)).iter().any(|hash| hashes.binary_search(hash).is_ok()) {
             return Ok(true);
         }
     }
@@ -304,7 +304,7 @@ pub(super) fn batches(rows: &RoaringTreemap) -> impl Iterator<Item = Vec<u64>> {
 pub(super) fn key_locks(table: &Table, column: impl Fn(u32) -> ArrayRef) -> Vec<(usize, LockId)> {
     let mut locks = Vec::new();
     for (number, key) in (0..).zip(&table.def.unique_keys) {
-        let values: Vec<ArrayRef> = key.columns.iter().copied().map(&column).collect();
+        let values = table.def.comparison_keys(&key.columns, key.columns.iter().copied().map(&column).collect());
         let hashes = shard_hashes(&values).into_iter().enumerate().filter(|(row, _)| has_key(&values, *row));
         locks.extend(hashes.map(|(row, hash)| (row, (table.id, Target::Key(number, hash)))));
     }

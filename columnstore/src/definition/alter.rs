@@ -79,6 +79,7 @@ pub struct Layout {
     pub(crate) indexes: Vec<IndexDef>,
     pub(crate) revision: Revision,
     pub(crate) ttl: Option<Box<Ttl>>,
+    pub(crate) collation: Option<stoa_types::Collation>,
     pub(crate) kind: TableKind,
     pub(crate) state: TableState,
     /// See [`TableDef::identity`].

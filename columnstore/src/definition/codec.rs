@@ -2,6 +2,7 @@
 
 use capnp::message::{Builder, ReaderOptions};
 use stoa_schema::manifest_capnp::{self, check, column, table, unique_key};
+use stoa_types::Collation;
 
 use super::alter::{Layout, StoredColumn};
 use super::computed::{Check, Computed};
@@ -58,6 +59,7 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         to.set_required(required | REQUIRES_TTL);
         ttl.write(to.reborrow().init_ttl());
     }
+    def.collation().iter().for_each(|collation| to.set_collation(collation.name()));
     let extended = def.has_rules();
     let mut columns = to.reborrow().init_columns(def.columns.len() as u32);
     for (i, column) in def.columns.iter().enumerate() {
@@ -197,6 +199,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
     let mut layout =
         Layout { next: from.get_next_column(), version: from.get_version(), former_names, state, identity, ..Layout::default() };
     read_indexes(from, &mut layout)?;
+    layout.collation = Collation::named(from.get_collation()?.to_str()?);
     if from.has_ttl() {
         layout.ttl = Some(Box::new(Ttl::read(from.get_ttl()?)?));
     }

@@ -3,6 +3,7 @@
 pub(crate) mod alter;
 mod cast;
 pub(crate) mod codec;
+pub(crate) mod collation;
 pub(crate) mod computed;
 pub(crate) mod conform;
 pub(crate) mod indexes;

@@ -23,6 +23,7 @@ impl ColumnDef {
             Arrow::Utf8View if is(ColumnDef::ARRAY) => DataType::JsonArray,
             Arrow::Utf8View if is("UUID") => DataType::Uuid,
             Arrow::Utf8View if is("INTERVAL") => DataType::Interval,
+            Arrow::Utf8View if let Some(collation) = self.collation() => DataType::Collated(collation),
             Arrow::Utf8View => self.choices().and_then(|labels| DataType::enumeration(labels).ok()).unwrap_or(DataType::Utf8),
             Arrow::Timestamp(..) if has("TZ") || has("WITH TIME ZONE") => DataType::Instant,
             // Every storable type has a logical one.
@@ -147,7 +148,8 @@ impl TableDef {
     /// Whether the definition requires format version 4.
     #[must_use]
     pub fn uses_native_types(&self) -> bool {
-        self.columns.iter().any(|column| Shape::of(&column.ty).is_some())
+        self.collation().is_some()
+            || self.columns.iter().any(|column| Shape::of(&column.ty).is_some() || column.collation().is_some())
     }
 
     /// Whether its segments may use the encodings of format version 4 although the definition does not require them.

@@ -4,10 +4,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::ArrayRef;
+use stoa_types::KeyColumn;
 
 use super::stored::{SegmentSource, StoredSegment};
 use super::{ColumnPlace, FileFingerprint, Segment};
 use crate::definition::TableDef;
+use crate::definition::collation::comparison_key;
 use crate::index::key_index::KeyIndex;
 
 /// Columns of canonical types, and the indexes that were built on them.
@@ -18,7 +20,7 @@ pub(crate) struct IndexedRows {
 }
 
 struct Entry {
-    key: Vec<u32>,
+    key: Vec<KeyColumn>,
     index: KeyIndex,
     next: OnceLock<Box<Entry>>,
 }
@@ -28,25 +30,28 @@ impl IndexedRows {
         IndexedRows { columns, indexes: OnceLock::new() }
     }
 
-    /// The index on these ordinals.
-    pub(crate) fn index(&self, key: &[u32]) -> &KeyIndex {
-        self.index_or(key, || KeyIndex::of(&key.iter().map(|c| Arc::clone(&self.columns[*c as usize])).collect::<Vec<_>>()))
+    /// The index on these columns.
+    pub(crate) fn index(&self, key: impl Iterator<Item = KeyColumn> + Clone) -> &KeyIndex {
+        self.index_or(key.clone(), || {
+            KeyIndex::of(&key.clone().map(|c| comparison_key(c, &self.columns[c.ordinal as usize])).collect::<Vec<_>>())
+        })
     }
 
     /// The same, made by `build` if it is missing.
-    pub(crate) fn index_or(&self, key: &[u32], build: impl Fn() -> KeyIndex) -> &KeyIndex {
+    pub(crate) fn index_or(&self, key: impl Iterator<Item = KeyColumn> + Clone, build: impl Fn() -> KeyIndex) -> &KeyIndex {
         let mut slot = &self.indexes;
         loop {
-            let entry = slot.get_or_init(|| Box::new(Entry { key: key.to_vec(), index: build(), next: OnceLock::new() }));
-            if entry.key == key {
+            let entry =
+                slot.get_or_init(|| Box::new(Entry { key: key.clone().collect(), index: build(), next: OnceLock::new() }));
+            if entry.key.iter().copied().eq(key.clone()) {
                 return &entry.index;
             }
             slot = &entry.next;
         }
     }
 
-    /// The ordinals of each index that was built.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &[u32]> {
+    /// The columns of each index that was built.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &[KeyColumn]> {
         std::iter::successors(self.indexes.get(), |entry| entry.next.get()).map(|entry| &entry.key[..])
     }
 }
@@ -67,7 +72,7 @@ impl Segment {
     #[must_use]
     pub fn candidates(&self, key: &[u32], hashes: &[u64], most: usize) -> Option<Vec<u32>> {
         let Some(memory) = &self.memory else { return self.index_rows(key, hashes, most) };
-        let index = memory.index(key);
+        let index = memory.index(self.def.key_columns(key));
         let mut rows: Vec<u32> = hashes.iter().flat_map(|hash| index.rows(*hash)).copied().take(most.saturating_add(1)).collect();
         rows.sort_unstable();
         (rows.len() <= most).then_some(rows)

@@ -16,6 +16,7 @@ use stoa_kernels::hash::combine;
 use super::stored::StoredSegment;
 use super::{Segment, SegmentDisk, ticks};
 use crate::Result;
+use crate::definition::collation::comparison_key;
 use crate::disk::mapped::failed;
 use crate::error::{corrupt, io_error};
 use crate::index::key_index::spread;
@@ -170,7 +171,10 @@ impl Segment {
         self.stored.begin_scan(began);
         let read = |rows: Range<usize>| {
             pause();
-            columns.iter().map(|at| self.values(*at as usize, rows.start, rows.len(), None)).collect()
+            self.def
+                .key_columns(columns)
+                .map(|c| Ok(comparison_key(c, &self.values(c.ordinal as usize, rows.start, rows.len(), None)?)))
+                .collect()
         };
         let bytes = SegmentIndex::build(owner, self.rows(), &read);
         // An index of damaged values would outlive their repair.
@@ -184,7 +188,11 @@ impl Segment {
         for (owner, columns) in self.index_files() {
             let read = |rows: Range<usize>| {
                 stoa_scheduler::checkpoint();
-                Ok(columns.iter().map(|at| values[*at as usize].slice(rows.start, rows.len())).collect())
+                Ok(self
+                    .def
+                    .key_columns(columns)
+                    .map(|c| comparison_key(c, &values[c.ordinal as usize].slice(rows.start, rows.len())))
+                    .collect())
             };
             let _ = SegmentIndex::build(owner, self.rows(), &read).and_then(|bytes| self.stored.write_index(owner, &bytes));
         }

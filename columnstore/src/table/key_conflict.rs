@@ -47,7 +47,7 @@ impl<'a> AddedRows<'a> {
     fn is_found_in(self, other: AddedRows<'_>, def: &Arc<TableDef>, number: usize) -> Result<bool> {
         let key = &def.unique_keys[number].columns;
         let found = |columns, first: RowLocation| -> Result<bool> {
-            let pairs = SoughtKeys::of_key(columns).find_since(other.since, def, number, other.part)?;
+            let pairs = SoughtKeys::of_key(def, key, columns).find_since(other.since, def, number, other.part)?;
             let here = |row: usize| RowLocation::of(first.address(0) + row as u64).1;
             Ok(pairs.into_iter().any(|(row, there)| self.counts(here(row)) && other.counts(there)))
         };

@@ -26,6 +26,8 @@ use crate::{BLOCK_ROWS, Datum, Result};
 /// Keys of rows that are looked for: hashes to find them, bounds to leave segments out. Few
 /// need more than the hashes.
 pub(crate) struct SoughtKeys {
+    values: Vec<ArrayRef>,
+    /// Their [`TableDef::comparison_keys`].
     columns: Vec<ArrayRef>,
     hashes: Vec<u64>,
     /// The least and the greatest value of each column.
@@ -38,14 +40,15 @@ pub(crate) struct SoughtKeys {
 
 impl SoughtKeys {
     /// The keys that rows of a table have for one of its unique keys.
-    pub(crate) fn new(key: &UniqueKey, rows: &[ArrayRef]) -> SoughtKeys {
-        SoughtKeys::of_key(key.columns.iter().map(|c| Arc::clone(&rows[*c as usize])).collect())
+    pub(crate) fn new(def: &TableDef, key: &UniqueKey, rows: &[ArrayRef]) -> SoughtKeys {
+        SoughtKeys::of_key(def, &key.columns, key.columns.iter().map(|c| Arc::clone(&rows[*c as usize])).collect())
     }
 
     /// The keys that these columns are.
-    pub(crate) fn of_key(columns: Vec<ArrayRef>) -> SoughtKeys {
+    pub(crate) fn of_key(def: &TableDef, key: &[u32], values: Vec<ArrayRef>) -> SoughtKeys {
+        let columns = def.comparison_keys(key, values.clone());
         let (ranges, by_hash, by_value) = Default::default();
-        SoughtKeys { hashes: shard_hashes(&columns), columns, ranges, by_hash, by_value }
+        SoughtKeys { hashes: shard_hashes(&columns), values, columns, ranges, by_hash, by_value }
     }
 
     /// Pairs a value of each key that has no NULL with its row, ascending.
@@ -68,7 +71,7 @@ impl SoughtKeys {
     /// A key as text, for messages.
     pub(crate) fn text(&self, row: usize) -> String {
         let value = |c: &ArrayRef| arrow::util::display::array_value_to_string(c, row).unwrap_or_default();
-        format!("({})", self.columns.iter().map(value).collect::<Vec<_>>().join(", "))
+        format!("({})", self.values.iter().map(value).collect::<Vec<_>>().join(", "))
     }
 
     /// A row whose key another row before it has, and that one.
@@ -109,7 +112,8 @@ impl SoughtKeys {
                 let columns: Vec<&ArrayRef> = key.columns.iter().map(|c| &run.columns[*c as usize]).collect();
                 let read = |rows: &[u32]| {
                     let rows = UInt32Array::from(rows.to_vec());
-                    Ok(columns.iter().map(|c| take(c, &rows, None)).collect::<std::result::Result<_, _>>()?)
+                    let values = columns.iter().map(|c| take(c, &rows, None)).collect::<std::result::Result<_, _>>()?;
+                    Ok(def.comparison_keys(&key.columns, values))
                 };
                 let (index, number_of) = (run.key(def, number), |row: u32| run.first + u64::from(row));
                 let mut candidates = Vec::new();
@@ -122,7 +126,7 @@ impl SoughtKeys {
             }
         }
         for stored in segments_since(earlier, partition) {
-            let (id, rows) = (stored.segment.id(), self.find_in_segment(key, stored)?);
+            let (id, rows) = (stored.segment.id(), self.find_in_segment(def, key, stored)?);
             found.extend(rows.into_iter().map(|(sought, row)| (sought as usize, RowLocation::Segment { id, row })));
         }
         found.sort_unstable_by_key(|(row, _)| *row);
@@ -130,9 +134,9 @@ impl SoughtKeys {
     }
 
     /// Pairs of a sought row and the live row of a segment that has its key.
-    fn find_in_segment(&self, key: &UniqueKey, stored: &Stored) -> Result<Vec<(u32, u32)>> {
+    fn find_in_segment(&self, def: &TableDef, key: &UniqueKey, stored: &Stored) -> Result<Vec<(u32, u32)>> {
         let segment = &stored.segment;
-        if !self.may_be_in(key, segment)? {
+        if !self.may_be_in(def, key, segment)? {
             return Ok(vec![]);
         }
         let (candidates, exact) = segment.with_index(&key.columns, |index| match index {
@@ -142,7 +146,9 @@ impl SoughtKeys {
         let mut candidates = candidates?;
         candidates.retain(|(_, row)| !stored.is_deleted(*row));
         if !exact {
-            self.retain_equal(&mut candidates, &|rows| read_rows(segment, &key.columns, rows))?;
+            self.retain_equal(&mut candidates, &|rows| {
+                Ok(def.comparison_keys(&key.columns, read_rows(segment, &key.columns, rows)?))
+            })?;
         }
         Ok(candidates)
     }
@@ -170,13 +176,16 @@ impl SoughtKeys {
     }
 
     /// Whether the segment's zone maps let any of the keys be in it.
-    fn may_be_in(&self, key: &UniqueKey, segment: &Segment) -> Result<bool> {
+    fn may_be_in(&self, def: &TableDef, key: &UniqueKey, segment: &Segment) -> Result<bool> {
         let range = |column: &ArrayRef| {
             let (zone, bound) = (summarize(column, 0).zone, |value: Datum| (value, true));
             Predicate::Range { low: zone.min.map(bound), high: zone.max.map(bound) }
         };
-        for (column, range) in key.columns.iter().zip(self.ranges.get_or_init(|| self.columns.iter().map(range).collect())) {
-            if segment.verdict(*column as usize, range)? == Verdict::None {
+        for (column, range) in
+            def.key_columns(&key.columns).zip(self.ranges.get_or_init(|| self.columns.iter().map(range).collect()))
+        {
+            // Zone maps are in byte order.
+            if column.collation.is_none() && segment.verdict(column.ordinal as usize, range)? == Verdict::None {
                 return Ok(false);
             }
         }

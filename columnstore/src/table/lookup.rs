@@ -10,7 +10,7 @@ use stoa_kernels::hash::combine;
 use stoa_kernels::mask;
 
 use super::{Scanned, Table};
-use crate::{BLOCK_ROWS, Column, Datum, FilterCounters, Predicate, PreparedFilter, Result, Segment, Verdict, value_hash};
+use crate::{BLOCK_ROWS, Column, Datum, FilterCounters, Predicate, PreparedFilter, Result, Segment, Verdict};
 
 /// A lookup declines rather than read more blocks.
 const MAX_BLOCKS: usize = 64;
@@ -99,7 +99,7 @@ impl Table {
                 Predicate::Range { low: Some((low, true)), high: Some((high, true)) }
                     if *at == column as usize && low == high =>
                 {
-                    Some(value_hash(&self.def.columns[*at].ty, low))
+                    Some(self.def.key_hash(*at, low))
                 }
                 _ => None,
             })

@@ -68,7 +68,7 @@ impl Run {
 
     /// The index of a unique key, by its number.
     pub(crate) fn key(&self, def: &TableDef, number: usize) -> &KeyIndex {
-        self.indexed.index(&def.unique_keys[number].columns)
+        self.indexed.index(def.key_columns(&def.unique_keys[number].columns))
     }
 
     /// Runs that follow each other as one, with the indexes that the first one has.
@@ -78,8 +78,9 @@ impl Run {
         let columns = (0..oldest.columns.len()).map(column).collect::<Result<Vec<_>>>()?;
         let joined = Run::new(oldest.first, columns.into());
         for key in oldest.indexed.keys() {
-            let units: Vec<_> = runs.iter().map(|run| ((run.first - oldest.first) as u32, run.indexed.index(key))).collect();
-            joined.indexed.index_or(key, || KeyIndex::joined(&units));
+            let units: Vec<_> =
+                runs.iter().map(|run| ((run.first - oldest.first) as u32, run.indexed.index(key.iter().copied()))).collect();
+            joined.indexed.index_or(key.iter().copied(), || KeyIndex::joined(&units));
         }
         Ok(joined)
     }
@@ -257,6 +258,7 @@ fn join(parts: &[&dyn Array]) -> Result<ArrayRef> {
 
 #[cfg(test)]
 mod tests {
+    use arrow::array::AsArray;
     use arrow::array::Int64Array;
     use arrow::datatypes::Int64Type;
 

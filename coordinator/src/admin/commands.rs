@@ -37,12 +37,19 @@ impl ClusterAdmin {
             self.restore(database, or(new_name, database), from, cancel)
         };
         let done = match command {
-            AdminCommand::CreateDatabase { name, if_not_exists: true, .. } if self.catalog().resolve(name).is_ok() => {
+            AdminCommand::CreateDatabase { name, if_not_exists: true, .. }
+            | AdminCommand::CreateCollatedDatabase { name, if_not_exists: true, .. }
+                if self.catalog().resolve(name).is_ok() =>
+            {
                 format!("database {name} already exists, skipping")
             }
             AdminCommand::CreateDatabase { name, partitions, redundancy, asynchronous, .. } => {
-                self.create_database(name, *partitions, *redundancy, *asynchronous)?
+                self.create_database(name, *partitions, *redundancy, *asynchronous, None)?
             }
+            AdminCommand::CreateCollatedDatabase { name, partitions, redundancy, asynchronous, collation, .. } => {
+                self.create_database(name, *partitions, *redundancy, *asynchronous, Some(collation))?
+            }
+            AdminCommand::SetCollation { database, collation } => self.set_collation(database, collation)?,
             AdminCommand::DropDatabase { name, if_exists: true } if self.catalog().resolve(name).is_err() => {
                 format!("database {name} does not exist, skipping")
             }

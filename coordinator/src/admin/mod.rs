@@ -200,7 +200,14 @@ impl ClusterAdmin {
     }
 
     /// Makes a database; without partitions or copies, 0, it has those that are usual.
-    fn create_database(&self, name: &str, partitions: u32, redundancy: u8, asynchronous: bool) -> Result<String> {
+    fn create_database(
+        &self,
+        name: &str,
+        partitions: u32,
+        redundancy: u8,
+        asynchronous: bool,
+        collation: Option<&str>,
+    ) -> Result<String> {
         self.raise_feature_level();
         let (stored, _claims) = self.claim_new_database(name)?;
         let _changing = self.changing.lock();
@@ -210,8 +217,12 @@ impl ClusterAdmin {
         let redundancy = if redundancy == 0 { usual_redundancy(&self.catalog()) } else { redundancy };
         let placement = usual_placement(&self.catalog());
         let mut command = Command::CreateDatabase { name: stored.clone(), partitions, redundancy, placement, asynchronous };
-        if stored != name {
-            command = Command::Batch(vec![command, Command::RenameDatabase { from: stored.clone(), to: name.to_owned() }]);
+        let collate = collation.map(|name| Command::SetCollation { database: stored.clone(), collation: name.to_owned() });
+        let is_ignored = collate.as_ref().is_some_and(|collate| collate.level() > self.catalog().feature_level);
+        let rename = (stored != name).then(|| Command::RenameDatabase { from: stored.clone(), to: name.to_owned() });
+        let more: Vec<Command> = collate.filter(|_| !is_ignored).into_iter().chain(rename).collect();
+        if !more.is_empty() {
+            command = Command::Batch([vec![command], more].concat());
         }
         let mut planned = Catalog::clone(&self.catalog());
         planned.apply(&command).map_err(invalid)?;
@@ -229,7 +240,13 @@ impl ClusterAdmin {
         self.order(&placed.leaves)?;
         self.wait_for_replicas(&key);
         let (partitions, leaves) = (count(partitions, "partition"), count(placement.len(), "leaf"));
-        Ok(format!("database {name} created: {partitions} on {leaves}, redundancy {redundancy}"))
+        let notice = if is_ignored { "; COLLATE is ignored until all nodes are upgraded" } else { "" };
+        Ok(format!("database {name} created: {partitions} on {leaves}, redundancy {redundancy}{notice}"))
+    }
+
+    fn set_collation(&self, name: &str, collation: &str) -> Result<String> {
+        self.change(&Command::SetCollation { database: self.resolve(name)?.name.clone(), collation: collation.to_owned() })?;
+        Ok(format!("database {name} altered"))
     }
 
     /// Sends leaves their orders.

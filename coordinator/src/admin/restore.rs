@@ -118,8 +118,12 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     if definitions.tables.iter().any(|table| table.table().uses_native_types()) {
         catalog.require(FeatureLevel::V1, "a table with native types").map_err(invalid)?;
     }
+    let collation = definitions.collation.clone();
+    if collation.is_some() {
+        catalog.require(FeatureLevel::V1, "a collation").map_err(invalid)?;
+    }
     let restored = |def: &TableDef| Definition::new(def.clone().with_paused_ttl(Ttl::RESTORED));
     let tables = definitions.tables.iter().map(|table| (table.table().name.to_lowercase(), restored(table.table())));
     let views = definitions.views.iter().map(|(name, sql)| (name.to_lowercase(), (name.clone(), sql.clone())));
-    Ok(Database { tables: tables.collect(), views: views.collect::<BTreeMap<_, _>>(), ..database })
+    Ok(Database { tables: tables.collect(), views: views.collect::<BTreeMap<_, _>>(), collation, ..database })
 }

@@ -9,7 +9,7 @@ use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_catalog::{Command, Definition};
-use stoa_columnstore::{RowNames, TableDef, conform, rows_by_partition};
+use stoa_columnstore::{RowNames, TableDef, conform};
 use stoa_engine::{Error, Result, Rows, Transaction};
 use stoa_exec::CancelToken;
 use stoa_rpc::ipc::write_chunks;
@@ -218,7 +218,7 @@ fn given_up(failure: Failure) -> Failure {
 
 /// The partitions that have rows of a batch by the hash of their shard key, with these rows.
 pub(super) fn placed(def: &TableDef, batch: &RecordBatch, partitions: usize) -> Vec<(usize, Vec<u32>)> {
-    let rows_of = rows_by_partition(&def.shard_key, batch.columns(), partitions);
+    let rows_of = def.rows_by_partition(batch.columns(), partitions);
     rows_of.into_iter().enumerate().filter(|(_, rows)| !rows.is_empty()).collect()
 }
 

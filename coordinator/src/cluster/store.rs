@@ -38,6 +38,12 @@ impl Store for Cluster {
         &self.database
     }
 
+    fn collation(&self) -> Option<stoa_plan::Collation> {
+        let catalog = self.shared.admin.catalog();
+        stoa_plan::Collation::named(catalog.resolve(&self.database).ok()?.collation.as_ref()?)
+            .filter(|collation| !collation.is_binary())
+    }
+
     fn databases(&self) -> Vec<String> {
         let auth = self.auth();
         let all = auth.catalog.live_databases().map(|(_, database)| database.sql_name().to_lowercase());

@@ -19,7 +19,13 @@ pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &Canc
             backups(database, command, cancel)
         }
         AdminCommand::CreateDatabase { name, if_not_exists, .. } => {
-            Ok(Outcome::Done(databases::create(database, name, *if_not_exists)?))
+            Ok(Outcome::Done(databases::create(database, name, *if_not_exists, None)?))
+        }
+        AdminCommand::CreateCollatedDatabase { name, if_not_exists, collation, .. } => {
+            Ok(Outcome::Done(databases::create(database, name, *if_not_exists, Some(collation))?))
+        }
+        AdminCommand::SetCollation { database: name, collation } => {
+            Ok(Outcome::Done(databases::set_collation(database, name, collation)?))
         }
         AdminCommand::DropDatabase { name, if_exists: true } if !databases::all(database).contains(&name.to_lowercase()) => {
             Ok(Outcome::Done(format!("database {name} does not exist, skipping")))

@@ -92,6 +92,9 @@ pub struct Definitions {
     /// Whether rows count before they are on disk.
     #[serde(default)]
     pub asynchronous: bool,
+    /// The name of its default collation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub collation: Option<String>,
     /// Bytes of all its segments.
     #[serde(default)]
     pub bytes: Option<u64>,
@@ -112,6 +115,7 @@ impl Definitions {
             tables: database.tables.values().filter(|definition| !definition.table().is_dropped()).cloned().collect(),
             views: database.views.values().cloned().collect(),
             asynchronous: database.asynchronous,
+            collation: database.collation.clone(),
             bytes: None,
         }
     }

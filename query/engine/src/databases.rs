@@ -2,6 +2,7 @@
 //!
 //! Tables of the first one, `stoa`, are kept under their plain names, as in directories from before there were others; those of another
 //! one under names that begin with it. Each of these databases has an entry, [`LocalName::Database`], which is stored among the views.
+//! The entry also holds the default collation, so the first database has one if that was set.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -9,6 +10,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::{Computed, Database, SchemaChange, TableDef, TableState, TableVersion};
 use stoa_error::Cause;
+use stoa_plan::Collation;
 use stoa_plan::names::{DroppedName, LocalName, TableName, qualified};
 
 use crate::{Error, Result};
@@ -136,13 +138,38 @@ pub(crate) fn missing(name: &str) -> Error {
 }
 
 /// CREATE DATABASE.
-pub(crate) fn create(database: &Arc<Database>, name: &str, if_not_exists: bool) -> Result<String> {
+pub(crate) fn create(database: &Arc<Database>, name: &str, if_not_exists: bool, collation: Option<&str>) -> Result<String> {
     if if_not_exists && all(database).contains(&name.to_lowercase()) {
         return Ok(format!("database {name} already exists, skipping"));
     }
     check_new_name(database, name)?;
-    database.create_view(&qualified(name, &LocalName::Database.encode()), "SELECT 1", true)?;
+    write_entry(database, name, collation)?;
     Ok(format!("database {name} created"))
+}
+
+/// ALTER DATABASE ... COLLATE.
+pub(crate) fn set_collation(database: &Arc<Database>, name: &str, collation: &str) -> Result<String> {
+    check(database, &entry_key(name))?;
+    write_entry(database, name, Some(collation))?;
+    Ok(format!("database {name} altered"))
+}
+
+/// The default collation of a database; `None`: binary.
+pub(crate) fn collation(database: &Database, name: &str) -> Option<Collation> {
+    let key = entry_key(name);
+    let (_, text) = database.views().into_iter().find(|(view, _)| *view == key)?;
+    Collation::split(&text).1.filter(|collation| !collation.is_binary())
+}
+
+fn entry_key(name: &str) -> String {
+    qualified(name, &LocalName::Database.encode())
+}
+
+fn write_entry(database: &Arc<Database>, name: &str, collation: Option<&str>) -> Result<()> {
+    const TEXT: &str = "SELECT 1";
+    let known = |name| Collation::named(name).ok_or_else(|| Error::Invalid(format!("collation '{name}' does not exist")));
+    let text = collation.map(known).transpose()?.map(|collation| collation.declare(TEXT));
+    Ok(database.create_view(&entry_key(name), text.as_deref().unwrap_or(TEXT), true)?)
 }
 
 fn check_new_name(database: &Database, name: &str) -> Result<()> {

@@ -191,6 +191,10 @@ impl Store for Embedded {
         &self.names.home
     }
 
+    fn collation(&self) -> Option<stoa_plan::Collation> {
+        databases::collation(&self.database, &self.names.home)
+    }
+
     fn databases(&self) -> Vec<String> {
         databases::all(&self.database).into_iter().collect()
     }

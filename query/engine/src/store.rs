@@ -43,6 +43,11 @@ pub trait Store: Send + Sync {
     /// The database whose tables have plain names here, in lower case. Names of others are [`stoa_plan::names::qualified`].
     fn database_name(&self) -> &str;
 
+    /// The default collation of new tables in that database; `None`: binary.
+    fn collation(&self) -> Option<stoa_plan::Collation> {
+        None
+    }
+
     /// The databases that the session's user may know of, in lower case.
     fn databases(&self) -> Vec<String>;
 

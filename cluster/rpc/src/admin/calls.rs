@@ -87,6 +87,10 @@ macro_rules! commands {
                     let message = "resource pools have no administrative call: run the SQL statement";
                     Err(Failure::new(FailureKind::User, message).because(Cause::NotSupported))
                 }
+                AdminCommand::CreateCollatedDatabase { .. } | AdminCommand::SetCollation { .. } => {
+                    let message = "collations have no administrative call: run the SQL statement";
+                    Err(Failure::new(FailureKind::User, message).because(Cause::NotSupported))
+                }
                 AdminCommand::Restore { database, new_name, from } => restore(admin, [database, new_name, from, String::new()]).await,
                 AdminCommand::Backups(BackupsCommand::Restore { database, new_name, place, backup }) => {
                     restore(admin, [database, new_name, place, backup]).await

@@ -247,7 +247,7 @@ impl Transaction {
 fn rows_with_keys(table: &Arc<Table>, partition: usize, rows: &[ArrayRef]) -> Result<RoaringTreemap> {
     let (mut addresses, reads) = (RoaringTreemap::new(), Reads::of(table));
     for (number, key) in table.def.unique_keys.iter().enumerate() {
-        let found = SoughtKeys::new(key, rows).find(&table.def, number, &table.partitions[partition])?;
+        let found = SoughtKeys::new(&table.def, key, rows).find(&table.def, number, &table.partitions[partition])?;
         addresses.extend(found.into_iter().map(|(_, place)| place.address(table.ordinal(partition))));
     }
     reads.check()?;

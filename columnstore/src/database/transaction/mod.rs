@@ -32,7 +32,6 @@ use crate::log::Change;
 use crate::table::Table;
 use crate::table::keys::{SoughtKeys, read_rows};
 use crate::table::row_set::RowSet;
-use crate::values::sharding::rows_by_partition;
 use crate::values::sizes::joined;
 use crate::{Error, Reads, Result, in_memory};
 use commit_protocol::CommitMode;
@@ -220,14 +219,14 @@ impl Transaction {
         }
         self.lock_keys(table.name(), columns)?;
         for (number, key) in table.def.unique_keys.iter().enumerate() {
-            let repeated = SoughtKeys::new(key, columns).repeated()?;
+            let repeated = SoughtKeys::new(&table.def, key, columns).repeated()?;
             found.repeated = found.repeated.or_else(|| repeated.map(|(row, _)| (row, number)));
         }
         let reads = Reads::of(table);
         for (partition, rows) in split(table, columns) {
             let part = taken(columns, rows.as_deref())?;
             for (number, key) in table.def.unique_keys.iter().enumerate() {
-                let places = SoughtKeys::new(key, &part).find(&table.def, number, &table.partitions[partition])?;
+                let places = SoughtKeys::new(&table.def, key, &part).find(&table.def, number, &table.partitions[partition])?;
                 let ordinal = table.ordinal(partition);
                 found.there.extend(places.into_iter().map(|(row, place)| {
                     let row = rows.as_ref().map_or(row, |rows| rows[row] as usize);
@@ -365,7 +364,7 @@ struct Duplicates {
 fn duplicate(def: &TableDef, key: usize, columns: &[ArrayRef], row: usize, numbers: &RowNumbers<'_>) -> Error {
     let (unit, number) = (numbers.names().unit, numbers.of(row));
     let key = &def.unique_keys[key];
-    let text = SoughtKeys::new(key, columns).text(row);
+    let text = SoughtKeys::new(def, key, columns).text(row);
     Error::DuplicateKey(format!("table '{}', {unit} {number}: duplicate key {} {text} already exists", def.name, key.name))
 }
 
@@ -374,7 +373,7 @@ fn split(table: &Table, columns: &[ArrayRef]) -> Vec<(usize, Option<Vec<u32>>)> 
     if table.def.shard_key.is_empty() || table.partitions.len() == 1 {
         return vec![(table.smallest_partition(), None)];
     }
-    let rows_of = rows_by_partition(&table.def.shard_key, columns, table.partitions.len());
+    let rows_of = table.def.rows_by_partition(columns, table.partitions.len());
     let all = columns.first().map_or(0, Array::len);
     if let Some(partition) = rows_of.iter().position(|rows| rows.len() == all) {
         return vec![(partition, None)];

@@ -16,7 +16,6 @@ use crate::definition::TableDef;
 use crate::definition::conform::{RowNames, canonical_columns};
 use crate::segment::Segment;
 use crate::table::Table;
-use crate::values::sharding::rows_by_partition;
 use crate::values::sizes::{pieces, slices};
 use crate::{Error, MAX_SEGMENT_ROWS, Result};
 use buffer::{BufferedRows, RowBuffer};
@@ -159,7 +158,7 @@ impl TableWriter {
 
     fn push_by_key(&mut self, columns: &Arc<[ArrayRef]>, origin: Option<&Origin>) -> Result<()> {
         let partitions = self.buffers.len();
-        let rows_of = rows_by_partition(&self.table.def.shard_key, columns, partitions);
+        let rows_of = self.table.def.rows_by_partition(columns, partitions);
         for (buffer, picked) in self.buffers.iter_mut().zip(rows_of) {
             if !picked.is_empty() {
                 buffer.push(BufferedRows::picked(columns, picked, partitions, origin)?);

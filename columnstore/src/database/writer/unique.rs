@@ -69,7 +69,7 @@ impl Checked {
 
 fn look(table: &Arc<Table>, segment: &Arc<Segment>, others: &[&Partition], origins: &BTreeMap<u64, Origins>) -> Result<()> {
     for (number, key) in table.def.unique_keys.iter().enumerate() {
-        let sought = SoughtKeys::of_key(segment.whole(&key.columns)?);
+        let sought = SoughtKeys::of_key(&table.def, &key.columns, segment.whole(&key.columns)?);
         let mut row = sought.repeated()?.map(|(row, _)| row);
         for other in others {
             if row.is_none() {

@@ -2,9 +2,12 @@
 //!
 //! Both yield a superset of the matching rows, so the scan still applies every filter.
 
+use std::borrow::Cow;
+use stoa_plan::types::KeyColumn;
+
 use stoa_columnstore::{Datum, Predicate, Segment, TableDef, value_hash};
 use stoa_kernels::hash::combine;
-use stoa_plan::{BinaryOp, Expr, Scan, ScanColumn};
+use stoa_plan::{BinaryOp, Collation, Expr, Scan, ScanColumn};
 
 use super::only_column;
 use crate::Settings;
@@ -19,10 +22,11 @@ const FEW: usize = 16;
 
 /// A conjunction: each of these columns has a value with one of its hashes.
 #[derive(Default)]
-struct Equalities(Vec<(u32, Vec<u64>)>);
+struct Equalities(Vec<(KeyColumn, Vec<u64>)>);
 
 impl Equalities {
-    fn add(&mut self, column: &ScanColumn, predicate: &Predicate) {
+    /// With a collation, the predicate is on the keys of the column.
+    fn add(&mut self, column: &ScanColumn, collation: Option<Collation>, predicate: &Predicate) {
         let values = match predicate {
             Predicate::In(values) => &values[..],
             Predicate::Range { low: Some((low, true)), high: Some(high) } if is_point(low, high) => std::slice::from_ref(low),
@@ -31,19 +35,22 @@ impl Equalities {
         // NaNs are equal whatever their bits are.
         if !values.iter().any(|value| matches!(value, Datum::Float(value) if value.is_nan())) {
             let ty = column.field.ty.to_arrow();
-            self.0.push((column.ordinal, distinct(values.iter().map(|value| value_hash(&ty, value)).collect())));
+            self.0.push((
+                KeyColumn { ordinal: column.ordinal, collation },
+                distinct(values.iter().map(|value| value_hash(&ty, value)).collect()),
+            ));
         }
     }
 
     /// The hashes of a key, if this and another conjunction together fix all of its columns.
-    fn hashes(&self, other: &Equalities, key: &[u32]) -> Option<Vec<u64>> {
-        let of_column = |ordinal: &u32| {
-            let lists = self.0.iter().chain(&other.0).filter(|(own, _)| own == ordinal);
+    fn hashes(&self, other: &Equalities, mut key: impl Iterator<Item = KeyColumn>) -> Option<Vec<u64>> {
+        let of_column = |column: KeyColumn| {
+            let lists = self.0.iter().chain(&other.0).filter(|(own, _)| *own == column);
             lists.map(|(_, hashes)| hashes).min_by_key(|hashes| hashes.len())
         };
-        let (first, rest) = key.split_first()?;
-        rest.iter().try_fold(of_column(first)?.clone(), |before, ordinal| {
-            let next = of_column(ordinal)?;
+        let first = key.next()?;
+        key.try_fold(of_column(first)?.clone(), |before, column| {
+            let next = of_column(column)?;
             let fits = before.len() * next.len() <= MOST_COMBINATIONS.max(before.len()).max(next.len());
             fits.then(|| distinct(before.iter().flat_map(|a| next.iter().map(move |b| combine(*a, *b))).collect()))
         })
@@ -61,6 +68,17 @@ fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
     values.sort_unstable();
     values.dedup();
     values
+}
+
+/// An equality or IN list on the collation key of a column, with the column in place of its key.
+fn on_collation_key(filter: &Expr) -> Option<(Expr, Collation)> {
+    let (Expr::Binary { op: BinaryOp::Eq, left: key, .. } | Expr::InList { input: key, .. }) = filter else { return None };
+    let (column, collation) = key.as_collation_key().filter(|(text, _)| text.as_column().is_some())?;
+    let mut plain = filter.clone();
+    if let Expr::Binary { left: key, .. } | Expr::InList { input: key, .. } = &mut plain {
+        **key = column.clone();
+    }
+    Some((plain, collation))
 }
 
 /// The operands of nested ANDs or ORs.
@@ -92,39 +110,41 @@ impl KeyConditions {
     }
 
     pub fn add(&mut self, column: &ScanColumn, predicate: &Predicate) {
-        self.common.add(column, predicate);
+        self.common.add(column, None, predicate);
     }
 
     /// Adds a conjunct. Its errors are left to its evaluation.
     pub fn add_filter(&mut self, scan: &Scan, filter: &Expr, parameters: &Parameters, settings: &Settings) {
         let native = |expr: &Expr| {
             let column = only_column(scan, expr)?;
-            Some((column, native_predicate(expr, column, parameters, settings).ok()??))
+            let (expr, collation) = on_collation_key(expr)
+                .map_or((Cow::Borrowed(expr), None), |(expr, collation)| (Cow::Owned(expr), Some(collation)));
+            Some((column, collation, native_predicate(&expr, column, parameters, settings).ok()??))
         };
         let branch = |branch: &Expr| {
             let mut found = Equalities::default();
-            for (column, predicate) in operands(branch, BinaryOp::And).into_iter().filter_map(native) {
-                found.add(column, &predicate);
+            for (column, collation, predicate) in operands(branch, BinaryOp::And).into_iter().filter_map(native) {
+                found.add(column, collation, &predicate);
             }
             (!found.0.is_empty()).then_some(found)
         };
-        if let Some((column, predicate)) = native(filter) {
-            self.add(column, &predicate);
+        if let Some((column, collation, predicate)) = native(filter) {
+            self.common.add(column, collation, &predicate);
         } else if let Expr::Binary { op: BinaryOp::Or, .. } = filter {
             self.disjunctions.extend(operands(filter, BinaryOp::Or).into_iter().map(branch).collect::<Option<Vec<_>>>());
         }
     }
 
     /// The hashes that a key can have in a matching row; `None` if it can have any.
-    pub fn hashes(&self, key: &[u32]) -> Option<Vec<u64>> {
+    pub fn hashes(&self, key: impl Iterator<Item = KeyColumn> + Clone) -> Option<Vec<u64>> {
         let of_branches = |branches: &Vec<Equalities>| {
             let mut all = vec![];
             for branch in branches {
-                all.extend(self.common.hashes(branch, key).filter(|_| all.len() <= MOST_COMBINATIONS + branches.len())?);
+                all.extend(self.common.hashes(branch, key.clone()).filter(|_| all.len() <= MOST_COMBINATIONS + branches.len())?);
             }
             Some(distinct(all))
         };
-        let common = self.common.hashes(&Equalities::default(), key);
+        let common = self.common.hashes(&Equalities::default(), key.clone());
         common.into_iter().chain(self.disjunctions.iter().filter_map(of_branches)).min_by_key(Vec::len)
     }
 
@@ -134,7 +154,7 @@ impl KeyConditions {
         for (index, (name, key)) in def.index_keys().enumerate() {
             // Only the longest prefix of an index is used.
             let is_prefix = last.is_some_and(|(of, longer): (&str, &[u32])| of == name && longer.starts_with(key));
-            if !is_prefix && let Some(hashes) = self.hashes(key) {
+            if !is_prefix && let Some(hashes) = self.hashes(def.key_columns(key)) {
                 paths.push(vec![Probe { index, key: key.to_vec(), hashes }]);
                 last = Some((name, key));
             }
@@ -153,7 +173,9 @@ impl KeyConditions {
     /// The first index that finds the rows of one branch of an OR.
     fn probe(&self, branch: &Equalities, def: &TableDef) -> Option<Probe> {
         let mut keys = def.index_keys().enumerate();
-        keys.find_map(|(index, (_, key))| Some(Probe { index, hashes: self.common.hashes(branch, key)?, key: key.to_vec() }))
+        keys.find_map(|(index, (_, key))| {
+            Some(Probe { index, hashes: self.common.hashes(branch, def.key_columns(key))?, key: key.to_vec() })
+        })
     }
 }
 
@@ -218,7 +240,7 @@ fn describe_index(def: &TableDef, name: &str, key: &[u32]) -> String {
 /// The hashes that the shard key can have in the rows of a scan; `None` if it can have any.
 #[must_use]
 pub fn scan_shard_hashes(scan: &Scan) -> Option<Vec<u64>> {
-    KeyConditions::of(scan).hashes(&scan.shard_key)
+    KeyConditions::of(scan).hashes(scan.shard_key.iter().copied().map(KeyColumn::decode))
 }
 
 /// The lines of EXPLAIN that name the indexes which the filters of a scan can use.

@@ -149,7 +149,7 @@ impl ScanInput<'_> {
     fn segments(&self, scan: &Scan, conditions: &KeyConditions) -> Result<Vec<SegmentSource>> {
         let (table, mut segments) = (&self.table, Vec::new());
         let partitions = self.partition.filter(|_| !scan.reference).map_or(0..table.partitions.len(), |one| one..one + 1);
-        let hashes = conditions.hashes(&table.def.shard_key);
+        let hashes = conditions.hashes(table.def.key_columns(&table.def.shard_key));
         for partition in partitions.filter(|partition| hashes.as_ref().is_none_or(|hashes| table.may_hold(*partition, hashes))) {
             let units = table.scanned(partition)?.into_iter();
             segments.extend(units.map(|scanned| SegmentSource { scanned, prepared: OnceLock::new() }));
@@ -183,7 +183,10 @@ impl ScanSource {
                 // Predicates are reordered and see whole dictionaries. The residual runs in order, on the remaining rows only.
                 Some((_, Predicate::Function(_))) if may_fail(filter) && (at > 0 || has_deleted(table)?) => rest.push(filter),
                 Some((column, predicate)) => {
-                    conditions.add(column, &predicate);
+                    match predicate {
+                        Predicate::Function(_) => conditions.add_filter(scan, filter, parameters, settings),
+                        _ => conditions.add(column, &predicate),
+                    }
                     ScanPredicate::add(&mut predicates, column.ordinal as usize, predicate);
                 }
                 None => {

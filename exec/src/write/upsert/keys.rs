@@ -4,6 +4,7 @@ use arrow::array::{Array, ArrayRef};
 use arrow::row::{RowConverter, SortField};
 use hashbrown::HashMap;
 use stoa_columnstore::TableDef;
+use stoa_plan::types::KeyColumn;
 
 use crate::Result;
 
@@ -20,14 +21,14 @@ impl KeyIds {
 }
 
 struct Key {
-    columns: Vec<u32>,
+    columns: Vec<KeyColumn>,
     converter: RowConverter,
     ids: HashMap<Box<[u8]>, usize>,
 }
 
 impl Key {
     fn project(&self, rows: &[ArrayRef]) -> Vec<ArrayRef> {
-        self.columns.iter().map(|column| rows[*column as usize].clone()).collect()
+        self.columns.iter().map(|column| stoa_columnstore::comparison_key(*column, &rows[column.ordinal as usize])).collect()
     }
 }
 
@@ -46,7 +47,7 @@ impl InputKeys {
         for (number, key) in def.unique_keys.iter().enumerate() {
             let fields = key.columns.iter().map(|column| SortField::new(input[*column as usize].data_type().clone()));
             let converter = RowConverter::new(fields.collect())?;
-            let mut key = Key { columns: key.columns.clone(), converter, ids: HashMap::with_capacity(count) };
+            let mut key = Key { columns: def.key_columns(&key.columns).collect(), converter, ids: HashMap::with_capacity(count) };
             let columns = key.project(input);
             let encoded = key.converter.convert_columns(&columns)?;
             for row in (0..count).filter(|row| columns.iter().all(|column| column.is_valid(*row))) {

@@ -4,7 +4,7 @@ use stoa_columnstore::{Computed, TableDef};
 use stoa_plan::{DataType, Value};
 
 use super::types::MySqlType;
-use super::{CATALOG, CHARACTERS, COLLATION, NAME, Row, Rows, Source, TABLES, number, text, texts, typed, yes_no};
+use super::{CATALOG, CHARACTERS, NAME, Row, Rows, Source, TABLES, collation_name, number, text, texts, typed, yes_no};
 use crate::Result;
 use crate::session::column_type;
 
@@ -76,7 +76,8 @@ fn of_table(def: &TableDef, at: usize) -> Result<Column<'_>> {
 fn row((database, table): (&str, &str), at: u64, ty: DataType, declared: &str, column: &Column<'_>) -> Row {
     let of = MySqlType::of(ty, declared);
     let optional = |value: Option<u64>| value.map_or(Value::Null, number);
-    let is_text = ty == DataType::Utf8;
+    let collation = if let DataType::Collated(collation) = ty { Some(collation) } else { None };
+    let is_text = collation.is_some() || ty == DataType::Utf8;
     let characters = |name: &str| if is_text { text(name) } else { Value::Null };
     let bytes = of.length.map(|length| if is_text && of.name == "varchar" { length * 4 } else { length });
     let mut row = texts([CATALOG, database, table, column.name]).to_vec();
@@ -91,7 +92,7 @@ fn row((database, table): (&str, &str), at: u64, ty: DataType, declared: &str, c
         optional(of.precision.map(|(_, scale)| scale).filter(|_| !matches!(ty, DataType::Float32 | DataType::Float64))),
         optional(of.seconds),
         characters(CHARACTERS),
-        characters(COLLATION),
+        characters(collation_name(collation)),
         text(of.shown),
         text(column.key),
         text(column.extra),

@@ -2,11 +2,11 @@
 
 use arrow::array::Array;
 use stoa_columnstore::{BitmapIndex, Computed, TableDef};
-use stoa_plan::DataType;
+use stoa_plan::{Collation, DataType};
 use stoa_sql::{ON_UPDATE, Zone, backquote_identifier, in_backquotes};
 
 use super::types::MySqlType;
-use super::{CHARACTERS, COLLATION};
+use super::{CHARACTERS, COLLATION, collation_name};
 use crate::Result;
 use crate::session::column_type;
 
@@ -46,7 +46,9 @@ pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> 
     let (first, others) = def.unique_keys.split_first().map_or((None, &[][..]), |(first, others)| (Some(first), others));
     let is_common = |column: &u32| others.iter().all(|key| key.columns.contains(column));
     let needed = !others.is_empty() && !first.is_some_and(|key| key.columns.iter().any(is_common));
-    let options = format!("DEFAULT CHARSET={CHARACTERS} COLLATE={COLLATION}");
+    // Without ENGINE the parser takes this name for the binary collation.
+    let engine = if def.collation().is_some_and(|collation| collation.name() == COLLATION) { "ENGINE=columnstore " } else { "" };
+    let options = format!("{engine}DEFAULT CHARSET={CHARACTERS} COLLATE={}", collation_name(def.collation()));
     let ttl = super::ttl::clause(def, zone);
     if mysql {
         own.extend((def.reference && !needed).then(|| "REFERENCE".to_owned()));
@@ -75,6 +77,9 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
     let ty = column_type(column);
     let own = |text: String| if mysql { ours(&text) } else { format!(" {text}") };
     let mut line = format!("{} {}", backquote_identifier(&column.name), MySqlType::of(ty, &column.sql_type).declared);
+    if matches!(ty, DataType::Utf8 | DataType::Collated(_)) && column.collation() != def.collation() {
+        line.push_str(&format!(" COLLATE {}", column.collation().unwrap_or(Collation::BINARY)));
+    }
     if let Some(Computed::Generated(expression)) = def.computed(at) {
         line.push_str(&format!(" GENERATED ALWAYS AS ({}) STORED", in_backquotes(expression, mysql)));
     }

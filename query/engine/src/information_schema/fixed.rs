@@ -25,8 +25,8 @@ pub(super) const TRIGGERS: &str = "TRIGGER_CATALOG TRIGGER_SCHEMA TRIGGER_NAME E
     ACTION_REFERENCE_OLD_TABLE ACTION_REFERENCE_NEW_TABLE ACTION_REFERENCE_OLD_ROW ACTION_REFERENCE_NEW_ROW CREATED SQL_MODE \
     DEFINER CHARACTER_SET_CLIENT COLLATION_CONNECTION DATABASE_COLLATION";
 
-/// Collations that clients connect with: name, character set, number and whether that has it by default. All texts compare by their bytes.
-const COLLATIONS: [(&str, &str, u64, bool); 10] = [
+/// Name, character set, protocol number, and whether it is that set's default. Stoa's own are in MySQL's range for user-defined collations.
+const COLLATIONS: [(&str, &str, u64, bool); 18] = [
     ("ascii_general_ci", "ascii", 11, true),
     ("utf8_general_ci", "utf8", 33, true),
     ("utf8mb4_general_ci", CHARACTERS, 45, true),
@@ -36,7 +36,15 @@ const COLLATIONS: [(&str, &str, u64, bool); 10] = [
     ("utf8_bin", "utf8", 83, false),
     ("utf8_unicode_ci", "utf8", 192, false),
     ("utf8mb4_unicode_ci", CHARACTERS, 224, false),
+    ("utf8mb4_unicode_520_ci", CHARACTERS, 246, false),
     ("utf8mb4_0900_ai_ci", CHARACTERS, 255, false),
+    ("utf8mb4_0900_as_ci", CHARACTERS, 305, false),
+    ("utf8mb4_0900_bin", CHARACTERS, 309, false),
+    ("utf8mb4_general_nopad_ci", CHARACTERS, 1069, false),
+    ("nocase", CHARACTERS, 2001, false),
+    ("noaccent", CHARACTERS, 2002, false),
+    ("nocase.noaccent", CHARACTERS, 2003, false),
+    ("utf8mb4_uca1400_ai_ci", CHARACTERS, 2304, false),
 ];
 
 /// Character sets whose texts are UTF-8 as they are.

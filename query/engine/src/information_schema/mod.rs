@@ -17,7 +17,7 @@ mod users;
 use std::sync::Arc;
 
 use stoa_columnstore::TableDef;
-use stoa_plan::{DataType, Value};
+use stoa_plan::{Collation, DataType, Value};
 use stoa_sql::{SystemTable, Wanted};
 
 use crate::session::{View, is_listed};
@@ -154,8 +154,15 @@ fn typed(columns: &'static str) -> impl Iterator<Item = (&'static str, DataType)
         b'#' => (&name[1..], DataType::Int64),
         b'~' => (&name[1..], DataType::Float64),
         b'@' => (&name[1..], DataType::Timestamp),
+        // ODBC drivers compare it with lowercase strings.
+        _ if name == "COLUMN_KEY" => (name, DataType::Collated(Collation::NOCASE)),
         _ => (name, DataType::Utf8),
     })
+}
+
+/// The name under which a collation is reported.
+fn collation_name(collation: Option<Collation>) -> &'static str {
+    collation.map_or(COLLATION, Collation::name)
 }
 
 fn nothing(_: &Source<'_>) -> Rows {

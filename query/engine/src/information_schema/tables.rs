@@ -2,7 +2,7 @@
 
 use stoa_plan::Value;
 
-use super::{CATALOG, CHARACTERS, COLLATION, NAME, Rows, Source, TABLES as SYSTEM, number, text, texts};
+use super::{CATALOG, CHARACTERS, COLLATION, NAME, Rows, Source, TABLES as SYSTEM, collation_name, number, text, texts};
 
 pub(super) const TABLES: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME TABLE_TYPE ENGINE #VERSION ROW_FORMAT #TABLE_ROWS \
     #AVG_ROW_LENGTH #DATA_LENGTH #MAX_DATA_LENGTH #INDEX_LENGTH #DATA_FREE #AUTO_INCREMENT CREATE_TIME UPDATE_TIME CHECK_TIME \
@@ -17,8 +17,12 @@ pub(super) const PARTITIONS: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME PARTI
 pub(super) const ENGINE: &str = "columnstore";
 
 pub(super) fn schemata(source: &Source<'_>) -> Rows {
-    let names = std::iter::once(NAME.to_owned()).chain(source.view.store.databases());
-    Ok(names.map(|name| vec![text(CATALOG), text(name), text(CHARACTERS), text(COLLATION), Value::Null]).collect())
+    let store = source.view.store;
+    let row = |name: String| {
+        let collation = store.in_database(&name).ok().and_then(|store| store.collation());
+        vec![text(CATALOG), text(name), text(CHARACTERS), text(collation_name(collation)), Value::Null]
+    };
+    Ok(std::iter::once(NAME.to_owned()).chain(store.databases()).map(row).collect())
 }
 
 /// The sizes from TABLE_ROWS to DATA_FREE.
@@ -40,7 +44,16 @@ pub(super) fn tables(source: &Source<'_>) -> Rows {
         let mut row = texts([CATALOG, &table.database, &table.def.name, "BASE TABLE", ENGINE]).to_vec();
         row.extend([number(10), text("Dynamic")].into_iter().chain(sizes(rows, table.store.bytes(&table.def.name))));
         let options = if table.def.reference { "reference" } else { "" };
-        row.extend([null(), null(), null(), null(), text(COLLATION), null(), text(options), text("")]);
+        row.extend([
+            null(),
+            null(),
+            null(),
+            null(),
+            text(collation_name(table.def.collation())),
+            null(),
+            text(options),
+            text(""),
+        ]);
         all.push(row);
     }
     for (database, name, _) in source.views()? {

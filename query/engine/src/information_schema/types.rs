@@ -1,6 +1,6 @@
 //! Types by the names that MySQL has for them.
 
-use stoa_plan::DataType;
+use stoa_plan::{Collation, DataType};
 
 /// A type in MySQL's words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -66,6 +66,7 @@ impl MySqlType {
                 MySqlType { name: "datetime".into(), declared, shown, seconds: Some(digits), ..MySqlType::default() }
             }
             DataType::Utf8 => bytes_or_text("varchar", "text", declared),
+            DataType::Collated(_) => bytes_or_text("varchar", "text", Collation::split(declared).0),
             DataType::Binary => bytes_or_text("varbinary", "blob", declared),
             other => named(&if declared.is_empty() { other.name() } else { declared.to_owned() }.to_lowercase()),
         }

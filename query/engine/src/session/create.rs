@@ -8,7 +8,7 @@ use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText};
 
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::{Session, ddl, expressions, indexes, sequences, streamed, ttl};
+use super::{Session, collations, ddl, expressions, indexes, sequences, streamed, ttl};
 use crate::{Error, Result, Rows, count};
 
 /// Writes the first rows of a table.
@@ -97,7 +97,7 @@ fn publish(
             let source = session.clone().with_temporary_targets().described(&like.table)?;
             copied(create, like, &expressions::unqualified(session, &source)?)?
         }
-        None => ddl::table_def(create)?,
+        None => collations::inherited(session, ddl::table_def(create)?, create)?,
     };
     indexes::remove_unavailable(session, &mut def);
     def = ttl::created(session, def, create)?;
@@ -147,7 +147,7 @@ fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDe
     let copy = if like.all { copy.with_indexes(other.indexes().to_vec()) } else { TableDef { checks: vec![], ..copy } };
     let copy = (0..other.columns.len()).fold(copy, |copy, column| copy.with_nested_type(column, other.nested_type(column)));
     let ttl = other.ttl().filter(|_| like.all && !copy.is_temporary()).cloned();
-    let copy = copy.with_ttl(ttl)?;
+    let copy = copy.with_collation(other.collation()).with_ttl(ttl)?;
     (0..other.columns.len()).filter(|_| like.all).try_fold(copy, |copy, column| {
         let computed = match other.computed(column).cloned() {
             // The copy has a sequence of its own.

@@ -7,6 +7,7 @@ mod alter;
 mod cast_errors;
 mod change;
 mod check_table;
+mod collations;
 mod consumer;
 mod create;
 mod databases;

@@ -175,6 +175,7 @@ impl Session {
     fn setting(&self, name: &str) -> Result<String> {
         Ok(match name {
             "autocommit" => if self.autocommit() { "ON" } else { "OFF" }.to_owned(),
+            "collation_database" if let Some(collation) = self.here().store.collation() => collation.to_string(),
             "resource_pool" => self.pool_name(),
             "transaction_isolation" | "tx_isolation" => self.reported_isolation().name().to_owned(),
             "warning_count" => self.conditions(SessionList::Warnings).len().to_string(),

@@ -61,7 +61,7 @@ impl Session {
         }
         let def = existing(&*self.store, &scan.table)?;
         scan.reference = def.reference;
-        scan.shard_key.clone_from(&def.shard_key);
+        scan.shard_key = def.encoded_shard_key();
         if scan.source() == ScanSource::Latest {
             scan.set_source(ScanSource::Stored { revision: def.revision() });
         }

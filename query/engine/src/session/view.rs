@@ -49,7 +49,7 @@ pub(super) fn table_info(def: &TableDef) -> TableInfo {
     TableInfo {
         name: def.name.clone(),
         columns: columns.collect(),
-        shard_key: def.shard_key.clone(),
+        shard_key: def.encoded_shard_key(),
         unique_keys: def.unique_keys.iter().filter(without_nulls).map(|key| key.columns.clone()).collect(),
         reference: def.reference,
         revision: def.revision(),

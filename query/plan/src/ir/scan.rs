@@ -19,7 +19,7 @@ pub struct Scan {
     pub runtime_filters: Vec<(FilterId, ColumnId)>,
     /// Whether the table is a REFERENCE table: a copy on every leaf, so that each fragment may read it whole.
     pub reference: bool,
-    /// The columns of the table's shard key, as ordinals.
+    /// The columns of the table's shard key: ordinals, with their collations as in [`crate::types::KeyColumn::encode`].
     pub shard_key: Vec<u32>,
     /// The encoded [`Scan::source`]; 0 is [`ScanSource::Latest`].
     pub revision: u64,

@@ -1,7 +1,7 @@
 //! `ALTER TABLE`.
 
 use super::cursor::{Cursor, is_word};
-use super::{computed, create_table, indexes, session};
+use super::{collations, computed, create_table, indexes, session};
 use crate::token::Lines;
 use crate::{Alter, AlterTable, ColumnDef, CreateTable, NewKey, SqlError, Statement};
 use sqlparser::tokenizer::Token;
@@ -10,6 +10,9 @@ use sqlparser::tokenizer::Token;
 pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     if cursor.take("SEQUENCE") {
         return sequence(cursor);
+    }
+    if cursor.take("DATABASE") || cursor.take("SCHEMA") {
+        return collations::alter_database(cursor);
     }
     cursor.expect("TABLE")?;
     let if_exists = cursor.take_two("IF", "EXISTS");
@@ -134,6 +137,9 @@ fn sequence(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 }
 
 fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
+    if let Some(change) = collations::alter_table(cursor)? {
+        return Ok(change);
+    }
     if let Some(change) = super::ttl::alter(cursor)? {
         return Ok(AlterTable::Ttl(change));
     }
@@ -263,6 +269,11 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     cursor.expect("TYPE")?;
     let ColumnDef { ty, sql_type, computed: None, .. } = create_table::typed_column(cursor, column.clone(), lines)? else {
         return Err(cursor.error("cannot change the type of a column to SERIAL"));
+    };
+    let sql_type = match collations::clause(cursor)? {
+        Some(collation) if ty == stoa_plan::DataType::Utf8 => collation.declare(&sql_type),
+        Some(_) => return Err(SqlError::new(format!("column '{column}' of type {sql_type} cannot have a collation"))),
+        None => sql_type,
     };
     let using = if cursor.take("USING") { Some(computed::any_text(cursor, lines)?) } else { None };
     Ok(AlterTable::SetType { column, ty, sql_type, using })

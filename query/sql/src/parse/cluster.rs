@@ -3,8 +3,8 @@
 use sqlparser::tokenizer::Token;
 use stoa_admin::{AdminCommand, parse_address};
 
+use super::collations;
 use super::cursor::Cursor;
-use super::ignored;
 use crate::{CreateTable, SqlError, Statement};
 
 /// `CREATE DATABASE [IF NOT EXISTS] d [PARTITIONS n] [REDUNDANCY n] [DURABILITY SYNC | ASYNC]`, behind CREATE DATABASE.
@@ -16,6 +16,7 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
     }
     let name = cursor.name()?;
     let (mut partitions, mut redundancy, mut asynchronous) = (0, 0, false);
+    let mut options = CreateTable::default();
     loop {
         if cursor.take("DURABILITY") {
             cursor.take_token(&Token::Eq);
@@ -26,13 +27,20 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
         } else if cursor.take("REDUNDANCY") {
             cursor.take_token(&Token::Eq);
             redundancy = positive(&mut cursor)?;
-        } else if ignored::characters(&mut cursor, &mut CreateTable::default())? {
+        } else if collations::option(&mut cursor, &mut options)? {
         } else {
             break;
         }
     }
     cursor.expect_end()?;
-    Ok(Statement::Admin(AdminCommand::CreateDatabase { name, if_not_exists, partitions, redundancy, asynchronous }))
+    Ok(Statement::Admin(
+        match options.collation.filter(|collation| !collation.is_binary()).map(|collation| collation.to_string()) {
+            Some(collation) => {
+                AdminCommand::CreateCollatedDatabase { name, if_not_exists, partitions, redundancy, asynchronous, collation }
+            }
+            None => AdminCommand::CreateDatabase { name, if_not_exists, partitions, redundancy, asynchronous },
+        },
+    ))
 }
 
 /// SYNC or ASYNC.

@@ -8,7 +8,7 @@ use stoa_error::Cause;
 use stoa_plan::DataType;
 
 use super::cursor::is_word;
-use super::{Cursor, Lines, computed, ignored, indexes, query};
+use super::{Cursor, Lines, collations, computed, ignored, indexes, query};
 use crate::bind::ROW_COLUMN;
 use crate::{BitmapIndex, ColumnDef, Computed, CreateSequence, CreateTable, Like, QueryText, SqlError, Statement, token, types};
 
@@ -33,8 +33,11 @@ pub(super) fn create_table(
     let has_body = cursor.peek() == Some(&Token::LParen) && !starts_query(cursor.peek_at(1));
     if has_body {
         body(&mut cursor, &mut table, lines)?;
+        collations::binary_table_options(&mut cursor, &mut table);
         ignored::table_options(&mut cursor, &mut table)?;
         own_options(&mut cursor, &mut table)?;
+    } else {
+        table.collation = collations::clause(&mut cursor)?;
     }
     if cursor.take("TTL") {
         table.ttl = Some(Box::new(super::ttl::clause(&mut cursor)?));
@@ -315,7 +318,10 @@ pub(super) fn option(
         table.checks.push(check);
     } else if cursor.take_two("ON", "UPDATE") {
         computed::on_update(cursor, column)?;
-    } else if computed::option(cursor, column, lines)? || ignored::column_option(cursor, table, lines)? {
+    } else if computed::option(cursor, column, lines)?
+        || collations::column_option(cursor, column, table)?
+        || ignored::column_option(cursor, table, lines)?
+    {
     } else if cursor.take("COMMENT") {
         let Some(Token::SingleQuotedString(_)) = cursor.next() else {
             return Err(cursor.error("expected a string after COMMENT"));

@@ -1,4 +1,4 @@
-//! Clauses of CREATE TABLE that other systems have and Stoa has no use for: full-text and expression indexes, foreign keys, engines, collations.
+//! Clauses of CREATE TABLE that other systems have and Stoa has no use for: full-text and expression indexes, foreign keys, engines.
 //!
 //! They are noted, and the session decides about those that change what queries give: dumps load with notes, other sessions get an error.
 
@@ -36,7 +36,7 @@ const SILENT: [&str; 21] = [
 ];
 
 /// Notes something that is left out.
-fn note(table: &mut CreateTable, what: String, error: SqlError, matters: bool) {
+pub(super) fn note(table: &mut CreateTable, what: String, error: SqlError, matters: bool) {
     if table.ignored.iter().all(|known| known.what != what) {
         table.ignored.push(Ignored { what, error, matters });
     }
@@ -81,9 +81,6 @@ pub(super) fn skip(cursor: &mut Cursor<'_>) {
 
 /// Takes an option of a column that changes nothing, if one is next.
 pub(super) fn column_option(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> Result<bool, SqlError> {
-    if characters(cursor, table)? {
-        return Ok(true);
-    }
     let error = cursor.error("this column option is not supported").because(Cause::NotSupported);
     if cursor.take("ZEROFILL") {
         note(table, "ZEROFILL is ignored".to_owned(), error, false);
@@ -104,39 +101,11 @@ pub(super) fn column_option(cursor: &mut Cursor<'_>, table: &mut CreateTable, li
     Ok(true)
 }
 
-/// `CHARACTER SET x`, `COLLATE x`: texts are UTF-8 and compare by their bytes.
-pub(super) fn characters(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<bool, SqlError> {
-    let start = cursor.clone();
-    cursor.take("DEFAULT");
-    let collates = cursor.take("COLLATE");
-    if !collates && !cursor.take_two("CHARACTER", "SET") && !cursor.take("CHARSET") {
-        *cursor = start;
-        return Ok(false);
-    }
-    cursor.take_token(&Token::Eq);
-    let error = cursor.error("strings use UTF-8 and binary collation");
-    let name = match super::copy::text(cursor) {
-        Some(name) => name,
-        None => cursor.word()?,
-    };
-    let name = name.to_lowercase();
-    let is_so = if collates {
-        name.ends_with("_bin") || name == "binary"
-    } else {
-        ["utf8", "ascii", "binary"].iter().any(|known| name.starts_with(known))
-    };
-    if !is_so {
-        let what = if collates { "strings use binary collation" } else { "strings use UTF-8" };
-        note(table, format!("{what}: {name} is ignored"), error, true);
-    }
-    Ok(true)
-}
-
 /// The options behind the columns of a table.
 pub(super) fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<(), SqlError> {
     loop {
         cursor.take_token(&Token::Comma);
-        if characters(cursor, table)? {
+        if super::collations::option(cursor, table)? {
             continue;
         }
         let error = cursor.error("ENGINE is not supported").because(Cause::NotSupported);

@@ -7,6 +7,7 @@ mod alter;
 mod backups;
 pub(crate) mod change;
 mod cluster;
+mod collations;
 mod computed;
 mod copy;
 mod create_table;

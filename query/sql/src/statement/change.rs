@@ -157,6 +157,13 @@ pub enum AlterTable {
     AddColumn(ColumnDef),
     /// Sets, removes, pauses or resumes the TTL.
     Ttl(super::AlterTtl),
+    /// `[CONVERT TO] COLLATE`.
+    SetCollation {
+        /// The new default collation.
+        collation: stoa_plan::Collation,
+        /// Whether the existing string columns get it too.
+        convert: bool,
+    },
     /// `DROP [COLUMN]`.
     DropColumn(String),
     /// `RENAME COLUMN a TO b`, `CHANGE a b`.

@@ -1,7 +1,7 @@
 //! The definitions in CREATE TABLE and CREATE SEQUENCE.
 
 use stoa_error::Cause;
-use stoa_plan::{DataType, Value};
+use stoa_plan::{Collation, DataType, Value};
 
 use super::{NewKey, TtlClause};
 use crate::{SqlError, TableColumn, TableInfo};
@@ -35,6 +35,8 @@ pub struct CreateTable {
     pub indexes: Vec<NewKey>,
     /// Its CHECK constraints.
     pub checks: Vec<Check>,
+    /// The default collation of its columns; `None`: that of the database.
+    pub collation: Option<Collation>,
     /// When its rows expire.
     pub ttl: Option<Box<TtlClause>>,
     /// `LIKE`: all else is that of another table.

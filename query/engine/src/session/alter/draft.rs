@@ -4,12 +4,12 @@ use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, TableDef};
 use stoa_error::Cause;
 use stoa_plan::names::LocalName;
-use stoa_plan::{DataType, Literal, Value};
+use stoa_plan::{Collation, DataType, Literal, Value};
 use stoa_sql::{AlterTable, CreateSequence, NewKey, RowQuery, RowValue};
 
 use super::keys;
 use crate::session::expressions::{self, is_generated};
-use crate::session::{Session, ddl, indexes, rules, sequences, ttl};
+use crate::session::{Session, collations, ddl, indexes, rules, sequences, ttl};
 use crate::{Error, Result};
 
 /// See the module.
@@ -125,6 +125,7 @@ impl<'s> Draft<'s> {
                 clause => self.apply(clause),
             },
             AlterTable::Ttl(change) => ttl::altered(self.session, self.def.clone(), change).map(|def| self.def = def),
+            AlterTable::SetCollation { collation, convert } => self.set_collation(*collation, *convert),
             AlterTable::AddColumn(column) => self.add_column(column),
             AlterTable::DropColumn(name) => self.drop_column(name),
             AlterTable::RenameColumn { from, to } => self.rename_column(self.ordinal(from)?, to),
@@ -204,6 +205,7 @@ impl<'s> Draft<'s> {
             source.sequence = Numbering::of(sequence).resolve(self.session)?.1;
         }
         let (ordinal, stored) = (self.columns.len(), ColumnDef { nullable: source.nullable, ..ddl::column_def(column) });
+        let stored = collations::resolved(self.session, stored, self.def.collation());
         self.change(&Change::AddColumn { column: stored, default: initial, computed: ddl::computed(column) })?;
         self.def.columns[ordinal].nullable = column.nullable;
         self.edit(|def| def.with_nested_type(ordinal, ddl::stored_sql_type(column.ty, &column.sql_type).1));
@@ -277,6 +279,22 @@ impl<'s> Draft<'s> {
         Ok(())
     }
 
+    fn set_collation(&mut self, collation: Collation, convert: bool) -> Result<()> {
+        let collation = collations::available(self.session, Some(collation));
+        self.edit(|def| def.with_collation(collation));
+        for (ordinal, column) in self.def.columns.clone().into_iter().enumerate() {
+            if !convert || !collations::is_collatable(&column) || column.collation() == collation {
+                continue;
+            }
+            let sql_type = Collation::split(&column.sql_type).0.to_owned();
+            self.def.columns[ordinal] = collations::resolved(self.session, ColumnDef { sql_type, ..column }, collation);
+            // The cast makes the copy check constraints and compute generated columns again.
+            let source = &mut self.columns[ordinal];
+            (source.value, self.rebuilds) = (source.value.clone().cast(DataType::Utf8), true);
+        }
+        Ok(())
+    }
+
     /// If the values are converted, the column loses its constant default.
     fn set_type(&mut self, ordinal: usize, ty: DataType, declared: &str, using: Option<&str>) -> Result<()> {
         let old = &self.def.columns[ordinal];
@@ -286,7 +304,8 @@ impl<'s> Draft<'s> {
         }
         let (sql_type, nested_type) = ddl::stored_sql_type(ty, declared);
         let new = ColumnDef { ty: ddl::stored_type(ty), sql_type: sql_type.to_owned(), ..old.clone() };
-        if using.is_some() || !keeps_values(old, &new) {
+        let new = collations::resolved(self.session, new, self.def.collation());
+        if using.is_some() || old.collation() != new.collation() || !keeps_values(old, &new) {
             // Converted values could expire early.
             if self.def.ttl().is_some_and(|ttl| ttl.column as usize == ordinal) {
                 return Err(Error::Invalid(format!(

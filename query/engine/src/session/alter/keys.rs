@@ -4,6 +4,7 @@ use stoa_columnstore::{ColumnDef, TableDef, UniqueKey};
 use stoa_error::Cause;
 use stoa_sql::NewKey;
 
+use crate::session::collations::is_collatable;
 use crate::session::indexes;
 use crate::{Error, Result};
 
@@ -44,10 +45,12 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
     Ok(TableDef { reference: Vec::is_empty(&common), shard_key: common, ..keyed })
 }
 
-/// A key column can only be cast from one integer type to another.
+/// A key column can only be cast from one integer type to another, or change its collation.
 pub(super) fn check_conversion(def: &TableDef, ordinal: usize, to: &ColumnDef, has_using: bool) -> Result<()> {
     let unique = def.unique_keys.iter().flat_map(|key| &key.columns);
-    if (def.columns[ordinal].ty.is_integer() && to.ty.is_integer() && !has_using)
+    let from = &def.columns[ordinal];
+    let recollates = is_collatable(from) && is_collatable(to) && from.collation() != to.collation();
+    if ((recollates || from.ty.is_integer() && to.ty.is_integer()) && !has_using)
         || !def.shard_key.iter().chain(&def.sort_key).chain(unique).any(|key| *key == ordinal as u32)
     {
         return Ok(());

@@ -41,7 +41,7 @@ fn addresses(def: &TableDef, ordinal: u32, range: &RangeInclusive<i64>) -> Query
         filter_columns: vec![],
         runtime_filters: vec![],
         reference: def.reference,
-        shard_key: def.shard_key.clone(),
+        shard_key: def.encoded_shard_key(),
         revision: def.revision(),
     }));
     let start = (*range.start() > i64::MIN).then_some((BinaryOp::GtEq, *range.start()));

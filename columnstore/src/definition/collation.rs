@@ -1,0 +1,90 @@
+//! Collations in table definitions. Shard keys, unique keys and indexes use collation keys; all else in storage is in byte order.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, StringViewBuilder};
+use arrow::datatypes::DataType;
+use stoa_types::{Collation, KeyColumn};
+
+use super::{ColumnDef, TableDef};
+use crate::Datum;
+use crate::values::sharding::{rows_by_partition, value_hash};
+
+/// The array that is hashed and compared in place of the values of a key column.
+#[must_use]
+pub fn comparison_key(column: KeyColumn, values: &ArrayRef) -> ArrayRef {
+    let Some(collation) = column.collation else { return Arc::clone(values) };
+    if let Some(dictionary) = values.as_any_dictionary_opt() {
+        return dictionary.with_values(comparison_key(column, dictionary.values()));
+    }
+    let Some(strings) = values.as_string_view_opt() else { return Arc::clone(values) };
+    let (mut keys, mut key) = (StringViewBuilder::with_capacity(strings.len()), String::new());
+    for text in strings {
+        key.clear();
+        collation.write_key(text.unwrap_or_default(), &mut key);
+        keys.append_option(text.map(|_| &key));
+    }
+    Arc::new(keys.finish())
+}
+
+impl ColumnDef {
+    /// Its collation; `None` if it compares bytes.
+    #[must_use]
+    pub fn collation(&self) -> Option<Collation> {
+        if self.ty != DataType::Utf8View {
+            return None;
+        }
+        Collation::split(&self.sql_type).1.filter(|collation| !collation.is_binary())
+    }
+}
+
+impl TableDef {
+    /// The default collation of the columns that are added to it.
+    #[must_use]
+    pub fn collation(&self) -> Option<Collation> {
+        self.layout.collation
+    }
+
+    /// The same definition with another default collation.
+    #[must_use]
+    pub fn with_collation(mut self, collation: Option<Collation>) -> TableDef {
+        self.layout.collation = collation.filter(|collation| !collation.is_binary());
+        self
+    }
+
+    /// The columns of a key, with their collations.
+    pub fn key_columns<'a>(&'a self, key: &'a [u32]) -> impl Iterator<Item = KeyColumn> + Clone + 'a {
+        key.iter().map(|&ordinal| KeyColumn { ordinal, collation: self.columns[ordinal as usize].collation() })
+    }
+
+    /// The shard key as plans carry it: see [`KeyColumn::encode`].
+    #[must_use]
+    pub fn encoded_shard_key(&self) -> Vec<u32> {
+        self.key_columns(&self.shard_key).map(KeyColumn::encode).collect()
+    }
+
+    /// The arrays that are hashed and compared for the values of a key's columns.
+    pub(crate) fn comparison_keys(&self, key: &[u32], mut values: Vec<ArrayRef>) -> Vec<ArrayRef> {
+        self.key_columns(key).zip(&mut values).for_each(|(column, values)| *values = comparison_key(column, values));
+        values
+    }
+
+    /// The rows of a batch that belong to each partition. The table must have a shard key.
+    #[must_use]
+    pub fn rows_by_partition(&self, columns: &[ArrayRef], partitions: usize) -> Vec<Vec<u32>> {
+        let mut columns = columns.to_vec();
+        for column in self.key_columns(&self.shard_key) {
+            columns[column.ordinal as usize] = comparison_key(column, &columns[column.ordinal as usize]);
+        }
+        rows_by_partition(&self.shard_key, &columns, partitions)
+    }
+
+    /// The hash that a value of a column has in keys.
+    pub(crate) fn key_hash(&self, ordinal: usize, value: &Datum) -> u64 {
+        let column = &self.columns[ordinal];
+        let (Some(collation), Datum::Bytes(text)) = (column.collation(), value) else { return value_hash(&column.ty, value) };
+        let mut key = String::new();
+        collation.write_key(&String::from_utf8_lossy(text), &mut key);
+        value_hash(&column.ty, &Datum::Bytes(key.into_bytes()))
+    }
+}

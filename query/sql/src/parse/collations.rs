@@ -1,0 +1,96 @@
+//! CHARACTER SET and COLLATE in DDL. Strings are always UTF-8. The collation of a column becomes part of its declared type.
+
+use sqlparser::tokenizer::Token;
+use stoa_admin::AdminCommand;
+use stoa_error::Cause;
+use stoa_plan::{Collation, DataType};
+
+use super::cursor::{Cursor, is_word};
+use super::ignored::note;
+use crate::{AlterTable, ColumnDef, CreateTable, SqlError, Statement};
+
+/// Takes `[DEFAULT] {CHARACTER SET | COLLATE} [=] name`, if it is next, and records it in `table`. An unknown name is noted as ignored.
+pub(super) fn option(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<bool, SqlError> {
+    let start = cursor.clone();
+    cursor.take("DEFAULT");
+    let collates = cursor.take("COLLATE");
+    if !collates && !cursor.take_two("CHARACTER", "SET") && !cursor.take("CHARSET") {
+        *cursor = start;
+        return Ok(false);
+    }
+    cursor.take_token(&Token::Eq);
+    let (place, name) = (cursor.place(), name(cursor)?);
+    if collates {
+        table.collation = Some(Collation::named(&name).unwrap_or_else(|| {
+            let error = SqlError::at(format!("collation '{name}' is not supported: see SHOW COLLATION"), place);
+            note(table, format!("strings use binary collation: {name} is ignored"), error.because(Cause::NotSupported), true);
+            Collation::BINARY
+        }));
+    } else if name == "binary" {
+        table.collation = Some(Collation::BINARY);
+    } else if !name.starts_with("utf8") && !name.starts_with("ascii") {
+        let error = SqlError::at(format!("character set '{name}' is not supported: strings use UTF-8"), place);
+        note(table, format!("strings use UTF-8: {name} is ignored"), error.because(Cause::Syntax), true);
+    }
+    Ok(true)
+}
+
+fn name(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+    let mut parts = vec![];
+    while parts.is_empty() || cursor.take_token(&Token::Period) {
+        parts.push(super::copy::text(cursor).map_or_else(|| cursor.word(), Ok)?);
+    }
+    Ok(parts.join(".").to_lowercase())
+}
+
+/// The same for a column. Only strings have a collation, although dumps declare one for ENUM and JSON too.
+pub(super) fn column_option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, table: &mut CreateTable) -> Result<bool, SqlError> {
+    let (place, default) = (cursor.place(), table.collation.take());
+    let taken = option(cursor, table)?;
+    match std::mem::replace(&mut table.collation, default) {
+        Some(collation) if column.ty == DataType::Utf8 => column.sql_type = collation.declare(&column.sql_type),
+        Some(collation) if collation.ignores_case() || collation.ignores_accents() => {
+            let what = format!("column '{}' of type {} cannot have a collation", column.name, column.sql_type);
+            note(table, format!("{what}: {collation} is ignored"), SqlError::at(what, place), true);
+        }
+        _ => {}
+    }
+    Ok(taken)
+}
+
+/// Takes the options that SHOW CREATE TABLE prints for a binary table, which must be binary again when a dump is loaded.
+/// MySQL's `utf8mb4_bin` ignores trailing spaces, but its dumps name the ENGINE first.
+pub(super) fn binary_table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) {
+    let mut ahead = cursor.clone();
+    let takes = |word| if word == "=" { ahead.take_token(&Token::Eq) } else { ahead.take(word) };
+    if ["DEFAULT", "CHARSET", "=", "UTF8MB4", "COLLATE", "=", "UTF8MB4_BIN"].into_iter().all(takes) {
+        (*cursor, table.collation) = (ahead, Some(Collation::BINARY));
+    }
+}
+
+/// Takes any number of options, which must be supported, and returns their collation.
+pub(super) fn clause(cursor: &mut Cursor<'_>) -> Result<Option<Collation>, SqlError> {
+    let mut options = CreateTable::default();
+    while option(cursor, &mut options)? {}
+    options.ignored.pop().map_or(Ok(options.collation), |ignored| Err(ignored.error))
+}
+
+fn required_clause(cursor: &mut Cursor<'_>) -> Result<Collation, SqlError> {
+    clause(cursor)?.ok_or_else(|| cursor.error("expected COLLATE"))
+}
+
+/// `[CONVERT TO] [CHARACTER SET x] COLLATE y` in ALTER TABLE, if it is next.
+pub(super) fn alter_table(cursor: &mut Cursor<'_>) -> Result<Option<AlterTable>, SqlError> {
+    let convert = cursor.take_two("CONVERT", "TO");
+    if !convert && !["DEFAULT", "CHARACTER", "CHARSET", "COLLATE"].iter().any(|word| is_word(cursor.peek(), word)) {
+        return Ok(None);
+    }
+    Ok(Some(AlterTable::SetCollation { collation: required_clause(cursor)?, convert }))
+}
+
+/// `d [CHARACTER SET x] COLLATE y`, after ALTER DATABASE.
+pub(super) fn alter_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+    let (database, collation) = (cursor.name()?, required_clause(&mut cursor)?.name().to_owned());
+    cursor.expect_end()?;
+    Ok(Statement::Admin(AdminCommand::SetCollation { database, collation }))
+}
