@@ -2,6 +2,8 @@
 //!
 //! Integers are their own keys, and floats and short strings map to integers. Other types use the byte keys of [`crate::keys`].
 
+use std::sync::Arc;
+
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::{ArrowNativeType, DataType as Arrow, Field};
@@ -11,7 +13,7 @@ use stoa_plan::DataType;
 use super::gather::canonical;
 use super::lists::Lists;
 use crate::footprint::longest;
-use crate::{Result, budget, masks, refused};
+use crate::{Result, budget, keys, masks, refused};
 
 /// The keys of `N` arrays of one type.
 pub(super) enum Keys<const N: usize> {
@@ -49,7 +51,7 @@ impl Lists {
 }
 
 impl<const N: usize> Keys<N> {
-    pub fn new(field: &Field, arrays: [ArrayRef; N]) -> Result<Keys<N>> {
+    pub fn new(field: &Field, mut arrays: [ArrayRef; N]) -> Result<Keys<N>> {
         use DataType as T;
         let Some(ty) = DataType::from_field(field) else {
             return refused(format!("cannot compare elements of type {}", field.data_type()));
@@ -75,7 +77,12 @@ impl<const N: usize> Keys<N> {
                 Some(length) if length > views::INLINE as usize => Keys::Bytes(arrays),
                 _ => Keys::Widest(mapped(&arrays, inline_key)?),
             },
-            _ => return refused(format!("cannot compare elements of type {}", ty.name())),
+            _ => {
+                for array in &mut arrays {
+                    *array = Arc::new(keys::encode(array.as_ref(), ty)?);
+                }
+                Keys::Bytes(arrays)
+            }
         })
     }
 }

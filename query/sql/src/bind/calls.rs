@@ -1,5 +1,7 @@
 //! Calls of functions.
 
+mod nested;
+
 use sqlparser::ast::{
     DuplicateTreatment, Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Spanned,
 };
@@ -76,6 +78,9 @@ impl Binder<'_> {
         if let Some(text) = self.formatted(&name, call)? {
             return Ok(text);
         }
+        if let Some(value) = self.nested_function(&name, call)? {
+            return Ok(value);
+        }
         if let Some(function) = Function::named(&name) {
             refuse_clauses(&name, call)?;
             if function.uses_sequence() {
@@ -88,9 +93,6 @@ impl Binder<'_> {
         }
         if name == "columns" {
             self.scope()?.meets_columns = true;
-        }
-        if let Some(array) = super::json_arrays::of_parts(call) {
-            return self.expr(&array);
         }
         if let Some(function) = super::table_functions::named(&name) {
             return self.rows_of(&name, function, call);
@@ -120,6 +122,9 @@ impl Binder<'_> {
 
     /// A call with bound arguments: typed by the table of functions, and computed if they are constants.
     pub(super) fn call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
+        if let Some(function) = self.nested_overload(function, &args) {
+            return self.nested_call(function, args);
+        }
         let signature = function.signature();
         if signature.volatility != Volatility::Immutable {
             self.timeless = false;
@@ -188,7 +193,7 @@ impl Binder<'_> {
             let value = std::mem::replace(arg, null(DataType::Null));
             let is_member = value.data_type() == DataType::JsonMember;
             *arg = match parameter.takes {
-                Takes::Common => value,
+                Takes::Common | Takes::Element | Takes::Value => value,
                 Takes::Integer if is_member => cast(value, DataType::Int64)?,
                 Takes::Integer => whole(plain_text(elements::unmarked(value))),
                 Takes::Number | Takes::Fraction | Takes::Double if is_member => json::as_number(value),

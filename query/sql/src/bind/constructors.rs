@@ -136,7 +136,7 @@ fn constructed(function: NestedFunction, args: Vec<Expr>, ty: DataType) -> Expr 
 }
 
 /// Whether a cast leaves the JSON text of every value unchanged. `[1, 2.5]` as a list would print as `[1.0,2.5]`.
-fn prints_alike(from: DataType, to: DataType) -> bool {
+pub(super) fn prints_alike(from: DataType, to: DataType) -> bool {
     match (from, to) {
         _ if from == to => true,
         (DataType::Null, _) | (DataType::Enum(_) | DataType::Uuid, DataType::Utf8) | (DataType::List(_), DataType::JsonArray) => {

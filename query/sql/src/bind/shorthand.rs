@@ -89,20 +89,6 @@ fn make_interval(function: &Function) -> Option<Ast> {
     parts.into_iter().reduce(sum)
 }
 
-/// `struct_pack(a := 1)`: an object of JSON.
-fn struct_pack(function: &Function) -> Option<Ast> {
-    let FunctionArguments::List(list) = &function.args else { return None };
-    let entry = |arg: &FunctionArg| match arg {
-        FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => Some([text(&name.value), value.clone()]),
-        FunctionArg::ExprNamed { name: Ast::Identifier(name), arg: FunctionArgExpr::Expr(value), .. } => {
-            Some([text(&name.value), value.clone()])
-        }
-        _ => None,
-    };
-    let entries = list.args.iter().map(entry).collect::<Option<Vec<_>>>()?;
-    Some(call("json_object", entries.concat()))
-}
-
 /// A text that is a time of day, or a date and time, as that.
 fn clock(value: &Ast) -> Ast {
     match string(value) {
@@ -170,10 +156,8 @@ fn several_shares(name: &str, function: &Function) -> Option<Ast> {
 
 /// What takes the place of a call, if anything does.
 pub(super) fn called(name: &str, function: &Function) -> Option<Ast> {
-    match name {
-        "make_interval" => return make_interval(function),
-        "struct_pack" => return struct_pack(function),
-        _ => {}
+    if name == "make_interval" {
+        return make_interval(function);
     }
     if let Some(several) = several_shares(name, function) {
         return Some(several);
@@ -254,7 +238,7 @@ fn of_other_values(name: &str, args: &[Ast]) -> Option<Ast> {
         ("zeroifnull", [value]) => Some(call("coalesce", vec![value.clone(), number(0)])),
         ("nullifzero", [value]) => Some(call("nullif", vec![value.clone(), number(0)])),
         ("to_number", [value, pattern]) => to_number(value, pattern),
-        _ => super::json_arrays::rewritten(name, args),
+        _ => super::lambdas::applied(name, args),
     }
 }
 

@@ -1,0 +1,97 @@
+//! Calls of list, map, struct and vector functions. The argument types decide between the native function and its JSON overload.
+
+mod coercion;
+mod json_overloads;
+mod names;
+
+use stoa_plan::functions::{Function, NestedFunction, Nulls, TextFunction};
+use stoa_plan::{DataType, Expr, UnaryOp, Value};
+
+use crate::SqlError;
+use crate::bind::elements::unmarked;
+use crate::bind::literals::{cast, folded};
+use crate::bind::{Binder, boolean, json, null};
+
+impl Binder<'_> {
+    /// A call with bound arguments.
+    pub(super) fn nested_call(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
+        let args = self.coerced(function, args.into_iter().map(unmarked).collect())?;
+        if self.needs_json(function, &args) {
+            self.json_overload(function, args)
+        } else if self.native_types() {
+            self.native_call(function, args)
+        } else {
+            self.compatible_call(function, args)
+        }
+    }
+
+    /// Types, casts and folds a call.
+    fn native_call(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
+        self.native_call_as(function, args, None)
+    }
+
+    fn native_call_as(&mut self, function: NestedFunction, args: Vec<Expr>, ty: Option<DataType>) -> Result<Expr, SqlError> {
+        use NestedFunction as F;
+        let signature = function.signature();
+        let (args, passed) = self.passed(signature, args)?;
+        let args = args.into_iter().zip(&passed).map(|(arg, ty)| cast(arg, *ty)).collect::<Result<Vec<_>, _>>()?;
+        let constants: Vec<Option<Value>> = args.iter().map(super::constant).collect();
+        let ty = ty.unwrap_or_else(|| signature.result(&passed, &constants)).check_limits()?;
+        if ty == DataType::Null && matches!(function, F::StructConcat | F::MapFromLists | F::MapFromEntries | F::ListHistogram) {
+            return Err(SqlError::of_type(format!("the result of {} has too many fields or levels", signature.name)));
+        }
+        if signature.nulls == Nulls::Propagate && constants.contains(&Some(Value::Null)) {
+            return Ok(null(ty));
+        }
+        Ok(folded(Expr::Function { function: Function::Nested(function), args, ty }))
+    }
+
+    /// A native call that treats NULL as the JSON overload does, for sessions without `native_types`.
+    fn compatible_call(&mut self, function: NestedFunction, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
+        use NestedFunction as F;
+        match (function, args.len()) {
+            (F::ListDistinct, 1) | (F::ListHasAny | F::ListHasAll | F::ListIntersect | F::ListExcept, 2) => {
+                args.push(boolean(true));
+                self.native_call(function, args)
+            }
+            (F::ListConcat, _) => self.native_call(F::ConcatOperator, args),
+            (F::ListAppend | F::ListPrepend, 2) => {
+                let at = usize::from(function == F::ListAppend);
+                let value = args.remove(at);
+                args.insert(at, self.native_call(F::ListValue, vec![value])?);
+                self.native_call(F::ConcatOperator, args)
+            }
+            (F::ListPosition | F::ListRemove | F::ListReplace, 2..) => {
+                let values = args[1..].iter().filter(|value| self.is_nullable(value)).cloned().collect::<Vec<_>>();
+                let mut result = self.native_call(function, args)?;
+                for value in &values {
+                    let present = folded(Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(self.copied(value)?) });
+                    result = folded(Expr::Case { ty: result.data_type(), branches: vec![(present, result)], otherwise: None });
+                }
+                Ok(result)
+            }
+            (F::StringSplit, _) => self.native_call(F::StringToArray, args),
+            (F::ListSum, _) => self.native_call_as(function, args, Some(DataType::Float64)),
+            _ => self.native_call(function, args),
+        }
+    }
+
+    /// The nested function of a call. `length`, `contains` and `reverse` have one for lists and maps.
+    pub(super) fn nested_overload(&self, function: Function, args: &[Expr]) -> Option<NestedFunction> {
+        let (function, first) = match function {
+            Function::Nested(function) => return Some(function),
+            Function::Text(function) => (function, args.first()?),
+            _ => return None,
+        };
+        let (ty, is_array) = (first.data_type(), json::is_array(first));
+        let is_list = ty.element().is_some() || ty == DataType::JsonArray;
+        let is_map = self.native_types() && matches!(ty, DataType::Map(_));
+        match function {
+            TextFunction::Length if is_list || is_map => Some(NestedFunction::ListLength),
+            TextFunction::Reverse if is_list || is_array => Some(NestedFunction::ListReverse),
+            TextFunction::Contains if is_list || is_array => Some(NestedFunction::ListContains),
+            TextFunction::Contains if is_map => Some(NestedFunction::MapContains),
+            _ => None,
+        }
+    }
+}

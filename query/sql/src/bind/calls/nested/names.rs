@@ -1,0 +1,189 @@
+//! Resolves the names of nested functions, and binds those whose arguments are field or aggregate names.
+
+use sqlparser::ast::{Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments};
+use stoa_plan::functions::{Function, JsonFunction, NestedFunction, TextFunction};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
+
+use super::coercion::{classes, is_container};
+use crate::SqlError;
+use crate::bind::calls::{plain_arguments, refuse_clauses};
+use crate::bind::elements::unmarked;
+use crate::bind::literals::{cast, string};
+use crate::bind::{Binder, aggregates, integer, json, numbers, shorthand, spelling, template};
+
+/// The list function that computes an aggregate, with its default argument.
+fn of_aggregate(name: &str) -> Option<(NestedFunction, Option<Expr>)> {
+    use NestedFunction as F;
+    Some(match name {
+        "first" => (F::ListExtract, Some(integer(1))),
+        "last" => (F::ListExtract, Some(integer(-1))),
+        "string_agg" | "group_concat" | "listagg" => (F::ListToString, Some(string(","))),
+        "stddev" => (F::ListStddevSamp, None),
+        "variance" => (F::ListVarSamp, None),
+        "count" | "sum" | "avg" | "mean" | "min" | "max" | "product" | "median" | "mad" | "mode" | "entropy" | "histogram"
+        | "var_samp" | "var_pop" | "stddev_samp" | "stddev_pop" | "bool_and" | "bool_or" => {
+            (F::named(&format!("list_{name}"))?, None)
+        }
+        _ => return None,
+    })
+}
+
+impl Binder<'_> {
+    /// Binds an expression where a list is expected. `range` and `generate_series` return a list there, and not rows.
+    pub(in crate::bind) fn list_argument(&mut self, written: &Ast) -> Result<Expr, SqlError> {
+        let call = match written {
+            Ast::Nested(inner) if matches!(**inner, Ast::Nested(_) | Ast::Function(_)) => return self.list_argument(inner),
+            Ast::Function(call) => call,
+            _ => return self.expr(written),
+        };
+        let name = call.name.to_string().to_ascii_lowercase();
+        let function = match name.as_str() {
+            "range" => NestedFunction::Range,
+            "generate_series" => NestedFunction::Series,
+            _ => return self.expr(written),
+        };
+        refuse_clauses(&name, call)?;
+        let args = self.arguments(&name, call)?;
+        if args.iter().all(|arg| arg.data_type().is_integer() || arg.data_type() == DataType::Null) {
+            return self.nested_call(function, args);
+        }
+        // Only the table function counts in dates, timestamps and decimals.
+        let all = r#"ARRAY(SELECT "the value" FROM unnest($1) WITH ORDINALITY AS "the series"("the value", "its index") ORDER BY "its index")"#;
+        self.expr(&template::expr(all, &[written])?)
+    }
+
+    /// Binds a call of a nested function; `None` for other names.
+    pub(in crate::bind::calls) fn nested_function(&mut self, name: &str, call: &Call) -> Result<Option<Expr>, SqlError> {
+        use NestedFunction as F;
+        let Some(function) = F::named(name) else { return self.derived_function(name, call) };
+        refuse_clauses(name, call)?;
+        if let F::StructPack | F::StructConcat = function {
+            return self.struct_call(name, call).map(Some);
+        }
+        let mut args = Vec::new();
+        for (takes, arg) in classes(function).zip(plain_arguments(name, call)?) {
+            args.push(if is_container(takes) { self.list_argument(arg)? } else { self.expr(arg)? });
+        }
+        Ok(Some(match (function, &args[..]) {
+            (F::ListValue, _) => self.list(args)?,
+            (F::MapFromLists, []) => self.map_literal(&[])?,
+            (F::ListLength, [_, _]) if name == "cardinality" => self.call(Function::Json(JsonFunction::Length), args)?,
+            (F::ListLength, [list, dimension]) => self.dimension_length(list.clone(), dimension.clone())?,
+            (F::StructExtract | F::MapExtract, [value, key]) if name != "map_extract_value" => {
+                self.keyed(value.clone(), key.clone())?
+            }
+            (F::ListExtract | F::ListMin | F::ListMax | F::ListMode, _) => {
+                let value = self.nested_call(function, args)?;
+                self.element(value)
+            }
+            _ => self.nested_call(function, args)?,
+        }))
+    }
+
+    /// Functions that have no kernel of their own.
+    fn derived_function(&mut self, name: &str, call: &Call) -> Result<Option<Expr>, SqlError> {
+        let is_aggregate = matches!(name, "list_aggregate" | "list_aggr" | "array_aggregate" | "array_aggr");
+        if !is_aggregate && !matches!(name, "struct_keys" | "len" | "length") {
+            return Ok(None);
+        }
+        refuse_clauses(name, call)?;
+        match (name, &plain_arguments(name, call)?[..]) {
+            (_, [list, aggregate, rest @ ..]) if let Some(aggregate) = shorthand::string(aggregate).filter(|_| is_aggregate) => {
+                self.list_aggregate(list, &aggregate.to_ascii_lowercase(), rest).map(Some)
+            }
+            _ if is_aggregate => Err(SqlError::new(format!("{name} requires a list and the name of an aggregate as a constant"))),
+            ("struct_keys", [value]) => match self.expr(value)?.data_type() {
+                DataType::Struct(ty) => self.list(ty.fields().iter().map(|(name, _)| string(name)).collect()).map(Some),
+                other => Err(SqlError::of_type(format!("struct_keys requires a struct, not {}", other.name()))),
+            },
+            (_, [value]) => {
+                let value = self.list_argument(value)?;
+                self.call(Function::Text(TextFunction::Length), vec![value]).map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn list_aggregate(&mut self, list: &Ast, aggregate: &str, rest: &[&Ast]) -> Result<Expr, SqlError> {
+        let Some((function, default)) = of_aggregate(aggregate) else {
+            if aggregates::named(aggregate).is_none() {
+                return Err(SqlError::new(format!("aggregate function '{aggregate}' does not exist")));
+            }
+            let args = std::iter::once(template::column("the element")).chain(rest.iter().copied().cloned()).collect();
+            let subquery = r#"(SELECT $1 FROM unnest($2) AS "the list"("the element"))"#;
+            return self.expr(&template::expr(subquery, &[&spelling::call(aggregate, args), list])?);
+        };
+        let mut args = vec![unmarked(self.list_argument(list)?)];
+        for arg in rest {
+            args.push(self.expr(arg)?);
+        }
+        args.extend(default.filter(|_| rest.is_empty()));
+        match function {
+            NestedFunction::ListSum if args[0].data_type().element().is_some() => self.native_call(function, args),
+            // The aggregate of no strings is NULL.
+            NestedFunction::ListToString => {
+                let list = self.copied(&args[0])?;
+                let count = self.nested_call(NestedFunction::ListCount, vec![list])?;
+                let branches = vec![(self.compared(BinaryOp::Gt, count, integer(0))?, self.nested_call(function, args)?)];
+                Ok(Expr::Case { branches, otherwise: None, ty: DataType::Utf8 })
+            }
+            _ => self.nested_call(function, args),
+        }
+    }
+
+    /// `array_length(list, dimension)`. Further dimensions are those of the first element.
+    fn dimension_length(&mut self, list: Expr, dimension: Expr) -> Result<Expr, SqlError> {
+        let levels = std::iter::successors(list.data_type().element(), |ty| ty.element()).count();
+        if let Expr::Literal(Literal { value: Value::Int(dimension @ 1..), .. }) = dimension
+            && dimension as usize <= levels
+        {
+            let inner =
+                (1..dimension).try_fold(list, |list, _| self.nested_call(NestedFunction::ListExtract, vec![list, integer(1)]))?;
+            return self.nested_call(NestedFunction::ListLength, vec![inner]);
+        }
+        let depth = numbers::arithmetic(BinaryOp::Sub, cast(dimension, DataType::Int64)?, integer(1))?;
+        let steps = self.call(Function::Text(TextFunction::Repeat), vec![string("[0]"), depth])?;
+        let path = self.call(Function::Text(TextFunction::Concat), vec![string("$"), steps])?;
+        Ok(json::call(JsonFunction::Length, vec![json::document(list)?, path]))
+    }
+
+    /// `struct_extract` and `element_at`: a subscript, or `->` for JSON and for sessions without `native_types`.
+    fn keyed(&mut self, value: Expr, key: Expr) -> Result<Expr, SqlError> {
+        match (value.data_type(), self.native_types()) {
+            (DataType::Struct(_) | DataType::Map(_), false) => {
+                cast(json::as_json(unmarked(self.subscript(value, key)?))?, DataType::Json)
+            }
+            (ty, true) if ty.is_nested() => self.subscript(value, key),
+            _ => json::at(value, key, false),
+        }
+    }
+
+    /// `struct_pack`, and the functions that add named arguments to structs.
+    fn struct_call(&mut self, name: &str, call: &Call) -> Result<Expr, SqlError> {
+        let (mut structs, mut fields, packs) = (Vec::new(), Vec::new(), name == "struct_pack");
+        let args = if let FunctionArguments::List(list) = &call.args { &list.args[..] } else { &[] };
+        for arg in args {
+            match arg {
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) if !packs => structs.push(unmarked(self.expr(value)?)),
+                FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. }
+                | FunctionArg::ExprNamed { name: Ast::Identifier(name), arg: FunctionArgExpr::Expr(value), .. }
+                | FunctionArg::Unnamed(FunctionArgExpr::Expr(value @ Ast::Identifier(name))) => {
+                    fields.push((name.value.clone(), self.expr(value)?));
+                }
+                other => return Err(SqlError::new(format!("the argument {other} of {name} needs a name: write name := value"))),
+            }
+        }
+        if packs {
+            return self.structure(fields);
+        }
+        if !fields.is_empty() {
+            structs.push(self.structure(fields)?);
+        }
+        let given: usize = structs.iter().map(|value| value.data_type().children().len()).sum();
+        let merged = self.native_call(NestedFunction::StructConcat, structs)?;
+        if name != "struct_update" && merged.data_type().children().len() < given {
+            return Err(SqlError::new(format!("{name} cannot repeat a field: use struct_update to replace one")));
+        }
+        Ok(merged)
+    }
+}
