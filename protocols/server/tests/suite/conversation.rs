@@ -26,7 +26,7 @@ fn texts_of_drivers_are_read_as_mysql_does() {
 fn what_there_is_has_the_columns_of_mysql() {
     let server = serve("");
     let mut client = Client::new(server.listener.address());
-    let create = "CREATE TABLE t (id INT AUTO_INCREMENT, s VARCHAR(9) COLLATE utf8mb4_general_ci, mail TEXT, PRIMARY KEY (id), \
+    let create = "CREATE TABLE t (id INT AUTO_INCREMENT, s VARCHAR(9) COLLATE utf8mb4_swedish_ci, mail TEXT, PRIMARY KEY (id), \
                   UNIQUE KEY u (mail), FULLTEXT KEY k (s), FOREIGN KEY (s) REFERENCES o (s)) ENGINE=InnoDB AUTO_INCREMENT=7";
     client.results(create).unwrap();
     let notes: Vec<String> = client.results("SHOW WARNINGS").unwrap()[0].iter().flat_map(|row| row[2].clone()).collect();

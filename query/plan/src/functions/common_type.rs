@@ -17,7 +17,7 @@ fn pair(a: DataType, b: DataType) -> Option<DataType> {
         _ if a == b => a,
         (Null, ty) | (ty, Null) => ty,
         (Enum(_), ty) | (ty, Enum(_)) => return pair(Utf8, ty),
-        (Collated(_), Collated(_)) => return None,
+        (Collated(a), Collated(b)) => Collated(a.combine(b)?),
         (ty @ Collated(_), Utf8) | (Utf8, ty @ Collated(_)) => ty,
         (Collated(_), ty) | (ty, Collated(_)) => return pair(Utf8, ty),
         // Not every string is a valid value of these types.

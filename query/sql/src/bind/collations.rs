@@ -1,91 +1,147 @@
-//! `COLLATE`. Texts are compared by their bytes; with a collation that ignores case or accents, by the bytes of what is left without these.
+//! COLLATE, and collations in string functions and patterns. A collation is part of a string's type; `keys` applies it to comparisons.
 
-use sqlparser::ast::Expr as Ast;
+use sqlparser::ast::{Expr as Ast, ObjectName};
 use stoa_error::Cause;
-use stoa_plan::Expr;
-use stoa_plan::functions::{Function, TextFunction};
+use stoa_plan::functions::{ConditionFunction, Function, NestedFunction, TextFunction};
+use stoa_plan::{BinaryOp, Collation, DataType, Expr};
 
-use super::Binder;
-use super::expression::comparison_operator;
-use super::spelling::call;
+use super::expression::constant_text;
+use super::literals::{cast, folded, is_text, plain_text, string};
+use super::{Binder, cases, common_type, constructors, null, zones};
 use crate::SqlError;
 
-/// The functions that leave out of a text what a collation ignores; `None` for the collations of languages.
-fn folds(collation: &str) -> Option<&'static [TextFunction]> {
-    use TextFunction::{Lower, StripAccents};
-    let name = collation.trim_matches(['"', '`']).to_ascii_lowercase();
-    Some(match name.as_str() {
-        "c" | "posix" | "binary" | "ucs_basic" | "c.utf-8" | "pg_catalog.default" | "default" => &[],
-        "nocase" => &[Lower],
-        "noaccent" => &[StripAccents],
-        "nocase.noaccent" | "noaccent.nocase" => &[StripAccents, Lower],
-        name if name.ends_with("_bin") => &[],
-        name if name.ends_with("_0900_as_ci") => &[Lower],
-        name if ["_general_ci", "_unicode_ci", "_0900_ai_ci"].iter().any(|end| name.ends_with(end)) => &[StripAccents, Lower],
-        _ => return None,
+/// The collation of an operation on values of these types, if any has one.
+pub(super) fn common(types: impl IntoIterator<Item = DataType>) -> Result<Option<Collation>, SqlError> {
+    let of = |ty| if let DataType::Collated(collation) = ty { Some(collation) } else { None };
+    let all: Vec<Collation> = types.into_iter().filter_map(of).collect();
+    // A third collation may settle the conflict of two others.
+    let Some(winner) = all.iter().copied().reduce(|a, b| a.combine(b).unwrap_or(a)) else { return Ok(None) };
+    match all.iter().find(|other| winner.combine(**other).is_none()) {
+        Some(other) => Err(SqlError::new(format!("illegal mix of collations {winner} and {other}: choose one with COLLATE"))),
+        None => Ok(Some(winner)),
+    }
+}
+
+/// The collation of a string that is computed from these operands. As in MySQL, it is binary if theirs conflict.
+pub(super) fn derived<'a>(operands: impl IntoIterator<Item = &'a Expr>) -> Option<Collation> {
+    common(operands.into_iter().map(Expr::data_type)).ok().flatten()
+}
+
+/// Gives a collation to a value, if that is a plain string.
+pub(super) fn applied(value: Expr, collation: Option<Collation>) -> Expr {
+    match collation {
+        Some(collation) if value.data_type() == DataType::Utf8 => zones::retyped(value, DataType::Collated(collation)),
+        _ => value,
+    }
+}
+
+/// `x` and its value in a group, if the key is `x COLLATE name`: such a query may select `x` itself.
+pub(super) fn grouped_operand(key: &Expr, value: &Expr) -> Option<(Expr, Expr)> {
+    let Expr::Cast { input, ty: DataType::Collated(_), .. } = key else { return None };
+    let operand = match &**input {
+        Expr::Cast { input, .. } if is_text(input.data_type()) => input,
+        _ => input,
+    };
+    Some(((**operand).clone(), zones::retyped(value.clone(), operand.data_type())))
+}
+
+/// The input, pattern and escape character with which a bytewise LIKE matches under the collation of its operands.
+pub(super) fn like_operands(
+    input: Expr,
+    pattern: Expr,
+    mut escape: Option<char>,
+) -> Result<(Expr, Expr, Option<char>), SqlError> {
+    let collation = common([input.data_type(), pattern.data_type()])?;
+    let (input, mut pattern) = (cast(input, DataType::Utf8)?, cast(pattern, DataType::Utf8)?);
+    let Some(collation) = collation.filter(|collation| collation.ignores_case() || collation.ignores_accents()) else {
+        return Ok((input, pattern, escape));
+    };
+    // Folding would confuse such an escape character with other letters.
+    if let Some(letter) = escape.take_if(|escape| escape.is_alphabetic()) {
+        let varies = || SqlError::new(format!("ESCAPE '{letter}' requires a constant pattern under collation {collation}"));
+        pattern = string(&with_backslashes(constant_text(&pattern).ok_or_else(varies)?, letter));
+    }
+    Ok((folded(input.collation_fold(collation)), folded(pattern.collation_fold(collation)), escape))
+}
+
+fn with_backslashes(pattern: &str, escape: char) -> String {
+    let (mut out, mut characters) = (String::new(), pattern.chars());
+    while let Some(character) = characters.next() {
+        if character == escape || character == '\\' {
+            out.push('\\');
+        }
+        out.extend(if character == escape { characters.next() } else { Some(character) });
+    }
+    out
+}
+
+/// A regular expression operator under the collation of its operands.
+pub(super) fn regex_operator(op: BinaryOp, input: &Expr, pattern: &Expr) -> Result<BinaryOp, SqlError> {
+    let ignores_case = common([input.data_type(), pattern.data_type()])?.is_some_and(Collation::ignores_case);
+    Ok(match op {
+        BinaryOp::RegexMatch if ignores_case => BinaryOp::RegexIMatch,
+        BinaryOp::RegexNotMatch if ignores_case => BinaryOp::RegexNotIMatch,
+        _ => op,
     })
 }
 
-/// A text without its collation, and the folds of that, if it has any.
-fn collated(written: &Ast) -> Option<(&Ast, &'static [TextFunction])> {
-    match written {
-        Ast::Nested(inner) => collated(inner),
-        Ast::Collate { expr, collation } => Some((&**expr, folds(&collation.to_string()).filter(|folds| !folds.is_empty())?)),
-        _ => None,
-    }
-}
-
-/// A comparison of folded texts in the place of one that has an operand with such a collation.
-pub(super) fn compared(written: &Ast) -> Option<Ast> {
-    let is_collated = |operand: &Ast| collated(operand).is_some();
-    let has_one = match written {
-        Ast::BinaryOp { left, op, right } => comparison_operator(op).is_some() && (is_collated(left) || is_collated(right)),
-        Ast::Like { expr, pattern, .. } | Ast::IsDistinctFrom(expr, pattern) | Ast::IsNotDistinctFrom(expr, pattern) => {
-            is_collated(expr) || is_collated(pattern)
-        }
-        Ast::Between { expr, .. } | Ast::InList { expr, .. } => is_collated(expr),
-        _ => false,
-    };
-    let mut comparison = has_one.then(|| written.clone())?;
-    let operands: Vec<&mut Ast> = match &mut comparison {
-        Ast::BinaryOp { left, right, .. }
-        | Ast::Like { expr: left, pattern: right, .. }
-        | Ast::IsDistinctFrom(left, right)
-        | Ast::IsNotDistinctFrom(left, right) => vec![left, right],
-        Ast::Between { expr, low, high, .. } => vec![expr, low, high],
-        Ast::InList { expr, list, .. } => std::iter::once(&mut **expr).chain(list).collect(),
-        _ => return None,
-    };
-    let folds = operands.iter().find_map(|operand| Some(collated(operand)?.1))?;
-    for operand in operands {
-        // Another collation stays, and is refused.
-        let text = collated(operand).filter(|(_, own)| *own == folds).map_or(&*operand, |(text, _)| text).clone();
-        *operand = folds.iter().fold(text, |text, fold| call(fold.signature().name, vec![text]));
-    }
-    Some(comparison)
-}
-
 impl Binder<'_> {
-    /// What rows are sorted by for a key of ORDER BY, whose value `bind` gives.
+    /// `value COLLATE name`.
+    pub(super) fn collate(&self, value: Expr, name: &ObjectName) -> Result<Expr, SqlError> {
+        let collation = Collation::named(&name.to_string()).ok_or_else(|| {
+            let message = format!("COLLATE {name} is not supported: use NOCASE or NOACCENT to ignore case or accents");
+            SqlError::new(message).because(Cause::NotSupported)
+        })?;
+        Ok(applied(self.text(value)?, Some(collation.explicit())))
+    }
+
+    /// A key of ORDER BY, where COLLATE may follow a position or an alias. `bind` resolves those.
     pub(super) fn sorted_by(
         &mut self,
         key: &Ast,
         bind: impl FnOnce(&mut Self, &Ast) -> Result<Expr, SqlError>,
     ) -> Result<Expr, SqlError> {
-        let (key, folds) = collated(key).unwrap_or((key, &[]));
-        let value = bind(self, key)?;
-        folds.iter().try_fold(value, |text, fold| self.call(Function::Text(*fold), vec![text]))
+        match key {
+            Ast::Nested(inner) if matches!(**inner, Ast::Collate { .. }) => self.sorted_by(inner, bind),
+            Ast::Collate { expr, collation } => bind(self, expr).and_then(|value| self.collate(value, collation)),
+            _ => bind(self, key),
+        }
     }
 
-    /// `text COLLATE collation` anywhere else.
-    pub(super) fn with_collation(&mut self, text: &Ast, collation: &str) -> Result<Expr, SqlError> {
-        let message = match folds(collation) {
-            Some([]) => return self.expr(text).and_then(|value| self.text(value)),
-            Some(_) => format!("COLLATE {collation} is only supported in comparisons and ORDER BY: use lower(x) elsewhere"),
-            None => {
-                format!("COLLATE {collation} is not supported: use NOCASE or NOACCENT to ignore case or accents")
+    /// A call of which some arguments have a collation.
+    pub(super) fn collated_call(&mut self, function: Function, args: Vec<Expr>) -> Result<Expr, SqlError> {
+        use {ConditionFunction as C, TextFunction as T};
+        let are_strings = args.iter().all(|arg| is_text(arg.data_type()) || arg.data_type() == DataType::Null);
+        let (required, derived) = (common(args.iter().map(Expr::data_type)), derived(&args));
+        let mut plain: Vec<Expr> = args.iter().cloned().map(plain_text).collect();
+        match (function, &args[..]) {
+            (Function::Condition(C::NullIf), [value, other]) if are_strings => {
+                let equal = self.compared(BinaryOp::Eq, value.clone(), other.clone())?;
+                return cases::chosen(vec![equal], vec![null(DataType::Null), self.copied(value)?]);
             }
-        };
-        Err(SqlError::new(message).because(Cause::NotSupported))
+            (Function::Condition(extreme @ (C::Greatest | C::Least)), _) if are_strings => {
+                // The type of a list keeps the collation of its elements in the plan.
+                let ty = required?.map_or(DataType::Utf8, |collation| DataType::Collated(collation.implicit()));
+                let list = constructors::typed_list(plain.into_iter().map(|arg| cast(arg, ty)).collect::<Result<_, _>>()?, ty)?;
+                let function =
+                    Function::Nested(if extreme == C::Least { NestedFunction::ListMin } else { NestedFunction::ListMax });
+                return cast(folded(Expr::Function { function, args: vec![list], ty }), common_type::result_type(&args)?);
+            }
+            (
+                Function::Text(
+                    search @ (T::Compare | T::Position | T::Locate | T::Contains | T::StartsWith | T::EndsWith | T::FindInSet),
+                ),
+                _,
+            ) => {
+                let form = if search == T::Compare { Expr::collation_key } else { Expr::collation_fold };
+                let collation = required?.unwrap_or(Collation::BINARY);
+                for arg in plain.iter_mut().take(2) {
+                    *arg = folded(form(self.text(arg.clone())?, collation));
+                }
+            }
+            _ => {}
+        }
+        let inherits = matches!(function, Function::Text(_) | Function::Pattern(_) | Function::Condition(_));
+        Ok(applied(self.call(function, plain)?, derived.filter(|_| inherits)))
     }
 }

@@ -6,7 +6,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::keys::{Purpose, comparison_key};
 use super::literals::{cast, folded, is_text_literal, plain_text};
-use super::{json, null, zones};
+use super::{collations, json, null, zones};
 use crate::SqlError;
 
 /// What kind of value a type is of.
@@ -288,6 +288,9 @@ pub(super) fn of_types(types: &[DataType]) -> Result<DataType, SqlError> {
     }
     if has(Family::Text) && !types.iter().all(|ty| matches!(family(*ty), Family::Text | Family::Null)) {
         return Ok(if has(Family::Binary) { DataType::Binary } else { DataType::Utf8 });
+    }
+    if let Some(collation) = collations::common(types.iter().copied())? {
+        return Ok(DataType::Collated(collation));
     }
     common_type(types).ok_or_else(|| SqlError::new("the results have no common type: add an explicit cast"))
 }

@@ -10,7 +10,7 @@ use super::json::text;
 use super::literals::cast;
 use super::operators::balanced;
 use super::windows::Over;
-use super::{Binder, integer, intervals, numbers};
+use super::{Binder, collations, integer, intervals, numbers};
 use crate::SqlError;
 
 impl Binder<'_> {
@@ -22,8 +22,10 @@ impl Binder<'_> {
         parts: Parts,
         over: Option<&Over>,
     ) -> Result<Expr, SqlError> {
+        let collation = collations::derived(parts.args.first());
+        let collated = |value| collations::applied(value, collation);
         if let Some(value) = self.distinct_by_key(name, function, &parts, over)? {
-            return Ok(value);
+            return Ok(collated(value));
         }
         let parts = self.aggregated_parts(function, parts)?;
         let second_varies = matches!(&parts.args[..], [_, second] if !second.columns().is_empty() || is_volatile(second));
@@ -33,11 +35,11 @@ impl Binder<'_> {
                 F::Avg | F::Median | F::PercentileCont | F::ApproxPercentile,
                 Some(DataType::Date | DataType::Timestamp | DataType::Instant | DataType::Interval),
             ) => self.between_times(name, function, parts, over),
-            (F::StringAgg, _) if second_varies => self.with_separators(name, parts, over),
+            (F::StringAgg, _) if second_varies => self.with_separators(name, parts, over).map(collated),
             (F::PercentileDisc, _) if second_varies => {
                 Err(SqlError::new("the percentile fraction must be a constant from 0 to 1"))
             }
-            _ => self.primitive(name, function, parts, over),
+            _ => self.primitive(name, function, parts, over).map(collated),
         }
     }
 

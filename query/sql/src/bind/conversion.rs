@@ -99,7 +99,11 @@ impl Conversion {
         if let Some((ty, cached)) = self.comparison {
             let column = Expr::Column(ColumnId(0), ty);
             value = match binder.compared(cached, column.clone(), value).ok()? {
-                Expr::Binary { op, left, right, .. } if op == cached && *left == column => *right,
+                Expr::Binary { op, left, right, .. }
+                    if op == cached && *left.as_collation_key().map_or(&*left, |(text, _)| text) == column =>
+                {
+                    *right
+                }
                 _ => return None,
             };
         }

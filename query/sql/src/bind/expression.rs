@@ -11,7 +11,7 @@ use stoa_plan::{DataType, Expr, Literal, UnaryOp, Value};
 use super::literals::{cast, cast_as, folded, literal};
 use super::operators::not;
 use super::rows::row;
-use super::{Binder, collations, json, null, numbers, placed, shorthand, zones};
+use super::{Binder, json, null, numbers, placed, shorthand, zones};
 use crate::SqlError;
 
 impl Binder<'_> {
@@ -35,7 +35,7 @@ impl Binder<'_> {
         if let Some(value) = self.variable(written) {
             return value;
         }
-        if let Some(other) = shorthand::written(written).or_else(|| collations::compared(written)) {
+        if let Some(other) = shorthand::written(written) {
             return self.expr(&other);
         }
         match written {
@@ -135,7 +135,7 @@ impl Binder<'_> {
                 let args: Vec<&Ast> = std::iter::once(&**expr).chain(trim_what.as_deref()).chain(characters).collect();
                 self.call_of(name, &args)
             }
-            Ast::Collate { expr, collation } => self.with_collation(expr, &collation.to_string()),
+            Ast::Collate { expr, collation } => self.expr(expr).and_then(|value| self.collate(value, collation)),
             Ast::AtTimeZone { timestamp, time_zone } => zones::at_zone(self.expr(timestamp)?, self.expr(time_zone)?),
             Ast::Lambda(_) => Err(SqlError::unsupported("a lambda")),
             Ast::CompoundFieldAccess { root, access_chain } => self.subscripts(root, access_chain),

@@ -228,6 +228,11 @@ impl Binder<'_> {
         }
         replace_all(bound, &groups.shown);
         replace_all(bound, &values);
+        let uncollated: Vec<_> =
+            groups.shown.iter().filter_map(|(key, value)| super::collations::grouped_operand(key, value)).collect();
+        if !uncollated.is_empty() {
+            replace_all(bound, &uncollated);
+        }
         let mut read: Vec<ColumnId> = bound.expressions_mut().flat_map(|expr| expr.columns()).collect();
         for waiting in &bound.waiting {
             read.extend(stoa_plan::unnest::free_columns(&waiting.plan));

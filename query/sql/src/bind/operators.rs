@@ -9,7 +9,7 @@ use super::literals::{cast, folded, is_text};
 use super::nested_operators::is_container;
 use super::rows::row;
 use super::sharing::is_constant;
-use super::{Binder, common_type, json, numbers};
+use super::{Binder, collations, common_type, json, numbers};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
@@ -44,7 +44,10 @@ impl Binder<'_> {
                 whole_quotient(self.number(left)?, self.divisor(right)?).map(|quotient| self.without_origin(quotient))
             }
             O::StringConcat if is_container(&left) || is_container(&right) => self.concatenate(left, right),
-            O::StringConcat => concatenation(self.text(left)?, self.text(right)?),
+            O::StringConcat => {
+                let collation = collations::derived([&left, &right]);
+                Ok(collations::applied(concatenation(self.text(left)?, self.text(right)?)?, collation))
+            }
             O::BitwiseAnd => numbers::bits(BinaryOp::BitAnd, left, right),
             O::BitwiseOr => numbers::bits(BinaryOp::BitOr, left, right),
             O::BitwiseXor | O::PGBitwiseXor => numbers::bits(BinaryOp::BitXor, left, right),
@@ -311,14 +314,15 @@ pub(super) fn concatenation(left: Expr, right: Expr) -> Result<Expr, SqlError> {
 }
 
 fn like(value: Expr, pattern: Expr, escape: Option<char>, (negated, case_insensitive): (bool, bool)) -> Result<Expr, SqlError> {
-    let (input, pattern) = (Box::new(as_text(value)?), Box::new(as_text(pattern)?));
-    Ok(folded(Expr::Like { input, pattern, escape, negated, case_insensitive }))
+    let (input, pattern, escape) = collations::like_operands(value, pattern, escape)?;
+    Ok(folded(Expr::Like { input: Box::new(input), pattern: Box::new(pattern), escape, negated, case_insensitive }))
 }
 
 pub(super) fn regular(op: BinaryOp, value: Expr, pattern: Expr) -> Result<Expr, SqlError> {
     if let Some(pattern) = constant_text(&pattern) {
         stoa_functions::check_regex(pattern).map_err(|error| crate::error::of_arrow(&error))?;
     }
+    let op = collations::regex_operator(op, &value, &pattern)?;
     let (left, right) = (Box::new(as_text(value)?), Box::new(as_text(pattern)?));
     Ok(folded(Expr::Binary { op, left, right, ty: DataType::Bool }))
 }

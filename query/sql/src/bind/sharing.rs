@@ -196,12 +196,13 @@ impl Binder<'_> {
         let Expr::Binary { op, left, mut right, ty } = comparison else { return comparison };
         let in_range = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
         // The binder has moved a literal to the right.
-        let is_stored = left.as_column().is_some_and(|id| self.stored.iter().any(|ids| ids.contains(&id.0)));
+        let column = left.as_collation_key().map_or(&*left, |(text, _)| text);
+        let is_stored = column.as_column().is_some_and(|id| self.stored.iter().any(|ids| ids.contains(&id.0)));
         if in_rows
             && self.views == 0
             && is_stored
             && (in_range || op == BinaryOp::Eq)
-            && let Some(parameter) = self.parameter_for(&right, written, Some((left.data_type(), op)))
+            && let Some(parameter) = self.parameter_for(&right, written, Some((column.data_type(), op)))
         {
             *right = parameter;
         }
