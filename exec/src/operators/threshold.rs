@@ -186,7 +186,7 @@ impl PreparedBound {
 
     /// Clears the mask of rows that do not pass: the number of blocks that zone maps excluded.
     pub fn filter(&self, column: &Column, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<u64> {
-        if matches!(column.encoded().encoding(), Encoding::Fsst | Encoding::Lz4 | Encoding::Zstd) {
+        if matches!(column.encoded().encoding(), Encoding::Fsst | Encoding::Lz4 | Encoding::Zstd | Encoding::Shredded) {
             return Ok(self.exclude_blocks(column, first_row, mask));
         }
         let Some((last, others)) = self.any.split_last() else {

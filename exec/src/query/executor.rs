@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stoa_columnstore::Reads;
-use stoa_plan::{Aggregate, ColumnId, Expr, Field, FilterId, Node, NodeId, Phase, Plan, Scan};
+use stoa_plan::paths::has_path;
+use stoa_plan::{Aggregate, Expr, Field, FilterId, Node, NodeId, Phase, Plan, Scan};
 
 use crate::batch::columns::distinct_bytes;
 use crate::context::OperatorContext;
@@ -17,7 +18,7 @@ use crate::operators::first_groups::GroupFilter;
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::operators::project::Output;
 use crate::operators::pushed_key::PushedKey;
-use crate::operators::scan::{ScanInput, ScanSource, asks_for_extremes};
+use crate::operators::scan::asks_for_extremes;
 use crate::operators::sink::{AggregateSink, Collect, LimitSink, Sink, in_order};
 use crate::pipeline::later::{Later, LaterGroups};
 use crate::pipeline::source::BatchSource;
@@ -219,39 +220,11 @@ impl<'a> Executor<'a> {
         Pipeline { source: Source::Batches(source), stages: vec![], layout, ordered }
     }
 
-    pub fn scan_input<'s>(&'s self, plan: &Plan, scan: &'s Scan, scope: &Scope) -> Result<ScanInput<'s>> {
-        let published = |(id, column): &(FilterId, ColumnId)| self.filter(scope, *id).map(|keys| (*column, keys));
-        Ok(ScanInput {
-            table: self.storage.table(&scan.table)?,
-            partition: scope.partition,
-            filters: scan.runtime_filters.iter().filter_map(published).collect(),
-            columns: scan.columns.iter().filter(|c| self.required.wants(plan, c.field.id)).collect(),
-            parameters: &self.parameters,
-            settings: &self.ctx.settings,
-            selective: self.selective,
-        })
-    }
-
     fn scan(&self, plan: &Plan, scan: &Scan, scope: &Scope) -> Result<Pipeline> {
         if let Some(table) = self.storage.external(&scan.table) {
             return self.external(plan, scan, &*table, scope);
         }
-        let input = self.scan_input(plan, scan, scope)?;
-        if let Some(limits) = self.small {
-            return self.small_scan(plan, scan, &input, limits);
-        }
-        self.reads.add_scan(&input.table);
-        let _budget = self.ctx.budget().enter();
-        let mut source = ScanSource::new(plan.id, scan, &input)?;
-        if !input.selective {
-            source.limit_batches(self.ctx.memory.buffer_bytes());
-        }
-        let layout = source.layout(&input);
-        let mut pipeline = Pipeline { source: Source::Scan(Box::new(source)), stages: vec![], layout, ordered: false };
-        if !scan.filters.is_empty() || !scan.runtime_filters.is_empty() {
-            pipeline.coalesce(plan);
-        }
-        Ok(pipeline)
+        self.table_scan(plan, scan, &mut [], scope)
     }
 
     fn filter_node(&self, plan: &Plan, input: &Plan, predicate: &Expr, scope: &Scope) -> Result<Pipeline> {
@@ -281,14 +254,22 @@ impl<'a> Executor<'a> {
     }
 
     fn project(&self, plan: &Plan, input: &Plan, exprs: &[(Field, Expr)], scope: &Scope) -> Result<Pipeline> {
-        let mut pipeline = self.open(input, scope)?;
+        let wanted = || exprs.iter().filter(|(field, _)| self.required.wants(plan, field.id));
+        let mut rewritten = vec![];
+        let mut pipeline = match &input.node {
+            Node::Scan(scan) if wanted().any(|(_, expr)| has_path(expr)) && self.storage.external(&scan.table).is_none() => {
+                rewritten.extend(wanted().map(|(_, expr)| expr.clone()));
+                self.table_scan(input, scan, &mut rewritten, scope)?
+            }
+            _ => self.open(input, scope)?,
+        };
         if plan.calls(sequences::needs_row_order) {
             pipeline.stages.push(Stage { node: plan.id, operator: Operator::SingleRows, counted: false });
         }
         let mut outputs = Vec::with_capacity(exprs.len());
         let mut columns = Vec::with_capacity(exprs.len());
-        for (field, expr) in exprs.iter().filter(|(field, _)| self.required.wants(plan, field.id)) {
-            let (output, column) = match expr {
+        for (at, (field, expr)) in wanted().enumerate() {
+            let (output, column) = match rewritten.get(at).unwrap_or(expr) {
                 Expr::Column(id, _) => {
                     let i = pipeline.layout.position(*id)?;
                     (Output::Column(i), LayoutColumn { field: field.clone(), ..pipeline.layout.columns[i].clone() })
@@ -419,7 +400,7 @@ impl<'a> Executor<'a> {
             enough: self.passing.enough(plan),
         };
         if asks_for_extremes(aggregate)
-            && pipeline.stages.is_empty()
+            && pipeline.stages.iter().all(keeps_columns)
             && let Source::Scan(scan) = &mut pipeline.source
             && let Some(batch) = scan.take_extremes(&pipeline.layout.columns.iter().map(|c| c.field.ty).collect::<Vec<_>>())?
         {
@@ -473,6 +454,12 @@ impl<'a> Executor<'a> {
         self.recorder.written(plan.id, parts.written());
         Ok(pipeline)
     }
+}
+
+/// Whether a stage passes on its leading columns unchanged, as a projection of paths does.
+fn keeps_columns(stage: &Stage) -> bool {
+    let Operator::Project(outputs) = &stage.operator else { return false };
+    outputs.iter().enumerate().all(|(at, output)| matches!(output, Output::Column(input) if *input == at))
 }
 
 /// An aggregation, the states of the workers that fed it, and what they share.

@@ -7,6 +7,7 @@
 use std::time::Instant;
 
 use stoa_plan::distribute::sorted_below;
+use stoa_plan::paths::has_path;
 use stoa_plan::{ColumnId, ExchangeKind, Field, Node, Plan};
 
 use crate::context::held::{Held, Rows, cut, rows as count};
@@ -266,6 +267,8 @@ fn renamed(rows: Rows, kept: &[usize], ids: &[ColumnId], layout: &Layout) -> Res
 /// Where the rows of a merging fragment come from: what is below its last projections, filters and limits.
 fn source(plan: &Plan) -> &Plan {
     match &plan.node {
+        // The scan reads the paths of this projection, so they open together.
+        Node::Project { input, exprs } if matches!(input.node, Node::Scan(_)) && exprs.iter().any(|(_, e)| has_path(e)) => plan,
         Node::Project { input, .. } | Node::Filter { input, .. } | Node::Limit { input, .. } => source(input),
         _ => plan,
     }

@@ -22,6 +22,7 @@ pub(crate) mod relay;
 pub mod remote;
 pub(crate) mod required;
 pub(crate) mod rounds;
+mod scan;
 mod sent;
 pub(crate) mod small;
 pub(crate) mod sort;

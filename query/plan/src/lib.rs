@@ -24,6 +24,7 @@ mod lambda;
 mod nameless;
 pub mod names;
 pub mod optimizer;
+pub mod paths;
 #[cfg(test)]
 mod sample;
 mod sequences;

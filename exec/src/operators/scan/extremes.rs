@@ -49,7 +49,8 @@ impl ScanSource {
         }
         let mut extremes = Vec::with_capacity(types.len());
         for (ordinal, ty) in self.outputs.iter().zip(types) {
-            let zone = source.scanned.segment.zone(*ordinal)?;
+            let Some((ordinal, child)) = self.paths.locate(&source.scanned.segment, *ordinal)? else { return Ok(None) };
+            let zone = source.scanned.segment.stored_child(ordinal, &child)?.zone;
             let known = |datum: &Option<Datum>| match datum {
                 // NaNs and two zeros have an order of their own.
                 _ if matches!(ty, DataType::Float32 | DataType::Float64) => None,

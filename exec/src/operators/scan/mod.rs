@@ -4,9 +4,12 @@
 //! cheap and selective ones first, in an order that follows what was measured so far. What no column can decide alone is evaluated on
 //! the decoded columns of the rows that are left. Output columns are read for those rows only.
 
+mod describe;
 mod extremes;
 pub(crate) mod keys;
 mod morsel;
+mod paths;
+mod piece;
 mod predicates;
 mod row_sets;
 mod selective;
@@ -20,15 +23,16 @@ use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Predicate, Scanned, Table};
 use stoa_plan::barrier::may_fail;
 use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
-use crate::context::profile::{Recorder, ScanCounters};
+use crate::context::profile::ScanCounters;
 use crate::expression::{Expression, Parameters, native_predicate, scan_predicate};
 use crate::operators::join::runtime_filter::FilterKeys;
-use crate::operators::pushed_key::PushedKey;
 use crate::{Bounds, Error, Layout, LayoutColumn, Result, Settings};
 
 pub(crate) use extremes::asks_for_extremes;
 use keys::{IndexFilter, KeyConditions};
 pub(crate) use morsel::ScanState;
+pub(crate) use paths::Paths;
+use paths::SegmentPaths;
 use predicates::{Prepared, ScanPredicate};
 pub(crate) use selective::Effort;
 use top::Top;
@@ -37,6 +41,8 @@ use top::Top;
 const MORSEL_BLOCKS: std::ops::RangeInclusive<usize> = 8..=64;
 /// Morsels that each worker should get at least.
 const MORSELS_PER_WORKER: usize = 8;
+/// Rows per dictionary entry from which strings are grouped by their codes.
+const STRING_REPEATS: u64 = 8;
 
 /// A table as the source of a pipeline.
 pub(crate) struct ScanSource {
@@ -51,6 +57,7 @@ pub(crate) struct ScanSource {
     yields_row_sets: bool,
     predicates: Vec<ScanPredicate>,
     indexes: IndexFilter,
+    paths: Paths,
     residual: Option<Residual>,
     /// The counters of the blocks that are in no morsel.
     pruned: ScanCounters,
@@ -73,15 +80,24 @@ struct Morsel {
     rows: usize,
 }
 
-/// Conjuncts that read several columns.
+/// Conjuncts that read several columns, or a path.
 struct Residual {
     conjuncts: Vec<Conjunct>,
     /// Ordinals of the columns that they read.
     columns: Vec<usize>,
 }
 
+impl Residual {
+    /// The conjuncts that the predicates on a segment's child columns do not decide.
+    fn open<'a>(&'a self, paths: &'a SegmentPaths) -> impl Iterator<Item = &'a Conjunct> {
+        self.conjuncts.iter().filter(|conjunct| !paths.decided.contains(&conjunct.filter))
+    }
+}
+
 /// One of them.
 struct Conjunct {
+    /// Its position among the filters of the scan.
+    filter: usize,
     expression: Expression,
     /// Positions of the columns that it reads among the residual's.
     reads: Vec<usize>,
@@ -160,8 +176,8 @@ impl ScanInput<'_> {
 
 impl ScanSource {
     /// The source of a scan node.
-    pub fn new(node: NodeId, scan: &Scan, input: &ScanInput<'_>) -> Result<ScanSource> {
-        let mut source = ScanSource::without_morsels(node, scan, input)?;
+    pub fn new(node: NodeId, scan: &Scan, input: &ScanInput<'_>, paths: Paths) -> Result<ScanSource> {
+        let mut source = ScanSource::with_paths(node, scan, input, paths)?;
         if !input.selective || !source.select_morsels(Effort { rows: usize::MAX, may_wait: true })? {
             (source.morsels, source.rows) = morsels(&source.segments);
             source.pruned = ScanCounters::default();
@@ -171,17 +187,22 @@ impl ScanSource {
 
     /// The same before [`ScanSource::select_morsels`].
     pub fn without_morsels(node: NodeId, scan: &Scan, input: &ScanInput<'_>) -> Result<ScanSource> {
+        ScanSource::with_paths(node, scan, input, Paths::default())
+    }
+
+    fn with_paths(node: NodeId, scan: &Scan, input: &ScanInput<'_>, paths: Paths) -> Result<ScanSource> {
         let ScanInput { table, parameters, settings, .. } = input;
+        let is_stored = |column: &&ScanColumn| paths.get(column.ordinal as usize).is_none();
         table.def.check_revision(scan.revision)?;
-        if let Some(bad) = stored_columns(scan).find(|c| c.ordinal as usize >= table.def.columns.len()) {
+        if let Some(bad) = stored_columns(scan).filter(is_stored).find(|c| c.ordinal as usize >= table.def.columns.len()) {
             return Err(Error::Internal(format!("table '{}' has no column {}", scan.table, bad.ordinal)));
         }
         let (mut predicates, mut rest, mut conditions) = (Vec::new(), Vec::new(), KeyConditions::default());
         for (at, filter) in scan.filters.iter().enumerate() {
-            let column = only_column(scan, filter);
+            let column = only_column(scan, filter).filter(is_stored);
             match column.zip(column.map_or(Ok(None), |column| input.predicate(filter, column))?) {
                 // Predicates are reordered and see whole dictionaries. The residual runs in order, on the remaining rows only.
-                Some((_, Predicate::Function(_))) if may_fail(filter) && (at > 0 || has_deleted(table)?) => rest.push(filter),
+                Some((_, Predicate::Function(_))) if may_fail(filter) && (at > 0 || has_deleted(table)?) => rest.push(at),
                 Some((column, predicate)) => {
                     match predicate {
                         Predicate::Function(_) => conditions.add_filter(scan, filter, parameters, settings),
@@ -191,12 +212,12 @@ impl ScanSource {
                 }
                 None => {
                     conditions.add_filter(scan, filter, parameters, settings);
-                    rest.push(filter);
+                    rest.push(at);
                 }
             }
         }
         input.add_runtime_filters(scan, &mut predicates, &mut conditions);
-        predicates.sort_by_key(ScanPredicate::guess);
+        predicates.sort_by_key(|own| predicates::guess(&own.predicate));
         let conditions = if settings.no_fast_paths { KeyConditions::default() } else { conditions };
         let outputs: Vec<usize> = input.columns.iter().map(|column| column.ordinal as usize).collect();
         Ok(ScanSource {
@@ -210,6 +231,7 @@ impl ScanSource {
             yields_row_sets: row_sets::is_requested(&input.columns)?,
             predicates,
             indexes: conditions.index_filter(&table.def),
+            paths,
             pruned: ScanCounters::default(),
             top: None,
             batch_rows: settings.vector_size.max(1),
@@ -218,7 +240,9 @@ impl ScanSource {
 
     /// Shrinks batches of wide rows to about this size, but not below a block.
     pub fn limit_batches(&mut self, bytes: usize) {
-        let known = self.outputs.iter().filter_map(|ordinal| self.table.column_statistics(*ordinal));
+        let stored: BTreeSet<usize> =
+            self.outputs.iter().map(|at| self.paths.get(*at).map_or(*at, |path| path.ordinal)).collect();
+        let known = stored.iter().filter_map(|ordinal| self.table.column_statistics(*ordinal));
         let row_bytes = known.map(|column| column.average_length as usize + size_of::<u64>()).sum::<usize>();
         self.batch_rows = self.batch_rows.min((bytes / row_bytes.max(1)).max(BLOCK_ROWS));
     }
@@ -227,6 +251,11 @@ impl ScanSource {
     pub fn layout(&self, input: &ScanInput<'_>) -> Layout {
         let may_number = !input.selective && !input.settings.no_fast_paths;
         let column = |column: &&ScanColumn| {
+            if let Some(path) = self.paths.get(column.ordinal as usize) {
+                // Reading the segments reports the error.
+                let known = may_number.then(|| path.layout(&self.table).ok()).flatten();
+                return known.unwrap_or_else(|| LayoutColumn::new(column.field.clone(), Bounds::default()));
+            }
             let numbered = may_number && has_few_strings(&self.table, &self.segments, column);
             LayoutColumn { numbered, ..input.layout_column(column) }
         };
@@ -247,82 +276,6 @@ impl ScanSource {
     pub fn node(&self) -> NodeId {
         self.node
     }
-
-    /// Notes what all workers counted together, and what was done to the encoded columns.
-    pub fn describe(&self, counted: Option<ScanCounters>, recorder: &Recorder) {
-        if counted.is_some() || self.pruned.blocks > 0 {
-            let mut counted = counted.unwrap_or_default();
-            counted.add(&self.pruned);
-            recorder.add_scan(self.node, &ScanCounters { bytes: self.bytes_read(&counted), ..counted });
-        }
-        let path = |source: &SegmentSource| Some(source.prepared.get()?.as_ref().ok()?.candidates.as_ref()?.path);
-        for path in self.segments.iter().filter_map(path).collect::<BTreeSet<_>>() {
-            recorder.note(self.node, format!("searched index {}", self.indexes.describe(path, &self.table.def)));
-        }
-        for (index, predicate) in self.predicates.iter().enumerate() {
-            if let Some(encodings) = self.encodings(predicate.ordinal) {
-                let name = &self.table.def.columns[predicate.ordinal].name;
-                let kernels = self.kernels(index).map_or(String::new(), |kernels| format!(" by {kernels}"));
-                recorder.note(self.node, format!("filtered {name} ({encodings}): {}{kernels}", predicate.predicate));
-            }
-        }
-        if let Some(top) = &self.top {
-            let key = match &top.key {
-                PushedKey::Column(ordinal) => &self.table.def.columns[*ordinal].name,
-                PushedKey::Computed(expression, _) => expression.description(),
-            };
-            recorder.note(self.node, format!("first rows by {key}"));
-        }
-        let read = |ordinal: &usize| {
-            let name = &self.table.def.columns.get(*ordinal)?.name;
-            self.encodings(*ordinal).map(|encodings| format!("{name} ({encodings})"))
-        };
-        let read: Vec<String> = self.outputs.iter().filter_map(read).collect();
-        if !read.is_empty() {
-            recorder.note(self.node, format!("read {}", read.join(", ")));
-        }
-    }
-
-    /// Stored bytes of the columns that were read, of the segments that were looked into: as much of them as blocks were not skipped.
-    fn bytes_read(&self, counted: &ScanCounters) -> u64 {
-        let filtered = self.predicates.iter().map(|predicate| predicate.ordinal);
-        let residual = self.residual.iter().flat_map(|residual| residual.columns.iter().copied());
-        let read: BTreeSet<usize> = self.outputs.iter().copied().chain(filtered).chain(residual).collect();
-        let (mut bytes, mut blocks) = (0, 0);
-        for source in &self.segments {
-            if let Some(Ok(Prepared { none: false, .. })) = source.prepared.get() {
-                let segment = &source.scanned.segment;
-                blocks += segment.rows().div_ceil(BLOCK_ROWS);
-                bytes += read.iter().filter_map(|at| segment.stored_column(*at).ok()).map(|column| column.bytes).sum::<u64>();
-            }
-        }
-        let share = counted.blocks.saturating_sub(counted.blocks_skipped) as f64 / blocks.max(1) as f64;
-        (bytes as f64 * share.min(1.0)) as u64
-    }
-
-    /// How a predicate was decided in the segments that were looked into.
-    fn kernels(&self, predicate: usize) -> Option<String> {
-        let prepared = self.segments.iter().filter_map(|source| source.prepared.get()?.as_ref().ok());
-        let of_predicate = prepared.flat_map(|p| &p.open).filter(|(index, _)| *index == predicate);
-        let mut names: Vec<&str> = of_predicate.filter_map(|(_, filter)| filter.kernel()).collect();
-        names.sort_unstable();
-        names.dedup();
-        (!names.is_empty()).then(|| names.join(" or "))
-    }
-
-    /// The encodings of a column in the segments that were looked into.
-    fn encodings(&self, ordinal: usize) -> Option<String> {
-        let mut names: Vec<&str> = Vec::new();
-        for source in &self.segments {
-            if let Some(Ok(Prepared { none: false, .. })) = source.prepared.get()
-                && let Ok(encoding) = source.scanned.segment.encoding(ordinal)
-                && !names.contains(&encoding.name())
-            {
-                names.push(encoding.name());
-            }
-        }
-        (!names.is_empty()).then(|| names.join(", "))
-    }
 }
 
 /// The columns of the table that a scan reads.
@@ -342,12 +295,12 @@ fn has_deleted(table: &Table) -> Result<bool> {
 
 /// Whether a column has few strings, each of which repeats often within the dictionary of a segment.
 fn has_few_strings(table: &Table, segments: &[SegmentSource], column: &ScanColumn) -> bool {
-    const REPEATS: u64 = 8;
     let (ordinal, largest) =
         (column.ordinal as usize, segments.iter().map(|source| &source.scanned.segment).max_by_key(|s| s.rows()));
     column.field.ty == DataType::Utf8
         && largest.zip(table.column_statistics(ordinal)).is_some_and(|(segment, known)| {
-            known.distinct * REPEATS <= segment.rows() as u64 && matches!(segment.encoding(ordinal), Ok(Encoding::Dictionary))
+            known.distinct * STRING_REPEATS <= segment.rows() as u64
+                && matches!(segment.encoding(ordinal), Ok(Encoding::Dictionary))
         })
 }
 
@@ -371,23 +324,24 @@ fn bounds(table: &Table, ordinal: usize) -> Bounds {
 }
 
 /// Compiles the conjuncts that read several columns.
-fn residual(scan: &Scan, input: &ScanInput<'_>, conjuncts: &[&Expr], outputs: &[usize]) -> Result<Option<Residual>> {
+fn residual(scan: &Scan, input: &ScanInput<'_>, conjuncts: &[usize], outputs: &[usize]) -> Result<Option<Residual>> {
     if conjuncts.is_empty() {
         return Ok(None);
     }
-    let ids: Vec<_> = conjuncts.iter().map(|c| c.columns()).collect();
+    let ids: Vec<_> = conjuncts.iter().map(|at| scan.filters[*at].columns()).collect();
     let columns = scan.columns.iter().chain(&scan.filter_columns);
     let read: Vec<&ScanColumn> = columns.filter(|c| ids.iter().any(|ids| ids.contains(&c.field.id))).collect();
     let positions =
         |wanted: &dyn Fn(&ScanColumn) -> bool| -> Vec<usize> { (0..read.len()).filter(|i| wanted(read[*i])).collect() };
     let mut compiled = Vec::with_capacity(conjuncts.len());
-    for (n, conjunct) in conjuncts.iter().enumerate() {
+    for (n, &filter) in conjuncts.iter().enumerate() {
         let reads = positions(&|c| ids[n].contains(&c.field.id));
         let is_later =
             |c: &ScanColumn| outputs.contains(&(c.ordinal as usize)) || ids[n + 1..].iter().any(|ids| ids.contains(&c.field.id));
         let layout = Layout { columns: reads.iter().map(|i| input.layout_column(read[*i])).collect() };
         compiled.push(Conjunct {
-            expression: Expression::compile(conjunct, &layout, input.parameters, input.settings)?,
+            filter,
+            expression: Expression::compile(&scan.filters[filter], &layout, input.parameters, input.settings)?,
             reads,
             later: positions(&is_later),
         });

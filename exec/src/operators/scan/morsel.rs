@@ -1,15 +1,16 @@
 //! One worker's way through a morsel: mask, residual, columns.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Instant;
 
-use arrow::array::{Array, ArrayRef, UInt64Array};
+use arrow::array::ArrayRef;
 use roaring::RoaringBitmap;
-use stoa_columnstore::{BLOCK_ROWS, FilterCounters, Scanned, Segment};
+use stoa_columnstore::{BLOCK_ROWS, FilterCounters, Segment};
 use stoa_kernels::mask;
-use stoa_plan::ROW_ADDRESS;
 
-use super::predicates::{Measured, Prepared};
+use super::piece::Piece;
+use super::predicates::{Measured, Prepared, guess};
 use super::top::Read;
 use super::{Morsel, Residual, ScanSource};
 use crate::batch::selected::Kept;
@@ -23,6 +24,7 @@ const BLOCK_WORDS: usize = BLOCK_ROWS / 64;
 /// A worker's state: the current morsel and what it has measured.
 pub(crate) struct ScanState {
     counters: ScanCounters,
+    /// One for each predicate, then for each filter on a path.
     measured: Vec<Measured>,
     pub(super) morsel: Option<Morsel>,
     pub(super) mask: Vec<u64>,
@@ -47,7 +49,7 @@ impl ScanSource {
     pub fn state(&self) -> ScanState {
         ScanState {
             counters: ScanCounters::default(),
-            measured: vec![Measured::default(); self.predicates.len()],
+            measured: vec![Measured::default(); self.predicates.len() + self.paths.filter_count()],
             morsel: None,
             mask: Vec::new(),
             done: 0,
@@ -60,7 +62,7 @@ impl ScanSource {
     /// The filters in the terms of a segment.
     pub(super) fn prepared(&self, segment: usize) -> Result<&Prepared> {
         let source = &self.segments[segment];
-        let prepare = || Prepared::new(&self.predicates, &self.indexes, &source.scanned.segment).map_err(Arc::new);
+        let prepare = || Prepared::new(&self.predicates, &self.indexes, &self.paths, &source.scanned.segment).map_err(Arc::new);
         source.prepared.get_or_init(prepare).as_ref().map_err(|e| storage_error(e))
     }
 
@@ -94,28 +96,36 @@ impl ScanSource {
 
     /// Clears the mask of rows that do not pass: the number of blocks that zone maps excluded.
     fn apply(&self, state: &mut ScanState, segment: &Segment, prepared: &Prepared, morsel: Morsel) -> Result<u64> {
-        let mut order: Vec<(f64, usize)> = Vec::with_capacity(prepared.open.len());
+        let mut order: Vec<(f64, usize, usize)> = Vec::with_capacity(prepared.open.len());
         for (slot, (i, _)) in prepared.open.iter().enumerate() {
             let (measured, predicate) = (&mut state.measured[*i], &self.predicates[*i]);
             if !(predicate.optional && measured.skips()) {
-                order.push((measured.rank(predicate.guess()), slot));
+                order.push((measured.rank(guess(&predicate.predicate)), *i, slot));
             }
+        }
+        for (slot, filter) in prepared.paths.filters.iter().enumerate() {
+            let i = self.predicates.len() + filter.index;
+            order.push((state.measured[i].rank(filter.guess()), i, slot));
         }
         order.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut blocks = FilterCounters::default();
-        for (_, slot) in order {
+        for (_, i, slot) in order {
             let rows_in = count(&state.mask);
             if rows_in == 0 {
                 break;
             }
             let started = Instant::now();
-            let (i, filter) = &prepared.open[slot];
-            let column = segment.column(self.predicates[*i].ordinal)?;
             let evaluated = blocks.blocks_evaluated + blocks.bitmap_index_used;
-            column.filter_prepared(filter, morsel.first_row, morsel.rows, &mut state.mask, &mut blocks)?;
+            if let Some(predicate) = self.predicates.get(i) {
+                let column = segment.column(predicate.ordinal)?;
+                column.filter_prepared(&prepared.open[slot].1, morsel.first_row, morsel.rows, &mut state.mask, &mut blocks)?;
+            } else {
+                let (paths, rows) = (&prepared.paths, (morsel.first_row, morsel.rows));
+                paths.filter(&paths.filters[slot], segment, rows, &mut state.mask, &mut blocks)?;
+            }
             let rows_out = count(&state.mask);
             if blocks.blocks_evaluated + blocks.bitmap_index_used > evaluated || rows_out < rows_in {
-                state.measured[*i].add(rows_in, rows_out, started.elapsed().as_nanos() as u64);
+                state.measured[i].add(rows_in, rows_out, started.elapsed().as_nanos() as u64);
             }
         }
         state.counters.blocks_by_index += blocks.bitmap_index_used;
@@ -185,16 +195,18 @@ impl ScanSource {
         let first_row = morsel.first_row + first * BLOCK_ROWS;
         let rows = (end * BLOCK_ROWS).min(morsel.rows) - first * BLOCK_ROWS;
         let words = first * BLOCK_WORDS..first * BLOCK_WORDS + rows.div_ceil(64);
-        let (piece, selected) = (Piece { scanned, first_row, rows }, count(&state.mask[words.clone()]) as usize);
-        if self.residual.is_none() && self.top.is_none() && (selected == rows || self.outputs.is_empty()) {
+        let (segment_paths, selected) = (&self.prepared(morsel.segment)?.paths, count(&state.mask[words.clone()]) as usize);
+        let piece = Piece { scanned, first_row, rows, paths: &self.paths, segment_paths, decoded: RefCell::default() };
+        let residual = self.residual.as_ref().filter(|residual| residual.open(segment_paths).next().is_some());
+        if residual.is_none() && self.top.is_none() && (selected == rows || self.outputs.is_empty()) {
             state.counters.values_decoded += (selected * self.outputs.len()) as u64;
-            let columns = self.outputs.iter().map(|ordinal| piece.whole(*ordinal)).collect::<Result<_>>()?;
+            let columns = self.outputs.iter().map(|ordinal| piece.read(*ordinal, None)).collect::<Result<_>>()?;
             return Ok(Batch { columns, rows: selected });
         }
         let mut selection = std::mem::take(&mut state.selection);
         selection.clear();
         mask::to_selection(&state.mask[words], &mut selection);
-        let read = match &self.residual {
+        let read = match residual {
             None => vec![],
             Some(residual) => self.evaluate_residual(&piece, residual, &mut selection, &mut state.counters)?,
         };
@@ -210,7 +222,7 @@ impl ScanSource {
                 return Ok(known.clone());
             }
             counters.values_decoded += selection.len() as u64;
-            piece.read(ordinal, selection)
+            piece.read(ordinal, Some(selection))
         };
         if let Some(top) = &self.top {
             top.select(selection, &mut read, &mut column)?;
@@ -227,52 +239,31 @@ impl ScanSource {
         selection: &mut Vec<u32>,
         counters: &mut ScanCounters,
     ) -> Result<Read> {
-        let mut columns = residual.columns.iter().map(|o| piece.read(*o, selection)).collect::<Result<Vec<ArrayRef>>>()?;
-        counters.values_decoded += (columns.len() * selection.len()) as u64;
-        for conjunct in &residual.conjuncts {
+        // A column is read when a conjunct first needs it: a path with a cast must not see the rows that earlier ones exclude.
+        let mut columns: Vec<Option<ArrayRef>> = vec![None; residual.columns.len()];
+        for conjunct in residual.open(piece.segment_paths) {
             if selection.is_empty() {
                 break;
             }
-            let read = conjunct.reads.iter().map(|i| columns[*i].clone()).collect();
+            for i in &conjunct.reads {
+                if columns[*i].is_none() {
+                    columns[*i] = Some(piece.read(residual.columns[*i], Some(selection))?);
+                    counters.values_decoded += selection.len() as u64;
+                }
+            }
+            let read = conjunct.reads.iter().filter_map(|i| columns[*i].clone()).collect();
             let keep = conjunct.expression.filter(&Batch { columns: read, rows: selection.len() })?;
             let kept = Kept::new(&keep);
             if kept.count == selection.len() {
                 continue;
             }
             for i in &conjunct.later {
-                columns[*i] = kept.column(&columns[*i])?;
+                columns[*i] = columns[*i].as_ref().map(|column| kept.column(column)).transpose()?;
             }
             *selection = kept.values(selection);
         }
-        let read = residual.columns.iter().copied().zip(columns);
+        let read = residual.columns.iter().zip(columns).filter_map(|(ordinal, column)| Some((*ordinal, column?)));
         Ok(read.filter(|(ordinal, _)| self.outputs.contains(ordinal)).collect())
-    }
-}
-
-/// Some blocks of a segment that are read together.
-struct Piece<'a> {
-    scanned: &'a Scanned,
-    first_row: usize,
-    rows: usize,
-}
-
-impl Piece<'_> {
-    fn whole(&self, ordinal: usize) -> Result<ArrayRef> {
-        if ordinal == ROW_ADDRESS as usize {
-            return self.read(ordinal, &(0..self.rows as u32).collect::<Vec<_>>());
-        }
-        Ok(self.scanned.segment.column(ordinal)?.read(self.first_row, self.rows, None)?)
-    }
-
-    fn read(&self, ordinal: usize, selection: &[u32]) -> Result<ArrayRef> {
-        if ordinal == ROW_ADDRESS as usize {
-            let first = self.scanned.address + self.first_row as u64;
-            return Ok(Arc::new(UInt64Array::from_iter_values(selection.iter().map(|row| first + u64::from(*row)))));
-        }
-        let selection = (selection.len() < self.rows).then_some(selection);
-        let array = self.scanned.segment.column(ordinal)?.read(self.first_row, self.rows, selection)?;
-        debug_assert_eq!(array.len(), selection.map_or(self.rows, <[u32]>::len));
-        Ok(array)
     }
 }
 

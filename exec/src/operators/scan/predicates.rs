@@ -6,6 +6,7 @@ use stoa_columnstore::predicate::KeyMembers;
 use stoa_columnstore::{Datum, KeySet, Predicate, PreparedFilter, Segment, Verdict};
 
 use super::keys::{Candidates, IndexFilter};
+use super::paths::{Paths, SegmentPaths};
 use crate::Bounds;
 
 /// A filter that keeps more than this of a column's range costs more than it saves.
@@ -53,17 +54,17 @@ impl ScanPredicate {
         // A range costs next to nothing, and zone maps skip blocks by it.
         Some(ScanPredicate { ordinal, optional: !matches!(predicate, Predicate::Range { .. }), predicate })
     }
+}
 
-    /// A guess of the cost of a row, for the order before anything is measured.
-    pub fn guess(&self) -> u32 {
-        match &self.predicate {
-            Predicate::IsNull | Predicate::IsNotNull => 1,
-            Predicate::Range { .. } => 2,
-            Predicate::In(_) => 3,
-            Predicate::NotEqual(_) => 4,
-            Predicate::KeySet(_) => 5,
-            Predicate::Function(_) => 20,
-        }
+/// A guess of the cost of a row, for the order before anything is measured.
+pub(super) fn guess(predicate: &Predicate) -> u32 {
+    match predicate {
+        Predicate::IsNull | Predicate::IsNotNull => 1,
+        Predicate::Range { .. } => 2,
+        Predicate::In(_) => 3,
+        Predicate::NotEqual(_) => 4,
+        Predicate::KeySet(_) => 5,
+        Predicate::Function(_) => 20,
     }
 }
 
@@ -75,12 +76,18 @@ pub(super) struct Prepared {
     pub open: Vec<(usize, PreparedFilter)>,
     /// The only rows that can pass, if an index was used.
     pub candidates: Option<Candidates>,
+    pub paths: SegmentPaths,
 }
 
 impl Prepared {
     /// Asks the segment's zone maps and indexes, and prepares the predicates that remain.
-    pub fn new(predicates: &[ScanPredicate], indexes: &IndexFilter, segment: &Segment) -> stoa_columnstore::Result<Prepared> {
-        let prepared = Prepared::new_if(predicates, indexes, segment, &|_| true)?;
+    pub fn new(
+        predicates: &[ScanPredicate],
+        indexes: &IndexFilter,
+        paths: &Paths,
+        segment: &Segment,
+    ) -> stoa_columnstore::Result<Prepared> {
+        let prepared = Prepared::new_if(predicates, indexes, paths, segment, &|_| true)?;
         prepared.ok_or_else(|| stoa_columnstore::Error::Invalid("a scan declined to open a column".into()))
     }
 
@@ -88,10 +95,11 @@ impl Prepared {
     pub fn new_if(
         predicates: &[ScanPredicate],
         indexes: &IndexFilter,
+        paths: &Paths,
         segment: &Segment,
         may_open: &dyn Fn(usize) -> bool,
     ) -> stoa_columnstore::Result<Option<Prepared>> {
-        let nothing = |candidates| Ok(Some(Prepared { none: true, open: vec![], candidates }));
+        let nothing = |candidates| Ok(Some(Prepared { none: true, open: vec![], candidates, paths: SegmentPaths::default() }));
         let mut undecided = vec![];
         for (i, p) in predicates.iter().enumerate() {
             match segment.verdict(p.ordinal, &p.predicate)? {
@@ -115,7 +123,8 @@ impl Prepared {
                 Verdict::Some => open.push((i, filter)),
             }
         }
-        Ok(Some(Prepared { none: false, open, candidates }))
+        let Some(paths) = SegmentPaths::new(paths, segment)? else { return nothing(None) };
+        Ok(Some(Prepared { none: false, open, candidates, paths }))
     }
 }
 

@@ -34,7 +34,9 @@ impl ScanSource {
             if !spend((PROBE_COST * self.indexes.keys()).min(segment.rows())) {
                 return Ok(false);
             }
-            let Some(prepared) = Prepared::new_if(&self.predicates, &self.indexes, segment, &is_ready)? else { return Ok(false) };
+            let Some(prepared) = Prepared::new_if(&self.predicates, &self.indexes, &self.paths, segment, &is_ready)? else {
+                return Ok(false);
+            };
             let Ok(prepared) = source.prepared.get_or_init(|| Ok(prepared)) else { return Ok(false) };
             let blocks = |first: usize, last: usize| {
                 let first_row = first * BLOCK_ROWS;

@@ -4,11 +4,11 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
-use stoa_columnstore::{Datum, Segment, Zone};
+use stoa_columnstore::{Column, Datum, Segment, Zone};
 use stoa_plan::ROW_ADDRESS;
 
 use super::morsel::ScanState;
-use super::{Morsel, ScanSource, SegmentSource};
+use super::{Morsel, ScanSource};
 use crate::Result;
 use crate::batch::selected::Kept;
 use crate::operators::pushed_key::PushedKey;
@@ -47,11 +47,17 @@ impl ScanSource {
         Ok(())
     }
 
+    /// The column of a segment that has the values of a key. A JSON path may have none.
+    fn stored_key<'a>(&self, segment: &'a Segment, ordinal: usize) -> Result<Option<&'a Column>> {
+        Ok(self.paths.locate(segment, ordinal)?.map(|(ordinal, child)| segment.child(ordinal, &child)).transpose()?)
+    }
+
     /// Has the segments with the first rows by a column read first.
     fn order_morsels(&mut self, ordinal: usize, threshold: &Threshold) -> Result<()> {
         let mut segments = Vec::with_capacity(self.segments.len());
         for source in &self.segments {
-            segments.push(Extremes::of(source, ordinal, threshold.descending())?);
+            let column = self.stored_key(&source.scanned.segment, ordinal)?;
+            segments.push(column.map_or_else(Extremes::default, |column| Extremes::of(column, threshold.descending())));
         }
         self.morsels.sort_by(|a, b| {
             let (x, y) = (&segments[a.segment], &segments[b.segment]);
@@ -65,7 +71,7 @@ impl ScanSource {
     pub(super) fn within_top(&self, state: &mut ScanState, segment: &Segment, morsel: Morsel) -> Result<u64> {
         let Some(Top { key: PushedKey::Column(ordinal), threshold, .. }) = &self.top else { return Ok(0) };
         let Some(bound) = threshold.bound() else { return Ok(0) };
-        let column = segment.column(*ordinal)?;
+        let Some(column) = self.stored_key(segment, *ordinal)? else { return Ok(0) };
         let known = state.bound.take().filter(|(of, known)| *of == morsel.segment && Arc::ptr_eq(&known.bound, &bound));
         let (_, prepared) = state.bound.insert(known.unwrap_or_else(|| (morsel.segment, PreparedBound::new(bound, column))));
         prepared.filter(column, morsel.first_row, morsel.rows, &mut state.mask)
@@ -107,6 +113,7 @@ fn values(key: &PushedKey, selection: &[u32], read: &mut Read, column: ReadColum
 }
 
 /// Where the first rows of a segment are.
+#[derive(Default)]
 struct Extremes {
     first: Option<Datum>,
     /// Its last block has earlier rows than its first one.
@@ -114,13 +121,11 @@ struct Extremes {
 }
 
 impl Extremes {
-    fn of(source: &SegmentSource, ordinal: usize, descending: bool) -> Result<Extremes> {
+    fn of(column: &Column, descending: bool) -> Extremes {
         let extreme = |zone: &Zone| if descending { zone.max.clone() } else { zone.min.clone() };
-        let segment = &source.scanned.segment;
-        let column = segment.column(ordinal)?;
-        let last = segment.rows().saturating_sub(1) / stoa_columnstore::BLOCK_ROWS;
+        let last = column.encoded().rows().saturating_sub(1) / stoa_columnstore::BLOCK_ROWS;
         let (a, b) = (extreme(&column.block_zone(0)), extreme(&column.block_zone(last)));
-        Ok(Extremes { first: extreme(column.zone()), is_reversed: order(&b, &a, descending) == Ordering::Less })
+        Extremes { first: extreme(column.zone()), is_reversed: order(&b, &a, descending) == Ordering::Less }
     }
 
     fn compare(&self, other: &Extremes, descending: bool) -> Ordering {

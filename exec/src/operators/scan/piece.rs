@@ -1,0 +1,61 @@
+//! Reads the columns of some blocks of a segment.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, UInt64Array};
+use stoa_columnstore::Scanned;
+use stoa_columnstore::encoding::shredded::RowSpan;
+use stoa_plan::ROW_ADDRESS;
+
+use super::paths::{Paths, SegmentPaths};
+use crate::Result;
+use crate::batch::columns::gather;
+
+/// Some blocks that are read together. Each read selects a subset of the rows of the previous one.
+pub(super) struct Piece<'a> {
+    pub scanned: &'a Scanned,
+    pub first_row: usize,
+    pub rows: usize,
+    pub paths: &'a Paths,
+    pub segment_paths: &'a SegmentPaths,
+    /// Stored columns that several paths may need.
+    pub decoded: RefCell<Vec<Decoded>>,
+}
+
+pub(super) struct Decoded {
+    ordinal: usize,
+    selection: Option<Vec<u32>>,
+    values: ArrayRef,
+}
+
+impl Piece<'_> {
+    /// Reads the selected rows, or all.
+    pub fn read(&self, ordinal: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
+        let selection = selection.filter(|selection| selection.len() < self.rows);
+        if ordinal == ROW_ADDRESS as usize {
+            let first = self.scanned.address + self.first_row as u64;
+            return Ok(Arc::new(match selection {
+                Some(rows) => UInt64Array::from_iter_values(rows.iter().map(|row| first + u64::from(*row))),
+                None => UInt64Array::from_iter_values(first..first + self.rows as u64),
+            }));
+        }
+        let Some(path) = self.paths.get(ordinal) else { return self.stored(ordinal, selection) };
+        let span = RowSpan { first: self.first_row, rows: self.rows, selection };
+        self.segment_paths.read(self.paths, ordinal, &self.scanned.segment, span, &|| self.stored(path.ordinal, selection))
+    }
+
+    fn stored(&self, ordinal: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
+        let mut decoded = self.decoded.borrow_mut();
+        let Some(known) = decoded.iter().find(|known| known.ordinal == ordinal) else {
+            let values = self.scanned.segment.column(ordinal)?.read(self.first_row, self.rows, selection)?;
+            if self.paths.reads(ordinal) {
+                decoded.push(Decoded { ordinal, selection: selection.map(Vec::from), values: values.clone() });
+            }
+            return Ok(values);
+        };
+        let Some(rows) = selection.filter(|rows| rows.len() < known.values.len()) else { return Ok(known.values.clone()) };
+        let position = |row: &u32| known.selection.as_ref().map_or(*row, |all| all.partition_point(|own| own < row) as u32);
+        gather(&known.values, &rows.iter().map(position).collect::<Vec<_>>().into())
+    }
+}

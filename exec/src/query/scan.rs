@@ -1,0 +1,49 @@
+//! Opens scans. A scan reads the JSON paths and struct fields of its filters, and of a projection above it, as columns of their own.
+
+use stoa_plan::{ColumnId, Expr, FilterId, Plan, Scan};
+
+use crate::Result;
+use crate::operators::scan::{Paths, ScanInput, ScanSource};
+use crate::pipeline::{Pipeline, Source};
+use crate::query::executor::{Executor, Scope};
+
+impl Executor<'_> {
+    pub fn scan_input<'s>(&'s self, plan: &Plan, scan: &'s Scan, scope: &Scope) -> Result<ScanInput<'s>> {
+        let published = |(id, column): &(FilterId, ColumnId)| self.filter(scope, *id).map(|keys| (*column, keys));
+        Ok(ScanInput {
+            table: self.storage.table(&scan.table)?,
+            partition: scope.partition,
+            filters: scan.runtime_filters.iter().filter_map(published).collect(),
+            columns: scan.columns.iter().filter(|c| self.required.wants(plan, c.field.id)).collect(),
+            parameters: &self.parameters,
+            settings: &self.ctx.settings,
+            selective: self.selective,
+        })
+    }
+
+    /// Scans a stored table. `outputs` are the expressions of a projection above it, if any. Their paths are replaced by columns.
+    pub fn table_scan(&self, plan: &Plan, scan: &Scan, outputs: &mut [Expr], scope: &Scope) -> Result<Pipeline> {
+        let mut input = self.scan_input(plan, scan, scope)?;
+        if let Some(limits) = self.small {
+            return self.small_scan(plan, scan, &input, limits);
+        }
+        self.reads.add_scan(&input.table);
+        let _budget = self.ctx.budget().enter();
+        let (rewritten, paths) = if input.settings.no_fast_paths { None } else { Paths::extract(scan, outputs, &input)? }.unzip();
+        let scan = rewritten.as_ref().unwrap_or(scan);
+        if paths.is_some() && !outputs.is_empty() {
+            let read: Vec<ColumnId> = outputs.iter().flat_map(Expr::columns).collect();
+            input.columns = scan.columns.iter().chain(&scan.filter_columns).filter(|c| read.contains(&c.field.id)).collect();
+        }
+        let mut source = ScanSource::new(plan.id, scan, &input, paths.unwrap_or_default())?;
+        if !input.selective {
+            source.limit_batches(self.ctx.memory.buffer_bytes());
+        }
+        let layout = source.layout(&input);
+        let mut pipeline = Pipeline { source: Source::Scan(Box::new(source)), stages: vec![], layout, ordered: false };
+        if !scan.filters.is_empty() || !scan.runtime_filters.is_empty() {
+            pipeline.coalesce(plan);
+        }
+        Ok(pipeline)
+    }
+}
