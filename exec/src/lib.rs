@@ -37,5 +37,5 @@ pub use query::remote::{Destination, Fragment, Fragments, LeafBatches, LeafRows,
 pub use query::small::{Answer, FoundResult, SmallQuery};
 pub use query::stream::{FragmentSink, stream_fragment, stream_fragment_on};
 pub use query::{QueryResult, ResultSink, Storage, TakeResult};
-pub use stoa_functions::cast;
+pub use stoa_functions::{Conversion, cast, value_at};
 pub use stoa_scheduler as scheduler;

@@ -94,8 +94,6 @@ pub(crate) struct StoredColumn {
     pub(crate) initial: Option<Arc<[u8]>>,
     /// How it gets its value in rows that do not have it. `None`: from `initial`.
     pub(crate) computed: Option<Computed>,
-    /// See [`TableDef::nested_type`].
-    pub(crate) nested_type: Option<String>,
 }
 
 impl TableDef {
@@ -229,24 +227,6 @@ impl TableDef {
         self.initial_values(ordinal, 1)
     }
 
-    /// The declared type of an array, struct or map column, such as `INT[]`. Its values are stored as JSON.
-    #[must_use]
-    pub fn nested_type(&self, ordinal: usize) -> Option<&str> {
-        self.layout.columns.get(ordinal)?.nested_type.as_deref()
-    }
-
-    /// The same definition with another [`TableDef::nested_type`] for a column.
-    #[must_use]
-    pub fn with_nested_type(mut self, ordinal: usize, nested_type: Option<&str>) -> TableDef {
-        if nested_type.is_some() {
-            self.number_columns();
-        }
-        if let Some(column) = self.layout.columns.get_mut(ordinal) {
-            column.nested_type = nested_type.map(str::to_owned);
-        }
-        self
-    }
-
     /// The numbers of the columns.
     pub(crate) fn column_numbers(&self) -> Vec<u32> {
         if self.layout.columns.is_empty() {
@@ -315,7 +295,7 @@ impl TableDef {
             return Err(self.refused(Cause::NullValue, &what));
         }
         self.number_columns();
-        self.layout.columns.push(StoredColumn { number: self.layout.next, initial, computed: None, nested_type: None });
+        self.layout.columns.push(StoredColumn { number: self.layout.next, initial, computed: None });
         self.layout.next += 1;
         self.columns.push(column.clone());
         Ok(())
@@ -373,8 +353,7 @@ impl TableDef {
     pub(crate) fn number_columns(&mut self) {
         if self.layout.columns.is_empty() {
             let count = self.columns.len() as u32;
-            let columns =
-                (0..count).map(|number| StoredColumn { number, initial: None, computed: None, nested_type: None }).collect();
+            let columns = (0..count).map(|number| StoredColumn { number, initial: None, computed: None }).collect();
             (self.layout.columns, self.layout.next) = (columns, count);
         }
     }

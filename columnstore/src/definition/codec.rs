@@ -75,9 +75,8 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         };
         out.set_bitmap_index(if extended { manifest_capnp::BitmapIndex::Extended } else { index });
         out.set_index(if extended { index } else { manifest_capnp::BitmapIndex::Auto });
-        if let Some(StoredColumn { number, initial, computed, nested_type }) = def.layout.columns.get(i) {
+        if let Some(StoredColumn { number, initial, computed }) = def.layout.columns.get(i) {
             out.set_number(*number);
-            nested_type.iter().for_each(|declared| out.set_nested_type(declared));
             initial.iter().for_each(|blob| out.set_initial(blob));
             if let Some(computed) = computed {
                 let (kind, expression) = computed.stored();
@@ -219,8 +218,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
             let initial = column.get_initial()?;
             let initial = (!initial.is_empty()).then(|| initial.into());
             let computed = Computed::read(column.get_computed()?, column.get_expression()?.to_string()?);
-            let nested_type = Some(column.get_nested_type()?.to_string()?).filter(|declared| !declared.is_empty());
-            layout.columns.push(StoredColumn { number: column.get_number(), initial, computed, nested_type });
+            layout.columns.push(StoredColumn { number: column.get_number(), initial, computed });
         }
     }
     layout.kind = columns.first_mut().map(take_kind).unwrap_or_default();

@@ -123,7 +123,6 @@ impl TableDef {
     pub(crate) fn bytes_of_rules(&self) -> usize {
         const FIXED: usize = 32;
         let computed = self.layout.columns.iter().filter_map(|column| Some(column.computed.as_ref()?.stored().1.len()));
-        let computed = computed.chain(self.layout.columns.iter().filter_map(|column| Some(column.nested_type.as_ref()?.len())));
         computed.chain(self.checks.iter().map(|check| check.name.len() + check.condition.len())).map(|bytes| FIXED + bytes).sum()
     }
 

@@ -104,8 +104,8 @@ pub(crate) fn canonical_columns(def: &TableDef, batch: &RecordBatch, names: RowN
 pub(crate) fn canonical_column(def: &TableDef, column: &ColumnDef, array: &ArrayRef, names: RowNames) -> Result<ArrayRef> {
     let refused = |Violation { cause, row, path, what }| {
         let (unit, number) = (names.unit, names.first.saturating_add(row as u64));
-        let within = if path.is_empty() { path } else { format!(", at {}{path}", column.name) };
-        Error::Known(cause, format!("table '{}', column '{}', {unit} {number}{within}: {what}", def.name, column.name))
+        let within = if path.is_empty() { path } else { format!(" at {}{path}", column.name) };
+        Error::Known(cause, format!("table '{}', column '{}', {unit} {number}: {what}{within}", def.name, column.name))
     };
     let array = cast(array, &column.ty).map_err(|e| match first_refused(array, &column.ty) {
         Some((row, e)) => {

@@ -138,8 +138,7 @@ impl TableDef {
             (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
         };
         let computed = |field: &Arc<Field>| Computed::from_described(field.metadata().get(COMPUTED)?);
-        let stored =
-            |(field, number)| StoredColumn { number, initial: initial(field), computed: computed(field), nested_type: None };
+        let stored = |(field, number)| StoredColumn { number, initial: initial(field), computed: computed(field) };
         let stored = schema.fields().iter().zip(0..).map(stored).collect();
         let layout = Layout { columns: stored, next: schema.fields().len() as u32, ..Layout::default() };
         TableDef { name: name.to_owned(), columns, layout, ..TableDef::default() }

@@ -34,6 +34,10 @@ impl ClusterStore for Cluster {
         SessionNames { user: Some(self.user.clone()), database: Some(self.database.clone()), ..SessionNames::default() }
     }
 
+    fn stores_native_types(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= FeatureLevel::V1
+    }
+
     fn supports_indexes(&self) -> bool {
         self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
     }

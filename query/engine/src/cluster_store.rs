@@ -26,6 +26,11 @@ pub trait ClusterStore {
     /// If a privilege is missing, with the GRANT that gives it.
     fn check(&self, statement: &Statement) -> Result<()>;
 
+    /// Whether all nodes can store nested types and intervals natively.
+    fn stores_native_types(&self) -> bool {
+        false
+    }
+
     /// Whether all nodes can store secondary indexes.
     fn supports_indexes(&self) -> bool {
         false

@@ -31,6 +31,7 @@ mod resource_pools;
 mod retry;
 mod session;
 mod store;
+mod stored_values;
 mod ttl;
 
 pub use activity::{Activity, percent};
@@ -63,4 +64,5 @@ pub use session::{
 };
 pub use stoa_error::count;
 pub use store::{NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, existing};
+pub use stored_values::conform;
 pub use ttl::{TtlOptions, TtlTimer, ttl_counters, ttl_warning};

@@ -255,7 +255,7 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
                 Arc::new(Decimal64Array::from(decimals).with_precision_and_scale(precision, scale).ok()?)
             }
         }
-        DataType::Utf8 | DataType::Json | DataType::Uuid => {
+        DataType::Utf8 | DataType::Json | DataType::JsonArray | DataType::Enum(_) | DataType::Uuid => {
             Arc::new(StringViewArray::from_iter(all(values, |value| match value {
                 Constant::Text(text, false) => Some(Cow::Borrowed(text)),
                 Constant::Text(text, true) => Some(Cow::Owned(text.replace("''", "'"))),
@@ -281,6 +281,10 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
             Constant::Bytes(digits) => crate::bind::bytes(digits),
             _ => None,
         })?)),
+        DataType::Interval => stoa_functions::cast(&array(DataType::Utf8, values)?, &ty.to_arrow(), false).ok()?,
+        _ if ty.is_nested() && !ty.contains(&|leaf| leaf == DataType::Instant) => {
+            stoa_functions::from_json_text(&array(DataType::Utf8, values)?, ty, false, None).ok()?
+        }
         _ => return None,
     })
 }

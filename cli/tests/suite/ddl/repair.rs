@@ -47,9 +47,7 @@ fn declared_nested_types_are_recorded() {
         ALTER TABLE t ADD m MAP(TEXT, INT), ALTER c TYPE DECIMAL(9,2)[]; CREATE TABLE u (LIKE t)";
     ok(&open(folder.path()), sql);
     for def in open(folder.path()).store().tables() {
-        let types: Vec<_> =
-            (0..5).map(|at| (def.columns[at].sql_type.as_str(), def.nested_type(at).unwrap_or_default())).collect();
-        let arrays = ["INT[]", "STRUCT(x INT, y TEXT)[]", "DECIMAL(9,2)[]"].map(|declared| ("JSON[]", declared));
-        assert_eq!(types, [arrays[0], arrays[1], ("JSON", ""), arrays[2], ("JSON", "MAP(TEXT, INT)")]);
+        let types: Vec<_> = def.columns.iter().map(|column| column.logical_type().name()).collect();
+        assert_eq!(types, ["INT[]", "STRUCT(x INT, y TEXT)[]", "JSON", "DECIMAL(9,2)[]", "MAP(TEXT, INT)"]);
     }
 }

@@ -2,7 +2,7 @@
 
 use arrow::array::RecordBatch;
 use stoa_catalog::FeatureLevel;
-use stoa_columnstore::{RowNames, RowSet, TableDef, conform};
+use stoa_columnstore::{RowNames, RowSet, TableDef};
 use stoa_engine::Result;
 use stoa_rpc::ipc::one_chunk;
 
@@ -21,7 +21,7 @@ impl ClusterTransaction {
         let def = self.def(table)?;
         // An upsert has locked its new keys in one copy only. In the others, another writer could still prepare them.
         let keeps_keys = keeps_keys && !(def.reference && self.participants.locks_writes);
-        let all = def.marked(&conform(&def, batch, RowNames::default())?)?;
+        let all = def.marked(&stoa_engine::conform(&def, batch, RowNames::default())?)?;
         for first in (0..all.num_rows()).step_by(ROWS_AT_ONCE) {
             let batch = all.slice(first, ROWS_AT_ONCE.min(all.num_rows() - first));
             let parts: Vec<(Place, Vec<u32>)> = if def.reference {

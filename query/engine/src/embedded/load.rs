@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use stoa_columnstore::{TableDef, TableWriter};
+use stoa_columnstore::{RowNames, TableDef, TableWriter};
 use stoa_exec::scheduler;
 
 use super::{Embedded, commit_error};
+use crate::stored_values::converted_rows;
 use crate::{Result, Rows};
 
 impl Embedded {
     pub(super) fn rows_of(&self, writer: TableWriter) -> Box<dyn Rows> {
         let def = self.names.seen_def(&writer.table().def);
-        Box::new(Writer { writer, def, workers: self.workers.scheduler.workers() })
+        Box::new(Writer { writer, def, names: RowNames::default(), workers: self.workers.scheduler.workers() })
     }
 }
 
@@ -20,6 +21,7 @@ struct Writer {
     writer: TableWriter,
     /// Its table as the session sees it.
     def: Arc<TableDef>,
+    names: RowNames,
     workers: scheduler::Workers,
 }
 
@@ -29,11 +31,14 @@ impl Rows for Writer {
     }
 
     fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
+        self.names = RowNames { unit, first };
         self.writer.number_rows(file, unit, first);
     }
 
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        Ok(self.writer.push(batch)?)
+        let batch = converted_rows(&self.def, batch, self.names)?;
+        self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
+        Ok(self.writer.push(&batch)?)
     }
 
     fn finish(self: Box<Self>) -> Result<u64> {

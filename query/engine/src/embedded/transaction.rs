@@ -90,7 +90,13 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn insert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
-        let rows = self.transaction.insert(&self.names.kept(table), batch, RowNames::default())?;
+        let (table, names) = (self.names.kept(table), RowNames::default());
+        let converted = self
+            .transaction
+            .table(&table)
+            .map(|table| crate::stored_values::converted_rows(&table.def, batch, names))
+            .transpose()?;
+        let rows = self.transaction.insert(&table, converted.as_deref().unwrap_or(batch), names)?;
         self.added(rows)
     }
 

@@ -6,7 +6,6 @@ use stoa_plan::{DataType, Value};
 use super::types::MySqlType;
 use super::{CATALOG, CHARACTERS, NAME, Row, Rows, Source, TABLES, collation_name, number, text, texts, typed, yes_no};
 use crate::Result;
-use crate::session::column_type;
 
 pub(super) const COLUMNS: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME #ORDINAL_POSITION COLUMN_DEFAULT IS_NULLABLE \
     DATA_TYPE #CHARACTER_MAXIMUM_LENGTH #CHARACTER_OCTET_LENGTH #NUMERIC_PRECISION #NUMERIC_SCALE #DATETIME_PRECISION \
@@ -32,7 +31,7 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
     }
     for table in source.tables()? {
         for (at, column) in table.def.columns.iter().enumerate() {
-            let ty = column_type(column);
+            let ty = column.logical_type();
             let place = (&*table.database, &*table.def.name);
             all.push(row(place, at as u64 + 1, ty, &column.sql_type, &of_table(&table.def, at)?));
         }
@@ -77,7 +76,7 @@ fn row((database, table): (&str, &str), at: u64, ty: DataType, declared: &str, c
     let of = MySqlType::of(ty, declared);
     let optional = |value: Option<u64>| value.map_or(Value::Null, number);
     let collation = if let DataType::Collated(collation) = ty { Some(collation) } else { None };
-    let is_text = collation.is_some() || ty == DataType::Utf8;
+    let is_text = matches!(ty, DataType::Utf8 | DataType::Enum(_) | DataType::Collated(_));
     let characters = |name: &str| if is_text { text(name) } else { Value::Null };
     let bytes = of.length.map(|length| if is_text && of.name == "varchar" { length * 4 } else { length });
     let mut row = texts([CATALOG, database, table, column.name]).to_vec();

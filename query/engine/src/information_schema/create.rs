@@ -8,7 +8,6 @@ use stoa_sql::{ON_UPDATE, Zone, backquote_identifier, in_backquotes};
 use super::types::MySqlType;
 use super::{CHARACTERS, COLLATION, collation_name};
 use crate::Result;
-use crate::session::column_type;
 
 /// The statement that makes a table; `mysql`: for a session whose strings have escapes.
 pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> bool, mysql: bool, zone: Zone) -> Result<String> {
@@ -74,7 +73,7 @@ pub(crate) fn create_view(name: &str, definition: &str, mysql: bool) -> String {
 
 fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool) -> Result<String> {
     let column = &def.columns[at];
-    let ty = column_type(column);
+    let ty = column.logical_type();
     let own = |text: String| if mysql { ours(&text) } else { format!(" {text}") };
     let mut line = format!("{} {}", backquote_identifier(&column.name), MySqlType::of(ty, &column.sql_type).declared);
     if matches!(ty, DataType::Utf8 | DataType::Collated(_)) && column.collation() != def.collation() {
@@ -150,7 +149,7 @@ fn closes_at_end(text: &str) -> bool {
 /// The constant default of a column, as its text; `None`: NULL.
 pub(super) fn default_text(def: &TableDef, at: usize) -> Result<Option<String>> {
     let Some(value) = def.default_value(at)?.filter(|value| !value.is_null(0)) else { return Ok(None) };
-    let text = arrow::util::display::array_value_to_string(&value, 0).map_err(stoa_exec::Error::from)?;
+    let text = crate::stored_values::value_text(&value, 0)?;
     let is_time = matches!(value.data_type(), arrow::datatypes::DataType::Timestamp(..));
     Ok(Some(if is_time { text.replace('T', " ") } else { text }))
 }
@@ -160,6 +159,7 @@ fn default_literal(def: &TableDef, at: usize, ty: DataType, mysql: bool) -> Resu
     Ok(Some(match ty {
         DataType::Binary => format!("X'{text}'"),
         DataType::Bool => text,
+        DataType::Instant => format!("'{text}+00:00'"),
         ty if ty.is_numeric() => text,
         _ if mysql => format!("'{}'", text.replace('\'', "''").replace('\\', "\\\\")),
         _ => format!("'{}'", text.replace('\'', "''")),

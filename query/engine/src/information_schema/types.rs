@@ -40,6 +40,7 @@ impl MySqlType {
             MySqlType { name: plain.into(), declared: name.into(), shown, precision: Some((digits, 0)), ..MySqlType::default() }
         };
         let float = |name: &str, digits| MySqlType { precision: Some((digits, 0)), ..named(name) };
+        let name = ty.name();
         match ty {
             DataType::Bool => MySqlType { declared: "boolean".into(), ..number("tinyint", 1, 3) },
             DataType::Int8 => number("tinyint", 4, 3),
@@ -67,8 +68,14 @@ impl MySqlType {
             }
             DataType::Utf8 => bytes_or_text("varchar", "text", declared),
             DataType::Collated(_) => bytes_or_text("varchar", "text", Collation::split(declared).0),
+            DataType::Enum(_) => bytes_or_text("varchar", "text", if declared.is_empty() { &name } else { declared }),
+            // Clients receive JSON. Field names and labels keep their case.
+            ty if ty.is_nested() => MySqlType {
+                declared: if declared.is_empty() { name } else { declared.to_owned() },
+                ..named(if ty.element().is_some() { "json[]" } else { "json" })
+            },
             DataType::Binary => bytes_or_text("varbinary", "blob", declared),
-            other => named(&if declared.is_empty() { other.name() } else { declared.to_owned() }.to_lowercase()),
+            _ => named(&if declared.is_empty() { name } else { declared.to_owned() }.to_lowercase()),
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
-use stoa_columnstore::TableDef;
+use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::QueryResult;
 use stoa_plan::{ColumnId, DataType, Expr, Field, Node, Plan, Query};
@@ -14,6 +14,7 @@ use stoa_sql::{Shape, Sharing};
 
 use super::Session;
 use super::streamed::{self, Run, Take};
+use crate::stored_values::converted;
 use crate::{Error, Result};
 
 /// Looks at rows; false: no more are wanted.
@@ -127,6 +128,14 @@ impl CastQuery {
             let cast = texts.iter().enumerate().filter(|(_, text)| text.is_some());
             for ((at, _), beside) in cast.zip(first + def.columns.len()..) {
                 let (value, source) = (batch.column(first + at), batch.column(beside));
+                // A safe cast to a nested type replaces only the element that does not fit.
+                let names = RowNames { first: before as u64 + 1, ..RowNames::default() };
+                if def.columns[at].ty.is_nested()
+                    && let Err(error) = converted(&def.name, &def.columns[at], source, names)
+                {
+                    message = Some((error.cause(), error.to_string()));
+                    return false;
+                }
                 let row = (0..batch.num_rows()).find(|row| value.is_null(*row) && source.is_valid(*row));
                 if let Some(row) = row.filter(|row| found.as_ref().is_none_or(|(first, ..)| row < first)) {
                     found = Some((row, at, source.clone()));

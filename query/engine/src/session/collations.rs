@@ -5,12 +5,12 @@ use stoa_plan::names::TableName;
 use stoa_plan::{Collation, DataType};
 use stoa_sql::CreateTable;
 
-use super::{Session, column_type};
+use super::Session;
 use crate::Result;
 
 /// Whether a column has a type that can have a collation.
 pub(super) fn is_collatable(column: &ColumnDef) -> bool {
-    matches!(column_type(column), DataType::Utf8 | DataType::Collated(_))
+    matches!(column.logical_type(), DataType::Utf8 | DataType::Collated(_))
 }
 
 /// A newly declared column with its own collation, or else the default. The binary collation is not recorded.

@@ -92,12 +92,14 @@ fn publish(
     fill: Option<&mut Fill<'_>>,
 ) -> Result<u64> {
     let store = &*session.store;
+    let columns = create.columns.iter().map(|column| expressions::with_zoned_default(session, column));
+    let create = &CreateTable { columns: columns.collect::<Result<_>>()?, ..create.clone() };
     let mut def = match &create.like {
         Some(like) => {
             let source = session.clone().with_temporary_targets().described(&like.table)?;
             copied(create, like, &expressions::unqualified(session, &source)?)?
         }
-        None => collations::inherited(session, ddl::table_def(create)?, create)?,
+        None => collations::inherited(session, ddl::table_def(create, ddl::StoredForms::of(session))?, create)?,
     };
     indexes::remove_unavailable(session, &mut def);
     def = ttl::created(session, def, create)?;
@@ -145,7 +147,6 @@ fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDe
     let shard_key = if reference { vec![] } else { other.shard_key.clone() };
     let copy = TableDef { name, reference, shard_key, unique_keys, partitions: 0, layout: Default::default(), ..other.clone() };
     let copy = if like.all { copy.with_indexes(other.indexes().to_vec()) } else { TableDef { checks: vec![], ..copy } };
-    let copy = (0..other.columns.len()).fold(copy, |copy, column| copy.with_nested_type(column, other.nested_type(column)));
     let ttl = other.ttl().filter(|_| like.all && !copy.is_temporary()).cloned();
     let copy = copy.with_collation(other.collation()).with_ttl(ttl)?;
     (0..other.columns.len()).filter(|_| like.all).try_fold(copy, |copy, column| {
@@ -171,7 +172,7 @@ fn columns(table: &CreateTable, output: &[Field], arrays: &[bool], mysql: bool) 
         return Err(Error::Known(Cause::ValueCount, what));
     }
     let column = |(i, field): (usize, &Field)| {
-        let ty = if field.ty == DataType::Null { DataType::Utf8 } else { field.ty };
+        let ty = inferred_type(field.ty);
         let inferred = ColumnDef {
             name: field.name.clone(),
             ty,
@@ -192,4 +193,14 @@ fn columns(table: &CreateTable, output: &[Field], arrays: &[bool], mysql: bool) 
         }
     };
     Ok(output.iter().enumerate().map(column).collect())
+}
+
+/// The type of a column that is created for a query's result. Elements of an unknown type, as in `[]`, accept any JSON.
+fn inferred_type(ty: DataType) -> DataType {
+    let leaf = |leaf| if matches!(leaf, DataType::Null | DataType::JsonMember) { DataType::Json } else { leaf };
+    match ty {
+        DataType::Null => DataType::Utf8,
+        ty if ty.element() == Some(DataType::Null) => DataType::JsonArray,
+        ty => ty.map_leaves(&leaf).unwrap_or(ty),
+    }
 }

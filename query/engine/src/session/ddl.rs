@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, RecordBatch, StringViewArray};
-use stoa_columnstore::{BitmapIndex, Check, ColumnDef, Computed, SchemaChange, TableDef, UniqueKey};
+use stoa_columnstore::{BitmapIndex, Check, ColumnDef, Computed, RowNames, SchemaChange, TableDef, UniqueKey};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
@@ -15,7 +15,7 @@ use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
 use super::{Outcome, Session, expressions, is_listed, sequences};
 use crate::file_tables::WithFiles;
-use crate::{Error, Result, Store};
+use crate::{Error, Result, Store, stored_values};
 
 /// Clauses that are left out become notes. Those that change what texts equal are errors but for clients of MySQL.
 pub(super) fn check_ignored(session: &Session, create: &CreateTable) -> Result<()> {
@@ -32,7 +32,9 @@ pub(super) fn created(session: &Session, create: &CreateTable, message: &str) ->
     let left_out = create.ignored.iter().filter(|_| !session.mysql).map(|ignored| ignored.what.as_str());
     let mut skipped = vec![];
     if !create.indexes.is_empty() {
-        let _ = table_def_with_notices(create, &mut |notice| skipped.push(super::indexes::warned(session, notice)));
+        let _ = table_def_with_notices(create, StoredForms::of(session), &mut |notice| {
+            skipped.push(super::indexes::warned(session, notice))
+        });
     }
     std::iter::once(message)
         .chain(left_out)
@@ -65,19 +67,19 @@ pub(super) fn with_common_key<'c>(session: &Session, create: &'c CreateTable) ->
 pub fn definition(sql: &str) -> Result<TableDef> {
     match stoa_sql::parse(sql)?.as_slice() {
         [Statement::CreateTable(create)] if create.like.is_none() => {
-            super::ttl::with_clause(table_def(create)?, create.ttl.as_deref(), stoa_sql::Zone::UTC)
+            super::ttl::with_clause(table_def(create, StoredForms::Native)?, create.ttl.as_deref(), stoa_sql::Zone::UTC)
         }
         _ => Err(Error::Known(Cause::Syntax, "expected exactly one CREATE TABLE with columns".into())),
     }
 }
 
 /// The definition that storage keeps.
-pub(super) fn table_def(create: &CreateTable) -> Result<TableDef> {
-    table_def_with_notices(create, &mut |_| ())
+pub(super) fn table_def(create: &CreateTable, forms: StoredForms) -> Result<TableDef> {
+    table_def_with_notices(create, forms, &mut |_| ())
 }
 
-fn table_def_with_notices(create: &CreateTable, notify: &mut dyn FnMut(String)) -> Result<TableDef> {
-    let columns = create.columns.iter().map(column_def);
+fn table_def_with_notices(create: &CreateTable, forms: StoredForms, notify: &mut dyn FnMut(String)) -> Result<TableDef> {
+    let columns = create.columns.iter().map(|column| forms.column(column_def(column)));
     // As in SingleStore, a primary key without a shard key is the shard key.
     let shard_key = if create.shard_key.is_empty() { &create.primary_key } else { &create.shard_key };
     let mut unique_keys = Vec::new();
@@ -108,9 +110,9 @@ fn table_def_with_notices(create: &CreateTable, notify: &mut dyn FnMut(String)) 
         Ok::<_, Error>(def)
     })?;
     create.columns.iter().enumerate().try_fold(def, |def, (i, column)| {
-        let def = def.with_computed(i, computed(column)).with_nested_type(i, stored_sql_type(column.ty, &column.sql_type).1);
+        let def = def.with_computed(i, computed(column));
         match default_value(column)? {
-            Some(value) => Ok(def.with_default(i, &value)?),
+            Some(value) => with_default(def, i, &value),
             None => Ok(def),
         }
     })
@@ -139,62 +141,85 @@ pub(super) fn literal_text(ty: DataType, value: &stoa_plan::Value) -> Result<Str
     if value.is_null(0) {
         return Ok("NULL".to_owned());
     }
-    let text = arrow::util::display::array_value_to_string(&value, 0).map_err(stoa_exec::Error::from)?;
+    let text = stored_values::value_text(&value, 0)?;
     if ty == DataType::Binary {
         return Ok(format!("X'{text}'"));
     }
-    Ok(format!("CAST('{}' AS {})", text.replace('\'', "''"), sql_type_name(ty)))
+    let offset = if ty == DataType::Instant { "+00:00" } else { "" };
+    Ok(format!("CAST('{}{offset}' AS {})", text.replace('\'', "''"), sql_type_name(ty)))
 }
 
 /// How storage keeps what computes a column.
 pub(super) fn computed(column: &stoa_sql::ColumnDef) -> Option<Computed> {
-    column.computed.as_ref().map(|computed| match computed {
+    column.computed.as_ref().filter(|_| column.default.is_none()).map(|computed| match computed {
         stoa_sql::Computed::Default(expression) => Computed::Default(expression.clone()),
         stoa_sql::Computed::Generated(expression) => Computed::Generated(expression.clone()),
         stoa_sql::Computed::Numbered { sequence, zero } => Computed::Numbered { sequence: sequence.name.clone(), zero: *zero },
     })
 }
 
-/// The default of a column as storage keeps it.
+/// The constant default of a column.
 pub(super) fn default_value(column: &stoa_sql::ColumnDef) -> Result<Option<ArrayRef>> {
     let Some(value) = &column.default else { return Ok(None) };
-    let value = stoa_exec::literal(&Literal { ty: column.ty, value: value.clone() })?;
-    Ok(Some(as_stored(&value, column.ty)?))
+    Ok(Some(stoa_exec::literal(&Literal { ty: column.ty, value: value.clone() })?))
 }
 
-/// The type in which storage keeps the values of a type: INTERVALs are texts there.
-pub(super) fn stored_type(ty: DataType) -> arrow::datatypes::DataType {
-    if ty == DataType::Interval { DataType::Utf8 } else { ty }.to_arrow()
+/// A default in a type that storage accepts for the column.
+pub(super) fn stored_default(table: &str, column: &ColumnDef, value: &ArrayRef) -> Result<ArrayRef> {
+    stored_values::converted(table, column, value, RowNames { unit: "DEFAULT", first: 1 })
 }
 
-/// Values of a type as storage keeps them.
-pub(super) fn as_stored(values: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
-    let cast = |values: &ArrayRef, ty| arrow::compute::cast(values, &ty).map_err(stoa_exec::Error::from);
-    let values = if ty == DataType::Interval { &cast(values, arrow::datatypes::DataType::Utf8)? } else { values };
-    Ok(cast(values, stored_type(ty))?)
+/// The definition with a constant default for a column.
+pub(super) fn with_default(def: TableDef, ordinal: usize, value: &ArrayRef) -> Result<TableDef> {
+    let value = stored_default(&def.name, &def.columns[ordinal], value)?;
+    Ok(def.with_default(ordinal, &value)?)
 }
 
-/// The SQL type under which a declared type is stored, and its [`TableDef::nested_type`]. Arrays, structs and maps are stored as JSON.
-pub(super) fn stored_sql_type(ty: DataType, declared: &str) -> (&str, Option<&str>) {
-    let upper = declared.to_ascii_uppercase();
-    if ty != DataType::Json || ["JSON", "JSONB", ColumnDef::ARRAY].contains(&upper.as_str()) {
-        return (if upper == ColumnDef::ARRAY { ColumnDef::ARRAY } else { declared }, None);
+/// How new nested and INTERVAL columns are stored.
+#[derive(Clone, Copy)]
+pub(super) enum StoredForms {
+    Native,
+    /// As text, because the cluster may have nodes of an older release.
+    Legacy,
+}
+
+impl StoredForms {
+    pub fn of(session: &Session) -> StoredForms {
+        if session.store.cluster().is_none_or(crate::ClusterStore::stores_native_types) {
+            StoredForms::Native
+        } else {
+            StoredForms::Legacy
+        }
     }
-    let is_array = upper.ends_with(']') || upper.ends_with("ARRAY") || upper.starts_with("ARRAY");
-    (if is_array { ColumnDef::ARRAY } else { "JSON" }, Some(declared))
+
+    pub fn column(self, column: ColumnDef) -> ColumnDef {
+        match self {
+            StoredForms::Native => column,
+            StoredForms::Legacy => column.into_legacy(),
+        }
+    }
+}
+
+/// The declaration that storage keeps. Types that fall back to JSON, such as an array of an unknown type, are declared as JSON.
+pub(super) fn stored_sql_type(ty: DataType, declared: &str) -> &str {
+    match ty {
+        DataType::JsonArray => ColumnDef::ARRAY,
+        DataType::Json | DataType::JsonMember if !declared.eq_ignore_ascii_case("JSONB") => "JSON",
+        _ => declared,
+    }
 }
 
 pub(super) fn column_def(c: &stoa_sql::ColumnDef) -> ColumnDef {
     ColumnDef {
         name: c.name.clone(),
-        ty: stored_type(c.ty),
+        ty: c.ty.to_arrow(),
         nullable: c.nullable,
         bitmap_index: match c.bitmap_index {
             stoa_sql::BitmapIndex::Auto => BitmapIndex::Auto,
             stoa_sql::BitmapIndex::Declared => BitmapIndex::Declared,
             stoa_sql::BitmapIndex::None => BitmapIndex::None,
         },
-        sql_type: stored_sql_type(c.ty, &c.sql_type).0.to_owned(),
+        sql_type: stored_sql_type(c.ty, &c.sql_type).to_owned(),
     }
 }
 

@@ -10,7 +10,7 @@ use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{DataType, Query};
 use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
 
-use super::{Session, column_type, ddl, table_info};
+use super::{Session, table_info};
 use crate::{Error, Result};
 
 /// The name of a table as its own expressions write it.
@@ -57,11 +57,11 @@ pub(super) fn check(session: &Session, def: &TableDef) -> Result<()> {
     for (ordinal, column) in def.columns.iter().enumerate() {
         match def.computed(ordinal) {
             Some(Computed::Default(text)) => {
-                is_timeless(&format!("DEFAULT of column '{}'", column.name), default(text, column_type(column)))?;
+                is_timeless(&format!("DEFAULT of column '{}'", column.name), default(text, column.logical_type()))?;
             }
             Some(Computed::Generated(text)) => {
                 let what = format!("generated column '{}'", column.name);
-                if !is_timeless(&what, RowValue::Expression(text.clone(), given.clone()).cast(column_type(column)))? {
+                if !is_timeless(&what, RowValue::Expression(text.clone(), given.clone()).cast(column.logical_type()))? {
                     let why = "its expression must be immutable";
                     return Err(Error::Invalid(format!("table '{}', {what}: {why}", def.name)));
                 }
@@ -75,8 +75,8 @@ pub(super) fn check(session: &Session, def: &TableDef) -> Result<()> {
 }
 
 /// The value of a new column's default in the existing rows; `None` if the expression is volatile.
-pub(super) fn initial_value(session: &Session, column: &stoa_sql::ColumnDef, text: &str) -> Result<Option<ArrayRef>> {
-    let (query, _) = bind(&TableDef::default(), &session.view().session(), default(text, column.ty))?;
+pub(super) fn initial_value(session: &Session, ty: DataType, text: &str) -> Result<Option<ArrayRef>> {
+    let (query, _) = bind(&TableDef::default(), &session.view().session(), default(text, ty))?;
     let mut volatile = false;
     for plan in query.plans() {
         plan.walk(&mut |plan| volatile |= plan.expressions().into_iter().any(is_volatile));
@@ -86,8 +86,28 @@ pub(super) fn initial_value(session: &Session, column: &stoa_sql::ColumnDef, tex
     }
     let rows = session.store.execute(&session.physical(query)?, &session.cancel_token())?;
     let value = rows.batches.iter().find(|rows| rows.num_rows() == 1).map(|rows| rows.column(0).clone());
-    let value = value.ok_or_else(|| Error::Invalid(format!("the DEFAULT of column '{}' has no value", column.name)))?;
-    ddl::as_stored(&value, column.ty).map(Some)
+    let value = value.ok_or_else(|| Error::Invalid(format!("DEFAULT {text} has no value")))?;
+    Ok(Some(value))
+}
+
+/// The value of a constant TIMESTAMPTZ default. As in PostgreSQL, it is read in the time zone of the session that declares it.
+pub(super) fn zoned_constant(session: &Session, ty: DataType, text: &str) -> Result<Option<stoa_plan::Value>> {
+    let is_constant =
+        || bind(&TableDef::default(), &SessionNames::default(), default(text, ty)).is_ok_and(|(_, timeless)| timeless);
+    if !ty.contains(&|ty| ty == DataType::Instant) || !is_constant() {
+        return Ok(None);
+    }
+    let value = initial_value(session, ty, text)?.map(|value| stoa_exec::value_at(&value, 0));
+    Ok(value.transpose().map_err(stoa_exec::Error::from)?)
+}
+
+/// A declared column with its [`zoned_constant`], for which the parser gives both a value in UTC and the text.
+pub(super) fn with_zoned_default(session: &Session, column: &stoa_sql::ColumnDef) -> Result<stoa_sql::ColumnDef> {
+    let (Some(in_utc), Some(stoa_sql::Computed::Default(text))) = (&column.default, &column.computed) else {
+        return Ok(column.clone());
+    };
+    let default = zoned_constant(session, column.ty, text)?.or_else(|| Some(in_utc.clone()));
+    Ok(stoa_sql::ColumnDef { default, computed: None, ..column.clone() })
 }
 
 /// The definition with a column renamed, in its expressions too.

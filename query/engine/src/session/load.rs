@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use arrow::array::RecordBatch;
-use stoa_columnstore::{RowNames, TableDef, conform};
+use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, KeptRows};
 
@@ -14,7 +14,7 @@ use super::kinds::{Operation, or_view};
 use super::rules::Rules;
 use super::timeouts::Busy;
 use super::{Session, Workload, change};
-use crate::{Error, Result, Rows};
+use crate::{Error, Result, Rows, conform};
 
 /// Bytes of a load that wait in memory for its transaction; the rest is spilled.
 const PENDING_BYTES: usize = 16 << 20;

@@ -107,7 +107,7 @@ pub use sequences::{Sequences, is_sequence};
 pub use state::ClientConnection;
 pub use temporary::is_temporary;
 pub use variables::MYSQL_VERSION;
-pub(crate) use view::{View, column_type, view_columns};
+pub(crate) use view::{View, view_columns};
 
 /// Why a data directory does not skip partitions.
 const ALL_THERE: &str = "partial results require a cluster, not a data directory";

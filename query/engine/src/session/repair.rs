@@ -14,7 +14,7 @@ use stoa_sql::{Catalog, CreateSequence, NewKey, RowQuery, RowValue, SessionNames
 use super::alter::Scan;
 use super::expressions::{self, is_generated};
 use super::schema::{SchemaTransaction, same_name};
-use super::{Session, column_type, is_temporary, sql_type_name, table_info};
+use super::{Session, is_temporary, sql_type_name, table_info};
 use crate::{Result, Store};
 
 /// Repairs the tables of a database. It must run before leftover temporary tables are dropped; on a cluster, on the leader.
@@ -183,7 +183,7 @@ fn is_not_null_guard(def: &TableDef, check: &Check) -> bool {
 /// The generated column `c$new` into which ALTER COLUMN TYPE cast `c`.
 fn unfinished_conversion(def: &TableDef) -> Option<String> {
     let last = def.columns.last()?;
-    let cast = format!("CAST({} AS {})", quote_identifier(last.name.strip_suffix("$new")?), sql_type_name(column_type(last)));
+    let cast = format!("CAST({} AS {})", quote_identifier(last.name.strip_suffix("$new")?), sql_type_name(last.logical_type()));
     (def.computed(def.columns.len() - 1) == Some(&Computed::Generated(cast))).then(|| last.name.clone())
 }
 

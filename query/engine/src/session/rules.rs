@@ -1,5 +1,5 @@
 //! The rules of a table, kept by the rows that a statement writes: defaults that are computed, generated columns, CHECK, and that the
-//! texts of an INTERVAL column are INTERVALs.
+//! values of an INTERVAL column that is stored as text are valid.
 //!
 //! All of them are one projection over the rows, which are in memory. Columns of the Arrow type Null are those that the statement gives no
 //! values for: they get their defaults.
@@ -11,16 +11,16 @@ use arrow::compute::{SortOptions, sort_to_indices, take};
 use arrow::datatypes::DataType;
 use arrow::util::display::array_value_to_string;
 use parking_lot::Mutex;
-use stoa_columnstore::{Check, ColumnDef, Computed, RowNames, TableDef, conform};
+use stoa_columnstore::{Check, ColumnDef, Computed, RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_sql::{RowQuery, RowSelection, RowValue, TableInfo, quote_identifier};
 
 use super::returning::rows_table;
-use super::view::column_type;
 use super::{Session, expressions, numbers, table_info};
-use crate::{Error, Result};
+use crate::stored_values::value_text;
+use crate::{Error, Result, conform};
 
 /// Numbers the rows, or has their addresses.
 const ROW: &str = "$row";
@@ -73,7 +73,7 @@ impl Rules {
     fn no_interval(&self, rows: &RecordBatch, names: RowNames) -> Option<Error> {
         let mut intervals = self.def.columns.iter().zip(rows.columns()).filter(|(column, _)| column.is_interval());
         intervals.find_map(|(column, texts)| {
-            let read = stoa_exec::cast(texts, &column_type(column).to_arrow(), true).ok()?;
+            let read = stoa_exec::cast(texts, &column.logical_type().to_arrow(), true).ok()?;
             let row = (0..texts.len()).find(|row| texts.is_valid(*row) && read.is_null(*row))?;
             let place =
                 format!("table '{}', column '{}', {} {}", self.def.name, column.name, names.unit, names.first + row as u64);
@@ -208,13 +208,13 @@ impl Rules {
         let mut slots: Vec<usize> = (1..info.columns.len()).collect();
         for (ordinal, column) in def.columns.iter().enumerate() {
             if let Some(Computed::Default(text)) = def.computed(ordinal).filter(|_| missing[ordinal]) {
-                slots[ordinal] = query.push(expressions::default(text, column_type(column)));
+                slots[ordinal] = query.push(expressions::default(text, column.logical_type()));
             }
         }
         let given = expressions::scope(def, |ordinal| Some(slots[ordinal]));
         for (ordinal, column) in def.columns.iter().enumerate() {
             if let Some(Computed::Generated(text)) = def.computed(ordinal) {
-                slots[ordinal] = query.push(RowValue::Expression(text.clone(), given.clone()).cast(column_type(column)));
+                slots[ordinal] = query.push(RowValue::Expression(text.clone(), given.clone()).cast(column.logical_type()));
             }
         }
         let (all, mut output) = (expressions::scope(def, |ordinal| Some(slots[ordinal])), vec![0]);
@@ -240,7 +240,7 @@ pub(super) fn broken(def: &TableDef, check: &Check, columns: &[ArrayRef], row: u
     let value = |column: &ArrayRef| match column.is_null(row) {
         true => "NULL".to_owned(),
         false => {
-            let text = array_value_to_string(column, row).unwrap_or_else(|_| "?".to_owned());
+            let text = value_text(column, row).unwrap_or_else(|_| "?".to_owned());
             match text.char_indices().nth(SHOWN.1) {
                 Some((end, _)) => format!("{}...", &text[..end]),
                 None => text,

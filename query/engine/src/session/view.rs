@@ -1,6 +1,6 @@
 //! What the binder and the optimizer see of a session's tables.
 
-use stoa_columnstore::{ColumnDef, Computed, TableDef, UniqueKey};
+use stoa_columnstore::{Computed, TableDef, UniqueKey};
 use stoa_plan::names::{TableName, relative};
 use stoa_plan::{DataType, Field, StatisticsSource, TableStatistics};
 use stoa_sql::{
@@ -11,29 +11,11 @@ use super::is_listed;
 use super::temporary::Temporary;
 use crate::{Clients, Error, Result, Store, information_schema};
 
-/// The type of a column.
-pub(crate) fn column_type(column: &ColumnDef) -> DataType {
-    if column.is_json() {
-        return DataType::Json;
-    }
-    if column.is_uuid() {
-        return DataType::Uuid;
-    }
-    if column.is_interval() {
-        return DataType::Interval;
-    }
-    if column.is_instant() {
-        return DataType::Instant;
-    }
-    // The catalog only ever stores types that came from this mapping.
-    DataType::from_arrow(&column.ty).unwrap_or(DataType::Null)
-}
-
 /// A table as the binder sees it.
 pub(super) fn table_info(def: &TableDef) -> TableInfo {
     let columns = def.columns.iter().enumerate().map(|(i, c)| TableColumn {
         name: c.name.clone(),
-        ty: if c.is_interval() { DataType::Utf8 } else { column_type(c) },
+        ty: if c.is_interval() { DataType::Utf8 } else { c.logical_type() },
         nullable: c.nullable,
         default: def.default_value(i).ok().flatten(),
         filled: def.computed(i).is_some(),

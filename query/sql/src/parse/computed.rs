@@ -126,7 +126,9 @@ fn default(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -
     let value = cursor.operand()?;
     let text = lines.marked(&tokens[..tokens.len() - cursor.rest().len()]);
     column.default = bind::constant(&value, column.ty, lines.dialect).map_err(|error| error.placed(place))?;
-    column.computed = column.default.is_none().then_some(Computed::Default(text));
+    // A TIMESTAMPTZ was read in UTC. It keeps its text, which the session reads again in its own zone.
+    let is_zoned = column.ty.contains(&|ty| ty == DataType::Instant) && column.default != Some(stoa_plan::Value::Null);
+    column.computed = (column.default.is_none() || is_zoned).then_some(Computed::Default(text));
     Ok(())
 }
 

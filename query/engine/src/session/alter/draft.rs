@@ -191,10 +191,11 @@ impl<'s> Draft<'s> {
     }
 
     fn add_column(&mut self, column: &stoa_sql::ColumnDef) -> Result<()> {
+        let column = &expressions::with_zoned_default(self.session, column)?;
         let constant = RowValue::Literal(Literal { ty: column.ty, value: column.default.clone().unwrap_or(Value::Null) });
         let (value, initial) = match &column.computed {
             Some(stoa_sql::Computed::Default(text)) => {
-                (expressions::default(text, column.ty), expressions::initial_value(self.session, column, text)?)
+                (expressions::default(text, column.ty), expressions::initial_value(self.session, column.ty, text)?)
             }
             _ => (constant, ddl::default_value(column)?),
         };
@@ -206,9 +207,10 @@ impl<'s> Draft<'s> {
         }
         let (ordinal, stored) = (self.columns.len(), ColumnDef { nullable: source.nullable, ..ddl::column_def(column) });
         let stored = collations::resolved(self.session, stored, self.def.collation());
+        let stored = ddl::StoredForms::of(self.session).column(stored);
+        let initial = initial.map(|value| ddl::stored_default(&self.def.name, &stored, &value)).transpose()?;
         self.change(&Change::AddColumn { column: stored, default: initial, computed: ddl::computed(column) })?;
         self.def.columns[ordinal].nullable = column.nullable;
-        self.edit(|def| def.with_nested_type(ordinal, ddl::stored_sql_type(column.ty, &column.sql_type).1));
         self.columns.push(source);
         self.rebuilds |= per_row;
         if is_generated(&self.def, ordinal) { self.check_references() } else { Ok(()) }
@@ -250,6 +252,10 @@ impl<'s> Draft<'s> {
 
     /// A constant default is also the value of rows that predate the column, so it stays and an expression overrides it.
     fn set_default(&mut self, ordinal: usize, default: Option<String>) -> Result<()> {
+        let ty = self.def.columns[ordinal].logical_type();
+        let constant = default.as_deref().filter(|text| !text.ends_with(stoa_sql::ON_UPDATE));
+        let zoned = constant.map(|text| expressions::zoned_constant(self.session, ty, text)).transpose()?.flatten();
+        let default = zoned.map(|value| ddl::literal_text(ty, &value)).transpose()?.or(default);
         let has_default = self.def.computed(ordinal).is_some() || self.def.default_value(ordinal)?.is_some();
         self.set_computed(ordinal, default.or_else(|| has_default.then(|| "NULL".to_owned())).map(Computed::Default))
     }
@@ -302,8 +308,12 @@ impl<'s> Draft<'s> {
             let way_out = "DROP it and ADD it with the new type";
             return Err(Error::Invalid(format!("generated column '{}' cannot change its type: {way_out}", old.name)));
         }
-        let (sql_type, nested_type) = ddl::stored_sql_type(ty, declared);
-        let new = ColumnDef { ty: ddl::stored_type(ty), sql_type: sql_type.to_owned(), ..old.clone() };
+        let sql_type = ddl::stored_sql_type(ty, declared);
+        let new = ddl::StoredForms::of(self.session).column(ColumnDef {
+            ty: ty.to_arrow(),
+            sql_type: sql_type.to_owned(),
+            ..old.clone()
+        });
         let new = collations::resolved(self.session, new, self.def.collation());
         if using.is_some() || old.collation() != new.collation() || !keeps_values(old, &new) {
             // Converted values could expire early.
@@ -314,14 +324,13 @@ impl<'s> Draft<'s> {
                 )));
             }
             keys::check_conversion(&self.def, ordinal, &new, using.is_some())?;
-            self.convert_values(ordinal, ty, using)?;
+            self.convert_values(ordinal, new.logical_type(), using)?;
             let name = LocalName::Displaced(&ordinal.to_string()).encode();
             let column = ColumnDef { name, nullable: true, ..new.clone() };
             self.change(&Change::AddColumn { column, default: None, computed: self.def.computed(ordinal).cloned() })?;
             self.change(&Change::ReplaceColumn(new.name.clone()))?;
         }
         self.def.columns[ordinal] = new;
-        self.edit(|def| def.with_nested_type(ordinal, nested_type));
         Ok(())
     }
 
@@ -345,7 +354,7 @@ impl<'s> Draft<'s> {
             let what = format!("the default of column '{}' cannot be cast to {}: {error}", column.name, column.sql_type);
             Error::Known(Cause::WrongValue, what)
         })?;
-        self.def = self.def.clone().with_default(ordinal, &ddl::as_stored(&value, ty)?)?;
+        self.def = ddl::with_default(self.def.clone(), ordinal, &value)?;
         Ok(())
     }
 
@@ -393,7 +402,8 @@ impl<'a> Numbering<'a> {
 fn keeps_values(old: &ColumnDef, new: &ColumnDef) -> bool {
     let wider = new.max_length().is_none_or(|after| old.max_length().is_some_and(|before| before <= after));
     let finer = new.second_digits().is_none_or(|after| old.second_digits().is_some_and(|before| before <= after));
-    let form = |column: &ColumnDef| (column.is_json(), column.is_uuid(), column.is_interval(), column.choices());
-    let is_free = form(new) == (false, false, false, None);
-    new.ty == old.ty && wider && finer && (is_free || form(old) == form(new)) && old.is_instant() == new.is_instant()
+    let is_free = matches!(new.logical_type(), DataType::Utf8 | DataType::Collated(_)) || old.is_json() && new.is_json();
+    // The declaration of a nested type may limit its elements.
+    let is_same = old.logical_type() == new.logical_type() && (!new.ty.is_nested() || old.sql_type == new.sql_type);
+    new.ty == old.ty && wider && finer && (is_free || is_same)
 }

@@ -17,7 +17,11 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
             def.ordinal(name).map(|ordinal| ordinal as u32).ok_or_else(missing)
         };
         let columns = key.columns.iter().map(ordinal).collect::<Result<Vec<u32>>>()?;
-        if let Some(column) = columns.iter().map(|at| &def.columns[*at as usize]).find(|column| column.is_interval()) {
+        if let Some(column) = columns
+            .iter()
+            .map(|at| &def.columns[*at as usize])
+            .find(|column| column.logical_type() == stoa_plan::DataType::Interval)
+        {
             let why = "which cannot be part of a key";
             return Err(Error::Invalid(format!("'{}' is INTERVAL, {why}", column.name)));
         }

@@ -12,7 +12,7 @@ use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue};
 
 use super::draft::{Draft, Source};
 use crate::session::rules::{self, Rules};
-use crate::session::{Session, column_type, expressions, streamed, table_info};
+use crate::session::{Session, expressions, streamed, table_info};
 use crate::{Error, Result, existing};
 
 /// See the module.
@@ -59,10 +59,10 @@ impl Scan<'_> {
         let pending = pending_rules(draft, &*existing(&*session.store, staged)?);
         let (mut query, mut output) = (draft.query.clone(), vec![]);
         for (ordinal, (source, column)) in draft.columns.iter().zip(&pending.columns).enumerate() {
-            let null = || RowValue::Literal(Literal { ty: column_type(column), value: Value::Null });
+            let null = || RowValue::Literal(Literal { ty: column.logical_type(), value: Value::Null });
             let value = if pending.computed(ordinal).is_some() { null() } else { source.value.clone() };
-            // A column that was or is an INTERVAL is stored as text.
-            let is_text = column.is_interval() || column_type(column) == DataType::Utf8;
+            // Intervals that are stored as text were parsed by the scan.
+            let is_text = column.is_interval() || column.logical_type() == DataType::Utf8;
             output.push(query.push(if is_text { value.cast(DataType::Utf8) } else { value }));
         }
         let (plan, rules) = (self.plan(&query, RowSelection::All, &output)?, Rules::of(&pending));

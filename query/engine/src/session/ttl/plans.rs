@@ -11,7 +11,6 @@ use stoa_sql::Zone;
 
 use super::parse_zone;
 use crate::Result;
-use crate::session::column_type;
 
 const DAY_MICROS: i64 = 86_400_000_000;
 
@@ -31,7 +30,7 @@ pub(super) fn expired(def: &TableDef, now: u64) -> Result<Vec<Query>> {
 /// The rows whose column is in a range of microseconds. The bare column is compared, so that zone maps apply.
 fn addresses(def: &TableDef, ordinal: u32, range: &RangeInclusive<i64>) -> Query {
     let column = &def.columns[ordinal as usize];
-    let ty = column_type(column).stored();
+    let ty = column.logical_type().stored();
     let time = Field { id: TIME, name: column.name.clone(), ty, nullable: column.nullable };
     let address = Field { id: ADDRESS, name: "$row".to_owned(), ty: DataType::UInt64, nullable: false };
     let mut plan = Plan::new(Node::Scan(Scan {
