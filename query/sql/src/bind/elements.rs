@@ -36,6 +36,19 @@ pub(super) fn unmarked(value: Expr) -> Expr {
     }
 }
 
+/// `value` in terms of the `column` of a grouping key, if it is that element without its mark or that JSON member as text.
+pub(super) fn through_key(value: &Expr, key: &Expr, column: &Expr) -> Option<Expr> {
+    match (key, value) {
+        (Expr::Cast { input, ty, .. }, _) if is_marked(key) && **input == *value => Some(zones::retyped(column.clone(), *ty)),
+        (Expr::Cast { input, .. }, _) if is_marked(key) => through_key(value, input, column),
+        (
+            Expr::Function { function: Function::Json(JsonFunction::Part), args: member, .. },
+            Expr::Function { function: Function::Json(JsonFunction::ExtractText), args, .. },
+        ) if member == args => Some(json::call(JsonFunction::ExtractText, vec![column.clone()])),
+        _ => None,
+    }
+}
+
 impl Binder<'_> {
     /// A value that was extracted from a list, struct or map.
     pub(super) fn element(&self, value: Expr) -> Expr {

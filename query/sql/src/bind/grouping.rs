@@ -329,8 +329,9 @@ pub(super) fn replace(expr: &mut Expr, map: &[(Expr, Expr)]) {
     if matches!(expr, Expr::Literal(_)) {
         return;
     }
-    match map.iter().find(|(from, _)| from == expr) {
-        Some((_, to)) => *expr = to.clone(),
+    let same = map.iter().find(|(from, _)| from == expr).map(|(_, to)| to.clone());
+    match same.or_else(|| map.iter().find_map(|(from, to)| super::elements::through_key(expr, from, to))) {
+        Some(to) => *expr = to,
         None => expr.children_mut().into_iter().for_each(|child| replace(child, map)),
     }
 }

@@ -57,7 +57,7 @@ fn widened(current: DataType, value: &Expr) -> Option<DataType> {
         let has_time = |operand: &Expr| matches!(operand, Expr::Literal(Literal { value: Value::Interval { nanos, .. }, .. }) if *nanos != 0);
         return value.children().into_iter().any(has_time).then_some(DataType::Timestamp);
     }
-    if current.is_nested() {
+    if current.is_nested() || matches!(current, DataType::Enum(_)) && super::literals::is_text(value.data_type()) {
         return common_type(&[current, value.data_type()]).filter(|wider| *wider != current);
     }
     // Digits after the point; a floating-point number counts as having more than any DECIMAL.
@@ -148,7 +148,7 @@ impl Binder<'_> {
             let mut is_stable = true;
             for (at, (field, next)) in rounds.fields.iter_mut().zip(&step.columns).enumerate() {
                 // MySQL always converts to the types of the first rows.
-                let is_fixed = self.dialect.is_mysql() || has_declared_type(seed, at);
+                let is_fixed = self.dialect.is_mysql() && field.ty.is_numeric() || has_declared_type(seed, at);
                 let Some(wider) = widened(field.ty, &definition(&step.plan, next)).filter(|_| !is_fixed) else { continue };
                 // A scale that grows with every round, as that of a product does, fits no DECIMAL.
                 let widest = match field.ty {

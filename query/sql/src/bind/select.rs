@@ -393,6 +393,7 @@ impl Binder<'_> {
                 ty,
             };
             let field = self.field(name, ty, true);
+            self.origins.extend(self.origin(value).map(|origin| (field.id, origin)));
             first.push((field.clone(), call));
             field
         };
