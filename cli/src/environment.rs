@@ -68,7 +68,7 @@ pub const VARIABLES: [Variable; 35] = [
     production("STOA_CHECKPOINT_BYTES", Takes::Count, "268435456", "Write-ahead log size that triggers a checkpoint, in bytes"),
     production("STOA_HISTORY", Takes::Path, "~/.stoa_history", "History file of the SQL shell"),
     test("STOA_FSYNC", Takes::Switch, "1", "0 disables fsync; a machine crash can then lose commits"),
-    test("STOA_EAGER_MAINTENANCE", Takes::Switch, "0", "Flush, merge and write a manifest after every commit"),
+    test("STOA_EAGER_MAINTENANCE", Takes::Switch, "0", "Flush, merge and checkpoint after every commit; shred all JSON"),
     test("STOA_INDEXES", Takes::Switch, "1", "0 disables and removes index files; results stay the same"),
     test("STOA_VECTOR_SIZE", Takes::Count, "4096", "Rows per batch passed between operators"),
     test("STOA_HASH_ZERO", Takes::Switch, "0", "Force all hash values to collide"),

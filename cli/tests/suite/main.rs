@@ -41,6 +41,7 @@ mod garbled_answers;
 mod identity;
 mod index_scans;
 mod isolation;
+mod json_paths;
 mod large_changes;
 #[path = "../leaves/mod.rs"]
 mod leaves;

@@ -1,0 +1,64 @@
+//! JSON paths and struct fields are read from child columns, as EXPLAIN ANALYZE shows.
+
+use crate::place::Place;
+
+fn place() -> Place {
+    let place = Place::new();
+    let user = "json_object('name', 'user ' || i % 7, 'admin', i % 100 = 0)";
+    let time = "TIMESTAMP '2024-01-01' + i * INTERVAL '1 minute'";
+    let document = format!("json_object('n', i, 'x', i * 0.25, 'user', {user}, 'at', {time}, 'k' || i % 10, i, 'rare' || i, 1)");
+    place.csv(&format!(
+        "CREATE TABLE t (id BIGINT, j JSON, s STRUCT(n BIGINT, part STRUCT(name TEXT)), SORT KEY (id)) WITH (partitions = 1);
+         INSERT INTO t SELECT i, {document}, {{'n': i, 'part': {{'name': 'user ' || i % 7}}}} FROM range(10000) r (i);
+         OPTIMIZE TABLE t FLUSH"
+    ));
+    place
+}
+
+#[test]
+fn every_spelling_of_a_filter_runs_on_a_child_column() {
+    let place = place();
+    for (filter, count) in [
+        ("j->'user'->>'name' = 'user 3'", 1429),
+        ("j.user.name LIKE '%3'", 1429),
+        ("j::`user`::$name IN ('user 3', 'nobody')", 1429),
+        ("j #>> '{user,admin}' = 'true'", 100),
+        ("CAST(j.user.admin AS BOOLEAN)", 100),
+        ("json_value(j, '$.n') = '17'", 1),
+        ("j.n < 9.5", 10),
+        ("j->'x' BETWEEN 1 AND 2", 5),
+        ("j::%n < 9.5", 10),
+        ("json_extract_bigint(j, 'n') < 10", 10),
+        ("(j->>'n')::INT IN (1, 2)", 2),
+        ("(j->>'n')::DECIMAL(9, 2) < 1.5", 2),
+        ("(j->>'x')::DOUBLE <= 0", 1),
+        ("(j->>'at')::TIMESTAMP < '2024-01-01 01:00:00'", 60),
+        ("(j->>'at')::DATE = '2024-01-02'", 1440),
+        ("j->'k3' IS NOT NULL", 1000),
+        ("j.k3 > 9000", 100),
+        ("s.n < 10", 10),
+        ("s.part.name = 'user 3'", 1429),
+    ] {
+        let query = format!("SELECT count(*) AS n FROM t WHERE {filter}");
+        assert_eq!(place.csv(&query), format!("n\n{count}\n"), "{filter}");
+        let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
+        assert!(plan.contains("(child column)"), "{plan}");
+    }
+}
+
+#[test]
+fn whole_values_are_read_only_on_request() {
+    let place = place();
+    for (query, read) in [
+        ("SELECT j->>'$.user.name', count(*) FROM t GROUP BY 1", "(dictionary)"),
+        ("SELECT a.j.user.name, b.s.part.name FROM t a LEFT JOIN t b ON (a.j->>'n')::INT = b.s.n + 1", "(dictionary)"),
+        ("SELECT count(j->'rare7') FROM t", "(templates)"),
+    ] {
+        let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
+        assert!(
+            plan.contains(read) && !["(shredded)", "(struct)", "whole values"].iter().any(|whole| plan.contains(whole)),
+            "{plan}"
+        );
+    }
+    assert!(place.csv("EXPLAIN ANALYZE SELECT j FROM t").contains("j (shredded)"));
+}
