@@ -57,8 +57,8 @@ fn per_byte(function: Function) -> usize {
         Function::Json(J::Quote | J::ToJson) => 6,
         Function::Pattern(P::All) | Function::Json(J::Split) => 9,
         Function::Json(J::Set | J::Insert | J::Replace | J::Remove | J::Merge | J::Concat) => 3,
-        Function::Json(J::Object | J::Unquote | J::Keys | J::Sorted | J::Distinct | J::Histogram | J::Key) => 2,
-        Function::Json(J::Array | J::WithoutNulls | J::Normal | J::Overlaps | J::MostFrequent) => 1,
+        Function::Json(J::Object | J::Unquote | J::Keys | J::Key) => 2,
+        Function::Json(J::Array | J::WithoutNulls | J::Normal | J::Overlaps) => 1,
         Function::Operator(O::NumberKey | O::CollationKey | O::CollationFold | O::JsonNumberKey | O::LeftBytes) => 2,
         _ => 0,
     }
@@ -68,9 +68,8 @@ fn per_byte(function: Function) -> usize {
 fn per_element(function: Function) -> usize {
     use JsonFunction as J;
     match function {
-        Function::Json(J::Sum | J::Average | J::Deviation | J::DotProduct | J::Distance | J::Cosine) => 8,
-        Function::Json(J::Reversed | J::Slice | J::Keys | J::Remove | J::Histogram | J::Entropy | J::MostFrequent) => 16,
-        Function::Json(J::Sorted | J::Distinct | J::Overlaps | J::Normal | J::Key) => 64,
+        Function::Json(J::Keys | J::Remove) => 16,
+        Function::Json(J::Overlaps | J::Normal | J::Key) => 64,
         _ => 0,
     }
 }

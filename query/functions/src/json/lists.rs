@@ -1,4 +1,4 @@
-//! Arrays of single values: texts in parts and together again, places of values.
+//! Functions that read or write the text of a JSON array in one pass. Plans of earlier releases call them too.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -7,12 +7,10 @@ use arrow::array::{ArrayRef, BooleanArray};
 use arrow::datatypes::Int64Type;
 use memchr::memmem::Finder;
 use stoa_json::special;
-use stoa_plan::functions::JsonFunction;
 
 use super::scan::{Kind, Value, member_of, quote};
 use super::{elements_of, json_at, order};
 use crate::arguments::Arguments;
-use crate::digits::Number;
 use crate::{Result, budget, refused};
 
 /// The most numbers of a series that becomes an array.
@@ -123,46 +121,6 @@ pub(super) fn write<'a>(elements: impl IntoIterator<Item = &'a str>, out: &mut S
         budget::push(out, element)?;
     }
     budget::push(out, "]")
-}
-
-/// An array with its elements in another order, or each of them once.
-pub(super) fn arranged(function: JsonFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (arrays, mut number) = (arguments.texts(0), Number::default());
-    let mut key = |element: Value<'_>| {
-        let mut key = vec![u8::from(element.kind() == Kind::Null)];
-        order::key(element, &mut number, &mut key);
-        key
-    };
-    arguments.write_texts(|row, out| {
-        let elements = Value::of(arrays.at(row)).elements();
-        if function == JsonFunction::Reversed {
-            let mut elements: Vec<&str> = elements.map(Value::text).collect();
-            elements.reverse();
-            return write(elements, out);
-        }
-        let mut elements: Vec<(Vec<u8>, &str)> = elements.map(|element| (key(element), element.text())).collect();
-        if function == JsonFunction::Sorted {
-            elements.sort_by(|(a, _), (b, _)| a.cmp(b));
-        } else {
-            let mut seen = std::collections::HashSet::new();
-            elements.retain(|(key, _)| seen.insert(key.clone()));
-        }
-        write(elements.into_iter().map(|(_, text)| text), out)
-    })
-}
-
-/// The elements from a place up to another, both counted from 1, or from the end below 0.
-pub(super) fn slice(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (arrays, first) = (arguments.texts(0), arguments.values::<Int64Type>(1));
-    let last = (arguments.len() > 2).then(|| arguments.values::<Int64Type>(2));
-    arguments.write_texts(|row, out| {
-        let elements: Vec<&str> = Value::of(arrays.at(row)).elements().map(Value::text).collect();
-        let count = elements.len() as i64;
-        let place = |place: i64| if place < 0 { count.saturating_add(place).saturating_add(1) } else { place };
-        let from = place(first.at(row)).clamp(1, count + 1);
-        let to = last.map_or(count, |last| place(last.at(row))).clamp(from - 1, count);
-        write(elements[from as usize - 1..to as usize].iter().copied(), out)
-    })
 }
 
 /// The array without the elements that equal a value, or with another one in their place.

@@ -1,8 +1,8 @@
 //! Functions of JSON, which is a text that is known to be valid.
 
+mod as_lists;
 mod depth;
 mod edit;
-mod folds;
 mod lists;
 mod order;
 mod path;
@@ -12,16 +12,16 @@ use arrow::array::{Array, ArrayRef};
 use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use serde::de::IgnoredAny;
 use stoa_error::Cause;
-use stoa_plan::functions::JsonFunction;
+use stoa_plan::functions::{JsonFunction, NestedFunction};
 
 use crate::arguments::{Argument, Arguments};
 use crate::digits::Number;
 pub use crate::digits::number_of_key;
 use crate::results::Made;
 use crate::{Result, cast, overflow, refused, refused_for};
+pub(crate) use as_lists::extreme_element;
 pub(crate) use depth::check_depth;
 use edit::Put;
-pub(crate) use folds::extreme_element;
 pub(crate) use lists::{has_element, series, write_array, zipped};
 use path::Path;
 pub use path::{PathStep, check_path, path_steps};
@@ -66,15 +66,21 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
         JsonFunction::Split => lists::split(arguments),
         JsonFunction::Join => lists::join(arguments),
         JsonFunction::Position => lists::position(arguments),
-        JsonFunction::Sorted | JsonFunction::Distinct | JsonFunction::Reversed => lists::arranged(function, arguments),
-        JsonFunction::Slice => lists::slice(arguments),
         JsonFunction::Without | JsonFunction::Exchange => lists::exchange(arguments),
         JsonFunction::Zip => zipped(arguments, false),
-        JsonFunction::Sum | JsonFunction::Average | JsonFunction::Deviation => folds::of_numbers(function, arguments),
-        JsonFunction::Histogram => folds::histogram(arguments),
-        JsonFunction::Entropy => folds::entropy(arguments),
-        JsonFunction::MostFrequent => folds::most_frequent(arguments),
-        JsonFunction::DotProduct | JsonFunction::Distance | JsonFunction::Cosine => folds::of_vectors(function, arguments),
+        JsonFunction::Sorted => as_lists::evaluate(NestedFunction::ListSort, arguments),
+        JsonFunction::Distinct => as_lists::evaluate(NestedFunction::ListDistinct, arguments),
+        JsonFunction::Reversed => as_lists::evaluate(NestedFunction::ListReverse, arguments),
+        JsonFunction::Slice => as_lists::evaluate(NestedFunction::ListSlice, arguments),
+        JsonFunction::Sum => as_lists::evaluate(NestedFunction::ListSum, arguments),
+        JsonFunction::Average => as_lists::evaluate(NestedFunction::ListAverage, arguments),
+        JsonFunction::Deviation => as_lists::evaluate(NestedFunction::ListMad, arguments),
+        JsonFunction::Histogram => as_lists::evaluate(NestedFunction::ListHistogram, arguments),
+        JsonFunction::Entropy => as_lists::evaluate(NestedFunction::ListEntropy, arguments),
+        JsonFunction::MostFrequent => as_lists::evaluate(NestedFunction::ListTopK, arguments),
+        JsonFunction::DotProduct => as_lists::evaluate(NestedFunction::DotProduct, arguments),
+        JsonFunction::Distance => as_lists::evaluate(NestedFunction::Distance, arguments),
+        JsonFunction::Cosine => as_lists::evaluate(NestedFunction::CosineSimilarity, arguments),
         JsonFunction::Overlaps => {
             let (first, second) = (arguments.texts(0), arguments.texts(1));
             arguments.test(|row| Ok(order::overlaps(Value::of(first.at(row)), Value::of(second.at(row)))))

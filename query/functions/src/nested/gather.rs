@@ -81,13 +81,13 @@ pub(super) fn push_range(indices: &mut Vec<u32>, range: Range<usize>) {
 }
 
 /// A number of elements as a list offset.
-pub(super) fn offset(elements: usize) -> Result<i32> {
+pub(crate) fn offset(elements: usize) -> Result<i32> {
     i32::try_from(elements)
         .or_else(|_| refused_for(Cause::TooLong, format!("the lists of a batch exceed the limit of {} elements", i32::MAX)))
 }
 
 /// Reserves memory for elements and checks for cancellation.
-pub(super) fn reserve_elements(count: usize, width: usize) -> Result<()> {
+pub(crate) fn reserve_elements(count: usize, width: usize) -> Result<()> {
     offset(count)?;
     budget::reserve(count * width)?;
     budget::spend(count)

@@ -24,7 +24,7 @@ use stoa_plan::functions::NestedFunction;
 
 use crate::arguments::Arguments;
 use crate::{Result, regexp};
-pub(crate) use gather::{canonical, element_type, list_array};
+pub(crate) use gather::{canonical, element_type, list_array, offset, reserve_elements};
 pub(crate) use structs::struct_array;
 
 pub(crate) fn evaluate(function: NestedFunction, call: &Arguments<'_>, ty: DataType) -> Result<ArrayRef> {

@@ -55,6 +55,9 @@ impl Binder<'_> {
                 let args = vec![json::document(list.clone())?, integer((function == F::ListMax).into())];
                 Ok(json::call(JsonFunction::Part, vec![self.call(Function::Operator(OperatorFunction::ExtremeElement), args)?]))
             }
+            (F::ListExtract, [list, index]) => {
+                self.subscript(cast(json::document(list.clone())?, DataType::JsonArray)?, cast(index.clone(), DataType::Int64)?)
+            }
             (F::MapValues, [object]) => {
                 let values =
                     json::call(JsonFunction::Extract, vec![json::document(object.clone())?, string("$.*"), string("$[*]")]);
