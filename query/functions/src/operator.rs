@@ -19,6 +19,7 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::TruncateInterval => time::intervals::truncate(arguments),
         OperatorFunction::IntervalToChar => time::intervals::to_char(arguments),
         OperatorFunction::AddInZone => time::zoned::add(arguments),
+        OperatorFunction::CastInZone => crate::convert::cast_in_zone(arguments),
         OperatorFunction::TruncateInZone => time::zoned::truncate(arguments),
         OperatorFunction::InstantToChar => time::zoned::to_char(arguments),
         OperatorFunction::UtcOffset => time::zoned::utc_offset(arguments),

@@ -18,6 +18,7 @@ use arrow::compute::{SortOptions, nullif, take};
 use arrow::datatypes::DataType as Arrow;
 use stoa_plan::{DataType, MapType, StructType};
 
+use crate::arguments::Arguments;
 use crate::flattened::Flattened;
 use crate::{Result, Zone, refused};
 use mismatch::{Converted, Mismatch};
@@ -63,6 +64,15 @@ pub fn to_json_text(array: &ArrayRef) -> Result<ArrayRef> {
 /// As [`convert`].
 pub fn from_json_text(array: &ArrayRef, to: DataType, safe: bool, column: Option<&str>) -> Result<ArrayRef> {
     convert(array, DataType::Utf8, to, safe, column)
+}
+
+pub(crate) fn cast_in_zone(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let (from, to) = (logical_type(arguments.array(0).data_type())?, logical_type(arguments.array(1).data_type())?);
+    if (1..arguments.len()).any(|at| arguments.is_column(at)) {
+        return refused("the options of a cast must be constants");
+    }
+    let (zone, safe) = (Zone::parse(arguments.texts(2).at(0))?, arguments.values::<arrow::datatypes::Int64Type>(3).at(0) != 0);
+    Conversion { safe, zone, ..Conversion::default() }.apply(arguments.array(0), from, to)
 }
 
 pub(crate) fn logical_type(ty: &Arrow) -> Result<DataType> {

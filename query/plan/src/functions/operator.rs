@@ -56,6 +56,8 @@ family! {
             "An instant plus an INTERVAL, whose months and days follow the calendar of a time zone.";
         TruncateInZone "truncate in zone" (unit: Text, instant: Time, zone: Text) -> Gives::TIMESTAMP, [fallible],
             "`date_trunc` of an instant in a time zone.";
+        CastInZone "cast in zone" (value: Any, target: Any, zone: Text, safe: Integer) -> Gives::First, [fallible, own_nulls],
+            "A nested cast to the type of `target` that converts TIMESTAMPTZ values in a time zone.";
         IntervalToChar "interval to char" (interval: Interval, pattern: Text) -> Gives::TEXT, [fallible],
             "`to_char` of an INTERVAL.";
         InstantToChar "instant to char" (instant: Time, pattern: Text, zone: Text) -> Gives::TEXT, [fallible],

@@ -154,6 +154,7 @@ fn measure(expr: &Expr) -> (usize, usize) {
         Expr::Literal(Literal { value: Value::Str(text), .. }) => (1 + text.len() / STRING_UNIT, 1),
         Expr::Literal(_) | Expr::Column(..) => (1, 1),
         Expr::Binary { left, right, .. } => stack::recurse(|| add(add((1, 1), left), right)),
+        Expr::Lambda(call) => stack::recurse(|| expr.children().into_iter().chain([&call.body]).fold((1, 1), add)),
         // Unless the list is constant, it runs as one comparison per item.
         Expr::InList { input, list, .. } if list.iter().any(|item| !matches!(item, Expr::Literal(_))) => {
             let (size, depth) = add((0, 1), input);

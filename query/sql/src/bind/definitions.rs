@@ -254,7 +254,6 @@ pub const DEFINED: &[Defined] = &[
     same("array_to_json", &["list"], "to_json(list)"),
     of("list_cosine_distance", &["list", "other"], "1 - list_cosine_similarity(list, other)", ("list_cosine_distance(ARRAY[1], ARRAY[2])", "0.0")),
     same("array_cosine_distance", &["list", "other"], "list_cosine_distance(list, other)"),
-    same("generate_subscripts", &["list", "dimension"], "generate_series(1, json_length(list))"),
     same("explode", &["list"], "unnest(list)"),
     of("map_contains", &["object", "key"], "jsonb_exists(object, key)", ("map_contains({'a': 1}, 'a')", "true")),
     same("struct_extract", &["object", "key"], "object -> key"),

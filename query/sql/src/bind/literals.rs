@@ -135,6 +135,9 @@ fn nested_cast(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
     if !stoa_functions::can_convert(from, ty) {
         return Err(SqlError::of_type(format!("cannot cast {} to {}", from.name(), ty.name())));
     }
+    if zones::affects_nested_cast(from, ty) {
+        return Ok(zones::nested_cast(expr, ty, safe));
+    }
     let Expr::Literal(literal) = expr else { return Ok(Expr::Cast { input: Box::new(expr), ty, safe }) };
     let value = cast_value(literal.value, from, ty, safe).map_err(|error| error::of_arrow(&error))?;
     Ok(Expr::Literal(Literal { ty, value }))

@@ -90,6 +90,8 @@ pub(super) struct Scope {
     pub(super) items: Vec<(Ident, Option<Ast>)>,
     /// Those that are found before the columns, outside of aggregates.
     pub(super) first_aliases: Vec<(String, Expr)>,
+    /// The parameters of the enclosing lambdas, innermost first. They hide all other names.
+    pub(super) lambda_parameters: Vec<(String, Expr)>,
     pub(super) clause: Clause,
     /// Whether an item of the SELECT list that cannot be bound calls COLUMNS, and so stands for several.
     pub(super) meets_columns: bool,
@@ -121,6 +123,7 @@ impl Scope {
             aliases: vec![],
             items: vec![],
             first_aliases: vec![],
+            lambda_parameters: vec![],
             clause,
             meets_columns: false,
             aggregates: vec![],
@@ -227,6 +230,12 @@ impl Binder<'_> {
         let is_own = database.is_some_and(|database| self.own.is_some() || self.is_database(database));
         for depth in (0..self.scopes.len()).rev() {
             let scope = &self.scopes[depth];
+            if let Some(value) = alias(&parts[0], &scope.lambda_parameters) {
+                // Further parts are fields of the parameter, if it has any.
+                if table.is_none() || value.data_type().is_nested() {
+                    return Ok(table.is_none().then_some(value));
+                }
+            }
             if table.is_none()
                 && !scope.in_aggregate
                 && let Some(value) = alias(name, &scope.first_aliases)

@@ -238,7 +238,7 @@ fn of_other_values(name: &str, args: &[Ast]) -> Option<Ast> {
         ("zeroifnull", [value]) => Some(call("coalesce", vec![value.clone(), number(0)])),
         ("nullifzero", [value]) => Some(call("nullif", vec![value.clone(), number(0)])),
         ("to_number", [value, pattern]) => to_number(value, pattern),
-        _ => super::lambdas::applied(name, args),
+        _ => None,
     }
 }
 

@@ -36,11 +36,11 @@ const BY_ARGUMENTS: [&str; 21] = [
 ];
 
 impl Binder<'_> {
-    /// Binds a call of one of [`BY_ARGUMENTS`]; `None` for an ordinary call.
+    /// Binds a call of one of [`BY_ARGUMENTS`] or of a function with a lambda; `None` for an ordinary call.
     pub(super) fn special_call(&mut self, call: &Call) -> Result<Option<Expr>, SqlError> {
         let name = call.name.to_string().to_ascii_lowercase();
         if !BY_ARGUMENTS.contains(&name.as_str()) {
-            return Ok(None);
+            return self.lambda_call(&name, call);
         }
         let Some(args) = spelling::plain_args(call) else { return Ok(None) };
         match (name.as_str(), &args[..]) {

@@ -1,5 +1,7 @@
 //! Set-returning functions: `generate_series(1, 10) AS g(i)` in FROM, where they may read the tables to their left, and in a SELECT list.
 
+pub(super) mod unnest;
+
 use sqlparser::ast::{
     Array, Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments, ObjectName, Spanned, TableAlias,
 };
@@ -9,13 +11,14 @@ use stoa_plan::{DataType, Expr, Field, Generate, Literal, Plan, TableFunction, V
 
 use super::literals::cast;
 use super::scope::{Clause, Visible};
-use super::{Binder, column, json, zipped};
+use super::{Binder, column, json};
 use crate::SqlError;
 use crate::error::nearest;
 use crate::token::folded;
 
-const FUNCTIONS: [(&str, TableFunction); 22] = [
+const FUNCTIONS: [(&str, TableFunction); 23] = [
     ("generate_series", TableFunction::Series),
+    ("generate_subscripts", TableFunction::Series),
     ("range", TableFunction::Range),
     ("unnest", TableFunction::Elements),
     ("string_to_table", TableFunction::StringToTable),
@@ -76,7 +79,7 @@ pub(super) fn elements(call: Written<'_>) -> Result<Written<'_>, SqlError> {
     let list = match (call.function, &call.args[..]) {
         (TableFunction::Elements, [list]) => list,
         // Several arrays go side by side.
-        (TableFunction::Elements, [_, ..]) => return Ok(Written { function: TableFunction::JsonElements, ..call }),
+        (TableFunction::Elements, [_, ..]) => return Ok(Written { function: TableFunction::Unnest, ..call }),
         _ => return Ok(call),
     };
     match list {
@@ -86,8 +89,7 @@ pub(super) fn elements(call: Written<'_>) -> Result<Written<'_>, SqlError> {
         {
             written(name, &list.args)
         }
-        // An array of JSON, or an error when its type is known.
-        _ => Ok(Written { function: TableFunction::JsonElements, ..call }),
+        _ => Ok(Written { function: TableFunction::Unnest, ..call }),
     }
 }
 
@@ -105,12 +107,18 @@ impl Binder<'_> {
         numbered: bool,
         alias: Option<&TableAlias>,
     ) -> Result<(Generate, Vec<Visible>), SqlError> {
-        let Names { table, columns: named, number } = names(call, alias, numbered)?;
         self.forget_volatile_calls();
-        let args = call.args.iter().map(|arg| self.value(arg)).collect::<Result<Vec<_>, _>>()?;
-        let is_zoned = is_zoned_series(call.function, &args);
-        let (args, ty) = typed(call.function, &call.name, args)?;
-        let field = self.field(named[0].clone(), ty, call.function == TableFunction::Elements);
+        let (mut generate, values) = self.set_returning_call(call)?;
+        // The entries of a map are two columns. A struct is expanded if the alias names its fields.
+        let is_map = call.function == TableFunction::Unnest
+            && matches!(&generate.args[..], [map] if matches!(map.data_type(), DataType::Map(_)));
+        let names_fields = alias.is_some_and(|alias| alias.columns.len() > 1 + usize::from(numbered));
+        let (values, own) = match (generate.field.ty, &values[..]) {
+            (DataType::Struct(row), [value]) if is_map || names_fields => (unnest::fields_of(value), row.fields()),
+            _ => (values, &[][..]),
+        };
+        let Names { table, columns: named, number } = names(call, own, alias, numbered)?;
+        generate.field.name.clone_from(&named[0]);
         let ordinality = numbered.then(|| self.field(number, DataType::Int64, false));
         let visible = |name: &str, value| Visible {
             database: None,
@@ -120,14 +128,38 @@ impl Binder<'_> {
             starred: true,
             bare: true,
         };
-        let values = if is_zoned { vec![cast(column(&field), DataType::Instant)?] } else { parts(call, &field) };
         let mut columns: Vec<Visible> = named.iter().zip(&values).map(|(name, value)| visible(name, value.clone())).collect();
         columns.extend(ordinality.iter().map(|number| visible(&number.name, column(number))));
         // `FROM json_array_elements(j) AS e` has `e` and `e.value`.
         if named.len() == 1 && named[0] != table {
             columns.push(Visible { starred: false, ..visible(&table, values[0].clone()) });
         }
-        Ok((Generate { input, function: call.function, args, field, ordinality, outer: false }, columns))
+        Ok((Generate { input, ordinality, ..generate }, columns))
+    }
+
+    /// The node of a call, without an input, and the columns that the call returns.
+    fn set_returning_call(&mut self, call: &Written<'_>) -> Result<(Generate, Vec<Expr>), SqlError> {
+        let mut args = call.args.iter().map(|arg| self.value(arg)).collect::<Result<Vec<_>, _>>()?;
+        let mut function = call.function;
+        if call.name == "generate_subscripts" {
+            args = self.subscript_bounds(&args)?;
+        } else if function == TableFunction::Elements && args.iter().any(|arg| arg.data_type().is_nested()) {
+            let element = self.list(args.clone())?.data_type().element();
+            let convert = |arg| if let Some(ty) = element { cast(arg, ty) } else { json::as_json(arg) };
+            args = args.into_iter().map(convert).collect::<Result<_, _>>()?;
+        } else if function == TableFunction::Unnest && matches!(&args[..], [array] if array.data_type().is_json()) {
+            function = TableFunction::JsonElements;
+        }
+        let is_zoned = is_zoned_series(function, &args);
+        let (args, ty) = typed(function, &call.name, args)?;
+        let field = self.field(&call.name, ty, matches!(function, TableFunction::Elements | TableFunction::Unnest));
+        let values = match function {
+            TableFunction::Unnest if args.len() == 1 => vec![self.element(column(&field))],
+            TableFunction::Unnest => unnest::fields_of(&column(&field)).into_iter().map(|value| self.element(value)).collect(),
+            _ if is_zoned => vec![cast(column(&field), DataType::Instant)?],
+            _ => parts(function, &call.name, &field),
+        };
+        Ok((Generate { input: Plan::empty(), function, args, field, ordinality: None, outer: false }, values))
     }
 
     /// A function of a SELECT list: a row of the result for each of its values.
@@ -142,45 +174,36 @@ impl Binder<'_> {
             return Err(SqlError::new(format!("set-returning function {name}() is only allowed in FROM or the SELECT list")));
         }
         let args = super::calls::plain_arguments(name, call)?;
-        let call = elements(Written { name: name.to_owned(), function, args })?;
-        let args = call.args.iter().map(|arg| self.value(arg)).collect::<Result<Vec<_>, _>>()?;
-        let is_zoned = is_zoned_series(call.function, &args);
-        let (args, ty) = typed(call.function, name, args)?;
-        let field = self.field(name, ty, true);
-        let mut parts = parts(&call, &field);
+        let (mut generate, mut parts) = self.set_returning_call(&elements(Written { name: name.to_owned(), function, args })?)?;
+        // Beside a function with more values, it is padded with NULL.
+        generate.field.nullable = true;
+        self.pad(std::slice::from_ref(&generate.field));
         let value = parts.swap_remove(0);
-        let value = if is_zoned { cast(value, DataType::Instant)? } else { value };
         if !parts.is_empty() {
             return Err(SqlError::new(format!("{name}() returns multiple columns and is only allowed in FROM")));
         }
         let scope = self.scope()?;
-        let function = call.function;
-        scope.generated.push(Generate { input: Plan::empty(), function, args, field, ordinality: None, outer: false });
+        scope.generated.push(generate);
         scope.listed.push((written, value.clone()));
         Ok(value)
     }
 }
 
 /// The columns that a function gives, of the value that its node has.
-fn parts(call: &Written<'_>, field: &Field) -> Vec<Expr> {
+fn parts(function: TableFunction, name: &str, field: &Field) -> Vec<Expr> {
     let value = column(field);
-    let (as_text, keys) = (call.name.ends_with("_text"), call.name.ends_with("_keys"));
+    let (as_text, keys) = (name.ends_with("_text"), name.ends_with("_keys"));
     let part = |at: Option<&str>, as_text: bool| {
         let function = if as_text { JsonFunction::ExtractText } else { JsonFunction::Extract };
         let place = at.map(|at| Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(at.to_owned()) }));
         json::call(function, std::iter::once(value.clone()).chain(place).collect())
     };
-    match call.function {
+    match function {
         TableFunction::JsonEntries if keys => vec![part(Some("0"), true)],
         TableFunction::JsonEntries => vec![part(Some("0"), true), part(Some("1"), as_text)],
         TableFunction::JsonElements if as_text => vec![part(None, true)],
         // Elements of arrays are values of SQL, and null is NULL.
-        TableFunction::JsonElements if call.name == "unnest" => match call.args.len() {
-            1 => vec![json::call(JsonFunction::Part, vec![value.clone()])],
-            arrays => {
-                (0..arrays).map(|at| json::call(JsonFunction::Part, vec![value.clone(), json::text(&at.to_string())])).collect()
-            }
-        },
+        TableFunction::JsonElements if name == "unnest" => vec![json::call(JsonFunction::Part, vec![value])],
         _ => vec![value],
     }
 }
@@ -194,13 +217,19 @@ struct Names {
 }
 
 /// The names that an alias gives, and those that a function has by itself.
-fn names(call: &Written<'_>, alias: Option<&TableAlias>, numbered: bool) -> Result<Names, SqlError> {
+fn names(
+    call: &Written<'_>,
+    fields: &[(String, DataType)],
+    alias: Option<&TableAlias>,
+    numbered: bool,
+) -> Result<Names, SqlError> {
     let table = alias.map_or_else(|| call.name.clone(), |alias| folded(&alias.name));
     let own: &[&str] = match call.function {
+        _ if !fields.is_empty() => &fields.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>(),
         TableFunction::JsonEntries if !call.name.ends_with("_keys") => &["key", "value"],
         TableFunction::JsonElements if call.name == "json_to_array" => &["table_col"],
         TableFunction::JsonElements if call.name.starts_with("json") => &["value"],
-        TableFunction::JsonElements => &vec![table.as_str(); call.args.len().max(1)],
+        TableFunction::Unnest => &vec![table.as_str(); call.args.len().max(1)],
         _ => &[&table],
     };
     let mut columns: Vec<String> = own.iter().map(|name| (*name).to_owned()).collect();
@@ -226,7 +255,7 @@ fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Ex
     let as_texts = |args: Vec<Expr>| args.into_iter().map(|arg| cast(arg, DataType::Utf8)).collect::<Result<Vec<_>, _>>();
     match function {
         TableFunction::Series | TableFunction::Range => series(name, args),
-        TableFunction::Unnest => unnested(args),
+        TableFunction::Unnest => unnest::arguments(args),
         TableFunction::Elements => {
             let types: Vec<DataType> = args.iter().map(Expr::data_type).collect();
             let texts = types.contains(&DataType::Utf8);
@@ -246,28 +275,11 @@ fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Ex
             }
             Err(SqlError::new(format!("{name}() requires a string and a delimiter")))
         }
-        TableFunction::JsonElements
-            if name == "unnest" && args.iter().any(|arg| !arg.data_type().is_json() && !arg.data_type().is_nested()) =>
-        {
-            Err(SqlError::new("unnest() requires a list such as [1, 2], a JSON array, or a function that splits a string"))
-        }
-        TableFunction::JsonElements if name == "unnest" && args.len() > 1 => Ok((vec![zipped::rows(args)], DataType::Json)),
         TableFunction::JsonElements | TableFunction::JsonEntries => match <[Expr; 1]>::try_from(args) {
             Ok([document]) => Ok((vec![cast(document, DataType::Json)?], DataType::Json)),
             Err(_) => Err(SqlError::new(format!("{name}() requires one JSON document"))),
         },
     }
-}
-
-/// The lists of `unnest`, and the type of its values.
-fn unnested(lists: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlError> {
-    let types: Option<Vec<DataType>> = lists.iter().map(|list| Generate::unnested_type(list.data_type())).collect();
-    let types = types.ok_or_else(|| SqlError::new("unnest() requires a list"))?;
-    if let [only] = types[..] {
-        return Ok((lists, only));
-    }
-    let row = DataType::structure(types.into_iter().zip(1..).map(|(ty, at)| (format!("f{at}"), ty)).collect());
-    Ok((lists, row.map_err(|error| SqlError::new(error.to_string()))?))
 }
 
 /// Whether a function returns a series of TIMESTAMPTZ values.

@@ -24,7 +24,7 @@ fn id_of(expr: &Expr) -> Option<CallId> {
     (function.signature().volatility == Volatility::Volatile).then_some(*id)
 }
 
-fn remove_ids(expr: &mut Expr) {
+pub(super) fn remove_ids(expr: &mut Expr) {
     expr.walk_mut(&mut |part| {
         if let (Some(_), Expr::Function { args, .. }) = (id_of(part), part) {
             args.pop();
@@ -51,6 +51,12 @@ fn calls_in<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Vec<(CallId, Expr)
         });
     }
     calls
+}
+
+/// A call that an expression evaluates more than once.
+pub(super) fn repeated_call(expr: &Expr) -> Option<Expr> {
+    let mut seen = std::collections::HashSet::new();
+    calls_in([expr]).into_iter().find(|(id, _)| !seen.insert(*id)).map(|(_, call)| call)
 }
 
 /// How often each call is evaluated in a plan.

@@ -57,6 +57,17 @@ fn by_session(value: Expr, ty: DataType) -> Expr {
     }
 }
 
+/// Whether a nested cast depends on the session's zone. [`Expr::Cast`] works in UTC.
+pub(super) fn affects_nested_cast(from: DataType, to: DataType) -> bool {
+    ZONE.get() != Zone::UTC && from != DataType::Null && [from, to].iter().any(|ty| ty.contains(&|ty| ty == DataType::Instant))
+}
+
+/// A cast from or to a nested type in the session's zone.
+pub(super) fn nested_cast(value: Expr, ty: DataType, safe: bool) -> Expr {
+    let args = vec![value, null(ty), text(ZONE.get().name()), super::integer(safe.into())];
+    folded(Expr::Function { function: Function::Operator(OperatorFunction::CastInZone), args, ty })
+}
+
 /// A cast to a point in time or from one.
 ///
 /// # Errors
