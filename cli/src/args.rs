@@ -168,6 +168,9 @@ pub struct SqlArgs {
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
+    /// Start with SET native_types = ON
+    #[arg(long, env = "STOA_NATIVE_TYPES")]
+    pub native_types: bool,
 }
 
 /// Output formats.

@@ -248,6 +248,7 @@ fn rows(batches: &[arrow::array::RecordBatch]) -> Vec<Vec<String>> {
     let options = FormatOptions::new().with_timestamp_format(Some("%Y-%m-%d %H:%M:%S%.f"));
     let mut rows = Vec::new();
     for batch in batches {
+        let batch = stoa_files::printable(batch).expect("printable values");
         let columns: Vec<_> =
             batch.columns().iter().map(|c| ArrayFormatter::try_new(c.as_ref(), &options).expect("a formatter")).collect();
         for row in 0..batch.num_rows() {

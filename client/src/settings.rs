@@ -9,7 +9,7 @@ use crate::{Cancelled, Output, Parameter};
 
 const READ: &str = "SHOW VARIABLES WHERE Variable_name LIKE 'idle%timeout' OR Variable_name LIKE '%lock%timeout' \
     OR Variable_name = 'default_transaction_isolation' AND Value <> 'AUTO' \
-    OR Variable_name IN ('max_execution_time', 'max_statement_time', 'resource_pool', 'statement_timeout') OR Variable_name IN \
+    OR Variable_name IN ('native_types', 'max_execution_time', 'max_statement_time', 'resource_pool', 'statement_timeout') OR Variable_name IN \
     ('autocommit', 'disabled_optimizers', 'sql_mode', 'sql_select_limit', 'time_zone', 'transaction_read_only')";
 
 /// The names and values of the variables that have an effect.
@@ -23,7 +23,8 @@ impl Settings {
     }
 
     pub fn apply(&self, session: &SessionClient) -> Result<()> {
-        let is_optional = |name: &str| ["_optimizers", "_pool", "_time", "_timeout"].iter().any(|end| name.ends_with(end));
+        let is_optional =
+            |name: &str| ["_optimizers", "_pool", "_time", "_timeout", "_types"].iter().any(|end| name.ends_with(end));
         let (optional, required): (Vec<_>, Vec<_>) = self.0.iter().partition(|(name, _)| is_optional(name));
         set(session, &required)?;
         // A coordinator of another release may not know these, which must not prevent the failover.

@@ -21,6 +21,9 @@ pub struct LoadArgs {
     /// Create the table, inferring column names and types from the files
     #[arg(long)]
     pub create: bool,
+    /// With --create, keep lists, structs, maps, UUIDs, intervals and time zones as native types
+    #[arg(long, env = "STOA_NATIVE_TYPES")]
+    pub native_types: bool,
     /// How the files are written.
     #[command(flatten)]
     pub form: FileArgs,

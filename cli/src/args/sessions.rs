@@ -21,6 +21,9 @@ pub struct SessionArgs {
     /// Default isolation level: auto, read-committed, repeatable-read or serializable
     #[arg(long, value_name = "LEVEL", env = "STOA_TRANSACTION_ISOLATION", default_value = "auto", value_parser = parse_level)]
     pub transaction_isolation: IsolationLevel,
+    /// Turn native_types on by default: lists, structs, maps, UUIDs and time zones keep their types in results and files
+    #[arg(long, env = "STOA_NATIVE_TYPES")]
+    pub native_types: bool,
 }
 
 fn parse_level(name: &str) -> Result<IsolationLevel, &'static str> {
@@ -34,6 +37,11 @@ impl SessionArgs {
             ("idle_in_transaction_session_timeout", format!("{}s", self.idle_transaction_timeout)),
             ("default_transaction_isolation", self.transaction_isolation.name().to_owned()),
         ];
-        defaults.into_iter().chain(self.wait_timeout.map(|seconds| ("wait_timeout", seconds.to_string()))).collect()
+        let native_types = self.native_types.then(|| ("native_types", "ON".to_owned()));
+        defaults
+            .into_iter()
+            .chain(native_types)
+            .chain(self.wait_timeout.map(|seconds| ("wait_timeout", seconds.to_string())))
+            .collect()
     }
 }

@@ -49,11 +49,11 @@ fn load(connection: &Connection, args: &LoadArgs, shown: &mut Shown) -> Result<(
         let columns = if args.files.len() > 1 || options.all_rows {
             let files = Files::open(args.files.clone(), &options)?;
             options = files.forms().clone();
-            files.columns().to_vec()
+            if args.native_types { files.native_columns() } else { files.columns().to_vec() }
         } else {
             let source = open(&args.files[0], &options, None, &bar)?;
             shown.explain(&args.files[0], &source, true, &bar);
-            let columns = source.columns()?;
+            let columns = if args.native_types { source.native_columns() } else { source.columns() }?;
             first = Some(source);
             columns
         };

@@ -29,7 +29,7 @@ pub fn run(args: &SqlArgs) -> Result<()> {
         }
         (None, None) if io::stdin().is_terminal() => {
             stoa_files::reserve_standard_input();
-            let connection = Connection::open(&args.engine)?;
+            let connection = connect(args)?;
             #[cfg(feature = "cluster")]
             let _sharing = connection.share();
             return shell::run(&connection, args.format);
@@ -40,7 +40,7 @@ pub fn run(args: &SqlArgs) -> Result<()> {
         }
     };
     let mut next = statements.next()?;
-    let connection = Connection::open(&args.engine)?;
+    let connection = connect(args)?;
     let cancel = CancelToken::default();
     let ended = Arc::new(AtomicBool::new(false));
     let (on_interrupt, over) = (cancel.clone(), ended.clone());
@@ -68,6 +68,14 @@ pub fn run(args: &SqlArgs) -> Result<()> {
         crate::errln!("{message}");
     }
     outcome
+}
+
+fn connect(args: &SqlArgs) -> Result<Connection> {
+    let connection = Connection::open(&args.engine)?;
+    if args.native_types {
+        connection.execute("SET native_types = ON")?;
+    }
+    Ok(connection)
 }
 
 /// The results of the statements so far.

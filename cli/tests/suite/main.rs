@@ -53,6 +53,7 @@ mod lost_disks;
 mod lost_partitions;
 mod merge_status;
 mod mutated_messages;
+mod native_files;
 mod network;
 mod node_failures;
 mod nodes;

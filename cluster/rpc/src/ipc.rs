@@ -135,7 +135,8 @@ pub fn read_rows(chunk: Vec<u8>) -> Result<Vec<RecordBatch>> {
 /// # Errors
 /// As [`read_chunk`], also if it has other columns.
 pub fn read_result(chunk: Vec<u8>, schema: &SchemaRef) -> Result<Vec<RecordBatch>> {
-    let decoded = |column: &ArrayRef| match column.as_any_dictionary_opt() {
+    let is_declared = |column: &ArrayRef| schema.fields().iter().any(|field| field.data_type() == column.data_type());
+    let decoded = |column: &ArrayRef| match column.as_any_dictionary_opt().filter(|_| !is_declared(column)) {
         Some(codes) => take(codes.values(), codes.keys(), None),
         None => Ok(column.clone()),
     };

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use parking_lot::Mutex;
+use stoa_files::ColumnRequest;
 use stoa_plan::{DataType, NodeId, Scan};
 
 use crate::batch::canonical;
@@ -27,6 +28,20 @@ pub trait ExternalTable: Send + Sync {
     fn open_for(&self, columns: &[u32], scan: &Scan) -> Result<Box<dyn ExternalRows>> {
         let _ = scan;
         self.open(columns)
+    }
+
+    /// The types of its columns under `native_types`, if it can provide them.
+    fn native_types(&self) -> Option<Vec<DataType>> {
+        None
+    }
+
+    /// As [`ExternalTable::open_for`], with the type in which each column is read.
+    ///
+    /// # Errors
+    /// As [`ExternalTable::open`].
+    fn open_as(&self, columns: Vec<ColumnRequest>, scan: Option<&Scan>) -> Result<Box<dyn ExternalRows>> {
+        let ordinals: Vec<u32> = columns.iter().map(|column| column.ordinal).collect();
+        scan.map_or_else(|| self.open(&ordinals), |scan| self.open_for(&ordinals, scan))
     }
 }
 

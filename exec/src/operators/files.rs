@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use stoa_files::{Files, Filters, Stream};
+use stoa_files::{ColumnRequest, Files, Filters, Stream};
 use stoa_plan::Scan;
 
 use super::external::{ExternalRows, ExternalTable};
@@ -30,9 +30,10 @@ impl ExternalTable for FileTable {
         Ok(self.read(columns, Filters::default()))
     }
 
-    fn open_for(&self, columns: &[u32], scan: &Scan) -> Result<Box<dyn ExternalRows>> {
+    fn open_as(&self, columns: Vec<ColumnRequest>, scan: Option<&Scan>) -> Result<Box<dyn ExternalRows>> {
         let names: Vec<String> = self.0.columns().iter().map(|(name, _)| name.clone()).collect();
-        Ok(self.read(columns, Filters::of(scan, &names)))
+        let ordinals: Vec<u32> = columns.iter().map(|column| column.ordinal).collect();
+        Ok(self.read(&ordinals, scan.map(|scan| Filters::of(scan, &names)).unwrap_or_default().with_requests(columns)))
     }
 }
 

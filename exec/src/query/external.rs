@@ -1,6 +1,8 @@
 //! Scans of tables whose rows are not in storage.
 
-use stoa_plan::{BinaryOp, DataType, Expr, Plan, Scan, ScanColumn};
+use stoa_files::ColumnRequest;
+use stoa_plan::functions::{Function, NestedFunction};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Plan, Scan, ScanColumn, Value};
 
 use crate::operators::external::{ExternalSource, ExternalTable};
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
@@ -22,7 +24,13 @@ impl Executor<'_> {
             layout.columns.truncate(produced.len());
             return Ok(self.rows(crate::context::held::Rows { layout, batches: vec![], reservations: vec![] }, false));
         }
-        let rows = table.open_for(&all.iter().map(|column| column.ordinal).collect::<Vec<_>>(), scan)?;
+        let request = |column: &&ScanColumn| {
+            let above = if wanted(column) { self.required.projection(plan) } else { Some(&[][..]) };
+            let paths =
+                above.map_or_else(|| vec![vec![]], |exprs| used_paths(exprs.iter().chain(&scan.filters), column.field.id));
+            ColumnRequest { ordinal: column.ordinal, ty: column.field.ty, paths }
+        };
+        let rows = table.open_as(all.iter().map(request).collect(), Some(scan))?;
         let types = all.iter().map(|column| column.field.ty).collect();
         let source = Source::External(ExternalSource::new(rows, types, plan.id));
         let mut pipeline = Pipeline { source, stages: vec![], layout, ordered: false };
@@ -36,4 +44,27 @@ impl Executor<'_> {
         }
         Ok(pipeline)
     }
+}
+
+/// The struct fields of a column that expressions read.
+fn used_paths<'e>(exprs: impl Iterator<Item = &'e Expr>, column: ColumnId) -> Vec<Vec<String>> {
+    let (mut pending, mut paths): (Vec<&Expr>, _) = (exprs.collect(), vec![]);
+    while let Some(expr) = pending.pop() {
+        match field_path(expr, column) {
+            Some(path) => paths.push(path),
+            None => pending.extend(expr.children()),
+        }
+    }
+    paths
+}
+
+fn field_path(expr: &Expr, column: ColumnId) -> Option<Vec<String>> {
+    let Expr::Function { function: Function::Nested(NestedFunction::StructExtract), args, .. } = expr else {
+        return (expr.as_column() == Some(column)).then(Vec::new);
+    };
+    let [parent, Expr::Literal(Literal { value: Value::Int(position), .. })] = &args[..] else { return None };
+    let DataType::Struct(ty) = parent.data_type() else { return None };
+    let mut path = field_path(parent, column)?;
+    path.push(ty.fields().get(usize::try_from(*position).ok()?)?.0.clone());
+    Some(path)
 }

@@ -35,7 +35,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use arrow::array::{Array, RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{Field as ArrowField, Schema, SchemaRef};
+use arrow::datatypes::{Schema, SchemaRef};
 use stoa_columnstore::{Reads, in_memory};
 use stoa_error::Cause;
 use stoa_plan::distribute::shared::keeps;
@@ -197,10 +197,8 @@ pub(crate) fn output_batches(output: &[Field], rows: &Rows, cancel: &CancelToken
 
 /// Names and types of the output; `has_null`: whether the column at a position has a NULL.
 pub(crate) fn output_schema(output: &[Field], has_null: impl Fn(usize) -> bool) -> SchemaRef {
-    let field = |(i, f): (usize, &Field)| {
-        let field = ArrowField::new(&f.name, f.ty.to_arrow(), f.nullable || f.ty == DataType::Null || has_null(i));
-        if f.ty == DataType::Json { field.with_metadata(stoa_plan::json_metadata()) } else { field }
-    };
+    let field =
+        |(i, f): (usize, &Field)| f.ty.to_field(&f.name).with_nullable(f.nullable || f.ty == DataType::Null || has_null(i));
     Arc::new(Schema::new(output.iter().enumerate().map(field).collect::<Vec<_>>()))
 }
 

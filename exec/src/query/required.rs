@@ -12,6 +12,8 @@ pub(crate) struct Required {
     nodes: HashMap<NodeId, HashSet<ColumnId>>,
     /// Columns of the build sides of joins that are only grouped by above them.
     grouped: HashSet<(NodeId, ColumnId)>,
+    /// The expressions of the projection directly above each scan that has nested columns.
+    projections: HashMap<NodeId, Vec<Expr>>,
 }
 
 impl Required {
@@ -27,6 +29,9 @@ impl Required {
             Node::Filter { input, predicate: e } | Node::Repeat { input, times: e } => self.read(input, with(&wanted, [e])),
             Node::Project { input, exprs } => {
                 let used = exprs.iter().filter(|(field, _)| wanted.contains(&field.id)).map(|(_, e)| e);
+                if matches!(&input.node, Node::Scan(scan) if scan.columns.iter().any(|column| column.field.ty.is_nested())) {
+                    self.projections.insert(input.id, used.clone().cloned().collect());
+                }
                 self.read(input, with(&HashSet::new(), used));
             }
             Node::Join(join) => self.join(join, &wanted),
@@ -100,6 +105,11 @@ impl Required {
     /// Whether a column of a join's build side is only grouped by above the join.
     pub fn is_grouped(&self, join: &Plan, column: ColumnId) -> bool {
         self.grouped.contains(&(join.id, column))
+    }
+
+    /// All expressions that read the output of a scan, if they are known.
+    pub fn projection(&self, scan: &Plan) -> Option<&[Expr]> {
+        self.projections.get(&scan.id).map(Vec::as_slice)
     }
 
     /// Whether a column of a node is read above it. A node that was never added has all its columns read.

@@ -1,18 +1,16 @@
 //! Columns of Arrow arrays, as Parquet and Arrow files have them, in the types of a table.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, AsArray, IntervalMonthDayNanoArray, RecordBatch, RecordBatchOptions, StringViewArray, StringViewBuilder,
-};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringViewArray};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType as ArrowType, Field, FieldRef, IntervalMonthDayNano, Schema};
+use arrow::datatypes::{DataType as ArrowType, Field, FieldRef, Schema};
 use arrow::error::ArrowError;
-use arrow::json::writer::{EncoderOptions, make_encoder};
 use stoa_error::Cause;
+use stoa_functions::Zone;
 use stoa_plan::DataType;
 
+use crate::interchange::{import, in_time_zone, native_type, read_as, to_json};
 use crate::names::unique;
 use crate::values::{Forms, Texts, TypeMismatch};
 use crate::{Column, Table};
@@ -28,6 +26,8 @@ pub(crate) enum Meaning {
     UtcTime,
     /// Its 12 bytes are months, days and milliseconds.
     Interval,
+    /// It is nested, and has such intervals among its leaves.
+    NestedInterval,
 }
 
 /// A column of a file.
@@ -49,33 +49,47 @@ impl Stored {
         fields.map(named).zip(meanings).map(|(field, meaning)| Stored { field, meaning }).collect()
     }
 
-    /// The type of SQL that keeps the values. Lists, structures and maps are JSON, and what has no type is a text.
+    /// Its type under `native_types`.
+    pub fn native_type(&self) -> DataType {
+        if self.meaning == Meaning::UtcTime { DataType::Utf8 } else { native_type(&self.field) }
+    }
+
+    /// Its type without `native_types`. Lists, structures and maps are JSON, and what has no type is a text.
     pub fn sql_type(&self) -> DataType {
         match self.field.data_type() {
+            ty if ty.is_nested() => DataType::Json,
             // The zone of a time of day is a part of its text.
             _ if self.meaning != Meaning::Plain => DataType::Utf8,
             ArrowType::Null | ArrowType::Interval(_) => DataType::Utf8,
             ArrowType::Float16 => DataType::Float32,
             ArrowType::Timestamp(..) => DataType::Timestamp,
-            ty if ty.is_nested() => DataType::Json,
             ty => DataType::from_arrow(ty).unwrap_or(DataType::Utf8),
         }
     }
 
     /// The values as the writer of the table can cast them to the column's type, or the first row that it cannot have.
-    fn converted(&self, array: &ArrayRef, column: &Column) -> Result<ArrayRef, TypeMismatch> {
+    fn converted(&self, array: &ArrayRef, column: &Column, zone: Zone) -> Result<ArrayRef, TypeMismatch> {
         let is_text = column.ty == ArrowType::Utf8View;
         let broken = |error: ArrowError| TypeMismatch { row: 0, what: error.to_string(), cause: Cause::Other };
         match array.data_type() {
-            ArrowType::FixedSizeBinary(16) if is_text && self.meaning == Meaning::Uuid => Ok(uuids(array)),
-            ArrowType::FixedSizeBinary(12) if self.meaning == Meaning::Interval => self.converted(&intervals(array), column),
+            ArrowType::FixedSizeBinary(16) if is_text && self.meaning == Meaning::Uuid => {
+                import(array, DataType::Uuid).map_err(broken)
+            }
+            ArrowType::FixedSizeBinary(12) if self.meaning == Meaning::Interval => {
+                self.converted(&import(array, DataType::Interval).map_err(broken)?, column, zone)
+            }
             // As in files of text; bytes are those of the text here.
             ArrowType::Utf8View if !is_text && column.ty != ArrowType::Binary => {
                 let column_of =
                     Texts { column: array.as_string_view(), empty_is_null: false, inferred: false, forms: Forms::default() };
                 column_of.array_of(column)
             }
-            ty if is_text && ty.is_nested() => json(&self.field, array).map_err(broken),
+            _ if let Some(ty) = column.nested_type() => convert_rows(array, |rows| read_as(&self.field, rows, ty)),
+            _ if column.is_instant() => in_time_zone(array, zone).map_err(broken),
+            _ if is_text && self.meaning == Meaning::NestedInterval => {
+                import(array, self.native_type()).and_then(|array| crate::taken(&array)).map_err(broken)
+            }
+            ty if is_text && ty.is_nested() => to_json(array).map_err(broken),
             // The library knows no way from these to views.
             ArrowType::Time32(_)
             | ArrowType::Time64(_)
@@ -94,14 +108,21 @@ impl Stored {
     }
 }
 
-/// The INTERVALs of Parquet.
-fn intervals(array: &ArrayRef) -> ArrayRef {
-    let interval = |bytes: &[u8]| {
-        let ([months, days, millis], []) = bytes.as_chunks::<4>() else { return None };
-        let nanos = i64::from(u32::from_le_bytes(*millis)) * 1_000_000;
-        Some(IntervalMonthDayNano::new(i32::from_le_bytes(*months), i32::from_le_bytes(*days), nanos))
-    };
-    Arc::new(array.as_fixed_size_binary().iter().map(|bytes| interval(bytes?)).collect::<IntervalMonthDayNanoArray>())
+/// Converts an array, or finds the first row for which that fails.
+pub(crate) fn convert_rows(
+    array: &ArrayRef,
+    convert: impl Fn(&ArrayRef) -> Result<ArrayRef, ArrowError>,
+) -> Result<ArrayRef, TypeMismatch> {
+    convert(array).map_err(|error| {
+        let first = (0..array.len()).find_map(|row| Some((row, convert(&array.slice(row, 1)).err()?)));
+        let (row, error) = first.unwrap_or((0, error));
+        let what = match error {
+            ArrowError::ExternalError(error) => error.to_string(),
+            ArrowError::CastError(message) => message,
+            error => error.to_string(),
+        };
+        TypeMismatch { row, what, cause: Cause::WrongValue }
+    })
 }
 
 /// How the columns of a file become those of a table.
@@ -111,6 +132,8 @@ pub(crate) struct Arranged<'a> {
     pub stored: &'a [Stored],
     /// Where each column of the table is in the file.
     pub columns: &'a [Option<usize>],
+    /// The zone of local times that go into TIMESTAMPTZ columns.
+    pub zone: Zone,
 }
 
 impl Arranged<'_> {
@@ -121,12 +144,12 @@ impl Arranged<'_> {
         for (column, at) in self.table.columns.iter().zip(self.columns) {
             let place = at.and_then(|at| read.iter().position(|read| *read == at));
             let array = match (at, place) {
-                (Some(at), Some(place)) => {
-                    self.stored[*at].converted(batch.column(place), column).map_err(|TypeMismatch { row, what, .. }| {
+                (Some(at), Some(place)) => self.stored[*at].converted(batch.column(place), column, self.zone).map_err(
+                    |TypeMismatch { row, what, .. }| {
                         let row = first + row as u64;
                         format!("table '{}', column '{}', row {row}: {what}", self.table.name, column.name)
-                    })?
-                }
+                    },
+                )?,
                 _ => column.missing(batch.num_rows()),
             };
             fields.push(Field::new(&column.name, array.data_type().clone(), true));
@@ -135,41 +158,4 @@ impl Arranged<'_> {
         let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
         RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options).map_err(|error| error.to_string())
     }
-}
-
-/// Lists, structures and maps as JSON.
-pub(crate) fn json(field: &FieldRef, array: &ArrayRef) -> Result<ArrayRef, ArrowError> {
-    let options = EncoderOptions::default();
-    let mut encoder = make_encoder(field, array.as_ref(), &options)?;
-    let (mut texts, mut text) = (StringViewBuilder::with_capacity(array.len()), Vec::new());
-    for row in 0..array.len() {
-        if encoder.is_null(row) {
-            texts.append_null();
-            continue;
-        }
-        text.clear();
-        encoder.encode(row, &mut text);
-        texts.append_value(String::from_utf8_lossy(&text));
-    }
-    Ok(Arc::new(texts.finish()))
-}
-
-/// The texts of identifiers of 16 bytes.
-fn uuids(array: &ArrayRef) -> ArrayRef {
-    let (values, mut texts, mut text) =
-        (array.as_fixed_size_binary(), StringViewBuilder::with_capacity(array.len()), String::new());
-    for row in 0..values.len() {
-        if values.is_null(row) {
-            texts.append_null();
-            continue;
-        }
-        text.clear();
-        for (at, byte) in values.value(row).iter().enumerate() {
-            let dash = if matches!(at, 4 | 6 | 8 | 10) { "-" } else { "" };
-            // A string takes all that is written to it.
-            let _ = write!(text, "{dash}{byte:02x}");
-        }
-        texts.append_value(&text);
-    }
-    Arc::new(texts.finish())
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use arrow::datatypes::Field;
 use arrow::ipc::reader::StreamReader;
+use stoa_functions::Zone;
 use stoa_plan::DataType;
 
 use crate::arrays::{Arranged, Meaning, Stored};
@@ -19,7 +20,9 @@ pub(crate) const MAGIC: &[u8] = b"ARROW1\0\0";
 pub(crate) struct File {
     path: PathBuf,
     reader: StreamReader<CheckedMessages>,
-    stored: Vec<Stored>,
+    pub stored: Vec<Stored>,
+    /// See [`Arranged::zone`].
+    pub zone: Zone,
 }
 
 impl File {
@@ -31,7 +34,7 @@ impl File {
         let meaning = |field: &Field| if is_uuid(field) { Meaning::Uuid } else { Meaning::Plain };
         let schema = reader.schema();
         let stored = Stored::all(&schema, schema.fields().iter().map(|field| meaning(field)));
-        Ok(File { path: path.to_owned(), reader, stored })
+        Ok(File { path: path.to_owned(), reader, stored, zone: Zone::UTC })
     }
 
     /// Names and types of the columns.
@@ -41,10 +44,11 @@ impl File {
 
     /// Hands all rows to the sink.
     pub fn read<S: Sink>(self, table: &Table, sink: &mut S) -> std::result::Result<(), S::Error> {
-        let File { path, mut reader, stored } = self;
+        let File { path, mut reader, stored, zone } = self;
         let names: Vec<String> = stored.iter().map(|stored| stored.field.name().clone()).collect();
         let columns = table.match_columns(&path, &names)?;
-        let (all, arranged) = ((0..names.len()).collect::<Vec<_>>(), Arranged { table, stored: &stored, columns: &columns });
+        let (all, arranged) =
+            ((0..names.len()).collect::<Vec<_>>(), Arranged { table, stored: &stored, columns: &columns, zone });
         let mut first = 1;
         while let Some(batch) = catch_panic(&path, || Ok(reader.next()))? {
             let batch = batch.map_err(|error| Error::content(&path, format!("starting at row {first}: {error}")))?;

@@ -17,6 +17,27 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Scan, UnaryOp, Valu
 pub struct Filters {
     conjuncts: Vec<Expr>,
     columns: Vec<(ColumnId, String)>,
+    /// One for each column that is read; empty: whole values, in the types that they have without `native_types`.
+    pub(crate) requests: Vec<ColumnRequest>,
+}
+
+/// How a scan reads a column of a file or DataFrame.
+#[derive(Clone, Debug)]
+pub struct ColumnRequest {
+    /// Its position in the table.
+    pub ordinal: u32,
+    /// Its type with or without `native_types`. One statement can read both.
+    pub ty: DataType,
+    /// The struct fields that are used, where an empty path is the whole value. Other fields may be returned as NULL.
+    pub paths: Vec<Vec<String>>,
+}
+
+impl ColumnRequest {
+    /// A request for whole values.
+    #[must_use]
+    pub fn whole(ordinal: u32, ty: DataType) -> ColumnRequest {
+        ColumnRequest { ordinal, ty, paths: vec![vec![]] }
+    }
 }
 
 /// Bounds of a column's values, an element for each part; NULL where they are not known.
@@ -37,7 +58,13 @@ impl Filters {
     pub fn of(scan: &Scan, names: &[String]) -> Filters {
         let named = scan.columns.iter().chain(&scan.filter_columns);
         let columns = named.filter_map(|column| Some((column.field.id, names.get(column.ordinal as usize)?.clone())));
-        Filters { conjuncts: scan.filters.clone(), columns: columns.collect() }
+        Filters { conjuncts: scan.filters.clone(), columns: columns.collect(), requests: vec![] }
+    }
+
+    /// Adds a request for each column that is read.
+    #[must_use]
+    pub fn with_requests(self, requests: Vec<ColumnRequest>) -> Filters {
+        Filters { requests, ..self }
     }
 
     /// The names of the columns that they are about.

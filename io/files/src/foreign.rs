@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray};
+use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType as Arrow, Field, TimeUnit, TimestampMicrosecondType};
+use arrow::datatypes::{DataType as Arrow, Field, Schema, TimeUnit, TimestampMicrosecondType};
 use arrow::error::ArrowError;
 use stoa_plan::{DataType, JSON_EXTENSION};
 
-use crate::arrays::json;
+use crate::ColumnRequest;
+use crate::interchange::{read_as, to_json};
 
-/// The type that a column has in SQL. Lists, structures and maps are JSON; numbers and others that have no type are texts.
+/// The type that a column has without `native_types`. Lists, structures and maps are JSON; numbers and others that have no type are texts.
 #[must_use]
 pub fn sql_type(field: &Field) -> DataType {
     match field.data_type() {
@@ -40,10 +41,23 @@ pub fn taken(array: &ArrayRef) -> Result<ArrayRef, ArrowError> {
         }
         Arrow::Float16 => cast(array, &Arrow::Float32),
         Arrow::RunEndEncoded(_, values) => taken(&cast(array, values.data_type())?),
-        ty if ty.is_nested() => json(&Arc::new(Field::new("", ty.clone(), true)), array),
+        ty if ty.is_nested() => to_json(array),
         Arrow::Decimal256(..) => cast(array, &Arrow::Utf8),
         _ => Ok(array.clone()),
     }
+}
+
+/// The columns of a foreign batch that a scan requests.
+///
+/// # Errors
+/// If a column does not exist, or as [`read_as`].
+pub fn read_columns(batch: &RecordBatch, columns: &[ColumnRequest]) -> Result<RecordBatch, ArrowError> {
+    let batch = batch.project(&columns.iter().map(|column| column.ordinal as usize).collect::<Vec<_>>())?;
+    let arrays = batch.schema_ref().fields().iter().zip(batch.columns()).zip(columns);
+    let arrays = arrays.map(|((field, array), column)| read_as(field, array, column.ty)).collect::<Result<Vec<_>, _>>()?;
+    let fields: Vec<_> = arrays.iter().map(|array| Field::new("", array.data_type().clone(), true)).collect();
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
+use stoa_functions::Zone;
 use stoa_plan::DataType;
 
 use crate::input::{self, Input, Progress};
@@ -82,6 +83,42 @@ impl Source {
                 self.columns().unwrap_or_default().into_iter().map(|(name, ty)| (name, Some(ty))).collect()
             }
         }
+    }
+
+    /// As [`Source::columns`], with the types of `native_types`.
+    ///
+    /// # Errors
+    /// As [`Source::columns`].
+    pub fn native_columns(&self) -> Result<Vec<(String, DataType)>> {
+        let columns = self.columns()?.into_iter().zip(self.found_native());
+        Ok(columns.map(|((name, ty), (_, native))| (name, native.unwrap_or(ty))).collect())
+    }
+
+    /// As [`Source::found`], with the types of `native_types`.
+    pub(crate) fn found_native(&self) -> Vec<Found> {
+        let stored = match &self.content {
+            Content::Json(file) => return file.found_native(),
+            Content::Delimited(file) => return file.found(),
+            Content::Parquet(file) => &file.stored,
+            Content::Arrow(file) => &file.stored,
+        };
+        stored.iter().map(|column| (column.field.name().clone(), Some(column.native_type()))).collect()
+    }
+
+    /// Whether the file declares its types.
+    pub(crate) fn has_schema(&self) -> bool {
+        matches!(self.content, Content::Parquet(_) | Content::Arrow(_))
+    }
+
+    /// Sets the zone of Parquet and Arrow timestamps that have none and are loaded into TIMESTAMPTZ columns. The default is UTC.
+    #[must_use]
+    pub fn with_time_zone(mut self, zone: Zone) -> Source {
+        match &mut self.content {
+            Content::Parquet(file) => file.zone = zone,
+            Content::Arrow(file) => file.zone = zone,
+            Content::Json(_) | Content::Delimited(_) => {}
+        }
+        self
     }
 
     /// The options with the form of numbers and dates that this file has, for others that do not show theirs.

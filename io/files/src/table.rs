@@ -26,6 +26,11 @@ pub struct Column {
 }
 
 impl Column {
+    /// Its type, if that is a list, struct, map or vector.
+    pub(crate) fn nested_type(&self) -> Option<stoa_plan::DataType> {
+        self.ty.is_nested().then(|| stoa_plan::DataType::from_arrow(&self.ty)).flatten()
+    }
+
     /// Whether its TIMESTAMPs are points in time, as clocks of UTC show them.
     pub(crate) fn is_instant(&self) -> bool {
         let declared = self.sql_type.to_ascii_uppercase();

@@ -156,7 +156,10 @@ impl Taken {
 
 fn columns(schema: &SchemaRef) -> Value {
     let column = |field: &arrow::datatypes::FieldRef| {
-        let ty = DataType::from_arrow(field.data_type()).map(DataType::name);
+        let ty = match stoa_files::native_type(field) {
+            DataType::Json | DataType::Utf8 => DataType::from_arrow(field.data_type()).map(DataType::name),
+            ty => Some(ty.name()),
+        };
         json!({ "name": field.name(), "type": ty, "numeric": field.data_type().is_numeric() })
     };
     schema.fields().iter().map(column).collect()

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::compute::{CastOptions, cast_with_options, concat_batches};
-use arrow::datatypes::{DataType as Arrow, Field, Schema, SchemaRef};
+use arrow::datatypes::{DataType as Arrow, Field, FieldRef, Schema, SchemaRef};
 use arrow::error::ArrowError;
-use stoa_files::{sql_type, taken};
+use stoa_files::{native_type, read_as, sql_type};
 use stoa_plan::{DataType, Literal};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -38,12 +38,14 @@ pub(crate) fn for_client(
     schema: &SchemaRef,
     each: &mut dyn FnMut(RecordBatch) -> Result<()>,
 ) -> Result<()> {
+    // Concatenation would reorder or repeat the labels of an ENUM.
+    let has_dictionary = schema.flattened_fields().iter().any(|field| matches!(field.data_type(), Arrow::Dictionary(..)));
     let mut rest = batches;
     while let Some(first) = rest.first() {
         let mut rows = first.num_rows();
         let fits = rest[1..].iter().take_while(|next| {
             rows += next.num_rows();
-            rows <= ROWS
+            rows <= ROWS && !has_dictionary
         });
         let (together, later) = rest.split_at(1 + fits.count());
         rest = later;
@@ -68,23 +70,24 @@ fn converted(rows: &RecordBatch, schema: &SchemaRef) -> std::result::Result<Reco
 }
 
 /// The types of all columns of a client.
-pub(crate) fn sql_types(schema: &Schema) -> Vec<DataType> {
-    schema.fields().iter().map(|field| sql_type(field)).collect()
+pub(crate) fn sql_types(schema: &Schema, native_types: bool) -> Vec<DataType> {
+    schema.fields().iter().map(|field| if native_types { native_type(field) } else { sql_type(field) }).collect()
 }
 
 /// The values of a row as literals.
 ///
 /// # Errors
 /// If a value has no form in SQL.
-pub(crate) fn literals(batch: &RecordBatch, row: usize) -> Result<Vec<Literal>> {
-    let types = sql_types(batch.schema_ref());
-    let literal = |(array, ty): (&ArrayRef, DataType)| {
+pub(crate) fn literals(batch: &RecordBatch, row: usize, native_types: bool) -> Result<Vec<Literal>> {
+    let types = sql_types(batch.schema_ref(), native_types);
+    let literal = |((field, array), ty): ((&FieldRef, &ArrayRef), DataType)| {
         let failed = |error: ArrowError| Failure::new(FailureKind::User, format!("invalid parameter value: {error}"));
-        let array = stoa_functions::cast(&taken(&array.slice(row, 1)).map_err(failed)?, &ty.to_arrow(), false).map_err(failed)?;
+        let array = read_as(field, &array.slice(row, 1), ty).map_err(failed)?;
+        let array = stoa_functions::cast(&array, &ty.to_arrow(), false).map_err(failed)?;
         let value = stoa_functions::value_at(&array, 0).map_err(failed)?;
         Ok(Literal { ty, value })
     };
-    batch.columns().iter().zip(types).map(literal).collect()
+    batch.schema_ref().fields().iter().zip(batch.columns()).zip(types).map(literal).collect()
 }
 
 #[cfg(test)]
@@ -122,10 +125,10 @@ mod tests {
         ];
         let batch =
             RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|(name, array)| (name, array, true))).unwrap();
-        let values = literals(&batch, 1).unwrap();
+        let values = literals(&batch, 1, false).unwrap();
         let expected = [Value::Int(-7), Value::Str("y".into()), Value::Int(1000), Value::Null, Value::Int(2)];
         assert_eq!(values.iter().map(|literal| literal.value.clone()).collect::<Vec<_>>(), expected);
         assert_eq!((values[2].ty, values[0].ty), (DataType::Instant, DataType::Int32));
-        assert_eq!(literals(&batch, 0).unwrap()[0].value, Value::Null);
+        assert_eq!(literals(&batch, 0, false).unwrap()[0].value, Value::Null);
     }
 }

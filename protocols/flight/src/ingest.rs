@@ -29,7 +29,12 @@ impl Login {
         let ingest = Ingest {
             table: command.table.clone(),
             temporary: command.temporary,
-            columns: schema.fields().iter().map(|field| field.name().clone()).zip(sql_types(&schema)).collect(),
+            columns: schema
+                .fields()
+                .iter()
+                .map(|field| field.name().clone())
+                .zip(sql_types(&schema, session.native_types()))
+                .collect(),
             create: options.if_not_exist() == TableNotExistOption::Create,
             if_exists: match options.if_exists() {
                 TableExistsOption::Append => IfExists::Append,

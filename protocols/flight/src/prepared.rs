@@ -80,7 +80,9 @@ impl Login {
         if !batches.is_empty() {
             work.bound = batches;
         }
-        if work.has_several_rows()
+        // As a table, nested values reach their columns without becoming JSON.
+        let is_nested = |rows: &RecordBatch| rows.schema_ref().fields().iter().any(|field| field.data_type().is_nested());
+        if (work.has_several_rows() || work.bound.iter().any(is_nested))
             && let Some(sql) = work.insert_from(&work.bound[0])?
         {
             work = Work { session: work.session.with_tables(vec![given(&work.bound)?]), sql, bound: vec![], ..work };
@@ -98,7 +100,7 @@ impl Work {
 
     /// The values of a row, in the order of the parameters.
     pub fn values(&self, rows: &RecordBatch, row: usize) -> Result<Vec<Literal>> {
-        let (given, mut next) = (literals(rows, row)?, 0);
+        let (given, mut next) = (literals(rows, row, self.session.native_types())?, 0);
         let mut value = |parameter: &Parameter| {
             let at = match parameter {
                 Parameter::Next => {
@@ -152,6 +154,6 @@ fn names(rows: &RecordBatch) -> Vec<String> {
 
 /// The rows as a table of a statement.
 fn given(batches: &[RecordBatch]) -> Result<GivenTable> {
-    let columns = names(&batches[0]).into_iter().zip(sql_types(batches[0].schema_ref())).collect();
+    let columns = names(&batches[0]).into_iter().zip(sql_types(batches[0].schema_ref(), false)).collect();
     GivenTable::of_rows(MANY.to_owned(), columns, batches).map_err(internal)
 }

@@ -9,7 +9,8 @@ use stoa_files::{Cancel, Files, Note, Options, SharedTable, write_share};
 use stoa_plan::names::LocalName;
 use stoa_plan::{DataType, Query, ScanSource, StatisticsSource, TableStatistics};
 use stoa_sql::{
-    Catalog, CatalogEntry, FileOptions, FileTable, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted,
+    Catalog, CatalogEntry, FileOptions, FileTable, NativeColumns, SessionNames, SqlError, SystemTable, TableColumn, TableInfo,
+    Wanted,
 };
 
 use crate::file_access::FileAccess;
@@ -181,9 +182,10 @@ impl FileTables {
     }
 
     /// Columns and types of the first table, and what else was understood, for people.
-    pub(crate) fn describe(&self) -> Vec<[String; 2]> {
+    pub(crate) fn describe(&self, native_types: bool) -> Vec<[String; 2]> {
         let Some(Opened { files, .. }) = self.tables.first() else { return vec![] };
-        let mut rows: Vec<[String; 2]> = files.columns().iter().map(|(name, ty)| [name.clone(), sql_type_name(*ty)]).collect();
+        let columns = if native_types { &files.native_columns() } else { files.columns() };
+        let mut rows: Vec<[String; 2]> = columns.iter().map(|(name, ty)| [name.clone(), sql_type_name(*ty)]).collect();
         rows.extend(files.understood().map(|options| ["(read with)".to_owned(), options.to_owned()]));
         rows.extend(files.notes().iter().map(|note| ["(note)".to_owned(), note.to_string()]));
         rows
@@ -273,6 +275,21 @@ impl Catalog for WithFiles<'_> {
 
     fn native_types(&self) -> bool {
         self.session.native_types()
+    }
+
+    fn keeps_result_types(&self) -> bool {
+        self.session.keeps_result_types
+    }
+
+    fn native_columns(&self, table: &str) -> Option<NativeColumns> {
+        if let Some(given) = self.files.scanned(table) {
+            return Some(NativeColumns { types: given.rows.native_types()?, inferred: false });
+        }
+        let files = &self.files.opened(table)?.files;
+        Some(NativeColumns {
+            types: files.native_columns().into_iter().map(|(_, ty)| ty).collect(),
+            inferred: !files.has_schema(),
+        })
     }
 
     fn session(&self) -> SessionNames {

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{Field, Schema};
+use arrow::array::RecordBatch;
 use arrow::error::ArrowError;
 use stoa_exec::{ExternalRows, ExternalTable};
-use stoa_files::taken;
+use stoa_files::{ColumnRequest, native_type, read_columns, sql_type};
 use stoa_plan::names::LocalName;
-use stoa_plan::{DataType, ScanSource, TableStatistics};
+use stoa_plan::{DataType, Scan, ScanSource, TableStatistics};
 use stoa_sql::{TableColumn, TableInfo};
 
 /// Rows that a worker takes at once.
@@ -32,18 +31,20 @@ impl GivenTable {
     /// A table of rows that are all here, with the names and types of its columns.
     ///
     /// # Errors
-    /// If nested values have no form in JSON.
+    /// If a batch has too few columns.
     pub fn of_rows(name: String, columns: Vec<(String, DataType)>, batches: &[RecordBatch]) -> Result<GivenTable, ArrowError> {
         let mut morsels = Vec::new();
         for batch in batches {
-            let arrays = batch.columns().iter().map(taken).collect::<Result<Vec<_>, _>>()?;
-            let fields = arrays.iter().map(|array| Field::new("", array.data_type().clone(), true));
-            let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-            let batch = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields.collect::<Vec<_>>())), arrays, &options)?;
+            let batch = batch.project(&(0..columns.len()).collect::<Vec<_>>())?;
             morsels.extend((0..batch.num_rows()).step_by(MORSEL).map(|at| batch.slice(at, MORSEL.min(batch.num_rows() - at))));
         }
         let count = morsels.iter().map(|morsel| morsel.num_rows() as u64).sum();
-        Ok(GivenTable { name, columns, rows: Arc::new(Morsels(morsels.into())), count: Some(count) })
+        let types: Vec<DataType> = columns.iter().map(|(_, ty)| *ty).collect();
+        let mut native = types.clone();
+        // A type that the caller has chosen itself holds under either setting.
+        let fields = native.iter_mut().zip(batches.iter().take(1).flat_map(|batch| batch.schema_ref().fields()));
+        fields.filter(|(ty, field)| **ty == sql_type(field)).for_each(|(ty, field)| *ty = native_type(field));
+        Ok(GivenTable { name, columns, rows: Arc::new(Morsels { batches: morsels.into(), types, native }), count: Some(count) })
     }
 
     pub(crate) fn info(&self, source: ScanSource) -> TableInfo {
@@ -60,25 +61,37 @@ impl GivenTable {
 }
 
 /// Rows that are all here.
-struct Morsels(Arc<[RecordBatch]>);
+struct Morsels {
+    batches: Arc<[RecordBatch]>,
+    types: Vec<DataType>,
+    native: Vec<DataType>,
+}
 
 struct Reading {
     morsels: Arc<[RecordBatch]>,
-    columns: Vec<usize>,
+    columns: Vec<ColumnRequest>,
     next: AtomicUsize,
 }
 
 impl ExternalTable for Morsels {
     fn open(&self, columns: &[u32]) -> stoa_exec::Result<Box<dyn ExternalRows>> {
-        let columns = columns.iter().map(|column| *column as usize).collect();
-        Ok(Box::new(Reading { morsels: self.0.clone(), columns, next: AtomicUsize::new(0) }))
+        let request = |at: &u32| Some(ColumnRequest::whole(*at, *self.types.get(*at as usize)?));
+        self.open_as(columns.iter().filter_map(request).collect(), None)
+    }
+
+    fn native_types(&self) -> Option<Vec<DataType>> {
+        Some(self.native.clone())
+    }
+
+    fn open_as(&self, columns: Vec<ColumnRequest>, _: Option<&Scan>) -> stoa_exec::Result<Box<dyn ExternalRows>> {
+        Ok(Box::new(Reading { morsels: self.batches.clone(), columns, next: AtomicUsize::new(0) }))
     }
 }
 
 impl ExternalRows for Reading {
     fn next(&self) -> stoa_exec::Result<Option<RecordBatch>> {
         let morsel = self.morsels.get(self.next.fetch_add(1, Ordering::Relaxed));
-        Ok(morsel.map(|morsel| morsel.project(&self.columns)).transpose()?)
+        Ok(morsel.map(|morsel| read_columns(morsel, &self.columns)).transpose()?)
     }
 }
 

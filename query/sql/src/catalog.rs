@@ -85,10 +85,28 @@ pub trait Catalog: Send + Sync {
     fn native_types(&self) -> bool {
         false
     }
+    /// Whether the engine itself reads the result, so that it keeps its types regardless of `native_types`.
+    fn keeps_result_types(&self) -> bool {
+        false
+    }
+    /// The types under `native_types` of a file or DataFrame, by its [`TableInfo::name`].
+    fn native_columns(&self, table: &str) -> Option<NativeColumns> {
+        let _ = table;
+        None
+    }
     /// User and database of the session, as far as there are several.
     fn session(&self) -> SessionNames {
         SessionNames::default()
     }
+}
+
+/// See [`Catalog::native_columns`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NativeColumns {
+    /// The type of each column.
+    pub types: Vec<DataType>,
+    /// Whether they are inferred from text, which is then the exact form of the values.
+    pub inferred: bool,
 }
 
 /// A relation that a name in FROM resolves to.

@@ -128,6 +128,21 @@ pub fn parameters(sql: &str) -> Result<(Cow<'_, str>, Vec<Parameter>), SqlError>
     Ok((Cow::Owned(text), found))
 }
 
+/// Replaces each `?` that has a value with a constant, for protocols that cannot send its type.
+///
+/// # Errors
+/// If the text cannot be tokenized, or a value has no literal.
+pub fn inline_parameters(sql: &str, values: &[Option<&stoa_plan::Literal>]) -> Result<String, SqlError> {
+    let (lines, mut text, mut end) = (Lines::new(sql), String::new(), 0);
+    let placeholders = token::tokenize(sql)?.into_iter().filter(|token| matches!(token.token, Token::Placeholder(_)));
+    let places: BTreeSet<usize> = placeholders.map(|token| lines.offset(token.span.start)).collect();
+    for (at, value) in places.into_iter().zip(values).filter_map(|(at, value)| Some((at, (*value)?))) {
+        text.extend([sql.get(end..at).unwrap_or_default(), " ", &crate::variables::constant_sql(value)?]);
+        end = at + 1;
+    }
+    Ok(text + sql.get(end..).unwrap_or_default())
+}
+
 /// The parameter that begins at a token, and its last one.
 pub(crate) fn parameter(tokens: &[TokenWithSpan], at: usize) -> Option<(Parameter, &TokenWithSpan)> {
     let of = |name: &str| match name.parse() {

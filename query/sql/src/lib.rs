@@ -18,6 +18,7 @@ mod file_tables;
 mod lexeme;
 mod literals;
 mod mysql;
+mod native_types;
 mod nesting;
 mod numbers;
 mod over;
@@ -41,19 +42,20 @@ pub use bind::keys::lower_keys;
 pub use bind::{
     CHANGED, DEFINED, DUPLICATES, Defined, Listing, MergeStep, ON_UPDATE, SPELLINGS, Sharing, Spelling, bind_delete,
     bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_shared, bind_shared_delete,
-    bind_shared_update, bind_table_query, bind_update, bind_view, check_stored_view, column_tables, temporary_view_text,
-    view_text,
+    bind_shared_update, bind_table_query, bind_update, bind_view, check_stored_view, column_tables, describe_query,
+    temporary_view_text, view_text,
 };
 pub use bind::{
     ColumnReference, LockWait, LockingQuery, RowQuery, RowScope, RowSelection, RowValue, bind_locking, column_references,
 };
-pub use catalog::{Catalog, CatalogEntry, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
+pub use catalog::{Catalog, CatalogEntry, NativeColumns, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
 pub use dialect::Dialect;
-pub use embedding::{Parameter, identifiers, insert_from, parameters, replace_qualified_tables, table_names};
+pub use embedding::{Parameter, identifiers, inline_parameters, insert_from, parameters, replace_qualified_tables, table_names};
 pub use error::{Location, SqlError};
 pub use file_tables::file_tables;
 pub use literals::literal_rows;
 pub use mysql::{MySqlPart, MySqlSource, MySqlStatement, MySqlToken, Quoting, mysql_statements};
+pub use native_types::NATIVE_TYPES_MARK;
 pub use numbers::{NumberCall, sequence_of};
 pub use over::{bind_over, in_backquotes, rename_column};
 pub use parse::{ParsedStatement, parse, rename_tables, split, with_arguments};

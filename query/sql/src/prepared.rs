@@ -5,6 +5,7 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
+use stoa_functions::{Conversion, array_of, value_at};
 use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Literal, Value};
 
@@ -164,7 +165,10 @@ pub(crate) fn literal(literal: &Literal) -> Option<Vec<Token>> {
             let time = chrono::DateTime::from_timestamp_micros(*v)?;
             typed("TIME", time.format("%H:%M:%S%.6f").to_string())
         }
-        (Value::Int(v), DataType::Timestamp | DataType::Instant) => {
+        (Value::Int(v), DataType::Instant) => {
+            typed("TIMESTAMPTZ", chrono::DateTime::from_timestamp_micros(*v)?.format("%Y-%m-%d %H:%M:%S%.6f+00").to_string())
+        }
+        (Value::Int(v), DataType::Timestamp) => {
             let timestamp = chrono::DateTime::from_timestamp_micros(*v)?;
             typed("TIMESTAMP", timestamp.format("%Y-%m-%d %H:%M:%S%.6f").to_string())
         }
@@ -172,11 +176,7 @@ pub(crate) fn literal(literal: &Literal) -> Option<Vec<Token>> {
         (Value::UInt(v), _) => number(false, v.to_string()),
         // With an exponent it is a DOUBLE.
         (Value::Float(v), _) if v.is_finite() => number(v.is_sign_negative(), format!("{:e}", v.abs())),
-        (Value::Float(v), _) => {
-            let words = [Token::make_keyword("CAST"), Token::LParen, Token::SingleQuotedString(v.to_string())];
-            let ty = [Token::make_keyword("AS"), Token::make_keyword("DOUBLE"), Token::RParen];
-            words.into_iter().chain(ty).collect()
-        }
+        (Value::Float(v), _) => cast(v.to_string(), DataType::Float64)?,
         (Value::Decimal(v), DataType::Decimal { scale, .. }) => {
             let scale = usize::try_from(scale).ok()?;
             let mut digits = format!("{:0>width$}", v.unsigned_abs(), width = scale + 1);
@@ -185,14 +185,31 @@ pub(crate) fn literal(literal: &Literal) -> Option<Vec<Token>> {
             }
             number(*v < 0, digits)
         }
+        (Value::Str(v), DataType::Uuid) => cast(v.clone(), DataType::Uuid)?,
         (Value::Str(v), _) => vec![Token::SingleQuotedString(v.clone())],
         (Value::Bytes(v), _) => vec![Token::HexStringLiteral(v.iter().map(|b| format!("{b:02X}")).collect())],
         (Value::Interval { months, days, nanos }, _) => {
             let (seconds, micros) = (nanos.div_euclid(1_000_000_000), nanos.rem_euclid(1_000_000_000) / 1000);
             typed("INTERVAL", format!("{months} months {days} days {seconds} seconds {micros} microseconds"))
         }
-        (Value::Decimal(_) | Value::List(_) | Value::Struct(_), _) => return None,
+        (Value::List(nulls), ty) if ty.element() == Some(DataType::Null) => {
+            let elements = nulls.iter().flat_map(|_| [Token::Comma, Token::make_keyword("NULL")]).skip(1);
+            [Token::LParen, Token::LBracket].into_iter().chain(elements).chain([Token::RBracket, Token::RParen]).collect()
+        }
+        (Value::List(_) | Value::Struct(_), ty) => {
+            let conversion = Conversion { lossless: true, ..Conversion::default() };
+            let json = array_of(literal).and_then(|array| value_at(&conversion.apply(&array, ty, DataType::Json)?, 0));
+            let Ok(Value::Str(json)) = json else { return None };
+            cast(json, ty.map_leaves(&|leaf| if leaf == DataType::Null { DataType::Utf8 } else { leaf }).ok()?)?
+        }
+        (Value::Decimal(_), _) => return None,
     })
+}
+
+fn cast(text: String, ty: DataType) -> Option<Vec<Token>> {
+    let start = [Token::make_keyword("CAST"), Token::LParen, Token::SingleQuotedString(text), Token::make_keyword("AS")];
+    let name = token::tokenize(&ty.name()).ok()?.into_iter().map(|token| token.token);
+    Some(start.into_iter().chain(name).chain([Token::RParen]).collect())
 }
 
 fn typed(ty: &str, text: String) -> Vec<Token> {

@@ -240,6 +240,9 @@ impl<'a> Lines<'a> {
     pub(crate) fn slice(&self, tokens: &[TokenWithSpan]) -> &'a str {
         let (Some(first), Some(last)) = (tokens.first(), tokens.last()) else { return "" };
         let (start, end) = (self.offset(first.span.start), self.offset(last.span.end));
+        // The output of SHOW CREATE restores a definition with its setting.
+        let is_marked = self.text.get(end..).is_some_and(|rest| rest.starts_with(crate::NATIVE_TYPES_MARK));
+        let end = if is_marked { end + crate::NATIVE_TYPES_MARK.len() } else { end };
         self.text.get(start..end.max(start)).unwrap_or_default().trim()
     }
 }

@@ -115,6 +115,7 @@ pub fn constant_sql(value: &Literal) -> Result<String, SqlError> {
     let tokens = prepared::literal(value).ok_or_else(|| SqlError::new("the value cannot be written as a constant"))?;
     let text = |token: &Token| match token {
         Token::SingleQuotedString(text) => format!("'{}'", text.replace('\'', "''")),
+        Token::Word(word) if word.quote_style.is_some() => crate::quote_identifier(&word.value),
         other => other.to_string(),
     };
     Ok(tokens.iter().map(text).collect::<Vec<_>>().join(" "))

@@ -18,7 +18,7 @@ const LAYERS: [(&str, &[&str]); 35] = [
     ("columnstore", &["kernels", "json", "types", "schema", "error", "scheduler"]),
     ("query/plan", &["kernels", "types", "schema"]),
     ("query/functions", &["kernels", "json", "nested", "error", "plan"]),
-    ("io/files", &["kernels", "schema", "error", "scheduler", "plan"]),
+    ("io/files", &["kernels", "schema", "error", "scheduler", "plan", "functions"]),
     ("query/sql", &["error", "admin", "plan", "functions"]),
     ("exec", &["kernels", "nested", "error", "scheduler", "columnstore", "plan", "functions", "files"]),
     ("io/backup", &["error", "columnstore"]),

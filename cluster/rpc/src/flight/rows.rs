@@ -7,9 +7,9 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::writer::{DictionaryTracker, IpcDataGenerator, IpcWriteContext, IpcWriteOptions};
+use arrow_flight::FlightData;
 use arrow_flight::decode::FlightRecordBatchStream;
 use arrow_flight::error::FlightError as Refused;
-use arrow_flight::{FlightData, SchemaAsIpc};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc::Sender;
 use tonic::Streaming;
@@ -39,8 +39,10 @@ impl FlightReply {
     /// # Errors
     /// If the client is gone.
     pub fn columns(&mut self, schema: &SchemaRef) -> Result<()> {
-        let message = SchemaAsIpc::new(schema, &self.options).into();
-        self.send(message)
+        self.dictionaries = DictionaryTracker::new(false);
+        let message =
+            IpcDataGenerator::default().schema_to_bytes_with_dictionary_tracker(schema, &mut self.dictionaries, &self.options);
+        self.send(message.into())
     }
 
     /// Sends rows of these columns.

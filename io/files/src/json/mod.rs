@@ -1,13 +1,14 @@
 //! Files of JSON: objects in an array, or one after the other, each of which is a row.
 
 mod objects;
+mod shape;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stoa_plan::DataType;
 
-use crate::delimited::{Cutter, Dialect, Layout, MAX_COLUMNS, Records, Sample, Types, Used, read};
+use crate::delimited::{Cutter, Dialect, Kind, Layout, MAX_COLUMNS, Records, Sample, Types, Used, read};
 use crate::input::Text;
 use crate::many::Found;
 use crate::names::unique;
@@ -15,6 +16,7 @@ use crate::table::Known;
 use crate::{Error, Options, Result, Sink, Table, evidence};
 
 pub(crate) use self::objects::{Keys, Objects};
+pub(crate) use self::shape::JsonShape;
 
 /// A file whose keys are known.
 pub(crate) struct File {
@@ -24,6 +26,8 @@ pub(crate) struct File {
     /// Those of the columns, one for each key.
     names: Vec<String>,
     types: Types,
+    /// The inferred structure of each JSON column.
+    shapes: Vec<Option<JsonShape>>,
     /// Where each column of the table is among the keys, if it was known.
     columns: Option<Known>,
 }
@@ -64,7 +68,7 @@ impl File {
         let mut objects = Objects::new(&text.head, text.whole);
         while objects.find_nested(&mut keys).is_ok_and(|found| found) {}
         let names = unique(&keys.names);
-        let mut file = File { path: path.to_owned(), text, keys, names, types: Types::default(), columns };
+        let mut file = File { path: path.to_owned(), text, keys, names, types: Types::default(), shapes: vec![], columns };
         file.find_types()?;
         Ok(file)
     }
@@ -94,7 +98,23 @@ impl File {
         self.types = sample.types(&Options::default()).map_err(|what| Error::content(&self.path, what))?;
         let nested = self.keys.nested.iter().copied().chain(std::iter::repeat(false));
         self.types.columns.iter_mut().zip(nested).filter(|(_, nested)| *nested).for_each(|(ty, _)| *ty = DataType::Json);
+        let shape = |column: usize| {
+            let mut shape = JsonShape::Null;
+            for (text, _) in
+                (0..records.rows()).map(|row| records.field(row * width + column)).filter(|field| field.1 != Kind::Null)
+            {
+                shape.widen(text);
+            }
+            shape
+        };
+        self.shapes = self.types.columns.iter().enumerate().map(|(at, ty)| ty.is_json().then(|| shape(at))).collect();
         Ok(())
+    }
+
+    /// As [`File::found`], with lists and structs for JSON values of a regular structure.
+    pub fn found_native(&self) -> Vec<Found> {
+        let nested = self.shapes.iter().map(|shape| shape.as_ref().map(JsonShape::data_type).filter(|ty| ty.is_nested()));
+        self.found().into_iter().zip(nested).map(|((name, ty), nested)| (name, nested.or(ty))).collect()
     }
 
     /// Names and types of the columns, no type where no row has a value.

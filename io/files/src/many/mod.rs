@@ -18,7 +18,9 @@ use parking_lot::Mutex;
 use stoa_plan::DataType;
 
 use crate::remote::is_address;
-use crate::{BadRow, Column, Error, Filters, Note, Options, Place, Result, Sink, Source, Table, evidence::evidence};
+use crate::{
+    BadRow, Column, ColumnRequest, Error, Filters, Note, Options, Place, Result, Sink, Source, Table, evidence::evidence,
+};
 
 pub use self::listing::{expand, expand_cancellable};
 pub(crate) use self::paths::{NULL_FOLDER, is_plain_in_folder};
@@ -48,6 +50,9 @@ pub struct Files {
     /// The columns of the files, and behind them those that each file has one value of.
     columns: Vec<(String, DataType)>,
     constants: Vec<ArrayRef>,
+    /// The columns of the files under `native_types`. A share has none, since scans name their types.
+    native: Vec<Found>,
+    has_schema: bool,
     /// How many rows had not fitted the types of others before.
     known: usize,
     /// Columns have names of their own, not those that are made where a file has none.
@@ -61,6 +66,7 @@ pub struct Files {
 /// What is known of a file that was opened and closed again.
 struct Inspected {
     found: Vec<Found>,
+    native: Vec<Found>,
     forms: Options,
 }
 
@@ -105,19 +111,24 @@ impl Files {
             forms.ok_or(error)
         })?;
         let (mut columns, mut forms) = (first.found(), first.forms(options));
+        let mut native = first.found_native();
+        let mut unite = |inspected: Inspected| {
+            schema::unite(&mut columns, inspected.found);
+            schema::unite_native(&mut native, inspected.native);
+        };
         if !others.is_empty() {
             let mut flawed = vec![];
             for (path, inspected) in others.iter().zip(inspect_all(&others, options)) {
                 match inspected {
                     Ok(inspected) => {
-                        forms = if forms == *options { inspected.forms } else { forms };
-                        schema::unite(&mut columns, inspected.found);
+                        forms = if forms == *options { inspected.forms.clone() } else { forms };
+                        unite(inspected);
                     }
                     Err(_) => flawed.push(path),
                 }
             }
             for path in flawed {
-                schema::unite(&mut columns, inspect(path, &forms)?.found);
+                unite(inspect(path, &forms)?);
             }
         }
         if columns.is_empty() {
@@ -129,6 +140,8 @@ impl Files {
             named: are_named(&columns),
             columns,
             constants: vec![],
+            native,
+            has_schema: first.has_schema(),
             parts: vec![],
             count: paths.len(),
             has_first: true,
@@ -163,6 +176,19 @@ impl Files {
     #[must_use]
     pub fn columns(&self) -> &[(String, DataType)] {
         &self.columns
+    }
+
+    /// Names and types of the columns under `native_types`.
+    #[must_use]
+    pub fn native_columns(&self) -> Vec<(String, DataType)> {
+        let native = |at: usize| self.native.get(at).and_then(|(_, ty)| *ty);
+        self.columns.iter().enumerate().map(|(at, (name, ty))| (name.clone(), native(at).unwrap_or(*ty))).collect()
+    }
+
+    /// Whether the types are declared by the files rather than inferred from rows.
+    #[must_use]
+    pub fn has_schema(&self) -> bool {
+        self.has_schema
     }
 
     /// How the first file is written, as options that say so; `None` if it says that itself.
@@ -203,9 +229,10 @@ impl Files {
     }
 
     /// Some of the columns as a table for the rows of a file.
-    fn table(&self, columns: impl Iterator<Item = usize>, file: usize) -> Table {
-        let column = |at: usize| {
+    fn table(&self, columns: impl Iterator<Item = usize>, requests: &[ColumnRequest], file: usize) -> Table {
+        let column = |(position, at): (usize, usize)| {
             let (name, ty) = &self.columns[at];
+            let ty = requests.get(position).map(|request| request.ty).filter(|own| own.stored() != ty.stored()).unwrap_or(*ty);
             let constant = at.checked_sub(self.own()).map(|at| self.constants[at].slice(file, 1));
             // With `union_by_name = false` a column that is missing may be one that is spelt otherwise.
             let missing = (self.options.union_by_name != Some(false)).then(|| new_null_array(&ty.to_arrow(), 1));
@@ -218,7 +245,13 @@ impl Files {
                 default: constant.or(missing),
             }
         };
-        Table { name: "files".into(), columns: columns.map(column).collect(), order: None, by_name: true, inferred: true }
+        Table {
+            name: "files".into(),
+            columns: columns.enumerate().map(column).collect(),
+            order: None,
+            by_name: true,
+            inferred: true,
+        }
     }
 
     /// A file, ready to be read.
@@ -234,7 +267,7 @@ impl Files {
                 return Err(Error::content(path, what));
             }
         }
-        let known = (!is_first && self.named).then(|| self.table(0..self.own(), file));
+        let known = (!is_first && self.named).then(|| self.table(0..self.own(), &[], file));
         let source = open(path, &self.options, known.as_ref())
             .or_else(|error| if self.forms == self.options { Err(error) } else { open(path, &self.forms, known.as_ref()) })?;
         // It was not looked at when the columns were found.
@@ -286,7 +319,7 @@ fn open(path: &Path, options: &Options, table: Option<&Table>) -> Result<Source>
 
 fn inspect(path: &Path, options: &Options) -> Result<Inspected> {
     let source = open(path, options, None)?;
-    Ok(Inspected { found: source.found(), forms: source.forms(options) })
+    Ok(Inspected { found: source.found(), native: source.found_native(), forms: source.forms(options) })
 }
 
 /// Looks into files, several at once.

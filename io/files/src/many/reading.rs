@@ -175,7 +175,7 @@ impl Files {
         threads: usize,
         sink: &mut S,
     ) -> std::result::Result<(), S::Error> {
-        let table = self.table(columns.iter().map(|at| *at as usize), file);
+        let table = self.table(columns.iter().map(|at| *at as usize), &filters.requests, file);
         let Some(source) = self.wanted_of(file, filters)? else { return Ok(()) };
         source.read(&table, threads, &mut Fitted { table: &table, path: &self.paths[file], sink })
     }

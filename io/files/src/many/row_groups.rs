@@ -60,7 +60,8 @@ impl RowGroups {
             && let Some(file) = left.files.next()
         {
             if let Some(parquet) = files.wanted_of(file, filters)?.and_then(Source::into_parquet) {
-                let (projected, parts) = parquet.projected(files.table(columns.iter().map(|at| *at as usize), file))?;
+                let (projected, parts) =
+                    parquet.projected(files.table(columns.iter().map(|at| *at as usize), &filters.requests, file))?;
                 left.parts.extend(parts.into_iter().rev().map(|part| (file, projected.clone(), part)));
             }
         }

@@ -7,6 +7,43 @@ pub(crate) type Found = (String, Option<DataType>);
 
 /// Adds the columns of another file.
 pub(super) fn unite(columns: &mut Vec<Found>, others: Vec<Found>) {
+    unite_with(columns, others, wider);
+}
+
+/// The same for the types of `native_types`.
+pub(super) fn unite_native(columns: &mut Vec<Found>, others: Vec<Found>) {
+    unite_with(columns, others, |one, other| {
+        let is_document = |ty: DataType| ty.is_nested() || ty.is_json();
+        common(one, other).unwrap_or(if is_document(one) && is_document(other) { DataType::Json } else { DataType::Utf8 })
+    });
+}
+
+/// A type that has the values of both without printing them. Struct fields are matched by name.
+fn common(one: DataType, other: DataType) -> Option<DataType> {
+    let child = |one, other| common(one, other).unwrap_or(DataType::Json);
+    let is_text = |ty: DataType| ty.stored() == DataType::Utf8 && !ty.is_json();
+    match (one, other) {
+        _ if one == other => Some(one),
+        _ if is_text(one) && is_text(other) => Some(DataType::Utf8),
+        _ if let (Some(one), Some(other)) = (one.element(), other.element()) => Some(DataType::list(child(one, other))),
+        (DataType::Map(one), DataType::Map(other)) => {
+            DataType::map(common(one.key(), other.key())?, child(one.value(), other.value())).ok()
+        }
+        (DataType::Struct(one), DataType::Struct(other)) => {
+            let mut fields = one.fields().to_vec();
+            for (name, ty) in other.fields() {
+                match fields.iter_mut().find(|(known, _)| known == name) {
+                    Some((_, known)) => *known = child(*known, *ty),
+                    None => fields.push((name.clone(), *ty)),
+                }
+            }
+            DataType::structure(fields).ok()
+        }
+        _ => Some(wider(one.stored(), other.stored())).filter(|ty| *ty != DataType::Utf8),
+    }
+}
+
+fn unite_with(columns: &mut Vec<Found>, others: Vec<Found>, wider: fn(DataType, DataType) -> DataType) {
     for (name, ty) in others {
         match columns.iter_mut().find(|(known, _)| known.eq_ignore_ascii_case(&name)) {
             Some((_, known)) => {

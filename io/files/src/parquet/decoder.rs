@@ -35,6 +35,8 @@ pub(crate) struct Projected {
     pub table: Table,
     /// Where each column of the table is in the file.
     pub(super) columns: Vec<Option<usize>>,
+    /// The leaf columns that are decoded, in order.
+    pub(super) leaves: Vec<usize>,
 }
 
 /// A part of a file that is being decoded.
@@ -68,9 +70,9 @@ impl Projected {
     }
 
     fn batches(&self, part: &Part, purpose: Purpose) -> Result<ParquetRecordBatchReader> {
-        let Projected { file, columns, .. } = self;
+        let Projected { file, leaves, .. } = self;
         let schema = file.metadata.parquet_schema();
-        let wanted = |leaf: usize| columns.contains(&Some(schema.get_column_root_idx(leaf)));
+        let wanted = |leaf: usize| leaves.binary_search(&leaf).is_ok();
         let about = file.metadata.metadata().row_group(part.group);
         let sizes = about.columns().iter().enumerate().filter(|(leaf, _)| wanted(*leaf));
         // A NULL of a fixed-length type is small in the file but has its full length once decoded.
@@ -86,7 +88,7 @@ impl Projected {
         let pages = Pages::new(bytes, file.metadata.metadata(), part.group);
         let mut reader =
             ParquetRecordBatchReaderBuilder::new_with_metadata(pages, metadata.unwrap_or_else(|| file.metadata.clone()))
-                .with_projection(ProjectionMask::roots(schema, columns.iter().flatten().copied()))
+                .with_projection(ProjectionMask::leaves(schema, leaves.iter().copied()))
                 .with_row_groups(vec![part.group])
                 .with_batch_size((BATCH_BYTES / row.max(fixed).max(1)).clamp(1, most));
         if let Some(selection) = &part.selection {
@@ -123,8 +125,8 @@ impl Decoder {
             Ok(None) if self.rows.start == self.rows.end => return Ok(None),
             _ => return Err(self.of.damaged(self.rows.start)),
         };
-        let Projected { file, table, columns } = &*self.of;
-        let arranged = Arranged { table, stored: &file.stored, columns };
+        let Projected { file, table, columns, .. } = &*self.of;
+        let arranged = Arranged { table, stored: &file.stored, columns, zone: file.zone };
         let batch = batch.map_err(|e| e.to_string()).and_then(|batch| arranged.rows(&batch, &self.read, self.rows.start));
         let batch = batch.map_err(|what| file.error(&what))?;
         self.rows.start += batch.num_rows() as u64;

@@ -4,6 +4,7 @@
 
 mod codes;
 mod decoder;
+pub(crate) mod logical_types;
 mod pruning;
 mod statistics;
 mod thrift;
@@ -20,7 +21,8 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions, RowS
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::PageIndexPolicy;
-use parquet::schema::types::{SchemaDescriptor, Type};
+use parquet::schema::types::Type;
+use stoa_functions::Zone;
 use stoa_plan::{ColumnStatistics, DataType};
 
 pub(crate) use self::decoder::{Decoder, Projected, Purpose};
@@ -39,7 +41,9 @@ pub(crate) struct File {
     path: PathBuf,
     bytes: Bytes,
     metadata: ArrowReaderMetadata,
-    stored: Vec<Stored>,
+    pub stored: Vec<Stored>,
+    /// See [`crate::arrays::Arranged::zone`].
+    pub zone: Zone,
     /// Rows that do not pass them are not needed.
     pub filters: Filters,
     /// What is read; `None`: all.
@@ -51,7 +55,13 @@ fn meaning(stored: &Type) -> Meaning {
     match stored.get_basic_info().logical_type_ref() {
         Some(LogicalType::Uuid) => Meaning::Uuid,
         Some(LogicalType::Time(time)) if time.is_adjusted_to_u_t_c => Meaning::UtcTime,
-        _ if stored.is_primitive() && stored.get_basic_info().converted_type() == ConvertedType::INTERVAL => Meaning::Interval,
+        _ if logical_types::has_interval(stored) => {
+            if stored.is_primitive() {
+                Meaning::Interval
+            } else {
+                Meaning::NestedInterval
+            }
+        }
         _ => Meaning::Plain,
     }
 }
@@ -95,9 +105,8 @@ impl File {
     pub fn open(path: &Path, cancel: &Cancel) -> Result<File> {
         let bytes = Bytes::open(path, cancel).map_err(Error::file(path))?;
         validate::footer(&bytes).map_err(|error| Error::content(path, error.to_string()))?;
-        let (metadata, meanings) = catch_panic(path, || load(path, &bytes, PageIndexPolicy::Skip))?;
-        let stored = Stored::all(metadata.schema(), meanings.into_iter());
-        Ok(File { path: path.to_owned(), bytes, metadata, stored, filters: Filters::default(), part: None })
+        let (metadata, stored) = catch_panic(path, || load(path, &bytes, PageIndexPolicy::Skip))?;
+        Ok(File { path: path.to_owned(), bytes, metadata, stored, zone: Zone::UTC, filters: Filters::default(), part: None })
     }
 
     /// How many rows it has.
@@ -128,15 +137,32 @@ impl File {
         let columns = table.match_columns(&self.path, &names)?;
         let path = self.path.clone();
         let parts = catch_panic(&path, || self.parts())?;
+        let leaves = self.leaves(&columns);
         if let Bytes::Remote(blocks) = &self.bytes {
-            let schema = self.metadata.parquet_schema();
-            let is_read = |leaf: &usize| columns.contains(&Some(schema.get_column_root_idx(*leaf)));
-            let leaves: Vec<usize> = (0..schema.num_columns()).filter(is_read).collect();
             let groups = parts.iter().map(|part| self.metadata.metadata().row_group(part.group));
             let chunks = groups.flat_map(|group| leaves.iter().map(move |leaf| group.column(*leaf).byte_range()));
             blocks.announce(chunks.map(|(start, length)| start..start + length));
         }
-        Ok((Arc::new(Projected { file: self, table, columns }), parts))
+        Ok((Arc::new(Projected { file: self, table, columns, leaves }), parts))
+    }
+
+    /// The leaf columns to decode, in order: of a struct, only the requested fields.
+    fn leaves(&self, columns: &[Option<usize>]) -> Vec<usize> {
+        let (schema, mut leaves) = (self.metadata.parquet_schema(), vec![]);
+        for (position, root) in columns.iter().enumerate() {
+            let all = (0..schema.num_columns()).filter(|leaf| Some(schema.get_column_root_idx(*leaf)) == *root);
+            let is_requested = |leaf: &usize| {
+                let fields = || schema.columns()[*leaf].path().parts().iter().skip(1);
+                let covers = |path: &Vec<String>| path.iter().zip(fields()).all(|(wanted, own)| wanted.eq_ignore_ascii_case(own));
+                self.filters.requests.get(position).is_none_or(|request| request.paths.iter().any(covers))
+            };
+            // One of several files may have none of the fields.
+            let has_none = !all.clone().any(|leaf| is_requested(&leaf));
+            leaves.extend(all.filter(|leaf| has_none || is_requested(leaf)));
+        }
+        leaves.sort_unstable();
+        leaves.dedup();
+        leaves
     }
 
     /// Hands all rows to the sink; up to `threads` row groups are decoded at once.
@@ -242,33 +268,21 @@ fn decode(of: &Arc<Projected>, part: &Part, out: &SyncSender<Result<RecordBatch>
 }
 
 /// What the end of a file says of it.
-fn load(path: &Path, file: &Bytes, index: PageIndexPolicy) -> Result<(ArrowReaderMetadata, Vec<Meaning>)> {
+fn load(path: &Path, file: &Bytes, index: PageIndexPolicy) -> Result<(ArrowReaderMetadata, Vec<Stored>)> {
     let broken = |e: ParquetError| Error::content(path, e.to_string());
     let options = ArrowReaderOptions::default().with_page_index_policy(index);
     let mut metadata = ArrowReaderMetadata::load(file, options.clone()).map_err(broken)?;
     validate::row_groups(metadata.metadata()).map_err(broken)?;
-    let root = metadata.parquet_schema().root_schema();
-    let meanings: Vec<Meaning> = root.get_fields().iter().map(|stored| meaning(stored)).collect();
-    if meanings.contains(&Meaning::Interval) {
-        let schema = Arc::new(intervals_as_bytes(root).map_err(broken)?);
+    let declared = metadata.metadata().file_metadata().schema_descr_ptr();
+    if logical_types::has_interval(declared.root_schema()) {
+        let schema = Arc::new(logical_types::intervals_as_bytes(&declared).map_err(broken)?);
         metadata = ArrowReaderMetadata::load(file, options.with_parquet_schema(schema)).map_err(broken)?;
     }
     let fields = metadata.schema().fields().iter().zip(metadata.parquet_schema().root_schema().get_fields());
     let fields: Vec<Field> = fields.map(|(field, stored)| decoded(field, stored)).collect();
     let schema = Schema::new_with_metadata(fields, metadata.schema().metadata().clone());
+    let meanings = declared.root_schema().get_fields().iter().map(|stored| meaning(stored));
+    let stored = Stored::all(&logical_types::to_arrow(&schema, &declared), meanings);
     let options = ArrowReaderOptions::default().with_schema(Arc::new(schema));
-    Ok((ArrowReaderMetadata::try_new(metadata.metadata().clone(), options).map_err(broken)?, meanings))
-}
-
-/// The schema with plain bytes in the place of INTERVAL columns, of which the library would drop the months.
-fn intervals_as_bytes(root: &Type) -> std::result::Result<SchemaDescriptor, ParquetError> {
-    let field = |stored: &Arc<Type>| {
-        if meaning(stored) != Meaning::Interval {
-            return Ok(stored.clone());
-        }
-        let bytes = Type::primitive_type_builder(stored.name(), Physical::FIXED_LEN_BYTE_ARRAY).with_length(12);
-        bytes.with_repetition(stored.get_basic_info().repetition()).build().map(Arc::new)
-    };
-    let fields = root.get_fields().iter().map(field).collect::<std::result::Result<_, _>>()?;
-    Ok(SchemaDescriptor::new(Arc::new(Type::group_type_builder(root.name()).with_fields(fields).build()?)))
+    Ok((ArrowReaderMetadata::try_new(metadata.metadata().clone(), options).map_err(broken)?, stored))
 }

@@ -23,6 +23,8 @@ pub(crate) use self::forms::{Forms, is_null_word, unsigned, without_currency};
 pub(crate) use self::numbers::{float, integer, is_code, keeps_digits};
 pub(crate) use self::temporal::{date, timestamp};
 use crate::Column as Target;
+use crate::arrays::convert_rows;
+use crate::json::JsonShape;
 
 /// Characters of `YYYY-MM-DD`.
 const DATE: usize = 10;
@@ -76,7 +78,10 @@ impl<'a, C: Column<'a>> Texts<C> {
 
     /// The values of a column of a table.
     pub fn array_of(self, column: &Target) -> Result<ArrayRef, TypeMismatch> {
-        let array = self.array(&column.ty, column.is_instant()).map_err(|row| self.mismatch(row, column))?;
+        let array = match column.nested_type() {
+            Some(ty) => self.nested(ty, column)?,
+            None => self.array(&column.ty, column.is_instant()).map_err(|row| self.mismatch(row, column))?,
+        };
         if !column.nullable && array.null_count() > 0 {
             let row = (0..array.len()).find(|row| array.is_null(*row)).unwrap_or(0);
             return Err(TypeMismatch { row, what: "NULL in a NOT NULL column".into(), cause: Cause::NullValue });
@@ -88,6 +93,20 @@ impl<'a, C: Column<'a>> Texts<C> {
             return Err(TypeMismatch { row, what, cause: Cause::TooLong });
         }
         Ok(array)
+    }
+
+    /// Parses JSON as lists, structs or maps.
+    fn nested(self, ty: stoa_plan::DataType, column: &Target) -> Result<ArrayRef, TypeMismatch> {
+        // A cast would round numbers and convert strings.
+        let mut inferred = self.inferred.then(|| JsonShape::of(ty));
+        let mut texts = StringViewBuilder::with_capacity(self.column.rows());
+        for (row, text) in self.values().enumerate() {
+            let checked =
+                |text| std::str::from_utf8(text).ok().filter(|_| !inferred.as_mut().is_some_and(|shape| shape.widen(text)));
+            texts.append_option(text.map(checked).map(|text| text.ok_or_else(|| self.mismatch(row, column))).transpose()?);
+        }
+        let texts: ArrayRef = Arc::new(texts.finish());
+        convert_rows(&texts, |rows| stoa_functions::convert(rows, stoa_plan::DataType::Utf8, ty, false, None))
     }
 
     /// The first text of more than `limit` characters, and how many it has.

@@ -47,6 +47,6 @@ fn is_plain(ty: &DataType, text: &str) -> bool {
         DataType::Boolean | DataType::Decimal64(..) | DataType::Decimal128(..) => true,
         // NaN and the infinities have no form in JSON.
         ty if ty.is_floating() => text.parse::<f64>().is_ok_and(f64::is_finite),
-        ty => ty.is_integer(),
+        ty => ty.is_integer() || ty.is_nested(),
     }
 }

@@ -3,22 +3,25 @@
 mod copy;
 mod delimited;
 mod json;
+mod parquet_types;
 mod target;
 
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
-use arrow::compute::cast;
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringViewArray};
+use arrow::datatypes::{DataType, SchemaRef};
 use arrow::ipc::writer::StreamWriter;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use parquet::arrow::ArrowWriter;
+use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::basic::{Compression as Codec, GzipLevel, ZstdLevel};
 use parquet::file::properties::WriterProperties;
 
 use self::delimited::Delimited;
-use crate::{Compression, Format, Options};
+use self::parquet_types::storable;
+use crate::parquet::logical_types;
+use crate::{Compression, Format, Options, printable};
 
 pub use self::copy::CopyWriter;
 pub use self::target::{OutputFile, output_format};
@@ -32,7 +35,12 @@ const GROUP_BYTES: usize = 128 << 20;
 /// The values of a batch as texts.
 pub struct Texts<'a> {
     batch: &'a RecordBatch,
-    columns: Vec<ArrayFormatter<'a>>,
+    columns: Vec<ColumnTexts<'a>>,
+}
+
+enum ColumnTexts<'a> {
+    Formatter(ArrayFormatter<'a>),
+    Strings(StringViewArray),
 }
 
 impl<'a> Texts<'a> {
@@ -41,7 +49,11 @@ impl<'a> Texts<'a> {
     /// # Errors
     /// If a type has no text.
     pub fn new(batch: &'a RecordBatch) -> io::Result<Texts<'a>> {
-        let columns = batch.columns().iter().map(|column| ArrayFormatter::try_new(column.as_ref(), &FORMAT));
+        let printed = printable(batch).map_err(io::Error::other)?;
+        let columns = batch.columns().iter().zip(printed.columns()).map(|(column, printed)| match printed.as_string_view_opt() {
+            Some(strings) => Ok(ColumnTexts::Strings(strings.clone())),
+            None => ArrayFormatter::try_new(column.as_ref(), &FORMAT).map(ColumnTexts::Formatter),
+        });
         Ok(Texts { batch, columns: columns.collect::<Result<_, _>>().map_err(io::Error::other)? })
     }
 
@@ -54,8 +66,15 @@ impl<'a> Texts<'a> {
         if array.is_null(row) || *array.data_type() == DataType::Null {
             return Ok(false);
         }
+        let formatter = match &self.columns[column] {
+            ColumnTexts::Formatter(formatter) => formatter,
+            ColumnTexts::Strings(strings) => {
+                out.push_str(strings.value(row));
+                return Ok(true);
+            }
+        };
         // Only dates and timestamps reach further than what can be written.
-        self.columns[column].value(row).write(out).map_err(|_| {
+        formatter.value(row).write(out).map_err(|_| {
             let name = self.batch.schema_ref().field(column).name().clone();
             io::Error::other(format!("column '{name}' has a date out of range: the limit is 262,142 years from year 0"))
         })?;
@@ -75,10 +94,7 @@ enum Open {
         first: Option<bool>,
     },
     Arrow(Box<StreamWriter<Vec<u8>>>),
-    Parquet {
-        writer: Box<ArrowWriter<Vec<u8>>>,
-        schema: SchemaRef,
-    },
+    Parquet(Box<ArrowWriter<Vec<u8>>>),
 }
 
 impl RowWriter {
@@ -104,13 +120,14 @@ impl RowWriter {
                 Open::Arrow(Box::new(writer))
             }
             Format::Parquet => {
-                let schema = parquet_schema(schema);
+                let schema = storable(&RecordBatch::new_empty(schema.clone())).map_err(io::Error::other)?.schema();
                 let properties = WriterProperties::builder()
                     .set_compression(codec(options.compression))
                     .set_max_row_group_row_count(Some(GROUP_ROWS))
                     .build();
-                let writer = ArrowWriter::try_new(Vec::new(), schema.clone(), Some(properties)).map_err(io::Error::other)?;
-                Open::Parquet { writer: Box::new(writer), schema }
+                let declared = logical_types::from_arrow(&schema).map_err(io::Error::other)?;
+                let options = ArrowWriterOptions::new().with_properties(properties).with_parquet_schema(declared);
+                Open::Parquet(Box::new(ArrowWriter::try_new_with_options(Vec::new(), schema, options).map_err(io::Error::other)?))
             }
         };
         Ok(RowWriter { open })
@@ -137,11 +154,8 @@ impl RowWriter {
                 writer.write(&with_own_strings(batch)?).map_err(io::Error::other)?;
                 hand_on(out, writer.get_mut())
             }
-            Open::Parquet { writer, schema } => {
-                let columns = batch.columns().iter().zip(schema.fields()).map(|(column, field)| cast(column, field.data_type()));
-                let columns = columns.collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?;
-                let batch = RecordBatch::try_new(schema.clone(), columns).map_err(io::Error::other)?;
-                writer.write(&batch).map_err(io::Error::other)?;
+            Open::Parquet(writer) => {
+                writer.write(&storable(batch).map_err(io::Error::other)?).map_err(io::Error::other)?;
                 if writer.in_progress_size() >= GROUP_BYTES {
                     writer.flush().map_err(io::Error::other)?;
                 }
@@ -153,7 +167,7 @@ impl RowWriter {
     /// Bytes that are not written yet, since a part of the file is written as a whole.
     pub(crate) fn pending(&self) -> u64 {
         match &self.open {
-            Open::Parquet { writer, .. } => writer.in_progress_size() as u64,
+            Open::Parquet(writer) => writer.in_progress_size() as u64,
             Open::Delimited(_) | Open::Json { .. } | Open::Arrow(_) => 0,
         }
     }
@@ -170,7 +184,7 @@ impl RowWriter {
                 writer.finish().map_err(io::Error::other)?;
                 hand_on(out, writer.get_mut())
             }
-            Open::Parquet { writer, .. } => out.write_all(&writer.into_inner().map_err(io::Error::other)?),
+            Open::Parquet(writer) => out.write_all(&writer.into_inner().map_err(io::Error::other)?),
         }
     }
 }
@@ -200,19 +214,8 @@ fn hand_on(out: &mut dyn Write, written: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
-/// The columns in types that Parquet has: others are texts.
-fn parquet_schema(schema: &SchemaRef) -> SchemaRef {
-    let field = |field: &Arc<Field>| match field.data_type() {
-        DataType::Interval(_) | DataType::Null => field.as_ref().clone().with_data_type(DataType::Utf8).with_nullable(true),
-        _ => field.as_ref().clone().with_nullable(true),
-    };
-    Arc::new(Schema::new(schema.fields().iter().map(field).collect::<Vec<_>>()))
-}
-
 #[cfg(test)]
 mod tests {
-    use arrow::array::StringViewArray;
-
     use super::*;
 
     #[test]

@@ -313,7 +313,7 @@ pub(super) fn describe(session: &Session, name: &str) -> Result<Outcome> {
 
 /// The columns that a query gives.
 pub(super) fn describe_query(session: &Session, query: &QueryText) -> Result<Outcome> {
-    let columns = stoa_sql::bind_query(query, &session.view())?.output.into_iter();
+    let columns = stoa_sql::describe_query(query, &session.view())?.output.into_iter();
     let rows: Vec<_> =
         columns.map(|field| [field.name, sql_type_name(field.ty), yes_no(field.nullable), String::new()]).collect();
     text_table(&["Field", "Type", "Null", "Key"], &rows)

@@ -15,7 +15,7 @@ use stoa_error::{Cause, FailureKind};
 use stoa_exec::{CancelToken, Profile, Progress, QueryResult, ResultSink};
 use stoa_files::{Cancel, CopyWriter, Files, Options, Rejected, Source};
 use stoa_plan::Query;
-use stoa_sql::{Copy, CopyFrom, FileOptions, FileTable, QueryText, Statement};
+use stoa_sql::{Copy, CopyFrom, FileOptions, FileTable, QueryText, Statement, Zone};
 
 use super::consumer::Out;
 use super::load::PendingRows;
@@ -163,7 +163,10 @@ fn or_cancelled(error: Error, cancel: &CancelToken) -> Error {
 
 /// The columns of a file, and how it is written.
 pub(super) fn describe(session: &Session, file: &FileTable) -> Result<Outcome> {
-    text_table(&["Field", "Type"], &session.open_files(std::slice::from_ref(file), &session.cancel_token())?.describe())
+    text_table(
+        &["Field", "Type"],
+        &session.open_files(std::slice::from_ref(file), &session.cancel_token())?.describe(session.native_types()),
+    )
 }
 
 /// The rows of a query into a file or a folder, which is there when all of them are.
@@ -171,9 +174,13 @@ fn write(session: &Session, query: &QueryText, path: &Path, options: &FileOption
     let options = file_options(options)?;
     let plan = session.plan(query)?;
     let (mut out, mut failed) = (CopyWriter::new(path, &options)?, None);
+    let mut write = |schema: &SchemaRef, batches| -> Result<()> {
+        let export = session.file_export(schema);
+        Ok(out.rows(&export.schema(schema.clone())?, &export.batches(batches)?)?)
+    };
     let mut take = |schema: &SchemaRef, batches: Vec<RecordBatch>| {
         // The error is that of the file.
-        out.rows(schema, &batches).map_err(|error| {
+        write(schema, batches).map_err(|error| {
             failed = Some(error);
             stoa_exec::Error::Cancelled
         })
@@ -185,7 +192,7 @@ fn write(session: &Session, query: &QueryText, path: &Path, options: &FileOption
         &mut ResultSink { take: &mut take, whole: false, complete: false, relay: None },
     );
     if let Some(error) = failed {
-        return Err(error.into());
+        return Err(error);
     }
     ran?;
     let rows = out.finish()?;
@@ -206,8 +213,14 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
         if of_client.is_some() { vec![PathBuf::from(&copy.path)] } else { session.file_access()?.expand(&copy.path, &stop)? };
     let given = if session.mysql { file_options(&as_mysql(&copy.options))? } else { file_options(&copy.options)? };
     let given = Options { cancel: stop, ..given };
-    let load =
-        Load { def: &def, columns: &copy.columns, paths, options: given.for_reading().map_err(Error::Invalid)?, of_client };
+    let load = Load {
+        def: &def,
+        columns: &copy.columns,
+        paths,
+        options: given.for_reading().map_err(Error::Invalid)?,
+        of_client,
+        zone: session.zone(),
+    };
     let on_key = OnKey::of_rows(copy.on_duplicate);
     let (rows, rejected) = if on_key.is_some() || session.open.lock().is_some() {
         // A client sends its file only once, but the statement may restart.
@@ -299,6 +312,7 @@ struct Load<'a> {
     columns: &'a [String],
     paths: Vec<PathBuf>,
     options: Options,
+    zone: Zone,
     /// Where the file is if it is the client's.
     of_client: Option<&'a ClientFiles>,
 }
@@ -314,13 +328,13 @@ impl Load<'_> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         if let (Some(files), [name]) = (self.of_client, &self.paths[..]) {
             let input = files(&name.to_string_lossy()).map_err(|error| Error::Invalid(format!("{}: {error}", name.display())))?;
-            let source = Source::of_stream(input, name, &self.options, Some(&target))?;
+            let source = Source::of_stream(input, name, &self.options, Some(&target))?.with_time_zone(self.zone);
             source.read(&target, threads, &mut FileRows { rows, path: name, rejected: &mut rejected })?;
             return Ok(rejected.finish()?);
         }
         for (path, constants) in Files::constants(&self.paths, &self.options) {
             let target = with_folders(&target, constants)?;
-            let source = Source::open(path, &self.options, Some(&target), Arc::new(|_| ()))?;
+            let source = Source::open(path, &self.options, Some(&target), Arc::new(|_| ()))?.with_time_zone(self.zone);
             source.read(&target, threads, &mut FileRows { rows: &mut *rows, path, rejected: &mut rejected })?;
         }
         Ok(rejected.finish()?)

@@ -10,7 +10,7 @@ use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::DataType;
-use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement, quote_identifier};
+use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement, Zone, quote_identifier};
 
 use super::temporary::Temporary;
 use super::{Out, Session, create, databases, open, sql_type_name};
@@ -60,7 +60,7 @@ impl Session {
             let sources = ingest.sources(target.table())?;
             for batch in &mut *batches {
                 cancel.check()?;
-                let batch = in_table_order(target.table(), &sources, &batch?)?;
+                let batch = in_table_order(target.table(), &sources, &batch?, self.zone())?;
                 target.push(&batch)?;
             }
             Ok(cancel.check()?)
@@ -200,15 +200,18 @@ impl Ingest {
 }
 
 /// A batch with all columns of the table. The Arrow type Null asks the table's rules for a computed default.
-fn in_table_order(def: &TableDef, sources: &[Option<usize>], batch: &RecordBatch) -> Result<RecordBatch> {
+fn in_table_order(def: &TableDef, sources: &[Option<usize>], batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> {
     if batch.num_columns() != sources.iter().flatten().count() {
         return Err(Error::Invalid("all batches of an ingest must have the same columns".into()));
     }
     let (rows, mut columns) = (batch.num_rows(), Vec::new());
     for (ordinal, (column, source)) in def.columns.iter().zip(sources).enumerate() {
-        let values = match source.map(|position| batch.column(position)) {
-            Some(values) if values.data_type().is_null() => Ok(new_null_array(&column.ty, rows)),
-            Some(values) => stoa_files::taken(values),
+        let values = match source.map(|position| (batch.schema_ref().field(position), batch.column(position))) {
+            Some((_, values)) if values.data_type().is_null() => Ok(new_null_array(&column.ty, rows)),
+            Some((field, values)) => match column.logical_type() {
+                DataType::Instant => stoa_files::in_time_zone(values, zone).and_then(|values| stoa_files::taken(&values)),
+                ty => stoa_files::read_as(field, values, ty),
+            },
             None => match def.default_value(ordinal)? {
                 Some(value) => take(&value, &UInt32Array::from_value(0, rows), None),
                 None => Ok(Arc::new(NullArray::new(rows)) as ArrayRef),

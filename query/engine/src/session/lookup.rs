@@ -59,7 +59,11 @@ impl Session {
                 values
             }
         };
-        let answer = self.run_at_once(&**store, last.as_ref()?.small.as_ref()?, values)?;
+        let query = last.as_ref()?.small.as_ref()?;
+        if self.native_types() && query.plan().output.iter().any(|field| stoa_files::needs_export(&field.ty.to_field(""))) {
+            return None;
+        }
+        let answer = self.run_at_once(&**store, query, values)?;
         self.count_lookup(store, began, sql);
         drop(used);
         let rows = match &answer {

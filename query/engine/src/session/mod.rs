@@ -15,6 +15,7 @@ mod ddl;
 mod ddl_log;
 mod diagnostics;
 mod explain;
+mod export;
 #[cfg(test)]
 mod expression_limit_tests;
 mod expressions;
@@ -145,6 +146,8 @@ pub struct Session {
     /// Those that statements may use, unless it is a cluster that decides it.
     access: FileAccess,
     client_files: Option<ClientFiles>,
+    /// See [`Catalog::keeps_result_types`].
+    pub(crate) keeps_result_types: bool,
 }
 
 impl Session {
@@ -177,6 +180,7 @@ impl Session {
             files,
             access,
             client_files,
+            keeps_result_types: false,
         }
     }
 
@@ -257,7 +261,9 @@ impl Session {
             },
             _ => Err(Error::Known(Cause::Syntax, "expected exactly one query".into())),
         };
-        here.limit(Workload::Select, cancel, run).map_err(databases::visible_error)
+        let result = here.limit(Workload::Select, cancel, run).map_err(databases::visible_error)?;
+        let export = self.client_export(&result.schema);
+        Ok(QueryResult { schema: export.schema(result.schema)?, batches: export.batches(result.batches)?, ..result })
     }
 
     /// What kept plans hang on; `None`: the names of this session mean something else than those of others.
@@ -272,6 +278,9 @@ impl Session {
         let mut basis = if has_own || has_settings || !self.has_default_modes() { None } else { store.plan_basis() }?;
         if native_types {
             basis.scope.push_str("\0native_types");
+        }
+        if self.keeps_result_types {
+            basis.scope.push_str("\0keeps_result_types");
         }
         Some(basis)
     }

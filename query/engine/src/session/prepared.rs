@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use arrow::datatypes::{Field as ArrowField, Schema, SchemaRef};
+use arrow::datatypes::{Schema, SchemaRef};
 use parking_lot::Mutex;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{DataType, Field, Literal, Value};
@@ -221,11 +221,9 @@ impl Session {
 /// Columns as results have them.
 fn schema(query: &stoa_sql::QueryText, session: &Session) -> Result<SchemaRef> {
     let output = session.bind_described(query)?.output;
-    let field = |field: &Field| {
-        let column = ArrowField::new(&field.name, field.ty.to_arrow(), field.nullable || field.ty == DataType::Null);
-        if field.ty == DataType::Json { column.with_metadata(stoa_plan::json_metadata()) } else { column }
-    };
-    Ok(Arc::new(Schema::new(output.iter().map(field).collect::<Vec<_>>())))
+    let field = |field: &Field| field.ty.to_field(&field.name).with_nullable(field.nullable || field.ty == DataType::Null);
+    let schema = Arc::new(Schema::new(output.iter().map(field).collect::<Vec<_>>()));
+    session.client_export(&schema).schema(schema)
 }
 
 #[cfg(test)]

@@ -253,7 +253,7 @@ pub(super) fn broken(def: &TableDef, check: &Check, columns: &[ArrayRef], row: u
         values.push("...".to_owned());
     }
     let (table, values) = (&def.name, values.join(", "));
-    let (_, condition) = stoa_sql::Dialect::of(&check.condition);
+    let (_, condition) = stoa_sql::Dialect::of(check.condition.trim_end_matches(stoa_sql::NATIVE_TYPES_MARK));
     let what = format!("table '{table}': the row ({values}) violates CHECK constraint '{}' ({condition})", check.name);
     Error::Known(Cause::FailedCheck, what)
 }

@@ -142,10 +142,9 @@ impl Session {
     pub(super) fn evaluate(&self, query: &QueryText, cancel: &CancelToken) -> Result<Vec<Literal>> {
         let row = self.single_row(query, cancel)?;
         let values = row.columns().iter().zip(row.schema_ref().fields()).map(|(column, field)| {
-            let ty = DataType::from_arrow(field.data_type()).unwrap_or(DataType::Utf8);
+            let ty = DataType::from_field(field).unwrap_or(DataType::Utf8);
             let column = arrow::compute::cast(column, &ty.to_arrow());
             let value = column.and_then(|column| stoa_sql::value_at(&column, 0)).map_err(stoa_exec::Error::from)?;
-            let ty = if field.metadata() == &stoa_plan::json_metadata() { DataType::Json } else { ty };
             Ok(Literal { ty, value })
         });
         values.collect()

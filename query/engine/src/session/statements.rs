@@ -50,7 +50,9 @@ impl Session {
         run: impl FnOnce(&mut Out<'_>) -> Result<()>,
     ) -> std::result::Result<(), E> {
         let _busy = self.busy();
-        propagate_consumer_error(each, relay, |out| {
+        // Relayed rows would bypass the export.
+        let relay = relay.filter(|_| !self.native_types());
+        propagate_consumer_error(&mut self.exporting(each), relay, |out| {
             self.begin_statement();
             let ended = self.recorded(sql, cancel, progress, || run(out).map_err(databases::visible_error));
             self.end_statement(out.rows, &ended);
@@ -147,7 +149,10 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let session = self.here();
-        let statement = session.own_names(statement);
+        let mut statement = session.own_names(statement);
+        if session.native_types() {
+            statement.record_native_types();
+        }
         session
             .limit_statement(&statement, cancel, out, |cancel, out| session.run_limited(&statement, text, cancel, progress, out))
     }

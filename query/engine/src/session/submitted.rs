@@ -19,7 +19,7 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        propagate_consumer_error(each, None, |out| {
+        propagate_consumer_error(&mut self.exporting(each), None, |out| {
             let session = self.here();
             let mut run = |cancel: &CancelToken| {
                 let mut query = query.clone();

@@ -351,7 +351,16 @@ impl Session {
             settings += &format!("SET disabled_optimizers = '{}'; ", disabled.join(","));
         }
         let has_ttl = matches!(statement, Statement::CreateTable(table) if table.ttl.is_some());
-        if settings.is_empty() || !(has_ttl || matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_))) {
+        let computes = has_ttl || matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_));
+        if !computes {
+            settings.clear();
+        }
+        let has_expressions = computes || matches!(statement, Statement::CreateTable(_) | Statement::CreateView { .. });
+        let is_default = self.store.session_defaults().iter().any(|(name, _)| *name == "native_types");
+        if has_expressions && (self.native_types() || is_default) {
+            settings += &format!("SET native_types = {}; ", u8::from(self.native_types()));
+        }
+        if settings.is_empty() {
             return text.to_owned();
         }
         let (dialect, text) = Dialect::of(text);

@@ -360,14 +360,7 @@ impl Variables {
     }
 
     pub fn set_user(&mut self, name: &str, value: Literal) -> Result<()> {
-        let size = |literal: &Literal| {
-            let payload = match &literal.value {
-                Value::Str(text) => text.len(),
-                Value::Bytes(bytes) => bytes.len(),
-                _ => 0,
-            };
-            name.len() + size_of::<Literal>() + payload
-        };
+        let size = |literal: &Literal| name.len() + size_of::<Literal>() + heap_bytes(&literal.value);
         let bytes = self.user_bytes - self.user.get(name).map_or(0, size) + size(&value);
         if bytes > MAX_USER_BYTES {
             return Err(Error::Known(
@@ -378,6 +371,15 @@ impl Variables {
         self.user_bytes = bytes;
         self.user.insert(name.to_owned(), value);
         Ok(())
+    }
+}
+
+fn heap_bytes(value: &Value) -> usize {
+    match value {
+        Value::Str(text) => text.len(),
+        Value::Bytes(bytes) => bytes.len(),
+        Value::List(values) | Value::Struct(values) => values.iter().map(|value| size_of::<Value>() + heap_bytes(value)).sum(),
+        _ => 0,
     }
 }
 

@@ -5,19 +5,17 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
-use stoa_plan::{DataType, Field};
+use stoa_plan::DataType;
 use stoa_sql::{Changing, Statement};
 
 use super::{Out, Outcome, Session};
 use crate::{Error, GivenTable, Result};
 
-/// The table that a part gave. `bound`: its columns if it is a query, as results have UUIDs as strings.
-fn table(part: &Changing, schema: &SchemaRef, rows: &[RecordBatch], bound: &[Field]) -> Result<GivenTable> {
+/// The table that a part gave.
+fn table(part: &Changing, schema: &SchemaRef, rows: &[RecordBatch]) -> Result<GivenTable> {
     let columns = schema.fields().iter().enumerate().map(|(at, field)| {
         let name = part.columns.get(at).unwrap_or(field.name()).clone();
-        let json = field.metadata() == &stoa_plan::json_metadata();
-        let ty = if json { Some(DataType::Json) } else { DataType::from_arrow(field.data_type()) };
-        let ty = bound.get(at).map(|field| field.ty).filter(|ty| *ty == DataType::Uuid).or(ty);
+        let ty = DataType::from_field(field);
         let ty = ty.ok_or_else(|| Error::Invalid(format!("column '{name}' of '{}' has an unsupported type", part.name)))?;
         Ok((name, ty))
     });
@@ -52,9 +50,10 @@ impl Session {
     /// What the last statement gives, with the rows of the parts as tables.
     fn run_parts(&self, parts: &[Changing], last: &Statement, cancel: &CancelToken, progress: &Progress) -> Result<Vec<Outcome>> {
         let mut given = (*self.files.given).clone();
-        let run = |statement: &Statement, given: &[GivenTable]| {
+        let run = |statement: &Statement, given: &[GivenTable], keeps_result_types: bool| {
             let mut outcomes = vec![];
-            let session = Session { files: self.files.with_given(given.to_vec()), ..self.clone() }.with_temporary_targets();
+            let session = Session { files: self.files.with_given(given.to_vec()), keeps_result_types, ..self.clone() }
+                .with_temporary_targets();
             let mut each = |outcome| {
                 outcomes.push(outcome);
                 Ok(())
@@ -64,7 +63,7 @@ impl Session {
         };
         for part in parts {
             let (mut schema, mut rows) = (None, vec![]);
-            for outcome in run(&part.statement, &given).map_err(|error| with_hint(error, part))? {
+            for outcome in run(&part.statement, &given, true).map_err(|error| with_hint(error, part))? {
                 match outcome {
                     Outcome::Rows { schema: own, batches } => (schema, rows) = (Some(own), batches),
                     Outcome::More(more) => rows.extend(more),
@@ -72,13 +71,9 @@ impl Session {
                 }
             }
             if let Some(schema) = schema {
-                let bound = match &part.statement {
-                    Statement::Query(query) => self.with_tables(given.clone()).bind_described(query).ok(),
-                    _ => None,
-                };
-                given.insert(0, table(part, &schema, &rows, &bound.map(|query| query.output).unwrap_or_default())?);
+                given.insert(0, table(part, &schema, &rows)?);
             }
         }
-        run(last, &given)
+        run(last, &given, self.keeps_result_types)
     }
 }

@@ -28,6 +28,7 @@ mod defined;
 mod definitions;
 mod elements;
 mod expression;
+mod external;
 mod fields;
 mod formats;
 mod from;
@@ -52,6 +53,7 @@ mod pivot;
 mod query;
 mod recursion;
 mod reshaped;
+mod results;
 mod row_markers;
 mod row_query;
 pub(crate) mod rows;
@@ -150,6 +152,14 @@ pub fn bind_table_query(query: &QueryText, catalog: &dyn Catalog) -> Result<(Que
     })
 }
 
+/// As [`bind_query`], for the types that DESCRIBE shows.
+///
+/// # Errors
+/// As [`bind_query`].
+pub fn describe_query(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlError> {
+    Ok(bind_as(query, catalog, Instants::Described)?.0)
+}
+
 /// As [`bind_query_once`], for rows that are written into a table.
 pub(crate) fn bind_stored(query: &QueryText, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
     bind_as(query, catalog, Instants::Kept)
@@ -194,6 +204,8 @@ pub fn bind_shared(
 pub(crate) enum Instants {
     /// They are shown as clocks of the session show them.
     Shown,
+    /// The same for DESCRIBE, which tells UUID from TEXT.
+    Described,
     /// So are those that are computed; columns of tables stay as they are.
     OfColumns,
     /// All stay as they are.
@@ -285,6 +297,8 @@ pub(crate) struct Binder<'a> {
     origins: HashMap<ColumnId, elements::Origin>,
     /// Columns that have more digits behind the point than MySQL shows, and how many it shows.
     quotients: HashMap<ColumnId, i8>,
+    /// JSON columns of files and DataFrames that are printed from nested values, with their native types.
+    printed: HashMap<ColumnId, DataType>,
     /// Where a subquery first names a column of a query around it.
     outer_column: Option<Location>,
     /// When the statement began, in microseconds since 1970.
@@ -343,6 +357,7 @@ impl<'a> Binder<'a> {
             unique_keys: vec![],
             origins: HashMap::new(),
             quotients: HashMap::new(),
+            printed: HashMap::new(),
             outer_column: None,
             now: chrono::Utc::now().timestamp_micros(),
             columns: vec![],
@@ -382,26 +397,6 @@ impl<'a> Binder<'a> {
         self.finish(relation)
     }
 
-    /// The columns as they leave the statement.
-    fn shown(&mut self, relation: Relation, instants: Instants) -> Result<Relation, SqlError> {
-        let relation = if instants == Instants::Shown { self.without_quotes(relation) } else { relation };
-        if instants == Instants::Kept || relation.columns.iter().all(|column| column.ty != DataType::Instant) {
-            return Ok(relation);
-        }
-        let mut stored = vec![];
-        if instants == Instants::OfColumns {
-            relation.plan.walk(&mut |node| {
-                if let Node::Scan(scan) = &node.node {
-                    stored.extend(scan.columns.iter().map(|column| column.field.id));
-                }
-            });
-        }
-        let is_turned = |column: &Field| column.ty == DataType::Instant && !stored.contains(&column.id);
-        let ty = |column: &Field| if is_turned(column) { DataType::Timestamp } else { column.ty };
-        let types: Vec<DataType> = relation.columns.iter().map(ty).collect();
-        self.as_table(relation, 0, &types)
-    }
-
     /// The plan of the statement.
     pub(crate) fn finish(self, relation: Relation) -> Result<(Query, bool), SqlError> {
         let depth = self.subplans.iter().map(|subplan| subplan.plan.depth()).fold(relation.plan.depth(), usize::max);
@@ -410,6 +405,7 @@ impl<'a> Binder<'a> {
 
     fn run_passes(mut self, mut relation: Relation) -> Result<(Query, bool), SqlError> {
         self.charge(0)?;
+        self.cast_native_columns(&mut relation.plan);
         self.evaluate_calls_once(&mut relation.plan);
         self.defer_row_checks(&mut relation.plan);
         let mut query = Query { subplans: self.subplans, root: relation.plan, output: relation.columns };

@@ -13,7 +13,7 @@ use super::scope::{Clause, Scope, Visible};
 use super::{Binder, Relation, column, extended, filter, project, template};
 use crate::over::OneTable;
 use crate::token::{self, Lines};
-use crate::{Dialect, SessionNames, SqlError, TableInfo};
+use crate::{Dialect, SessionNames, SqlError, TableInfo, native_types};
 
 /// The names that an expression can use.
 #[derive(Clone, Debug, Default)]
@@ -110,6 +110,7 @@ impl RowQuery {
             // Values share a projection until one reads another.
             let mut layer: Vec<(Field, Expr)> = vec![];
             for (value, tokens) in self.values.iter().zip(&tokens) {
+                binder.native_types = value.text().is_some_and(native_types::is_marked);
                 let expr = binder.row_value(value, tokens, &slots)?;
                 if expr.columns().iter().any(|id| layer.iter().any(|(field, _)| field.id == *id)) {
                     plan = extended(plan, std::mem::take(&mut layer));
@@ -152,8 +153,10 @@ pub fn column_references(
     session: &SessionNames,
 ) -> Result<Vec<ColumnReference>, SqlError> {
     let tokens = template::definition_tokens(expression)?;
-    let names =
-        over_table(table, session, &tokens, |mut binder, rows| Ok(binder.row_expression(&tokens, scope, &rows.columns)?.1))?;
+    let names = over_table(table, session, &tokens, |mut binder, rows| {
+        binder.native_types = native_types::is_marked(expression);
+        Ok(binder.row_expression(&tokens, scope, &rows.columns)?.1)
+    })?;
     let (lines, mut references) = (Lines::new(expression), vec![]);
     for (ordinal, name) in names {
         let is_name = |token: &TokenWithSpan| {

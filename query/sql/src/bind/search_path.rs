@@ -77,7 +77,7 @@ impl Binder<'_> {
             self.catalog.may_read_stored(&name)?;
         }
         match entry {
-            Some(CatalogEntry::Table(info)) => Ok(self.scan(&info, false)),
+            Some(CatalogEntry::Table(info)) => Ok(self.scan_named(info)),
             Some(CatalogEntry::View(text)) => self.view(&name, &text, SearchPath::of_view(temporary)),
             None => match self.catalog.system_table(&name, &self.wanted)? {
                 Some(table) => Ok(self.system_table(table)),
@@ -107,6 +107,7 @@ impl Binder<'_> {
         let written = (replace(&mut self.dialect, dialect), self.tokens.take());
         self.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
         self.views += 1;
+        let native_types = replace(&mut self.native_types, crate::native_types::is_marked(text));
         let search_path = replace(&mut self.search_path, search_path);
         let database = replace(&mut self.database, TableName::decode(name).database.map(str::to_owned));
         let relation = on_deep_stack(&tokens, || {
@@ -114,6 +115,7 @@ impl Binder<'_> {
             self.query(&template::view_query(&tokens)?)
         });
         self.views -= 1;
+        self.native_types = native_types;
         (self.database, self.search_path) = (database, search_path);
         (self.scopes, self.named, self.rounds, self.values) = outside;
         (self.dialect, self.tokens) = written;

@@ -7,9 +7,9 @@ use stoa_plan::Query;
 
 use super::scope::Visible;
 use super::search_path::SearchPath;
-use super::{Binder, bind_query, template};
+use super::{Binder, Instants, template};
 use crate::token::{self, Lines, on_deep_stack};
-use crate::{Catalog, QueryText, SqlError, file_tables};
+use crate::{Catalog, QueryText, SqlError, file_tables, native_types};
 
 /// Where a view is kept.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(super) struct Definition {
 /// Checks that the query of a stored view reads no temporary relation.
 ///
 /// # Errors
-/// If it does, and as [`bind_query`].
+/// If it does, and as [`crate::bind_query`].
 pub fn check_stored_view(query: &QueryText, catalog: &dyn Catalog) -> Result<(), SqlError> {
     definition(query, catalog, Home::CurrentDatabase, SearchPath::NewView).map(drop)
 }
@@ -42,17 +42,23 @@ fn definition(query: &QueryText, catalog: &dyn Catalog, home: Home, path: Search
     let tokens = template::view_tokens(query.sql(), query.dialect())?;
     on_deep_stack(&tokens, || {
         let mut binder = Binder { definition: Some(unedited()), search_path: path, ..Binder::new(catalog, query.dialect()) };
+        binder.native_types |= native_types::is_marked(query.sql());
         binder.query(&template::view_query(&tokens)?)?;
         Ok(binder.definition.unwrap_or_else(unedited))
     })
 }
 
-/// As [`bind_query`], for the query of a view.
+/// As [`crate::bind_query`], for the query of a view.
 ///
 /// # Errors
-/// As [`bind_query`].
+/// As [`crate::bind_query`].
 pub fn bind_view(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlError> {
-    bind_query(&query.with_tokens(file_tables::of_view(query.tokens().to_vec())?.0), catalog)
+    bind_with(query, catalog, native_types::is_marked(query.sql()))
+}
+
+fn bind_with(query: &QueryText, catalog: &dyn Catalog, native_types: bool) -> Result<Query, SqlError> {
+    let query = query.with_tokens(file_tables::of_view(query.tokens().to_vec())?.0);
+    query.bound(|| Ok(Binder { native_types, ..Binder::of(&query, catalog) }.bind(&*query.tree()?, Instants::Described)?.0))
 }
 
 /// The stored text of a view: its query, with the names of the columns in place of each `*`.
@@ -60,7 +66,7 @@ pub fn bind_view(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlE
 /// A view of another database than the session's (`elsewhere`) has the names of tables with their database.
 ///
 /// # Errors
-/// As [`bind_query`].
+/// As [`crate::bind_query`].
 pub fn view_text(query: &QueryText, catalog: &dyn Catalog, elsewhere: bool) -> Result<String, SqlError> {
     text_for(query, catalog, if elsewhere { Home::OtherDatabase } else { Home::CurrentDatabase })
 }
@@ -68,18 +74,19 @@ pub fn view_text(query: &QueryText, catalog: &dyn Catalog, elsewhere: bool) -> R
 /// As [`view_text`], for a temporary view.
 ///
 /// # Errors
-/// As [`bind_query`].
+/// As [`crate::bind_query`].
 pub fn temporary_view_text(query: &QueryText, catalog: &dyn Catalog) -> Result<String, SqlError> {
     text_for(query, catalog, Home::Session)
 }
 
 fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<String, SqlError> {
     let dialect = query.dialect();
-    let bound = bind_view(query, catalog)?;
+    let is_native = catalog.native_types() || native_types::is_marked(query.sql());
+    let bound = bind_with(query, catalog, is_native)?;
     let Definition { stars, tables, .. } = definition(query, catalog, home, SearchPath::Session)?;
     let has_same_columns = |text: &String| {
         let again = template::view_tokens(text, dialect).map(|tokens| QueryText::new(tokens, text.as_str()).of(dialect));
-        again.and_then(|again| bind_view(&again, catalog)).is_ok_and(|again| {
+        again.and_then(|again| bind_with(&again, catalog, is_native)).is_ok_and(|again| {
             let mut columns = again.output.iter().zip(&bound.output);
             again.output.len() == bound.output.len() && columns.all(|(a, b)| (&a.name, a.ty) == (&b.name, b.ty))
         })
@@ -90,7 +97,11 @@ fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<Stri
         return Err(SqlError::new("duplicate column names: list the columns of the view instead of *"));
     }
     let text = replaced(query.sql(), if expands { [stars, tables].concat() } else { tables });
-    Ok(dialect.mark() + &text.ok_or_else(|| SqlError::new("list the columns of the view instead of *"))?)
+    let mut text = dialect.mark() + &text.ok_or_else(|| SqlError::new("list the columns of the view instead of *"))?;
+    if is_native {
+        native_types::mark(&mut text);
+    }
+    Ok(text)
 }
 
 impl Binder<'_> {

@@ -1,0 +1,89 @@
+//! Native types in files, with `native_types` on and off.
+
+use parquet::file::reader::{FileReader, SerializedFileReader};
+
+use crate::binary::fails;
+use crate::place::Place;
+
+const TABLE: &str = "CREATE TABLE t (a DOUBLE[], s STRUCT(b BLOB, j JSON, u UUID, z TIMESTAMPTZ, i INTERVAL), m MAP(INT, TEXT), \
+    v VECTOR(2), u UUID, e ENUM('sad', 'ok'), z TIMESTAMPTZ, i INTERVAL); \
+    INSERT INTO t VALUES ([1.5, 'NaN'::DOUBLE], {'b': X'00ff', 'j': '{\"k\": 1}'::JSON, 'u': uuid(), 'z': now(), 'i': INTERVAL '14 months'}, \
+    MAP {1: NULL, 2: 'b'}, [1, 2], uuid(), 'ok', '2024-10-27 00:30:00+00', '1 month 2.5 seconds'); INSERT INTO t (a) VALUES (NULL)";
+
+fn native(place: &Place, sql: &str) -> String {
+    place.csv(&format!("SET native_types = ON; {sql}"))
+}
+
+#[test]
+fn round_trips_keep_types_and_values() {
+    let place = Place::new();
+    native(&place, TABLE);
+    let read = |from: &str| native(&place, &format!("DESCRIBE SELECT * FROM {from}; SELECT * FROM {from} ORDER BY e"));
+    for file in ["'t.parquet'", "'t.arrow'"] {
+        native(&place, &format!("COPY t TO {file}"));
+        assert_eq!(read(file), read("t"));
+        for load in [
+            format!("COPY c FROM {file}"),
+            format!("INSERT INTO c SELECT * FROM {file}"),
+            format!("INSERT INTO c WITH f AS (FROM {file}) SELECT * FROM f UNION SELECT * FROM f ORDER BY e LIMIT 5"),
+        ] {
+            place.csv(&format!("SET time_zone = 'Europe/Berlin'; DROP TABLE IF EXISTS c; CREATE TABLE c LIKE t; {load}"));
+            assert_eq!(read("c"), read("t"), "{load}");
+        }
+    }
+    for file in ["t.csv", "t.jsonl"] {
+        native(&place, &format!("COPY t TO '{file}'; TRUNCATE c; COPY c FROM '{file}'"));
+        assert_eq!(native(&place, "SELECT count(*) AS n FROM (FROM t EXCEPT FROM c)"), "n\n0\n", "{file}");
+    }
+    fails(&place.run("SET native_types = ON; COPY (SELECT -i AS i FROM t) TO 'n.parquet'"), "cast it to TEXT");
+}
+
+#[test]
+fn nested_columns_are_json_without_the_setting() {
+    let place = Place::new();
+    native(
+        &place,
+        &format!("{TABLE}; COPY (FROM t WHERE e = 'ok') TO 't.parquet'; CREATE VIEW v AS SELECT a[1] AS x FROM 't.parquet'"),
+    );
+    let rows = place.csv("SELECT a[0] AS first, a->>1 AS second, json_length(m) AS entries, x FROM 't.parquet', v");
+    assert_eq!(rows, "first,second,entries,x\n1.5,NaN,2,1.5\n");
+}
+
+#[test]
+fn local_times_are_read_in_the_session_zone() {
+    let rows = Place::new().csv(
+        "SET time_zone = 'Europe/Berlin'; CREATE TABLE z (z TIMESTAMPTZ); INSERT INTO z VALUES ('2024-01-15 13:00:00'); \
+        COPY z TO 'z.parquet'; COPY z FROM 'z.parquet'; INSERT INTO z SELECT * FROM 'z.parquet'; SELECT DISTINCT z FROM z",
+    );
+    assert_eq!(rows, "z\n2024-01-15 13:00:00\n");
+}
+
+#[test]
+fn unused_struct_fields_are_not_read() {
+    let place = Place::new();
+    native(&place, "COPY (SELECT {'unused': 'x' || i, 'p': {'a': i, 'b': i % 2}} AS s FROM range(10) r(i)) TO 's.parquet'");
+    let path = place.folder.path().join("s.parquet");
+    let reader = SerializedFileReader::new(std::fs::File::open(&path).unwrap()).unwrap();
+    let (start, length) = reader.metadata().row_group(0).column(0).byte_range();
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[start as usize..][..length as usize].fill(0xff);
+    std::fs::write(&path, bytes).unwrap();
+    assert_eq!(native(&place, "SELECT sum(s.p.a) AS n FROM 's.parquet' WHERE s.p.b = 1"), "n\n25\n");
+    fails(&place.run("SET native_types = ON; SELECT s FROM 's.parquet'"), "s.parquet");
+}
+
+#[test]
+fn struct_fields_of_several_files_are_matched_by_name() {
+    let place = Place::new();
+    native(&place, "COPY (SELECT {'a': 1, 'b': 'x'} AS s) TO '1.parquet'; COPY (SELECT {'c': 3, 'a': 2.5} AS s) TO '2.parquet'");
+    assert_eq!(native(&place, "SELECT s.a AS a, s.c AS c FROM '*.parquet' ORDER BY 1"), "a,c\n1.0,\n2.5,3\n");
+}
+
+#[test]
+fn json_types_widen_for_later_rows() {
+    let place = Place::new();
+    let rows = "{\"s\": {\"n\": [1], \"mixed\": [1, \"a\"]}}\n".repeat(40_000);
+    place.file("a.jsonl", &format!("{rows}{{\"s\": {{\"n\": [0.5], \"late\": true}}}}\n{rows}{rows}"));
+    let rows = native(&place, "CREATE TABLE t AS FROM 'a.jsonl'; SELECT sum(s.n[1]) AS n, count(s.late) AS late FROM t");
+    assert_eq!(rows, "n,late\n120000.5,1\n");
+}

@@ -1,0 +1,157 @@
+//! The native SQL type of any Arrow field, and its values in the engine's representation.
+
+use std::sync::Arc;
+
+use arrow::array::{
+    Array, ArrayRef, AsArray, FixedSizeListArray, IntervalMonthDayNanoArray, ListArray, MapArray, StringViewBuilder, StructArray,
+    new_null_array,
+};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType as Arrow, Field, IntervalMonthDayNano, TimestampMicrosecondType};
+use stoa_functions::Zone;
+use stoa_plan::types::{DataType, MAX_TYPE_DEPTH};
+
+use super::leaves::trimmed;
+use super::{POLARS_ENUM_KEY, Result, UUID_EXTENSION};
+use crate::{fitted, sql_type, taken};
+
+/// The key of field metadata that marks 12 bytes as the months, days and milliseconds of a Parquet INTERVAL.
+pub(crate) const PARQUET_INTERVAL: &str = "stoa.parquet_interval";
+
+/// The type of a column under `native_types`. A nested type that SQL cannot express, such as an empty struct, is JSON.
+#[must_use]
+pub fn native_type(field: &Field) -> DataType {
+    type_at(field, 0).and_then(|ty| ty.check_limits().ok()).unwrap_or(DataType::Json)
+}
+
+fn type_at(field: &Field, depth: usize) -> Option<DataType> {
+    let child = |field: &Field| if depth < MAX_TYPE_DEPTH { type_at(field, depth + 1) } else { None };
+    Some(match field.data_type() {
+        _ if is_uuid(field) => DataType::Uuid,
+        Arrow::FixedSizeBinary(12) if field.metadata().contains_key(PARQUET_INTERVAL) => DataType::Interval,
+        Arrow::Dictionary(_, values) => return child(&field.clone().with_data_type((**values).clone())),
+        Arrow::RunEndEncoded(_, values) => return child(values),
+        ty @ Arrow::FixedSizeList(item, _) if *item.data_type() == Arrow::Float32 => DataType::from_arrow(ty)?,
+        ty if let Some(item) = list_item(ty) => DataType::list(child(item)?),
+        Arrow::Struct(fields) => {
+            let fields = fields.iter().map(|field| Some((field.name().clone(), child(field)?)));
+            DataType::structure(fields.collect::<Option<_>>()?).ok()?
+        }
+        Arrow::Map(entries, _) => {
+            let Arrow::Struct(fields) = entries.data_type() else { return None };
+            DataType::map(child(fields.first()?)?, child(fields.get(1)?)?).ok()?
+        }
+        ty if ty.is_nested() => return None,
+        _ => match DataType::from_field(field) {
+            Some(DataType::Utf8) => polars_enum(field).unwrap_or(DataType::Utf8),
+            Some(DataType::Null) | None => sql_type(field),
+            Some(ty) => ty,
+        },
+    })
+}
+
+pub(crate) fn is_uuid(field: &Field) -> bool {
+    *field.data_type() == Arrow::FixedSizeBinary(16) && field.extension_type_name() == Some(UUID_EXTENSION)
+}
+
+fn list_item(ty: &Arrow) -> Option<&Arc<Field>> {
+    use Arrow::{FixedSizeList, LargeList, LargeListView, List, ListView};
+    match ty {
+        List(item) | LargeList(item) | ListView(item) | LargeListView(item) | FixedSizeList(item, _) => Some(item),
+        _ => None,
+    }
+}
+
+fn polars_enum(field: &Field) -> Option<DataType> {
+    let (mut rest, mut labels) = (field.metadata().get(POLARS_ENUM_KEY)?.as_str(), vec![]);
+    while let Some((length, after)) = rest.split_once(';') {
+        let (label, after) = after.split_at_checked(length.parse().ok()?)?;
+        labels.push(label.to_owned());
+        rest = after;
+    }
+    if labels.is_empty() { None } else { DataType::enumeration(labels).ok() }
+}
+
+/// The values of a foreign column for a reader that wants `ty`. A nested result has exactly that type; a scalar one may need a cast.
+///
+/// # Errors
+/// If a value does not fit a nested type.
+pub fn read_as(field: &Field, array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
+    if ty.is_nested() {
+        let own = native_type(field);
+        let array = import(array, own)?;
+        return if own == ty { Ok(array) } else { stoa_functions::convert(&array, own, ty, false, Some(field.name())) };
+    }
+    if is_uuid(field) && ty.stored() == DataType::Utf8 { import(array, DataType::Uuid) } else { taken(array) }
+}
+
+/// Values for a TIMESTAMPTZ column: dates and timestamps without a zone are local times in `zone`. Other arrays are unchanged.
+///
+/// # Errors
+/// If a timestamp is out of range.
+pub fn in_time_zone(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
+    if zone == Zone::UTC || !matches!(array.data_type(), Arrow::Timestamp(_, None) | Arrow::Date32 | Arrow::Date64) {
+        return Ok(array.clone());
+    }
+    let local = fitted(array, &DataType::Timestamp.to_arrow())?;
+    Ok(Arc::new(local.as_primitive::<TimestampMicrosecondType>().unary::<_, TimestampMicrosecondType>(|time| zone.instant(time))))
+}
+
+/// An array in the canonical representation of its [`native_type`]. Struct fields that were not read are NULL.
+pub(crate) fn import(array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
+    let (target, nulls) = (ty.to_arrow(), array.nulls().cloned());
+    Ok(match (array.data_type(), ty) {
+        (own, _) if *own == target => array.clone(),
+        (Arrow::Null, _) => new_null_array(&target, array.len()),
+        (Arrow::Dictionary(_, values), _) => import(&cast(array, values)?, ty)?,
+        (Arrow::RunEndEncoded(_, values), _) => import(&cast(array, values.data_type())?, ty)?,
+        (Arrow::FixedSizeBinary(16), DataType::Uuid) => uuids(array),
+        (Arrow::FixedSizeBinary(12), DataType::Interval) => intervals(array),
+        (Arrow::FixedSizeList(..), DataType::Vector(_)) if let Arrow::FixedSizeList(item, length) = &target => {
+            Arc::new(FixedSizeListArray::try_new(item.clone(), *length, array.as_fixed_size_list().values().clone(), nulls)?)
+        }
+        (own, DataType::List(list)) if let Some(item) = list_item(own) => {
+            let lists = cast(array, &Arrow::List(item.clone()))?;
+            let (offsets, values) = trimmed(lists.as_list().offsets(), lists.as_list::<i32>().values());
+            Arc::new(ListArray::try_new(list.arrow_field(), offsets, import(&values, list.element())?, nulls)?)
+        }
+        (Arrow::Struct(fields), DataType::Struct(wanted)) => {
+            let mut read = fields.iter().zip(array.as_struct().columns()).peekable();
+            let children = wanted.fields().iter().map(|(name, ty)| match read.next_if(|(field, _)| field.name() == name) {
+                Some((_, child)) => import(child, *ty),
+                None => Ok(new_null_array(&ty.to_arrow(), array.len())),
+            });
+            Arc::new(StructArray::try_new(wanted.arrow_fields(), children.collect::<Result<_>>()?, nulls)?)
+        }
+        (Arrow::Map(..), DataType::Map(map)) if let Arrow::Struct(fields) = map.arrow_field().data_type() => {
+            let (offsets, entries) = trimmed(array.as_map().offsets(), array.as_map().entries());
+            let children = entries.as_struct().columns().iter().zip([map.key(), map.value()]);
+            let children = children.map(|(child, ty)| import(child, ty)).collect::<Result<_>>()?;
+            let entries = StructArray::try_new(fields.clone(), children, None)?;
+            Arc::new(MapArray::try_new(map.arrow_field(), offsets, entries, nulls, false)?)
+        }
+        _ => fitted(&taken(array)?, &target)?,
+    })
+}
+
+fn intervals(array: &ArrayRef) -> ArrayRef {
+    let interval = |bytes: &[u8]| {
+        let ([months, days, millis], []) = bytes.as_chunks::<4>() else { return None };
+        let nanos = i64::from(u32::from_le_bytes(*millis)) * 1_000_000;
+        Some(IntervalMonthDayNano::new(i32::from_le_bytes(*months), i32::from_le_bytes(*days), nanos))
+    };
+    Arc::new(array.as_fixed_size_binary().iter().map(|bytes| interval(bytes?)).collect::<IntervalMonthDayNanoArray>())
+}
+
+fn uuids(array: &ArrayRef) -> ArrayRef {
+    let (mut texts, mut text) = (StringViewBuilder::with_capacity(array.len()), String::new());
+    for value in array.as_fixed_size_binary() {
+        text.clear();
+        for (at, byte) in value.unwrap_or_default().iter().enumerate() {
+            text.extend(matches!(at, 4 | 6 | 8 | 10).then_some('-'));
+            text.extend([byte >> 4, byte & 15].map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])));
+        }
+        texts.append_option(value.map(|_| &text));
+    }
+    Arc::new(texts.finish())
+}

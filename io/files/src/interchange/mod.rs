@@ -1,0 +1,22 @@
+//! Conversions between the engine's arrays and those of files, clients and other libraries.
+
+mod export;
+mod import;
+mod json;
+mod leaves;
+mod text;
+
+pub(crate) use export::is_native_json;
+pub use export::{export, needs_export};
+pub(crate) use import::{PARQUET_INTERVAL, import, is_uuid};
+pub use import::{in_time_zone, native_type, read_as};
+pub(crate) use json::to_json;
+pub use leaves::map_leaves;
+pub(crate) use text::is_native_interval;
+pub use text::{export_for_mysql, printable};
+
+type Result<T> = std::result::Result<T, arrow::error::ArrowError>;
+
+const UUID_EXTENSION: &str = "arrow.uuid";
+/// Field metadata with the labels of a Polars `Enum`, each as `length;label`.
+const POLARS_ENUM_KEY: &str = "_PL_ENUM_VALUES2";

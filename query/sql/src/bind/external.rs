@@ -1,0 +1,103 @@
+//! Scans of files and DataFrames, whose columns have one type with `native_types` and another without.
+//!
+//! The type of a scan's field tells the reader which one to produce. Without the setting, nested columns are JSON, which cannot hold
+//! every value. A cast from such a column to a nested type therefore reads the column again in its native type.
+
+use stoa_functions::{Zone, can_convert};
+use stoa_plan::{ColumnId, DataType, Expr, Field, Node, Plan, ScanColumn, SubplanKind};
+
+use super::{Binder, Relation, column};
+use crate::{NativeColumns, TableInfo};
+
+impl Binder<'_> {
+    /// Scans a table of the catalog.
+    pub(super) fn scan_named(&mut self, mut info: TableInfo) -> Relation {
+        let Some(NativeColumns { types, inferred }) = self.catalog.native_columns(&info.name) else {
+            return self.scan(&info, false);
+        };
+        // A TIMESTAMP in UTC means the same instant only to a session in UTC.
+        let needs_zone = self.catalog.session().zone != Zone::UTC;
+        for (column, ty) in info.columns.iter_mut().zip(&types) {
+            if self.native_types() || needs_zone && *ty == DataType::Instant {
+                column.ty = *ty;
+            }
+        }
+        let relation = self.scan(&info, false);
+        let printed = relation.columns.iter().zip(types).filter(|(field, ty)| !inferred && field.ty.is_json() && ty.is_nested());
+        self.printed.extend(printed.map(|(field, ty)| (field.id, ty)));
+        relation
+    }
+
+    /// Lets casts to nested types bypass the JSON of external columns.
+    pub(super) fn cast_native_columns(&mut self, plan: &mut Plan) {
+        if self.printed.is_empty() {
+            return;
+        }
+        plan.walk_mut(&mut |node| {
+            let Node::Project { input, exprs } = &mut node.node else { return };
+            for (_, expr) in exprs {
+                expr.walk_mut(&mut |expr| {
+                    if let Expr::Cast { input: value, ty, .. } = expr
+                        && ty.is_nested()
+                        && let Some(native) = value.as_column().and_then(|id| self.native_column(input, id, *ty))
+                    {
+                        **value = column(&native);
+                    }
+                });
+            }
+        });
+    }
+
+    /// Adds the native form of a JSON column to the output of a plan, if it comes unchanged from a scan and can be cast to `target`.
+    fn native_column(&mut self, plan: &mut Plan, id: ColumnId, target: DataType) -> Option<Field> {
+        match &mut plan.node {
+            Node::Scan(scan) => {
+                let ty = self.printed.get(&id).copied().filter(|ty| can_convert(*ty, target))?;
+                let json = scan.columns.iter().find(|own| own.field.id == id)?;
+                let (ordinal, field) = (json.ordinal, self.field(&json.field.name, ty, true));
+                scan.columns.push(ScanColumn { ordinal, field: field.clone() });
+                Some(field)
+            }
+            Node::Project { input, exprs } => self.pass_native_column(input, exprs, id, target),
+            Node::Aggregate(aggregate) if aggregate.grouping_sets.is_empty() => {
+                self.pass_native_column(&mut aggregate.input, &mut aggregate.keys, id, target)
+            }
+            Node::Union { inputs, fields } => {
+                let at = fields.iter().position(|field| field.id == id)?;
+                let branches = inputs.iter_mut().map(|(input, ids)| self.native_column(input, ids[at], target));
+                let branches: Vec<Field> = branches.collect::<Option<_>>()?;
+                let first = branches.first().filter(|first| branches.iter().all(|other| other.ty == first.ty))?;
+                fields.push(self.field(&first.name, first.ty, true));
+                inputs.iter_mut().zip(&branches).for_each(|((_, ids), native)| ids.push(native.id));
+                fields.last().cloned()
+            }
+            Node::SubplanScan(scan) => {
+                let (source, _) = scan.columns.iter().find(|(_, field)| field.id == id)?;
+                let at = self.subplans.iter().position(|subplan| subplan.kind == SubplanKind::Shared(scan.subplan))?;
+                let mut shared = self.subplans[at].plan.take();
+                let native = self.native_column(&mut shared, *source, target);
+                self.subplans[at].plan = shared;
+                let Field { id, name, ty, .. } = native?;
+                let field = self.field(name, ty, true);
+                scan.columns.push((id, field.clone()));
+                Some(field)
+            }
+            Node::Values(_) | Node::Aggregate(_) | Node::Recursive(_) => None,
+            _ => plan.inputs_mut().into_iter().find_map(|input| self.native_column(input, id, target)),
+        }
+    }
+
+    fn pass_native_column(
+        &mut self,
+        input: &mut Plan,
+        exprs: &mut Vec<(Field, Expr)>,
+        id: ColumnId,
+        target: DataType,
+    ) -> Option<Field> {
+        let (_, expr) = exprs.iter().find(|(field, _)| field.id == id)?;
+        let native = self.native_column(input, expr.as_column()?, target)?;
+        let field = self.field(&native.name, native.ty, true);
+        exprs.push((field.clone(), column(&native)));
+        Some(field)
+    }
+}

@@ -1,0 +1,49 @@
+//! Views, generated columns and CHECK constraints keep the `native_types` setting that they were created with.
+//!
+//! A comment at the end of their text records that it was on.
+
+use crate::{AlterTable, ColumnDef, Computed, Statement};
+
+/// The end of a definition that is bound with `native_types`.
+pub const NATIVE_TYPES_MARK: &str = " /* native_types */";
+
+pub(crate) fn is_marked(text: &str) -> bool {
+    text.ends_with(NATIVE_TYPES_MARK)
+}
+
+pub(crate) fn mark(text: &mut String) {
+    if !is_marked(text) {
+        text.push_str(NATIVE_TYPES_MARK);
+    }
+}
+
+impl Statement {
+    /// Records `native_types = ON` in the expressions of a table definition.
+    pub fn record_native_types(&mut self) {
+        match self {
+            Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => {
+                table.columns.iter_mut().for_each(mark_column);
+                table.checks.iter_mut().for_each(|check| mark(&mut check.condition));
+            }
+            Statement::Alter(alter) => std::iter::once(&mut alter.change).chain(&mut alter.more).for_each(mark_change),
+            _ => {}
+        }
+    }
+}
+
+fn mark_column(column: &mut ColumnDef) {
+    if let Some(Computed::Generated(text)) = &mut column.computed {
+        mark(text);
+    }
+}
+
+fn mark_change(change: &mut AlterTable) {
+    match change {
+        AlterTable::IfNeeded(change) => mark_change(change),
+        AlterTable::AddColumn(column) => mark_column(column),
+        AlterTable::Modify { to, .. } => mark_column(to),
+        AlterTable::AddCheck(check) => mark(&mut check.condition),
+        AlterTable::SetType { using: Some(text), .. } => mark(text),
+        _ => {}
+    }
+}
