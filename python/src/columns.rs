@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use arrow::array::{
     ArrayRef, BinaryArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int64Array, IntervalMonthDayNanoArray,
-    RecordBatch, StringViewArray, Time64MicrosecondArray, TimestampMicrosecondArray,
+    StringViewArray, Time64MicrosecondArray, TimestampMicrosecondArray,
 };
-use arrow::datatypes::{Field, IntervalMonthDayNano, Schema};
+use arrow::datatypes::IntervalMonthDayNano;
 use arrow::error::ArrowError;
 
 use crate::values::Value;
@@ -29,15 +29,6 @@ struct Kinds {
     timestamps: bool,
     times: bool,
     intervals: bool,
-}
-
-/// Columns with these names as rows.
-pub fn batch(names: &[String], columns: &[Vec<Value>]) -> Result<RecordBatch, String> {
-    let arrays = names.iter().zip(columns).map(|(name, values)| column(values).map_err(|what| format!("{name}: {what}")));
-    let arrays = arrays.collect::<Result<Vec<_>, _>>()?;
-    let fields = names.iter().zip(&arrays).map(|(name, array)| Field::new(name, array.data_type().clone(), true));
-    let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-    RecordBatch::try_new(schema, arrays).map_err(|error| error.to_string())
 }
 
 /// The values of a column.
@@ -76,7 +67,7 @@ fn kinds(values: &[Value]) -> Kinds {
     let mut kinds = Kinds::default();
     for value in values {
         match value {
-            Value::Null => {}
+            Value::Null | Value::Native(_) => {}
             Value::Bool(_) => kinds.bools = true,
             Value::Int(v) => {
                 kinds.ints = true;

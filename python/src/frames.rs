@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, RecordBatch, RecordBatchIterator, RecordBatchOptions, RecordBatchReader, StructArray};
-use arrow::datatypes::{DataType as Arrow, Field, Schema};
+use arrow::array::{RecordBatch, RecordBatchIterator, RecordBatchReader, StructArray};
+use arrow::datatypes::{DataType as Arrow, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ffi::{FFI_ArrowArray, FFI_ArrowSchema, from_ffi};
 use arrow::ffi_stream::{ArrowArrayStreamReader, FFI_ArrowArrayStream};
@@ -12,7 +12,8 @@ use pyo3::prelude::*;
 use pyo3::types::{PyCapsule, PyCapsuleMethods, PyTuple};
 use stoa_engine::GivenTable;
 use stoa_exec::{Error, ExternalRows, ExternalTable};
-use stoa_files::{sql_type, taken};
+use stoa_files::{ColumnRequest, native_type, read_columns, sql_type};
+use stoa_plan::{DataType, Scan};
 
 use crate::errors::interface_error;
 
@@ -29,7 +30,7 @@ pub fn table(name: &str, object: &Bound<'_, PyAny>) -> PyResult<GivenTable> {
     let count = object.len().ok().map(|rows| rows as u64);
     // What is an iterator has its rows once.
     let again = if object.hasattr("__next__")? { Again::Never } else { Again::Object(object.clone().unbind()) };
-    let rows = Arc::new(Frame { name: name.to_owned(), first: Mutex::new(Some(reader)), again });
+    let rows = Arc::new(Frame { name: name.to_owned(), schema, first: Mutex::new(Some(reader)), again });
     Ok(GivenTable { name: name.to_owned(), columns, rows, count })
 }
 
@@ -79,6 +80,7 @@ fn arrow_error(object: &Bound<'_, PyAny>, error: &dyn std::fmt::Display) -> PyEr
 /// An object as a table.
 struct Frame {
     name: String,
+    schema: SchemaRef,
     /// The stream whose schema was read.
     first: Mutex<Option<Reader>>,
     again: Again,
@@ -92,6 +94,15 @@ enum Again {
 
 impl ExternalTable for Frame {
     fn open(&self, columns: &[u32]) -> stoa_exec::Result<Box<dyn ExternalRows>> {
+        let request = |at: &u32| Some(ColumnRequest::whole(*at, sql_type(self.schema.fields().get(*at as usize)?)));
+        self.open_as(columns.iter().filter_map(request).collect(), None)
+    }
+
+    fn native_types(&self) -> Option<Vec<DataType>> {
+        Some(self.schema.fields().iter().map(|field| native_type(field)).collect())
+    }
+
+    fn open_as(&self, columns: Vec<ColumnRequest>, _: Option<&Scan>) -> stoa_exec::Result<Box<dyn ExternalRows>> {
         let first = self.first.lock().take();
         let reader = match (first, &self.again) {
             (Some(reader), _) => reader,
@@ -106,7 +117,6 @@ impl ExternalTable for Frame {
                 )));
             }
         };
-        let columns = columns.iter().map(|column| *column as usize).collect();
         Ok(Box::new(FrameRows { name: self.name.clone(), columns, rest: Mutex::new(Rest { reader, batch: None, at: 0 }) }))
     }
 }
@@ -114,7 +124,7 @@ impl ExternalTable for Frame {
 /// The rows of a frame, which workers share.
 struct FrameRows {
     name: String,
-    columns: Vec<usize>,
+    columns: Vec<ColumnRequest>,
     rest: Mutex<Rest>,
 }
 
@@ -125,16 +135,6 @@ struct Rest {
     at: usize,
 }
 
-impl FrameRows {
-    /// The columns that are read, as the engine knows them.
-    fn rows(&self, batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
-        let columns = self.columns.iter().map(|at| taken(batch.column(*at))).collect::<Result<Vec<_>, _>>()?;
-        let fields = columns.iter().map(|column| Field::new("", column.data_type().clone(), true));
-        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        RecordBatch::try_new_with_options(Arc::new(Schema::new(fields.collect::<Vec<_>>())), columns, &options)
-    }
-}
-
 impl ExternalRows for FrameRows {
     fn next(&self) -> stoa_exec::Result<Option<RecordBatch>> {
         let failed = |error: &dyn std::fmt::Display| Error::User(format!("'{}': {error}", self.name));
@@ -143,9 +143,10 @@ impl ExternalRows for FrameRows {
             let (at, batch) = (rest.at, rest.batch.as_ref());
             if let Some(batch) = batch.filter(|batch| at < batch.num_rows()) {
                 let rows = MORSEL.min(batch.num_rows() - at);
-                let slice = self.rows(&batch.slice(at, rows)).map_err(|error| failed(&error))?;
+                let slice = batch.slice(at, rows);
                 rest.at += rows;
-                return Ok(Some(slice));
+                drop(rest);
+                return read_columns(&slice, &self.columns).map(Some).map_err(|error| failed(&error));
             }
             match rest.reader.next() {
                 Some(batch) => (rest.batch, rest.at) = (Some(batch.map_err(|error| failed(&error))?), 0),

@@ -14,6 +14,7 @@ mod errors;
 mod export;
 mod flow;
 mod frames;
+mod native;
 mod numpy;
 mod objects;
 mod place;

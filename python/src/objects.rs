@@ -9,15 +9,15 @@ use pyo3::BoundObject;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyBool, PyBytes, PyDate, PyDateTime, PyDelta, PyString, PyTime, PyTuple, PyTzInfo};
+use pyo3::types::{IntoPyDict, PyBool, PyBytes, PyDate, PyDateTime, PyDelta, PyList, PyString, PyTime, PyTuple, PyTzInfo};
 
 use crate::errors::data_error;
 
 /// Days from year 1 to 1970 as `datetime` counts them.
 const EPOCH: i32 = 719_163;
-const MICROS_A_DAY: i64 = 86_400_000_000;
+pub const MICROS_A_DAY: i64 = 86_400_000_000;
 /// Days of a month in a `timedelta`, which knows none.
-const DAYS_A_MONTH: i64 = 30;
+pub const DAYS_A_MONTH: i64 = 30;
 
 /// The rows of a batch as tuples.
 pub fn rows<'py>(py: Python<'py>, batch: &RecordBatch, out: &mut Vec<Bound<'py, PyTuple>>) -> PyResult<()> {
@@ -65,8 +65,64 @@ pub fn objects<'py>(py: Python<'py>, array: &ArrayRef) -> PyResult<Vec<Bound<'py
         DataType::Timestamp(TimeUnit::Microsecond, zone) => timestamps(py, array, zone.as_deref()),
         DataType::Time64(TimeUnit::Microsecond) => times(py, array),
         DataType::Interval(IntervalUnit::MonthDayNano) => intervals(py, array),
+        DataType::FixedSizeBinary(16) => uuids(py, array),
+        DataType::Dictionary(..) if let Some(codes) = array.as_dictionary_opt::<arrow_types::Int32Type>() => {
+            let labels = objects(py, codes.values())?;
+            each(py, array, |row| Ok(labels[codes.keys().value(row) as usize].clone()))
+        }
+        DataType::List(_) => {
+            let elements = Elements::new(py, array.as_list::<i32>().values(), array.as_list().value_offsets())?;
+            each(py, array, |row| Ok(PyList::new(py, elements.of(row))?.into_any()))
+        }
+        DataType::FixedSizeList(_, length) => {
+            let (elements, length) = (objects(py, array.as_fixed_size_list().values())?, *length as usize);
+            each(py, array, |row| Ok(PyList::new(py, &elements[row * length..][..length])?.into_any()))
+        }
+        DataType::Struct(_) => structs(py, array),
+        DataType::Map(..) => maps(py, array),
         other => Err(PyTypeError::new_err(format!("cannot convert values of type {other} to Python"))),
     }
+}
+
+/// The elements of a column of lists.
+struct Elements<'a, 'py> {
+    objects: Vec<Bound<'py, PyAny>>,
+    offsets: &'a [i32],
+}
+
+impl<'a, 'py> Elements<'a, 'py> {
+    fn new(py: Python<'py>, values: &ArrayRef, offsets: &'a [i32]) -> PyResult<Self> {
+        let (first, end) = (offsets[0] as usize, offsets[offsets.len() - 1] as usize);
+        Ok(Elements { objects: objects(py, &values.slice(first, end - first))?, offsets })
+    }
+
+    fn of(&self, row: usize) -> &[Bound<'py, PyAny>] {
+        let [first, end] = [row, row + 1].map(|row| (self.offsets[row] - self.offsets[0]) as usize);
+        &self.objects[first..end]
+    }
+}
+
+fn structs<'py>(py: Python<'py>, array: &ArrayRef) -> PyResult<Vec<Bound<'py, PyAny>>> {
+    let fields = array.as_struct().fields().iter().zip(array.as_struct().columns());
+    let fields = fields.map(|(field, values)| Ok((PyString::new(py, field.name()), objects(py, values)?)));
+    let fields = fields.collect::<PyResult<Vec<_>>>()?;
+    each(py, array, |row| Ok(fields.iter().map(|(name, values)| (name, &values[row])).into_py_dict(py)?.into_any()))
+}
+
+/// Dicts, or lists of pairs if the keys are not hashable.
+fn maps<'py>(py: Python<'py>, array: &ArrayRef) -> PyResult<Vec<Bound<'py, PyAny>>> {
+    let (maps, offsets) = (array.as_map(), array.as_map().value_offsets());
+    let (keys, values) = (Elements::new(py, maps.keys(), offsets)?, Elements::new(py, maps.values(), offsets)?);
+    each(py, array, |row| {
+        let entries = keys.of(row).iter().zip(values.of(row));
+        Ok(if maps.key_type().is_nested() { PyList::new(py, entries)?.into_any() } else { entries.into_py_dict(py)?.into_any() })
+    })
+}
+
+fn uuids<'py>(py: Python<'py>, array: &ArrayRef) -> PyResult<Vec<Bound<'py, PyAny>>> {
+    static UUID: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+    let (class, bytes) = (UUID.import(py, "uuid", "UUID")?, array.as_fixed_size_binary());
+    each(py, array, |row| class.call1((py.None(), PyBytes::new(py, bytes.value(row)))))
 }
 
 /// A value for each row, None for NULL.
@@ -145,6 +201,9 @@ fn timestamps<'py>(py: Python<'py>, array: &ArrayRef, zone: Option<&str>) -> PyR
 }
 
 fn time_zone<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, PyAny>> {
+    if let Ok(stoa_sql::Zone::Offset(seconds)) = stoa_sql::Zone::parse(name) {
+        return Ok(PyTzInfo::fixed_offset(py, PyDelta::new(py, 0, seconds, 0, true)?)?.into_any());
+    }
     py.import("zoneinfo")?.getattr("ZoneInfo")?.call1((name,))
 }
 

@@ -204,6 +204,36 @@ impl Target {
 }
 
 impl Place {
+    /// The session's `native_types` setting. An older server does not have it.
+    pub fn native_types(&self) -> Result<bool, Failure> {
+        let client = match self {
+            Place::Here { session, .. } => return Ok(session.native_types()),
+            Place::There(client) => client,
+        };
+        let mut is_on = false;
+        let asked = client.execute("SELECT 1 WHERE @@native_types = 1", &stoa_client::Cancelled::default(), &mut |output| {
+            is_on |= matches!(output, stoa_client::Output::Rows(rows) if rows.batches.iter().any(|batch| batch.num_rows() > 0));
+            Ok(())
+        });
+        match asked {
+            Err(failure) if failure.kind != FailureKind::User => Err(failure),
+            _ => Ok(is_on),
+        }
+    }
+
+    /// Sets `native_types`.
+    pub fn set_native_types(&self, on: bool) -> Result<(), Failure> {
+        let sql = if on { "SET native_types = ON" } else { "SET native_types = OFF" };
+        match self {
+            _ if self.native_types()? == on => Ok(()),
+            Place::Here { session, .. } => {
+                let (cancel, progress) = Default::default();
+                session.run(sql, &cancel, &progress, &mut |_| Ok(())).map_err(stoa_engine::Error::into_failure)
+            }
+            Place::There(client) => client.execute(sql, &stoa_client::Cancelled::default(), &mut |_| Ok(())),
+        }
+    }
+
     /// A session of its own; `None`: the directory is being closed.
     fn here(directory: Arc<Directory>) -> Option<Place> {
         let store = directory.store.clone()?;

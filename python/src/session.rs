@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
+use arrow::array::RecordBatch;
+use arrow::datatypes::{Field, Schema};
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyMapping, PyTuple};
@@ -16,7 +18,7 @@ use crate::place::{Place, Registry, Setup, Target};
 use crate::rows::Rows;
 use crate::statement::Statement;
 use crate::values::{Value, value};
-use crate::{columns, frames, read_only, state};
+use crate::{columns, frames, native, read_only, state};
 
 /// The name of the table that has the rows of `executemany`.
 const MANY: &str = "stoa rows";
@@ -26,6 +28,10 @@ const MANY: &str = "stoa rows";
 pub struct Session {
     target: Arc<Target>,
     read_only: bool,
+    /// The argument of `connect`; `None`: the server's default.
+    native_types: Option<bool>,
+    /// The current setting, cached because a server has to be asked.
+    is_native: Mutex<Option<bool>>,
     /// Its place in the process that opened it; `None`: it is closed.
     place: Mutex<Option<(u32, Place)>>,
     /// Statements whose rows may still be read.
@@ -36,13 +42,14 @@ pub struct Session {
 impl Session {
     /// Opens a data directory; without a path, a database in memory.
     #[staticmethod]
-    #[pyo3(signature = (path, read_only, threads, memory_limit))]
+    #[pyo3(signature = (path, read_only, threads, memory_limit, native_types=None))]
     fn directory(
         py: Python<'_>,
         path: Option<PathBuf>,
         read_only: bool,
         threads: Option<usize>,
         memory_limit: Option<usize>,
+        native_types: Option<bool>,
     ) -> PyResult<Session> {
         let setup = Setup::new(threads, memory_limit);
         if let Some(path) = path.as_ref().filter(|path| read_only && !path.exists()) {
@@ -53,12 +60,12 @@ impl Session {
             Some(path) => Ok(Target::Directory { path, setup: Box::new(setup), _temporary: None }),
             None => py.detach(|| Target::memory(setup)),
         };
-        Session::open(py, Arc::new(target.map_err(|failure| exception(py, &failure, ""))?), read_only)
+        Session::open(py, Arc::new(target.map_err(|failure| exception(py, &failure, ""))?), read_only, native_types)
     }
 
     /// Connects to a cluster, or to a server of a data directory.
     #[staticmethod]
-    #[pyo3(signature = (addresses, user, password, database, secret, tls_ca, read_only))]
+    #[pyo3(signature = (addresses, user, password, database, secret, tls_ca, read_only, native_types=None))]
     #[allow(clippy::too_many_arguments)]
     fn cluster(
         py: Python<'_>,
@@ -69,17 +76,18 @@ impl Session {
         secret: String,
         tls_ca: Option<PathBuf>,
         read_only: bool,
+        native_types: Option<bool>,
     ) -> PyResult<Session> {
         let tls = Tls::load(&TlsFiles { ca: tls_ca, ..TlsFiles::default() }).map_err(|failure| exception(py, &failure, ""))?;
         let login = Login { user, password, database, ..Login::default() };
         let options = Options { addresses, login, security: Security::new(secret).with(tls) };
-        Session::open(py, Arc::new(Target::Cluster(options)), read_only)
+        Session::open(py, Arc::new(Target::Cluster(options)), read_only, native_types)
     }
 
     /// Another session at the same place.
     fn another(&self, py: Python<'_>) -> PyResult<Session> {
         self.place(py)?;
-        Session::open(py, self.target.clone(), self.read_only)
+        Session::open(py, self.target.clone(), self.read_only, self.native_types)
     }
 
     /// Runs a text with values for its parameters and tables that it may read. `watch` is called with how far it is.
@@ -92,7 +100,10 @@ impl Session {
         tables: &Bound<'_, PyDict>,
         watch: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<Rows> {
-        let (text, values) = bind(py, sql, values)?;
+        let (text, values) = bind(py, sql, values, &|object| {
+            let is_native = native::is_native(object) && self.is_native(py)?;
+            if is_native { Ok(Value::Native(Box::new(native::literal(object)?))) } else { value(object) }
+        })?;
         let tables = tables.iter().map(|(name, object)| frames::table(&name.extract::<String>()?, &object));
         let tables = tables.collect::<PyResult<_>>()?;
         self.start(py, Statement { sql: text, values, tables }, sql, watch)
@@ -113,7 +124,7 @@ impl Session {
         let names: Vec<String> = (1..=found.len()).map(|number| format!("value {number}")).collect();
         let insert = stoa_sql::insert_from(&text, MANY, &names).map_err(|error| sql_error(py, error, sql))?;
         let Some(insert) = insert else { return Ok(None) };
-        let mut columns: Vec<Vec<Value>> = names.iter().map(|_| Vec::with_capacity(rows.len())).collect();
+        let mut columns: Vec<Vec<_>> = names.iter().map(|_| Vec::with_capacity(rows.len())).collect();
         for (at, row) in rows.iter().enumerate() {
             let tuple = match row.cast::<PyTuple>() {
                 Ok(tuple) => tuple.clone(),
@@ -124,14 +135,20 @@ impl Session {
                 return Err(exception(py, &Failure::new(FailureKind::User, format!("{what} parameters")), ""));
             }
             for (column, object) in columns.iter_mut().zip(tuple.iter()) {
-                column.push(value(&object)?);
+                column.push(object);
             }
         }
-        let table = py.detach(|| {
-            let batch = columns::batch(&names, &columns)?;
-            frames::of_batch(MANY, &batch).map_err(|error| error.to_string())
+        let columns = names.iter().zip(&columns).map(|(name, objects)| {
+            if objects.iter().find(|object| !object.is_none()).is_some_and(native::is_native) && self.is_native(py)? {
+                return native::column(py, name, objects, 0);
+            }
+            let values = objects.iter().map(value).collect::<PyResult<Vec<_>>>()?;
+            let array = py.detach(|| columns::column(&values)).map_err(|what| interface_error(py, &format!("{name}: {what}")))?;
+            Ok((Field::new(name, array.data_type().clone(), true), array))
         });
-        let table = table.map_err(|what| interface_error(py, &what))?;
+        let (fields, arrays): (Vec<_>, Vec<_>) = columns.collect::<PyResult<_>>()?;
+        let table = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).and_then(|batch| frames::of_batch(MANY, &batch));
+        let table = table.map_err(|error| interface_error(py, &error.to_string()))?;
         self.start(py, Statement { sql: insert, values: vec![], tables: vec![table] }, sql, watch).map(Some)
     }
 
@@ -180,10 +197,20 @@ impl Drop for Session {
 }
 
 impl Session {
-    fn open(py: Python<'_>, target: Arc<Target>, read_only: bool) -> PyResult<Session> {
-        let place = open(py, &target, read_only)?;
+    fn open(py: Python<'_>, target: Arc<Target>, read_only: bool, native_types: Option<bool>) -> PyResult<Session> {
+        let place = open(py, &target, read_only, native_types)?;
         let place = Mutex::new(Some((std::process::id(), place)));
-        Ok(Session { target, read_only, place, running: Mutex::default() })
+        Ok(Session { target, read_only, native_types, is_native: Mutex::default(), place, running: Mutex::default() })
+    }
+
+    fn is_native(&self, py: Python<'_>) -> PyResult<bool> {
+        let place = self.place(py)?;
+        if let (Place::There(_), Some(known)) = (&place, *self.is_native.lock()) {
+            return Ok(known);
+        }
+        self.lift(&place);
+        let is_native = py.detach(|| place.native_types()).map_err(|failure| exception(py, &failure, ""))?;
+        Ok(*self.is_native.lock().insert(is_native))
     }
 
     /// Its place. After a fork, and when another process had the data directory open and has ended, it is looked for again.
@@ -195,14 +222,15 @@ impl Session {
         if !forked && !self.target.is_lost(&place) {
             return Ok(place);
         }
+        *self.is_native.lock() = None;
         if forked {
             std::mem::forget(place);
         } else if place.in_transaction() {
             let what = "the process serving the data directory exited and the open transaction was rolled back: run it again";
-            *self.place.lock() = Some((std::process::id(), open(py, &self.target, self.read_only)?));
+            *self.place.lock() = Some((std::process::id(), open(py, &self.target, self.read_only, self.native_types)?));
             return Err(exception(py, &Failure::new(FailureKind::Retryable, what), ""));
         }
-        let place = open(py, &self.target, self.read_only)?;
+        let place = open(py, &self.target, self.read_only, self.native_types)?;
         let before = self.place.lock().replace((std::process::id(), place.clone()));
         if forked {
             std::mem::forget(before);
@@ -210,12 +238,21 @@ impl Session {
         Ok(place)
     }
 
-    fn start(&self, py: Python<'_>, statement: Statement, sql: &str, watch: Option<&Bound<'_, PyAny>>) -> PyResult<Rows> {
+    fn start(&self, py: Python<'_>, mut statement: Statement, sql: &str, watch: Option<&Bound<'_, PyAny>>) -> PyResult<Rows> {
         let place = self.place(py)?;
         self.lift(&place);
         if self.read_only {
             read_only::check(&place, &statement.sql).map_err(|failure| exception(py, &failure, ""))?;
         }
+        // A server gets a copy of each table, in the types of the setting.
+        for table in statement.tables.iter_mut().filter(|_| matches!(place, Place::There(_))) {
+            for ((_, ty), native) in table.columns.iter_mut().zip(table.rows.native_types().unwrap_or_default()) {
+                if *ty != native && self.is_native(py)? {
+                    *ty = native;
+                }
+            }
+        }
+        self.is_native.lock().take_if(|_| sql.to_ascii_lowercase().contains("native_types"));
         // Of several statements only the last one's rows are read.
         let several = statement.sql.trim_end().trim_end_matches(';').contains(';');
         let flow =
@@ -240,9 +277,10 @@ impl Session {
     }
 }
 
-fn open(py: Python<'_>, target: &Target, read_only: bool) -> PyResult<Place> {
+fn open(py: Python<'_>, target: &Target, read_only: bool, native_types: Option<bool>) -> PyResult<Place> {
     let registry: Arc<Registry> = state::registry();
     let restrict = |place: Place| {
+        native_types.map_or(Ok(()), |on| place.set_native_types(on))?;
         if read_only {
             read_only::enable(&place).map(|()| place)
         } else {
@@ -258,7 +296,12 @@ fn sql_error(py: Python<'_>, error: stoa_sql::SqlError, sql: &str) -> PyErr {
 }
 
 /// The text with `?` for its parameters, and their values in that order.
-fn bind(py: Python<'_>, sql: &str, given: Option<&Bound<'_, PyAny>>) -> PyResult<(String, Vec<Value>)> {
+fn bind(
+    py: Python<'_>,
+    sql: &str,
+    given: Option<&Bound<'_, PyAny>>,
+    value: &dyn Fn(&Bound<'_, PyAny>) -> PyResult<Value>,
+) -> PyResult<(String, Vec<Value>)> {
     let wrong = |what: String| exception(py, &Failure::new(FailureKind::User, what), "");
     let Some(given) = given.filter(|given| !given.is_none()) else { return Ok((sql.to_owned(), vec![])) };
     let (text, found) = stoa_sql::parameters(sql).map_err(|error| sql_error(py, error, sql))?;

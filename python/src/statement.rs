@@ -3,6 +3,7 @@
 use stoa_client::{Client, Part};
 use stoa_engine::{Error, GivenTable, Outcome, sql_type_name};
 use stoa_error::Failure;
+use stoa_files::ColumnRequest;
 use stoa_sql::quote_identifier;
 
 use crate::flow::Flow;
@@ -51,7 +52,13 @@ impl Statement {
         ran.map_err(|Stop(failure)| failure)
     }
 
-    fn run_there(self, client: &Client, flow: &Flow) -> Result<(), Failure> {
+    fn run_there(mut self, client: &Client, flow: &Flow) -> Result<(), Failure> {
+        let native: Vec<_> =
+            self.values.iter().map(|value| if let Value::Native(literal) = value { Some(&**literal) } else { None }).collect();
+        if native.iter().any(Option::is_some) {
+            self.sql = stoa_sql::inline_parameters(&self.sql, &native).map_err(|error| Error::from(error).into_failure())?;
+            self.values.retain(|value| !matches!(value, Value::Native(_)));
+        }
         let mut copies = Copies { client, names: vec![] };
         for table in &self.tables {
             flow.cancel.check().map_err(|_| Failure::cancelled())?;
@@ -97,8 +104,8 @@ impl Copies<'_> {
         let columns = columns.collect::<Vec<_>>().join(", ");
         run(self.client, &format!("CREATE TEMPORARY TABLE {name} ({columns})"))?;
         self.names.push(name);
-        let all: Vec<u32> = (0..table.columns.len() as u32).collect();
-        let rows = table.rows.open(&all).map_err(|error| Error::from(error).into_failure())?;
+        let all = table.columns.iter().zip(0..).map(|((_, ty), ordinal)| ColumnRequest::whole(ordinal, *ty)).collect();
+        let rows = table.rows.open_as(all, None).map_err(|error| Error::from(error).into_failure())?;
         let mut loader = self.client.load(&table.name)?;
         while let Some(batch) = rows.next().map_err(|error| Error::from(error).into_failure())? {
             loader.push(&batch)?;

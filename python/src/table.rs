@@ -4,7 +4,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
-use stoa_plan::{DataType, json_metadata};
+use stoa_plan::DataType;
 
 use crate::errors::interface_error;
 use crate::export::{self, Texts};
@@ -27,13 +27,7 @@ impl Table {
 
 /// Names and SQL types of columns.
 pub fn columns(schema: &Schema) -> Vec<(String, String)> {
-    let ty = |field: &Field| match DataType::from_arrow(field.data_type()) {
-        Some(DataType::Utf8) if json_metadata().iter().all(|(key, value)| field.metadata().get(key) == Some(value)) => {
-            DataType::Json.name()
-        }
-        Some(ty) => ty.name(),
-        None => field.data_type().to_string(),
-    };
+    let ty = |field: &Field| if field.data_type().is_null() { DataType::Null } else { stoa_files::native_type(field) }.name();
     schema.fields().iter().map(|field| (field.name().clone(), ty(field))).collect()
 }
 

@@ -29,6 +29,8 @@ pub enum Value {
     Time(i64),
     /// Days and microseconds.
     Interval(i32, i64),
+    /// A parameter of [`crate::native`].
+    Native(Box<Literal>),
 }
 
 const MICROS_A_DAY: i64 = 86_400_000_000;
@@ -129,7 +131,9 @@ fn other_value(object: &Bound<'_, PyAny>) -> PyResult<Value> {
         return decimal(object);
     }
     let what = match name.as_str() {
-        "list" | "tuple" | "set" | "dict" => format!("cannot bind a {name} as a SQL value: use one ? for each element"),
+        "list" | "tuple" | "set" | "dict" => {
+            format!("cannot bind a {name} as a SQL value: use one ? for each element, or a list with native_types=True")
+        }
         _ => format!("cannot bind an object of type {name} as a SQL value"),
     };
     Err(interface_error(py, &what))
@@ -157,6 +161,7 @@ impl Value {
     pub fn literal(&self) -> Literal {
         use stoa_plan::Value as Plan;
         let (ty, value) = match self {
+            Value::Native(literal) => return Literal::clone(literal),
             Value::Null => (DataType::Null, Plan::Null),
             Value::Bool(v) => (DataType::Bool, Plan::Bool(*v)),
             Value::Int(v) => match (i64::try_from(*v), u64::try_from(*v)) {
@@ -181,7 +186,8 @@ impl Value {
     /// As a value that is sent to a server.
     pub fn parameter(&self) -> Parameter {
         match self {
-            Value::Null => Parameter::Null,
+            // The protocol has no native values, so the statement inlines them.
+            Value::Null | Value::Native(_) => Parameter::Null,
             Value::Bool(v) => Parameter::Bool(*v),
             Value::Int(v) => i64::try_from(*v).map_or_else(|_| Parameter::Decimal(v.to_string()), Parameter::Int),
             Value::Float(v) => Parameter::Float(*v),
@@ -196,7 +202,7 @@ impl Value {
     /// As text that SQL reads back; `None` for NULL and for bytes.
     pub fn text(&self) -> Option<String> {
         Some(match self {
-            Value::Null | Value::Bytes(_) => return None,
+            Value::Null | Value::Bytes(_) | Value::Native(_) => return None,
             Value::Bool(v) => v.to_string(),
             Value::Int(v) => v.to_string(),
             Value::Float(v) => v.to_string(),

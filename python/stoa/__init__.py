@@ -47,16 +47,18 @@ def connect(
     tls_ca: str | os.PathLike[str] | None = None,
     threads: int | None = None,
     memory_limit: int | None = None,
+    native_types: bool | None = None,
 ) -> Connection:
     """Opens a data directory, which other processes may have open too; without one, a database in memory.
 
     `stoa://user:password@host:port/database` is a cluster; more coordinators follow the first one, with commas between them. `secret`
     and `tls_ca` are those of the cluster. `threads` and `memory_limit`, in bytes, are what a data directory may use.
+    `native_types` sets the session variable: lists, structs, maps, UUIDs and time zones keep their types.
     """
     name = os.fspath(database)
     if name.startswith(_SCHEME):
-        return Connection(_cluster(name, read_only, user, password, secret, tls_ca))
-    return Connection(Session.directory(None if name == _MEMORY else name, read_only, threads, memory_limit))
+        return Connection(_cluster(name, read_only, user, password, secret, tls_ca, native_types))
+    return Connection(Session.directory(None if name == _MEMORY else name, read_only, threads, memory_limit, native_types))
 
 
 def _cluster(
@@ -66,6 +68,7 @@ def _cluster(
     password: str | None,
     secret: str | None,
     tls_ca: str | os.PathLike[str] | None,
+    native_types: bool | None,
 ) -> Session:
     """What the URL does not have comes from the variables that `stoa sql` reads too."""
     parts = urlsplit(url)
@@ -83,6 +86,7 @@ def _cluster(
         secret or options.get("secret") or environment("STOA_SECRET", ""),
         tls_ca or options.get("tls_ca") or environment("STOA_TLS_CA"),
         read_only,
+        native_types,
     )
 
 
@@ -119,7 +123,7 @@ class _TypeObject:
     __hash__ = None  # type: ignore[assignment]
 
 
-STRING = _TypeObject("TEXT", "JSON")
+STRING = _TypeObject("TEXT", "JSON", "ENUM", "UUID")
 BINARY = _TypeObject("BLOB")
 NUMBER = _TypeObject("TINYINT", "SMALLINT", "INT", "BIGINT", "FLOAT", "DOUBLE", "DECIMAL", "BOOL")
 DATETIME = _TypeObject("DATE", "TIME", "TIMESTAMP", "TIMESTAMPTZ", "INTERVAL")

@@ -33,7 +33,7 @@ def described(columns: list[tuple[str, str]] | None) -> list[Column] | None:
 
 def family(kind: str) -> str:
     """A type without its size and what else follows its name."""
-    return kind.partition("(")[0].partition(" ")[0]
+    return "LIST" if kind.endswith("]") else kind.partition("(")[0].partition(" ")[0]
 
 
 class Fetching:

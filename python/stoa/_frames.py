@@ -107,8 +107,12 @@ def series(table: Table, at: int, kind: str) -> Any:
     import numpy
     import pandas
 
-    if kind == "TEXT" and has("pyarrow"):
+    is_enum = kind.startswith("ENUM(") and kind.endswith(")")
+    if (kind in ("TEXT", "TIMESTAMPTZ") or is_enum) and has("pyarrow"):
         return to_arrow(table.select(at)).column(0).to_pandas()
+    if ("MAP(" in kind or "VECTOR(" in kind) and has("pyarrow"):
+        # As dicts and lists they would be read back as structs and DOUBLE[].
+        return to_arrow(table.select(at)).column(0).to_pandas(types_mapper=pandas.ArrowDtype)
     values, missing = table.numpy(at)
     if isinstance(values, list):
         if kind == "INTERVAL":
@@ -116,7 +120,7 @@ def series(table: Table, at: int, kind: str) -> Any:
         texts = kind == "TEXT" and int(pandas.__version__.partition(".")[0]) >= 3
         return pandas.Series(values, dtype="str" if texts else object)
     values = numpy.asarray(values)
-    if kind.startswith("TIMESTAMP WITH"):
+    if kind == "TIMESTAMPTZ":
         return pandas.Series(values).dt.tz_localize("UTC")
     if missing is None:
         return values

@@ -1,0 +1,76 @@
+"""Lists, structs, maps, UUIDs and time zones with `native_types`."""
+
+import datetime
+import uuid
+
+import polars
+import pyarrow
+import pytest
+
+import stoa
+
+ID = uuid.UUID("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11")
+NOON = datetime.datetime(2024, 1, 15, 12, tzinfo=datetime.timezone.utc)
+COLUMNS = """a BIGINT[], s STRUCT(b BLOB, t TEXT[]), m MAP(INT, TEXT), v VECTOR(2), u UUID, e ENUM('sad', 'ok'),
+    z TIMESTAMPTZ, i INTERVAL"""
+ROW = ([1, None], {"b": b"\0\xff", "t": ["it's"]}, {1: None, 2: "b"}, [0.5, 2.0], ID, "ok", NOON, datetime.timedelta(1, 2))
+NULLS = (None,) * len(ROW)
+INSERT = "INSERT INTO t VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
+
+
+@pytest.fixture(params=["con", "served"])
+def native(request: pytest.FixtureRequest) -> stoa.Connection:
+    """A connection with a table of all types, in this process or through another."""
+    connection: stoa.Connection = request.getfixturevalue(request.param)
+    connection.execute(f"SET native_types = ON; SET time_zone = 'Europe/Berlin'; CREATE TABLE t ({COLUMNS})")
+    connection.executemany(INSERT, [ROW, NULLS])
+    return connection
+
+
+def types(con: stoa.Connection, query: str) -> list[str]:
+    return [column[1] for column in con.execute(query).description or []]
+
+
+def test_the_setting_is_off_by_default(con: stoa.Connection) -> None:
+    assert con.execute("SELECT [1, 2], ?::UUID", [ID]).fetchall() == [("[1,2]", str(ID))]
+    with stoa.connect(native_types=True) as other:
+        assert other.cursor().execute("SELECT [1, 2], ?", [ID]).fetchall() == [([1, 2], ID)]
+
+
+def test_objects_round_trip(native: stoa.Connection) -> None:
+    native.execute(INSERT, ROW)
+    assert native.execute("FROM t ORDER BY e NULLS LAST").fetchall() == [ROW, ROW, NULLS]
+    values: list[object] = [[], [None], [[1], []], {"a b": [ID], 'q"': NOON}, [float("inf")], [{"a": 1}, {"b": 2}]]
+    for value in values:
+        assert native.execute("SELECT ?, ?", [value, 1]).fetchall() == [(value, 1)]
+    assert native.execute("SELECT 2 = ANY(?), 2 = ANY(?)", [[1, 2], []]).fetchall() == [(True, False)]
+
+
+def test_a_recursive_list_is_an_error(native: stoa.Connection) -> None:
+    cycle: list[object] = []
+    cycle.append(cycle)
+    with pytest.raises(stoa.InterfaceError, match="nested"):
+        native.execute("SELECT ?", [cycle])
+
+
+@pytest.mark.parametrize(("method", "columns"), [("arrow", "*"), ("pl", "* EXCLUDE (m)"), ("df", "* EXCLUDE (e)")])
+def test_frames_round_trip(native: stoa.Connection, method: str, columns: str) -> None:
+    query = f"SELECT {columns} FROM t ORDER BY z"
+    native.register("frame", getattr(native.execute(query), method)())
+    assert types(native, "FROM frame") == types(native, query)
+    assert native.execute("FROM frame ORDER BY z").fetchall() == native.execute(query).fetchall()
+
+
+def test_other_libraries_get_their_own_types(native: stoa.Connection) -> None:
+    schema = native.execute("SELECT a, u, z FROM t").arrow().schema
+    assert schema.types == [pyarrow.list_(pyarrow.int64()), pyarrow.uuid(), pyarrow.timestamp("us", "Europe/Berlin")]
+    assert native.execute("SELECT e FROM t").pl().dtypes == [polars.Enum(["sad", "ok"])]
+    assert list(native.execute("SELECT e FROM t").df()["e"].cat.categories) == ["sad", "ok"]
+
+
+def test_inserts_bypass_json_without_the_setting(con: stoa.Connection) -> None:
+    rows = [{"b": b"\0\xff", "f": float("inf")}]
+    con.register("frame", pyarrow.table({"a": [rows]}))
+    assert types(con, "FROM frame") == ["JSON"]
+    con.execute("CREATE TABLE t (a STRUCT(b BLOB, f DOUBLE)[]); INSERT INTO t SELECT * FROM frame; SET native_types = ON")
+    assert con.execute("FROM t").fetchall() == [(rows,)]
