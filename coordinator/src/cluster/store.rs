@@ -232,6 +232,9 @@ impl Store for Cluster {
     }
 
     fn distribute(&self, query: Query) -> Query {
+        if self.shared.admin.catalog().feature_level < stoa_catalog::FeatureLevel::V1 {
+            return distribute::distribute_over_old_leaves(query, self.net());
+        }
         distribute::distribute_over_leaves(query, self.net())
     }
 
