@@ -79,14 +79,17 @@ fn of_partition(call: &WindowCall, window: &Window, ty: DataType) -> Option<Aggr
         && call.frame.exclude == FrameExclusion::NoOthers;
     // Other functions depend on the order of rows, or are exact only in windows.
     let is_alike = matches!(function, F::Count | F::Sum | F::Avg | F::Min | F::Max | F::BoolAnd | F::BoolOr | F::Median)
-        || matches!(function, F::VarPop | F::VarSamp | F::StddevPop | F::StddevSamp);
+        || matches!(function, F::VarPop | F::VarSamp | F::StddevPop | F::StddevSamp | F::ArrayAgg);
+    // A window would hold a copy of the list for every row, while a join makes the copies batch by batch.
+    let order_by = if function == F::ArrayAgg { window.order_by.clone() } else { vec![] };
+    let is_alike = is_alike && (order_by.is_empty() || !call.distinct);
     let (args, filter) = (call.args.clone(), call.filter.clone());
     (is_whole && is_alike && call.key().is_none()).then_some(AggregateCall {
         function,
         args,
         distinct: call.distinct,
         filter,
-        order_by: vec![],
+        order_by,
         ty,
     })
 }
