@@ -6,7 +6,7 @@ use std::fs;
 use arrow::array::{Array, AsArray};
 use arrow::datatypes::DataType;
 use stoa_exec::CancelToken;
-use stoa_plan::functions::{FAMILIES, Volatility};
+use stoa_plan::functions::{FAMILIES, Function, NestedFunction, Volatility};
 use stoa_sql::{DEFINED, SPELLINGS};
 
 use super::{cell, code, repository, with_tables};
@@ -16,13 +16,21 @@ fn example(example: Option<&(&str, &str)>) -> String {
     example.map(|(call, result)| format!("`{}` → `{}`", cell(call), cell(result))).unwrap_or_default()
 }
 
+/// Internal functions are omitted, and so are the JSON overloads of list functions.
+fn is_listed(function: Function) -> bool {
+    match function {
+        Function::Nested(_) => !function.name().contains(' '),
+        _ => NestedFunction::named(function.name()).is_none(),
+    }
+}
+
 /// The generated tables, by marker name.
 fn tables() -> [(&'static str, String); 3] {
     const HEAD: &str = "| Function | Description | Example |\n|---|---|---|\n";
     let mut functions = String::new();
     for (title, members) in FAMILIES.iter().filter(|(title, _)| !title.is_empty()) {
         let _ = write!(functions, "### {title}\n\n{HEAD}");
-        for function in members() {
+        for function in members().into_iter().filter(|function| is_listed(*function)) {
             let signature = function.signature();
             let names: Vec<String> =
                 std::iter::once(code(&signature.usage())).chain(signature.aliases.iter().map(|alias| code(alias))).collect();

@@ -211,94 +211,29 @@ pub const DEFINED: &[Defined] = &[
     of("jsonb_path_query_first", &["document", "path"], "json_extract(document, path)", ("jsonb_path_query_first('{\"a\": 1}', '$.a')", "1")),
     same("is json", &["text", "kind"], "CASE WHEN NOT json_valid(text) THEN FALSE WHEN kind = 'value' THEN TRUE
          WHEN kind = 'scalar' THEN json_typeof(json_parse(text)) NOT IN ('object', 'array') ELSE json_typeof(json_parse(text)) = kind END"),
-    of("array_upper", &["array", "dimension"], "nullif(json_length(array), 0)", ("array_upper(ARRAY[5, 6], 1)", "2"))
+    of("array_upper", &["array", "dimension"], "nullif(list_length(array), 0)", ("array_upper(ARRAY[5, 6], 1)", "2"))
         .meaning("Index of the last element; NULL for an empty array. `dimension` is ignored."),
-    of("array_lower", &["array", "dimension"], "CASE WHEN json_length(array) > 0 THEN 1 END", ("array_lower(ARRAY[5, 6], 1)", "1"))
+    of("array_lower", &["array", "dimension"], "CASE WHEN list_length(array) > 0 THEN 1 END", ("array_lower(ARRAY[5, 6], 1)", "1"))
         .meaning("Returns 1, or NULL for an empty array. `dimension` is ignored."),
-    same("list_sort", &["list"], "array_sort(list)"),
-    same("list_distinct", &["list"], "array_distinct(list)"),
-    same("list_reverse", &["list"], "array_reverse(list)"),
-    same("list_slice", &["list", "first", "last"], "array_slice(list, first, last)"),
-    same("list_position", &["list", "value"], "array_position(list, value)"),
-    same("list_indexof", &["list", "value"], "array_position(list, value)"),
-    same("list_has_any", &["list", "other"], "json_overlaps(list, other)"),
-    same("array_overlap", &["list", "other"], "json_overlaps(list, other)"),
     same("regexp_matches", &["text", "pattern"], "regexp_like(text, pattern)"),
     same("regexp_matches", &["text", "pattern", "flags"], "regexp_like(text, pattern, flags)"),
-    same("list_unique", &["list"], "json_length(array_distinct(array_remove(list, json('null'))))")
-        .meaning("Number of distinct non-NULL elements."),
-    of("list_min", &["list"], "json_part(\"extreme element\"(list, 0))", ("list_min(ARRAY[10, 9])", "9"))
-        .meaning("Smallest non-NULL element."),
-    of("list_max", &["list"], "json_part(\"extreme element\"(list, 1))", ("list_max(ARRAY['a', 'b'])", "b"))
-        .meaning("Largest non-NULL element."),
-    same("array_min", &["list"], "list_min(list)"),
-    same("array_max", &["list"], "list_max(list)"),
-    same("list_cat", &["list", "other"], "array_cat(list, other)"),
-    of(
-        "list_reverse_sort",
-        &["list"],
-        "array_cat(array_reverse(array_sort(array_remove(list, json('null')))),
-                   array_slice(array_sort(list), json_length(array_remove(list, json('null'))) + 1))",
-        ("list_reverse_sort(ARRAY[1, NULL, 2])", "[2,1,null]"),
-    )
-    .meaning("Sorts an array in descending order, NULLs last."),
+    of("list_reverse_sort", &["list"], "list_sort(list, 'DESC')", ("list_reverse_sort(ARRAY[1, NULL, 2])", "[2,1,null]"))
+        .meaning("Sorts a list in descending order, NULLs last."),
+    same("list_reverse_sort", &["list", "nulls"], "list_sort(list, 'DESC', nulls)"),
+    same("array_reverse_sort", &["list"], "list_sort(list, 'DESC')"),
+    same("list_string_agg", &["list"], "list_aggregate(list, 'string_agg')"),
+    same("map_contains_value", &["entries", "value"], "list_contains(map_values(entries), value)"),
     of("array_pop_back", &["list"], "array_slice(list, 1, -2)", ("array_pop_back(ARRAY[1, 2])", "[1]"))
         .meaning("Removes the last element."),
     of("array_pop_front", &["list"], "array_slice(list, 2)", ("array_pop_front(ARRAY[1, 2])", "[2]"))
         .meaning("Removes the first element."),
-    same("array_push_back", &["list", "value"], "array_append(list, value)"),
     same("array_push_front", &["list", "value"], "array_prepend(value, list)"),
     of("array_union", &["list", "other"], "array_distinct(array_cat(list, other))", ("array_union(ARRAY[1, 2], ARRAY[2, 3])", "[1,2,3]"))
         .meaning("Distinct elements that occur in either array."),
-    same("array_has_any", &["list", "other"], "json_overlaps(list, other)"),
     same("array_to_json", &["list"], "to_json(list)"),
-    of("list_cosine_distance", &["list", "other"], "1 - list_cosine_similarity(list, other)", ("list_cosine_distance(ARRAY[1], ARRAY[2])", "0.0")),
-    same("array_cosine_distance", &["list", "other"], "list_cosine_distance(list, other)"),
     same("explode", &["list"], "unnest(list)"),
-    of("map_contains", &["object", "key"], "jsonb_exists(object, key)", ("map_contains({'a': 1}, 'a')", "true")),
-    same("struct_extract", &["object", "key"], "object -> key"),
-    of("list_extract", &["list", "place"], "json_part(array_slice(list, place, place), 0)", ("list_extract(ARRAY['a', 'b'], 2)", "b"))
-        .meaning("Returns the element at a 1-based index. Negative indexes count from the end."),
-    same("list_element", &["list", "place"], "list_extract(list, place)"),
-    same("array_extract", &["list", "place"], "list_extract(list, place)"),
     same("list_first", &["list"], "list_extract(list, 1)"),
     same("list_last", &["list"], "list_extract(list, -1)"),
-    same("list_has_all", &["list", "other"], "json_contains(list, other)"),
-    same("array_has_all", &["list", "other"], "json_contains(list, other)"),
-    of(
-        "array_intersect",
-        &["list", "other"],
-        r#"list_filter(array_distinct(list), "the element" -> json_overlaps(other, json_array("the element")))"#,
-        ("array_intersect(ARRAY[1, 2], ARRAY[2, 3])", "[2]"),
-    )
-    .meaning("Distinct elements that occur in both arrays."),
-    same("list_intersect", &["list", "other"], "array_intersect(list, other)"),
-    of(
-        "array_except",
-        &["list", "other"],
-        r#"list_filter(array_distinct(list), "the element" -> (NOT json_overlaps(other, json_array("the element"))))"#,
-        ("array_except(ARRAY[1, 2], ARRAY[2, 3])", "[1]"),
-    )
-    .meaning("Distinct elements of `list` that do not occur in `other`."),
-    of(
-        "flatten",
-        &["lists"],
-        r#"ARRAY(SELECT "the part" FROM unnest(lists) WITH ORDINALITY AS "the lists"("the list", "its place"),
-                 unnest("the list") WITH ORDINALITY AS "the parts"("the part", "place within") ORDER BY "its place", "place within")"#,
-        ("flatten(ARRAY[ARRAY[1, 2], ARRAY[3]])", "[1,2,3]"),
-    )
-    .meaning("Concatenates an array of arrays into one array."),
-    of(
-        "map",
-        &["keys", "entries"],
-        r#"(SELECT coalesce(json_object_agg("the key", "the entry"), json_object())
-            FROM unnest(keys) WITH ORDINALITY AS "the keys"("the key", "its place")
-            JOIN unnest(entries) WITH ORDINALITY AS "the entries"("the entry", "same place") ON "its place" = "same place")"#,
-        ("map(ARRAY['a', 'b'], ARRAY[1, 2])", "{\"a\":1,\"b\":2}"),
-    )
-    .meaning("Builds an object from an array of keys and an array of values."),
-    same("map_values", &["object"], r#"ARRAY(SELECT "the entry" FROM json_each(object) AS "the entries"("the key", "the entry"))"#)
-        .meaning("Returns the values of an object as an array."),
     same("base64", &["value"], "to_base64(value)"),
     of("fdiv", &["a", "b"], "CAST(a AS DOUBLE) / b", ("fdiv(7, 2)", "3.5")),
     of(
@@ -325,8 +260,6 @@ pub const DEFINED: &[Defined] = &[
     .meaning("Formats a size in bytes, KiB, MiB, GiB or TiB."),
     of("parse_filename", &["path"], "regexp_replace(path, '^.*[/\\\\]', '')", ("parse_filename('a/b/c.csv')", "c.csv"))
         .meaning("Last component of a file path."),
-    same("element_at", &["object", "key"], "object -> key"),
-    same("map_keys", &["object"], "json_keys(object)"),
     same("set_config", &["name", "value", "is_local"], "value").meaning("Returns `value` without changing any setting."),
     same("isnull", &["value"], "value IS NULL"),
     same("isnull", &["value", "other"], "coalesce(value, other)"),

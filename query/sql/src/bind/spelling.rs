@@ -106,13 +106,17 @@ pub const SPELLINGS: [Spelling; 38] = [
         "Like `json_set`, but parses `new` as JSON. If `create` is false, only replaces existing values.",
         ("jsonb_set('{\"a\":1}', '{a}', '[2]')", "{\"a\":[2]}"),
     ),
-    line("array_length(array, 1)", "Number of array elements.", ("array_length(ARRAY[1, 2], 1)", "2")),
-    line("array_contains(array, x), list_contains", "`x = ANY(array)`", ("array_contains(ARRAY[1, 2], 2)", "true")),
     line(
-        "array_append(array, x), array_prepend(x, array), array_cat(a, b)",
-        "Appends an element, prepends an element or concatenates arrays, like `||`.",
-        ("array_append(ARRAY[1], 2)", "[1,2]"),
+        "array_length(list, dimension)",
+        "Length of a dimension; inner dimensions are those of the first element.",
+        ("array_length([[1, 2]], 2)", "2"),
     ),
+    line(
+        "list_aggregate(list, name, ...), list_aggr, array_aggregate",
+        "Applies the named aggregate function to the elements.",
+        ("list_aggregate([1, 2], 'sum')", "3"),
+    ),
+    line("struct_keys(value)", "Names of the fields of a struct.", ("struct_keys({'a': 1})", "[\"a\"]")),
     line(
         "make_timestamptz(year, month, day, hour, minute, second[, zone])",
         "Builds a TIMESTAMPTZ from its fields in `zone`, or in the session time zone.",

@@ -81,7 +81,7 @@ impl Binder<'_> {
             _ => cast(json::call(JsonFunction::Slice, vec![json::document(arg)?, integer(1)]), list),
         };
         let args = classes(function).zip(args).map(native).collect::<Result<Vec<_>, _>>()?;
-        let result = if self.native_types() { self.native_call(function, args) } else { self.compatible_call(function, args) }?;
+        let result = self.compatible_call(function, args)?;
         match result.data_type() {
             DataType::Json => Ok(json::call(JsonFunction::Part, vec![result])),
             ty if ty.contains(&DataType::is_json) => json::document(result),
