@@ -36,7 +36,6 @@ mod grouping;
 mod intervals;
 mod join;
 mod json;
-mod json_arrays;
 pub(crate) mod keys;
 mod lambdas;
 mod listing;
@@ -439,7 +438,9 @@ impl<'a> Binder<'a> {
                 otherwise.as_ref().is_none_or(|value| self.is_nullable(value)) || any(branches.iter().map(|(_, v)| v).collect())
             }
             Expr::Function { function: Function::COALESCE, args, .. } => args.iter().all(|arg| self.is_nullable(arg)),
-            Expr::Function { .. } => true,
+            // JSON null becomes NULL.
+            Expr::Cast { input, ty, .. } if ty.is_nested() && !input.data_type().is_nested() => true,
+            Expr::Function { .. } | Expr::Lambda(_) => true,
             _ => any(expr.children()),
         }
     }
