@@ -133,7 +133,7 @@ pub(super) fn cast_as(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlE
 fn nested_cast(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
     let from = expr.data_type();
     if !stoa_functions::can_convert(from, ty) {
-        return Err(SqlError::of_type(format!("cannot cast {} to {}", from.name(), ty.name())));
+        return if safe { Ok(null(ty)) } else { Err(SqlError::of_type(format!("cannot cast {} to {}", from.name(), ty.name()))) };
     }
     if zones::affects_nested_cast(from, ty) {
         return Ok(zones::nested_cast(expr, ty, safe));
@@ -218,7 +218,13 @@ impl Binder<'_> {
     /// `CAST(input AS written)`. A length or precision cuts what the cast gives.
     pub(super) fn cast(&self, input: Expr, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
         let exact = types::is_bare_decimal(written) && !self.dialect.is_mysql();
-        let ty = if exact { exact_decimal(&input) } else { types::from_sql(written)? };
+        let ty = match input.data_type().element() {
+            _ if exact => exact_decimal(&input),
+            Some(element) if types::element(written).is_some_and(types::is_bare_decimal) => {
+                DataType::list(exact_decimal(&null(element)))
+            }
+            _ => types::from_sql(written)?,
+        };
         let value = self.explicit_cast(input, ty, safe)?;
         let (function, most, ty) = match types::limit(written) {
             None => return Ok(value),

@@ -34,7 +34,8 @@ impl Binder<'_> {
         }
         let types = left.columns.iter().zip(&right.columns).map(|(a, b)| {
             let named = |error: SqlError| SqlError { message: format!("{op} column '{}': {}", a.name, error.message), ..error };
-            common_type::of_types(&[a.ty, b.ty]).map_err(named)
+            let both = self.elements_beside(vec![column(a), column(b)])?;
+            common_type::of_types(&both.iter().map(Expr::data_type).collect::<Vec<_>>()).map_err(named)
         });
         let types = types.collect::<Result<Vec<_>, _>>()?;
         let (left, right) = (self.cast_to(left, &types)?, self.cast_to(right, &types)?);
@@ -113,7 +114,10 @@ impl Binder<'_> {
             .iter()
             .zip(types)
             .map(|(own, ty)| {
-                let value = cast_later(column(own), *ty);
+                let value = match own.ty == *ty || ty.is_json() {
+                    true => self.stored_later(column(own), *ty),
+                    false => self.with_origin_of(own, cast_later(column(own), *ty)),
+                };
                 (self.field_of(&own.name, &value), value)
             })
             .collect();
