@@ -77,6 +77,28 @@ const SHAPES: &[Shape] = &[
         leaves: 0,
     },
     Shape {
+        name: "shredded_json",
+        setup: || {
+            let mut setup = plain();
+            // Every commit becomes a segment, which is shredded however small it is.
+            setup.storage.eager_maintenance = true;
+            setup.storage.flush_rows = 1;
+            setup.storage.default_partitions = 1;
+            setup
+        },
+        leaves: 0,
+    },
+    Shape {
+        name: "unshredded_json",
+        setup: || {
+            let mut setup = plain();
+            // Too few rows for shredding.
+            setup.storage.segment_rows = 4000;
+            setup
+        },
+        leaves: 0,
+    },
+    Shape {
         name: "all_in_memory",
         setup: || {
             let mut setup = plain();
@@ -331,7 +353,9 @@ fn main() -> ExitCode {
     let mut trials = vec![Trial::test("every_pass_fires", every_pass_fires)];
     for shape in SHAPES {
         let large = FOR_LARGE.contains(&shape.name).then(|| files("tests/slt/large"));
-        for file in files("tests/slt").into_iter().chain(large.unwrap_or_default()) {
+        let has_json = |file: &PathBuf| std::fs::read_to_string(file).is_ok_and(|text| text.contains(" JSON"));
+        let relevant = files("tests/slt").into_iter().filter(|file| !shape.name.ends_with("_json") || has_json(file));
+        for file in relevant.chain(large.unwrap_or_default()) {
             let name = format!("{}::{}", shape.name, file.file_stem().unwrap_or_default().to_string_lossy());
             trials.push(Trial::test(name, move || run_file(&file, shape)));
         }

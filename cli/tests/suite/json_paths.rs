@@ -8,8 +8,8 @@ fn place() -> Place {
     let time = "TIMESTAMP '2024-01-01' + i * INTERVAL '1 minute'";
     let document = format!("json_object('n', i, 'x', i * 0.25, 'user', {user}, 'at', {time}, 'k' || i % 10, i, 'rare' || i, 1)");
     place.csv(&format!(
-        "CREATE TABLE t (id BIGINT, j JSON, s STRUCT(n BIGINT, part STRUCT(name TEXT)), SORT KEY (id)) WITH (partitions = 1);
-         INSERT INTO t SELECT i, {document}, {{'n': i, 'part': {{'name': 'user ' || i % 7}}}} FROM range(10000) r (i);
+        "CREATE TABLE t (shard INT, j JSON, s STRUCT(n BIGINT, part STRUCT(name TEXT)), SHARD KEY (shard));
+         INSERT INTO t SELECT 0, {document}, {{'n': i, 'part': {{'name': 'user ' || i % 7}}}} FROM range(10000) r (i);
          OPTIMIZE TABLE t FLUSH"
     ));
     place
