@@ -312,7 +312,7 @@ impl SessionService for ClientSession {
             existing(&*self.cluster, table)
         };
         let def = self.session.with_fresh_catalog(find).map_err(Error::into_failure)?;
-        chunk(&def.described_schema(), &[])
+        chunk(&self.session.load_schema(&def).map_err(Error::into_failure)?, &[])
     }
 
     fn names(&self) -> Result<Vec<String>> {

@@ -70,6 +70,25 @@ fn directories_and_backups_open() {
 }
 
 #[test]
+fn text_columns_are_converted_to_native_types() {
+    let (fixture, target) = (Fixture::unpack(), ["--data", "flushed"]);
+    let version = |name: &str| fs::read_to_string(fixture.folder.path().join(name).join("stoa.version")).unwrap();
+    let update = "UPDATE typed SET numbers = [n], point = {'x': n, 'y': 'z'}, span = INTERVAL '2 days' WHERE n = 10";
+    let query = "SELECT id, numbers, numbers[1], words, point, counts.k, span FROM typed ORDER BY id";
+    let expected = fixture.output(target, "csv", &format!("{update}; {query}"));
+    assert_eq!(version("flushed"), "3\n");
+    let convert = "ALTER TABLE typed ALTER numbers TYPE INT[], ALTER words TYPE TEXT[], ALTER point TYPE STRUCT(x INT, y TEXT),
+        ALTER counts TYPE MAP(TEXT, INT), ALTER span TYPE INTERVAL; OPTIMIZE TABLE typed FULL;
+        INSERT IGNORE INTO typed (id, n) SELECT id, n FROM typed; BACKUP DATABASE TO 'native'";
+    fixture.output(target, "csv", convert);
+    fixture.output(["--data", "restored"], "csv", "RESTORE DATABASE FROM 'native'");
+    for name in ["flushed", "restored"] {
+        assert_eq!(fixture.output(["--data", name], "csv", query), expected);
+        assert_eq!(version(name), "4\n");
+    }
+}
+
+#[test]
 fn single_tables_are_restored_from_backups() {
     let fixture = Fixture::unpack();
     let query = "SELECT * FROM typed ORDER BY id; SELECT * FROM orders JOIN sizes USING (size) ORDER BY id";

@@ -60,7 +60,7 @@ impl SessionService for LocalSession {
 
     fn describe(&self, table: &str) -> Result<Vec<u8>> {
         let def = existing(&*self.0.store(), table).map_err(Error::into_failure)?;
-        chunk(&def.described_schema(), &[])
+        chunk(&self.0.load_schema(&def).map_err(Error::into_failure)?, &[])
     }
 
     fn names(&self) -> Result<Vec<String>> {

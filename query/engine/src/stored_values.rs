@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use arrow::array::{Array, ArrayRef, RecordBatch};
-use arrow::datatypes::DataType as Arrow;
+use arrow::datatypes::{DataType as Arrow, Field};
 use arrow::util::display::array_value_to_string;
 use stoa_columnstore::{ColumnDef, RowNames, TableDef};
 use stoa_error::Cause;
@@ -41,9 +41,13 @@ fn needs_cast(column: &ColumnDef, from: &Arrow) -> bool {
 
 /// Values for a column of a table.
 pub(crate) fn converted(table: &str, column: &ColumnDef, values: &ArrayRef, names: RowNames) -> Result<ArrayRef> {
-    let from = Some(values.data_type()).filter(|from| needs_cast(column, from)).and_then(DataType::from_arrow);
-    let Some(from) = from else { return Ok(values.clone()) };
-    let canonical = arrow::compute::cast(values, &from.to_arrow()).map_err(stoa_exec::Error::from)?;
+    if !needs_cast(column, values.data_type()) {
+        return Ok(values.clone());
+    }
+    let field = Field::new(&column.name, values.data_type().clone(), true);
+    let from = stoa_files::native_type(&field);
+    let canonical = stoa_files::read_as(&field, values, from).and_then(|values| arrow::compute::cast(&values, &from.to_arrow()));
+    let canonical = canonical.map_err(stoa_exec::Error::from)?;
     Conversion { column: Some(&column.name), ..Conversion::default() }
         .apply_with_row(&canonical, from, column.logical_type())
         .map_err(|(row, error)| {

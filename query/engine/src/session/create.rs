@@ -38,18 +38,18 @@ pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &Qu
         if is_skipped(session, table) {
             return Ok(format!("table {} already exists, skipping", table.name));
         }
-        let bind = || stoa_sql::bind_table_query(query, &session.view());
-        let (mut bound, mut arrays) = bind()?;
+        let bind = || stoa_sql::bind_table_query(query, &session.view()).map(|(bound, _)| bound);
+        let mut bound = bind()?;
         // A write between the query and the commit would be lost.
         if let Some(replaced) = session.store.table(&table.name).filter(|def| table.or_replace && !sequences::is_sequence(def))
             && bound.scans().iter().any(|scan| same_name(&scan.table, &replaced.name))
         {
             transaction.lock(&replaced, TableState::Locked)?;
-            (bound, arrays) = bind()?;
+            bound = bind()?;
         }
         // The leader runs every forwarded statement in a MySQL session.
         let mysql = session.mysql && query.dialect() != stoa_sql::Dialect::Stoa;
-        let table = CreateTable { columns: columns(table, &bound.output, &arrays, mysql)?, ..table.clone() };
+        let table = CreateTable { columns: columns(table, &bound.output, mysql)?, ..table.clone() };
         let plan = session.physical(bound)?;
         let fill = &mut |rows: &mut dyn Rows| write_query(session, &plan, rows, cancel);
         let rows = publish(session, transaction, &ddl::with_common_key(session, &table), Some(fill))?;
@@ -164,8 +164,8 @@ fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDe
 }
 
 /// The columns of the new table: as declared, with names or types taken from the query where they are not. In MySQL those without NULLs are
-/// NOT NULL. `arrays`: which of the query have those.
-fn columns(table: &CreateTable, output: &[Field], arrays: &[bool], mysql: bool) -> Result<Vec<ColumnDef>> {
+/// NOT NULL.
+fn columns(table: &CreateTable, output: &[Field], mysql: bool) -> Result<Vec<ColumnDef>> {
     if !table.columns.is_empty() && table.columns.len() != output.len() {
         let (has, gives) = (table.columns.len(), output.len());
         let what = format!("table '{}' has {has} columns, but the query returns {gives}", table.name);
@@ -176,11 +176,7 @@ fn columns(table: &CreateTable, output: &[Field], arrays: &[bool], mysql: bool) 
         let inferred = ColumnDef {
             name: field.name.clone(),
             ty,
-            sql_type: if arrays.get(i) == Some(&true) {
-                stoa_columnstore::ColumnDef::ARRAY.to_owned()
-            } else {
-                ddl::sql_type_name(ty)
-            },
+            sql_type: ddl::sql_type_name(ty),
             nullable: field.nullable || !mysql && !table.primary_key.iter().any(|key| key.eq_ignore_ascii_case(&field.name)),
             bitmap_index: stoa_sql::BitmapIndex::Auto,
             default: None,

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use arrow::array::RecordBatch;
-use stoa_columnstore::{RowNames, TableDef};
+use arrow::datatypes::SchemaRef;
+use stoa_columnstore::{ColumnDef, RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, KeptRows};
 
@@ -56,6 +57,25 @@ impl Session {
         }
         self.set_has_written(true);
         Ok(Box::new(PendingRows::new(&session, session.existing(table)?)))
+    }
+
+    /// The columns of a table for a client that sends rows. Without `native_types`, nested values and intervals are text.
+    ///
+    /// # Errors
+    /// If a default cannot be read.
+    pub fn load_schema(&self, def: &TableDef) -> Result<SchemaRef> {
+        if self.native_types() || !def.uses_native_types() {
+            return Ok(def.described_schema());
+        }
+        let columns = def.columns.iter().cloned().map(ColumnDef::into_legacy).collect();
+        let mut shown = TableDef { name: def.name.clone(), columns, ..TableDef::default() };
+        for ordinal in 0..def.columns.len() {
+            shown = shown.with_computed(ordinal, def.computed(ordinal).cloned());
+            if let Some(value) = def.default_value(ordinal)? {
+                shown = super::ddl::with_default(shown, ordinal, &value)?;
+            }
+        }
+        Ok(shown.described_schema())
     }
 
     /// Opens a load that a client streams, under the session's timeouts and resource pool.

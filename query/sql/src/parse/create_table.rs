@@ -382,7 +382,7 @@ fn check_keys(table: &CreateTable, complete: bool) -> Result<(), String> {
         }
     }
     let mut all_keys = [&table.shard_key, &table.sort_key, &table.primary_key].into_iter().chain(&table.unique_keys).flatten();
-    let has_several_texts = |column: &&ColumnDef| matches!(column.ty, DataType::Json | DataType::Interval);
+    let has_several_texts = |column: &&ColumnDef| column.ty.is_json() || column.ty.is_nested() || column.ty == DataType::Interval;
     if let Some(column) = all_keys.find_map(|name| table.columns.iter().filter(has_several_texts).find(|c| c.name == *name)) {
         let (name, ty) = (&column.name, column.ty.name());
         return Err(format!("'{name}' is {ty}, which cannot be part of a key"));
