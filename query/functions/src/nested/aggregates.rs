@@ -150,9 +150,15 @@ pub(super) fn median_deviation(numbers: &mut [f64]) -> f64 {
     median(numbers)
 }
 
+/// Uses Welford's algorithm, as the aggregate does.
 pub(super) fn variance(numbers: &[f64], of_sample: bool) -> Option<f64> {
-    let (mean, degrees) = (numbers.iter().sum::<f64>() / numbers.len() as f64, numbers.len() - usize::from(of_sample));
-    (degrees > 0).then(|| numbers.iter().map(|number| (number - mean).powi(2)).sum::<f64>() / degrees as f64)
+    let (mut mean, mut squares, degrees) = (0.0, 0.0, numbers.len() - usize::from(of_sample));
+    for (at, number) in numbers.iter().enumerate() {
+        let delta = number - mean;
+        mean += delta / (at + 1) as f64;
+        squares += delta * (number - mean);
+    }
+    (degrees > 0).then(|| squares / degrees as f64)
 }
 
 /// Whether any or `all` elements are true.

@@ -55,7 +55,7 @@ pub(super) fn extract(call: &Arguments<'_>) -> Result<ArrayRef> {
 pub(super) fn look_up(call: &Arguments<'_>, ty: DataType) -> Result<ArrayRef> {
     let maps = Lists::of(call, 0)?;
     let found = first_matches(call, &maps.project(0)?)?;
-    let gather = Gather::rows(call, call.nulls.clone(), |row, out| {
+    let gather = Gather::rows(call, maps.nulls(call.rows), |row, out| {
         out.extend(Some(found[row]).filter(|index| *index != MISSING));
         Ok(())
     })?;

@@ -1,6 +1,6 @@
 //! Lists as sets. NULL elements are ignored unless the argument `keep_nulls` is true, in which case they equal each other.
 
-use arrow::array::{ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::Int64Type;
 use stoa_plan::DataType;
 
@@ -13,7 +13,7 @@ use crate::arguments::Arguments;
 /// The optional argument `keep_nulls` of each row.
 fn keeps_nulls(call: &Arguments<'_>, at: usize) -> impl Fn(usize) -> bool {
     let flags = (at < call.len()).then(|| (call.array(at).as_boolean(), usize::from(call.is_column(at))));
-    move |row| flags.is_some_and(|(flags, step)| flags.value(row * step))
+    move |row| flags.is_some_and(|(flags, step)| flags.is_valid(row * step) && flags.value(row * step))
 }
 
 /// Whether the first list has any or `all` elements of the second.
@@ -36,7 +36,7 @@ pub(super) fn intersect(call: &Arguments<'_>, shared: bool, ty: DataType) -> Res
     let (lists, others, keeps_nulls) = (Lists::of(call, 0)?, Lists::of(call, 1)?, keeps_nulls(call, 2));
     let gather = with_keys!(lists.keys_with(&others.values)?, |[keys, other_keys]| {
         let (mut own, mut other) = (Finder::new(&lists, keys), Finder::new(&others, other_keys));
-        Gather::rows(call, call.nulls.clone(), |row, out| {
+        Gather::rows(call, call.nulls.clone().or_else(|| lists.nulls(call.rows)), |row, out| {
             own.select(row);
             other.select(row);
             for index in lists.range(row) {

@@ -68,7 +68,7 @@ pub(super) fn split(call: &Arguments<'_>, as_postgres: bool) -> Result<ArrayRef>
     substrings(call, |row, text, parts| {
         let separator = separators.at(row);
         match separator.as_bytes() {
-            _ if as_postgres && text.is_empty() => {}
+            _ if text.is_empty() && (as_postgres || separator.is_empty()) => {}
             [] if as_postgres => parts.push(Some(0..text.len()))?,
             [] => parts.push_between(text.char_indices().skip(1).map(|(at, _)| at..at))?,
             [byte] => parts.push_between(memchr::memchr_iter(*byte, text.as_bytes()).map(|at| at..at + 1))?,

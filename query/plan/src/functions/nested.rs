@@ -51,8 +51,8 @@ family! {
             "True if the lists share an element, like `&&`.", "list_has_any([1, 2], [2, 3])" => "true";
         ListHasAll "list_has_all" / "array_has_all" (list: CommonList, other: CommonList; keep_nulls: Boolean) -> Gives::BOOLEAN, [],
             "True if `list` has every element of `other`, like `@>`.", "list_has_all([1, 2], [2, 3])" => "false";
-        ListIntersect "list_intersect" / "array_intersect" (list: CommonList, other: CommonList; keep_nulls: Boolean) -> Gives::First, [],
-            "Distinct elements that occur in both lists.", "list_intersect([1, 2], [2, 3])" => "[2]";
+        ListIntersect "list_intersect" / "array_intersect" (list: CommonList, other: CommonList; keep_nulls: Boolean) -> Gives::First,
+            [own_nulls], "Distinct elements that occur in both lists.", "list_intersect([1, 2], [2, 3])" => "[2]";
         ListExcept "list_except" / "array_except" (list: CommonList, other: CommonList; keep_nulls: Boolean) -> Gives::First, [],
             "Distinct elements of `list` that do not occur in `other`.", "list_except([1, 2], [2, 3])" => "[1]";
         ListDistinct "list_distinct" / "array_distinct" (list: List; keep_nulls: Boolean) -> Gives::First, [],
@@ -138,7 +138,7 @@ family! {
             "Builds a map from a list of structs with two fields.", "map_from_entries([{'k': 'a', 'v': 1}])" => "{\"a\":1}";
         MapExtract "map_extract_value" / "element_at" (map: Map, key: Element) -> VALUE, [],
             "Returns the value of a key, like `map[key]`; NULL if it is missing.", "map_extract_value(map(['a'], [1]), 'a')" => "1";
-        MapLookUp "map_extract" (map: Map, key: Element) -> VALUES, [],
+        MapLookUp "map_extract" (map: Map, key: Element) -> VALUES, [own_nulls],
             "Returns the value of a key in a list, which is empty if the key is missing.", "map_extract(map(['a'], [1]), 'a')" => "[1]";
         MapContains "map_contains" (map: Map, key: Element) -> Gives::BOOLEAN, [],
             "True if the map has the key.", "map_contains(map(['a'], [1]), 'a')" => "true";

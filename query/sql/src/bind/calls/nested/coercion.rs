@@ -93,7 +93,14 @@ impl Binder<'_> {
         let shown = if mixes_values(function) { shared.len() } else { usize::from(returns_elements(function)) };
         let prints_otherwise =
             common_type(&shared).is_none_or(|common| shared.iter().take(shown).any(|ty| !prints_alike(*ty, common)));
-        function == NestedFunction::ListZip || is_rejected || prints_otherwise || differ(DataType::is_json) || differ(is_text)
+        // JSON containment is recursive.
+        let recurses = function == NestedFunction::ListHasAll && shared.iter().any(|ty| ty.is_nested() || ty.is_json());
+        function == NestedFunction::ListZip
+            || recurses
+            || is_rejected
+            || prints_otherwise
+            || differ(DataType::is_json)
+            || differ(is_text)
     }
 }
 

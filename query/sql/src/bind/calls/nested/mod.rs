@@ -5,7 +5,7 @@ mod json_overloads;
 mod names;
 
 use stoa_plan::functions::{Function, NestedFunction, Nulls, TextFunction};
-use stoa_plan::{DataType, Expr, UnaryOp, Value};
+use stoa_plan::{DataType, Expr, Literal, UnaryOp, Value};
 
 use crate::SqlError;
 use crate::bind::elements::unmarked;
@@ -69,6 +69,18 @@ impl Binder<'_> {
                     result = folded(Expr::Case { ty: result.data_type(), branches: vec![(present, result)], otherwise: None });
                 }
                 Ok(result)
+            }
+            (F::ListCount | F::Flatten | F::RegexpSplit | F::Range | F::Series | F::MapFromLists | F::MapValues, _)
+                if args.iter().any(|arg| self.is_nullable(arg)) =>
+            {
+                let result = self.native_call(function, args)?;
+                let (ty, value) =
+                    (result.data_type(), if function == F::ListCount { Value::Int(0) } else { Value::List(vec![]) });
+                Ok(folded(Expr::Function {
+                    function: Function::COALESCE,
+                    args: vec![result, Expr::Literal(Literal { ty, value })],
+                    ty,
+                }))
             }
             (F::StringSplit, _) => self.native_call(F::StringToArray, args),
             (F::ListSum, _) => self.native_call_as(function, args, Some(DataType::Float64)),
