@@ -43,7 +43,7 @@ pub use arguments::Argument;
 use arguments::Arguments;
 pub use cast::cast;
 pub use constant::{array_of, value_at, wide_type};
-pub use convert::{Conversion, can_convert, convert, from_json_text, to_json_text};
+pub use convert::{Conversion, can_convert, convert, drops_fields, from_json_text, to_json_text};
 pub use digits::exact;
 pub use footprint::{copied_bytes, shared_bytes};
 pub use interpreter::{Lookup, cast as cast_value, compare, fold, interpret, like_expression};

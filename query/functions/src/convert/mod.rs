@@ -99,6 +99,19 @@ pub fn can_convert(from: DataType, to: DataType) -> bool {
     }
 }
 
+/// Whether a cast discards a field of a struct at any level.
+#[must_use]
+pub fn drops_fields(from: DataType, to: DataType) -> bool {
+    let (DataType::Struct(own), DataType::Struct(target)) = (from, to) else {
+        let same_kind = std::mem::discriminant(&from) == std::mem::discriminant(&to);
+        return same_kind && from.children().into_iter().zip(to.children()).any(|(from, to)| drops_fields(from, to));
+    };
+    let sources = field_sources(own, target).unwrap_or_default();
+    own.fields().iter().enumerate().any(|(at, (_, from))| {
+        sources.iter().position(|source| *source == Some(at)).is_none_or(|field| drops_fields(*from, target.fields()[field].1))
+    })
+}
+
 fn is_text(ty: DataType) -> bool {
     ty.is_json() || matches!(ty, DataType::Utf8 | DataType::Collated(_))
 }

@@ -251,7 +251,7 @@ fn names(
 }
 
 /// The arguments with their types, and the type of the values.
-fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlError> {
+pub(super) fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlError> {
     let as_texts = |args: Vec<Expr>| args.into_iter().map(|arg| cast(arg, DataType::Utf8)).collect::<Result<Vec<_>, _>>();
     match function {
         TableFunction::Series | TableFunction::Range => series(name, args),

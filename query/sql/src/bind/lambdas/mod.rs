@@ -49,6 +49,14 @@ pub(super) fn as_list(name: &str, value: Expr) -> Result<Expr, SqlError> {
     }
 }
 
+/// `list`, with an empty list in place of NULL unless `source` is NULL too.
+fn empty_unless_null(list: Expr, source: Expr) -> Expr {
+    let ty = list.data_type();
+    let args = vec![list, Expr::Literal(Literal { ty, value: Value::List(vec![]) })];
+    let has_source = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(source) };
+    Expr::Case { branches: vec![(has_source, Expr::Function { function: Function::COALESCE, args, ty })], otherwise: None, ty }
+}
+
 fn element_type(list: &Expr) -> DataType {
     list.data_type().element().unwrap_or(DataType::Null)
 }
@@ -72,9 +80,13 @@ impl Binder<'_> {
         if (1..lambda.names.len()).any(|at| lambda.names[..at].iter().any(|other| folded(other) == folded(&lambda.names[at]))) {
             return Err(SqlError::new("the parameters of a lambda must have different names"));
         }
-        let argument = self.list_argument(&args[0])?;
+        let argument = self.lambda_argument(&args[0])?;
         let is_json = argument.data_type().is_json();
-        let list = as_list(name, argument)?;
+        let list = match argument.data_type() {
+            // JSON null has no elements.
+            DataType::Json => empty_unless_null(as_list(name, self.copied(&argument)?)?, argument),
+            _ => as_list(name, argument)?,
+        };
         // The first function of a FROM clause is bound before its query has a scope.
         let depth = self.scopes.len();
         if depth == 0 {
@@ -85,6 +97,17 @@ impl Binder<'_> {
         self.scopes.truncate(depth);
         let value = value?;
         Ok(Some(if is_json && element_type(&value).is_json() { cast(value, DataType::JsonArray)? } else { value }))
+    }
+
+    /// While `native_types` is off, the scalars of a mixed literal get a common type, as in `unnest`.
+    fn lambda_argument(&mut self, written: &Ast) -> Result<Expr, SqlError> {
+        let (Ast::Array(array), false) = (written, self.native_types()) else { return self.list_argument(written) };
+        let values = array.elem.iter().map(|value| self.expr(value)).collect::<Result<Vec<_>, _>>()?;
+        let are_scalars = !values.iter().any(|value| value.data_type().is_nested() || self.is_element(value));
+        match super::table_functions::typed(TableFunction::Elements, "unnest", values.clone()) {
+            Ok((values, ty)) if are_scalars => super::constructors::typed_list(values, ty),
+            _ => self.list(values),
+        }
     }
 
     /// `list_transform` with a body that the binder builds from the element.
@@ -236,13 +259,8 @@ impl Binder<'_> {
         let (function, args) = (TableFunction::Unnest, vec![self.copied(&list)?]);
         let elements = Generate { input: single_row(), function, args, field: element, ordinality: Some(index), outer: false };
         let rows = filter(self.with_waiting(Plan::new(Node::Generate(Box::new(elements))), subqueries), condition);
-        let args = vec![column(&result), Expr::Literal(Literal { ty, value: Value::List(vec![]) })];
+        let value = empty_unless_null(column(&result), list);
         self.wait(JoinKind::Left, grouped(rows, vec![], vec![(result, collect)]), vec![])?;
-        let is_list = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(list) };
-        Ok(Expr::Case {
-            branches: vec![(is_list, Expr::Function { function: Function::COALESCE, args, ty })],
-            otherwise: None,
-            ty,
-        })
+        Ok(value)
     }
 }

@@ -1,9 +1,10 @@
 //! The arguments and columns of `unnest` and `generate_subscripts`.
 
 use stoa_plan::functions::{Function, JsonFunction, NestedFunction};
-use stoa_plan::{DataType, Expr, Generate, Literal, Value};
+use stoa_plan::{BinaryOp, DataType, Expr, Generate};
 
 use crate::SqlError;
+use crate::bind::common_type::comparison;
 use crate::bind::literals::cast;
 use crate::bind::{Binder, integer, json, lambdas};
 
@@ -34,21 +35,20 @@ impl Binder<'_> {
     /// The bounds of the series that `generate_subscripts(list, dimension)` returns. Further dimensions are those of the first element.
     pub(in crate::bind) fn subscript_bounds(&mut self, args: &[Expr]) -> Result<Vec<Expr>, SqlError> {
         let (mut list, dimension) = match args {
-            [list] | [list, _] if !list.data_type().is_nested() => {
+            [list] | [list, _] if list.data_type().element().is_none() => {
                 return Ok(vec![integer(1), json::call(JsonFunction::Length, vec![cast(list.clone(), DataType::Json)?])]);
             }
-            [list] => (list.clone(), 1),
-            [list, Expr::Literal(Literal { value: Value::Int(dimension), .. })] => (list.clone(), *dimension),
-            _ => return Err(SqlError::new("generate_subscripts() requires a list and a constant dimension")),
+            [list] => (list.clone(), integer(1)),
+            [list, dimension] => (list.clone(), cast(dimension.clone(), DataType::Int64)?),
+            _ => return Err(SqlError::new("generate_subscripts() requires a list and a dimension")),
         };
-        let mut level = 1;
+        let mut branches = vec![];
         while let Some(ty) = list.data_type().element() {
-            if level == dimension {
-                return Ok(vec![integer(1), self.call(Function::Nested(NestedFunction::ListLength), vec![list])?]);
-            }
+            let is_wanted = comparison(BinaryOp::Eq, self.copied(&dimension)?, integer(branches.len() as i64 + 1))?;
+            let args = vec![self.copied(&list)?];
+            branches.push((is_wanted, self.call(Function::Nested(NestedFunction::ListLength), args)?));
             list = Expr::Function { function: Function::Nested(NestedFunction::ListExtract), args: vec![list, integer(1)], ty };
-            level += 1;
         }
-        Ok(vec![integer(1), integer(0)])
+        Ok(vec![integer(1), Expr::Case { branches, otherwise: None, ty: DataType::Int64 }])
     }
 }
