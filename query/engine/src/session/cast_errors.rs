@@ -9,7 +9,7 @@ use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::QueryResult;
-use stoa_plan::{ColumnId, DataType, Expr, Field, Node, Plan, Query};
+use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query, Value};
 use stoa_sql::{Shape, Sharing};
 
 use super::Session;
@@ -128,13 +128,11 @@ impl CastQuery {
             let cast = texts.iter().enumerate().filter(|(_, text)| text.is_some());
             for ((at, _), beside) in cast.zip(first + def.columns.len()..) {
                 let (value, source) = (batch.column(first + at), batch.column(beside));
-                // A safe cast to a nested type replaces only the element that does not fit.
-                let names = RowNames { first: before as u64 + 1, ..RowNames::default() };
-                if def.columns[at].ty.is_nested()
-                    && let Err(error) = converted(&def.name, &def.columns[at], source, names)
-                {
-                    message = Some((error.cause(), error.to_string()));
-                    return false;
+                if def.columns[at].ty.is_nested() {
+                    let names = RowNames { first: before as u64 + 1, ..RowNames::default() };
+                    let error = converted(&def.name, &def.columns[at], source, names).err();
+                    message = message.take().or(error.map(|error| (error.cause(), error.to_string())));
+                    continue;
                 }
                 let row = (0..batch.num_rows()).find(|row| value.is_null(*row) && source.is_valid(*row));
                 if let Some(row) = row.filter(|row| found.as_ref().is_none_or(|(first, ..)| row < first)) {
@@ -219,7 +217,12 @@ fn loosened(expr: &mut Expr) -> Option<Expr> {
     // The front end may cast twice.
     let inner = matches!(&**input, Expr::Cast { ty: inner, .. } if inner == ty);
     let source = if inner { loosened(input) } else { None };
-    Some(source.unwrap_or_else(|| as_text(Expr::clone(input))))
+    let source = source.unwrap_or_else(|| as_text(Expr::clone(input)));
+    // A nested value is checked by converting its text, which also finds the path.
+    if ty.is_nested() {
+        *expr = Expr::Literal(Literal { ty: *ty, value: Value::Null });
+    }
+    Some(source)
 }
 
 fn as_text(expr: Expr) -> Expr {

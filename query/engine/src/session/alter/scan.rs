@@ -11,6 +11,7 @@ use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue};
 
 use super::draft::{Draft, Source};
+use crate::session::cast_errors::CastQuery;
 use crate::session::rules::{self, Rules};
 use crate::session::{Session, expressions, streamed, table_info};
 use crate::{Error, Result, existing};
@@ -65,7 +66,9 @@ impl Scan<'_> {
             let is_text = column.is_interval() || column.logical_type() == DataType::Utf8;
             output.push(query.push(if is_text { value.cast(DataType::Utf8) } else { value }));
         }
-        let (plan, rules) = (self.plan(&query, RowSelection::All, &output)?, Rules::of(&pending));
+        let converts_nested =
+            draft.columns.iter().zip(&pending.columns).any(|(source, to)| source.is_converted() && to.ty.is_nested());
+        let (plan, rules) = (CastQuery::plan(session, self.bind(&query, RowSelection::All, &output)?)?, Rules::of(&pending));
         let not_null: Vec<usize> = draft.new_not_null().filter(|ordinal| pending.computed(*ordinal).is_none()).collect();
         let copy = || {
             let (mut rows, mut names) = (session.store.rows(staged).map_err(Error::after_delivery)?, RowNames::default());
@@ -78,19 +81,25 @@ impl Scan<'_> {
                 }
                 rows.push(&batch).map_err(Error::after_delivery)
             };
-            streamed::each(&|plan, sink| session.run_committed(plan, cancel, sink), &plan, &mut take)??;
+            let run: &streamed::Run<'_> = &|plan, sink| session.run_committed(plan, cancel, sink);
+            // A path within a value is of little use without its column.
+            if converts_nested {
+                plan.stream(session, &draft.def, run, &mut take)?;
+            } else {
+                streamed::each(run, plan.physical(), &mut take)??;
+            }
             rows.finish().map(drop).map_err(Error::after_delivery)
         };
         self.retrying(|| session.rewriting(cancel, copy))
     }
 
-    fn plan(&self, query: &RowQuery, selection: RowSelection, output: &[usize]) -> Result<Query> {
+    fn bind(&self, query: &RowQuery, selection: RowSelection, output: &[usize]) -> Result<Query> {
         let (bound, _) = query.bind(&table_info(self.table), &self.session.view().session(), selection, output)?;
-        self.session.physical(bound)
+        Ok(bound)
     }
 
     fn first_row(&self, query: &RowQuery, selection: RowSelection, output: &[usize]) -> Result<Option<RecordBatch>> {
-        let plan = self.plan(query, selection, output)?;
+        let plan = self.session.physical(self.bind(query, selection, output)?)?;
         let result = self.retrying(|| self.session.collect_committed(&plan, self.cancel))?;
         Ok(result.batches.into_iter().find(|rows| rows.num_rows() > 0))
     }
