@@ -308,7 +308,7 @@ fn listed(types: &[DataType]) -> String {
 }
 
 /// A type in errors.
-fn words(ty: DataType) -> &'static str {
+fn words(ty: DataType) -> String {
     match ty {
         DataType::Null => "NULL",
         DataType::Bool => "a BOOLEAN",
@@ -320,12 +320,10 @@ fn words(ty: DataType) -> &'static str {
         DataType::Interval => "an INTERVAL",
         DataType::Utf8 | DataType::Enum(_) | DataType::Collated(_) => "a string",
         DataType::Json | DataType::JsonArray | DataType::JsonMember => "JSON",
-        DataType::List(_) => "a list",
-        DataType::Struct(_) => "a struct",
-        DataType::Map(_) => "a map",
-        DataType::Vector(_) => "a vector",
+        _ if ty.is_nested() => return ty.name(),
         DataType::Uuid => "a UUID",
         DataType::Binary => "a BINARY",
         _ => "an integer",
     }
+    .to_owned()
 }

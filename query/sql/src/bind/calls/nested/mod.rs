@@ -46,7 +46,7 @@ impl Binder<'_> {
         Ok(folded(Expr::Function { function: Function::Nested(function), args, ty }))
     }
 
-    /// A native call that treats NULL as the JSON overload does, for sessions without `native_types`.
+    /// A native call with the results of the JSON overload, for sessions without `native_types`.
     fn compatible_call(&mut self, function: NestedFunction, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         use NestedFunction as F;
         match (function, args.len()) {
@@ -82,6 +82,7 @@ impl Binder<'_> {
                     ty,
                 }))
             }
+            (F::MapKeys, _) => cast(self.native_call(function, args)?, DataType::list(DataType::Utf8)),
             (F::StringSplit, _) => self.native_call(F::StringToArray, args),
             (F::ListSum, _) => self.native_call_as(function, args, Some(DataType::Float64)),
             _ => self.native_call(function, args),

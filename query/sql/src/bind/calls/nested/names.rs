@@ -28,6 +28,18 @@ fn of_aggregate(name: &str) -> Option<(NestedFunction, Option<Expr>)> {
     })
 }
 
+fn has_times(list: &Expr) -> bool {
+    use DataType::{Date, Instant, Interval, Time, Timestamp};
+    matches!(list.data_type().element(), Some(Date | Time | Timestamp | Instant | Interval))
+}
+
+/// Whether a call splits a string. Without `native_types`, only such a list of strings can contain a number.
+fn is_split(written: &Ast) -> bool {
+    use NestedFunction::{RegexpMatch, StringSplit, StringToArray};
+    let Ast::Function(call) = written else { return false };
+    matches!(NestedFunction::named(&call.name.to_string().to_ascii_lowercase()), Some(StringToArray | StringSplit | RegexpMatch))
+}
+
 impl Binder<'_> {
     /// Binds an expression where a list is expected. `range` and `generate_series` return a list there, and not rows.
     pub(in crate::bind) fn list_argument(&mut self, written: &Ast) -> Result<Expr, SqlError> {
@@ -60,12 +72,18 @@ impl Binder<'_> {
         if let F::StructPack | F::StructConcat = function {
             return self.struct_call(name, call).map(Some);
         }
-        let mut args = Vec::new();
-        for (takes, arg) in classes(function).zip(plain_arguments(name, call)?) {
+        let (written, mut args) = (plain_arguments(name, call)?, Vec::new());
+        for (takes, arg) in classes(function).zip(&written) {
             args.push(if is_container(takes) { self.list_argument(arg)? } else { self.expr(arg)? });
         }
         Ok(Some(match (function, &args[..]) {
             (F::ListValue, _) => self.list(args)?,
+            (F::ListSum | F::ListAverage | F::ListMedian, [list]) if has_times(list) => {
+                self.aggregate_subquery(written[0], function.signature().name.trim_start_matches("list_"), &[])?
+            }
+            (F::ListContains, [list, value]) if !self.native_types() && is_split(written[0]) => {
+                self.nested_call(function, vec![list.clone(), self.text(value.clone())?])?
+            }
             (F::MapFromLists, []) => self.map_literal(&[])?,
             (F::ListLength, [_, _]) if name == "cardinality" => self.call(Function::Json(JsonFunction::Length), args)?,
             (F::ListLength, [list, dimension]) => self.dimension_length(list.clone(), dimension.clone())?,
@@ -105,20 +123,16 @@ impl Binder<'_> {
     }
 
     fn list_aggregate(&mut self, list: &Ast, aggregate: &str, rest: &[&Ast]) -> Result<Expr, SqlError> {
-        let Some((function, default)) = of_aggregate(aggregate) else {
-            if aggregates::named(aggregate).is_none() {
-                return Err(SqlError::new(format!("aggregate function '{aggregate}' does not exist")));
-            }
-            let args = std::iter::once(template::column("the element")).chain(rest.iter().copied().cloned()).collect();
-            let subquery = r#"(SELECT $1 FROM unnest($2) AS "the list"("the element"))"#;
-            return self.expr(&template::expr(subquery, &[&spelling::call(aggregate, args), list])?);
-        };
+        let Some((function, default)) = of_aggregate(aggregate) else { return self.aggregate_subquery(list, aggregate, rest) };
         let mut args = vec![unmarked(self.list_argument(list)?)];
         for arg in rest {
             args.push(self.expr(arg)?);
         }
         args.extend(default.filter(|_| rest.is_empty()));
         match function {
+            NestedFunction::ListSum | NestedFunction::ListAverage | NestedFunction::ListMedian if has_times(&args[0]) => {
+                self.aggregate_subquery(list, aggregate, rest)
+            }
             NestedFunction::ListSum if args[0].data_type().element().is_some() => self.native_call(function, args),
             // The aggregate of no strings is NULL.
             NestedFunction::ListToString => {
@@ -129,6 +143,16 @@ impl Binder<'_> {
             }
             _ => self.nested_call(function, args),
         }
+    }
+
+    /// An aggregate that has no list kernel for the element type.
+    fn aggregate_subquery(&mut self, list: &Ast, aggregate: &str, rest: &[&Ast]) -> Result<Expr, SqlError> {
+        if aggregates::named(aggregate).is_none() {
+            return Err(SqlError::new(format!("aggregate function '{aggregate}' does not exist")));
+        }
+        let args = std::iter::once(template::column("the element")).chain(rest.iter().copied().cloned()).collect();
+        let subquery = r#"(SELECT $1 FROM unnest($2) AS "the list"("the element"))"#;
+        self.expr(&template::expr(subquery, &[&spelling::call(aggregate, args), list])?)
     }
 
     /// `array_length(list, dimension)`. Further dimensions are those of the first element.
