@@ -64,7 +64,8 @@ pub struct Options {
     pub indexes: bool,
     /// Size of the log that triggers a checkpoint. `STOA_CHECKPOINT_BYTES`.
     pub checkpoint_bytes: u64,
-    /// Flushes, merges and writes a manifest after every commit, before it returns: for tests. `STOA_EAGER_MAINTENANCE=1`.
+    /// Flushes, merges and writes a manifest after every commit, before it returns, and shreds JSON in segments of any size: for
+    /// tests. `STOA_EAGER_MAINTENANCE=1`.
     pub eager_maintenance: bool,
     /// When commits of rows are acknowledged; all others are when they are on disk. `STOA_DURABILITY=async`.
     pub durability: Durability,

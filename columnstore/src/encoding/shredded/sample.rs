@@ -35,7 +35,8 @@ pub(super) fn choose_slots(documents: &StringViewArray) -> Option<Vec<SlotDef>> 
             break;
         }
     }
-    let paths = Some(counts.frequent(sample.len().div_ceil(RARITY))).filter(|paths| !paths.is_empty())?;
+    let least = sample.len().div_ceil(RARITY).max(2).min(sample.len());
+    let paths = Some(counts.frequent(least)).filter(|paths| !paths.is_empty())?;
     let (mut finder, mut votes) = (Finder::new(paths.iter()), vec![Votes::default(); paths.len()]);
     for document in sample {
         finder.find(document)?;

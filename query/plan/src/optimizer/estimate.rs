@@ -18,6 +18,7 @@ use self::texts::TextScale;
 use super::cancellation::Poller;
 use super::selectivity;
 use crate::cost::CostModel;
+use crate::paths::{Path, has_path};
 use crate::{
     Aggregate, AggregateCall, AggregateFunction, ColumnId, ColumnStatistics, DataType, Expr, Node, Plan, Query, Scan,
     StatisticsSource, SubplanKind, TableStatistics, Value,
@@ -144,6 +145,8 @@ impl Estimate {
     pub fn is_unknown(&self, expr: &Expr) -> bool {
         match expr {
             Expr::Column(id, _) => self.columns.get(id).is_some_and(|column| column.unknown),
+            // Statistics describe whole documents and structs.
+            Expr::Function { .. } if Path::of(expr).is_some() => true,
             other => other.children().into_iter().any(|child| self.is_unknown(child)),
         }
     }
@@ -389,7 +392,11 @@ fn project(input: &Estimate, exprs: &[(crate::Field, Expr)]) -> Estimate {
         .map(|(field, expr)| {
             let column = match expr {
                 Expr::Column(id, _) => input.columns.get(id).cloned().unwrap_or(ColumnEstimate::of(input.rows)),
-                other => ColumnEstimate { mean: mean(other, input), ..ColumnEstimate::of(input.distinct(other)) },
+                other => ColumnEstimate {
+                    mean: mean(other, input),
+                    unknown: has_path(other),
+                    ..ColumnEstimate::of(input.distinct(other))
+                },
             };
             (field.id, column)
         })
