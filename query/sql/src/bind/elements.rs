@@ -66,11 +66,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn origin(&self, value: &Expr) -> Option<Origin> {
-        // Looks through the implicit cast to the common type of a conditional.
-        let of_result = |result: &Expr| match result {
-            Expr::Cast { input, ty, .. } if input.data_type() != *ty => self.origin(input),
-            other => self.origin(other),
-        };
+        let of_result = |result: &Expr| self.origin_before_cast(result);
         let operand = match value {
             Expr::Column(id, _) => return self.origins.get(id).copied(),
             Expr::Cast { input, .. } if is_marked(value) => {
@@ -87,6 +83,14 @@ impl Binder<'_> {
             _ => None,
         };
         operand.map(|_| Origin::Arithmetic)
+    }
+
+    /// Looks through the implicit cast to a common type.
+    pub(super) fn origin_before_cast(&self, value: &Expr) -> Option<Origin> {
+        match value {
+            Expr::Cast { input, ty, .. } if input.data_type() != *ty => self.origin(input),
+            other => self.origin(other),
+        }
     }
 
     pub(super) fn is_element(&self, value: &Expr) -> bool {

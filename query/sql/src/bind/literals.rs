@@ -132,6 +132,9 @@ pub(super) fn cast_as(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlE
 
 fn nested_cast(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
     let from = expr.data_type();
+    if ty == DataType::Binary {
+        return cast(cast(expr, DataType::Utf8)?, ty);
+    }
     if !stoa_functions::can_convert(from, ty) {
         return if safe { Ok(null(ty)) } else { Err(SqlError::of_type(format!("cannot cast {} to {}", from.name(), ty.name()))) };
     }

@@ -107,8 +107,12 @@ impl Binder<'_> {
     fn call_by_type(&mut self, name: &str, args: &[Ast]) -> Result<Option<Expr>, SqlError> {
         match (name, args) {
             ("typeof" | "pg_typeof", [value]) => {
-                let ty = self.expr(value)?.data_type();
-                Ok(Some(string(&if ty.is_json() && !self.native_types() { DataType::Json } else { ty }.name())))
+                let ty = match self.expr(value)?.data_type() {
+                    DataType::JsonArray if !self.native_types() => DataType::Json,
+                    DataType::Enum(_) if !self.native_types() => DataType::Utf8,
+                    ty => ty,
+                };
+                Ok(Some(string(&ty.name())))
             }
             (SET_ELEMENT, [list, index, value]) => self.with_element_at(list, index, value).map(Some),
             ("row", [_, ..]) => {

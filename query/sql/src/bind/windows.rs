@@ -238,6 +238,7 @@ impl Binder<'_> {
             self.note_aggregate(&field, function, arg);
         } else if let Some(arg) = call.args.first().filter(|arg| arg.data_type() == ty) {
             self.note_value(&field, arg);
+            self.origins.extend(self.origin_before_cast(arg).map(|origin| (field.id, origin)));
         }
         let value = column(&field);
         self.scope()?.windows.push(Call { field, partition_by, order_by, call });

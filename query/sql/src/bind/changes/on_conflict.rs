@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Assignment, Expr, Ident, OnConflictAction, OnInsert, Query as Select, Spanned, Statement as Ast, VisitorMut,
+    AccessExpr, Assignment, Expr, Ident, OnConflictAction, OnInsert, Query as Select, Spanned, Statement as Ast, VisitorMut,
 };
 use stoa_plan::Query;
 
@@ -94,6 +94,27 @@ impl VisitorMut for NewValues<'_> {
 
     fn pre_visit_query(&mut self, query: &mut Select) -> ControlFlow<SqlError> {
         reject("a subquery in ON DUPLICATE KEY UPDATE or DO UPDATE", query.span())
+    }
+
+    /// Makes the column an operand of its own in `excluded.a[1]` and `excluded.s.x`.
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<SqlError> {
+        let (names, access_chain) = match &*expr {
+            Expr::CompoundIdentifier(parts) if parts.len() > 2 => {
+                (parts[..2].to_vec(), parts[2..].iter().cloned().map(Expr::Identifier).map(AccessExpr::Dot).collect())
+            }
+            Expr::CompoundFieldAccess { root, access_chain } => match (&**root, &access_chain[..]) {
+                (Expr::Identifier(row), [AccessExpr::Dot(Expr::Identifier(name)), rest @ ..]) => {
+                    (vec![row.clone(), name.clone()], rest.to_vec())
+                }
+                _ => return ControlFlow::Continue(()),
+            },
+            _ => return ControlFlow::Continue(()),
+        };
+        let root = Box::new(Expr::CompoundIdentifier(names));
+        if new_value(&root, self.new).is_some() {
+            *expr = Expr::CompoundFieldAccess { root, access_chain };
+        }
+        ControlFlow::Continue(())
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<SqlError> {
