@@ -174,7 +174,7 @@ fn of_times(name: &str, args: &[Ast]) -> Option<Ast> {
             Some(as_type(of_times("make_timestamp", args)?, SqlType::Timestamp(None, sqlparser::ast::TimezoneInfo::Tz)))
         }
         ("make_timestamptz", [fields @ .., zone]) => {
-            Some(call("timezone", vec![zone.clone(), of_times("make_timestamp", fields)?]))
+            Some(Ast::AtTimeZone { timestamp: Box::new(of_times("make_timestamp", fields)?), time_zone: Box::new(zone.clone()) })
         }
         ("make_timestamp", [year, month, day, hour, minute, second]) => {
             let date = call("make_date", vec![year.clone(), month.clone(), day.clone()]);
