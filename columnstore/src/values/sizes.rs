@@ -45,7 +45,7 @@ fn fixed_bytes(column: &dyn Array) -> usize {
 /// Bytes of the strings, elements or fields of some rows. An element takes at least one, so a limit on bytes also bounds list offsets.
 fn content_bytes(column: &dyn Array, rows: Range<usize>) -> usize {
     if let Some((offsets, elements)) = as_list(column) {
-        return range_bytes(elements, offsets[rows.start] as usize..offsets[rows.end] as usize);
+        return child_bytes(elements, offsets[rows.start] as usize..offsets[rows.end] as usize);
     }
     match column.data_type() {
         DataType::Utf8View => column.as_string_view().views()[rows].iter().map(|view| *view as u32 as usize).sum(),
@@ -53,10 +53,16 @@ fn content_bytes(column: &dyn Array, rows: Range<usize>) -> usize {
             let offsets = column.as_binary::<i32>().offsets();
             (offsets[rows.end] - offsets[rows.start]) as usize
         }
-        DataType::Struct(_) => column.as_struct().columns().iter().map(|field| range_bytes(field, rows.clone())).sum(),
+        DataType::Struct(_) => column.as_struct().columns().iter().map(|field| child_bytes(field, rows.clone())).sum(),
         DataType::FixedSizeList(_, width) => rows.len() * *width as usize * size_of::<f32>(),
         _ => 0,
     }
+}
+
+/// Nested strings count with their views, since merges cannot estimate those from the number of rows.
+fn child_bytes(child: &dyn Array, rows: Range<usize>) -> usize {
+    let fixed = if *child.data_type() == DataType::Utf8View { size_of::<u128>() } else { fixed_bytes(child) };
+    rows.len() * fixed + content_bytes(child, rows)
 }
 
 fn range_bytes(column: &dyn Array, rows: Range<usize>) -> usize {
