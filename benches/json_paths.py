@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""JSON paths on Stoa beside ClickHouse's JSON type and plain columns; loads, whole documents and disk use beside an earlier build.
+"""JSON paths on Stoa beside ClickHouse's JSON type and plain columns; loads, whole documents and disk use beside validated text.
 
-usage: json_paths.py --work FOLDER [--stoa target/release/stoa] [--before BINARY] [--rows 2000000] [--shapes regular,variants,irregular]
+usage: json_paths.py --work FOLDER [--stoa target/release/stoa] [--rows 2000000] [--shapes regular,variants,irregular]
 
 Documents have about 400 bytes. The best of RUNS counts, the engines take turns, and all answers are compared with those from plain columns.
 Also measures grouping by a case-insensitive column beside a binary one. pip install duckdb pyarrow chdb
@@ -26,7 +26,8 @@ PATHS = [
     ("latency", "metrics.latency", "BIGINT", "Int64", pick(6, 3000)),
     ("amount", "metrics.amount", "DOUBLE", "Float64", f"{pick(7, 100000)} / 100"),
 ]
-DEVICE = f"json_object('os', 'system ' || {pick(8, 5)}, 'browser', 'browser ' || {pick(9, 30)}, 'mobile', {pick(10, 2)} = 0, 'width', {pick(11, 2000)})"
+DEVICE = f"""json_object('os', 'system ' || {pick(8, 5)}, 'browser', 'browser ' || {pick(9, 30)}, 'mobile', {pick(10, 2)} = 0,
+    'width', {pick(11, 2000)})"""
 SHAPES = {
     "regular": DEVICE,
     "variants": f"""CASE kind WHEN 'view' THEN {DEVICE} WHEN 'search' THEN json_object('terms', ['term' || {pick(8, 900)}, 'term' || {pick(9, 900)}])
@@ -75,11 +76,11 @@ def execute(stoa: Stoa, statements: str) -> float:
     return time.perf_counter() - began
 
 
-def load(args: argparse.Namespace, binary: str, name: str, file: pathlib.Path) -> tuple[Stoa, float, int]:
+def load(args: argparse.Namespace, ty: str, name: str, file: pathlib.Path) -> tuple[Stoa, float, int]:
     """A database with the documents, its load time and its size."""
     data = fresh(args.work / name)
-    stoa = Stoa(argparse.Namespace(stoa=binary, layout=None, threads=args.threads), data)
-    seconds = execute(stoa, f"CREATE TABLE events (id BIGINT, doc JSON); INSERT INTO events SELECT i, text FROM '{file}'")
+    stoa = Stoa(args, data)
+    seconds = execute(stoa, f"CREATE TABLE events (id BIGINT, doc {ty}); INSERT INTO events SELECT i, CAST(text AS JSON) FROM '{file}'")
     return stoa, seconds, sum(path.stat().st_size for path in data.rglob("*") if path.is_file())
 
 
@@ -104,7 +105,9 @@ def compare_paths(args: argparse.Namespace, stoa: Stoa, chdb: ChDB, file: pathli
     results = []
     for name, text in QUERIES.items():
         cases: list[tuple[Engine, str]] = [
-            (stoa, text.format(table="events", **IN_STOA)), (chdb, text.format(table="events", **IN_CHDB)), (stoa, text.format(table="plain", **PLAIN))
+            (stoa, text.format(table="events", **IN_STOA)),
+            (chdb, text.format(table="events", **IN_CHDB)),
+            (stoa, text.format(table="plain", **PLAIN)),
         ]
         answers = [engine.query(query) for engine, query in cases]
         results.append(best(args.runs, *cases))
@@ -126,25 +129,23 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--work", type=pathlib.Path, required=True)
     parser.add_argument("--stoa", default="target/release/stoa")
-    parser.add_argument("--before", help="a build that stores JSON as text")
     parser.add_argument("--rows", type=int, default=2_000_000)
     parser.add_argument("--shapes", default=",".join(SHAPES))
     parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--threads", type=int, default=2)
-    args = parser.parse_args()
+    args = parser.parse_args(namespace=argparse.Namespace(layout=None))
     args.work.mkdir(parents=True, exist_ok=True)
     chdb = ChDB(args)
     for shape in args.shapes.split(","):
         print(f"\n## {shape}\n")
         file = generate(args, shape)
-        stoa, seconds, size = load(args, args.stoa, f"json-{shape}", file)
-        if args.before:
-            before, seconds_before, size_before = load(args, args.before, "json-before", file)
-            print(f"load / before {seconds / seconds_before:.2f} ({seconds:.1f} s), disk / before {size / size_before:.2f}")
-            for name, text in WHOLE.items():
-                now, earlier = best(args.runs, (stoa, text), (before, text))
-                print(f"{name} / before {now / earlier:.2f} ({now:.1f} ms)")
-            before.end()
+        stoa, seconds, size = load(args, "JSON", f"json-{shape}", file)
+        text, text_seconds, text_size = load(args, "TEXT", "json-text", file)
+        print(f"load / text {seconds / text_seconds:.2f} ({seconds:.1f} s), disk / text {size / text_size:.2f}")
+        for name, query in WHOLE.items():
+            shredded, whole = best(args.runs, (stoa, query), (text, query))
+            print(f"{name} / text {shredded / whole:.2f} ({shredded:.1f} ms)")
+        text.end()
         compare_paths(args, stoa, chdb, file)
         compare_collations(args, stoa)
         stoa.end()

@@ -17,15 +17,18 @@ import duckdb
 
 from shapes import ENGINES, DuckDB
 
+# Map keys ascend, because DuckDB compares entries in insertion order and Stoa in key order.
 ROWS = """
     SELECT i AS id, nullif(i % 5, 4) AS n, nullif('w' || i % 4, 'w3') AS w,
            CASE WHEN i % 11 > 0 THEN [nullif(CAST(hash(i * 7 + k) % 6 AS BIGINT), 5) FOR k IN range(i % 5)] END AS a,
            CASE WHEN i % 13 > 0 THEN [['w0', 'w1', '', 'a string of more than twelve bytes', 'é"', NULL][1 + (i + k * k) % 6]
                                       FOR k IN range(i % 4)] END AS tags,
            CASE WHEN i % 7 > 0 THEN {'x': n, 'name': w, 'xs': a} END AS s,
-           CASE WHEN i % 9 > 0 THEN MAP {'w0': n, 'k' || i % 3: i % 2} END AS m, [a, [n]][1:i % 3] AS grid
+           CASE WHEN i % 9 > 0 THEN MAP {'k' || i % 3: i % 2, 'w0': n} END AS m, [a, [n]][1:i % 3] AS grid
     FROM range(200) t(i)"""
-LEAVES = {"int": ["n", "1", "2", "(id % 3)"], "text": ["w", "'w0'"], "ints": ["a"], "texts": ["tags"], "struct": ["s"], "map": ["m"], "grid": ["grid"]}
+LEAVES = {
+    "int": ["n", "1", "2", "(id % 3)"], "text": ["w", "'w0'"], "ints": ["a"], "texts": ["tags"], "struct": ["s"], "map": ["m"], "grid": ["grid"],
+}
 FORMS = {
     "int": [
         "({ints})[{int}]", "({ints})[-1]", "len({ints})", "len({texts})", "({struct}).x", "({map})[{text}]", "list_max({ints})", "({int} + {int})",

@@ -4,7 +4,7 @@
 usage: shapes.py SUITE --work FOLDER [--stoa target/release/stoa] [--scale 1] [--runs 3] [--threads 2] [--engines stoa,duckdb] [--only TEXT]
                  [--queries FILE] [--layout star|tpch|tpcds|events]
 
-SUITE is star, groups, events, windows, rides, logs, films, payments, or a folder with Parquet files and `queries/*.sql`, such as one that
+SUITE is star, groups, events, windows, rides, logs, films, payments, nested, or a folder with Parquet files and `queries/*.sql`, such as one that
 suites/tpcds.py makes. FILE has other queries for the same tables, each below a line `-- name`: suites/reports.sql has some for those of TPC-H.
 Engines are stoa, cluster (Stoa with two leaves), duckdb and chdb: all read the same files into storage of their own. A
 query runs once on each engine to warm up, then RUNS times, the engines taking turns; the best counts, until the last row is there. Answers
@@ -17,6 +17,7 @@ import datetime
 import decimal
 import importlib
 import math
+import os
 import pathlib
 import shutil
 import subprocess
@@ -270,6 +271,8 @@ def main() -> None:
     parser.add_argument("--only", default="", help="queries whose names contain this")
     parser.add_argument("--queries", type=pathlib.Path, help="a file with queries in place of those of the suite")
     args = parser.parse_args()
+    if args.suite == "nested":
+        os.environ["STOA_NATIVE_TYPES"] = "true"
     tables, queries = open_suite(args.suite, args.scale, args.work)
     queries = named_queries(args.queries) if args.queries else queries
     engines = {name: ENGINES[name](args) for name in args.engines.split(",")}

@@ -10,7 +10,8 @@ TABLES = {
                ['tag' || hash(i * 37 + k) % 40 FOR k IN range(CAST({pick(3, 5)} AS BIGINT))] AS tags,
                CASE WHEN {pick(4, 50)} > 0 THEN {{'city': 'City number ' || {pick(5, 500)}, 'zip': CAST({pick(6, 90000)} AS INTEGER),
                     'geo': {{'lat': {pick(7, 18000)} / 100, 'lon': {pick(8, 36000)} / 100}}}} END AS address,
-               [{{'sku': 'sku-' || hash(i * 41 + k) % 5000, 'qty': CAST(1 + hash(i * 43 + k) % 9 AS INTEGER), 'price': hash(i * 47 + k) % 9999 / 100}}
+               [{{'sku': 'sku-' || hash(i * 41 + k) % 5000, 'qty': CAST(1 + hash(i * 43 + k) % 9 AS INTEGER),
+                  'price': hash(i * 47 + k) % 9999 / 100}}
                 FOR k IN range(CAST(1 + {pick(9, 4)} AS BIGINT))] AS items,
                MAP {{'channel': 'c' || {pick(10, 6)}, 'k' || {pick(11, 20)}: 'v' || {pick(12, 100)}, 'tier': 't' || {pick(13, 3)}}} AS labels
         FROM range({{rows}}) t(i)""",
