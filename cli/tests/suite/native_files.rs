@@ -7,7 +7,7 @@ use crate::place::Place;
 
 const TABLE: &str = "CREATE TABLE t (a DOUBLE[], s STRUCT(b BLOB, j JSON, u UUID, z TIMESTAMPTZ, i INTERVAL), m MAP(INT, TEXT), \
     v VECTOR(2), u UUID, e ENUM('sad', 'ok'), z TIMESTAMPTZ, i INTERVAL); \
-    INSERT INTO t VALUES ([1.5, 'NaN'::DOUBLE], {'b': X'00ff', 'j': '{\"k\": 1}'::JSON, 'u': uuid(), 'z': now(), 'i': INTERVAL '14 months'}, \
+    INSERT INTO t VALUES ([1.5, 'NaN'::DOUBLE], {'b': X'00ff', 'j': '{\"k\":1}'::JSON, 'u': uuid(), 'z': now(), 'i': INTERVAL '14 months'}, \
     MAP {1: NULL, 2: 'b'}, [1, 2], uuid(), 'ok', '2024-10-27 00:30:00+00', '1 month 2.5 seconds'); INSERT INTO t (a) VALUES (NULL)";
 
 fn native(place: &Place, sql: &str) -> String {

@@ -20,7 +20,7 @@ use crate::operators::scan::{Effort, ScanInput, ScanSource, ScanState};
 use crate::pipeline::Pipeline;
 use crate::pipeline::run::SMALL_SOURCE;
 use crate::query::executor::Executor;
-use crate::query::{Storage, guarded, output_schema, record_batches, run_subplans};
+use crate::query::{Storage, guarded, output_schema, record_batches, run_subplans, with_schema};
 use crate::{Batch, CancelToken, Error, Layout, MemoryBudget, QueryContext, Result, Settings};
 
 /// The most rows that a scan yields,
@@ -180,7 +180,12 @@ impl SmallQuery {
             let planned = self.plan.output.iter().map(|field| field.ty.to_arrow());
             planned.eq(schema.fields().iter().map(|field| field.data_type().clone()))
         };
-        self.attempt(settings, || ask(&self.plan.with_values(values)).filter(is_planned))
+        let (sent, batches) = self.attempt(settings, || ask(&self.plan.with_values(values)).filter(is_planned))?;
+        // The other process does not know the logical types.
+        let schema = output_schema(&self.plan.output, |at| sent.field(at).is_nullable());
+        let batches = batches.iter().map(|batch| Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() });
+        let batches = with_schema(&schema, batches.collect()).ok()?;
+        Some((schema, batches))
     }
 
     /// Searches unless the plan was declined lately.

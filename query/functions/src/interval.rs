@@ -1,6 +1,7 @@
 //! The order of INTERVALs: a month is 30 days, a day 24 hours, as in PostgreSQL.
 
 use std::borrow::Cow;
+use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, IntervalMonthDayNanoArray};
@@ -115,6 +116,40 @@ fn of_iso(text: &str) -> Option<String> {
         words.extend([if words.is_empty() { "" } else { " " }, sign, number, " ", unit]);
     }
     (!words.is_empty()).then_some(words)
+}
+
+/// Prints an interval as PostgreSQL does. A positive field gets a plus sign if it follows a negative one.
+///
+/// # Errors
+/// Those of formatting.
+pub fn write_interval(interval: IntervalMonthDayNano, out: &mut String) -> fmt::Result {
+    let IntervalMonthDayNano { months, days, nanoseconds } = interval;
+    let (mut space, mut plus) = ("", "");
+    for (count, unit) in [(months / 12, "year"), (months % 12, "mon"), (days, "day")] {
+        if count != 0 {
+            write!(out, "{space}{}{count} {unit}{}", if count > 0 { plus } else { "" }, if count == 1 { "" } else { "s" })?;
+            (space, plus) = (" ", if count < 0 { "+" } else { "" });
+        }
+    }
+    if nanoseconds == 0 && !space.is_empty() {
+        return Ok(());
+    }
+    out.extend([space, if nanoseconds < 0 { "-" } else { plus }]);
+    write_time(nanoseconds.unsigned_abs(), out)
+}
+
+/// Prints a duration as hours, minutes and seconds, without trailing zeros in the fraction.
+///
+/// # Errors
+/// Those of formatting.
+pub fn write_time(nanos: u64, out: &mut String) -> fmt::Result {
+    let (seconds, fraction) = (nanos / 1_000_000_000, nanos % 1_000_000_000);
+    write!(out, "{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)?;
+    if fraction > 0 {
+        write!(out, ".{fraction:09}")?;
+        out.truncate(out.trim_end_matches('0').len());
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -47,7 +47,7 @@ pub use convert::{Conversion, can_convert, convert, drops_fields, from_json_text
 pub use digits::exact;
 pub use footprint::{copied_bytes, shared_bytes};
 pub use interpreter::{Lookup, cast as cast_value, compare, fold, interpret, like_expression};
-pub use interval::{by_length, in_words};
+pub use interval::{by_length, in_words, write_interval, write_time};
 pub use operator::SEVERAL_ROWS;
 pub use regexp::{check_regex, regex};
 pub use text::digits_behind_point;

@@ -18,6 +18,7 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::IntervalTimes => time::intervals::multiply(arguments),
         OperatorFunction::TruncateInterval => time::intervals::truncate(arguments),
         OperatorFunction::IntervalToChar => time::intervals::to_char(arguments),
+        OperatorFunction::IntervalToText => time::intervals::to_text(arguments),
         OperatorFunction::AddInZone => time::zoned::add(arguments),
         OperatorFunction::CastInZone => crate::convert::cast_in_zone(arguments),
         OperatorFunction::TruncateInZone => time::zoned::truncate(arguments),

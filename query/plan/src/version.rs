@@ -17,7 +17,7 @@ fn is_new(function: Function) -> bool {
     use OperatorFunction as O;
     match function {
         Function::Operator(O::CollationKey | O::CollationFold | O::SortKey | O::ToBytes | O::FromBytes) => true,
-        Function::Operator(O::AddInZone | O::TruncateInZone | O::InstantToChar | O::UtcOffset) => true,
+        Function::Operator(O::AddInZone | O::TruncateInZone | O::InstantToChar | O::UtcOffset | O::IntervalToText) => true,
         Function::Operator(O::TruncateInterval | O::IntervalToChar | O::ScientificField | O::GeneralField | O::PadField) => true,
         _ => matches!(function, Function::Nested(_)),
     }

@@ -4,12 +4,10 @@ use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringViewBuilder};
-use arrow::datatypes::{
-    DataType as Arrow, Field, IntervalMonthDayNano, IntervalMonthDayNanoType, Schema, TimestampMicrosecondType,
-};
+use arrow::datatypes::{DataType as Arrow, Field, IntervalMonthDayNanoType, Schema, TimestampMicrosecondType};
 use arrow::error::ArrowError;
 use arrow::temporal_conversions::timestamp_us_to_datetime;
-use stoa_functions::{Conversion, Zone};
+use stoa_functions::{Conversion, Zone, write_interval, write_time};
 use stoa_plan::{DataType, json_metadata};
 
 use super::leaves::{map_array, map_columns};
@@ -104,31 +102,4 @@ fn instants(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
 fn intervals(array: &ArrayRef) -> Result<ArrayRef> {
     let values = array.as_primitive::<IntervalMonthDayNanoType>().values();
     formatted(array, |row, out| write_interval(values[row], out))
-}
-
-/// A positive field gets a plus sign if it follows a negative one.
-fn write_interval(interval: IntervalMonthDayNano, out: &mut String) -> fmt::Result {
-    let IntervalMonthDayNano { months, days, nanoseconds } = interval;
-    let (mut space, mut plus) = ("", "");
-    for (count, unit) in [(months / 12, "year"), (months % 12, "mon"), (days, "day")] {
-        if count != 0 {
-            write!(out, "{space}{}{count} {unit}{}", if count > 0 { plus } else { "" }, if count == 1 { "" } else { "s" })?;
-            (space, plus) = (" ", if count < 0 { "+" } else { "" });
-        }
-    }
-    if nanoseconds == 0 && !space.is_empty() {
-        return Ok(());
-    }
-    out.extend([space, if nanoseconds < 0 { "-" } else { plus }]);
-    write_time(nanoseconds.unsigned_abs(), out)
-}
-
-fn write_time(nanos: u64, out: &mut String) -> fmt::Result {
-    let (seconds, fraction) = (nanos / 1_000_000_000, nanos % 1_000_000_000);
-    write!(out, "{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)?;
-    if fraction > 0 {
-        write!(out, ".{fraction:09}")?;
-        out.truncate(out.trim_end_matches('0').len());
-    }
-    Ok(())
 }

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions, RowSelection};
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
 use parquet::errors::ParquetError;
-use parquet::file::metadata::PageIndexPolicy;
+use parquet::file::metadata::{FileMetaData, PageIndexPolicy, ParquetMetaData};
 use parquet::schema::types::Type;
 use stoa_functions::Zone;
 use stoa_plan::{ColumnStatistics, DataType};
@@ -284,5 +284,17 @@ fn load(path: &Path, file: &Bytes, index: PageIndexPolicy) -> Result<(ArrowReade
     let meanings = declared.root_schema().get_fields().iter().map(|stored| meaning(stored));
     let stored = Stored::all(&logical_types::to_arrow(&schema, &declared), meanings);
     let options = ArrowReaderOptions::default().with_schema(Arc::new(schema));
-    Ok((ArrowReaderMetadata::try_new(metadata.metadata().clone(), options).map_err(broken)?, stored))
+    Ok((ArrowReaderMetadata::try_new(with_row_count(metadata.metadata()), options).map_err(broken)?, stored))
+}
+
+/// Some writers leave the row count of the file at zero, and the library would then decode nothing.
+fn with_row_count(metadata: &Arc<ParquetMetaData>) -> Arc<ParquetMetaData> {
+    let (file, groups) = (metadata.file_metadata(), metadata.row_groups());
+    if file.num_rows() != 0 {
+        return metadata.clone();
+    }
+    let rows = groups.iter().fold(0i64, |rows, group| rows.saturating_add(group.num_rows()));
+    let (properties, orders) = (file.key_value_metadata().cloned(), file.column_orders().cloned());
+    let file = FileMetaData::new(file.version(), rows, None, properties, file.schema_descr_ptr(), orders);
+    Arc::new(ParquetMetaData::new(file, groups.to_vec()))
 }

@@ -59,6 +59,12 @@ pub(crate) fn truncate(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     })
 }
 
+/// Prints intervals as PostgreSQL does.
+pub(crate) fn to_text(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let spans = arguments.values::<IntervalMonthDayNanoType>(0);
+    arguments.write_texts(|row, out| crate::write_interval(spans.at(row), out).or_else(|_| refused("cannot print an INTERVAL")))
+}
+
 /// Formats intervals. `HH24` prints all hours, including those beyond a day.
 pub(crate) fn to_char(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (spans, patterns, mut last) = (arguments.values::<IntervalMonthDayNanoType>(0), arguments.texts(1), Last::default());

@@ -58,6 +58,8 @@ family! {
             "`date_trunc` of an instant in a time zone.";
         CastInZone "cast in zone" (value: Any, target: Any, zone: Text, safe: Integer) -> Gives::First, [fallible, own_nulls],
             "A nested cast to the type of `target` that converts TIMESTAMPTZ values in a time zone.";
+        IntervalToText "interval to text" (interval: Interval) -> Gives::TEXT, [fallible],
+            "The cast of an interval to TEXT under `native_types`.";
         IntervalToChar "interval to char" (interval: Interval, pattern: Text) -> Gives::TEXT, [fallible],
             "`to_char` of an INTERVAL.";
         InstantToChar "instant to char" (instant: Time, pattern: Text, zone: Text) -> Gives::TEXT, [fallible],

@@ -4,6 +4,7 @@
 //! every value. A cast from such a column to a nested type therefore reads the column again in its native type.
 
 use stoa_functions::{Zone, can_convert};
+use stoa_plan::functions::{Function, OperatorFunction};
 use stoa_plan::{ColumnId, DataType, Expr, Field, Node, Plan, ScanColumn, SubplanKind};
 
 use super::{Binder, Relation, column};
@@ -37,11 +38,11 @@ impl Binder<'_> {
             let Node::Project { input, exprs } = &mut node.node else { return };
             for (_, expr) in exprs {
                 expr.walk_mut(&mut |expr| {
-                    if let Expr::Cast { input: value, ty, .. } = expr
+                    if let Some((value, ty)) = cast_parts(expr)
                         && ty.is_nested()
-                        && let Some(native) = value.as_column().and_then(|id| self.native_column(input, id, *ty))
+                        && let Some(native) = value.as_column().and_then(|id| self.native_column(input, id, ty))
                     {
-                        **value = column(&native);
+                        *value = column(&native);
                     }
                 });
             }
@@ -99,5 +100,14 @@ impl Binder<'_> {
         let field = self.field(&native.name, native.ty, true);
         exprs.push((field.clone(), column(&native)));
         Some(field)
+    }
+}
+
+/// The operand and the target type of a cast.
+fn cast_parts(expr: &mut Expr) -> Option<(&mut Expr, DataType)> {
+    match expr {
+        Expr::Cast { input, ty, .. } => Some((input, *ty)),
+        Expr::Function { function: Function::Operator(OperatorFunction::CastInZone), args, ty } => Some((args.first_mut()?, *ty)),
+        _ => None,
     }
 }

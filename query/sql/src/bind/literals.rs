@@ -228,7 +228,11 @@ impl Binder<'_> {
             }
             _ => types::from_sql(written)?,
         };
-        let value = self.explicit_cast(input, ty, safe)?;
+        let value = if self.native_types() && (input.data_type(), ty) == (DataType::Interval, DataType::Utf8) {
+            folded(Expr::Function { function: Function::Operator(OperatorFunction::IntervalToText), args: vec![input], ty })
+        } else {
+            self.explicit_cast(input, ty, safe)?
+        };
         let (function, most, ty) = match types::limit(written) {
             None => return Ok(value),
             Some(Limit::Characters(most)) => (Function::Text(TextFunction::Left), most, DataType::Utf8),
