@@ -178,7 +178,8 @@ impl Order {
     fn before(&self, batch: &Batch, last: &Batch) -> Result<Batch> {
         let (mut before, mut tied) = (BooleanBuffer::new_unset(batch.rows), BooleanBuffer::new_set(batch.rows));
         for ((at, ty), options) in self.keys.iter().zip(&self.options) {
-            let is_plain = matches!(ty, DataType::Utf8 | DataType::Interval | DataType::Bool) || bounds::of_type(*ty).is_some();
+            let is_plain = matches!(ty, DataType::Utf8 | DataType::Binary | DataType::Interval | DataType::Bool)
+                || bounds::of_type(*ty).is_some();
             if !is_plain || tied.count_set_bits() * 16 < batch.rows {
                 return filter_batch(batch, &(&before | &tied).into());
             }
