@@ -255,6 +255,12 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
                 Arc::new(Decimal64Array::from(decimals).with_precision_and_scale(precision, scale).ok()?)
             }
         }
+        // The binder reads PostgreSQL's array literals.
+        DataType::JsonArray
+            if values.iter().any(|value| matches!(value, Constant::Text(text, _) if text.trim_start().starts_with('{'))) =>
+        {
+            return None;
+        }
         DataType::Utf8 | DataType::Json | DataType::JsonArray | DataType::Enum(_) | DataType::Uuid => {
             Arc::new(StringViewArray::from_iter(all(values, |value| match value {
                 Constant::Text(text, false) => Some(Cow::Borrowed(text)),

@@ -42,7 +42,15 @@ fn with_array_literals(left: Expr, right: Expr) -> (Expr, Expr) {
 impl Binder<'_> {
     /// `left || right`: arrays are concatenated or get another element, objects are merged, and anything else is joined as text.
     pub(super) fn concatenate(&mut self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
-        let (left, right) = with_array_literals(left, right);
+        let is_column = |side: &Expr| side.as_column().is_some();
+        let (left, right) = match left.data_type().is_json() || right.data_type().is_json() {
+            true if !is_list(&left) && !is_list(&right) && !is_text_literal(&left) && !is_text_literal(&right) => {
+                (self.as_member(left)?, self.as_member(right)?)
+            }
+            // Programs append arbitrary strings to a column, and those may be in braces.
+            _ if !self.native_types() && (is_column(&left) || is_column(&right)) => (left, right),
+            _ => with_array_literals(left, right),
+        };
         if is_list(&left) && is_list(&right) {
             return self.call(Function::Nested(NestedFunction::ConcatOperator), vec![unmarked(left), unmarked(right)]);
         }

@@ -102,15 +102,18 @@ impl Binder<'_> {
                 Some(ty) => *ty,
                 None => {
                     let column: Vec<Expr> = rows.iter().map(|row| row[at].clone()).collect();
-                    common_type::result_type(&self.nested_beside(column)?)?
+                    common_type::result_type(&self.nested_beside(self.elements_beside(column)?)?)?
                 }
             };
             for row in &mut rows {
                 let value = std::mem::replace(&mut row[at], super::null(ty));
-                row[at] = if types.is_some() { self.stored_later(value, ty) } else { cast_later(value, ty) };
+                row[at] = if types.is_some() || ty.is_json() { self.stored_later(value, ty) } else { cast_later(value, ty) };
             }
             let nullable = rows.iter().any(|row| self.is_nullable(&row[at]));
-            fields.push(self.field(format!("column{}", at + 1), ty, nullable));
+            let field = self.field(format!("column{}", at + 1), ty, nullable);
+            self.origins
+                .extend(rows.iter().filter_map(|row| self.origin_before_cast(&row[at])).max().map(|origin| (field.id, origin)));
+            fields.push(field);
         }
         let reads = |row: &Vec<Expr>| row.iter().any(|value| !value.columns().is_empty());
         if !rows.iter().any(reads) {

@@ -82,6 +82,8 @@ impl Binder<'_> {
             .map(|at| {
                 let nullable = relations.iter().any(|relation| self.columns[relation.columns[at].id.0 as usize].1);
                 let field = self.copy_of(&relations[0].columns[at], nullable);
+                let origin = relations.iter().filter_map(|relation| self.origin(&column(&relation.columns[at]))).max();
+                self.origins.extend(origin.map(|origin| (field.id, origin)));
                 // The others have digits of their own.
                 self.quotients.remove(&field.id);
                 field

@@ -118,9 +118,14 @@ impl Reader<'_, '_> {
         let field_name = is_named.then(|| self.parser.parse_identifier()).transpose()?;
         self.take(&Token::Colon);
         let field_type = self.data_type(depth)?;
-        if !self.pending_angle {
-            // Accepted for the sake of other systems' schemas: fields are always nullable.
-            let _ = self.parser.parse_keywords(&[Keyword::NOT, Keyword::NULL]);
+        // Options in the schemas of other systems have no effect.
+        let options = [Keyword::NOT, Keyword::NULL, Keyword::COMMENT, Keyword::COLLATE];
+        while !self.pending_angle
+            && let Some(option) = self.parser.parse_one_of_keywords(&options)
+        {
+            if option != Keyword::NULL {
+                self.parser.advance_token();
+            }
         }
         Ok(StructField { field_name, field_type, options: None })
     }
