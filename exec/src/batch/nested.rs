@@ -12,6 +12,9 @@ use stoa_nested::{Parts, check_elements, children, entries, is_nested, offsets_o
 use super::columns::{self, concat_nulls, concat_views};
 use crate::Result;
 
+/// Operators that repeat or merge rows end a batch at about this many bytes of nested values.
+pub(crate) const BATCH_BYTES: usize = 2 << 20;
+
 /// The rows of a nested array at `indices`.
 pub(super) fn gather(column: &ArrayRef, indices: &UInt32Array) -> Result<ArrayRef> {
     let (ty, rows) = (column.data_type(), indices.values());

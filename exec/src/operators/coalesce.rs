@@ -3,6 +3,7 @@
 use stoa_plan::DataType;
 
 use crate::batch::columns::concat_typed;
+use crate::batch::nested::BATCH_BYTES;
 use crate::{Batch, Result};
 
 /// Small batches that wait to be merged.
@@ -10,6 +11,7 @@ use crate::{Batch, Result};
 pub(crate) struct Coalescer {
     batches: Vec<Batch>,
     rows: usize,
+    nested_bytes: usize,
 }
 
 impl Coalescer {
@@ -18,14 +20,17 @@ impl Coalescer {
         if self.rows == 0 && batch.rows * 2 > target {
             return Ok(Some(batch));
         }
+        let nested = batch.columns.iter().filter(|column| stoa_nested::is_nested(column.data_type()));
+        self.nested_bytes += nested.map(|column| stoa_functions::copied_bytes(column, 0..batch.rows)).sum::<usize>();
         self.rows += batch.rows;
         self.batches.push(batch);
-        if self.rows >= target { self.take(types) } else { Ok(None) }
+        if self.rows >= target || self.nested_bytes * 2 > BATCH_BYTES { self.take(types) } else { Ok(None) }
     }
 
     /// All rows that wait.
     pub fn take(&mut self, types: &[DataType]) -> Result<Option<Batch>> {
         let rows = std::mem::take(&mut self.rows);
+        self.nested_bytes = 0;
         let mut batches = std::mem::take(&mut self.batches);
         if batches.len() <= 1 {
             return Ok(batches.pop());

@@ -17,6 +17,7 @@ use super::keys::{EntryCodes, integers};
 use super::table::JoinTable;
 use super::{Fate, Shape};
 use crate::batch::columns::{SameCodes, filter_batch, gather, null_columns};
+use crate::batch::nested;
 use crate::batch::selected::Kept;
 use crate::expression::Expression;
 use crate::{Batch, CancelToken, Error, Result};
@@ -79,6 +80,8 @@ pub(crate) struct ProbeState {
     spans: Option<Vec<Span>>,
     lookup: Option<Lookup>,
     cursor: Cursor,
+    /// Candidate pairs that did not fit one batch, in reverse order, each with whether more follow.
+    waiting: Vec<(Pairs, bool)>,
     matched: Vec<u64>,
     phase: Phase,
 }
@@ -107,6 +110,7 @@ impl Probe {
     /// Starts on a batch.
     pub fn begin(&self, state: &mut ProbeState, batch: Batch) -> Result<()> {
         state.cursor = Cursor::default();
+        state.waiting.clear();
         state.phase = Phase::Pairs;
         if self.table.rows == 0 && matches!(self.how.shape.probe, Fate::Drop | Fate::IfMatched) {
             state.phase = Phase::Done;
@@ -186,11 +190,17 @@ impl Probe {
         let matched = (self.how.shape.first_match_only() && !first_only).then_some(&state.matched[..]);
         let wanted = Wanted { limit: limit.max(1), first_only, matched };
         let by_build_row = self.goes_by_build_row(batch) && state.lookup.is_none();
-        let (mut pairs, more) = match self.table.alternatives.as_ref().zip(state.lookup.as_mut()) {
+        let (mut pairs, mut more) = match self.table.alternatives.as_ref().zip(state.lookup.as_mut()) {
+            _ if let Some(waiting) = state.waiting.pop() => waiting,
             Some((alternatives, lookup)) => alternatives.pairs(lookup, wanted),
             None if by_build_row => pairs_of_build_row(self.table.rows, batch.rows, &mut state.cursor),
             None => self.table.index.pairs(&state.codes, band, &mut state.cursor, wanted),
         };
+        let fitting = self.pairs_per_batch(batch, &pairs);
+        for start in (fitting..pairs.probe.len()).step_by(fitting).rev() {
+            state.waiting.push((Pairs { probe: pairs.probe.split_off(start), build: pairs.build.split_off(start) }, more));
+            more = true;
+        }
         if !more {
             state.phase = if self.how.shape.probe == Fate::Drop { Phase::Done } else { Phase::Rest };
         }
@@ -198,7 +208,7 @@ impl Probe {
             && !checked
             && !pairs.probe.is_empty()
         {
-            let in_place = by_build_row || unique && pairs.probe.len() == batch.rows;
+            let in_place = (by_build_row || unique) && pairs.probe.len() == batch.rows;
             pairs = self.check(residual, batch, pairs, in_place)?;
         }
         if self.how.shape.build != Fate::Drop {
@@ -214,6 +224,23 @@ impl Probe {
         }
         let in_place = (unique || by_build_row) && pairs.probe.len() == batch.rows;
         Ok(Some(self.output(batch, pairs, in_place)?))
+    }
+
+    /// How many of these pairs make a batch. Each pair copies its lists, whose size is estimated from a sample.
+    fn pairs_per_batch(&self, batch: &Batch, pairs: &Pairs) -> usize {
+        const SAMPLE_STEP: usize = 17;
+        let origins = self.how.origins.iter().chain(self.how.residual.iter().flat_map(|residual| &residual.origins));
+        let repeated = origins.filter_map(|origin| match origin {
+            Origin::Probe(i) if !self.table.index.is_unique() => Some((&batch.columns[*i], &pairs.probe)),
+            Origin::Build(i) => Some((self.table.columns.get(*i)?, &pairs.build)),
+            Origin::Probe(_) | Origin::Mark => None,
+        });
+        let mut bytes = 0;
+        for (column, rows) in repeated.filter(|(column, _)| stoa_nested::is_nested(column.data_type())) {
+            let sample = rows.iter().step_by(SAMPLE_STEP).map(|row| *row as usize);
+            bytes += sample.map(|row| stoa_functions::copied_bytes(column, row..row + 1)).sum::<usize>();
+        }
+        (nested::BATCH_BYTES * pairs.probe.len().div_ceil(SAMPLE_STEP)).checked_div(bytes).unwrap_or(usize::MAX).max(1)
     }
 
     /// Whether a condition is checked for a build row and all rows of the batch at once, whose columns need no copy then.
