@@ -134,7 +134,7 @@ impl Engine {
     /// # Errors
     /// If the name is taken.
     pub fn create_table_rows(&self, def: TableDef) -> Result<Box<dyn Rows>> {
-        Ok(self.session.store().create_table_rows(def)?)
+        Ok(self.session.store().create_table_rows(self.session.with_default_collation(def)?)?)
     }
 
     /// The store, for sessions of others.

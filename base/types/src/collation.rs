@@ -25,8 +25,10 @@ enum Fold {
     General,
     /// Both, and ligatures are their letters, as in version 4.0 of the Unicode Collation Algorithm.
     Uca4,
-    /// As in its later versions, where a stroke is an accent too.
+    /// As in version 5.2, where a stroke is an accent too.
     Uca5,
+    /// As in version 9.0, where more Cyrillic letters count as accented.
+    Uca9,
 }
 
 /// The name, the fold, and whether trailing spaces are ignored. Only append to this list.
@@ -36,13 +38,13 @@ const COLLATIONS: [(&str, Fold, bool); 12] = [
     ("utf8mb4_general_ci", Fold::General, true),
     ("utf8mb4_unicode_ci", Fold::Uca4, true),
     ("utf8mb4_unicode_520_ci", Fold::Uca5, true),
-    ("utf8mb4_0900_ai_ci", Fold::Uca5, false),
+    ("utf8mb4_0900_ai_ci", Fold::Uca9, false),
     ("utf8mb4_0900_as_ci", Fold::Case, false),
     ("nocase", Fold::Case, false),
     ("noaccent", Fold::Accents, false),
     ("nocase.noaccent", Fold::Both, false),
     ("utf8mb4_general_nopad_ci", Fold::General, false),
-    ("utf8mb4_uca1400_ai_ci", Fold::Uca5, true),
+    ("utf8mb4_uca1400_ai_ci", Fold::Uca9, true),
 ];
 
 const CLAUSE: &str = " COLLATE ";
@@ -210,17 +212,18 @@ impl Fold {
             (Fold::Nothing, _) => character,
             (Fold::Case, _) => unicode::lowercase(character),
             (Fold::Accents, _) => unicode::base_letter(character)?,
-            // A letter of its own, although Unicode decomposes it.
-            (Fold::General | Fold::Uca4 | Fold::Uca5, 'й' | 'Й') => 'й',
+            // Letters of their own, although Unicode decomposes them.
+            (Fold::Uca4 | Fold::Uca5, 'ѓ' | 'Ѓ' | 'ї' | 'Ї' | 'ќ' | 'Ќ' | 'ў' | 'Ў') => unicode::lowercase(character),
+            (Fold::General | Fold::Uca4 | Fold::Uca5 | Fold::Uca9, 'й' | 'Й') => 'й',
             _ => match (self, unicode::lowercase(unicode::base_letter(character)?)) {
                 (Fold::Both, letter) => letter,
                 (Fold::General, 'ß') | (_, 'ſ') => 's',
                 (_, 'µ') => 'μ',
                 (Fold::General, 'ı') => 'i',
-                (Fold::Uca5, 'đ' | 'ð') => 'd',
-                (Fold::Uca5, 'ħ') => 'h',
-                (Fold::Uca5, 'ł' | 'ŀ') => 'l',
-                (Fold::Uca5, 'ø') => 'o',
+                (Fold::Uca5 | Fold::Uca9, 'đ' | 'ð') => 'd',
+                (Fold::Uca5 | Fold::Uca9, 'ħ') => 'h',
+                (Fold::Uca5 | Fold::Uca9, 'ł' | 'ŀ') => 'l',
+                (Fold::Uca5 | Fold::Uca9, 'ø') => 'o',
                 (_, letter) => letter,
             },
         })
@@ -229,10 +232,10 @@ impl Fold {
     #[inline]
     fn expansion(self, character: char) -> Option<&'static str> {
         match (self, character) {
-            (Fold::Uca4 | Fold::Uca5, 'ß') => Some("ss"),
-            (Fold::Uca4 | Fold::Uca5, 'œ') => Some("oe"),
-            (Fold::Uca4 | Fold::Uca5, 'ĳ') => Some("ij"),
-            (Fold::Uca5, 'æ') => Some("ae"),
+            (Fold::Uca4 | Fold::Uca5 | Fold::Uca9, 'ß') => Some("ss"),
+            (Fold::Uca4 | Fold::Uca5 | Fold::Uca9, 'œ') => Some("oe"),
+            (Fold::Uca4 | Fold::Uca5 | Fold::Uca9, 'ĳ') => Some("ij"),
+            (Fold::Uca5 | Fold::Uca9, 'æ') => Some("ae"),
             _ => None,
         }
     }
@@ -276,7 +279,23 @@ mod tests {
             collation.write_key(&text, &mut key);
             key.bytes().fold(0u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()))
         };
-        assert_eq!(Collation::all().map(checksum).collect::<Vec<_>>(), [0]);
+        assert_eq!(
+            Collation::all().map(checksum).collect::<Vec<_>>(),
+            [
+                0x10f8_411e,
+                0x895a_e236,
+                0xbdfd_6885,
+                0x0c52_5afa,
+                0xdd6b_8ff0,
+                0x368e_60bb,
+                0xc8dc_1655,
+                0x65b7_0452,
+                0xc8f2_d6d5,
+                0xf7a3_7656,
+                0x4a80_426e,
+                0x8e77_f53a
+            ]
+        );
     }
 
     #[test]

@@ -3,7 +3,6 @@
 use stoa_columnstore::{ColumnDef, TableDef};
 use stoa_plan::names::TableName;
 use stoa_plan::{Collation, DataType};
-use stoa_sql::CreateTable;
 
 use super::Session;
 use crate::Result;
@@ -22,11 +21,21 @@ pub(super) fn resolved(session: &Session, column: ColumnDef, default: Option<Col
 }
 
 /// The definition of a new table with the collations that it inherits.
-pub(super) fn inherited(session: &Session, mut def: TableDef, create: &CreateTable) -> Result<TableDef> {
-    let elsewhere = TableName::decode(&create.name).database.map(|name| session.store.in_database(name)).transpose()?;
-    let default = available(session, create.collation.or_else(|| elsewhere.as_ref().unwrap_or(&session.store).collation()));
+pub(super) fn inherited(session: &Session, mut def: TableDef, declared: Option<Collation>) -> Result<TableDef> {
+    let elsewhere = TableName::decode(&def.name).database.map(|name| session.store.in_database(name)).transpose()?;
+    let default = available(session, declared.or_else(|| elsewhere.as_ref().unwrap_or(&session.store).collation()));
     def.columns = def.columns.into_iter().map(|column| resolved(session, column, default)).collect();
     Ok(def.with_collation(default))
+}
+
+impl Session {
+    /// The definition of a new table with the default collation of its database, as CREATE TABLE applies it.
+    ///
+    /// # Errors
+    /// If that database does not exist.
+    pub fn with_default_collation(&self, def: TableDef) -> Result<TableDef> {
+        inherited(&self.here(), def, None)
+    }
 }
 
 /// Earlier releases accept and ignore collations, and so does a cluster that still has such nodes.

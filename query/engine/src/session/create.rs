@@ -99,7 +99,7 @@ fn publish(
             let source = session.clone().with_temporary_targets().described(&like.table)?;
             copied(create, like, &expressions::unqualified(session, &source)?)?
         }
-        None => collations::inherited(session, ddl::table_def(create, ddl::StoredForms::of(session))?, create)?,
+        None => collations::inherited(session, ddl::table_def(create, ddl::StoredForms::of(session))?, create.collation)?,
     };
     indexes::remove_unavailable(session, &mut def);
     def = ttl::created(session, def, create)?;
