@@ -11,7 +11,7 @@ use stoa_plan::{
 };
 
 use super::aggregates::{normalized, one_of};
-use super::literals::folded;
+use super::literals::{folded, plain_text};
 use super::{column, extended, integer};
 
 /// What a key must preserve.
@@ -40,6 +40,8 @@ pub(super) fn has_key(ty: DataType) -> bool {
 /// A scalar that compares as the value does, and is NULL where the value is.
 pub(super) fn comparison_key(value: Expr, purpose: Purpose) -> Expr {
     match value.data_type() {
+        // A key must lose the collation, or it would be lowered again.
+        DataType::Collated(collation) if collation.is_binary() => plain_text(value),
         DataType::Collated(collation) => folded(value.collation_key(collation)),
         ty if ty.is_json() => json_key(value, purpose),
         ty if ty.is_nested() => folded(sort_key(value)),
