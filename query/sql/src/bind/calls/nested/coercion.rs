@@ -76,6 +76,7 @@ impl Binder<'_> {
     pub(super) fn needs_json(&self, function: NestedFunction, args: &[Expr]) -> bool {
         let is_document = |(takes, arg): (Takes, &Expr)| match (takes, arg.data_type()) {
             (Takes::Map | Takes::CommonMap | Takes::Collection, DataType::Struct(_)) => true,
+            (Takes::Numbers | Takes::Doubles | Takes::Vector, ty) if ty.element().is_some_and(is_text) => !self.native_types(),
             (Takes::Lists, ty) if ty.element().is_some_and(DataType::is_json) => true,
             (_, ty) => is_container(takes) && (ty.is_json() || is_text(ty)),
         };

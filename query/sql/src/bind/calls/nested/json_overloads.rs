@@ -34,7 +34,9 @@ impl Binder<'_> {
         };
         let documents = |args: Vec<Expr>| classes(function).zip(args).map(document).collect::<Result<Vec<_>, _>>();
         if let Some(own) = counterpart(function, args.len()) {
-            return self.call(Function::Json(own), documents(args)?);
+            let result = self.call(Function::Json(own), documents(args)?)?;
+            // The inner arrays are indexed from 1 too.
+            return if own == JsonFunction::Zip { cast(result, DataType::list(DataType::JsonArray)) } else { Ok(result) };
         }
         let array_of = |value: &Expr| Ok::<_, SqlError>(json::call(JsonFunction::Array, vec![json::as_json(value.clone())?]));
         match (function, &args[..]) {
