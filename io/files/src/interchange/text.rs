@@ -4,7 +4,7 @@ use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringViewBuilder};
-use arrow::datatypes::{DataType as Arrow, Field, IntervalMonthDayNanoType, Schema, TimestampMicrosecondType};
+use arrow::datatypes::{DataType as Arrow, Field, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use arrow::error::ArrowError;
 use arrow::temporal_conversions::timestamp_us_to_datetime;
 use stoa_functions::{Conversion, Zone, write_interval, write_time};
@@ -29,7 +29,7 @@ pub fn printable(batch: &RecordBatch) -> Result<RecordBatch> {
         let array = match field.data_type() {
             ty if ty.is_nested() => {
                 let ty = native_type(field);
-                json(&import(array, ty)?, ty, nested_zone(field))?
+                json(&import(array, ty)?, ty)?
             }
             Arrow::Timestamp(_, Some(zone)) => instants(&import(array, DataType::Instant)?, Zone::parse(zone)?)?,
             _ if is_uuid(field) => import(array, DataType::Uuid)?,
@@ -47,7 +47,7 @@ pub fn printable(batch: &RecordBatch) -> Result<RecordBatch> {
 pub fn export_for_mysql(batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> {
     map_columns(batch, &|field, array| {
         let array: ArrayRef = match DataType::from_field(field) {
-            Some(ty) if ty.is_nested() => return Ok((field.clone().with_metadata(json_metadata()), json(array, ty, zone)?)),
+            Some(ty) if ty.is_nested() => return Ok((field.clone().with_metadata(json_metadata()), json(array, ty)?)),
             Some(DataType::Interval) => intervals(array)?,
             Some(DataType::Instant) => {
                 let instants = array.as_primitive::<TimestampMicrosecondType>();
@@ -59,18 +59,12 @@ pub fn export_for_mysql(batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> 
     })
 }
 
-/// The zone of the timestamps inside a nested column.
-fn nested_zone(field: &Field) -> Zone {
-    let zone = |leaf: &Field| if let Arrow::Timestamp(_, Some(name)) = leaf.data_type() { Zone::parse(name).ok() } else { None };
-    Schema::new(vec![field.clone()]).flattened_fields().into_iter().find_map(zone).unwrap_or_default()
-}
-
-fn json(array: &ArrayRef, ty: DataType, zone: Zone) -> Result<ArrayRef> {
+fn json(array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
     let (field, array) = map_array(&ty.to_field(""), array, &|field, leaf| {
         Ok((field.clone(), if matches!(leaf.data_type(), Arrow::Interval(_)) { intervals(leaf)? } else { leaf.clone() }))
     })?;
     let ty = DataType::from_field(&field.with_data_type(array.data_type().clone())).unwrap_or(ty);
-    Conversion { zone, lossless: true, ..Conversion::default() }.apply(&array, ty, DataType::Json)
+    Conversion { lossless: true, ..Conversion::default() }.apply(&array, ty, DataType::Json)
 }
 
 fn formatted(array: &ArrayRef, write: impl Fn(usize, &mut String) -> fmt::Result) -> Result<ArrayRef> {
