@@ -16,6 +16,7 @@ use arrow::array::{make_comparator, new_null_array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::{SortOptions, nullif, take};
 use arrow::datatypes::DataType as Arrow;
+use stoa_plan::functions::matches_by_position;
 use stoa_plan::{DataType, MapType, StructType};
 
 use crate::arguments::Arguments;
@@ -122,8 +123,7 @@ fn field_sources(from: StructType, to: StructType) -> Option<Vec<Option<usize>>>
     if by_name.iter().any(Option::is_some) {
         return Some(by_name);
     }
-    let is_row = |ty: StructType| ty.fields().iter().zip(1..).all(|((name, _), at)| *name == format!("f{at}"));
-    ((is_row(from) || is_row(to)) && from.fields().len() == by_name.len()).then(|| (0..by_name.len()).map(Some).collect())
+    (matches_by_position(from, to) || matches_by_position(to, from)).then(|| (0..by_name.len()).map(Some).collect())
 }
 
 /// A field of a struct array, with NULL where the struct is NULL.

@@ -1,6 +1,6 @@
 //! The type in which values of several types meet.
 
-use crate::DataType;
+use crate::{DataType, StructType};
 
 /// The most digits of a DECIMAL.
 const MAX_PRECISION: u8 = 38;
@@ -49,9 +49,22 @@ fn is_document(ty: DataType) -> bool {
     ty.is_json() || ty.is_nested()
 }
 
+/// Whether `row` has the fields `f1`, `f2`, ... of a row constructor, which correspond to those of `named` by position.
+#[must_use]
+pub fn matches_by_position(row: StructType, named: StructType) -> bool {
+    row.fields().len() == named.fields().len()
+        && row.fields().iter().zip(1..).all(|((name, _), at)| named.position(name).is_none() && *name == format!("f{at}"))
+}
+
 /// Unifies two nested types of the same shape. Struct fields are matched by name and keep the order of `a`.
 fn nested(a: DataType, b: DataType) -> Option<DataType> {
     match (a, b) {
+        (DataType::Struct(row), DataType::Struct(named)) | (DataType::Struct(named), DataType::Struct(row))
+            if matches_by_position(row, named) =>
+        {
+            let fields = named.fields().iter().zip(row.fields()).map(|((name, a), (_, b))| Some((name.clone(), child(*a, *b)?)));
+            DataType::structure(fields.collect::<Option<_>>()?).ok()
+        }
         (DataType::Struct(a), DataType::Struct(b)) if a.fields().len() == b.fields().len() => {
             let fields = a.fields().iter().enumerate().map(|(at, (name, ty))| {
                 let (other_name, other) = &b.fields()[b.position(name)?];

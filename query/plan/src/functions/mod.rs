@@ -28,7 +28,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-pub use common_type::common_type;
+pub use common_type::{common_type, matches_by_position};
 pub use condition::ConditionFunction;
 pub use hash::HashFunction;
 pub use json::JsonFunction;

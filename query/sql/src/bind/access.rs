@@ -48,7 +48,14 @@ impl Binder<'_> {
             value = cast(value, DataType::Json)?;
         }
         for (at, access) in chain.iter().enumerate().skip(used) {
+            let substring = |first: Ast, last: Ast| {
+                let text = Ast::CompoundFieldAccess { root: Box::new(root.clone()), access_chain: chain[..at].to_vec() };
+                spelling::call("text slice", vec![text, first, last])
+            };
             value = match access {
+                AccessExpr::Subscript(Subscript::Index { index }) if self.native_types() && is_text(value.data_type()) => {
+                    self.expr(&substring(index.clone(), index.clone()))?
+                }
                 AccessExpr::Subscript(Subscript::Index { index }) => {
                     let index = self.expr(index)?;
                     self.subscript(value, index)?
@@ -56,12 +63,8 @@ impl Binder<'_> {
                 AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: None })
                     if is_text(value.data_type()) =>
                 {
-                    let text = Ast::CompoundFieldAccess { root: Box::new(root.clone()), access_chain: chain[..at].to_vec() };
                     let bound = |written: &Option<Ast>, open| written.clone().unwrap_or_else(|| spelling::number(open));
-                    self.expr(&spelling::call(
-                        "text slice",
-                        vec![text, bound(lower_bound, 1), bound(upper_bound, i32::MAX as usize)],
-                    ))?
+                    self.expr(&substring(bound(lower_bound, 1), bound(upper_bound, i32::MAX as usize)))?
                 }
                 AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride }) => {
                     self.slice(value, [lower_bound, upper_bound, stride].map(Option::as_ref))?
@@ -153,9 +156,16 @@ impl Binder<'_> {
     /// The new value for `SET list[index] = value`. As in PostgreSQL, a list that is too short is padded with NULLs.
     pub(super) fn with_element_at(&mut self, list: &Ast, index: &Ast, value: &Ast) -> Result<Expr, SqlError> {
         let (list, index, value) = (self.expr(list)?, self.expr(index)?, self.expr(value)?);
+        if let DataType::Map(map) = list.data_type() {
+            let single = |value, ty| typed_list(vec![self.stored_later(value, ty)], ty);
+            let (function, args) =
+                (Function::Nested(NestedFunction::MapFromLists), vec![single(index, map.key())?, single(value, map.value())?]);
+            let entry = Expr::Function { function, args, ty: list.data_type() };
+            return self.call(Function::Nested(NestedFunction::MapConcat), vec![list, entry]);
+        }
         let Some(element) = list.data_type().element() else {
             return Err(SqlError::of_type(format!(
-                "cannot assign to an element of {}: expected a list",
+                "cannot assign to an element of {}: expected a list or a map",
                 list.data_type().name()
             )));
         };

@@ -176,6 +176,9 @@ impl Binder<'_> {
     }
 
     fn equals_any(&mut self, value: Expr, array: Expr) -> Result<Expr, SqlError> {
+        if self.native_types() && matches!(array.data_type(), DataType::Map(_)) {
+            return self.call(Scalar::Nested(NestedFunction::MapContains), vec![array, value]);
+        }
         let Some(element) = array.data_type().element() else {
             return self.call(Scalar::Operator(OperatorFunction::HasElement), vec![array, json::as_json(value)?, integer(1)]);
         };

@@ -3,18 +3,17 @@
 mod nested;
 
 use sqlparser::ast::{
-    DuplicateTreatment, Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Spanned,
+    DuplicateTreatment, Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned,
 };
 use stoa_error::Cause;
 use stoa_plan::functions::{
-    ConditionFunction, Function, JsonFunction, Nulls, OperatorFunction, Signature, Takes, TimeFunction, Volatility,
+    ConditionFunction, Function, HashFunction, JsonFunction, Nulls, OperatorFunction, Signature, Takes, TimeFunction, Volatility,
 };
 use stoa_plan::{DataType, Expr, Literal, Value, WindowFunction};
 
 use super::expression::constant_text;
 use super::literals::{cast, cast_later, folded, is_text, plain_text};
-use super::scope::{Visible, matches};
-use super::{Binder, ROW_COLUMN, aggregates, common_type, defined, elements, json, mysql, null, placed, rows, spelling, zones};
+use super::{Binder, aggregates, common_type, defined, elements, json, mysql, null, placed, rows, spelling, zones};
 use crate::error::nearest;
 use crate::{Dialect, SqlError};
 
@@ -39,21 +38,14 @@ impl Binder<'_> {
         .map_err(|error| placed(error, &call.name))
     }
 
-    /// The names and values of the columns of a table, if no column has its name.
-    pub(super) fn row(&mut self, table: &Ident) -> Result<Option<Vec<Expr>>, SqlError> {
-        let columns: Vec<Visible> = self.scope()?.columns().iter().filter(|column| column.name != ROW_COLUMN).cloned().collect();
-        if columns.iter().any(|column| matches(table, &column.name)) {
-            return Ok(None);
-        }
-        let name = |name: &str| Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(name.to_owned()) });
-        let own = columns.iter().filter(|column| column.is_of(table, None, false));
-        let entries: Vec<Expr> = own.flat_map(|column| [name(&column.name), column.value.clone()]).collect();
-        Ok(Some(entries).filter(|entries| !entries.is_empty()))
-    }
-
     fn called(&mut self, call: &Call) -> Result<Expr, SqlError> {
         let name = call.name.0.last().and_then(|part| part.as_ident()).map(|name| name.value.to_lowercase());
         let name = name.filter(|_| call.name.0.len() == 1).unwrap_or_else(|| call.name.to_string().to_lowercase());
+        if self.native_types()
+            && let Some(other) = super::shorthand::extremes(&name, call)
+        {
+            return self.expr(&other);
+        }
         if call.over.is_some() {
             return match defined::expanded(&name, call) {
                 Some(other) => self.expr(&other),
@@ -89,7 +81,13 @@ impl Binder<'_> {
             }
             let args = self.arguments(&name, call)?;
             let value = self.call(function, args)?;
-            return Ok(self.identified(value, call.name.span().start));
+            let value = self.identified(value, call.name.span().start);
+            let is_uuid = matches!(function, Function::Hash(HashFunction::Uuid | HashFunction::TimeUuid));
+            return Ok(if is_uuid && self.native_types() && !self.dialect.is_mysql() {
+                zones::retyped(value, DataType::Uuid)
+            } else {
+                value
+            });
         }
         if name == "columns" {
             self.scope()?.meets_columns = true;
@@ -125,8 +123,8 @@ impl Binder<'_> {
         if args.iter().any(|arg| matches!(arg.data_type(), DataType::Collated(_))) {
             return self.collated_call(function, args);
         }
-        if let Some(function) = self.nested_overload(function, &args) {
-            return self.nested_call(function, args);
+        if let Some(value) = self.container_call(function, &mut args)? {
+            return Ok(value);
         }
         let signature = function.signature();
         if signature.volatility != Volatility::Immutable {

@@ -1,18 +1,21 @@
 //! List, struct and map literals. Values without a common type make a JSON document instead.
 
-use sqlparser::ast::{DataType as SqlType, Expr as Ast, MapEntry};
+use sqlparser::ast::{DataType as SqlType, Expr as Ast, Ident, MapEntry};
 use stoa_plan::functions::{Function, JsonFunction, NestedFunction, common_type};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::elements::unmarked;
 use super::literals::{cast, cast_as, folded, is_text_literal, plain_text, string};
-use super::{Binder, arrays, json};
+use super::scope::matches;
+use super::string_constants::parsed_beside;
+use super::{Binder, ROW_COLUMN, arrays, json};
 use crate::{SqlError, types};
 
 impl Binder<'_> {
     /// `[a, b]`.
     pub(super) fn list(&mut self, values: Vec<Expr>) -> Result<Expr, SqlError> {
         let values = values.into_iter().map(child).collect::<Result<Vec<_>, _>>()?;
+        let values = if self.native_types() { parsed_beside(values) } else { values };
         match self.element_type(&values) {
             Some(element) => typed_list(values, element),
             None => self.call(Function::Json(JsonFunction::Array), values),
@@ -28,6 +31,31 @@ impl Binder<'_> {
             Err(error) if self.native_types() && !names.is_empty() => Err(error.into()),
             _ => self.object(names.iter().map(|name| string(name)).collect(), values),
         }
+    }
+
+    /// `ROW(x, y)`.
+    pub(super) fn row_constructor(&mut self, values: &[Ast]) -> Result<Expr, SqlError> {
+        let fields = values.iter().zip(1..).map(|(value, at)| Ok((format!("f{at}"), self.expr(value)?)));
+        let fields = fields.collect::<Result<_, SqlError>>()?;
+        self.structure(fields)
+    }
+
+    /// The name of a table as a value: a struct of its columns, or else a JSON object. `None` if a column has the name.
+    pub(super) fn whole_row(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
+        let columns = self.scope()?.columns().iter().filter(|column| column.name != ROW_COLUMN);
+        if columns.clone().any(|column| matches(table, &column.name)) {
+            return Ok(None);
+        }
+        let own = columns.filter(|column| column.is_of(table, None, false));
+        let fields: Vec<(String, Expr)> = own.map(|column| (column.name.clone(), column.value.clone())).collect();
+        if fields.is_empty() {
+            return Ok(None);
+        }
+        if as_struct {
+            return self.structure(fields).map(Some);
+        }
+        let (keys, values) = fields.into_iter().map(|(name, value)| (string(&name), value)).unzip();
+        self.object(keys, values).map(Some)
     }
 
     /// `MAP {key: value}`.
@@ -69,12 +97,18 @@ impl Binder<'_> {
     /// Prepares the constants among values that get a common type.
     pub(super) fn nested_beside(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         let nested = || values.iter().filter(|value| value.data_type().is_nested());
+        if self.native_types() {
+            let scalar = values
+                .iter()
+                .map(Expr::data_type)
+                .find(|ty| !ty.is_nested() && !matches!(ty.stored(), DataType::Null | DataType::Utf8));
+            return match nested().next().map(Expr::data_type).zip(scalar) {
+                Some((a, b)) => Err(SqlError::of_type(format!("{} and {} have no common type", a.name(), b.name()))),
+                None => Ok(parsed_beside(values)),
+            };
+        }
         let types: Vec<DataType> = nested().map(Expr::data_type).collect();
         let Some(common) = common_type(&types).filter(|ty| ty.is_nested()) else { return Ok(values) };
-        if self.native_types() {
-            let parsed = |value: Expr| if is_text_literal(&value) { cast(value.clone(), common).unwrap_or(value) } else { value };
-            return Ok(values.into_iter().map(parsed).collect());
-        }
         if types.iter().all(|ty| prints_alike(*ty, common)) || nested().any(|value| !matches!(value, Expr::Literal(_))) {
             return Ok(values);
         }

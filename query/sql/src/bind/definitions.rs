@@ -231,6 +231,12 @@ pub const DEFINED: &[Defined] = &[
     of("array_union", &["list", "other"], "array_distinct(array_cat(list, other))", ("array_union(ARRAY[1, 2], ARRAY[2, 3])", "[1,2,3]"))
         .meaning("Distinct elements that occur in either array."),
     same("array_to_json", &["list"], "to_json(list)"),
+    same("row_to_json", &["value"], "to_json(value)"),
+    same("trim_array", &["list", "n"], "list_resize(list, len(list) - n)"),
+    same("list_any_value", &["list"], "list_extract(list_distinct(list, FALSE), 1)"),
+    same("map_contains_entry", &["entries", "k", "v"], "list_contains(map_extract(entries, k), v)"),
+    same("enum_first", &["value"], "list_first(enum_range(value))"),
+    same("enum_last", &["value"], "list_last(enum_range(value))"),
     same("explode", &["list"], "unnest(list)"),
     same("list_first", &["list"], "list_extract(list, 1)"),
     same("list_last", &["list"], "list_extract(list, -1)"),

@@ -150,9 +150,8 @@ impl Binder<'_> {
             }
             Ast::Map(map) => self.map_literal(&map.entries),
             Ast::Struct { .. } => Err(SqlError::unsupported("a nested value of this form: write {'key': value}")),
-            Ast::Tuple(_) => {
-                Err(SqlError::new("a row constructor is only supported in comparisons: (a, b) = (1, 2), (a, b) IN (...)"))
-            }
+            Ast::Tuple(values) if self.native_types() => self.row_constructor(values),
+            Ast::Tuple(_) => Err(SqlError::new("outside a comparison, write (a, b) as ROW(a, b) or SET native_types = ON")),
             other => Err(SqlError::unsupported(format!("the expression {other}"))),
         }
     }

@@ -67,6 +67,7 @@ mod shorthand;
 mod special_calls;
 mod spelling;
 mod stored;
+mod string_constants;
 mod subqueries;
 mod summary;
 mod table_functions;

@@ -89,6 +89,14 @@ impl Binder<'_> {
         self.concatenate(left, right)
     }
 
+    /// `left <=> right`: the cosine distance of vectors and lists of numbers, and otherwise null-safe equality.
+    pub(super) fn distance_or_equality(&mut self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        if [&left, &right].iter().any(|side| side.data_type().element().is_some_and(DataType::is_numeric)) {
+            return self.call(Function::Nested(NestedFunction::CosineDistance), vec![left, right]);
+        }
+        self.compared(BinaryOp::IsNotDistinctFrom, left, right)
+    }
+
     /// `whole @> part`.
     pub(super) fn contains(&mut self, whole: Expr, part: Expr) -> Result<Expr, SqlError> {
         self.set_predicate(NestedFunction::ListHasAll, JsonFunction::Contains, whole, part)

@@ -18,6 +18,14 @@ impl Binder<'_> {
         if let (BinaryOperator::And | BinaryOperator::Or, _) = (op, ()) {
             return self.chain(whole, op);
         }
+        if *op == BinaryOperator::Spaceship
+            && self.native_types()
+            && !self.dialect.is_mysql()
+            && row(left).or(row(right)).is_none()
+        {
+            let (left, right) = (self.expr(left)?, self.expr(right)?);
+            return self.distance_or_equality(left, right);
+        }
         if let Some(op) = comparison_operator(op) {
             return self.compare(op, left, right);
         }
@@ -34,7 +42,11 @@ impl Binder<'_> {
             O::ArrowAt => self.contains(right, left),
             O::PGOverlap => self.overlaps(left, right),
             O::HashMinus => json::without(self.as_member(left)?, right),
-            O::Minus if is_container(&left) && is_place(&right) => self.without_member(left, right),
+            O::Minus
+                if is_container(&left) && !(self.native_types() && left.data_type().element().is_some()) && is_place(&right) =>
+            {
+                self.without_member(left, right)
+            }
             O::Plus => self.arithmetic(BinaryOp::Add, left, right),
             O::Minus => self.arithmetic(BinaryOp::Sub, left, right),
             O::Multiply => self.arithmetic(BinaryOp::Mul, left, right),
@@ -129,6 +141,20 @@ impl Binder<'_> {
         for item in list {
             all.push(self.expr(item)?);
         }
+        // JSON is compared with documents by value, and with other strings by its text.
+        if all[0].data_type().is_json() && all[1..].iter().any(json::is_document) && !all[1..].iter().all(json::is_document) {
+            let (documents, others): (Vec<Expr>, Vec<Expr>) = all.split_off(1).into_iter().partition(json::is_document);
+            let copy = vec![self.copied(&all[0])?];
+            let (left, right) =
+                (self.is_among([copy, documents].concat(), false)?, self.is_among([all, others].concat(), false)?);
+            let any = folded(Expr::Binary { op: BinaryOp::Or, left: Box::new(left), right: Box::new(right), ty: DataType::Bool });
+            return Ok(if negated { not(any) } else { any });
+        }
+        self.is_among(all, negated)
+    }
+
+    /// Whether the first value equals one of the others.
+    fn is_among(&self, all: Vec<Expr>, negated: bool) -> Result<Expr, SqlError> {
         let mut all = common_type::comparable(self.truths_beside(all, false)?)?
             .into_iter()
             .map(|value| comparison_key(value, Purpose::Equality));

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use sqlparser::ast::{BinaryOperator, Expr as Ast, Function as Call, Query, Value as Written};
 use stoa_plan::functions::{Function, OperatorFunction};
-use stoa_plan::{AggregateFunction, BinaryOp, Expr, JoinKind};
+use stoa_plan::{AggregateFunction, BinaryOp, DataType, Expr, JoinKind};
 
 use super::operators::{balanced, not};
 use super::set_operations::grouped;
@@ -70,23 +70,30 @@ impl Binder<'_> {
         if row(left).is_none() && row(right).is_none() {
             return Ok(None);
         }
-        let (left, right) = (self.side(left, right)?, self.side(right, left)?);
+        let (left, right) = match (self.side(left)?, self.side(right)?) {
+            (Some(left), Some(right)) => (left, right),
+            (None, _) => return self.struct_and_row(left, right).and_then(|(a, b)| self.compared(op, a, b)).map(Some),
+            (_, None) => return self.struct_and_row(right, left).and_then(|(b, a)| self.compared(op, a, b)).map(Some),
+        };
         if left.len() != right.len() {
             return Err(SqlError::new(format!("cannot compare rows of {} and {} values", left.len(), right.len())));
         }
         self.by_first_difference(op, &left, &right).map(Some)
     }
 
-    fn side<'r>(&mut self, written: &'r Ast, other: &Ast) -> Result<Side<'r>, SqlError> {
+    fn side<'r>(&mut self, written: &'r Ast) -> Result<Option<Side<'r>>, SqlError> {
         if let Some(values) = row(written) {
-            return Ok(Side::Written(values));
+            return Ok(Some(Side::Written(values)));
         }
-        match subquery(written) {
-            Some(query) => Ok(Side::Bound(self.row_of(query)?)),
-            None => {
-                let values = row(other).map_or(0, |values| values.len());
-                Err(super::placed(SqlError::new(format!("{written} is not a row of {values} values")), written))
-            }
+        subquery(written).map(|query| self.row_of(query).map(Side::Bound)).transpose()
+    }
+
+    /// The operands of a comparison between a struct and a row constructor.
+    fn struct_and_row(&mut self, written: &Ast, other: &Ast) -> Result<(Expr, Expr), SqlError> {
+        let (value, values) = (self.expr(written)?, row(other).unwrap_or_default());
+        match value.data_type() {
+            DataType::Struct(ty) if ty.fields().len() == values.len() => Ok((value, self.row_constructor(&values)?)),
+            _ => Err(super::placed(SqlError::new(format!("{written} is not a row of {} values", values.len())), written)),
         }
     }
 

@@ -6,7 +6,6 @@ use std::collections::HashMap;
 use sqlparser::ast::{Expr as Ast, Function, FunctionArguments, Ident, Query, WindowSpec};
 use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
-use stoa_plan::functions::{Function as Scalar, JsonFunction};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{AggregateCall, ColumnId, Expr, Field, JoinKind, Plan};
 
@@ -286,10 +285,9 @@ impl Binder<'_> {
         let Some((mut value, keys)) = whole else {
             // The name of a table is its whole row.
             return match parts {
-                [table] if !self.scopes.is_empty() => match self.row(table)? {
-                    Some(entries) => self.call(Scalar::Json(JsonFunction::Object), entries),
-                    None => Err(self.missing(parts)),
-                },
+                [table] if !self.scopes.is_empty() => {
+                    self.whole_row(table, self.native_types())?.ok_or_else(|| self.missing(parts))
+                }
                 _ => Err(self.missing(parts)),
             };
         };

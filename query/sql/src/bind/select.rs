@@ -262,6 +262,10 @@ impl Binder<'_> {
         let mut items = Vec::with_capacity(select.projection.len());
         let written = self.written_names(select);
         for (at, item) in select.projection.iter().enumerate() {
+            if let Some(fields) = self.unnested_fields(item)? {
+                items.extend(fields);
+                continue;
+            }
             match item {
                 SelectItem::UnnamedExpr(expr) => {
                     let value = match self.item(expr) {

@@ -1,7 +1,7 @@
 //! Further spellings of PostgreSQL, MySQL, DuckDB and others, written in terms of what the binder knows.
 
 use sqlparser::ast::{
-    AccessExpr, BinaryOperator, CastKind, DataType as SqlType, DateTimeField, Expr as Ast, Function, FunctionArg,
+    AccessExpr, Array, BinaryOperator, CastKind, DataType as SqlType, DateTimeField, Expr as Ast, Function, FunctionArg,
     FunctionArgExpr, FunctionArguments, Ident, Interval, ObjectName, Value as Written,
 };
 use stoa_plan::functions::{Function as Called, OperatorFunction};
@@ -151,7 +151,14 @@ fn several_shares(name: &str, function: &Function) -> Option<Ast> {
         }
         Ast::Function(call)
     };
-    Some(call("json_array", shares.elem.iter().map(one).collect()))
+    Some(Ast::Array(Array { elem: shares.elem.iter().map(one).collect(), named: false }))
+}
+
+/// `max(x, n)` and `min(x, n)`, which are `arg_max(x, x, n)` and `arg_min(x, x, n)`.
+pub(super) fn extremes(name: &str, function: &Function) -> Option<Ast> {
+    let ("min" | "max", FunctionArguments::List(list)) = (name, &function.args) else { return None };
+    let [FunctionArg::Unnamed(FunctionArgExpr::Expr(value)), _] = &list.args[..] else { return None };
+    super::defined::expanded(&format!("arg_{name}"), &with_receiver(function, value.clone())?)
 }
 
 /// What takes the place of a call, if anything does.

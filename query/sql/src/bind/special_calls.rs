@@ -1,7 +1,7 @@
 //! Calls whose meaning depends on how their arguments are written: mostly date and time functions that take a unit.
 
 use sqlparser::ast::{Expr as Ast, Function as Call};
-use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction, TimeFunction};
+use stoa_plan::functions::{Function, NestedFunction, OperatorFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
@@ -67,10 +67,7 @@ impl Binder<'_> {
                 }
                 None => Ok(None),
             },
-            ("row_to_json" | "to_json" | "to_jsonb", [Ast::Identifier(table)]) => match self.row(table)? {
-                Some(entries) => self.call(Function::Json(JsonFunction::Object), entries).map(Some),
-                None => Ok(None),
-            },
+            ("row_to_json" | "to_json" | "to_jsonb", [Ast::Identifier(table)]) => self.whole_row(table, false),
             ("date_add" | "adddate" | "date_sub" | "subdate", [time, span]) => {
                 let op = if name.ends_with("sub") || name.starts_with("sub") { BinaryOp::Sub } else { BinaryOp::Add };
                 let (time, mut span) = (mysql::as_time(self.expr(time)?)?, self.expr(span)?);
@@ -115,11 +112,7 @@ impl Binder<'_> {
                 Ok(Some(string(&ty.name())))
             }
             (SET_ELEMENT, [list, index, value]) => self.with_element_at(list, index, value).map(Some),
-            ("row", [_, ..]) => {
-                let fields = args.iter().zip(1..).map(|(arg, at)| Ok((format!("f{at}"), self.expr(arg)?)));
-                let fields = fields.collect::<Result<_, SqlError>>()?;
-                self.structure(fields).map(Some)
-            }
+            ("row", [_, ..]) => self.row_constructor(args).map(Some),
             ("enum_code" | "enum_range", [value]) => {
                 let value = self.expr(value)?;
                 let DataType::Enum(ty) = value.data_type() else {

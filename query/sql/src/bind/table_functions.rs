@@ -108,7 +108,8 @@ impl Binder<'_> {
         alias: Option<&TableAlias>,
     ) -> Result<(Generate, Vec<Visible>), SqlError> {
         self.forget_volatile_calls();
-        let (mut generate, values) = self.set_returning_call(call)?;
+        let args = call.args.iter().map(|arg| self.value(arg)).collect::<Result<_, _>>()?;
+        let (mut generate, values) = self.set_returning_call(call, args)?;
         // The entries of a map are two columns. A struct is expanded if the alias names its fields.
         let is_map = call.function == TableFunction::Unnest
             && matches!(&generate.args[..], [map] if matches!(map.data_type(), DataType::Map(_)));
@@ -138,15 +139,12 @@ impl Binder<'_> {
     }
 
     /// The node of a call, without an input, and the columns that the call returns.
-    fn set_returning_call(&mut self, call: &Written<'_>) -> Result<(Generate, Vec<Expr>), SqlError> {
-        let mut args = call.args.iter().map(|arg| self.value(arg)).collect::<Result<Vec<_>, _>>()?;
+    fn set_returning_call(&mut self, call: &Written<'_>, mut args: Vec<Expr>) -> Result<(Generate, Vec<Expr>), SqlError> {
         let mut function = call.function;
         if call.name == "generate_subscripts" {
             args = self.subscript_bounds(&args)?;
-        } else if function == TableFunction::Elements && args.iter().any(|arg| arg.data_type().is_nested()) {
-            let element = self.list(args.clone())?.data_type().element();
-            let convert = |arg| if let Some(ty) = element { cast(arg, ty) } else { json::as_json(arg) };
-            args = args.into_iter().map(convert).collect::<Result<_, _>>()?;
+        } else if function == TableFunction::Elements {
+            (function, args) = self.literal_elements(args)?;
         } else if function == TableFunction::Unnest && matches!(&args[..], [array] if array.data_type().is_json()) {
             function = TableFunction::JsonElements;
         }
@@ -164,27 +162,55 @@ impl Binder<'_> {
 
     /// A function of a SELECT list: a row of the result for each of its values.
     pub(super) fn rows_of(&mut self, name: &str, function: TableFunction, call: &Call) -> Result<Expr, SqlError> {
+        match self.listed_call(name, function, call)? {
+            (value, 0) => Ok(value),
+            _ => Err(SqlError::new("unnest() of a struct returns multiple columns and must be a whole select item")),
+        }
+    }
+
+    /// The value of such a function. If it is a struct that `unnest` expands into columns, also the number of levels to expand.
+    pub(super) fn listed_call(&mut self, name: &str, function: TableFunction, call: &Call) -> Result<(Expr, usize), SqlError> {
         let scope = self.scope()?;
         // GROUP BY and ORDER BY may repeat it.
         let written = Ast::Function(call.clone());
         if let Some((_, value)) = scope.listed.iter().find(|(listed, _)| *listed == written) {
-            return Ok(value.clone());
+            return Ok((value.clone(), 0));
         }
         if scope.clause != Clause::Items || scope.in_aggregate {
             return Err(SqlError::new(format!("set-returning function {name}() is only allowed in FROM or the SELECT list")));
         }
-        let args = super::calls::plain_arguments(name, call)?;
-        let (mut generate, mut parts) = self.set_returning_call(&elements(Written { name: name.to_owned(), function, args })?)?;
+        let (args, mut levels) =
+            if name == "unnest" { unnest::with_levels(call)? } else { (super::calls::plain_arguments(name, call)?, 1) };
+        let call = elements(Written { name: name.to_owned(), function, args })?;
+        let mut args = call.args.iter().map(|arg| self.value(arg)).collect::<Result<Vec<_>, _>>()?;
+        let is_struct = |value: &Expr| matches!(value.data_type(), DataType::Struct(_));
+        if call.function == TableFunction::Unnest && matches!(&args[..], [only] if is_struct(only)) {
+            return Ok((args.swap_remove(0), levels));
+        }
+        let mut value = self.generated_value(&call, args)?;
+        let inner = Written { function: TableFunction::Unnest, ..call };
+        while levels > 1 && value.data_type().element().is_some() {
+            value = self.generated_value(&inner, vec![value])?;
+            levels -= 1;
+        }
+        if levels > 1 && is_struct(&value) {
+            return Ok((value, levels - 1));
+        }
+        self.scope()?.listed.push((written, value.clone()));
+        Ok((value, 0))
+    }
+
+    /// Adds a function of the SELECT list to the scope, and returns its only column.
+    fn generated_value(&mut self, call: &Written<'_>, args: Vec<Expr>) -> Result<Expr, SqlError> {
+        let (mut generate, mut parts) = self.set_returning_call(call, args)?;
         // Beside a function with more values, it is padded with NULL.
         generate.field.nullable = true;
         self.pad(std::slice::from_ref(&generate.field));
         let value = parts.swap_remove(0);
         if !parts.is_empty() {
-            return Err(SqlError::new(format!("{name}() returns multiple columns and is only allowed in FROM")));
+            return Err(SqlError::new(format!("{}() returns multiple columns and is only allowed in FROM", call.name)));
         }
-        let scope = self.scope()?;
-        scope.generated.push(generate);
-        scope.listed.push((written, value.clone()));
+        self.scope()?.generated.push(generate);
         Ok(value)
     }
 }

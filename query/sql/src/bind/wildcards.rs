@@ -7,7 +7,7 @@ use sqlparser::ast::{
     ObjectName, RenameSelectItem, SelectItem, SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
 };
 use stoa_error::Cause;
-use stoa_plan::DataType;
+use stoa_plan::{DataType, Expr, TableFunction};
 
 use super::query::text_name;
 use super::scope::{Visible, matches};
@@ -35,7 +35,11 @@ impl Binder<'_> {
                 }
                 Some(last(name)?)
             }
-            Some(SelectItemQualifiedWildcardKind::Expr(other)) => return Err(SqlError::unsupported(format!("{other}.*"))),
+            Some(SelectItemQualifiedWildcardKind::Expr(written)) => {
+                let whole = self.item(written)?;
+                let columns = self.struct_columns(&whole, 1)?;
+                return self.with_star_options(columns, options.unwrap_or(&WildcardAdditionalOptions::default()));
+            }
         };
         let scope = self.scope()?;
         let is_meant = |column: &&Visible| match &table {
@@ -46,7 +50,8 @@ impl Binder<'_> {
             scope.columns().iter().filter(is_meant).filter(|column| column.name != ROW_COLUMN).cloned().collect();
         let is_table = !columns.is_empty();
         if let (false, Some(SelectItemQualifiedWildcardKind::ObjectName(name))) = (is_table, qualifier) {
-            columns = self.struct_columns(name).unwrap_or_default();
+            let parts: Vec<Ident> = name.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
+            columns = self.name(&parts).and_then(|whole| self.struct_columns(&whole, 1)).unwrap_or_default();
         }
         if columns.is_empty() {
             return Err(match &table {
@@ -68,16 +73,41 @@ impl Binder<'_> {
         self.with_star_options(columns, options)
     }
 
-    /// The fields that `name.*` stands for, if the name is that of a struct.
-    fn struct_columns(&mut self, name: &ObjectName) -> Option<Vec<Visible>> {
-        let parts: Vec<Ident> = name.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
-        let whole = self.name(&parts).ok()?;
-        let DataType::Struct(ty) = whole.data_type() else { return None };
-        let columns = ty.fields().iter().enumerate().map(|(at, (name, _))| {
-            let value = self.struct_field(whole.clone(), ty, at);
-            Visible { database: None, table: None, name: name.clone(), value, starred: true, bare: true }
-        });
-        Some(columns.collect())
+    /// The columns of a select item that is `unnest` of a struct; `None` for other items.
+    pub(super) fn unnested_fields(&mut self, written: &SelectItem) -> Result<Option<Vec<Item>>, SqlError> {
+        let (SelectItem::UnnamedExpr(Ast::Function(call)) | SelectItem::ExprWithAlias { expr: Ast::Function(call), .. }) =
+            written
+        else {
+            return Ok(None);
+        };
+        if call.over.is_some() || !call.name.to_string().eq_ignore_ascii_case("unnest") {
+            return Ok(None);
+        }
+        self.forget_volatile_calls();
+        match self.listed_call("unnest", TableFunction::Elements, call) {
+            // The scope keeps the call, so the item does not bind it again.
+            Ok((_, 0)) => Ok(None),
+            Ok((whole, levels)) => Ok(Some(self.struct_columns(&whole, levels)?.into_iter().map(item).collect())),
+            Err(_) if self.scope()?.meets_columns => Ok(None),
+            Err(error) => Err(super::placed(error, &call.name)),
+        }
+    }
+
+    /// The fields of a struct. Inner structs are expanded too, down to `levels`.
+    fn struct_columns(&mut self, whole: &Expr, levels: usize) -> Result<Vec<Visible>, SqlError> {
+        let DataType::Struct(ty) = whole.data_type() else {
+            return Err(SqlError::of_type(format!(".* requires a table or a struct, not {}", whole.data_type().name())));
+        };
+        let mut columns = vec![];
+        for (at, (name, field)) in ty.fields().iter().enumerate() {
+            let copy = self.copied(whole)?;
+            let value = self.struct_field(copy, ty, at);
+            match field {
+                DataType::Struct(_) if levels > 1 => columns.extend(self.struct_columns(&value, levels - 1)?),
+                _ => columns.push(Visible { database: None, table: None, name: name.clone(), value, starred: true, bare: true }),
+            }
+        }
+        Ok(columns)
     }
 
     /// Applies ILIKE, EXCLUDE, REPLACE and RENAME.

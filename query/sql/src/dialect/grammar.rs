@@ -55,6 +55,10 @@ impl StoaGrammar {
         if let Some(call) = as_call(parser, expr, precedence).or_else(|| type_names::postfix_cast(parser, expr)) {
             return Some(call);
         }
+        if let Some((function, tokens)) = distance(parser) {
+            (0..tokens).for_each(|_| parser.advance_token());
+            return Some(parser.parse_subexpr(precedence).map(|right| crate::bind::call(function, vec![expr.clone(), right])));
+        }
         if let Some(test) = is_json(parser, expr) {
             return Some(Ok(test));
         }
@@ -219,6 +223,17 @@ fn null_test(parser: &Parser<'_>) -> Option<fn(Box<Expr>) -> Expr> {
     (ends && keyword(Some(parser.get_current_token())) == Keyword::NoKeyword).then_some(test)
 }
 
+/// The function of the vector operator that is next, and its number of tokens.
+fn distance(parser: &Parser<'_>) -> Option<(&'static str, usize)> {
+    match [0, 1, 2].map(|at| &parser.token_at(parser.index() + at).token) {
+        [Token::Lt, Token::Arrow, _] => Some(("l2_distance", 2)),
+        [Token::Lt, Token::HashArrow, _] => Some(("array_negative_dot_product", 2)),
+        [Token::Lt, Token::Plus, Token::Gt] => Some(("l1_distance", 3)),
+        [Token::Lt, Token::Mul, Token::Gt] => Some(("dot_product", 3)),
+        _ => None,
+    }
+}
+
 /// Whether `**` is next.
 fn is_power(parser: &Parser<'_>) -> bool {
     let (first, second) = (parser.peek_token_ref(), parser.peek_nth_token_ref(1));
@@ -345,6 +360,7 @@ impl Dialect for StoaGrammar {
             Token::Word(_) if glob(parser).is_some() => MATCH,
             Token::Word(_) if null_test(parser).is_some() => self.prec_value(Precedence::Is),
             Token::StringConcat => CONCAT,
+            Token::Lt if distance(parser).is_some() => CONCAT,
             Token::ShiftLeft | Token::ShiftRight => SHIFT,
             Token::Arrow | Token::LongArrow | Token::HashArrow | Token::HashLongArrow => ARROW,
             Token::AtArrow | Token::ArrowAt | Token::HashMinus => CONCAT,
@@ -412,6 +428,10 @@ impl Dialect for StoaGrammar {
     }
 
     fn supports_insert_set(&self) -> bool {
+        true
+    }
+
+    fn supports_select_expr_star(&self) -> bool {
         true
     }
 

@@ -182,7 +182,7 @@ impl Binder<'_> {
         let scope = self.scope()?;
         let (listed, waiting) = (std::mem::take(&mut scope.listed), scope.waiting.len());
         scope.lambda_parameters.splice(..0, lambda.names.iter().map(folded).zip(values));
-        let body = self.expr(&lambda.body);
+        let body = if self.native_types() { self.list_argument(&lambda.body) } else { self.expr(&lambda.body) };
         self.values = scalars;
         let scope = self.scope()?;
         scope.lambda_parameters.drain(..lambda.names.len().min(scope.lambda_parameters.len()));

@@ -1,11 +1,12 @@
 //! The arguments and columns of `unnest` and `generate_subscripts`.
 
+use sqlparser::ast::{Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
 use stoa_plan::functions::{Function, JsonFunction, NestedFunction};
-use stoa_plan::{BinaryOp, DataType, Expr, Generate};
+use stoa_plan::{BinaryOp, DataType, Expr, Generate, TableFunction};
 
 use crate::SqlError;
 use crate::bind::common_type::comparison;
-use crate::bind::literals::cast;
+use crate::bind::literals::{cast, is_text};
 use crate::bind::{Binder, integer, json, lambdas};
 
 /// The arguments of [`stoa_plan::TableFunction::Unnest`], and the type of its values.
@@ -24,6 +25,30 @@ pub(in crate::bind) fn arguments(args: Vec<Expr>) -> Result<(Vec<Expr>, DataType
     Ok((lists, ty))
 }
 
+/// The positional arguments of `unnest`, and the number of levels that `recursive := true` or `max_depth := n` asks for.
+pub(super) fn with_levels(call: &Call) -> Result<(Vec<&Ast>, usize), SqlError> {
+    let FunctionArguments::List(list) = &call.args else { return Ok((crate::bind::calls::plain_arguments("unnest", call)?, 1)) };
+    let (mut args, mut is_recursive, mut depth) = (vec![], false, None);
+    for arg in &list.args {
+        let invalid =
+            || SqlError::new(format!("unnest() has no argument {arg}: expected recursive := true or a positive max_depth"));
+        match arg {
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => args.push(value),
+            FunctionArg::Named { name, arg: FunctionArgExpr::Expr(Ast::Value(option)), .. } => {
+                match (name.value.to_ascii_lowercase().as_str(), &option.value) {
+                    ("recursive", Value::Boolean(value)) => is_recursive = *value,
+                    ("max_depth", Value::Number(digits, _)) if let Ok(levels @ 1..) = digits.parse::<usize>() => {
+                        depth = Some(levels)
+                    }
+                    _ => return Err(invalid()),
+                }
+            }
+            _ => return Err(invalid()),
+        }
+    }
+    Ok((args, depth.unwrap_or(if is_recursive { usize::MAX } else { 1 })))
+}
+
 /// The fields of a struct.
 pub(in crate::bind) fn fields_of(row: &Expr) -> Vec<Expr> {
     let function = Function::Nested(NestedFunction::StructExtract);
@@ -32,6 +57,24 @@ pub(in crate::bind) fn fields_of(row: &Expr) -> Vec<Expr> {
 }
 
 impl Binder<'_> {
+    /// The function and arguments for `unnest([a, b])`. The values have the type that they would have in the list.
+    pub(super) fn literal_elements(&mut self, values: Vec<Expr>) -> Result<(TableFunction, Vec<Expr>), SqlError> {
+        let has = |test: fn(DataType) -> bool| values.iter().any(|value| test(value.data_type()));
+        let has_nested = has(DataType::is_nested);
+        let parses = self.native_types() && has(is_text) && has(|ty| !is_text(ty) && ty != DataType::Null);
+        if !has_nested && !parses && (has(is_text) || !has(|ty| ty == DataType::Interval)) {
+            return Ok((TableFunction::Elements, values));
+        }
+        let list = self.list(values.clone())?;
+        let values = match list.data_type().element() {
+            Some(DataType::Interval) => return Ok((TableFunction::Unnest, vec![list])),
+            Some(ty) => values.into_iter().map(|value| cast(value, ty)).collect::<Result<_, _>>()?,
+            None if has_nested => values.into_iter().map(json::as_json).collect::<Result<_, _>>()?,
+            None => values,
+        };
+        Ok((TableFunction::Elements, values))
+    }
+
     /// The bounds of the series that `generate_subscripts(list, dimension)` returns. Further dimensions are those of the first element.
     pub(in crate::bind) fn subscript_bounds(&mut self, args: &[Expr]) -> Result<Vec<Expr>, SqlError> {
         let (mut list, dimension) = match args {

@@ -8,6 +8,7 @@ use crate::bind::Binder;
 use crate::bind::common_type::converted;
 use crate::bind::constructors::prints_alike;
 use crate::bind::literals::{cast, is_text, plain_text};
+use crate::bind::string_constants::parsed_like;
 
 /// The class of each argument.
 pub(super) fn classes(function: NestedFunction) -> impl Iterator<Item = Takes> {
@@ -45,6 +46,10 @@ impl Binder<'_> {
         let adapts = of_column.is_some() || self.native_types() || !mixes_values(function);
         let parses = self.native_types() || !(element.is_numeric() || element.is_nested() || element == DataType::Bool);
         let has_text = classes(function).zip(&args).filter_map(shared_type).any(|ty| ty == DataType::Utf8);
+        // A column of strings is not converted to the type of what is added to it.
+        let is_text_column =
+            |(takes, arg): (Takes, &Expr)| !matches!(arg, Expr::Literal(_)) && shared_type((takes, arg)) == Some(DataType::Utf8);
+        let becomes_text = self.native_types() && mixes_values(function) && containers().any(is_text_column);
         let coerce = |(takes, arg): (Takes, Expr)| {
             let (own, is_constant) = (shared_type((takes, &arg)), matches!(arg, Expr::Literal(_)));
             let target = if takes == Takes::Element { element } else { DataType::list(element) };
@@ -54,6 +59,10 @@ impl Binder<'_> {
                 }
                 (Takes::Vector | Takes::Map, _) | (_, None) => Ok(arg),
                 (Takes::Element, _) if element.is_json() => cast(crate::bind::json::as_json(arg)?, element),
+                (_, Some(own)) if becomes_text && !own.is_nested() && !own.is_json() => {
+                    cast(arg, if takes == Takes::Element { DataType::Utf8 } else { DataType::list(DataType::Utf8) })
+                }
+                (_, Some(own)) if own.is_nested() && self.native_types() => Ok(parsed_like(arg, target)),
                 // A string need not be a label.
                 (Takes::CommonList, Some(DataType::Enum(_))) if has_text && mixes_values(function) => {
                     cast(arg, DataType::list(DataType::Utf8))

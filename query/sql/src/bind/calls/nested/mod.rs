@@ -4,10 +4,11 @@ mod coercion;
 mod json_overloads;
 mod names;
 
-use stoa_plan::functions::{Function, NestedFunction, Nulls, TextFunction};
-use stoa_plan::{DataType, Expr, Literal, UnaryOp, Value};
+use stoa_plan::functions::{ConditionFunction, Function, NestedFunction, Nulls, TextFunction};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 use crate::SqlError;
+use crate::bind::cases::chosen;
 use crate::bind::elements::unmarked;
 use crate::bind::literals::{cast, folded};
 use crate::bind::{Binder, boolean, json, null};
@@ -89,8 +90,34 @@ impl Binder<'_> {
         }
     }
 
-    /// The nested function of a call. `length`, `contains` and `reverse` have one for lists and maps.
-    pub(super) fn nested_overload(&self, function: Function, args: &[Expr]) -> Option<NestedFunction> {
+    /// Binds a call that has another meaning for lists, maps or documents. `None` leaves the arguments unchanged.
+    pub(super) fn container_call(&mut self, function: Function, args: &mut Vec<Expr>) -> Result<Option<Expr>, SqlError> {
+        if let Some(function) = self.nested_overload(function, args) {
+            return self.nested_call(function, std::mem::take(args)).map(Some);
+        }
+        match (function, &args[..]) {
+            (Function::Text(TextFunction::Repeat), [list, count])
+                if self.native_types() && list.data_type().element().is_some() =>
+            {
+                let indexes = self.nested_call(NestedFunction::Range, vec![count.clone()])?;
+                let copies = self.transform_list(indexes, |binder, _| binder.copied(list))?;
+                let present = folded(Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(list.clone()) });
+                chosen(vec![present], vec![self.nested_call(NestedFunction::Flatten, vec![copies])?]).map(Some)
+            }
+            // Equal documents can differ in their text.
+            (Function::Condition(ConditionFunction::NullIf), [value, other])
+                if value.data_type().is_json() && (other.data_type().is_json() || json::is_document(other)) =>
+            {
+                let copy = self.copied(value)?;
+                let equal = self.compared(BinaryOp::Eq, copy, other.clone())?;
+                chosen(vec![equal], vec![null(other.data_type()), value.clone()]).map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// The nested function of a call. Some string functions have one for lists and maps.
+    fn nested_overload(&self, function: Function, args: &[Expr]) -> Option<NestedFunction> {
         let (function, first) = match function {
             Function::Nested(function) => return Some(function),
             Function::Text(function) => (function, args.first()?),
@@ -99,7 +126,13 @@ impl Binder<'_> {
         let (ty, is_array) = (first.data_type(), json::is_array(first));
         let is_list = ty.element().is_some() || ty == DataType::JsonArray;
         let is_map = self.native_types() && matches!(ty, DataType::Map(_));
+        let given = || args.iter().map(Expr::data_type).filter(|ty| *ty != DataType::Null);
         match function {
+            TextFunction::Concat
+                if self.native_types() && given().next().is_some() && given().all(|ty| ty.element().is_some()) =>
+            {
+                Some(NestedFunction::ListConcat)
+            }
             TextFunction::Length if is_list || is_map => Some(NestedFunction::ListLength),
             TextFunction::Reverse if is_list || is_array => Some(NestedFunction::ListReverse),
             TextFunction::Contains if is_list || is_array => Some(NestedFunction::ListContains),

@@ -194,6 +194,11 @@ impl Binder<'_> {
                 | FunctionArg::Unnamed(FunctionArgExpr::Expr(value @ Ast::Identifier(name))) => {
                     fields.push((name.value.clone(), self.expr(value)?));
                 }
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(value @ Ast::CompoundIdentifier(parts)))
+                    if let Some(name) = parts.last() =>
+                {
+                    fields.push((name.value.clone(), self.expr(value)?));
+                }
                 other => return Err(SqlError::new(format!("the argument {other} of {name} needs a name: write name := value"))),
             }
         }
