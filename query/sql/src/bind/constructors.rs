@@ -144,13 +144,6 @@ impl Binder<'_> {
     }
 }
 
-/// A string literal as a nested value, unless the cast would change the JSON that it spells.
-fn parsed(text: &Expr, ty: DataType) -> Option<Expr> {
-    let value = is_text_literal(text).then(|| cast(text.clone(), ty))?.ok()?;
-    let normal = |value: &Expr| json::document(value.clone()).ok().map(|value| json::call(JsonFunction::Normal, vec![value]));
-    (!json::is_document(text) || *text == string("{}") || normal(text) == normal(&value)).then_some(value)
-}
-
 /// A value in the type that it has inside a nested one.
 fn child(value: Expr) -> Result<Expr, SqlError> {
     match value.data_type() {

@@ -18,7 +18,20 @@ pub(super) fn parsed_beside(values: Vec<Expr>) -> Vec<Expr> {
     // A whole string needs a type for every part.
     let whole = values.iter().filter(|value| !is_text_literal(value)).map(|value| with_strings_as(value, Some(common)));
     let common = common_type(&whole.collect::<Vec<_>>()).unwrap_or(common);
-    values.into_iter().map(|value| parsed_like(value, common)).collect()
+    values.into_iter().map(|value| if is_rounded(&value, common) { value } else { parsed_like(value, common) }).collect()
+}
+
+/// Whether a string constant has numbers that a nested type would round.
+fn is_rounded(text: &Expr, ty: DataType) -> bool {
+    let is_exact = |leaf: DataType| leaf.is_integer() || matches!(leaf, DataType::Decimal { .. });
+    if !is_text_literal(text) || !ty.contains(&is_exact) {
+        return false;
+    }
+    let Ok(wide) = ty.map_leaves(&|leaf| if is_exact(leaf) { DataType::Float64 } else { leaf }) else { return false };
+    match (cast(text.clone(), wide), cast(text.clone(), ty).and_then(|value| cast(value, wide))) {
+        (Ok(written), Ok(kept)) => written != kept,
+        _ => false,
+    }
 }
 
 /// `value` with its string constants in the types that `model` has in their place, or unchanged if one is not valid.
