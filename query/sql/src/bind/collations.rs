@@ -10,8 +10,12 @@ use super::literals::{cast, folded, is_text, plain_text, string};
 use super::{Binder, cases, common_type, constructors, null, zones};
 use crate::SqlError;
 
-/// The collation of an operation on values of these types, if any has one.
+/// The collation of an operation on values of these types, if any has one. A binary operand makes it compare bytes.
 pub(super) fn common(types: impl IntoIterator<Item = DataType>) -> Result<Option<Collation>, SqlError> {
+    let types: Vec<DataType> = types.into_iter().collect();
+    if types.contains(&DataType::Binary) {
+        return Ok(None);
+    }
     let of = |ty| if let DataType::Collated(collation) = ty { Some(collation) } else { None };
     let all: Vec<Collation> = types.into_iter().filter_map(of).collect();
     // A third collation may settle the conflict of two others.

@@ -107,11 +107,21 @@ pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
 
 /// Nested values in their common type, or as JSON if there is none.
 fn with_nested(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
+    let own = exprs.iter().find(|expr| !matches!(expr, Expr::Literal(_))).map(Expr::data_type);
+    let parsed = |expr: Expr| match (&expr, own) {
+        (Expr::Literal(literal), Some(own))
+            if let Some(ty) = with_parsed_strings(literal.ty, own)
+                && cast_value(literal.value.clone(), literal.ty, ty, false).is_ok() =>
+        {
+            cast(expr.clone(), ty).unwrap_or(expr)
+        }
+        _ => expr,
+    };
+    let exprs: Vec<Expr> = exprs.into_iter().map(parsed).collect();
     // JSON text is compared as JSON, since a cast could round its numbers or drop its keys.
     let is_array_literal = |expr: &Expr| is_text_literal(expr) && (!json::is_document(expr) || *expr == json::text("{}"));
     let types: Vec<DataType> = exprs.iter().filter(|expr| !is_array_literal(expr)).map(Expr::data_type).collect();
     // A constant takes the type of a column where that is lossless, and the precision of a vector in any case.
-    let own = exprs.iter().find(|expr| !matches!(expr, Expr::Literal(_))).map(Expr::data_type);
     let suits = |ty: &DataType| {
         exprs.iter().all(|expr| {
             expr.data_type() == *ty || matches!(expr, Expr::Literal(_)) && (matches!(ty, DataType::Vector(_)) || fits(expr, *ty))
@@ -125,6 +135,24 @@ fn with_nested(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         }
     }
     exprs.into_iter().map(|expr| if expr.data_type().is_nested() { cast(expr, DataType::Json) } else { Ok(expr) }).collect()
+}
+
+/// The type of a constant whose strings are read as the UUIDs, times or intervals that `other` has in their place.
+fn with_parsed_strings(constant: DataType, other: DataType) -> Option<DataType> {
+    let part = |constant, other| with_parsed_strings(constant, other).unwrap_or(constant);
+    match (constant, other) {
+        (DataType::Utf8, DataType::List(list)) => with_parsed_strings(constant, list.element()).map(|_| other),
+        (DataType::Utf8, _) => {
+            matches!(family(other), Family::Uuid | Family::Time | Family::Clock | Family::Interval).then_some(other)
+        }
+        (DataType::List(a), DataType::List(b)) => with_parsed_strings(a.element(), b.element()).map(DataType::list),
+        (DataType::Map(a), DataType::Map(b)) => DataType::map(part(a.key(), b.key()), part(a.value(), b.value())).ok(),
+        (DataType::Struct(a), DataType::Struct(b)) => {
+            let fields = a.fields().iter().map(|(name, ty)| Some((name.clone(), part(*ty, b.fields()[b.position(name)?].1))));
+            DataType::structure(fields.collect::<Option<_>>()?).ok()
+        }
+        _ => None,
+    }
 }
 
 /// Values of which some are ENUMs or collated strings. A column that is compared with constants keeps its type.
