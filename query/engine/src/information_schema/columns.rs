@@ -26,14 +26,14 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
     let mut all = vec![];
     for (name, columns, _) in TABLES {
         for (at, (column, ty)) in (1..).zip(typed(columns)) {
-            all.push(row((NAME, name), at, ty, "", &Column { name: column, nullable: true, ..Column::default() }));
+            all.push(row(source, (NAME, name), at, ty, "", &Column { name: column, nullable: true, ..Column::default() }));
         }
     }
     for table in source.tables()? {
         for (at, column) in table.def.columns.iter().enumerate() {
             let ty = column.logical_type();
             let place = (&*table.database, &*table.def.name);
-            all.push(row(place, at as u64 + 1, ty, &column.sql_type, &of_table(&table.def, at)?));
+            all.push(row(source, place, at as u64 + 1, ty, &column.sql_type, &of_table(&table.def, at)?));
         }
     }
     for (database, name, definition) in source.views()? {
@@ -42,7 +42,7 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
         let Ok(fields) = crate::session::view_columns(&definition, &source.view.on(&*store)) else { continue };
         for (at, field) in (1..).zip(fields) {
             let column = Column { name: &field.name, nullable: field.nullable, ..Column::default() };
-            all.push(row((&database, &name), at, field.ty, "", &column));
+            all.push(row(source, (&database, &name), at, field.ty, "", &column));
         }
     }
     Ok(all)
@@ -72,8 +72,11 @@ fn of_table(def: &TableDef, at: usize) -> Result<Column<'_>> {
     Ok(Column { name: &column.name, nullable: column.nullable, default, key, extra, generation })
 }
 
-fn row((database, table): (&str, &str), at: u64, ty: DataType, declared: &str, column: &Column<'_>) -> Row {
-    let of = MySqlType::of(ty, declared);
+fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, ty: DataType, declared: &str, column: &Column<'_>) -> Row {
+    let mut of = MySqlType::of(ty, declared);
+    if ty.is_nested() && source.view.native_types {
+        (of.name, of.shown) = (ty.name(), of.declared.clone());
+    }
     let optional = |value: Option<u64>| value.map_or(Value::Null, number);
     let collation = if let DataType::Collated(collation) = ty { Some(collation) } else { None };
     let is_text = matches!(ty, DataType::Utf8 | DataType::Enum(_) | DataType::Collated(_));

@@ -115,7 +115,13 @@ impl Session {
     /// The tables that a statement sees.
     pub(super) fn view(&self) -> WithFiles<'_> {
         WithFiles {
-            view: View { store: &*self.store, temporary: &self.temporary, zone: self.zone(), clients: self.clients.as_deref() },
+            view: View {
+                store: &*self.store,
+                temporary: &self.temporary,
+                zone: self.zone(),
+                native_types: self.native_types(),
+                clients: self.clients.as_deref(),
+            },
             files: &self.files,
             session: self,
         }

@@ -52,6 +52,8 @@ pub(crate) struct View<'a> {
     pub(super) temporary: &'a Temporary,
     /// The time zone of the session.
     pub(super) zone: Zone,
+    /// The session's setting, which `information_schema` follows.
+    pub(crate) native_types: bool,
     /// The clients of the session's server.
     pub(crate) clients: Option<&'a dyn Clients>,
 }
