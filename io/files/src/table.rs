@@ -19,7 +19,7 @@ pub struct Column {
     pub nullable: bool,
     /// The most characters of a text, where the declared type has a limit.
     pub max_length: Option<usize>,
-    /// The type as messages name it.
+    /// The type as messages name it. A TIMESTAMPTZ has exactly that name, which tells it from a TIMESTAMP.
     pub sql_type: String,
     /// The value of rows that do not have the column: an array of one row.
     pub default: Option<ArrayRef>,
@@ -33,8 +33,7 @@ impl Column {
 
     /// Whether its TIMESTAMPs are points in time, as clocks of UTC show them.
     pub(crate) fn is_instant(&self) -> bool {
-        let declared = self.sql_type.to_ascii_uppercase();
-        matches!(self.ty, DataType::Timestamp(..)) && (declared.contains("TZ") || declared.contains("WITH TIME ZONE"))
+        self.sql_type == stoa_plan::DataType::Instant.name()
     }
 }
 

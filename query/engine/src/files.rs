@@ -21,7 +21,7 @@ pub fn file_table(def: &TableDef, inferred: bool) -> Result<Table> {
             ty: column.ty.clone(),
             nullable: column.nullable,
             max_length: column.max_length(),
-            sql_type: column.sql_type.clone(),
+            sql_type: if column.is_instant() { column.logical_type().name() } else { column.sql_type.clone() },
             default: match def.computed(ordinal) {
                 // Columns of this type are computed when the rows are written.
                 Some(_) => Some(new_null_array(&DataType::Null, 1)),
