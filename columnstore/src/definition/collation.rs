@@ -8,11 +8,18 @@ use stoa_types::{Collation, KeyColumn};
 
 use super::{ColumnDef, TableDef};
 use crate::Datum;
+use crate::values::normal::normalized;
 use crate::values::sharding::{rows_by_partition, value_hash};
 
 /// The array that is hashed and compared in place of the values of a key column.
 #[must_use]
 pub fn comparison_key(column: KeyColumn, values: &ArrayRef) -> ArrayRef {
+    // Every storable nested type has a normal form.
+    if values.data_type().is_nested()
+        && let Ok(normal) = normalized(values)
+    {
+        return normal;
+    }
     let Some(collation) = column.collation else { return Arc::clone(values) };
     if let Some(dictionary) = values.as_any_dictionary_opt() {
         return dictionary.with_values(comparison_key(column, dictionary.values()));

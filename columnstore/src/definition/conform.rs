@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::cast::{cast, check_digits};
 use super::{ColumnDef, TableDef};
 use crate::values::nested::Parts;
+use crate::values::normal::repeated_key;
 use crate::{Error, Result};
 
 /// How messages name the rows of a batch.
@@ -167,6 +168,16 @@ fn as_declared(column: &ColumnDef, array: ArrayRef) -> std::result::Result<Array
 fn nested_as_declared(column: &ColumnDef, array: &ArrayRef) -> std::result::Result<ArrayRef, Violation> {
     let invalid = |error: Error| Violation::new(Cause::WrongValue, 0, error.to_string());
     let Parts { offsets, children } = Parts::of(array).map_err(invalid)?;
+    if let Some((expected, offsets)) = column.list_length().zip(offsets.as_ref())
+        && let Some((row, length)) =
+            offsets.lengths().enumerate().find(|(row, length)| *length != expected && array.is_valid(*row))
+    {
+        return Err(Violation::new(
+            Cause::WrongValue,
+            row,
+            format!("a list of length {length} does not fit {}", column.sql_type),
+        ));
+    }
     let in_parent = |child: &ColumnDef, inner: Violation| match &offsets {
         Some(offsets) => {
             let row = offsets.partition_point(|start| *start as usize <= inner.row) - 1;
@@ -181,8 +192,17 @@ fn nested_as_declared(column: &ColumnDef, array: &ArrayRef) -> std::result::Resu
         }
         .map_err(|inner| in_parent(&child, inner))
     };
-    let children = column.children().into_iter().zip(children).map(checked).collect::<std::result::Result<_, _>>()?;
-    Parts { offsets, children }.assemble(&column.ty, array.len(), array.nulls().cloned()).map_err(invalid)
+    let keys = |children: &[ArrayRef]| array.as_map_opt().map(|_| children[0].as_struct().column(0).clone());
+    let given = keys(&children);
+    let children: Vec<_> = column.children().into_iter().zip(children).map(checked).collect::<std::result::Result<_, _>>()?;
+    // Rounding can make the keys of a map equal.
+    if let (Some(given), Some(keys), Some(offsets)) = (given, keys(&children), &offsets)
+        && !Arc::ptr_eq(&given, &keys)
+        && let Some(row) = repeated_key(offsets, &keys).map_err(invalid)?
+    {
+        return Err(Violation::new(Cause::WrongValue, row, format!("duplicate map key in {}", column.sql_type)));
+    }
+    Parts { offsets, children }.assemble(&column.ty, array.nulls().cloned()).map_err(invalid)
 }
 
 /// UUIDs in lower case with hyphens, or the first string that is none.

@@ -49,6 +49,13 @@ impl ColumnDef {
         self.parameter().filter(|_| matches!(self.ty, Arrow::Utf8View | Arrow::Binary))
     }
 
+    /// The `n` of a list declared as `T[n]`. Several dimensions have none, since PostgreSQL and DuckDB read them in opposite order.
+    pub(super) fn list_length(&self) -> Option<usize> {
+        let (element, length) = self.sql_type.strip_suffix(']')?.rsplit_once('[')?;
+        let applies = matches!(self.ty, Arrow::List(_)) && !element.trim_end().ends_with(']');
+        length.trim().parse().ok().filter(|length| applies && *length > 0)
+    }
+
     /// Whether its strings are JSON documents.
     #[must_use]
     pub fn is_json(&self) -> bool {
@@ -125,13 +132,24 @@ impl ColumnDef {
             }
             Arrow::Map(..) => vec![self.sql_type.as_str()],
             Arrow::Struct(_) if self.sql_type.to_ascii_uppercase().starts_with("MAP") => arguments(&self.sql_type),
-            Arrow::Struct(_) => arguments(&self.sql_type).into_iter().map(without_field_name).collect(),
+            Arrow::Struct(_) => arguments(&self.sql_type).into_iter().map(without_field_name).map(without_options).collect(),
             _ => vec![],
         };
         let children = child_fields(&self.ty).iter().enumerate().map(|(at, field)| {
             let annotated =
                 DataType::from_field(field).filter(|ty| matches!(ty, DataType::Uuid | DataType::Enum(_)) || ty.is_json());
-            let sql_type = annotated.map_or_else(|| declared.get(at).map_or("", |text| text.trim()).to_owned(), DataType::name);
+            let sql_type = match (annotated, declared.get(at).map_or("", |text| text.trim())) {
+                (Some(ty), _) => ty.name(),
+                (_, text)
+                    if self.sql_type.ends_with(']')
+                        && let Some(element) = without_array_suffix(text) =>
+                {
+                    format!("{element}[]")
+                }
+                (_, text) if text.eq_ignore_ascii_case("TIMESTAMP_S") => "TIMESTAMP(0)".to_owned(),
+                (_, text) if text.eq_ignore_ascii_case("TIMESTAMP_MS") => "TIMESTAMP(3)".to_owned(),
+                (_, text) => text.to_owned(),
+            };
             ColumnDef {
                 name: field.name().clone(),
                 ty: field.data_type().clone(),
@@ -194,4 +212,15 @@ fn arguments(declared: &str) -> Vec<&str> {
 fn without_field_name(field: &str) -> &str {
     let is_separator = |c: char| c.is_whitespace() || c == ':';
     unquoted(field).find(|(_, c)| is_separator(*c)).map_or(field, |(at, _)| field[at..].trim_start_matches(is_separator))
+}
+
+/// `T` of `T NOT NULL`, `T COMMENT 'text'` and the like.
+fn without_options(declared: &str) -> &str {
+    let mut depth = 0;
+    let precedes_option = |&(at, c): &(usize, char)| {
+        depth += i32::from(matches!(c, '(' | '<')) - i32::from(matches!(c, ')' | '>'));
+        let word = declared[at..].trim_start().split([' ', '\'', '"']).next().unwrap_or_default();
+        depth == 0 && c == ' ' && ["NOT", "NULL", "COMMENT", "COLLATE"].iter().any(|option| word.eq_ignore_ascii_case(option))
+    };
+    unquoted(declared).find(precedes_option).map_or(declared, |(at, _)| &declared[..at])
 }

@@ -262,7 +262,7 @@ impl Body {
                 _ => self.read_integers::<i128>(ty, first_row, rows, selection, nulls),
             },
             Body::ScaledFloat(body) => fixed_array(ty, body.read(first_row, rows, selection).into(), count, nulls),
-            Body::Nested(body) => body.read(first_row..first_row + rows, selection)?.assemble(ty, count, nulls),
+            Body::Nested(body) => body.read(first_row..first_row + rows, selection)?.assemble(ty, nulls),
             Body::Shredded(body) => body.read(RowSpan { first: first_row, rows, selection }),
             Body::Uuid(body) => text_array(kind, body.read(first_row, rows, selection), nulls),
             Body::Fsst(body) => text_array(kind, body.read(first_row, rows, selection).map_err(damaged)?, nulls),

@@ -88,7 +88,7 @@ fn read_column(ty: &DataType, rows: usize, reader: &mut Reader) -> Result<ArrayR
     let nulls = Nulls::open(reader, rows).map_err(damaged)?;
     let nulls = if rows == 0 { None } else { nulls.read(0, rows, None) };
     if let Some(shape) = Shape::of(ty) {
-        return read_parts(ty, shape, rows, reader)?.assemble(ty, rows, nulls);
+        return read_parts(ty, shape, rows, reader)?.assemble(ty, nulls);
     }
     if let Some(width) = width(kind) {
         let values = reader.take(rows.checked_mul(width).ok_or_else(|| damaged("too many rows"))?).map_err(damaged)?;

@@ -253,7 +253,7 @@ impl MemoryRows {
 
 /// Columns as one that shares nothing with them.
 fn join(parts: &[&dyn Array]) -> Result<ArrayRef> {
-    crate::disk::mapped::compact_strings(sizes::joined(parts)?)
+    crate::disk::mapped::compact_strings(&sizes::joined(parts)?)
 }
 
 #[cfg(test)]

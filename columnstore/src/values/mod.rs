@@ -2,6 +2,7 @@
 
 pub(crate) mod native;
 pub(crate) mod nested;
+pub(crate) mod normal;
 pub(crate) mod sharding;
 pub(crate) mod sizes;
 pub(crate) mod types;

@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, FixedSizeListArray, Float32Array, IntervalMonthDayNanoArray, ListArray, MapArray,
-    StructArray, UInt32Array,
-};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Float32Array, IntervalMonthDayNanoArray, UInt32Array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::{nullif, take};
 use arrow::datatypes::{
@@ -80,7 +77,7 @@ impl Parts {
             return Parts::of_list(offsets, elements, nulls);
         }
         let children: Vec<ArrayRef> = match (array.data_type(), Shape::of(array.data_type())) {
-            (ty, None) => return Err(not_composite(ty)),
+            (ty, None) => return Err(Error::Invalid(format!("a column cannot be of type {ty}"))),
             (_, Some(Shape::Vector(width))) => {
                 let floats = array.as_fixed_size_list().values().as_primitive::<Float32Type>();
                 let visible = |own: &NullBuffer| {
@@ -122,32 +119,14 @@ impl Parts {
     }
 
     /// The inverse of [`Parts::of`]. The children have the [`child_types`].
-    pub(crate) fn assemble(self, ty: &DataType, rows: usize, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
-        Ok(match (ty, self.offsets, &self.children[..]) {
-            (DataType::List(field), Some(offsets), [elements]) => {
-                Arc::new(ListArray::try_new(field.clone(), offsets, elements.clone(), nulls)?)
-            }
-            (DataType::Map(field, sorted), Some(offsets), [entries]) => {
-                let entries = entries.as_struct_opt().ok_or_else(|| not_composite(ty))?;
-                Arc::new(MapArray::try_new(field.clone(), offsets, entries.clone(), nulls, *sorted)?)
-            }
-            (DataType::FixedSizeList(field, width), None, [floats]) => {
-                Arc::new(FixedSizeListArray::try_new(field.clone(), *width, floats.clone(), nulls)?)
-            }
-            (DataType::Struct(fields), None, _) => {
-                Arc::new(StructArray::try_new_with_length(fields.clone(), self.children, nulls, rows)?)
-            }
-            (DataType::Interval(_), None, [months, days, nanoseconds]) => {
-                let [months, days] = [months, days].map(|part| part.as_primitive::<Int32Type>().values());
-                let parts = months.iter().zip(days).zip(nanoseconds.as_primitive::<Int64Type>().values());
-                let values = parts.map(|((months, days), nanoseconds)| IntervalMonthDayNano::new(*months, *days, *nanoseconds));
-                Arc::new(IntervalMonthDayNanoArray::try_new(values.collect(), nulls)?)
-            }
-            _ => return Err(not_composite(ty)),
-        })
+    pub(crate) fn assemble(self, ty: &DataType, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+        let Parts { offsets, children } = self;
+        let (DataType::Interval(_), [months, days, nanoseconds]) = (ty, &children[..]) else {
+            return Ok(stoa_nested::Parts { offsets, children, nulls }.assemble(ty)?);
+        };
+        let [months, days] = [months, days].map(|part| part.as_primitive::<Int32Type>().values());
+        let parts = months.iter().zip(days).zip(nanoseconds.as_primitive::<Int64Type>().values());
+        let values = parts.map(|((months, days), nanoseconds)| IntervalMonthDayNano::new(*months, *days, *nanoseconds));
+        Ok(Arc::new(IntervalMonthDayNanoArray::try_new(values.collect(), nulls)?))
     }
-}
-
-fn not_composite(ty: &DataType) -> Error {
-    Error::Invalid(format!("a column cannot be of type {ty}"))
 }

@@ -110,7 +110,7 @@ fn nested(ty: &Sql) -> Result<DataType, SqlError> {
         _ => match (element(ty).map_or(Ok(DataType::Json), child)?, ty) {
             (DataType::Json, _) => DataType::JsonArray,
             (DataType::Float32, Sql::Array(ArrayElemTypeDef::SquareBracket(_, Some(size)))) => DataType::vector(*size)?,
-            // As in PostgreSQL, a declared size does not constrain a list.
+            // A declared size is a limit of the column, like that of a VARCHAR.
             (element, _) => DataType::list(element).check_limits()?,
         },
     })

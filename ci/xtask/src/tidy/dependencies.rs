@@ -15,7 +15,7 @@ const LAYERS: [(&str, &[&str]); 35] = [
     ("base/replication", &[]),
     ("base/scheduler", &[]),
     ("base/types", &[]),
-    ("columnstore", &["kernels", "json", "types", "schema", "error", "scheduler"]),
+    ("columnstore", &["kernels", "json", "nested", "types", "schema", "error", "scheduler"]),
     ("query/plan", &["kernels", "types", "schema"]),
     ("query/functions", &["kernels", "json", "nested", "error", "plan"]),
     ("io/files", &["kernels", "schema", "error", "scheduler", "plan", "functions"]),

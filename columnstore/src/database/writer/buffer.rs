@@ -53,7 +53,7 @@ impl BufferedRows {
             return Ok(BufferedRows { columns: Arc::clone(columns), picked: Some(picked), bytes, origin });
         }
         let picked = UInt32Array::from(picked);
-        let copied = columns.iter().map(|c| compact_strings(take(c, &picked, None)?)).collect::<Result<Vec<_>>>()?;
+        let copied = columns.iter().map(|c| compact_strings(&take(c, &picked, None)?)).collect::<Result<Vec<_>>>()?;
         Ok(BufferedRows::all(copied.into(), origin))
     }
 

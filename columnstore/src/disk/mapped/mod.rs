@@ -20,7 +20,7 @@ use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU64, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::{Array, ArrayData, ArrayRef, AsArray, make_array};
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray};
 use arrow::buffer::Buffer;
 use arrow::datatypes::DataType;
 use arrow::downcast_primitive_array;
@@ -161,21 +161,14 @@ pub fn in_memory(array: &ArrayRef) -> Result<ArrayRef> {
     }
     // One array alone would not be copied.
     let copy = arrow::compute::concat(&[array.as_ref(), &array.slice(0, 0)])?;
-    compact_strings(copy)
+    compact_strings(&copy)
 }
 
 /// Copies the strings of an array, at any depth, out of the buffers that they share with other values.
-pub(crate) fn compact_strings(array: ArrayRef) -> Result<ArrayRef> {
-    if let Some(strings) = array.as_string_view_opt() {
-        return Ok(Arc::new(strings.gc()));
-    }
-    if !array.data_type().is_nested() {
-        return Ok(array);
-    }
-    let data = array.to_data();
-    let children = data.child_data().iter().map(|child| Ok(compact_strings(make_array(child.clone()))?.to_data()));
-    let children = children.collect::<Result<_>>()?;
-    Ok(make_array(data.into_builder().child_data(children).build()?))
+pub(crate) fn compact_strings(array: &ArrayRef) -> Result<ArrayRef> {
+    stoa_nested::map_leaves(array, &|leaf| {
+        Ok(leaf.as_string_view_opt().map_or_else(|| Arc::clone(leaf), |strings| Arc::new(strings.gc())))
+    })
 }
 
 fn has_mapped_buffer(data: &ArrayData) -> bool {

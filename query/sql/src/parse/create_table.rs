@@ -269,7 +269,11 @@ fn untyped_column(name: String) -> ColumnDef {
 /// A column whose type is next.
 pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Result<ColumnDef, SqlError> {
     let (place, tokens) = (cursor.place(), cursor.rest());
-    let written = |cursor: &Cursor<'_>| lines.slice(&tokens[..tokens.len() - cursor.rest().len()]).to_owned();
+    // Storage reads limits from this text, so comments and line breaks become single spaces.
+    let written = |cursor: &Cursor<'_>| {
+        let runs = tokens[..tokens.len() - cursor.rest().len()].chunk_by(|a, b| a.span.end == b.span.start);
+        runs.map(|run| lines.slice(run)).collect::<Vec<_>>().join(" ")
+    };
     if let Some((ty, sql_type)) = computed::serial(cursor) {
         let numbered = Computed::Numbered { sequence: CreateSequence::default(), zero: false };
         let column = ColumnDef { ty, sql_type: sql_type.to_owned(), nullable: false, ..untyped_column(name) };

@@ -404,6 +404,7 @@ fn keeps_values(old: &ColumnDef, new: &ColumnDef) -> bool {
     let finer = new.second_digits().is_none_or(|after| old.second_digits().is_some_and(|before| before <= after));
     let is_free = matches!(new.logical_type(), DataType::Utf8 | DataType::Collated(_)) || old.is_json() && new.is_json();
     // The declaration of a nested type may limit its elements.
-    let is_same = old.logical_type() == new.logical_type() && (!new.ty.is_nested() || old.sql_type == new.sql_type);
+    let is_same =
+        old.logical_type() == new.logical_type() && (!new.ty.is_nested() || old.sql_type.eq_ignore_ascii_case(&new.sql_type));
     new.ty == old.ty && wider && finer && (is_free || is_same)
 }

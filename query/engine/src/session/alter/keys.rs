@@ -49,12 +49,13 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
     Ok(TableDef { reference: Vec::is_empty(&common), shard_key: common, ..keyed })
 }
 
-/// A key column can only be cast from one integer type to another, or change its collation.
+/// A key column can only be cast between integer types or between JSON and nested types, or change its collation.
 pub(super) fn check_conversion(def: &TableDef, ordinal: usize, to: &ColumnDef, has_using: bool) -> Result<()> {
     let unique = def.unique_keys.iter().flat_map(|key| &key.columns);
     let from = &def.columns[ordinal];
     let recollates = is_collatable(from) && is_collatable(to) && from.collation() != to.collation();
-    if ((recollates || from.ty.is_integer() && to.ty.is_integer()) && !has_using)
+    let is_composite = |column: &ColumnDef| column.ty.is_nested() || column.is_json();
+    if ((recollates || is_composite(from) && is_composite(to) || from.ty.is_integer() && to.ty.is_integer()) && !has_using)
         || !def.shard_key.iter().chain(&def.sort_key).chain(unique).any(|key| *key == ordinal as u32)
     {
         return Ok(());
