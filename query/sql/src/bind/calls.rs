@@ -201,6 +201,7 @@ impl Binder<'_> {
                 Takes::Number | Takes::Fraction | Takes::Double => self.number(value)?,
                 Takes::Json if value.data_type().is_nested() => json::document(value)?,
                 Takes::Json => plain_text(self.as_member(value)?),
+                Takes::Bytes if value.data_type() == DataType::Uuid => self.text(value)?,
                 Takes::Bytes | Takes::Time | Takes::Clock | Takes::DateOrTime | Takes::TimeOrInterval if is_member => {
                     self.text(value)?
                 }

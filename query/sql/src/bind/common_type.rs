@@ -6,6 +6,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::keys::{Purpose, comparison_key};
 use super::literals::{cast, folded, is_text_literal, plain_text};
+use super::string_constants::parsed_like;
 use super::{collations, json, null, zones};
 use crate::SqlError;
 
@@ -108,16 +109,7 @@ pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
 /// Nested values in their common type, or as JSON if there is none.
 fn with_nested(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
     let own = exprs.iter().find(|expr| !matches!(expr, Expr::Literal(_))).map(Expr::data_type);
-    let parsed = |expr: Expr| match (&expr, own) {
-        (Expr::Literal(literal), Some(own))
-            if let Some(ty) = with_parsed_strings(literal.ty, own)
-                && cast_value(literal.value.clone(), literal.ty, ty, false).is_ok() =>
-        {
-            cast(expr.clone(), ty).unwrap_or(expr)
-        }
-        _ => expr,
-    };
-    let exprs: Vec<Expr> = exprs.into_iter().map(parsed).collect();
+    let exprs: Vec<Expr> = exprs.into_iter().map(|expr| with_parsed_strings(expr, own.unwrap_or(DataType::Null))).collect();
     // JSON text is compared as JSON, since a cast could round its numbers or drop its keys.
     let is_array_literal = |expr: &Expr| is_text_literal(expr) && (!json::is_document(expr) || *expr == json::text("{}"));
     let types: Vec<DataType> = exprs.iter().filter(|expr| !is_array_literal(expr)).map(Expr::data_type).collect();
@@ -137,21 +129,13 @@ fn with_nested(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
     exprs.into_iter().map(|expr| if expr.data_type().is_nested() { cast(expr, DataType::Json) } else { Ok(expr) }).collect()
 }
 
-/// The type of a constant whose strings are read as the UUIDs, times or intervals that `other` has in their place.
-fn with_parsed_strings(constant: DataType, other: DataType) -> Option<DataType> {
-    let part = |constant, other| with_parsed_strings(constant, other).unwrap_or(constant);
-    match (constant, other) {
-        (DataType::Utf8, DataType::List(list)) => with_parsed_strings(constant, list.element()).map(|_| other),
-        (DataType::Utf8, _) => {
-            matches!(family(other), Family::Uuid | Family::Time | Family::Clock | Family::Interval).then_some(other)
-        }
-        (DataType::List(a), DataType::List(b)) => with_parsed_strings(a.element(), b.element()).map(DataType::list),
-        (DataType::Map(a), DataType::Map(b)) => DataType::map(part(a.key(), b.key()), part(a.value(), b.value())).ok(),
-        (DataType::Struct(a), DataType::Struct(b)) => {
-            let fields = a.fields().iter().map(|(name, ty)| Some((name.clone(), part(*ty, b.fields()[b.position(name)?].1))));
-            DataType::structure(fields.collect::<Option<_>>()?).ok()
-        }
-        _ => None,
+/// A constant whose strings are read as the UUIDs, times or intervals that `other` has in their place.
+fn with_parsed_strings(expr: Expr, other: DataType) -> Expr {
+    let is_parsed = |ty| matches!(family(ty), Family::Uuid | Family::Time | Family::Clock | Family::Interval);
+    let is_list_of_these = std::iter::successors(Some(other), |ty| ty.element()).any(is_parsed);
+    match other.map_leaves(&|leaf| if is_parsed(leaf) { leaf } else { DataType::Utf8 }) {
+        Ok(model) if matches!(&expr, Expr::Literal(own) if is_list_of_these || own.ty.is_nested()) => parsed_like(expr, model),
+        _ => expr,
     }
 }
 

@@ -7,7 +7,7 @@ use stoa_plan::{DataType, Expr, Literal, Value};
 use super::elements::unmarked;
 use super::literals::{cast, cast_as, folded, is_text_literal, plain_text, string};
 use super::scope::matches;
-use super::string_constants::parsed_beside;
+use super::string_constants::{is_rounded, parsed_beside};
 use super::{Binder, ROW_COLUMN, arrays, json};
 use crate::{SqlError, types};
 
@@ -64,6 +64,9 @@ impl Binder<'_> {
         for entry in entries {
             keys.push(child(self.expr(&entry.key)?)?);
             values.push(child(self.expr(&entry.value)?)?);
+        }
+        if self.native_types() {
+            (keys, values) = (parsed_beside(keys), parsed_beside(values));
         }
         let (Some(key), Some(value)) = (self.element_type(&keys), self.element_type(&values)) else {
             return self.object(keys, values);
@@ -123,7 +126,7 @@ impl Binder<'_> {
         let fits = |value: &Expr| match value.data_type() {
             ty if prints_alike(ty, common) => true,
             _ if !self.native_types() => false,
-            DataType::Utf8 => is_text_literal(value) && cast(value.clone(), common).is_ok(),
+            DataType::Utf8 => is_text_literal(value) && cast(value.clone(), common).is_ok() && !is_rounded(value, common),
             _ => common.stored() != DataType::Utf8,
         };
         let is_valid = self.can_build(common) && DataType::list(common).check_limits().is_ok();

@@ -1,4 +1,5 @@
-//! String constants take the type of the values beside them at any depth, as in `dates = ['2024-1-31']`. Only with `native_types` on.
+//! String constants take the type of the values beside them at any depth, as in `dates = ['2024-1-31']`.
+//! With `native_types` off, that applies only to the UUIDs, times and intervals of a comparison.
 
 use stoa_plan::functions::{Function, NestedFunction, common_type, matches_by_position};
 use stoa_plan::{DataType, Expr, Literal};
@@ -18,13 +19,13 @@ pub(super) fn parsed_beside(values: Vec<Expr>) -> Vec<Expr> {
     // A whole string needs a type for every part.
     let whole = values.iter().filter(|value| !is_text_literal(value)).map(|value| with_strings_as(value, Some(common)));
     let common = common_type(&whole.collect::<Vec<_>>()).unwrap_or(common);
-    values.into_iter().map(|value| if is_rounded(&value, common) { value } else { parsed_like(value, common) }).collect()
+    values.into_iter().map(|value| parsed_like(value, common)).collect()
 }
 
-/// Whether a string constant has numbers that a nested type would round.
-fn is_rounded(text: &Expr, ty: DataType) -> bool {
+/// Whether the strings of a constant have numbers that a type would round.
+pub(super) fn is_rounded(text: &Expr, ty: DataType) -> bool {
     let is_exact = |leaf: DataType| leaf.is_integer() || matches!(leaf, DataType::Decimal { .. });
-    if !is_text_literal(text) || !ty.contains(&is_exact) {
+    if !matches!(text, Expr::Literal(_)) || !ty.contains(&is_exact) {
         return false;
     }
     let Ok(wide) = ty.map_leaves(&|leaf| if is_exact(leaf) { DataType::Float64 } else { leaf }) else { return false };
@@ -37,7 +38,12 @@ fn is_rounded(text: &Expr, ty: DataType) -> bool {
 /// `value` with its string constants in the types that `model` has in their place, or unchanged if one is not valid.
 pub(super) fn parsed_like(value: Expr, model: DataType) -> Expr {
     let ty = with_strings_as(&value, Some(model));
-    if ty == value.data_type() { value } else { cast(value.clone(), ty).unwrap_or(value) }
+    if ty == value.data_type() || is_rounded(&value, ty) {
+        return value;
+    }
+    // A cast in the session's zone is left to the executor if it fails.
+    let is_constant = |value: &Expr| matches!(value, Expr::Literal(_));
+    cast(value.clone(), ty).ok().filter(|parsed| is_constant(parsed) == is_constant(&value)).unwrap_or(value)
 }
 
 /// The type of `value` if its string constants had the types of `model`. Without a model they have the type of NULL.
