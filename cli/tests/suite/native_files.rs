@@ -87,3 +87,31 @@ fn json_types_widen_for_later_rows() {
     let rows = native(&place, "CREATE TABLE t AS FROM 'a.jsonl'; SELECT sum(s.n[1]) AS n, count(s.late) AS late FROM t");
     assert_eq!(rows, "n,late\n120000.5,1\n");
 }
+
+#[test]
+fn every_format_keeps_instants_outside_utc() {
+    let place = Place::new();
+    place.csv(
+        "CREATE TABLE t (z TIMESTAMPTZ, a TIMESTAMPTZ[]); CREATE TABLE c LIKE t; \
+        INSERT INTO t VALUES ('2024-07-01 22:30:00', ['2024-01-01 10:00:00']), ('1850-01-01 00:30:00', [])",
+    );
+    let expected = place.csv("FROM t ORDER BY z");
+    for setting in ["OFF", "ON"] {
+        for file in ["t.csv", "t.jsonl", "t.parquet", "t.arrow"] {
+            let copy = format!("TRUNCATE c; COPY t TO '{file}'; COPY c FROM '{file}'");
+            place.csv(&format!("SET native_types = {setting}; SET time_zone = 'Europe/Berlin'; {copy}"));
+            assert_eq!(place.csv("FROM c ORDER BY z"), expected, "{setting} {file}");
+        }
+    }
+}
+
+#[test]
+fn insert_bypasses_the_inferred_types_of_json_files() {
+    let place = Place::new();
+    place.file("t.jsonl", r#"[{"m": {"a": 1}, "j": {"x": 1}, "d": [0.12345678901234567891]}, {"m": {"b": 2}, "j": {"y": 2}}]"#);
+    let sql =
+        "CREATE TABLE t (m MAP(TEXT, INT), j JSON, d DECIMAL(21,20)[]); INSERT INTO t SELECT * FROM 't.jsonl' WHERE m.a = 1";
+    native(&place, sql);
+    let found = native(&place, "SELECT cardinality(m) AS m, json_length(j) AS j, d[1] AS d FROM t");
+    assert_eq!(found, "m,j,d\n1,1,0.12345678901234567891\n");
+}

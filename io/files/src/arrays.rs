@@ -10,7 +10,7 @@ use stoa_error::Cause;
 use stoa_functions::Zone;
 use stoa_plan::DataType;
 
-use crate::interchange::{import, in_time_zone, native_type, read_as, to_json};
+use crate::interchange::{import, in_time_zone, native_type, read_in_zone, to_json};
 use crate::names::unique;
 use crate::values::{Forms, Texts, TypeMismatch};
 use crate::{Column, Table};
@@ -80,11 +80,11 @@ impl Stored {
             }
             // As in files of text; bytes are those of the text here.
             ArrowType::Utf8View if !is_text && column.ty != ArrowType::Binary => {
-                let column_of =
-                    Texts { column: array.as_string_view(), empty_is_null: false, inferred: false, forms: Forms::default() };
+                let forms = Forms { zone, ..Forms::default() };
+                let column_of = Texts { column: array.as_string_view(), empty_is_null: false, inferred: false, forms };
                 column_of.array_of(column)
             }
-            _ if let Some(ty) = column.nested_type() => convert_rows(array, |rows| read_as(&self.field, rows, ty)),
+            _ if let Some(ty) = column.nested_type() => convert_rows(array, |rows| read_in_zone(&self.field, rows, ty, zone)),
             _ if column.is_instant() => in_time_zone(array, zone).map_err(broken),
             _ if is_text && self.meaning == Meaning::NestedInterval => {
                 import(array, self.native_type()).and_then(|array| crate::taken(&array)).map_err(broken)

@@ -36,7 +36,7 @@ pub use evidence::evidence;
 pub use filter::{ColumnRequest, Filters, fitted};
 pub use foreign::{read_columns, sql_type, taken};
 pub use input::{Progress, reserve_standard_input};
-pub use interchange::{export, export_for_mysql, in_time_zone, map_leaves, native_type, needs_export, printable, read_as};
+pub use interchange::{export, export_for_mysql, map_leaves, native_type, needs_export, printable, read_as, read_in_zone};
 pub use many::{Files, SeenFile, SharedTable, Stream, expand, expand_cancellable, is_below, read_share, write_share};
 pub use options::{Compression, DateOrder, Format, Options};
 pub use remote::{Addresses, RemoteFile, RemoteStore, is_address, use_addresses, use_remote_store};

@@ -17,6 +17,8 @@ pub struct Source {
     content: Content,
     progress: Progress,
     tolerant: bool,
+    /// See [`Source::with_time_zone`].
+    zone: Zone,
 }
 
 enum Content {
@@ -58,7 +60,7 @@ impl Source {
             Input::Json(text) => Content::Json(Box::new(json::File::open(path, text, table)?)),
             Input::Text(text) => Content::Delimited(Box::new(delimited::File::open(path, text, options, table)?)),
         };
-        Ok(Source { content, progress, tolerant: options.skip_bad_rows > 0 })
+        Ok(Source { content, zone: Zone::UTC, progress, tolerant: options.skip_bad_rows > 0 })
     }
 
     /// Names and types of the columns.
@@ -110,13 +112,13 @@ impl Source {
         matches!(self.content, Content::Parquet(_) | Content::Arrow(_))
     }
 
-    /// Sets the zone of Parquet and Arrow timestamps that have none and are loaded into TIMESTAMPTZ columns. The default is UTC.
+    /// Sets the zone of timestamps that have none and are loaded into TIMESTAMPTZ columns. The default is UTC.
     #[must_use]
     pub fn with_time_zone(mut self, zone: Zone) -> Source {
         match &mut self.content {
             Content::Parquet(file) => file.zone = zone,
             Content::Arrow(file) => file.zone = zone,
-            Content::Json(_) | Content::Delimited(_) => {}
+            Content::Json(_) | Content::Delimited(_) => self.zone = zone,
         }
         self
     }
@@ -189,8 +191,8 @@ impl Source {
         match self.content {
             Content::Parquet(file) => file.read(table, threads, &self.progress, sink),
             Content::Arrow(file) => file.read(table, sink),
-            Content::Json(file) => file.read(table, self.tolerant, threads, sink),
-            Content::Delimited(file) => file.read(table, self.tolerant, threads, sink),
+            Content::Json(file) => file.read(table, self.tolerant, self.zone, threads, sink),
+            Content::Delimited(file) => file.read(table, self.tolerant, self.zone, threads, sink),
         }
     }
 }

@@ -67,6 +67,7 @@ impl Dialect {
                 thousands: options.thousands.flatten(),
                 dates: options.dates,
                 null_words: options.nulls.is_empty(),
+                ..Forms::default()
             },
         })
     }

@@ -14,6 +14,7 @@ mod types;
 
 use std::path::{Path, PathBuf};
 
+use stoa_functions::Zone;
 use stoa_plan::DataType;
 
 use self::records::{MAX_FIELDS, Splitter, Syntax, is_blank};
@@ -200,10 +201,18 @@ impl File {
     }
 
     /// Hands all rows to the sink.
-    pub fn read<S: Sink>(mut self, table: &Table, tolerant: bool, threads: usize, sink: &mut S) -> Result<(), S::Error> {
+    pub fn read<S: Sink>(
+        mut self,
+        table: &Table,
+        tolerant: bool,
+        zone: Zone,
+        threads: usize,
+        sink: &mut S,
+    ) -> Result<(), S::Error> {
         if self.names.is_empty() {
             return Ok(());
         }
+        self.dialect.forms.zone = zone;
         let layout = self.layout(table.clone(), tolerant);
         let newline = if self.text.head.contains(&b'\n') { b'\n' } else { b'\r' };
         let begun = self.text.head.split_off(self.from);

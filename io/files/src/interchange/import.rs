@@ -77,19 +77,28 @@ fn polars_enum(field: &Field) -> Option<DataType> {
 /// # Errors
 /// If a value does not fit a nested type.
 pub fn read_as(field: &Field, array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
-    if ty.is_nested() {
+    read_in_zone(field, array, ty, Zone::UTC)
+}
+
+/// As [`read_as`], with the zone of local times that become TIMESTAMPTZ values.
+///
+/// # Errors
+/// As [`read_as`].
+pub fn read_in_zone(field: &Field, array: &ArrayRef, ty: DataType, zone: Zone) -> Result<ArrayRef> {
+    if ty == DataType::Instant && (zone == Zone::UTC || native_type(field) != DataType::Utf8) {
+        return taken(&in_time_zone(array, zone)?);
+    }
+    if ty.is_nested() || ty == DataType::Instant {
         let own = native_type(field);
         let array = import(array, own)?;
-        return if own == ty { Ok(array) } else { stoa_functions::convert(&array, own, ty, false, Some(field.name())) };
+        let conversion = stoa_functions::Conversion { column: Some(field.name()), zone, ..Default::default() };
+        return if own == ty { Ok(array) } else { conversion.apply(&array, own, ty) };
     }
     if is_uuid(field) && ty.stored() == DataType::Utf8 { import(array, DataType::Uuid) } else { taken(array) }
 }
 
 /// Values for a TIMESTAMPTZ column: dates and timestamps without a zone are local times in `zone`. Other arrays are unchanged.
-///
-/// # Errors
-/// If a timestamp is out of range.
-pub fn in_time_zone(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
+pub(crate) fn in_time_zone(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
     if zone == Zone::UTC || !matches!(array.data_type(), Arrow::Timestamp(_, None) | Arrow::Date32 | Arrow::Date64) {
         return Ok(array.clone());
     }

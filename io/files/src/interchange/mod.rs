@@ -8,8 +8,8 @@ mod text;
 
 pub(crate) use export::is_native_json;
 pub use export::{export, needs_export};
-pub(crate) use import::{PARQUET_INTERVAL, import, is_uuid};
-pub use import::{in_time_zone, native_type, read_as};
+pub(crate) use import::{PARQUET_INTERVAL, import, in_time_zone, is_uuid};
+pub use import::{native_type, read_as, read_in_zone};
 pub(crate) use json::to_json;
 pub use leaves::map_leaves;
 pub(crate) use text::is_native_interval;

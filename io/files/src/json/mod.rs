@@ -6,6 +6,7 @@ mod shape;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use stoa_functions::Zone;
 use stoa_plan::DataType;
 
 use crate::delimited::{Cutter, Dialect, Kind, Layout, MAX_COLUMNS, Records, Sample, Types, Used, read};
@@ -152,6 +153,7 @@ impl File {
         mut self,
         table: &Table,
         tolerant: bool,
+        zone: Zone,
         threads: usize,
         sink: &mut S,
     ) -> std::result::Result<(), S::Error> {
@@ -160,7 +162,8 @@ impl File {
         }
         // Nothing is lost with other keys where only some columns are wanted.
         self.keys.strict &= table.columns.len() >= self.names.len();
-        let layout = self.layout(table.clone(), tolerant);
+        let mut layout = self.layout(table.clone(), tolerant);
+        layout.dialect.forms.zone = zone;
         // Texts have no line breaks in JSON, so that objects end at the end of a line wherever each has its own.
         let cutter = Cutter { input: self.text.rest, begun: self.text.head, quote: None, newline: b'\n', used: Used::default() };
         read(&self.path, cutter, layout, 1, threads, sink)

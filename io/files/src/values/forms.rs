@@ -1,5 +1,7 @@
 //! Numbers with decimal commas, marks between thousands and signs as accountants write them, and words for NULL.
 
+use stoa_functions::Zone;
+
 use crate::DateOrder;
 
 /// What stands for NULL where the other fields of a column are numbers, dates or truth values.
@@ -47,11 +49,13 @@ pub(crate) struct Forms {
     pub dates: Option<DateOrder>,
     /// The usual words for NULL are NULL where values are no texts.
     pub null_words: bool,
+    /// The zone of TIMESTAMPTZ values that have no offset.
+    pub zone: Zone,
 }
 
 impl Default for Forms {
     fn default() -> Forms {
-        Forms { decimal: b'.', thousands: None, dates: None, null_words: false }
+        Forms { decimal: b'.', thousands: None, dates: None, null_words: false, zone: Zone::UTC }
     }
 }
 

@@ -17,6 +17,7 @@ use arrow::datatypes::{
 };
 
 use stoa_error::Cause;
+use stoa_functions::Conversion;
 
 pub(crate) use self::dates::orders;
 pub(crate) use self::forms::{Forms, is_null_word, unsigned, without_currency};
@@ -106,7 +107,8 @@ impl<'a, C: Column<'a>> Texts<C> {
             texts.append_option(text.map(checked).map(|text| text.ok_or_else(|| self.mismatch(row, column))).transpose()?);
         }
         let texts: ArrayRef = Arc::new(texts.finish());
-        convert_rows(&texts, |rows| stoa_functions::convert(rows, stoa_plan::DataType::Utf8, ty, false, None))
+        let conversion = Conversion { zone: self.forms.zone, ..Conversion::default() };
+        convert_rows(&texts, |rows| conversion.apply(rows, stoa_plan::DataType::Utf8, ty))
     }
 
     /// The first text of more than `limit` characters, and how many it has.
@@ -177,7 +179,7 @@ impl<'a, C: Column<'a>> Texts<C> {
                 let read = |text: &[u8]| {
                     temporal::timestamp(text, self.forms.dates)
                         .filter(|clock| !(self.inferred && clock.zoned))
-                        .map(|clock| if moments { clock.micros - clock.offset } else { clock.micros })
+                        .map(|clock| if moments { clock.instant(self.forms.zone) } else { clock.micros })
                 };
                 Arc::new(self.primitive::<TimestampMicrosecondType>(read)?)
             }

@@ -2,6 +2,7 @@
 
 use arrow::compute::kernels::cast_utils::Parser;
 use arrow::datatypes::Date32Type;
+use stoa_functions::Zone;
 use stoa_kernels::calendar::checked_days_of;
 
 use super::dates;
@@ -17,8 +18,15 @@ pub(crate) struct Clock {
     pub micros: i64,
     /// The clock is not that of UTC.
     pub zoned: bool,
-    /// Microseconds that it is before UTC.
-    pub offset: i64,
+    /// Microseconds that it is before UTC, if the text has a zone.
+    pub offset: Option<i64>,
+}
+
+impl Clock {
+    /// Microseconds since 1970 in UTC. `zone` applies if the text has none.
+    pub fn instant(self, zone: Zone) -> i64 {
+        self.offset.map_or_else(|| zone.instant(self.micros), |offset| self.micros - offset)
+    }
 }
 
 /// The days since 1970 of a date, or of the date in front of a time. `order`: that of day, month and year where it is not `YYYY-MM-DD`.
@@ -40,8 +48,8 @@ pub(crate) fn timestamp(text: &[u8], order: Option<DateOrder>) -> Option<Clock> 
     let (date, time) = split(text);
     let day = plain_date(date).or_else(|| any_date(date)).map(|day| (day, time));
     let (day, time) = day.or_else(|| dates::read(text, order?))?;
-    let (time, offset) = time.map_or(Some((0, 0)), clock)?;
-    Some(Clock { micros: i64::from(day).checked_mul(DAY)?.checked_add(time)?, zoned: offset != 0, offset })
+    let (time, offset) = time.map_or(Some((0, None)), clock)?;
+    Some(Clock { micros: i64::from(day).checked_mul(DAY)?.checked_add(time)?, zoned: offset.unwrap_or(0) != 0, offset })
 }
 
 /// The date and what is behind the blank or the T that follows it.
@@ -69,7 +77,7 @@ fn pair(tens: u8, ones: u8) -> Option<i32> {
 
 /// The microseconds of `HH:MM`, `HH:MM:SS`, `HH:MM:SS.ffffff` or `HHMMSS`, rounded, `AM` or `PM` behind them or not, and how far the
 /// zone behind them is before UTC.
-pub(super) fn clock(text: &[u8]) -> Option<(i64, i64)> {
+pub(super) fn clock(text: &[u8]) -> Option<(i64, Option<i64>)> {
     let (mut hour, minute, mut second, mut fraction, mut rest) = match text {
         [h1, h2, b':', m1, m2, b':', s1, s2, rest @ ..] => (pair(*h1, *h2)?, pair(*m1, *m2)?, pair(*s1, *s2)?, 0, rest),
         [h1, h2, b':', m1, m2, rest @ ..] => (pair(*h1, *h2)?, pair(*m1, *m2)?, 0, 0, rest),
@@ -99,19 +107,20 @@ pub(super) fn clock(text: &[u8]) -> Option<(i64, i64)> {
     }
     // A leap second is the first one of the next minute.
     second += hour * 3600 + minute * 60;
-    Some((i64::from(second) * SECOND + fraction, zone(rest)?))
+    Some((i64::from(second) * SECOND + fraction, if rest.is_empty() { None } else { Some(zone(rest)?) }))
 }
 
 /// The microseconds that a zone is before UTC; `None` if it is no zone.
 fn zone(text: &[u8]) -> Option<i64> {
-    let (hours, minutes) = match text {
-        b"" | b"Z" | b"z" | b"UTC" => return Some(0),
-        [b'+' | b'-', h1, h2] => (pair(*h1, *h2)?, 0),
-        [b'+' | b'-', h1, h2, m1, m2] | [b'+' | b'-', h1, h2, b':', m1, m2] => (pair(*h1, *h2)?, pair(*m1, *m2)?),
+    let (hours, minutes, seconds) = match text {
+        b"Z" | b"z" | b"UTC" => return Some(0),
+        [b'+' | b'-', h1, h2] => (pair(*h1, *h2)?, 0, 0),
+        [b'+' | b'-', h1, h2, m1, m2] | [b'+' | b'-', h1, h2, b':', m1, m2] => (pair(*h1, *h2)?, pair(*m1, *m2)?, 0),
+        [b'+' | b'-', h1, h2, b':', m1, m2, b':', s1, s2] => (pair(*h1, *h2)?, pair(*m1, *m2)?, pair(*s1, *s2)?),
         _ => return None,
     };
-    let offset = i64::from(hours * 3600 + minutes * 60) * SECOND;
-    (hours < 24 && minutes < 60).then_some(if text.starts_with(b"-") { -offset } else { offset })
+    let offset = i64::from(hours * 3600 + minutes * 60 + seconds) * SECOND;
+    (hours < 24 && minutes < 60 && seconds < 60).then_some(if text.starts_with(b"-") { -offset } else { offset })
 }
 
 #[cfg(test)]

@@ -208,10 +208,7 @@ fn in_table_order(def: &TableDef, sources: &[Option<usize>], batch: &RecordBatch
     for (ordinal, (column, source)) in def.columns.iter().zip(sources).enumerate() {
         let values = match source.map(|position| (batch.schema_ref().field(position), batch.column(position))) {
             Some((_, values)) if values.data_type().is_null() => Ok(new_null_array(&column.ty, rows)),
-            Some((field, values)) => match column.logical_type() {
-                DataType::Instant => stoa_files::in_time_zone(values, zone).and_then(|values| stoa_files::taken(&values)),
-                ty => stoa_files::read_as(field, values, ty),
-            },
+            Some((field, values)) => stoa_files::read_in_zone(field, values, column.logical_type(), zone),
             None => match def.default_value(ordinal)? {
                 Some(value) => take(&value, &UInt32Array::from_value(0, rows), None),
                 None => Ok(Arc::new(NullArray::new(rows)) as ArrayRef),

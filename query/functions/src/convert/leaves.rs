@@ -49,6 +49,18 @@ impl Conversion<'_> {
             }
             (_, T::Instant) => self.shifted(array, Zone::instant),
             (_, T::Enum(labels)) => map_texts(array, |text, _| keep_if(labels.position(text).is_some(), text)),
+            // Arrow's Go library, which ADBC uses, drops the UUID annotation inside maps.
+            (T::Binary, T::Uuid) => {
+                let bytes = cast(array, &Arrow::Binary, true)?;
+                let mut texts = arrow::array::StringViewBuilder::with_capacity(array.len());
+                let mut buffer = uuid::Uuid::encode_buffer();
+                for value in bytes.as_binary::<i32>() {
+                    let uuid = value
+                        .and_then(|value| uuid::Uuid::from_slice(value).or_else(|_| uuid::Uuid::try_parse_ascii(value)).ok());
+                    texts.append_option(uuid.map(|uuid| uuid.hyphenated().encode_lower(&mut buffer)));
+                }
+                Ok(Arc::new(texts.finish()))
+            }
             (_, T::Uuid) => map_texts(array, |text, out| {
                 let Ok(uuid) = uuid::Uuid::try_parse(text.trim()) else { return Made::Nothing };
                 out.push_str(uuid.hyphenated().encode_lower(&mut uuid::Uuid::encode_buffer()));

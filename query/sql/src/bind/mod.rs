@@ -297,8 +297,8 @@ pub(crate) struct Binder<'a> {
     origins: HashMap<ColumnId, elements::Origin>,
     /// Columns that have more digits behind the point than MySQL shows, and how many it shows.
     quotients: HashMap<ColumnId, i8>,
-    /// JSON columns of files and DataFrames that are printed from nested values, with their native types.
-    printed: HashMap<ColumnId, DataType>,
+    /// Columns of files and DataFrames whose type may lose information, with the type that does not.
+    exact_types: HashMap<ColumnId, DataType>,
     /// Where a subquery first names a column of a query around it.
     outer_column: Option<Location>,
     /// When the statement began, in microseconds since 1970.
@@ -357,7 +357,7 @@ impl<'a> Binder<'a> {
             unique_keys: vec![],
             origins: HashMap::new(),
             quotients: HashMap::new(),
-            printed: HashMap::new(),
+            exact_types: HashMap::new(),
             outer_column: None,
             now: chrono::Utc::now().timestamp_micros(),
             columns: vec![],

@@ -79,6 +79,7 @@ impl Binder<'_> {
             let error = SqlError::new(format!("INSERT has {given} target columns, but its query returns {found}"));
             return Err(placed(error.because(Cause::ValueCount), source));
         }
+        let relation = self.without_inferred_types(relation, &types);
         let in_order = targets.iter().copied().eq(0..info.columns.len());
         if in_order && relation.columns.iter().zip(&types).all(|(column, ty)| column.ty == *ty) {
             let named =
