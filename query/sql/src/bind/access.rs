@@ -34,6 +34,12 @@ fn is_json_array_call(written: &Ast) -> bool {
 }
 
 impl Binder<'_> {
+    /// The operand of a subscript or of `length`.
+    pub(super) fn collection(&mut self, written: &Ast) -> Result<Expr, SqlError> {
+        let value = self.list_argument(written)?;
+        if matches!(value, Expr::Literal(_)) && is_json_array_call(written) { cast(value, DataType::Json) } else { Ok(value) }
+    }
+
     /// `root[1].name[2:3]`.
     pub(super) fn subscripts(&mut self, root: &Ast, chain: &[AccessExpr]) -> Result<Expr, SqlError> {
         let (mut value, used) = match root {
@@ -42,11 +48,8 @@ impl Binder<'_> {
                 let names: Vec<Ident> = std::iter::once(first).chain(chain.iter().map_while(field_name)).cloned().collect();
                 (self.name(&names)?, names.len() - 1)
             }
-            _ => (self.list_argument(root)?, 0),
+            _ => (self.collection(root)?, 0),
         };
-        if matches!(value, Expr::Literal(_)) && is_json_array_call(root) {
-            value = cast(value, DataType::Json)?;
-        }
         for (at, access) in chain.iter().enumerate().skip(used) {
             let substring = |first: Ast, last: Ast| {
                 let text = Ast::CompoundFieldAccess { root: Box::new(root.clone()), access_chain: chain[..at].to_vec() };
@@ -58,7 +61,9 @@ impl Binder<'_> {
                 }
                 AccessExpr::Subscript(Subscript::Index { index }) => {
                     let index = self.expr(index)?;
-                    self.subscript(value, index)?
+                    let is_keyed = matches!(value.data_type(), DataType::Struct(_) | DataType::Map(_));
+                    let found = self.subscript(value, index)?;
+                    if is_keyed && found.data_type() != DataType::Json { self.entry(found) } else { found }
                 }
                 AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: None })
                     if is_text(value.data_type()) =>

@@ -231,6 +231,7 @@ impl Binder<'_> {
             let value = std::mem::replace(arg, super::integer(0));
             *arg = match function {
                 F::StringAgg => self.text(value)?,
+                F::PercentileDisc if self.is_element(&value) => value,
                 _ if takes_any => value,
                 _ => self.number(value)?,
             };

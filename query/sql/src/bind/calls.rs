@@ -201,6 +201,7 @@ impl Binder<'_> {
                 Takes::Number | Takes::Fraction | Takes::Double => self.number(value)?,
                 Takes::Json if value.data_type().is_nested() => json::document(value)?,
                 Takes::Json => plain_text(self.as_member(value)?),
+                Takes::Text if value.data_type() == DataType::Bool && self.is_element(&value) => self.text(value)?,
                 Takes::Bytes if value.data_type() == DataType::Uuid => self.text(value)?,
                 Takes::Bytes | Takes::Time | Takes::Clock | Takes::DateOrTime | Takes::TimeOrInterval if is_member => {
                     self.text(value)?
@@ -210,8 +211,8 @@ impl Binder<'_> {
         }
         let given: Vec<DataType> = args.iter().map(Expr::data_type).collect();
         let passed = signature.pass(&given).map_err(SqlError::of_type)?;
-        for (arg, _) in args.iter_mut().zip(&passed).filter(|(_, ty)| **ty == DataType::Utf8) {
-            if self.dialect.is_mysql() {
+        for (arg, ty) in args.iter_mut().zip(&passed) {
+            if *ty == DataType::Utf8 && self.dialect.is_mysql() || *ty == DataType::Binary && arg.data_type().is_nested() {
                 *arg = self.text(std::mem::replace(arg, null(DataType::Utf8)))?;
             }
         }

@@ -18,6 +18,8 @@ pub(super) enum Origin {
     Arithmetic,
     /// The element itself.
     Element,
+    /// A field or map value that was read with brackets. Like `document['key']`, it is JSON in a result.
+    Entry,
 }
 
 fn marked(value: Expr) -> Expr {
@@ -62,15 +64,28 @@ impl Binder<'_> {
 
     /// A sum of elements. It is marked twice.
     pub(super) fn element_sum(&self, sum: Expr) -> Expr {
-        if self.native_types() || !sum.data_type().is_integer() { sum } else { marked(marked(sum)) }
+        if self.native_types() || !sum.data_type().is_integer() { sum } else { marked(marked(unmarked(sum))) }
+    }
+
+    /// An element that was read as `value['key']`. It is marked three times.
+    pub(super) fn entry(&self, element: Expr) -> Expr {
+        match element.data_type() {
+            _ if self.native_types() => element,
+            DataType::JsonMember => zones::retyped(element, DataType::Json),
+            _ => marked(marked(marked(unmarked(element)))),
+        }
     }
 
     pub(super) fn origin(&self, value: &Expr) -> Option<Origin> {
-        let of_result = |result: &Expr| self.origin_before_cast(result);
+        let of_result = |result: &Expr| self.origin_before_cast(result).min(Some(Origin::Element));
         let operand = match value {
             Expr::Column(id, _) => return self.origins.get(id).copied(),
             Expr::Cast { input, .. } if is_marked(value) => {
-                return Some(if is_marked(input) { Origin::Arithmetic } else { Origin::Element });
+                return Some(match &**input {
+                    _ if !is_marked(input) => Origin::Element,
+                    Expr::Cast { input, .. } if is_marked(input) => Origin::Entry,
+                    _ => Origin::Arithmetic,
+                });
             }
             Expr::Case { branches, otherwise, .. } => {
                 return branches.iter().map(|(_, result)| result).chain(otherwise.as_deref()).filter_map(of_result).max();
@@ -94,12 +109,13 @@ impl Binder<'_> {
     }
 
     pub(super) fn is_element(&self, value: &Expr) -> bool {
-        self.origin(value) == Some(Origin::Element)
+        self.origin(value) >= Some(Origin::Element)
     }
 
     /// `value` with the origin of the column of a subquery that it was read from.
     pub(super) fn with_origin_of(&self, field: &Field, value: Expr) -> Expr {
         match self.origins.get(&field.id) {
+            Some(Origin::Entry) => self.entry(value),
             Some(Origin::Element) => self.element(value),
             Some(Origin::Arithmetic) => self.element_sum(value),
             None => value,
@@ -164,12 +180,25 @@ impl Binder<'_> {
         Relation { plan: project(relation.plan, exprs), columns }
     }
 
+    /// The type that `typeof` and SUMMARIZE report.
+    pub(super) fn reported_type(&self, value: &Expr) -> DataType {
+        match value.data_type() {
+            ty if self.native_types() => ty,
+            ty if ty.is_json() || ty.is_nested() || self.is_element(value) => DataType::Json,
+            DataType::Enum(_) => DataType::Utf8,
+            ty => ty,
+        }
+    }
+
     fn result_value(&self, value: Expr) -> Expr {
         let is_element = !self.native_types() && self.is_element(&value);
         match value.data_type() {
             DataType::JsonMember => cast_later(value, DataType::Utf8),
             DataType::JsonArray if !is_element => zones::retyped(value, DataType::Json),
             _ if !is_element => value,
+            _ if self.origin(&value) == Some(Origin::Entry) => {
+                cast_later(self.stored_later(value, DataType::JsonMember), DataType::Json)
+            }
             ty if ty.is_integer() || ty.is_nested() || ty.stored() == DataType::Utf8 => {
                 cast_later(plain_text(value), DataType::Utf8)
             }

@@ -194,7 +194,8 @@ impl Binder<'_> {
         refuse_times_of_others(input.data_type(), ty)?;
         match ty {
             DataType::Enum(_) if self.native_types() => checked_label(self.text(input)?, ty, safe),
-            _ if is_text(ty) => cast(self.text(self.without_origin(input))?, ty),
+            _ if is_text(ty) => cast(self.without_origin(self.text(input)?), ty),
+            DataType::Binary if input.data_type() != ty && self.is_element(&input) => cast(self.text(input)?, ty),
             _ if ty.is_json() || is_text(input.data_type()) && ty.is_integer() => {
                 self.stored(input, ty, safe).map(|value| self.without_origin(value))
             }

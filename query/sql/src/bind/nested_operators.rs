@@ -7,7 +7,7 @@ use super::cases::chosen;
 use super::common_type::comparison;
 use super::elements::unmarked;
 use super::expression::constant_text;
-use super::literals::{cast, folded, is_text_literal, string};
+use super::literals::{cast, folded, is_text, is_text_literal, string};
 use super::operators::concatenation;
 use super::{Binder, json, null, numbers};
 use crate::SqlError;
@@ -56,7 +56,13 @@ impl Binder<'_> {
         }
         let is_json = |side: &Expr| side.data_type().is_json() || !self.native_types() && json::is_document(side);
         let is_whole = |side: &Expr| is_container(side) || json::is_document(side);
-        let takes = |array: &Expr, other: &Expr| is_list(array) && !is_json(other) || json::is_array(array) && !is_whole(other);
+        // `'sizes: ' || item.sizes` builds a string, as it does for a JSON member.
+        let is_label = |array: &Expr, other: &Expr| {
+            self.is_element(array) && is_text(other.data_type()) && !array.data_type().element().is_some_and(is_text)
+        };
+        let takes = |array: &Expr, other: &Expr| {
+            is_list(array) && !is_json(other) && !is_label(array, other) || json::is_array(array) && !is_whole(other)
+        };
         if takes(&left, &right) {
             return self.with_element(NestedFunction::ListAppend, [left, right], 1);
         }

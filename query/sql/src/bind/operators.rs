@@ -13,7 +13,15 @@ use super::{Binder, collations, common_type, json, numbers};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
+/// The operator for MySQL's `concat`. Unlike `||`, it never adds an element to an array.
+pub(super) const CONCAT: &str = "concat";
+
 impl Binder<'_> {
+    fn concatenate_text(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let collation = collations::derived([&left, &right]);
+        Ok(collations::applied(concatenation(self.text(left)?, self.text(right)?)?, collation))
+    }
+
     pub(super) fn binary(&mut self, whole: &Ast, left: &Ast, op: &BinaryOperator, right: &Ast) -> Result<Expr, SqlError> {
         if let (BinaryOperator::And | BinaryOperator::Or, _) = (op, ()) {
             return self.chain(whole, op);
@@ -56,10 +64,9 @@ impl Binder<'_> {
                 whole_quotient(self.number(left)?, self.divisor(right)?).map(|quotient| self.without_origin(quotient))
             }
             O::StringConcat if is_container(&left) || is_container(&right) => self.concatenate(left, right),
-            O::StringConcat => {
-                let collation = collations::derived([&left, &right]);
-                Ok(collations::applied(concatenation(self.text(left)?, self.text(right)?)?, collation))
-            }
+            O::StringConcat => self.concatenate_text(left, right),
+            O::Custom(name) if name == CONCAT && is_container(&left) && is_container(&right) => self.concatenate(left, right),
+            O::Custom(name) if name == CONCAT => self.concatenate_text(left, right),
             O::BitwiseAnd => numbers::bits(BinaryOp::BitAnd, left, right),
             O::BitwiseOr => numbers::bits(BinaryOp::BitOr, left, right),
             O::BitwiseXor | O::PGBitwiseXor => numbers::bits(BinaryOp::BitXor, left, right),

@@ -26,6 +26,7 @@ impl Binder<'_> {
         }
         let converted = |column: &Field| match column.ty {
             DataType::Instant if !stored.contains(&column.id) => DataType::Timestamp,
+            DataType::Enum(_) if !is_result => DataType::Utf8,
             ty if ty.is_nested() && is_result => DataType::Json,
             ty => ty,
         };

@@ -9,6 +9,7 @@ use stoa_plan::{
     Side, barrier,
 };
 
+use super::elements::Origin;
 use super::literals::cast_later;
 use super::{Binder, Relation, column, common_type, integer, project};
 use crate::SqlError;
@@ -82,7 +83,10 @@ impl Binder<'_> {
             .map(|at| {
                 let nullable = relations.iter().any(|relation| self.columns[relation.columns[at].id.0 as usize].1);
                 let field = self.copy_of(&relations[0].columns[at], nullable);
-                let origin = relations.iter().filter_map(|relation| self.origin(&column(&relation.columns[at]))).max();
+                let origins = || relations.iter().map(|relation| self.origin(&column(&relation.columns[at])));
+                // Other values must not get the quotes of JSON.
+                let are_entries = origins().all(|origin| origin == Some(Origin::Entry));
+                let origin = origins().flatten().max().min(Some(if are_entries { Origin::Entry } else { Origin::Element }));
                 self.origins.extend(origin.map(|origin| (field.id, origin)));
                 // The others have digits of their own.
                 self.quotients.remove(&field.id);

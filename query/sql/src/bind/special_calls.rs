@@ -104,12 +104,8 @@ impl Binder<'_> {
     fn call_by_type(&mut self, name: &str, args: &[Ast]) -> Result<Option<Expr>, SqlError> {
         match (name, args) {
             ("typeof" | "pg_typeof", [value]) => {
-                let ty = match self.expr(value)?.data_type() {
-                    DataType::JsonArray if !self.native_types() => DataType::Json,
-                    DataType::Enum(_) if !self.native_types() => DataType::Utf8,
-                    ty => ty,
-                };
-                Ok(Some(string(&ty.name())))
+                let value = self.expr(value)?;
+                Ok(Some(string(&self.reported_type(&value).name())))
             }
             (SET_ELEMENT, [list, index, value]) => self.with_element_at(list, index, value).map(Some),
             ("row", [_, ..]) => self.row_constructor(args).map(Some),

@@ -65,7 +65,10 @@ fn summary(query: &Query, columns: &[Field]) -> Result<Query, SqlError> {
 
 impl Binder<'_> {
     pub(super) fn summarized(&mut self, query: &Query) -> Result<Relation, SqlError> {
-        let columns = self.query(query)?.columns;
+        let mut columns = self.query(query)?.columns;
+        for field in &mut columns {
+            field.ty = self.reported_type(&super::column(field));
+        }
         if columns.len() > MAX_COLUMNS {
             return Err(SqlError::new(format!("SUMMARIZE takes at most {MAX_COLUMNS} columns")));
         }

@@ -2,6 +2,7 @@
 
 use sqlparser::ast::{BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Value};
 
+use crate::bind::operators::CONCAT;
 use crate::bind::spelling::{binary, call, case, number, plain_args, week};
 
 /// Functions that have another name in Stoa.
@@ -61,7 +62,7 @@ fn own(function: &Function, args: Vec<Expr>) -> Expr {
 
 /// NULL if one of the texts is.
 fn concat(args: Vec<Expr>) -> Option<Expr> {
-    let join = |left: Expr, right: Expr| binary(Box::new(left), BinaryOperator::StringConcat, Box::new(right));
+    let join = |left: Expr, right: Expr| binary(Box::new(left), BinaryOperator::Custom(CONCAT.into()), Box::new(right));
     let empty = Expr::value(Value::SingleQuotedString(String::new()));
     let single = args.len() == 1;
     crate::bind::template::balanced(args.into_iter().chain(single.then_some(empty)).collect(), &join)

@@ -9,7 +9,7 @@ use crate::SqlError;
 use crate::bind::calls::{plain_arguments, refuse_clauses};
 use crate::bind::elements::unmarked;
 use crate::bind::literals::{cast, string};
-use crate::bind::{Binder, aggregates, integer, json, numbers, shorthand, spelling, template};
+use crate::bind::{Binder, aggregates, arrays, integer, json, numbers, shorthand, spelling, template};
 
 /// The list function that computes an aggregate, with its default argument.
 fn of_aggregate(name: &str) -> Option<(NestedFunction, Option<Expr>)> {
@@ -115,7 +115,7 @@ impl Binder<'_> {
                 other => Err(SqlError::of_type(format!("struct_keys requires a struct, not {}", other.name()))),
             },
             (_, [value]) => {
-                let value = self.list_argument(value)?;
+                let value = self.collection(value)?;
                 self.call(Function::Text(TextFunction::Length), vec![value]).map(Some)
             }
             _ => Ok(None),
@@ -129,11 +129,20 @@ impl Binder<'_> {
             args.push(self.expr(arg)?);
         }
         args.extend(default.filter(|_| rest.is_empty()));
+        // As in `unnest`, the items of an array literal are ordinary values.
+        let has_elements = arrays::elements(list).is_none();
         match function {
             NestedFunction::ListSum | NestedFunction::ListAverage | NestedFunction::ListMedian if has_times(&args[0]) => {
                 self.aggregate_subquery(list, aggregate, rest)
             }
-            NestedFunction::ListSum if args[0].data_type().element().is_some() => self.native_call(function, args),
+            NestedFunction::ListSum if args[0].data_type().element().is_some() => {
+                self.native_call(function, args).map(|sum| if has_elements { self.element_sum(sum) } else { sum })
+            }
+            NestedFunction::ListExtract | NestedFunction::ListMin | NestedFunction::ListMax | NestedFunction::ListMode
+                if has_elements =>
+            {
+                self.nested_call(function, args).map(|value| self.element(value))
+            }
             // The aggregate of no strings is NULL.
             NestedFunction::ListToString => {
                 let list = self.copied(&args[0])?;
