@@ -49,7 +49,7 @@ impl Conversion<'_> {
             }
             (_, T::Instant) => self.shifted(array, Zone::instant),
             (_, T::Enum(labels)) => map_texts(array, |text, _| keep_if(labels.position(text).is_some(), text)),
-            // Arrow's Go library, which ADBC uses, drops the UUID annotation inside maps.
+            // UUIDs inside maps arrive from ADBC without their extension type.
             (T::Binary, T::Uuid) => {
                 let bytes = cast(array, &Arrow::Binary, true)?;
                 let mut texts = arrow::array::StringViewBuilder::with_capacity(array.len());

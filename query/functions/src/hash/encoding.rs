@@ -83,6 +83,7 @@ pub(super) fn decode(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 /// MySQL's: of a number its digits, of anything else its bytes.
 pub(super) fn hex(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let array = arguments.array(0);
+    let array = if array.data_type().is_nested() { &crate::to_json_text(array)? } else { array };
     let ty = if array.data_type().is_numeric() { DataType::Int64 } else { DataType::Binary };
     let passed = cast(array, &ty, false)?;
     let passed = [if arguments.is_column(0) { Argument::Column(passed) } else { Argument::Constant(passed) }];

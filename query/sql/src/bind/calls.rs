@@ -211,8 +211,8 @@ impl Binder<'_> {
         }
         let given: Vec<DataType> = args.iter().map(Expr::data_type).collect();
         let passed = signature.pass(&given).map_err(SqlError::of_type)?;
-        for (arg, ty) in args.iter_mut().zip(&passed) {
-            if *ty == DataType::Utf8 && self.dialect.is_mysql() || *ty == DataType::Binary && arg.data_type().is_nested() {
+        for (arg, _) in args.iter_mut().zip(&passed).filter(|(_, ty)| **ty == DataType::Utf8) {
+            if self.dialect.is_mysql() {
                 *arg = self.text(std::mem::replace(arg, null(DataType::Utf8)))?;
             }
         }

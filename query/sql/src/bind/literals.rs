@@ -6,6 +6,7 @@ use stoa_functions::{cast_value, interpret};
 use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction, TextFunction};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
+use super::elements::Origin;
 use super::{Binder, access, constructors, integer, json, null, zones};
 use crate::types::{self, Limit};
 use crate::{SqlError, error};
@@ -214,7 +215,9 @@ impl Binder<'_> {
             && matches!(written, SqlType::JSON | SqlType::JSONB)
             && (self.is_element(&input) || !is_text(input.data_type()))
         {
-            return json::as_json(self.as_member(input)?);
+            let is_entry = self.origin(&input) == Some(Origin::Entry);
+            let value = json::as_json(self.as_member(input)?)?;
+            return Ok(if is_entry { self.entry(value) } else { value });
         }
         self.cast(input, written, safe)
     }

@@ -11,6 +11,7 @@ use stoa_plan::{
 };
 
 use super::aggregates::Parts;
+use super::elements::Origin;
 use super::keys::{Purpose, comparison_key, has_key};
 use super::literals::cast;
 use super::scope::Clause;
@@ -238,7 +239,9 @@ impl Binder<'_> {
             self.note_aggregate(&field, function, arg);
         } else if let Some(arg) = call.args.first().filter(|arg| arg.data_type() == ty) {
             self.note_value(&field, arg);
-            self.origins.extend(self.origin_before_cast(arg).map(|origin| (field.id, origin)));
+            // The default of `lag` or `lead` must not get the quotes of JSON.
+            let most = if call.args.len() > 2 { Origin::Element } else { Origin::Entry };
+            self.origins.extend(self.origin_before_cast(arg).map(|origin| (field.id, origin.min(most))));
         }
         let value = column(&field);
         self.scope()?.windows.push(Call { field, partition_by, order_by, call });
