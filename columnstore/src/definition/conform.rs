@@ -230,7 +230,7 @@ fn uuids(array: &ArrayRef) -> std::result::Result<ArrayRef, (usize, String)> {
 fn no_json(array: &ArrayRef) -> Option<(usize, serde_json::Error)> {
     let strings = array.as_string_view_opt()?;
     let error = |row| serde_json::from_str::<IgnoredAny>(strings.value(row)).err().map(|error| (row, error));
-    (0..strings.len()).filter(|row| strings.is_valid(*row)).find_map(error)
+    (0..strings.len()).filter(|row| strings.is_valid(*row) && !stoa_json::is_valid(strings.value(*row))).find_map(error)
 }
 
 const DAY: i64 = 86_400_000_000;

@@ -8,9 +8,8 @@ use arrow::datatypes::{DataType, UInt32Type};
 use memchr::memmem::Finder;
 
 use super::presence::RowSpan;
-use super::scalars::{PADDING, append};
 use super::schema::{MARKER_LIMIT, OpenChild, SCHEMA_CHILD, Schema, TEMPLATE_CHILD, expect, read_marker};
-use super::slot::{JsonSlot, Printed, Strings};
+use super::slot::{JsonSlot, PADDING, Printed, Strings};
 use crate::encoding::EncodedColumn;
 use crate::encoding::values::damaged;
 use crate::{BLOCK_ROWS, Datum, Result};
@@ -30,10 +29,58 @@ pub struct JsonDocuments {
 }
 
 /// The state of a slot while a block is spliced.
-struct Cursor {
-    prefix: Range<usize>,
-    /// The place of its next value; `None` if it is pruned.
-    next: Option<usize>,
+struct Cursor<'a> {
+    /// The prefix, followed by padding.
+    prefix: &'a [u8],
+    prefix_length: usize,
+    bytes: &'a [u8],
+    /// The places of its remaining values in `bytes`.
+    places: std::slice::Iter<'a, (u32, u32)>,
+}
+
+/// The places of a pruned slot.
+static PRUNED_PLACES: [(u32, u32); BLOCK_ROWS] = [(0, 1); BLOCK_ROWS];
+/// The output is initialized this many bytes ahead, which stay in the cache until they are written.
+const AHEAD: usize = 8 << 10;
+
+/// Copies the first bytes of a buffer to `out[at..]`, and returns their end; `None` if they do not fit. A copy of fixed size is faster than
+/// a call of `memcpy`.
+#[inline(always)]
+fn copy(out: &mut [u8], at: usize, buffer: &[u8], length: usize) -> Option<usize> {
+    const HALF: usize = PADDING / 2;
+    let rest = out.get_mut(at..)?;
+    match (rest.first_chunk_mut::<PADDING>(), buffer.first_chunk::<PADDING>()) {
+        (Some(to), Some(from)) if length <= PADDING => {
+            to[..HALF].copy_from_slice(&from[..HALF]);
+            if length > HALF {
+                to[HALF..].copy_from_slice(&from[HALF..]);
+            }
+        }
+        _ => rest.get_mut(..length)?.copy_from_slice(buffer.get(..length)?),
+    }
+    Some(at + length)
+}
+
+/// Writes a document to `out[at..]`, and returns its end; `None` if the template does not match the slots.
+#[inline(never)]
+fn splice(mut template: &[u8], cursors: &mut [Cursor<'_>], out: &mut [u8], mut at: usize) -> Option<usize> {
+    loop {
+        while let [first @ ..MARKER_LIMIT, second, rest @ ..] = template {
+            let (slot, with_prefix) = read_marker(*first, *second);
+            let cursor = cursors.get_mut(slot)?;
+            let &(start, length) = cursor.places.find(|(_, length)| *length > 0)?;
+            at = copy(out, at, cursor.prefix, if with_prefix { cursor.prefix_length } else { 0 })?;
+            at = copy(out, at, cursor.bytes.get(start as usize..)?, length as usize)?;
+            template = rest;
+        }
+        if template.is_empty() {
+            return Some(at);
+        }
+        // The literal text up to the next control character, which is a marker or whitespace.
+        let length = stoa_kernels::window::next_mark(template, 1, [0; 2]);
+        at = copy(out, at, template, length)?;
+        template = &template[length..];
+    }
 }
 
 impl JsonDocuments {
@@ -93,24 +140,44 @@ impl JsonDocuments {
     fn assemble(&self, templates: &ArrayRef, span: RowSpan<'_>) -> Result<ArrayRef> {
         let (texts, nulls, count) = (Strings::of(templates), templates.nulls(), span.count());
         let (mut out, mut places, mut values) = (Vec::new(), Vec::with_capacity(count), Printed::default());
+        let mut at = 0;
         for done in (0..count).step_by(BLOCK_ROWS) {
             let end = count.min(done + BLOCK_ROWS);
             let mut cursors = self.print_slots(span, done..end, &mut values)?;
-            // The first block predicts the size of the others.
-            out.reserve_exact(match done {
-                0 => values.bytes.len() * 2,
-                BLOCK_ROWS => (out.len() / BLOCK_ROWS * 17 / 16 + 1) * (count - done).min(16 * BLOCK_ROWS),
-                _ => 0,
-            });
+            // The most bytes that the slots add to one template, and to all.
+            let (mut longest, mut total) = (0, 0);
+            for (cursor, slot) in cursors.iter().zip(&self.slots) {
+                let lengths = cursor.places.clone().map(|(_, length)| *length);
+                let (most, sum) = if slot.is_none() {
+                    (1, 0)
+                } else {
+                    lengths.fold((0, 0), |(most, sum), own| (own.max(most), sum + own as usize))
+                };
+                longest += most as usize + cursor.prefix_length;
+                total += sum + if slot.is_none() { 0 } else { cursor.prefix_length * cursor.places.len() };
+            }
+            if done == 0 {
+                // The first block predicts the size of the others.
+                let row_bytes = total / end + (0..end).map(|row| texts.at(row).len()).sum::<usize>() / end + 2;
+                out.reserve_exact(row_bytes * count.min(16 * BLOCK_ROWS) + if count > 1 { longest } else { 0 });
+            }
             for row in done..end {
-                let start = out.len();
+                let start = at;
                 if nulls.is_none_or(|nulls| nulls.is_valid(row)) {
-                    let spliced = self.splice(texts.at(row).as_bytes(), &mut cursors, &values, &mut out);
-                    spliced.ok_or_else(|| damaged("a JSON template references a missing value"))?;
+                    let template = texts.at(row).as_bytes();
+                    let template =
+                        if self.needle.as_ref().is_none_or(|key| may_contain(template, key)) { template } else { b"{}" };
+                    let needed = at + template.len() + longest;
+                    if out.len() < needed {
+                        out.resize(out.capacity().clamp(needed, needed + AHEAD), 0);
+                    }
+                    at = splice(template, &mut cursors, &mut out, at)
+                        .ok_or_else(|| damaged("a JSON template does not match its values"))?;
                 }
-                places.push((start as u32, (out.len() - start) as u32));
+                places.push((start as u32, (at - start) as u32));
             }
         }
+        out.truncate(at);
         // Queries are charged for the capacity.
         if out.capacity() > out.len() + out.len() / 4 {
             out.shrink_to_fit();
@@ -119,7 +186,7 @@ impl JsonDocuments {
     }
 
     /// Prints the values of some of the selected rows.
-    fn print_slots(&self, span: RowSpan<'_>, part: Range<usize>, values: &mut Printed) -> Result<Vec<Cursor>> {
+    fn print_slots<'a>(&'a self, span: RowSpan<'_>, part: Range<usize>, values: &'a mut Printed) -> Result<Vec<Cursor<'a>>> {
         let (first, last) =
             span.selection.map_or((part.start, part.end - 1), |rows| (rows[part.start] as usize, rows[part.end - 1] as usize));
         let first = if span.selection.is_some() { first - first % BLOCK_ROWS } else { first };
@@ -127,47 +194,23 @@ impl JsonDocuments {
         let span = RowSpan { first: span.first + first, rows: last + 1 - first, selection: selection.as_deref() };
         values.bytes.clear();
         values.places.clear();
-        let mut cursors = Vec::with_capacity(self.slots.len());
-        for (slot, prefix) in self.slots.iter().zip(&self.prefixes) {
-            cursors.push(Cursor { prefix: prefix.clone(), next: slot.as_ref().map(|_| values.places.len()) });
-            if let Some(slot) = slot {
-                slot.print(span, values)?;
-                // Without this gap, the places of all slots would compete for one cache set.
-                values.places.extend([(0, 0); 8]);
-            }
+        let mut printed = Vec::with_capacity(self.slots.len());
+        for slot in self.slots.iter().flatten() {
+            let start = values.places.len();
+            printed.push((slot.print(span, values)?, start..values.places.len()));
+            // Without this gap, the places of all slots would compete for one cache set.
+            values.places.extend([(0, 0); 8]);
         }
         values.bytes.extend([0; PADDING]);
-        Ok(cursors)
-    }
-
-    #[inline(always)]
-    fn splice(&self, mut template: &[u8], cursors: &mut [Cursor], values: &Printed, out: &mut Vec<u8>) -> Option<()> {
-        if self.needle.as_ref().is_some_and(|needle| !may_contain(template, needle)) {
-            template = b"{}";
-        }
-        loop {
-            while let [first @ ..MARKER_LIMIT, second, rest @ ..] = template {
-                let (slot, with_prefix) = read_marker(*first, *second);
-                let Cursor { prefix, next } = cursors.get_mut(slot)?;
-                append(out, &self.prefix_bytes, prefix.start, if with_prefix { prefix.end - prefix.start } else { 0 });
-                template = rest;
-                let Some(next) = next else {
-                    out.push(b'0');
-                    continue;
-                };
-                while values.places.get(*next)?.1 == 0 {
-                    *next += 1;
-                }
-                let (start, length) = values.places[*next];
-                append(out, &values.bytes, start as usize, length as usize);
-                *next += 1;
-            }
-            if template.is_empty() {
-                return Some(());
-            }
-            // The literal text up to the next control character, which is a marker or whitespace.
-            out.extend_from_slice(template.split_off(..stoa_kernels::window::next_mark(template, 1, [0; 2]))?);
-        }
+        let (values, mut printed) = (&*values, printed.into_iter());
+        let cursor = |(slot, prefix): (&Option<JsonSlot>, &Range<usize>)| {
+            let (bytes, places): (&[u8], &[_]) = match slot.as_ref().and_then(|_| printed.next()) {
+                Some((bytes, places)) => (bytes.unwrap_or(&values.bytes), &values.places[places]),
+                None => (&[b'0'; PADDING], &PRUNED_PLACES),
+            };
+            Cursor { prefix: &self.prefix_bytes[prefix.start..], prefix_length: prefix.len(), bytes, places: places.iter() }
+        };
+        Ok(self.slots.iter().zip(&self.prefixes).map(cursor).collect())
     }
 }
 

@@ -5,6 +5,9 @@ use std::ops::Range;
 use hashbrown::HashMap;
 use stoa_json::{skip_whitespace, string_end, unescaped, value_end};
 
+/// While templates keep changing, only one in this many documents is compared with its predecessor.
+const RETRY: usize = 16;
+
 /// Calls `member` with each raw key of the object at `start` and the start of its value. It returns the end of the value, and this
 /// function the end of the object.
 #[inline(always)]
@@ -62,6 +65,8 @@ pub(super) struct Finder<'a> {
     nodes: Vec<Node>,
     documents: usize,
     previous: &'a str,
+    /// Consecutive documents that were parsed.
+    misses: usize,
     /// The values of the last document, in the order of its text.
     pub found: Vec<Found>,
 }
@@ -81,12 +86,14 @@ impl<'a> Finder<'a> {
                 nodes[at].slots.end = slot + 1;
             }
         }
-        Finder { nodes, documents: 0, previous: "", found: vec![] }
+        Finder { nodes, documents: 0, previous: "", misses: 0, found: vec![] }
     }
 
     /// Fills [`Finder::found`]. Returns whether the document has the template of the previous one.
     pub fn find(&mut self, document: &'a str) -> Option<bool> {
-        let repeats = self.match_previous(document).is_some();
+        let is_promising = self.misses < 2 || self.misses.is_multiple_of(RETRY);
+        let repeats = is_promising && self.match_previous(document).is_some();
+        self.misses = if repeats { 0 } else { self.misses + 1 };
         self.previous = document;
         if !repeats {
             self.found.clear();

@@ -33,22 +33,6 @@ const POWERS: [f64; MAX_FRACTION + 1] = {
     powers
 };
 
-/// Appends part of a buffer. A copy of fixed size is faster than a call of `memcpy`.
-#[inline(always)]
-pub(super) fn append(out: &mut Vec<u8>, buffer: &[u8], start: usize, length: usize) {
-    match buffer[start..].first_chunk::<PADDING>() {
-        Some(chunk) if length <= PADDING => {
-            let end = out.len() + length;
-            out.extend_from_slice(chunk);
-            out.truncate(end);
-        }
-        _ => out.extend_from_slice(&buffer[start..start + length]),
-    }
-}
-
-/// The bytes that the fast path of [`append`] reads.
-pub(super) const PADDING: usize = 32;
-
 #[inline]
 fn parse_digits(before: u64, digits: &[u8]) -> Option<u64> {
     digits.iter().try_fold(before, |value, byte| {

@@ -8,13 +8,16 @@ use arrow::datatypes::{DataType, Float64Type, Int64Type, TimestampMicrosecondTyp
 use stoa_kernels::{elementwise, mask};
 
 use super::presence::{Presence, RowSpan};
-use super::scalars::{self, NULL, PADDING, QUOTED};
+use super::scalars::{self, NULL, QUOTED};
 use super::schema::{self, JsonType, OpenChild, SlotDef, expect};
 use crate::encoding::EncodedColumn;
 use crate::encoding::condition::Kind;
 use crate::encoding::text::Slices;
 use crate::encoding::values::{damaged, text_array};
 use crate::{BLOCK_ROWS, Error, Result};
+
+/// Spare bytes after printed values, so that short ones can be copied with a fixed size.
+pub(super) const PADDING: usize = 64;
 
 /// Strings as an encoding returns them, with or without a dictionary.
 pub(super) struct Strings<'a> {
@@ -55,7 +58,7 @@ impl<'a> Strings<'a> {
 }
 
 /// Printed values: the start and length of each in one buffer. A missing value is empty.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Printed {
     pub bytes: Vec<u8>,
     pub places: Vec<(u32, u32)>,
@@ -194,6 +197,8 @@ pub struct JsonSlot {
     range: Option<(i64, i64)>,
     /// The JSON text of each possible value.
     entries: OnceLock<ArrayRef>,
+    /// The same for a dictionary of strings, in the form that is spliced into templates.
+    printed_entries: OnceLock<Printed>,
 }
 
 impl JsonSlot {
@@ -204,7 +209,16 @@ impl JsonSlot {
         };
         let formats = optional(schema::SPARSE_FORMATS, schema::FORMATS, DataType::UInt8)?;
         let exceptions = optional(schema::SPARSE_EXCEPTIONS, schema::EXCEPTIONS, DataType::Utf8View)?;
-        Ok(JsonSlot { ty: def.ty, format: def.format, values, formats, exceptions, range, entries: OnceLock::new() })
+        Ok(JsonSlot {
+            ty: def.ty,
+            format: def.format,
+            values,
+            formats,
+            exceptions,
+            range,
+            entries: OnceLock::new(),
+            printed_entries: OnceLock::new(),
+        })
     }
 
     /// The typed values; NULL for JSON `null` and for [`JsonSlot::untyped`] values.
@@ -257,7 +271,7 @@ impl JsonSlot {
                 return Ok(coded);
             }
         }
-        let mut printed = Printed { bytes: Vec::with_capacity(values.len() * PADDING / 2), places: vec![] };
+        let mut printed = Printed { bytes: Vec::with_capacity(values.len() * size_of::<u128>()), places: vec![] };
         spelling.print(self.ty, &values, &mut printed);
         printed.into_array()
     }
@@ -300,13 +314,33 @@ impl JsonSlot {
         Ok(Spelling { as_json, usual: self.format, formats, exceptions })
     }
 
-    /// Appends the JSON text of the values of a span, in row order. Rows without the path may add empty places.
-    pub(super) fn print(&self, span: RowSpan<'_>, out: &mut Printed) -> Result<()> {
+    /// Appends the JSON text of the values of a span, in row order. Rows without the path may add empty places. Returns the buffer of
+    /// the new places, unless it is that of `out`.
+    pub(super) fn print(&self, span: RowSpan<'_>, out: &mut Printed) -> Result<Option<&[u8]>> {
+        /// Fewer values do not justify printing a whole dictionary.
+        const MANY: usize = 128;
         let mut print = |span: RowSpan<'_>| {
-            if span.count() > 0 {
-                self.spelling(span, true)?.print(self.ty, &span.read(&self.values.column)?, out);
+            if span.count() == 0 {
+                return Ok(None);
             }
-            Ok(())
+            let (values, spelling) = (span.read(&self.values.column)?, self.spelling(span, true)?);
+            let is_regular = values.len() >= MANY && spelling.formats.is_none() && spelling.exceptions.is_none();
+            let Some(coded) = values.as_dictionary_opt::<UInt32Type>().filter(|_| is_regular) else {
+                spelling.print(self.ty, &values, out);
+                return Ok(None);
+            };
+            let entries = self.printed_entries.get_or_init(|| {
+                let mut entries = Printed::default();
+                spelling.print(self.ty, coded.values(), &mut entries);
+                entries.bytes.extend([0; PADDING]);
+                entries
+            });
+            let codes = coded.keys().values();
+            match coded.nulls() {
+                Some(nulls) => out.places.extend(nulls.valid_indices().map(|row| entries.places[codes[row] as usize])),
+                None => out.places.extend(codes.iter().map(|code| entries.places[*code as usize])),
+            }
+            Ok(Some(&entries.bytes[..]))
         };
         match &self.values.presence {
             Some(presence) => presence.compact(span, print),
