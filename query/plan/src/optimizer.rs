@@ -4,6 +4,7 @@
 //!
 //! On a cluster, the cost of a join order includes the data that moves between leaves.
 
+mod abbreviated_keys;
 mod adaptive_preaggregation;
 mod cancellation;
 pub(crate) mod column_pruning;

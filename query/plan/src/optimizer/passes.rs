@@ -4,9 +4,9 @@ use std::str::FromStr;
 
 use super::estimate::Estimator;
 use super::{
-    adaptive_preaggregation, column_pruning, common_subplan, conditional_aggregation, count_pushdown, deferred_group_keys,
-    distinct_aggregate_rewrite, eager_aggregation, empty_result, filter_pushdown, group_key_elimination, heavy_hitters,
-    join_elimination, late_materialization, limit_pushdown, mode_rewrite, null_safe_join_keys, path_pushdown,
+    abbreviated_keys, adaptive_preaggregation, column_pruning, common_subplan, conditional_aggregation, count_pushdown,
+    deferred_group_keys, distinct_aggregate_rewrite, eager_aggregation, empty_result, filter_pushdown, group_key_elimination,
+    heavy_hitters, join_elimination, late_materialization, limit_pushdown, mode_rewrite, null_safe_join_keys, path_pushdown,
     projection_elimination, runtime_filters, semi_join_deduplication, sum_rewrite, union_pushdown, window_to_join, window_top_n,
 };
 use crate::distribute::Net;
@@ -96,6 +96,7 @@ pub const PASSES: &[Pass] = &[
     optional("common_subplan", "Computes repeated aggregations once", |query, cx| common_subplan::run(query, &mut cx.estimator)),
     optional("window_top_n", "Keeps only the first rows of each window partition", |query, _| window_top_n::run(query)),
     optional("path_pushdown", "Moves JSON paths and struct fields into scans", |query, _| path_pushdown::run(query)),
+    optional("abbreviated_keys", "Filters a top-N of lists by their first elements", |query, _| abbreviated_keys::run(query)),
     required("column_pruning", "Removes unused columns", |query, _| column_pruning::run(query)),
     required("cardinality_estimation", "Records the estimated row count of each operator", |query, cx| {
         cx.estimator.annotate(query);
