@@ -374,7 +374,8 @@ fn check_keys(table: &CreateTable, complete: bool) -> Result<(), String> {
     }
     let known: HashSet<&str> = table.columns.iter().map(|c| c.name.as_str()).collect();
     let unique = || table.unique_keys.iter().map(|key| ("UNIQUE KEY", key)).chain([("PRIMARY KEY", &table.primary_key)]);
-    for (what, key) in [("SHARD KEY", &table.shard_key), ("SORT KEY", &table.sort_key)].into_iter().chain(unique()) {
+    let all_keys = || [("SHARD KEY", &table.shard_key), ("SORT KEY", &table.sort_key)].into_iter().chain(unique());
+    for (what, key) in all_keys() {
         let mut seen = HashSet::new();
         for name in key {
             if complete && !known.contains(name.as_str()) {
@@ -385,11 +386,19 @@ fn check_keys(table: &CreateTable, complete: bool) -> Result<(), String> {
             }
         }
     }
-    let mut all_keys = [&table.shard_key, &table.sort_key, &table.primary_key].into_iter().chain(&table.unique_keys).flatten();
-    let has_several_texts = |column: &&ColumnDef| column.ty.is_json() || column.ty.is_nested() || column.ty == DataType::Interval;
-    if let Some(column) = all_keys.find_map(|name| table.columns.iter().filter(has_several_texts).find(|c| c.name == *name)) {
-        let (name, ty) = (&column.name, column.ty.name());
-        return Err(format!("'{name}' is {ty}, which cannot be part of a key"));
+    for ColumnDef { name, ty, .. } in &table.columns {
+        let is_invalid = match ty {
+            DataType::Interval => all_keys().any(|(_, key)| key.contains(name)),
+            DataType::Json => table.primary_key.contains(name),
+            _ => false,
+        };
+        if is_invalid {
+            let hint = if ty.is_json() { " other than a UNIQUE or SHARD KEY" } else { "" };
+            return Err(format!("'{name}' is {}, which cannot be part of a key{hint}", ty.name()));
+        }
+        if (ty.is_json() || ty.is_nested()) && table.sort_key.contains(name) {
+            return Err(format!("'{name}' is {}, which cannot be part of the SORT KEY", ty.name()));
+        }
     }
     let numbered = |column: &&ColumnDef| matches!(column.computed, Some(Computed::Generated(_)));
     if let Some(column) = table.columns.iter().filter(numbered).find(|column| table.shard_key.contains(&column.name)) {
