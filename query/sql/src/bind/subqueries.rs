@@ -203,7 +203,8 @@ impl Binder<'_> {
         }
         let mut on = vec![];
         for (value, own) in values.into_iter().zip(&columns) {
-            let mut both = common_type::comparable(self.elements_beside(vec![value, column(own)])?)?.into_iter();
+            let both = self.nested_beside(self.elements_beside(vec![value, column(own)])?)?;
+            let mut both = common_type::comparable(both)?.into_iter();
             on.extend(both.next().zip(both.next()));
         }
         let nullable = on.iter().any(|(a, b)| self.is_nullable(a) || self.is_nullable(b));
@@ -287,7 +288,7 @@ impl Binder<'_> {
         let (rows, known) = (self.counted_rows("rows", vec![]), self.counted_rows("known", vec![column(own)]));
         let [low, high, count, present] = [&least, &greatest, &rows, &known].map(|(field, _)| column(field));
         self.wait(JoinKind::Left, grouped(plan, vec![], vec![least, greatest, rows, known]), vec![])?;
-        let compare = |op, other: Expr| common_type::comparison(op, value.clone(), other);
+        let compare = |op, other: Expr| self.compared(op, value.clone(), other);
         let holds = match op {
             BinaryOp::Lt | BinaryOp::LtEq => compare(op, high)?,
             BinaryOp::Gt | BinaryOp::GtEq => compare(op, low)?,
