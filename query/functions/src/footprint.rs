@@ -57,6 +57,7 @@ fn per_byte(function: Function) -> usize {
         Function::Json(J::Quote | J::ToJson) => 6,
         Function::Pattern(P::All) | Function::Json(J::Split) => 9,
         Function::Json(J::Set | J::Insert | J::Replace | J::Remove | J::Merge | J::Concat) => 3,
+        Function::Operator(O::ConcatMembers | O::JsonMinus) => 3,
         Function::Json(J::Object | J::Unquote | J::Keys | J::Key) => 2,
         Function::Json(J::Array | J::WithoutNulls | J::Normal | J::Overlaps) => 1,
         Function::Operator(O::NumberKey | O::CollationKey | O::CollationFold | O::JsonNumberKey | O::LeftBytes) => 2,
@@ -68,7 +69,7 @@ fn per_byte(function: Function) -> usize {
 fn per_element(function: Function) -> usize {
     use JsonFunction as J;
     match function {
-        Function::Json(J::Keys | J::Remove) => 16,
+        Function::Json(J::Keys | J::Remove) | Function::Operator(OperatorFunction::JsonMinus) => 16,
         Function::Json(J::Overlaps | J::Normal | J::Key) => 64,
         _ => 0,
     }

@@ -48,6 +48,8 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::SplitElement => text::split_element(arguments),
         OperatorFunction::HasElement => json::has_element(arguments),
         OperatorFunction::ExtremeElement => json::extreme_element(arguments),
+        OperatorFunction::ConcatMembers => json::operators::concat_members(arguments),
+        OperatorFunction::JsonMinus => json::operators::minus(arguments),
         OperatorFunction::ZippedRows => json::zipped(arguments, true),
         OperatorFunction::SeriesArray => json::series(arguments),
         OperatorFunction::SortKey => keys::to_bytes(&expanded()?[0], keys::encode),

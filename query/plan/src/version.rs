@@ -19,6 +19,7 @@ fn is_new(function: Function) -> bool {
         Function::Operator(O::CollationKey | O::CollationFold | O::SortKey | O::ToBytes | O::FromBytes) => true,
         Function::Operator(O::AddInZone | O::TruncateInZone | O::InstantToChar | O::UtcOffset | O::IntervalToText) => true,
         Function::Operator(O::TruncateInterval | O::IntervalToChar | O::ScientificField | O::GeneralField | O::PadField) => true,
+        Function::Operator(O::ConcatMembers | O::JsonMinus) => true,
         _ => matches!(function, Function::Nested(_)),
     }
 }

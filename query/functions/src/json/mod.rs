@@ -4,6 +4,7 @@ mod as_lists;
 mod depth;
 mod edit;
 mod lists;
+pub(crate) mod operators;
 mod order;
 mod path;
 mod scan;
@@ -59,10 +60,7 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
         JsonFunction::Replace => put(arguments, Put { add: false, replace: true }),
         JsonFunction::Remove => remove(arguments),
         JsonFunction::Merge => merge(arguments),
-        JsonFunction::Concat => {
-            let (first, second) = (arguments.texts(0), arguments.texts(1));
-            written(arguments, |row, out| edit::concat(Value::of(first.at(row)), Value::of(second.at(row)), out))
-        }
+        JsonFunction::Concat => operators::concat(arguments),
         JsonFunction::Split => lists::split(arguments),
         JsonFunction::Join => lists::join(arguments),
         JsonFunction::Position => lists::position(arguments),

@@ -72,6 +72,10 @@ family! {
             "The `%g` conversion of `printf`.";
         PadField "pad field" (text: Text, width: Integer, fill: Text, alignment: Text, sign: Text) -> Gives::TEXT, [fallible],
             "A field of `format`, aligned by `<`, `>`, `^`, `=` (after the sign) or `.` (the same, not counting the sign).";
+        ConcatMembers "concat members" (first: Json, second: Json) -> Gives::JSON, [],
+            "`||` of JSON members: two strings are joined, and other values are treated as by `jsonb_concat`.";
+        JsonMinus "json minus" (document: Json, operand: Integer) -> Gives::JSON, [],
+            "A JSON number minus an integer, or any other document without that index or key.";
         CollationKey "collation key" (text: Text, collation: Text) -> Gives::TEXT, [],
             "A string whose byte order is the order of a collation.";
         CollationFold "collation fold" (text: Text, collation: Text) -> Gives::TEXT, [],

@@ -1,15 +1,13 @@
 //! Operators on lists and documents. Operands without a native overload are cast to JSON.
 
-use stoa_plan::functions::{Function, JsonFunction, NestedFunction};
+use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction};
 use stoa_plan::{BinaryOp, DataType, Expr};
 
-use super::cases::chosen;
-use super::common_type::comparison;
 use super::elements::unmarked;
 use super::expression::constant_text;
-use super::literals::{cast, folded, is_text, is_text_literal, string};
+use super::literals::{cast, folded, is_text, is_text_literal};
 use super::operators::concatenation;
-use super::{Binder, json, null, numbers};
+use super::{Binder, json, null};
 use crate::SqlError;
 
 /// Whether a value is JSON or converts to it implicitly.
@@ -75,10 +73,8 @@ impl Binder<'_> {
         if left.data_type() != DataType::JsonMember || right.data_type() != DataType::JsonMember {
             return json::joined(left, right);
         }
-        let (a, b) = (self.has_json_type(&left, "string")?, self.has_json_type(&right, "string")?);
-        let are_strings = folded(Expr::Binary { op: BinaryOp::And, left: Box::new(a), right: Box::new(b), ty: DataType::Bool });
-        let text = concatenation(self.text(left.clone())?, self.text(right.clone())?)?;
-        chosen(vec![are_strings], vec![cast(json::as_json(text)?, DataType::JsonMember)?, json::joined(left, right)?])
+        let function = Function::Operator(OperatorFunction::ConcatMembers);
+        Ok(folded(Expr::Function { function, args: vec![left, right], ty: DataType::JsonMember }))
     }
 
     /// An array and a single value, which is operand `at`.
@@ -136,12 +132,6 @@ impl Binder<'_> {
         if !matches!(document.data_type(), DataType::Json | DataType::JsonMember) || !key.data_type().is_integer() {
             return json::without(document, key);
         }
-        let is_number = self.has_json_type(&document, "number")?;
-        let difference = json::as_json(numbers::arithmetic(BinaryOp::Sub, document.clone(), key.clone())?)?;
-        chosen(vec![is_number], vec![json::call(JsonFunction::Normal, vec![difference]), json::without(document, key)?])
-    }
-
-    fn has_json_type(&mut self, document: &Expr, name: &str) -> Result<Expr, SqlError> {
-        comparison(BinaryOp::Eq, json::call(JsonFunction::TypeOf, vec![self.copied(document)?]), string(name))
+        self.call(Function::Operator(OperatorFunction::JsonMinus), vec![document, key])
     }
 }
