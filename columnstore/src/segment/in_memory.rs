@@ -32,13 +32,18 @@ impl IndexedRows {
 
     /// The index on these columns.
     pub(crate) fn index(&self, key: impl Iterator<Item = KeyColumn> + Clone) -> &KeyIndex {
-        self.index_or(key.clone(), || {
+        self.index_or(key.clone(), move || {
             KeyIndex::of(&key.clone().map(|c| comparison_key(c, &self.columns[c.ordinal as usize])).collect::<Vec<_>>())
         })
     }
 
     /// The same, made by `build` if it is missing.
-    pub(crate) fn index_or(&self, key: impl Iterator<Item = KeyColumn> + Clone, build: impl Fn() -> KeyIndex) -> &KeyIndex {
+    pub(crate) fn index_or(
+        &self,
+        key: impl IntoIterator<Item = KeyColumn, IntoIter: Clone>,
+        build: impl Fn() -> KeyIndex,
+    ) -> &KeyIndex {
+        let key = key.into_iter();
         let mut slot = &self.indexes;
         loop {
             let entry =

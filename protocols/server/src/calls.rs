@@ -117,7 +117,7 @@ fn followed(answer: &mut dyn Answer) -> Progress {
 fn send(session: &Session, answer: &mut dyn Answer, outcome: Outcome) -> std::result::Result<(), ReplyError> {
     // Clients of protocol 1.8 cannot unpack nested columns.
     let is_nested = matches!(&outcome, Outcome::Rows { batches, .. } | Outcome::More(batches)
-        if batches.iter().flat_map(|batch| batch.columns()).any(|column| column.data_type().is_nested()));
+        if batches.iter().flat_map(arrow::array::RecordBatch::columns).any(|column| column.data_type().is_nested()));
     let form = if answer.takes_packed() && !is_nested { RowForm::Packed } else { RowForm::Canonical };
     let sent = match outcome {
         Outcome::Done(text) => answer.part(AnswerPart::Text(text, session.affected_rows())),

@@ -4,7 +4,7 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 35] = [
+const LAYERS: [(&str, &[&str]); 36] = [
     ("kernels", &[]),
     ("base/nested", &[]),
     ("base/json", &["kernels"]),

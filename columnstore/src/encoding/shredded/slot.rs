@@ -138,7 +138,7 @@ impl Spelling {
         let exceptions = self.exceptions.as_ref().map(|array| (array.nulls(), Strings::of(array)));
         out.extend(values.len(), |row, out| match &exceptions {
             Some((nulls, texts)) if nulls.is_none_or(|nulls| nulls.is_valid(row)) => {
-                out.extend_from_slice(texts.at(row).as_bytes())
+                out.extend_from_slice(texts.at(row).as_bytes());
             }
             _ if nulls.is_none_or(|nulls| nulls.is_valid(row)) => print(row, formats[row], out),
             _ if self.as_json && formats[row] == NULL => out.extend_from_slice(b"null"),

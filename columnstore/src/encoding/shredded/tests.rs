@@ -42,12 +42,11 @@ fn value(rng: &mut StdRng, kind: usize, noise: f64, depth: usize) -> String {
 
 fn object(rng: &mut StdRng, shape: usize, noise: f64, depth: usize) -> String {
     let mut members = vec![];
-    for at in 0..7 {
+    for (at, usual) in KEYS.into_iter().enumerate().take(7) {
         if rng.random_bool((noise * at as f64).min(0.9)) {
             continue;
         }
-        let (key, space) =
-            if rng.random_bool(noise) { (pick(rng, &KEYS), pick(rng, &["", " ", "\n\t"])) } else { (KEYS[at], "") };
+        let (key, space) = if rng.random_bool(noise) { (pick(rng, &KEYS), pick(rng, &["", " ", "\n\t"])) } else { (usual, "") };
         members.push(format!("{space}\"{key}\"{space}:{space}{}{space}", value(rng, shape + at, noise, depth)));
     }
     format!("{{{}}}", members.join(","))

@@ -163,7 +163,7 @@ impl Slot {
             Slot::Ints(slot) => slot.update(ids, first()?)?,
             Slot::Floats(slot) => slot.update(ids, first()?),
             Slot::Bytes(slot) if let Some((ids, entries)) = distinct_entries(ids, first()?)? => {
-                slot.update(&Ids::Many(&ids), &entries)
+                slot.update(&Ids::Many(&ids), &entries);
             }
             Slot::Bytes(slot) => slot.update(ids, &flat(first()?)?),
             Slot::Moments(slot) => slot.update(ids, args),

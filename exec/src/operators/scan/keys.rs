@@ -137,14 +137,14 @@ impl KeyConditions {
 
     /// The hashes that a key can have in a matching row; `None` if it can have any.
     pub fn hashes(&self, key: impl Iterator<Item = KeyColumn> + Clone) -> Option<Vec<u64>> {
-        let of_branches = |branches: &Vec<Equalities>| {
+        let common = self.common.hashes(&Equalities::default(), key.clone());
+        let of_branches = move |branches: &Vec<Equalities>| {
             let mut all = vec![];
             for branch in branches {
                 all.extend(self.common.hashes(branch, key.clone()).filter(|_| all.len() <= MOST_COMBINATIONS + branches.len())?);
             }
             Some(distinct(all))
         };
-        let common = self.common.hashes(&Equalities::default(), key.clone());
         common.into_iter().chain(self.disjunctions.iter().filter_map(of_branches)).min_by_key(Vec::len)
     }
 

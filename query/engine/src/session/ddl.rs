@@ -33,7 +33,7 @@ pub(super) fn created(session: &Session, create: &CreateTable, message: &str) ->
     let mut skipped = vec![];
     if !create.indexes.is_empty() {
         let _ = table_def_with_notices(create, StoredForms::of(session), &mut |notice| {
-            skipped.push(super::indexes::warned(session, notice))
+            skipped.push(super::indexes::warned(session, notice));
         });
     }
     std::iter::once(message)

@@ -93,14 +93,16 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
             let mut number = Number::default();
             rewritten(arguments, |value, out| order::normal(value, &mut number, out))
         }
-        JsonFunction::Key => {
-            let (texts, mut number) = (arguments.texts(0), Number::default());
-            arguments.write_bytes(|row, out| {
-                order::key(Value::of(texts.at(row)), &mut number, out);
-                Ok(true)
-            })
-        }
+        JsonFunction::Key => sort_keys(arguments),
     }
+}
+
+fn sort_keys(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let (texts, mut number) = (arguments.texts(0), Number::default());
+    arguments.write_bytes(|row, out| {
+        order::key(Value::of(texts.at(row)), &mut number, out);
+        Ok(true)
+    })
 }
 
 fn written(arguments: &Arguments<'_>, mut write: impl FnMut(usize, &mut String)) -> Result<ArrayRef> {

@@ -42,7 +42,7 @@ fn typed_metrics<P: ArrowPrimitiveType<Native: Float>>(
     sides: &[Lists; 2],
 ) -> Result<Vec<f64>> {
     let values = sides.each_ref().map(|side| side.values.as_primitive::<P>().values());
-    let mut pairs: Vec<(&[P::Native], &[P::Native])> = vec![(&[], &[]); call.rows];
+    let mut pairs: Vec<(&[_], &[_])> = vec![(&[], &[]); call.rows];
     for (row, pair) in pairs.iter_mut().enumerate().filter(|(row, _)| call.is_valid(*row)) {
         let (a, b) = (&values[0][sides[0].range(row)], &values[1][sides[1].range(row)]);
         if a.len() != b.len() {

@@ -121,7 +121,7 @@ impl Binder<'_> {
     /// A call with bound arguments: typed by the table of functions, and computed if they are constants.
     pub(super) fn call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         if args.iter().any(|arg| matches!(arg.data_type(), DataType::Collated(_))) {
-            return self.collated_call(function, args);
+            return self.collated_call(function, &args);
         }
         if let Some(value) = self.container_call(function, &mut args)? {
             return Ok(value);

@@ -113,12 +113,12 @@ impl Binder<'_> {
     }
 
     /// A call of which some arguments have a collation.
-    pub(super) fn collated_call(&mut self, function: Function, args: Vec<Expr>) -> Result<Expr, SqlError> {
+    pub(super) fn collated_call(&mut self, function: Function, args: &[Expr]) -> Result<Expr, SqlError> {
         use {ConditionFunction as C, TextFunction as T};
         let are_strings = args.iter().all(|arg| is_text(arg.data_type()) || arg.data_type() == DataType::Null);
-        let (required, derived) = (common(args.iter().map(Expr::data_type)), derived(&args));
+        let (required, derived) = (common(args.iter().map(Expr::data_type)), derived(args));
         let mut plain: Vec<Expr> = args.iter().cloned().map(plain_text).collect();
-        match (function, &args[..]) {
+        match (function, args) {
             (Function::Condition(C::NullIf), [value, other]) if are_strings => {
                 let equal = self.compared(BinaryOp::Eq, value.clone(), other.clone())?;
                 return cases::chosen(vec![equal], vec![null(DataType::Null), self.copied(value)?]);
@@ -129,7 +129,7 @@ impl Binder<'_> {
                 let list = constructors::typed_list(plain.into_iter().map(|arg| cast(arg, ty)).collect::<Result<_, _>>()?, ty)?;
                 let function =
                     Function::Nested(if extreme == C::Least { NestedFunction::ListMin } else { NestedFunction::ListMax });
-                return cast(folded(Expr::Function { function, args: vec![list], ty }), common_type::result_type(&args)?);
+                return cast(folded(Expr::Function { function, args: vec![list], ty }), common_type::result_type(args)?);
             }
             (
                 Function::Text(

@@ -114,7 +114,7 @@ fn lower_node(plan: &mut Plan, next: &mut ColumnId) {
             window.calls.iter_mut().for_each(|(_, call)| lower_window_call(call));
         }
         Node::Join(join) => {
-            join.on.iter_mut().flat_map(|(left, right)| [left, right]).for_each(|key| replace(key, Purpose::Equality))
+            join.on.iter_mut().flat_map(|(left, right)| [left, right]).for_each(|key| replace(key, Purpose::Equality));
         }
         _ => {}
     }

@@ -76,7 +76,7 @@ impl Reader<'_, '_> {
             return Ok(DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(ty), None)));
         }
         while self.take(&Token::LBracket) {
-            let size = self.parser.maybe_parse(|parser| parser.parse_literal_uint())?;
+            let size = self.parser.maybe_parse(sqlparser::parser::Parser::parse_literal_uint)?;
             self.parser.expect_token(&Token::RBracket)?;
             ty = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(ty), size));
         }

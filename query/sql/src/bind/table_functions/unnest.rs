@@ -38,7 +38,7 @@ pub(super) fn with_levels(call: &Call) -> Result<(Vec<&Ast>, usize), SqlError> {
                 match (name.value.to_ascii_lowercase().as_str(), &option.value) {
                     ("recursive", Value::Boolean(value)) => is_recursive = *value,
                     ("max_depth", Value::Number(digits, _)) if let Ok(levels @ 1..) = digits.parse::<usize>() => {
-                        depth = Some(levels)
+                        depth = Some(levels);
                     }
                     _ => return Err(invalid()),
                 }
