@@ -69,8 +69,11 @@ impl LaterWindow {
             let batches = all.rows.div_ceil(vector_size) as u64;
             let nanos = started.elapsed().as_nanos() as u64;
             context.recorder.add(self.node, &LocalCounts { rows: all.rows as u64, batches, nanos });
-            for start in (0..all.rows).step_by(vector_size) {
-                if !each(all.slice(start, vector_size.min(all.rows - start)))? {
+            let mut start = 0;
+            while start < all.rows {
+                let batch = lists::expand_first(all.slice(start, vector_size.min(all.rows - start)))?;
+                start += batch.rows;
+                if !each(batch)? {
                     return Ok(false);
                 }
             }
