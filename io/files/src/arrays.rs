@@ -24,7 +24,7 @@ pub(crate) enum Meaning {
     Uuid,
     /// Its times of day are those of UTC.
     UtcTime,
-    /// Its 12 bytes are months, days and milliseconds.
+    /// It has intervals, as strings or as 12 bytes of months, days and milliseconds.
     Interval,
     /// It is nested, and has such intervals among its leaves.
     NestedInterval,
@@ -77,6 +77,9 @@ impl Stored {
             }
             ArrowType::FixedSizeBinary(12) if self.meaning == Meaning::Interval => {
                 self.converted(&import(array, DataType::Interval).map_err(broken)?, column, zone)
+            }
+            ArrowType::Utf8View if self.meaning == Meaning::Interval && matches!(column.ty, ArrowType::Interval(_)) => {
+                convert_rows(array, |rows| import(rows, DataType::Interval))
             }
             // As in files of text; bytes are those of the text here.
             ArrowType::Utf8View if !is_text && column.ty != ArrowType::Binary => {

@@ -15,7 +15,7 @@ use super::leaves::trimmed;
 use super::{POLARS_ENUM_KEY, Result, UUID_EXTENSION};
 use crate::{fitted, sql_type, taken};
 
-/// The key of field metadata that marks 12 bytes as the months, days and milliseconds of a Parquet INTERVAL.
+/// The key of field metadata that marks an interval: the 12 bytes of a Parquet INTERVAL, or the string that Stoa writes instead.
 pub(crate) const PARQUET_INTERVAL: &str = "stoa.parquet_interval";
 
 /// The type of a column under `native_types`. A nested type that SQL cannot express, such as an empty struct, is JSON.
@@ -28,7 +28,9 @@ fn type_at(field: &Field, depth: usize) -> Option<DataType> {
     let child = |field: &Field| if depth < MAX_TYPE_DEPTH { type_at(field, depth + 1) } else { None };
     Some(match field.data_type() {
         _ if is_uuid(field) => DataType::Uuid,
-        Arrow::FixedSizeBinary(12) if field.metadata().contains_key(PARQUET_INTERVAL) => DataType::Interval,
+        Arrow::FixedSizeBinary(12) | Arrow::Utf8 | Arrow::Utf8View if field.metadata().contains_key(PARQUET_INTERVAL) => {
+            DataType::Interval
+        }
         Arrow::Dictionary(_, values) => return child(&field.clone().with_data_type((**values).clone())),
         Arrow::RunEndEncoded(_, values) => return child(values),
         ty @ Arrow::FixedSizeList(item, _) if *item.data_type() == Arrow::Float32 => DataType::from_arrow(ty)?,
@@ -88,7 +90,7 @@ pub fn read_in_zone(field: &Field, array: &ArrayRef, ty: DataType, zone: Zone) -
     if ty == DataType::Instant && (zone == Zone::UTC || native_type(field) != DataType::Utf8) {
         return taken(&in_time_zone(array, zone)?);
     }
-    if ty.is_nested() || ty == DataType::Instant {
+    if ty.is_nested() || ty == DataType::Instant || ty == DataType::Interval && native_type(field) == ty {
         let own = native_type(field);
         let array = import(array, own)?;
         let conversion = stoa_functions::Conversion { column: Some(field.name()), zone, ..Default::default() };
@@ -116,6 +118,7 @@ pub(crate) fn import(array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
         (Arrow::RunEndEncoded(_, values), _) => import(&cast(array, values.data_type())?, ty)?,
         (Arrow::FixedSizeBinary(16), DataType::Uuid) => uuids(array),
         (Arrow::FixedSizeBinary(12), DataType::Interval) => intervals(array),
+        (Arrow::Utf8 | Arrow::Utf8View, DataType::Interval) => stoa_functions::cast(array, &target, false)?,
         (Arrow::FixedSizeList(..), DataType::Vector(_)) if let Arrow::FixedSizeList(item, length) = &target => {
             Arc::new(FixedSizeListArray::try_new(item.clone(), *length, array.as_fixed_size_list().values().clone(), nulls)?)
         }

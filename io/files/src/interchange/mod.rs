@@ -12,8 +12,8 @@ pub(crate) use import::{PARQUET_INTERVAL, import, in_time_zone, is_uuid};
 pub use import::{native_type, read_as, read_in_zone};
 pub(crate) use json::to_json;
 pub use leaves::map_leaves;
-pub(crate) use text::is_native_interval;
 pub use text::{export_for_mysql, printable};
+pub(crate) use text::{interval_texts, is_native_interval};
 
 type Result<T> = std::result::Result<T, arrow::error::ArrowError>;
 

@@ -33,7 +33,7 @@ pub fn printable(batch: &RecordBatch) -> Result<RecordBatch> {
             }
             Arrow::Timestamp(_, Some(zone)) => instants(&import(array, DataType::Instant)?, Zone::parse(zone)?)?,
             _ if is_uuid(field) => import(array, DataType::Uuid)?,
-            _ if is_native_interval(field) => intervals(array)?,
+            _ if is_native_interval(field) => interval_texts(array)?,
             _ => array.clone(),
         };
         Ok((field.clone(), array))
@@ -48,7 +48,7 @@ pub fn export_for_mysql(batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> 
     map_columns(batch, &|field, array| {
         let array: ArrayRef = match DataType::from_field(field) {
             Some(ty) if ty.is_nested() => return Ok((field.clone().with_metadata(json_metadata()), json(array, ty)?)),
-            Some(DataType::Interval) => intervals(array)?,
+            Some(DataType::Interval) => interval_texts(array)?,
             Some(DataType::Instant) => {
                 let instants = array.as_primitive::<TimestampMicrosecondType>();
                 Arc::new(instants.unary::<_, TimestampMicrosecondType>(|instant| zone.clock(instant)))
@@ -61,7 +61,7 @@ pub fn export_for_mysql(batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> 
 
 fn json(array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
     let (field, array) = map_array(&ty.to_field(""), array, &|field, leaf| {
-        Ok((field.clone(), if matches!(leaf.data_type(), Arrow::Interval(_)) { intervals(leaf)? } else { leaf.clone() }))
+        Ok((field.clone(), if matches!(leaf.data_type(), Arrow::Interval(_)) { interval_texts(leaf)? } else { leaf.clone() }))
     })?;
     let ty = DataType::from_field(&field.with_data_type(array.data_type().clone())).unwrap_or(ty);
     Conversion { lossless: true, ..Conversion::default() }.apply(&array, ty, DataType::Json)
@@ -93,7 +93,7 @@ fn instants(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
     })
 }
 
-fn intervals(array: &ArrayRef) -> Result<ArrayRef> {
+pub(crate) fn interval_texts(array: &ArrayRef) -> Result<ArrayRef> {
     let values = array.as_primitive::<IntervalMonthDayNanoType>().values();
     formatted(array, |row, out| write_interval(values[row], out))
 }

@@ -51,7 +51,6 @@ pub(crate) fn from_arrow(schema: &Schema) -> Result<SchemaDescriptor> {
     let plain = ArrowSchemaConverter::new().convert(schema)?;
     let root = map_primitives(&plain.root_schema_ptr(), &mut |leaf| match leaves.next() {
         Some(field) if is_uuid(field) => annotate(leaf, Some(LogicalType::Uuid), ConvertedType::NONE),
-        Some(field) if field.metadata().contains_key(PARQUET_INTERVAL) => annotate(leaf, None, ConvertedType::INTERVAL),
         Some(field) if is_native_json(field) => annotate(leaf, Some(LogicalType::Json), ConvertedType::JSON),
         _ => Ok(leaf.clone()),
     });

@@ -4,6 +4,7 @@
 
 mod codes;
 mod decoder;
+mod footer;
 pub(crate) mod logical_types;
 mod pruning;
 mod statistics;
@@ -30,6 +31,7 @@ use crate::arrays::{Meaning, Stored};
 use crate::error::catch_panic;
 use crate::filter::Filters;
 use crate::input::Progress;
+use crate::interchange::PARQUET_INTERVAL;
 use crate::remote::Bytes;
 use crate::{Cancel, Error, Place, Result, Sink, Table, many};
 
@@ -51,7 +53,7 @@ pub(crate) struct File {
 }
 
 /// What the values of a column mean beyond their type.
-fn meaning(stored: &Type) -> Meaning {
+fn meaning(field: &Field, stored: &Type) -> Meaning {
     match stored.get_basic_info().logical_type_ref() {
         Some(LogicalType::Uuid) => Meaning::Uuid,
         Some(LogicalType::Time(time)) if time.is_adjusted_to_u_t_c => Meaning::UtcTime,
@@ -62,6 +64,7 @@ fn meaning(stored: &Type) -> Meaning {
                 Meaning::NestedInterval
             }
         }
+        _ if field.metadata().contains_key(PARQUET_INTERVAL) => Meaning::Interval,
         _ => Meaning::Plain,
     }
 }
@@ -270,18 +273,17 @@ fn decode(of: &Arc<Projected>, part: &Part, out: &SyncSender<Result<RecordBatch>
 /// What the end of a file says of it.
 fn load(path: &Path, file: &Bytes, index: PageIndexPolicy) -> Result<(ArrowReaderMetadata, Vec<Stored>)> {
     let broken = |e: ParquetError| Error::content(path, e.to_string());
-    let options = ArrowReaderOptions::default().with_page_index_policy(index);
-    let mut metadata = ArrowReaderMetadata::load(file, options.clone()).map_err(broken)?;
+    let mut metadata = footer::read(file, index, None).map_err(broken)?;
     validate::row_groups(metadata.metadata()).map_err(broken)?;
     let declared = metadata.metadata().file_metadata().schema_descr_ptr();
     if logical_types::has_interval(declared.root_schema()) {
         let schema = Arc::new(logical_types::intervals_as_bytes(&declared).map_err(broken)?);
-        metadata = ArrowReaderMetadata::load(file, options.with_parquet_schema(schema)).map_err(broken)?;
+        metadata = footer::read(file, index, Some(schema)).map_err(broken)?;
     }
     let fields = metadata.schema().fields().iter().zip(metadata.parquet_schema().root_schema().get_fields());
     let fields: Vec<Field> = fields.map(|(field, stored)| decoded(field, stored)).collect();
     let schema = Schema::new_with_metadata(fields, metadata.schema().metadata().clone());
-    let meanings = declared.root_schema().get_fields().iter().map(|stored| meaning(stored));
+    let meanings = declared.root_schema().get_fields().iter().zip(schema.fields()).map(|(stored, field)| meaning(field, stored));
     let stored = Stored::all(&logical_types::to_arrow(&schema, &declared), meanings);
     let options = ArrowReaderOptions::default().with_schema(Arc::new(schema));
     Ok((ArrowReaderMetadata::try_new(with_row_count(metadata.metadata()), options).map_err(broken)?, stored))

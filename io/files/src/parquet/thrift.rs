@@ -5,13 +5,27 @@ const MAX_DEPTH: usize = 32;
 /// Calls `visit` with the path of field ids and the value of each integer field, and with `None` at the end of each struct.
 /// Returns false if the struct is truncated or malformed.
 pub(super) fn walk(bytes: &[u8], visit: impl FnMut(&[i64], Option<i64>)) -> bool {
-    Walker { bytes, path: vec![], visit }.fields(0).is_some()
+    Walker { bytes, path: vec![], visit, list_path: &[], lists: vec![] }.fields(0).is_some()
+}
+
+/// A copy in which the list fields at a path, and the fields after them, have higher ids that a reader skips. `None` if there are none.
+pub(super) fn hide_lists(bytes: &[u8], list_path: &[i64]) -> Option<Vec<u8>> {
+    let mut walker = Walker { bytes, path: vec![], visit: |_: &[i64], _: Option<i64>| {}, list_path, lists: vec![] };
+    walker.fields(0).filter(|()| !walker.lists.is_empty())?;
+    let mut copy = bytes.to_vec();
+    for from_end in walker.lists {
+        copy[bytes.len() - from_end] |= 0xf0;
+    }
+    Some(copy)
 }
 
 struct Walker<'a, F> {
     bytes: &'a [u8],
     path: Vec<i64>,
     visit: F,
+    list_path: &'a [i64],
+    /// The headers of the list fields at `list_path`, as distances from the end.
+    lists: Vec<usize>,
 }
 
 impl<F: FnMut(&[i64], Option<i64>)> Walker<'_, F> {
@@ -53,6 +67,9 @@ impl<F: FnMut(&[i64], Option<i64>)> Walker<'_, F> {
             // The value of a boolean field is part of its header.
             if kind > 2 {
                 self.path.push(id);
+                if kind == 9 && delta != 0 && self.path == self.list_path {
+                    self.lists.push(self.bytes.len() + 1);
+                }
                 self.value(kind, depth + 1)?;
                 self.path.pop();
             }

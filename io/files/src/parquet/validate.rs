@@ -31,16 +31,21 @@ fn damaged(what: &str) -> ParquetError {
     ParquetError::General(format!("the file is damaged: {what}"))
 }
 
+/// The offset and length of the encoded footer, if there is one.
+pub(super) fn footer_range(file: &Bytes) -> Result<Option<(u64, usize)>> {
+    let Some(end) = file.len().checked_sub(8) else { return Ok(None) };
+    let tail = file.get_bytes(end, 8)?;
+    let Some((length, b"PAR1")) = tail.split_first_chunk() else { return Ok(None) };
+    let length = u32::from_le_bytes(*length);
+    Ok(end.checked_sub(length.into()).map(|start| (start, length as usize)))
+}
+
 /// Checks the encoded footer. The library reports a missing one.
 pub(super) fn footer(file: &Bytes) -> Result<()> {
-    let Some(end) = file.len().checked_sub(8) else { return Ok(()) };
-    let tail = file.get_bytes(end, 8)?;
-    let Some((length, b"PAR1")) = tail.split_first_chunk() else { return Ok(()) };
-    let length = u32::from_le_bytes(*length);
-    let Some(start) = end.checked_sub(length.into()) else { return Ok(()) };
+    let Some((start, length)) = footer_range(file)? else { return Ok(()) };
     // The schema is a tree in preorder. `pending` has the number of children left for each open group.
     let (mut pending, mut children, mut depth, mut is_plausible) = (Vec::<i64>::new(), 0, 0, true);
-    let is_complete = thrift::walk(&file.get_bytes(start, length as usize)?, |path, value| match (path, value) {
+    let is_complete = thrift::walk(&file.get_bytes(start, length)?, |path, value| match (path, value) {
         (TYPE_LENGTH, Some(bytes)) => is_plausible &= (-1..=SMALL_PAGE).contains(&bytes),
         (NUM_CHILDREN, Some(count)) => children = count,
         (SCHEMA_ELEMENT, None) if depth <= MAX_SCHEMA_DEPTH => {
