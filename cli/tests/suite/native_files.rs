@@ -7,8 +7,8 @@ use crate::place::Place;
 
 const TABLE: &str = "CREATE TABLE t (a DOUBLE[], s STRUCT(b BLOB, j JSON, u UUID, z TIMESTAMPTZ, i INTERVAL), m MAP(INT, TEXT), \
     v VECTOR(2), u UUID, e ENUM('sad', 'ok'), z TIMESTAMPTZ, i INTERVAL); \
-    INSERT INTO t VALUES ([1.5, 'NaN'::DOUBLE], {'b': X'00ff', 'j': '{\"k\":1}'::JSON, 'u': uuid(), 'z': now(), 'i': INTERVAL '14 months'}, \
-    MAP {1: NULL, 2: 'b'}, [1, 2], uuid(), 'ok', '2024-10-27 00:30:00+00', '1 month 2.5 seconds'); INSERT INTO t (a) VALUES (NULL)";
+    INSERT INTO t VALUES ([1.5, 'NaN'::DOUBLE], {'b': X'00ff', 'j': '{\"k\":1}'::JSON, 'u': uuid(), 'z': now(), 'i': INTERVAL '-14 months'}, \
+    MAP {1: NULL, 2: 'b'}, [1, 2], uuid(), 'ok', '2024-10-27 00:30:00+00', '-1 month 2000 hours 2.000005 seconds'); INSERT INTO t (a) VALUES (NULL)";
 
 fn native(place: &Place, sql: &str) -> String {
     place.csv(&format!("SET native_types = ON; {sql}"))
@@ -35,7 +35,6 @@ fn round_trips_keep_types_and_values() {
         native(&place, &format!("COPY t TO '{file}'; TRUNCATE c; COPY c FROM '{file}'"));
         assert_eq!(native(&place, "SELECT count(*) AS n FROM (FROM t EXCEPT FROM c)"), "n\n0\n", "{file}");
     }
-    fails(&place.run("SET native_types = ON; COPY (SELECT -i AS i FROM t) TO 'n.parquet'"), "cast it to TEXT");
 }
 
 #[test]
@@ -114,4 +113,25 @@ fn insert_bypasses_the_inferred_types_of_json_files() {
     native(&place, sql);
     let found = native(&place, "SELECT cardinality(m) AS m, json_length(j) AS j, d[1] AS d FROM t");
     assert_eq!(found, "m,j,d\n1,1,0.12345678901234567891\n");
+}
+
+#[test]
+fn insert_keeps_the_text_of_json_files_through_queries() {
+    let place = Place::new();
+    place.file("t.jsonl", r#"[{"k": 1, "m": {"a": 0.12345678901234567891}}, {"k": 2, "m": {"b": 2}}]"#);
+    for query in [
+        "SELECT DISTINCT m FROM 't.jsonl'",
+        "SELECT m FROM 't.jsonl' UNION SELECT m FROM 't.jsonl'",
+        "SELECT m FROM 't.jsonl' GROUP BY ROLLUP (m)",
+        "SELECT any_value(m) FROM 't.jsonl' GROUP BY k",
+        "SELECT first_value(m) OVER (PARTITION BY k) FROM 't.jsonl'",
+        "SELECT CASE WHEN k > 0 THEN coalesce(m, m) END FROM 't.jsonl'",
+        "SELECT s.x[1] FROM (SELECT {'x': [m]} AS s FROM 't.jsonl')",
+        "SELECT unnest(l) FROM (SELECT list(m) AS l FROM 't.jsonl')",
+        "SELECT m::MAP(TEXT, DECIMAL(21,20)) FROM 't.jsonl'",
+    ] {
+        native(&place, &format!("CREATE OR REPLACE TABLE t (m MAP(TEXT, DECIMAL(21,20))); INSERT INTO t {query}"));
+        let found = native(&place, "SELECT sum(cardinality(m)) AS n, max(m['a']) AS a FROM t");
+        assert_eq!(found, "n,a\n2,0.12345678901234567891\n", "{query}");
+    }
 }

@@ -66,6 +66,11 @@ pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
     if has(Family::Json) {
         return exprs.into_iter().map(|expr| cast(expr, DataType::Json)).collect();
     }
+    let is_raw_uuid =
+        |expr: &Expr| matches!(expr, Expr::Literal(Literal { value: Value::Bytes(bytes), .. }) if bytes.len() == 16);
+    if has(Family::Uuid) && exprs.iter().any(is_raw_uuid) {
+        return comparable(exprs.into_iter().map(|expr| cast(expr, DataType::Uuid)).collect::<Result<_, _>>()?);
+    }
     if has(Family::Uuid) && has(Family::Text) {
         // A constant has to be one; other texts need not.
         let constants = exprs.iter().all(|expr| family(expr.data_type()) != Family::Text || is_text_literal(expr));

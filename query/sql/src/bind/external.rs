@@ -4,11 +4,16 @@
 //! every value. A cast from such a column to a nested type therefore reads the column again in its native type. For JSON files it is the
 //! other way round: the text is exact, so INSERT reads that instead of the inferred type.
 
-use stoa_functions::{Zone, can_convert};
-use stoa_plan::functions::{Function, OperatorFunction};
-use stoa_plan::{ColumnId, DataType, Expr, Field, Node, Plan, ScanColumn, SubplanKind};
+use stoa_functions::{Zone, can_convert, drops_fields};
+use stoa_plan::functions::{Function, NestedFunction, OperatorFunction};
+use stoa_plan::{
+    Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Node, Plan, ScanColumn, SubplanKind,
+    TableFunction, UnaryOp, Window, WindowFunction,
+};
 
-use super::{Binder, Relation, column};
+use super::aggregates::one_of;
+use super::literals::cast;
+use super::{Binder, Relation, column, extended};
 use crate::{NativeColumns, TableInfo};
 
 impl Binder<'_> {
@@ -35,8 +40,7 @@ impl Binder<'_> {
     /// Lets rows for columns of these types bypass the inferred types of JSON files, which add missing keys and round decimals.
     pub(super) fn without_inferred_types(&mut self, mut relation: Relation, types: &[DataType]) -> Relation {
         for (field, ty) in relation.columns.iter_mut().zip(types) {
-            if field.ty.is_nested()
-                && field.ty != *ty
+            if (field.ty.is_json() || field.ty.is_nested() && field.ty != *ty)
                 && !self.exact_types.is_empty()
                 && let Some(json) = self.exact_column(&mut relation.plan, field.id, DataType::Json)
             {
@@ -61,64 +65,214 @@ impl Binder<'_> {
                         && let Some(native) = value.as_column().and_then(|id| self.exact_column(input, id, ty))
                     {
                         *value = column(&native);
+                    } else if let Some((value, ty)) = cast_parts(expr)
+                        && self.changes
+                        && ty.is_nested()
+                        && value.data_type().is_nested()
+                        && !only_widens(value.data_type(), ty)
+                        && !drops_fields(value.data_type(), ty)
+                    {
+                        let mut search = Search { binder: self, target: DataType::Json, reads_file: false };
+                        if let Some(json) = search.value(input, value).filter(|_| search.reads_file) {
+                            *value = json;
+                        }
                     }
                 });
             }
         });
     }
 
-    /// Adds the exact form of a column to the output of a plan, if it comes unchanged from a scan and can be cast to `target`.
+    /// Adds the exact form of a column to the output of a plan, if it comes from a file or DataFrame and can be cast to `target`.
     fn exact_column(&mut self, plan: &mut Plan, id: ColumnId, target: DataType) -> Option<Field> {
+        let mut search = Search { binder: self, target, reads_file: false };
+        search.column(plan, id).filter(|_| search.reads_file)
+    }
+}
+
+/// Follows a value back to its scans, and computes its exact form beside it. The optimizer removes what a failed search leaves.
+struct Search<'a, 'b> {
+    binder: &'a mut Binder<'b>,
+    /// JSON for the text of a JSON file, or else the nested type that a native column must convert to.
+    target: DataType,
+    reads_file: bool,
+}
+
+impl Search<'_, '_> {
+    fn column(&mut self, plan: &mut Plan, id: ColumnId) -> Option<Field> {
+        stoa_plan::stack::recurse(|| self.of_node(plan, id))
+    }
+
+    fn of_node(&mut self, plan: &mut Plan, id: ColumnId) -> Option<Field> {
+        let target = self.target;
         match &mut plan.node {
             Node::Scan(scan) => {
-                let ty = self.exact_types.get(&id).copied().filter(|ty| can_convert(*ty, target))?;
+                let ty = self
+                    .binder
+                    .exact_types
+                    .get(&id)
+                    .copied()
+                    .filter(|ty| ty.is_json() == target.is_json() && can_convert(*ty, target))?;
                 let json = scan.columns.iter().find(|own| own.field.id == id)?;
-                let (ordinal, field) = (json.ordinal, self.field(&json.field.name, ty, true));
+                let (ordinal, field) = (json.ordinal, self.binder.field(&json.field.name, ty, true));
                 scan.columns.push(ScanColumn { ordinal, field: field.clone() });
+                self.reads_file = true;
                 Some(field)
             }
-            Node::Project { input, exprs } => self.pass_exact_column(input, exprs, id, target),
-            // Different documents can give the same struct, and would split its group.
-            Node::Aggregate(aggregate) if aggregate.grouping_sets.is_empty() && !target.is_json() => {
-                self.pass_exact_column(&mut aggregate.input, &mut aggregate.keys, id, target)
+            Node::Project { input, exprs } => self.passed(input, exprs, id),
+            Node::Aggregate(groups) if target.is_json() => {
+                let (field, exact) = self.of_groups(groups, id)?;
+                *plan = extended(plan.take(), vec![(field.clone(), exact)]);
+                Some(field)
+            }
+            Node::Aggregate(groups) if groups.grouping_sets.is_empty() => self.passed(&mut groups.input, &mut groups.keys, id),
+            Node::Window(window) if target.is_json() => self.of_window(window, id),
+            Node::Generate(rows) if rows.field.id == id && rows.function == TableFunction::Unnest && target.is_json() => {
+                let [list] = &mut rows.args[..] else { return None };
+                let field = self.binder.field(&rows.field.name, DataType::Json, true);
+                let inferred = cast(column(&field), rows.field.ty).ok()?;
+                let documents = self.value(&mut rows.input, list).filter(|_| self.reads_file)?;
+                *list = cast(documents, DataType::list(DataType::Json)).ok()?;
+                let own = std::mem::replace(&mut rows.field, field.clone());
+                self.binder.exact_types.insert(field.id, DataType::Json);
+                *plan = extended(plan.take(), vec![(own, inferred)]);
+                Some(field)
             }
             Node::Union { inputs, fields } => {
                 let at = fields.iter().position(|field| field.id == id)?;
-                let branches = inputs.iter_mut().map(|(input, ids)| self.exact_column(input, ids[at], target));
+                let branches = inputs.iter_mut().map(|(input, ids)| self.column(input, ids[at]));
                 let branches: Vec<Field> = branches.collect::<Option<_>>()?;
                 let first = branches.first().filter(|first| branches.iter().all(|other| other.ty == first.ty))?;
-                fields.push(self.field(&first.name, first.ty, true));
+                fields.push(self.binder.field(&first.name, first.ty, true));
                 inputs.iter_mut().zip(&branches).for_each(|((_, ids), native)| ids.push(native.id));
                 fields.last().cloned()
             }
             Node::SubplanScan(scan) => {
                 let (source, _) = scan.columns.iter().find(|(_, field)| field.id == id)?;
-                let at = self.subplans.iter().position(|subplan| subplan.kind == SubplanKind::Shared(scan.subplan))?;
-                let mut shared = self.subplans[at].plan.take();
-                let native = self.exact_column(&mut shared, *source, target);
-                self.subplans[at].plan = shared;
+                let at = self.binder.subplans.iter().position(|subplan| subplan.kind == SubplanKind::Shared(scan.subplan))?;
+                let mut shared = self.binder.subplans[at].plan.take();
+                let native = self.column(&mut shared, *source);
+                self.binder.subplans[at].plan = shared;
                 let Field { id, name, ty, .. } = native?;
-                let field = self.field(name, ty, true);
+                let field = self.binder.field(name, ty, true);
                 scan.columns.push((id, field.clone()));
                 Some(field)
             }
             Node::Values(_) | Node::Aggregate(_) | Node::Recursive(_) => None,
-            _ => plan.inputs_mut().into_iter().find_map(|input| self.exact_column(input, id, target)),
+            _ => plan.inputs_mut().into_iter().find_map(|input| self.column(input, id)),
         }
     }
 
-    fn pass_exact_column(
-        &mut self,
-        input: &mut Plan,
-        exprs: &mut Vec<(Field, Expr)>,
-        id: ColumnId,
-        target: DataType,
-    ) -> Option<Field> {
-        let (_, expr) = exprs.iter().find(|(field, _)| field.id == id)?;
-        let native = self.exact_column(input, expr.as_column()?, target)?;
-        let field = self.field(&native.name, native.ty, true);
-        exprs.push((field.clone(), column(&native)));
+    fn passed(&mut self, input: &mut Plan, exprs: &mut Vec<(Field, Expr)>, id: ColumnId) -> Option<Field> {
+        let (own, expr) = exprs.iter().find(|(field, _)| field.id == id)?;
+        let exact = self.value(input, expr)?;
+        let field = self.binder.field(&own.name, exact.data_type(), true);
+        exprs.push((field.clone(), exact));
         Some(field)
+    }
+
+    /// Different documents can give the same key, so one of them represents the group.
+    fn of_groups(&mut self, groups: &mut Aggregate, id: ColumnId) -> Option<(Field, Expr)> {
+        use AggregateFunction as F;
+        let key = groups.keys.iter().find(|(field, _)| field.id == id).map(|(field, key)| (field.clone(), one_of(key)));
+        let (own, call) = key.or_else(|| groups.calls.iter().find(|(field, _)| field.id == id).cloned())?;
+        let ty = match call.function {
+            F::AnyValue | F::FirstValue | F::LastValue => DataType::Json,
+            F::ArrayAgg if !call.distinct => DataType::list(DataType::Json),
+            _ => return None,
+        };
+        let args = vec![self.value(&mut groups.input, call.args.first()?)?];
+        let exact = self.binder.field(&own.name, ty, true);
+        groups.calls.push((exact.clone(), AggregateCall { args, ty, ..call }));
+        // A grouping set may omit the key.
+        let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(column(&own)) };
+        let branches = vec![(present, cast(column(&exact), DataType::Json).ok()?)];
+        Some((self.binder.field(own.name, DataType::Json, true), Expr::Case { branches, otherwise: None, ty: DataType::Json }))
+    }
+
+    fn of_window(&mut self, window: &mut Window, id: ColumnId) -> Option<Field> {
+        use WindowFunction::{FirstValue, Lag, LastValue, Lead, NthValue};
+        let Some((own, mut call)) = window.calls.iter().find(|(field, _)| field.id == id).cloned() else {
+            return self.column(&mut window.input, id);
+        };
+        if !matches!(call.function, FirstValue | LastValue | NthValue | Lag | Lead) {
+            return None;
+        }
+        // The value and the default, without the offset between them.
+        for arg in call.args.iter_mut().step_by(2) {
+            *arg = self.value(&mut window.input, arg)?;
+        }
+        let field = self.binder.field(own.name, DataType::Json, true);
+        window.calls.push((field.clone(), call));
+        Some(field)
+    }
+
+    fn value(&mut self, input: &mut Plan, value: &Expr) -> Option<Expr> {
+        use NestedFunction::{ListConcat, ListExtract, ListSlice, ListValue, StructExtract, StructPack};
+        let (own, ty) = (value.data_type(), DataType::Json);
+        let exact = match value {
+            Expr::Column(id, _) => return self.column(input, *id).as_ref().map(column),
+            _ if !self.target.is_json() => return None,
+            Expr::Literal(_) if own.is_nested() || own.is_json() || own == DataType::Null => {
+                cast(value.clone(), ty).ok().filter(|json| cast(json.clone(), own).is_ok_and(|back| back == *value))?
+            }
+            // An earlier search has made `unnest` return documents.
+            Expr::Cast { input: operand, .. }
+                if let Expr::Column(id, DataType::Json) = **operand
+                    && self.binder.exact_types.get(&id) == Some(&ty) =>
+            {
+                self.reads_file = true;
+                Expr::Column(id, ty)
+            }
+            Expr::Cast { input: operand, .. } if only_widens(operand.data_type(), own) => self.value(input, operand)?,
+            Expr::Case { branches, otherwise, .. } => {
+                let (mut branches, mut otherwise) = (branches.clone(), otherwise.clone());
+                for result in branches.iter_mut().map(|(_, result)| result).chain(otherwise.as_deref_mut()) {
+                    *result = self.value(input, result)?;
+                }
+                Expr::Case { branches, otherwise, ty }
+            }
+            Expr::Function { function, args, .. } => {
+                let (takes_containers, ty) = match *function {
+                    Function::COALESCE => (false, ty),
+                    Function::Nested(ListValue | StructPack) => (false, of_documents(own)?),
+                    Function::Nested(ListExtract | StructExtract) => (true, ty),
+                    Function::Nested(ListSlice | ListConcat) => (true, of_documents(own)?),
+                    _ => return None,
+                };
+                let args = args.iter().map(|arg| match arg.data_type() {
+                    _ if !takes_containers => self.value(input, arg),
+                    ty if ty.is_nested() => cast(self.value(input, arg)?, of_documents(ty)?).ok(),
+                    _ => Some(arg.clone()),
+                });
+                Expr::Function { function: *function, args: args.collect::<Option<_>>()?, ty }
+            }
+            _ => return None,
+        };
+        cast(exact, ty).ok()
+    }
+}
+
+/// A list or struct type with JSON in place of its children.
+fn of_documents(ty: DataType) -> Option<DataType> {
+    match ty {
+        DataType::List(_) => Some(DataType::list(DataType::Json)),
+        DataType::Struct(own) => {
+            DataType::structure(own.fields().iter().map(|(name, _)| (name.clone(), DataType::Json)).collect()).ok()
+        }
+        _ => None,
+    }
+}
+
+/// Whether a cast only gives a value the common type of several files.
+fn only_widens(from: DataType, to: DataType) -> bool {
+    match (from, to) {
+        (DataType::List(from), DataType::List(to)) => only_widens(from.element(), to.element()),
+        (DataType::Struct(from), DataType::Struct(to)) => from
+            .fields()
+            .iter()
+            .all(|(name, ty)| to.fields().iter().any(|(other, wider)| name == other && only_widens(*ty, *wider))),
+        (DataType::Null, _) | (DataType::Int64, DataType::Float64) => true,
+        _ => from == to || to.is_json() && (from.is_nested() || from.is_json()),
     }
 }
 

@@ -3,8 +3,8 @@
 use sqlparser::ast::{DataType as SqlType, Expr as Ast, Value as Written, ValueWithSpan};
 use stoa_error::Cause;
 use stoa_functions::{cast_value, interpret};
-use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction, TextFunction};
-use stoa_plan::{DataType, Expr, Literal, Value};
+use stoa_plan::functions::{Function, HashFunction, JsonFunction, NestedFunction, OperatorFunction, TextFunction};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::elements::Origin;
 use super::{Binder, access, constructors, integer, json, null, zones};
@@ -122,6 +122,7 @@ pub(super) fn cast_as(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlE
         expr if expr.data_type().is_json() || ty.is_json() => json::converted(expr, ty, safe),
         expr if expr.data_type() == DataType::Instant || ty == DataType::Instant => zones::converted(expr, ty, safe),
         expr if expr.data_type() == DataType::Uuid => cast_as(zones::retyped(expr, DataType::Utf8), ty, safe),
+        expr if ty == DataType::Uuid && expr.data_type() == DataType::Binary => uuid(uuid_text(expr, safe)?, safe),
         expr if ty == DataType::Uuid => uuid(cast_as(expr, DataType::Utf8, safe)?, safe),
         Expr::Literal(literal) => match cast_value(literal.value, literal.ty, ty, safe) {
             Ok(value) => Ok(Expr::Literal(Literal { ty, value })),
@@ -165,6 +166,19 @@ pub(super) fn is_text_literal(expr: &Expr) -> bool {
 fn checked_label(text: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
     let list = cast_as(constructors::typed_list(vec![text], DataType::Utf8)?, DataType::list(ty), safe)?;
     Ok(access::extracted(NestedFunction::ListExtract, list, integer(1), ty))
+}
+
+/// The text of a UUID from a BLOB, which holds either its 16 bytes or that text.
+fn uuid_text(bytes: Expr, safe: bool) -> Result<Expr, SqlError> {
+    let call = |function, ty| folded(Expr::Function { function, args: vec![bytes.clone()], ty });
+    let hex = call(Function::Hash(HashFunction::Hex), DataType::Utf8);
+    if let Expr::Literal(Literal { value: Value::Bytes(value), .. }) = &bytes {
+        return if value.len() == 16 { Ok(hex) } else { cast_as(bytes, DataType::Utf8, safe) };
+    }
+    let length = cast(call(Function::Text(TextFunction::OctetLength), DataType::Int32), DataType::Int64)?;
+    let is_raw = Expr::Binary { op: BinaryOp::Eq, left: Box::new(length), right: Box::new(integer(16)), ty: DataType::Bool };
+    let otherwise = Some(Box::new(cast_as(bytes, DataType::Utf8, safe)?));
+    Ok(Expr::Case { branches: vec![(is_raw, hex)], otherwise, ty: DataType::Utf8 })
 }
 
 /// A text as a UUID.

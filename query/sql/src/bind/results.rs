@@ -3,9 +3,13 @@
 //! Without `native_types`, clients get JSON for nested values and local times for TIMESTAMPTZ. Those are casts at the root of the plan.
 //! With it, results keep their logical types, and the session exports them.
 
-use stoa_plan::{DataType, Field, Node};
+use std::collections::HashMap;
 
-use super::{Binder, Instants, Relation};
+use stoa_plan::functions::{Function, NestedFunction};
+use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, Plan, Value};
+
+use super::elements::{Origin, unmarked};
+use super::{Binder, Instants, Relation, column};
 use crate::SqlError;
 
 impl Binder<'_> {
@@ -16,8 +20,9 @@ impl Binder<'_> {
         if instants == Instants::Kept || self.native_types() || self.catalog.keeps_result_types() {
             return Ok(relation);
         }
-        let mut stored = vec![];
+        let (mut relation, mut stored) = (relation, vec![]);
         if instants == Instants::OfColumns {
+            relation = self.with_untyped_columns(relation)?;
             relation.plan.walk(&mut |node| {
                 if let Node::Scan(scan) = &node.node {
                     stored.extend(scan.columns.iter().map(|column| column.field.id));
@@ -41,5 +46,91 @@ impl Binder<'_> {
             };
         }
         Ok(relation)
+    }
+
+    /// CREATE TABLE AS stores computed nested values and elements as JSON: an inferred type would round or reject later rows.
+    fn with_untyped_columns(&mut self, relation: Relation) -> Result<Relation, SqlError> {
+        let mut members = vec![];
+        let mut types = vec![];
+        for field in &relation.columns {
+            let (origin, is_list) = (self.origin(&column(field)), field.ty.element().is_some());
+            let is_computed = || self.sources(&relation.plan, field.id).iter().any(|source| *source != Source::Table);
+            let is_member = || self.sources(&relation.plan, field.id).contains(&Source::Member);
+            let ty = match (field.ty, origin) {
+                (ty, _) if ty.is_json() || matches!(ty, DataType::Vector(_)) => ty,
+                (_, Some(Origin::Entry)) => DataType::Json,
+                (ty, _) if ty.is_nested() && !is_computed() => ty,
+                _ if is_list && !is_member() => DataType::JsonArray,
+                (ty, _) if ty.is_nested() => DataType::Json,
+                (ty, Some(Origin::Arithmetic)) if ty.is_numeric() => DataType::Float64,
+                // Strings must not get the quotes of JSON.
+                (ty, Some(Origin::Element)) if ty.is_numeric() || ty == DataType::Bool => DataType::Json,
+                (ty, _) => ty,
+            };
+            members.push(if ty == DataType::Json && ty != field.ty { DataType::JsonMember } else { ty });
+            types.push(ty);
+        }
+        // A direct cast to JSON would parse a string.
+        let relation = self.as_table(relation, 0, &members)?;
+        self.as_table(relation, 0, &types)
+    }
+
+    /// Where the values of a column come from, through subqueries, grouping keys and unions.
+    fn sources(&self, plan: &Plan, id: ColumnId) -> Vec<Source> {
+        let mut defined: HashMap<ColumnId, Vec<Source>> = HashMap::new();
+        for plan in self.subplans.iter().map(|subplan| &subplan.plan).chain([plan]) {
+            plan.walk(&mut |node| {
+                let mut define = |field: &Field, source: Option<Source>| {
+                    if source != Some(Source::Column(field.id)) {
+                        defined.entry(field.id).or_default().extend(source);
+                    }
+                };
+                match &node.node {
+                    Node::Scan(scan) => scan.columns.iter().for_each(|own| define(&own.field, Some(Source::Table))),
+                    Node::Project { exprs, .. } => exprs.iter().for_each(|(field, expr)| define(field, Source::of(expr))),
+                    Node::Aggregate(groups) => groups.keys.iter().for_each(|(field, key)| define(field, Source::of(key))),
+                    Node::SubplanScan(scan) => {
+                        scan.columns.iter().for_each(|(id, field)| define(field, Some(Source::Column(*id))))
+                    }
+                    Node::Union { inputs, fields } => {
+                        for (field, id) in inputs.iter().flat_map(|(_, ids)| fields.iter().zip(ids)) {
+                            define(field, Some(Source::Column(*id)));
+                        }
+                    }
+                    _ => {}
+                }
+            });
+        }
+        let (mut pending, mut found) = (vec![Source::Column(id)], vec![]);
+        while let Some(source) = pending.pop() {
+            match source {
+                Source::Column(id) => pending.extend(defined.get_mut(&id).map_or_else(|| vec![Source::Computed], std::mem::take)),
+                other => found.push(other),
+            }
+        }
+        if found.is_empty() { vec![Source::Computed] } else { found }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Table,
+    Column(ColumnId),
+    /// A part of a struct or map. Its lists are JSON documents, which are indexed from 0.
+    Member,
+    Computed,
+}
+
+impl Source {
+    /// `None` for NULL, which fits any type.
+    fn of(expr: &Expr) -> Option<Source> {
+        use NestedFunction::{MapExtract, MapKeys, StructExtract};
+        Some(match unmarked(expr.clone()) {
+            Expr::Literal(Literal { value: Value::Null, .. }) => return None,
+            Expr::Cast { input, .. } if input.data_type() == DataType::Null => return None,
+            Expr::Column(id, _) => Source::Column(id),
+            Expr::Function { function: Function::Nested(StructExtract | MapExtract | MapKeys), .. } => Source::Member,
+            _ => Source::Computed,
+        })
     }
 }
