@@ -120,6 +120,7 @@ fn insert_keeps_the_text_of_json_files_through_queries() {
     let place = Place::new();
     place.file("t.jsonl", r#"[{"k": 1, "m": {"a": 0.12345678901234567891}}, {"k": 2, "m": {"b": 2}}]"#);
     for query in [
+        "SELECT DISTINCT ON (k) m FROM 't.jsonl'",
         "SELECT DISTINCT m FROM 't.jsonl'",
         "SELECT m FROM 't.jsonl' UNION SELECT m FROM 't.jsonl'",
         "SELECT m FROM 't.jsonl' GROUP BY ROLLUP (m)",

@@ -55,7 +55,7 @@ pub(crate) fn insert_source(tokens: &[TokenWithSpan]) -> Cow<'_, [TokenWithSpan]
             Token::Word(_) if depth > 0 => {}
             Token::Word(_) if word == Keyword::SELECT => (head, bare_select) = (false, true),
             Token::Word(_) if word == Keyword::VALUES => head = false,
-            Token::Word(_) if word == Keyword::ON && bare_select => {
+            Token::Word(_) if word == Keyword::ON && bare_select && token::keyword(tokens.get(at - 1)) != Keyword::DISTINCT => {
                 let condition = ["WHERE", "TRUE"].map(|word| TokenWithSpan::new(Token::make_keyword(word), token.span));
                 return Cow::Owned([&tokens[..at], &condition[..], &tokens[at..]].concat());
             }
