@@ -76,7 +76,8 @@ impl Reader<'_, '_> {
             return Ok(DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(ty), None)));
         }
         while self.take(&Token::LBracket) {
-            let size = self.parser.maybe_parse(sqlparser::parser::Parser::parse_literal_uint)?;
+            #[allow(clippy::redundant_closure_for_method_calls, reason = "the method is not generic over the lifetime")]
+            let size = self.parser.maybe_parse(|parser| parser.parse_literal_uint())?;
             self.parser.expect_token(&Token::RBracket)?;
             ty = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(ty), size));
         }
