@@ -93,7 +93,7 @@ const SHAPES: &[Shape] = &[
         setup: || {
             let mut setup = plain();
             // Too few rows for shredding.
-            setup.storage.segment_rows = 4000;
+            setup.storage.segment_rows = 1000;
             setup
         },
         leaves: 0,

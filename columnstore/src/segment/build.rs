@@ -25,7 +25,7 @@ use crate::index::zone::encode_blocks;
 use crate::values::nested::Parts;
 
 /// With fewer documents, child columns cost more than they save.
-const MIN_SHREDDED_ROWS: usize = 4096;
+const MIN_SHREDDED_ROWS: usize = crate::BLOCK_ROWS;
 /// Documents that repeat this often are left to a dictionary, which evaluates paths once per entry.
 const DOCUMENT_REPEATS: u64 = 256;
 

@@ -18,6 +18,8 @@ const MAX_PATHS: usize = 1 << 14;
 const MAX_DEPTH: usize = 16;
 /// A path needs to occur in one of this many documents.
 const RARITY: usize = 100;
+/// Fewer values do not pay for the footer entries of a slot.
+const MIN_VALUES: usize = 40;
 /// A prime above any row count, so that its multiples visit each row once, in a scattered order.
 const STRIDE: u64 = 2_654_435_761;
 
@@ -35,7 +37,8 @@ pub(super) fn choose_slots(documents: &StringViewArray) -> Option<Vec<SlotDef>> 
             break;
         }
     }
-    let least = sample.len().div_ceil(RARITY).max(2).min(sample.len());
+    let rarity = RARITY.min((documents.len() - documents.null_count()).max(crate::BLOCK_ROWS) / MIN_VALUES);
+    let least = sample.len().div_ceil(rarity).max(2).min(sample.len());
     let paths = Some(counts.frequent(least)).filter(|paths| !paths.is_empty())?;
     let (mut finder, mut votes) = (Finder::new(paths.iter()), vec![Votes::default(); paths.len()]);
     for document in sample {
