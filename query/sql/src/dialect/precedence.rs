@@ -102,7 +102,7 @@ const SHARED: [(&str, &str); 64] = [
     ("!a AND b", "(! a) AND b"),
     ("a AND b OR c", "(a AND b) OR c"),
     ("a OR b AND c", "a OR (b AND c)"),
-    ("a && b OR c", "(a AND b) OR c"),
+    ("a && b OR c", "(a && b) OR c"),
     ("a XOR b AND c", "a XOR (b AND c)"),
     ("a OR b XOR c", "a OR (b XOR c)"),
     ("a = b XOR c = d", "(a = b) XOR (c = d)"),
