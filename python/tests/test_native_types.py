@@ -53,12 +53,19 @@ def test_a_recursive_list_is_an_error(native: stoa.Connection) -> None:
         native.execute("SELECT ?", [cycle])
 
 
-@pytest.mark.parametrize(("method", "columns"), [("arrow", "*"), ("pl", "* EXCLUDE (m)"), ("df", "* EXCLUDE (e)")])
+@pytest.mark.parametrize(("method", "columns"), [("arrow", "*"), ("pl", "* EXCLUDE (m, u)"), ("df", "* EXCLUDE (e)")])
 def test_frames_round_trip(native: stoa.Connection, method: str, columns: str) -> None:
     query = f"SELECT {columns} FROM t ORDER BY z"
     native.register("frame", getattr(native.execute(query), method)())
     assert types(native, "FROM frame") == types(native, query)
     assert native.execute("FROM frame ORDER BY z").fetchall() == native.execute(query).fetchall()
+
+
+def test_polars_returns_uuids_as_bytes(native: stoa.Connection) -> None:
+    native.register("frame", native.execute("SELECT u FROM t").pl())
+    native.execute("CREATE TABLE ids (u UUID)")
+    native.execute("INSERT INTO ids SELECT u FROM frame")
+    assert native.execute("FROM ids ORDER BY u").fetchall() == native.execute("SELECT u FROM t ORDER BY u").fetchall()
 
 
 def test_other_libraries_get_their_own_types(native: stoa.Connection) -> None:
