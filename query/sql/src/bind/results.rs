@@ -90,7 +90,7 @@ impl Binder<'_> {
                     Node::Project { exprs, .. } => exprs.iter().for_each(|(field, expr)| define(field, Source::of(expr))),
                     Node::Aggregate(groups) => groups.keys.iter().for_each(|(field, key)| define(field, Source::of(key))),
                     Node::SubplanScan(scan) => {
-                        scan.columns.iter().for_each(|(id, field)| define(field, Some(Source::Column(*id))))
+                        scan.columns.iter().for_each(|(id, field)| define(field, Some(Source::Column(*id))));
                     }
                     Node::Union { inputs, fields } => {
                         for (field, id) in inputs.iter().flat_map(|(_, ids)| fields.iter().zip(ids)) {
