@@ -264,12 +264,6 @@ impl DataType {
         }
     }
 
-    /// [`DataType::stored`] at every level, for comparing physical layouts.
-    #[must_use]
-    pub fn erased(self) -> DataType {
-        self.map_leaves(&DataType::stored).unwrap_or(self)
-    }
-
     fn extent(self) -> Extent {
         match self {
             DataType::List(ty) => ty.0.extent,
