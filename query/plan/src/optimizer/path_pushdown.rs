@@ -1,5 +1,5 @@
 //! Path pushdown: JSON paths and struct fields move into a projection directly above their scan, which then reads them from child
-//! columns. Joins, sorts and exchanges no longer carry the whole values.
+//! columns. Joins, sorts and exchanges carry only the extracted values.
 
 use crate::paths::{Path, has_path, replace_paths};
 use crate::{ColumnId, Expr, Field, Node, Plan, Query, Scan};
