@@ -11,6 +11,7 @@ use stoa_rpc::leaf::{LeafService, NumberedRows, REFERENCE, TransactionSetup};
 use stoa_rpc::{FailureKind, Io, LeafPool, Security};
 
 use crate::nodes::{Cluster, Node};
+use crate::repair::wait;
 
 /// Every row of `t` finds every row of `r`, wherever it is: what each leaf has is counted.
 fn check(cluster: &Cluster, expected: usize) {
@@ -44,7 +45,8 @@ fn leaves_that_return_or_join_miss_nothing() {
             for round in 0..6 {
                 let address = cluster.address(1 + round % 2);
                 cluster.ok(&format!("DETACH LEAF '{address}'"));
-                std::thread::sleep(std::time::Duration::from_millis(250));
+                let before = *written.lock().unwrap();
+                wait("writes while a leaf is detached", || *written.lock().unwrap() > before + 3);
                 cluster.ok(&format!("ATTACH LEAF '{address}'"));
                 cluster.wait_for_replicas(2);
             }
@@ -58,7 +60,6 @@ fn leaves_that_return_or_join_miss_nothing() {
         changes.unwrap();
     });
     let written = written.into_inner().unwrap();
-    assert!(written > 20, "{written} rows");
     check(&cluster, written);
     // The new ones have partitions alone, and so are what is asked.
     for leaf in [1, 2] {
