@@ -50,7 +50,7 @@ fn range(value: &Expr) -> Option<(i64, i64)> {
     inner.or_else(|| bounds(value.data_type()).filter(|(least, _)| *least > i64::MIN))
 }
 
-fn bounds(ty: DataType) -> Option<(i64, i64)> {
+pub(super) fn bounds(ty: DataType) -> Option<(i64, i64)> {
     Some(match ty {
         DataType::Int8 => (i8::MIN.into(), i8::MAX.into()),
         DataType::Int16 => (i16::MIN.into(), i16::MAX.into()),
