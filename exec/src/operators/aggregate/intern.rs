@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, StringViewBuilder};
+use arrow::array::{Array, ArrayRef, AsArray, BinaryViewBuilder, DictionaryArray};
 use arrow::datatypes::UInt32Type;
 use stoa_functions::masks::or_else;
 
@@ -69,10 +69,10 @@ impl Interner {
 
     /// All strings, by number.
     pub(crate) fn strings(&self, cancel: &CancelToken) -> Result<ArrayRef> {
-        let mut builder = StringViewBuilder::with_capacity(self.set.len());
+        let mut builder = BinaryViewBuilder::with_capacity(self.set.len());
         for piece in cancel.pieces(self.set.len()) {
-            piece?.for_each(|id| builder.append_value(String::from_utf8_lossy(self.set.get(id as u32))));
+            piece?.for_each(|id| builder.append_value(self.set.get(id as u32)));
         }
-        Ok(Arc::new(builder.finish()))
+        Ok(Arc::new(builder.finish().to_string_view()?))
     }
 }
