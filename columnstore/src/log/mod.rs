@@ -258,31 +258,53 @@ pub(crate) struct ReadResult {
 pub(crate) fn read_file(
     path: &Path,
     bytes: &[u8],
-    mut lsn: u64,
+    lsn: u64,
     each: &mut dyn FnMut(Record<'_>) -> Result<()>,
 ) -> Result<ReadResult> {
-    let mut at = 0;
-    while at < bytes.len() {
-        match parse(&bytes[at..]) {
-            Ok((header, body)) if header.lsn == lsn => {
-                each(Record { lsn, term: header.term, checksum: header.checksum, body })?;
-                at += HEADER + body.len();
-                lsn += 1;
+    let mut next = Position { at: 0, lsn };
+    loop {
+        let rest = &bytes[next.at..];
+        match parse(rest) {
+            Ok((header, body)) => {
+                next.advance(path, &header)?;
+                each(Record { lsn: header.lsn, term: header.term, checksum: header.checksum, body })?;
             }
-            Ok((header, _)) => {
-                return Err(corrupt(path, &format!("the record at byte {at} has LSN {} instead of {lsn}", header.lsn)));
-            }
-            Err(_) if bytes[at..].iter().all(|byte| *byte == 0) => break,
+            Err(_) if is_zero(rest) => return Ok(ReadResult { whole: next.at as u64, torn: None }),
             Err(what) => {
-                if let Some(later) = later_record(&bytes[at..], lsn) {
-                    let proof = format!("record {later} shows that it had been synced");
-                    return Err(corrupt(path, &format!("the record at byte {at}, LSN {lsn}, {what}; {proof}")));
+                let damage = next.describe(what);
+                if let Some(later) = later_record(rest, next.lsn) {
+                    return Err(corrupt(path, &format!("{damage}; record {later} shows that it had been synced")));
                 }
-                return Ok(ReadResult { whole: at as u64, torn: Some(format!("the record at byte {at}, LSN {lsn}, {what}")) });
+                return Ok(ReadResult { whole: next.at as u64, torn: Some(damage) });
             }
         }
     }
-    Ok(ReadResult { whole: at as u64, torn: None })
+}
+
+/// The byte offset and the expected LSN of the next record in a file.
+struct Position {
+    at: usize,
+    lsn: u64,
+}
+
+impl Position {
+    /// Moves past a record, which must have the expected LSN.
+    fn advance(&mut self, path: &Path, header: &Header) -> Result<()> {
+        let Position { at, lsn } = *self;
+        if header.lsn != lsn {
+            return Err(corrupt(path, &format!("the record at byte {at} has LSN {} instead of {lsn}", header.lsn)));
+        }
+        *self = Position { at: at + HEADER + header.length, lsn: lsn + 1 };
+        Ok(())
+    }
+
+    fn describe(&self, damage: &str) -> String {
+        format!("the record at byte {}, LSN {}, {damage}", self.at, self.lsn)
+    }
+}
+
+fn is_zero(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| *byte == 0)
 }
 
 /// The LSN of the first record of a file, if that is complete.

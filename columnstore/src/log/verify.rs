@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
-use super::{HEADER, parse_header};
+use super::{HEADER, Position, is_zero, parse_header};
 use crate::Result;
 use crate::checksum::digest;
 use crate::error::{corrupt, io_error};
@@ -11,11 +11,11 @@ use crate::error::{corrupt, io_error};
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// Verifies that a file holds complete records from `lsn` on, followed only by zeros. Returns the next LSN.
-pub(crate) fn verify(path: &Path, file: impl Read, mut lsn: u64) -> Result<u64> {
+pub(crate) fn verify(path: &Path, file: impl Read, lsn: u64) -> Result<u64> {
     let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
-    let (mut at, mut bytes) = (0, Vec::with_capacity(HEADER));
+    let (mut next, mut bytes) = (Position { at: 0, lsn }, Vec::with_capacity(HEADER));
     loop {
-        let damaged = |what: &str| corrupt(path, &format!("the record at byte {at}, LSN {lsn}, {what}"));
+        let damaged = |what: &str| corrupt(path, &next.describe(what));
         bytes.clear();
         read_chunks(&mut file, HEADER, |chunk| bytes.extend_from_slice(chunk)).map_err(io_error(path))?;
         let header = match parse_header(&bytes) {
@@ -23,7 +23,7 @@ pub(crate) fn verify(path: &Path, file: impl Read, mut lsn: u64) -> Result<u64> 
             Err(what) => {
                 let mut is_padding = is_zero(&bytes);
                 read_chunks(&mut file, usize::MAX, |chunk| is_padding &= is_zero(chunk)).map_err(io_error(path))?;
-                return if is_padding { Ok(lsn) } else { Err(damaged(what)) };
+                return if is_padding { Ok(next.lsn) } else { Err(damaged(what)) };
             }
         };
         let mut body = digest();
@@ -33,16 +33,8 @@ pub(crate) fn verify(path: &Path, file: impl Read, mut lsn: u64) -> Result<u64> 
         if body.finalize() != header.checksum {
             return Err(damaged("does not match its checksum"));
         }
-        if header.lsn != lsn {
-            return Err(corrupt(path, &format!("the record at byte {at} has LSN {} instead of {lsn}", header.lsn)));
-        }
-        at += HEADER + header.length;
-        lsn += 1;
+        next.advance(path, &header)?;
     }
-}
-
-fn is_zero(bytes: &[u8]) -> bool {
-    bytes.iter().all(|byte| *byte == 0)
 }
 
 /// Passes up to `length` bytes to `each`, and returns their number.

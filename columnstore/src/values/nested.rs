@@ -62,7 +62,7 @@ pub(crate) fn as_list(array: &dyn Array) -> Option<(&OffsetBuffer<i32>, &dyn Arr
     }
 }
 
-/// A composite array without its NULLs.
+/// [`stoa_nested::Parts`] as they are stored: without the validity of the rows, and also for intervals.
 pub(crate) struct Parts {
     /// The offsets of a list or map, from 0.
     pub(crate) offsets: Option<OffsetBuffer<i32>>,
@@ -72,50 +72,48 @@ pub(crate) struct Parts {
 impl Parts {
     /// Splits an array. A NULL list has no elements, and the fields of a NULL struct are NULL.
     pub(crate) fn of(array: &dyn Array) -> Result<Parts> {
-        let nulls = array.nulls().filter(|nulls| nulls.null_count() > 0);
-        if let Some((offsets, elements)) = as_list(array) {
-            return Parts::of_list(offsets, elements, nulls);
-        }
-        let children: Vec<ArrayRef> = match (array.data_type(), Shape::of(array.data_type())) {
-            (ty, None) => return Err(Error::Invalid(format!("a column cannot be of type {ty}"))),
-            (_, Some(Shape::Vector(width))) => {
-                let floats = array.as_fixed_size_list().values().as_primitive::<Float32Type>();
-                let visible = |own: &NullBuffer| {
-                    nulls.map_or_else(|| own.clone(), |rows| NullBuffer::new(own.inner() | &!rows.expand(width).inner()))
-                };
-                vec![Arc::new(Float32Array::new(floats.values().clone(), floats.nulls().map(visible)))]
-            }
-            (DataType::Struct(_), _) => {
-                let hidden = nulls.map(|nulls| BooleanArray::new(!nulls.inner(), None));
-                let field = |field: &ArrayRef| {
-                    Ok(hidden.as_ref().map_or_else(|| Ok(Arc::clone(field)), |hidden| nullif(field, hidden))?)
-                };
-                array.as_struct().columns().iter().map(field).collect::<Result<_>>()?
-            }
-            _ => {
-                let intervals = array.as_primitive::<IntervalMonthDayNanoType>();
-                vec![
-                    Arc::new(intervals.unary::<_, Int32Type>(|interval| interval.months)),
-                    Arc::new(intervals.unary::<_, Int32Type>(|interval| interval.days)),
-                    Arc::new(intervals.unary::<_, Int64Type>(|interval| interval.nanoseconds)),
-                ]
-            }
+        let ty = array.data_type();
+        let shape = Shape::of(ty).ok_or_else(|| Error::Invalid(format!("a column cannot be of type {ty}")))?;
+        let Some(stoa_nested::Parts { offsets, children, nulls }) = stoa_nested::Parts::of(array) else {
+            let intervals = array.as_primitive::<IntervalMonthDayNanoType>();
+            let children: Vec<ArrayRef> = vec![
+                Arc::new(intervals.unary::<_, Int32Type>(|interval| interval.months)),
+                Arc::new(intervals.unary::<_, Int32Type>(|interval| interval.days)),
+                Arc::new(intervals.unary::<_, Int64Type>(|interval| interval.nanoseconds)),
+            ];
+            return Ok(Parts { offsets: None, children });
         };
-        Ok(Parts { offsets: None, children })
+        let mut parts = Parts { offsets, children };
+        if let Some(nulls) = nulls.filter(|nulls| nulls.null_count() > 0) {
+            parts.clear_null_rows(shape, &nulls)?;
+        }
+        Ok(parts)
     }
 
-    fn of_list(offsets: &OffsetBuffer<i32>, elements: &dyn Array, nulls: Option<&NullBuffer>) -> Result<Parts> {
-        let hides = |nulls: &&NullBuffer| offsets.lengths().zip(nulls.iter()).any(|(length, valid)| length > 0 && !valid);
-        let (offsets, elements) = if let Some(nulls) = nulls.filter(hides) {
-            let visible: Vec<u32> = nulls.valid_indices().flat_map(|row| offsets[row] as u32..offsets[row + 1] as u32).collect();
-            let lengths = offsets.lengths().zip(nulls).map(|(length, valid)| length * usize::from(valid));
-            (OffsetBuffer::from_lengths(lengths), take(elements, &UInt32Array::from(visible), None)?)
-        } else {
-            let (first, end) = (offsets[0] as usize, offsets[offsets.len() - 1] as usize);
-            let offsets = if first == 0 { offsets.clone() } else { OffsetBuffer::from_lengths(offsets.lengths()) };
-            (offsets, elements.slice(first, end - first))
-        };
-        Ok(Parts { offsets: Some(offsets), children: vec![elements] })
+    /// Arrow allows any child values under a NULL row.
+    fn clear_null_rows(&mut self, shape: Shape, nulls: &NullBuffer) -> Result<()> {
+        match (shape, &mut self.offsets, &mut self.children[..]) {
+            (Shape::List, Some(offsets), [elements]) => {
+                if offsets.lengths().zip(nulls).any(|(length, valid)| length > 0 && !valid) {
+                    let visible = nulls.valid_indices().flat_map(|row| offsets[row] as u32..offsets[row + 1] as u32);
+                    *elements = take(elements.as_ref(), &UInt32Array::from(visible.collect::<Vec<_>>()), None)?;
+                    let lengths = offsets.lengths().zip(nulls).map(|(length, valid)| length * usize::from(valid));
+                    *offsets = OffsetBuffer::from_lengths(lengths);
+                }
+            }
+            (Shape::Vector(width), _, [elements]) => {
+                let floats = elements.as_primitive::<Float32Type>();
+                let visible = floats.nulls().map(|own| NullBuffer::new(own.inner() | &!nulls.expand(width).inner()));
+                *elements = Arc::new(Float32Array::new(floats.values().clone(), visible));
+            }
+            (_, _, fields) => {
+                let hidden = BooleanArray::new(!nulls.inner(), None);
+                for field in fields {
+                    *field = nullif(field.as_ref(), &hidden)?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The inverse of [`Parts::of`]. The children have the [`child_types`].

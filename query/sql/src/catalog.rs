@@ -2,7 +2,7 @@
 
 use arrow::array::ArrayRef;
 use stoa_functions::Zone;
-use stoa_plan::{DataType, Query, Value};
+use stoa_plan::{DataType, Query, Scan, ScanColumn, Value};
 
 use crate::SqlError;
 
@@ -177,6 +177,23 @@ pub struct TableInfo {
     pub reference: bool,
     /// Names its definition, as scans carry it; 0: it never changes.
     pub revision: u64,
+}
+
+impl TableInfo {
+    /// An unfiltered scan of some columns.
+    #[must_use]
+    pub fn scan(&self, columns: Vec<ScanColumn>) -> Scan {
+        Scan {
+            table: self.name.clone(),
+            columns,
+            filters: vec![],
+            filter_columns: vec![],
+            runtime_filters: vec![],
+            reference: self.reference,
+            shard_key: self.shard_key.clone(),
+            revision: self.revision,
+        }
+    }
 }
 
 /// A column of a [`TableInfo`].

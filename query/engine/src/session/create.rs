@@ -17,19 +17,26 @@ type Fill<'a> = dyn FnMut(&mut dyn Rows) -> Result<()> + 'a;
 pub(super) fn create_table(session: &Session, written: &CreateTable, cancel: &CancelToken) -> Result<String> {
     let create = &*ddl::with_common_key(session, written);
     let transaction = SchemaTransaction::begin(&*session.store, &[&create.name], cancel)?;
-    if is_skipped(session, create) {
-        return Ok(format!("table {} already exists, skipping", create.name));
-    }
-    publish(session, transaction, create, None)?;
-    let implicit = create.reference && !written.reference && session.store.cluster().is_some();
-    let what = if implicit { " as a REFERENCE table, since its unique keys have no column in common" } else { "" };
-    Ok(format!("table {} created{what}", create.name))
+    // MySQL clients already have these as warnings.
+    let mut notices: Vec<_> = create.ignored.iter().filter(|_| !session.mysql).map(|ignored| ignored.what.clone()).collect();
+    let outcome = if is_skipped(session, create) {
+        "already exists, skipping"
+    } else {
+        publish(session, transaction, create, None, &mut notices)?;
+        let implicit = create.reference && !written.reference && session.store.cluster().is_some();
+        if implicit { "created as a REFERENCE table, since its unique keys have no column in common" } else { "created" }
+    };
+    Ok(with_notices(format!("table {} {outcome}", create.name), &notices))
+}
+
+fn with_notices(message: String, notices: &[String]) -> String {
+    notices.iter().fold(message, |message, notice| message + "; " + notice)
 }
 
 /// Creates or replaces a table with the rows that `fill` writes, and returns their number. `fill` runs at most once.
 pub(super) fn create_filled(session: &Session, create: &CreateTable, fill: &mut Fill<'_>) -> Result<u64> {
     let transaction = SchemaTransaction::begin(&*session.store, &[&create.name], &session.activity.cancel())?;
-    publish(session, transaction, &ddl::with_common_key(session, create), Some(fill))
+    publish(session, transaction, &ddl::with_common_key(session, create), Some(fill), &mut vec![])
 }
 
 pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &QueryText, cancel: &CancelToken) -> Result<String> {
@@ -52,8 +59,9 @@ pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &Qu
         let table = CreateTable { columns: columns(table, &bound.output, mysql)?, ..table.clone() };
         let plan = session.physical(bound)?;
         let fill = &mut |rows: &mut dyn Rows| write_query(session, &plan, rows, cancel);
-        let rows = publish(session, transaction, &ddl::with_common_key(session, &table), Some(fill))?;
-        Ok(created_with(session, &table.name, rows))
+        let mut notices = vec![];
+        let rows = publish(session, transaction, &ddl::with_common_key(session, &table), Some(fill), &mut notices)?;
+        Ok(with_notices(created_with(session, &table.name, rows), &notices))
     })
 }
 
@@ -90,6 +98,7 @@ fn publish(
     mut transaction: SchemaTransaction<'_>,
     create: &CreateTable,
     fill: Option<&mut Fill<'_>>,
+    notices: &mut Vec<String>,
 ) -> Result<u64> {
     let store = &*session.store;
     let columns = create.columns.iter().map(|column| expressions::with_zoned_default(session, column));
@@ -99,9 +108,12 @@ fn publish(
             let source = session.clone().with_temporary_targets().described(&like.table)?;
             copied(create, like, &expressions::unqualified(session, &source)?)?
         }
-        None => collations::inherited(session, ddl::table_def(create, ddl::StoredForms::of(session))?, create.collation)?,
+        None => {
+            let notify = &mut |notice| notices.push(indexes::warned(session, notice));
+            collations::inherited(session, ddl::table_def(create, ddl::StoredForms::of(session), notify)?, create.collation)?
+        }
     };
-    indexes::remove_unavailable(session, &mut def);
+    notices.extend(indexes::remove_unavailable(session, &mut def));
     def = ttl::created(session, def, create)?;
     expressions::check(session, &def)?;
     sequences::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| sequences::check_exists(store, name))?;

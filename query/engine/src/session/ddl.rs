@@ -26,24 +26,6 @@ pub(super) fn check_ignored(session: &Session, create: &CreateTable) -> Result<(
     create.ignored.iter().find(|ignored| ignored.matters).map_or(Ok(()), |first| Err(first.error.clone().into()))
 }
 
-/// The message about a new table, with what was left out of its definition.
-pub(super) fn created(session: &Session, create: &CreateTable, message: &str) -> String {
-    let no_indexes = super::indexes::unavailable(session).filter(|_| !create.indexes.is_empty());
-    let left_out = create.ignored.iter().filter(|_| !session.mysql).map(|ignored| ignored.what.as_str());
-    let mut skipped = vec![];
-    if !create.indexes.is_empty() {
-        let _ = table_def_with_notices(create, StoredForms::of(session), &mut |notice| {
-            skipped.push(super::indexes::warned(session, notice));
-        });
-    }
-    std::iter::once(message)
-        .chain(left_out)
-        .chain(skipped.iter().map(String::as_str))
-        .chain(no_indexes)
-        .collect::<Vec<_>>()
-        .join("; ")
-}
-
 /// The table with a shard key that all of its unique keys have, if none is given; without one it is a REFERENCE table.
 pub(super) fn with_common_key<'c>(session: &Session, create: &'c CreateTable) -> Cow<'c, CreateTable> {
     let mut keys = std::iter::once(&create.primary_key).filter(|key| !key.is_empty()).chain(&create.unique_keys);
@@ -66,19 +48,17 @@ pub(super) fn with_common_key<'c>(session: &Session, create: &'c CreateTable) ->
 /// The definition that a CREATE TABLE statement makes.
 pub fn definition(sql: &str) -> Result<TableDef> {
     match stoa_sql::parse(sql)?.as_slice() {
-        [Statement::CreateTable(create)] if create.like.is_none() => {
-            super::ttl::with_clause(table_def(create, StoredForms::Native)?, create.ttl.as_deref(), stoa_sql::Zone::UTC)
-        }
+        [Statement::CreateTable(create)] if create.like.is_none() => super::ttl::with_clause(
+            table_def(create, StoredForms::Native, &mut drop)?,
+            create.ttl.as_deref(),
+            stoa_sql::Zone::UTC,
+        ),
         _ => Err(Error::Known(Cause::Syntax, "expected exactly one CREATE TABLE with columns".into())),
     }
 }
 
-/// The definition that storage keeps.
-pub(super) fn table_def(create: &CreateTable, forms: StoredForms) -> Result<TableDef> {
-    table_def_with_notices(create, forms, &mut |_| ())
-}
-
-fn table_def_with_notices(create: &CreateTable, forms: StoredForms, notify: &mut dyn FnMut(String)) -> Result<TableDef> {
+/// The definition that storage keeps. `notify` gets a notice for each skipped index.
+pub(super) fn table_def(create: &CreateTable, forms: StoredForms, notify: &mut dyn FnMut(String)) -> Result<TableDef> {
     let columns = create.columns.iter().map(|column| forms.column(column_def(column)));
     // As in SingleStore, a primary key without a shard key is the shard key.
     let shard_key = if create.shard_key.is_empty() { &create.primary_key } else { &create.shard_key };

@@ -424,7 +424,7 @@ impl Session {
             Statement::Query(query) if query.locks_rows() => for_update::run(self, query, cancel),
             Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, out),
             Statement::Explain { query, analyze, json } => explain::run(self, query, (*analyze, *json), cancel),
-            Statement::CreateTable(table) => done(ddl::created(self, table, &create::create_table(self, table, cancel)?)),
+            Statement::CreateTable(table) => done(create::create_table(self, table, cancel)?),
             Statement::CreateTableAs { table, query } => done(create::create_table_as(self, table, query, cancel)?),
             Statement::DropTable { names, if_exists } => {
                 done(ddl::drop_tables(&*self.store, names, *if_exists, ddl::Disposal::Recycle, cancel)?)

@@ -5,7 +5,7 @@ use sqlparser::ast::{
 };
 use stoa_error::Cause;
 use stoa_plan::names::{shown, without_tags};
-use stoa_plan::{DataType, Expr, Field, JoinKind, Literal, Node, Plan, ROW_ADDRESS, Scan, ScanColumn, Values};
+use stoa_plan::{DataType, Expr, Field, JoinKind, Literal, Node, Plan, ROW_ADDRESS, ScanColumn, Values};
 
 use super::join::Joined;
 use super::scope::{Clause, Scope, Visible};
@@ -250,16 +250,7 @@ impl Binder<'_> {
             let key = key.iter().filter_map(|at| Some(fields.get(*at as usize)?.id)).collect();
             self.unique_keys.push((key, fields.iter().map(|field| field.id).collect()));
         }
-        let scan = Scan {
-            table: info.name.clone(),
-            columns,
-            filters: vec![],
-            filter_columns: vec![],
-            runtime_filters: vec![],
-            reference: info.reference,
-            shard_key: info.shard_key.clone(),
-            revision: info.revision,
-        };
+        let scan = info.scan(columns);
         self.note_scan(&scan);
         Relation { plan: extended(Plan::new(Node::Scan(scan)), intervals), columns: fields }
     }

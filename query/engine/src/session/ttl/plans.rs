@@ -5,14 +5,13 @@ use std::ops::RangeInclusive;
 use stoa_columnstore::TableDef;
 use stoa_plan::{
     Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, Query,
-    ROW_ADDRESS, Scan, ScanColumn, Value,
+    ROW_ADDRESS, ScanColumn, Value,
 };
-use stoa_sql::Zone;
+use stoa_sql::{Zone, cast_value};
 
 use super::parse_zone;
 use crate::Result;
-
-const DAY_MICROS: i64 = 86_400_000_000;
+use crate::session::view::table_info;
 
 const TIME: ColumnId = ColumnId(0);
 const ADDRESS: ColumnId = ColumnId(1);
@@ -24,34 +23,26 @@ pub(super) fn expired(def: &TableDef, now: u64) -> Result<Vec<Query>> {
     let zone = if ttl.zone.is_empty() { Zone::UTC } else { parse_zone(&ttl.zone)? };
     let of_instants = def.columns[ttl.column as usize].is_instant();
     let ranges = ttl.expired(now as i64, of_instants, &|instant| zone.clock(instant) - instant);
-    Ok(ranges.iter().map(|range| addresses(def, ttl.column, range)).collect())
+    ranges.iter().map(|range| addresses(def, ttl.column, range)).collect()
 }
 
 /// The rows whose column is in a range of microseconds. The bare column is compared, so that zone maps apply.
-fn addresses(def: &TableDef, ordinal: u32, range: &RangeInclusive<i64>) -> Query {
+fn addresses(def: &TableDef, ordinal: u32, range: &RangeInclusive<i64>) -> Result<Query> {
     let column = &def.columns[ordinal as usize];
     let ty = column.logical_type().stored();
     let time = Field { id: TIME, name: column.name.clone(), ty, nullable: column.nullable };
     let address = Field { id: ADDRESS, name: "$row".to_owned(), ty: DataType::UInt64, nullable: false };
-    let mut plan = Plan::new(Node::Scan(Scan {
-        table: def.name.clone(),
-        columns: vec![ScanColumn { ordinal, field: time }, ScanColumn { ordinal: ROW_ADDRESS, field: address.clone() }],
-        filters: vec![],
-        filter_columns: vec![],
-        runtime_filters: vec![],
-        reference: def.reference,
-        shard_key: def.encoded_shard_key(),
-        revision: def.revision(),
-    }));
+    let columns = vec![ScanColumn { ordinal, field: time }, ScanColumn { ordinal: ROW_ADDRESS, field: address.clone() }];
+    let mut plan = Plan::new(Node::Scan(table_info(def).scan(columns)));
     let start = (*range.start() > i64::MIN).then_some((BinaryOp::GtEq, *range.start()));
     for (op, micros) in start.into_iter().chain([(BinaryOp::LtEq, *range.end())]) {
-        let value = Value::Int(if ty == DataType::Date { micros.div_euclid(DAY_MICROS) } else { micros });
+        let value = cast_value(Value::Int(micros), DataType::Timestamp, ty, false).map_err(stoa_exec::Error::from)?;
         let (left, right) = (Box::new(Expr::Column(TIME, ty)), Box::new(Expr::Literal(Literal { ty, value })));
         let predicate = Expr::Binary { op, left, right, ty: DataType::Bool };
         plan = Plan::new(Node::Filter { input: Box::new(plan), predicate });
     }
     let exprs = vec![(address.clone(), Expr::Column(ADDRESS, address.ty))];
-    Query { subplans: vec![], root: Plan::new(Node::Project { input: Box::new(plan), exprs }), output: vec![address] }
+    Ok(Query { subplans: vec![], root: Plan::new(Node::Project { input: Box::new(plan), exprs }), output: vec![address] })
 }
 
 /// Counts the rows of a query of [`expired`].
