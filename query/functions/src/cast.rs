@@ -7,16 +7,16 @@ use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, NullBufferBuilder, StringViewArray, StringViewBuilder,
     Time64MicrosecondArray, TimestampMicrosecondArray, new_null_array,
 };
-use arrow::compute::{CastOptions, cast_with_options};
+use arrow::compute::{CastOptions, can_cast_types, cast_with_options};
 use arrow::datatypes::{
-    DataType, Date32Type, Decimal64Type, Decimal128Type, Float32Type, Float64Type, Int64Type, Time64MicrosecondType, TimeUnit,
-    TimestampMicrosecondType,
+    ArrowPrimitiveType, DataType, Date32Type, Decimal64Type, Decimal128Type, Float32Type, Float64Type, Int64Type,
+    Time64MicrosecondType, TimeUnit, TimestampMicrosecondType,
 };
 use arrow::error::ArrowError;
 use arrow::util::display::FormatOptions;
 
 use crate::calendar::DAY;
-use crate::convert::{convert, logical_type};
+use crate::convert::{convert, logical_type, target_type};
 use crate::digits::Number;
 use crate::integer_texts::short_texts;
 use crate::interval::in_words;
@@ -34,7 +34,7 @@ fn midnights(days: &Date32Array) -> Option<TimestampMicrosecondArray> {
 /// `array` as one of the type `to`. What cannot be a value of it is an error or, with `safe`, NULL.
 ///
 /// # Errors
-/// The first value that is none of the type, and casts that do not exist.
+/// The first value that is none of the type, and casts that do not exist. Neither is an error with `safe`, unless a type is nested.
 pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, ArrowError> {
     let from = array.data_type();
     if from == to {
@@ -49,10 +49,18 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
     match (from, to) {
         (DataType::Null, _) => Ok(new_null_array(to, array.len())),
         _ if from.is_nested() || to.is_nested() => {
-            by_arrow(&convert(array, logical_type(from)?, logical_type(to)?, safe, None)?, to, safe)
+            by_arrow(&convert(array, logical_type(from)?, target_type(to)?, safe, None)?, to, safe)
         }
         _ if let Some(same) = in_another_width(array, to) => Ok(same),
         (DataType::Dictionary(_, values), _) if values.as_ref() != to => cast(&by_arrow(array, values, safe)?, to, safe),
+        (DataType::Boolean, DataType::Decimal64(precision, scale) | DataType::Decimal128(precision, scale)) => {
+            let one = u32::try_from(*scale).map_or(0, |scale| 10i128.saturating_pow(scale));
+            let scaled = |value| Some(one * i128::from(value));
+            cast(&decimals(array.as_boolean().iter(), scaled, (*precision, *scale), safe)?, to, safe)
+        }
+        (DataType::Decimal64(..), DataType::Boolean) => Ok(is_nonzero::<Decimal64Type>(array)),
+        (DataType::Decimal128(..), DataType::Boolean) => Ok(is_nonzero::<Decimal128Type>(array)),
+        (DataType::Date32, _) if to.is_integer() => by_arrow(&by_arrow(array, &DataType::Int32, safe)?, to, safe),
         (text, DataType::Date32) if is_text(text) => Ok(Arc::new(days(array, safe)?)),
         (text, DataType::Time64(_)) if is_text(text) => by_arrow(&(Arc::new(clocks(array, safe)?) as ArrayRef), to, safe),
         (DataType::Timestamp(..) | DataType::Time32(_) | DataType::Time64(_), _) => of_times(array, to, safe),
@@ -98,6 +106,10 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         }
         _ => by_arrow(array, to, safe),
     }
+}
+
+fn is_nonzero<T: ArrowPrimitiveType>(array: &ArrayRef) -> ArrayRef {
+    Arc::new(BooleanArray::from_unary(array.as_primitive::<T>(), |value| value != T::default_value()))
 }
 
 /// DECIMALs as those of the same scale, if they all fit.
@@ -183,7 +195,11 @@ fn by_arrow(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
             let values: Decimal128Array = array.as_primitive::<Decimal128Type>().iter().collect();
             cast_with_options(&values.with_data_type(array.data_type().clone()), to, &options)
         }
-        _ => cast_with_options(array, to, &options),
+        from => match cast_with_options(array, to, &options) {
+            // The optimizer relies on TRY_CAST never failing.
+            Err(_) if safe && !can_cast_types(from, to) => Ok(new_null_array(to, array.len())),
+            result => result,
+        },
     }
 }
 

@@ -1,11 +1,11 @@
 //! Views, generated columns and CHECK constraints keep the `native_types` setting that they were created with.
 //!
-//! A comment at the end of their text records that it was on.
+//! A comment at the end of their text records that it was on. Its prefix distinguishes it from the comments of users.
 
 use crate::{AlterTable, ColumnDef, Computed, Statement};
 
 /// The end of a definition that is bound with `native_types`.
-pub const NATIVE_TYPES_MARK: &str = " /* native_types */";
+pub const NATIVE_TYPES_MARK: &str = " /* stoa:native_types */";
 
 pub(crate) fn is_marked(text: &str) -> bool {
     text.ends_with(NATIVE_TYPES_MARK)

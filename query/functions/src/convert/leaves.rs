@@ -37,7 +37,7 @@ impl Conversion<'_> {
         match (from, to) {
             _ if from == to || from.is_json() => cast(array, &to.to_arrow(), true),
             (T::Utf8, T::Json | T::JsonArray) => map_texts(array, |text, _| keep_if(json::check(text).is_ok(), text)),
-            _ if to.is_json() => self.write(array, from),
+            _ if to.is_json() => self.write(array, from, to),
             (T::Instant, _) => self.try_scalars(&self.shifted(array, Zone::clock)?, T::Timestamp, to),
             (_, T::Instant) if from.stored() == T::Utf8 => {
                 let instant = |text: &str| {

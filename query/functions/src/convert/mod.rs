@@ -33,7 +33,7 @@ pub struct Conversion<'a> {
     pub column: Option<&'a str>,
     /// The zone in which TIMESTAMPTZ values are printed, and read if they have no offset.
     pub zone: Zone,
-    /// Writes NaN and infinities as strings instead of `null`, and TIMESTAMPTZ with an offset, so that they read back unchanged.
+    /// Writes NaN and infinities as strings even in JSON, and TIMESTAMPTZ with an offset, so that they read back unchanged.
     pub lossless: bool,
 }
 
@@ -68,16 +68,23 @@ pub fn from_json_text(array: &ArrayRef, to: DataType, safe: bool, column: Option
 }
 
 pub(crate) fn cast_in_zone(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (from, to) = (logical_type(arguments.array(0).data_type())?, logical_type(arguments.array(1).data_type())?);
     if (1..arguments.len()).any(|at| arguments.is_column(at)) {
         return refused("the options of a cast must be constants");
     }
-    let (zone, safe) = (Zone::parse(arguments.texts(2).at(0))?, arguments.values::<arrow::datatypes::Int64Type>(3).at(0) != 0);
+    let flag = |at| arguments.values::<arrow::datatypes::Int64Type>(at).at(0) != 0;
+    let (zone, safe, to_text) = (Zone::parse(arguments.texts(2).at(0))?, flag(3), flag(4));
+    let from = logical_type(arguments.array(0).data_type())?;
+    let to = if to_text { DataType::Utf8 } else { target_type(arguments.array(1).data_type())? };
     Conversion { safe, zone, ..Conversion::default() }.apply(arguments.array(0), from, to)
 }
 
 pub(crate) fn logical_type(ty: &Arrow) -> Result<DataType> {
     DataType::from_arrow(ty).map_or_else(|| refused(format!("values of type {ty} cannot be cast")), Ok)
+}
+
+/// The target of a nested cast in a plan, where TEXT and JSON have one Arrow type. It stands for JSON.
+pub(crate) fn target_type(ty: &Arrow) -> Result<DataType> {
+    logical_type(ty).map(|ty| if ty == DataType::Utf8 { DataType::Json } else { ty })
 }
 
 /// Whether a cast exists. It may still fail for some values.
@@ -96,6 +103,8 @@ pub fn can_convert(from: DataType, to: DataType) -> bool {
         (T::Map(from), T::Struct(to)) => to.fields().iter().all(|(_, to)| can_convert(from.value(), *to)),
         _ if from.is_nested() || to.is_nested() => false,
         (_, T::Date | T::Time | T::Timestamp | T::Instant | T::Interval) if from.is_numeric() => false,
+        (T::Bool, T::Decimal { .. }) | (T::Decimal { .. }, T::Bool) => true,
+        (T::Date, _) if to.is_integer() => true,
         _ => arrow::compute::can_cast_types(&from.to_arrow(), &to.to_arrow()),
     }
 }
@@ -165,7 +174,7 @@ impl Conversion<'_> {
         match (from, to) {
             _ if *array.data_type() == Arrow::Null => Ok(new_null_array(&to.to_arrow(), array.len())),
             _ if !from.is_nested() && !to.is_nested() => self.scalars(array, from, to),
-            _ if is_text(to) => Ok(self.write(array, from)?),
+            _ if is_text(to) => Ok(self.write(array, from, to)?),
             _ if is_text(from) => self.read(array, to),
             _ if let (Some(own), Some(element)) = (from.element(), to.element()) => {
                 let lists = Flattened::new(array)?;
@@ -194,7 +203,7 @@ impl Conversion<'_> {
             }
             // Both are JSON objects.
             (T::Struct(_), T::Map(_)) | (T::Map(_), T::Struct(_)) => {
-                self.read(&Conversion { lossless: true, ..self }.write(array, from)?, to)
+                self.read(&Conversion { lossless: true, ..self }.write(array, from, T::Json)?, to)
             }
             _ => Ok(refused(format!("cannot cast {} to {}", from.name(), to.name()))?),
         }

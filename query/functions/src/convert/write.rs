@@ -27,7 +27,7 @@ enum Shape {
     Plain(StringViewArray),
     Float {
         texts: StringViewArray,
-        lossless: bool,
+        keeps_non_finite: bool,
     },
     Quoted(StringViewArray),
     UtcTime(StringViewArray),
@@ -40,10 +40,11 @@ enum Shape {
 }
 
 impl Conversion<'_> {
-    pub(super) fn write(self, array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
+    /// NaN and infinities are `null` if the target is JSON, and strings if it is TEXT.
+    pub(super) fn write(self, array: &ArrayRef, ty: DataType, to: DataType) -> Result<ArrayRef> {
         let input = [Argument::Column(array.clone())];
         let arguments = Arguments::new(&input, array.len(), true);
-        let writer = self.writer(array, ty)?;
+        let writer = self.writer(array, ty, self.lossless || !to.is_json())?;
         arguments.write_texts(|row, out| {
             writer.write(row, out);
             Ok(())
@@ -51,7 +52,7 @@ impl Conversion<'_> {
     }
 
     /// Also reserves the approximate size of the output, since one row can be arbitrarily large.
-    fn writer(self, array: &ArrayRef, ty: DataType) -> Result<Writer> {
+    fn writer(self, array: &ArrayRef, ty: DataType, keeps_non_finite: bool) -> Result<Writer> {
         let texts = |array: &ArrayRef| -> Result<StringViewArray> {
             budget::reserve(array.len() * size_of::<u128>())?;
             let texts = cast(array, &Arrow::Utf8View, false)?.as_string_view().clone();
@@ -61,13 +62,13 @@ impl Conversion<'_> {
         let shape = match ty {
             _ if let Some(element) = ty.element() => {
                 let lists = Flattened::new(array)?;
-                Shape::List(lists.offsets, Box::new(self.writer(&lists.elements, element)?))
+                Shape::List(lists.offsets, Box::new(self.writer(&lists.elements, element, keeps_non_finite)?))
             }
             DataType::Map(map) if array.as_map_opt().is_some() => {
                 let maps = Flattened::new(array)?;
                 let entries = maps.elements.as_struct();
-                let keys = Conversion { lossless: self.lossless || map.key().is_numeric(), ..self };
-                let both = [keys.writer(entries.column(0), map.key())?, self.writer(entries.column(1), map.value())?];
+                let keys = self.writer(entries.column(0), map.key(), keeps_non_finite || map.key().is_numeric())?;
+                let both = [keys, self.writer(entries.column(1), map.value(), keeps_non_finite)?];
                 Shape::Map(maps.offsets, Box::new(both))
             }
             DataType::Struct(own) if let Some(structs) = array.as_struct_opt() => {
@@ -75,12 +76,12 @@ impl Conversion<'_> {
                     let mut prefix = String::from(if at == 0 { "{" } else { "," });
                     quote(name, &mut prefix);
                     budget::reserve(prefix.len() * array.len())?;
-                    Ok((prefix + ":", self.writer(&field_values(structs, at)?, *ty)?))
+                    Ok((prefix + ":", self.writer(&field_values(structs, at)?, *ty, keeps_non_finite)?))
                 };
                 Shape::Struct(own.fields().iter().enumerate().map(field).collect::<Result<_>>()?)
             }
             _ if ty.is_nested() => return refused(format!("expected {}, found {}", ty.name(), array.data_type())),
-            DataType::Float32 | DataType::Float64 => Shape::Float { texts: texts(array)?, lossless: self.lossless },
+            DataType::Float32 | DataType::Float64 => Shape::Float { texts: texts(array)?, keeps_non_finite },
             DataType::Instant if self.lossless => Shape::UtcTime(texts(array)?),
             DataType::Instant => Shape::Quoted(texts(&self.shifted(array, Zone::clock)?)?),
             DataType::Binary => Shape::Bytes(cast(array, &Arrow::Binary, false)?.as_binary().clone()),
@@ -98,9 +99,9 @@ impl Writer {
         }
         match &self.shape {
             Shape::Plain(texts) => out.push_str(texts.value(row).trim_ascii()),
-            Shape::Float { texts, lossless } => match texts.value(row) {
+            Shape::Float { texts, keeps_non_finite } => match texts.value(row) {
                 finite if !finite.ends_with(['f', 'N']) => out.push_str(finite),
-                special if *lossless => quote(special, out),
+                special if *keeps_non_finite => quote(special, out),
                 _ => out.push_str("null"),
             },
             Shape::Quoted(texts) => quote(texts.value(row), out),

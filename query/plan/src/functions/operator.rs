@@ -56,8 +56,8 @@ family! {
             "An instant plus an INTERVAL, whose months and days follow the calendar of a time zone.";
         TruncateInZone "truncate in zone" (unit: Text, instant: Time, zone: Text) -> Gives::TIMESTAMP, [fallible],
             "`date_trunc` of an instant in a time zone.";
-        CastInZone "cast in zone" (value: Any, target: Any, zone: Text, safe: Integer) -> Gives::First, [fallible, own_nulls],
-            "A nested cast to the type of `target` that converts TIMESTAMPTZ values in a time zone.";
+        CastInZone "cast in zone" (value: Any, target: Any, zone: Text, safe: Integer, to_text: Integer) -> Gives::First, [fallible, own_nulls],
+            "A nested cast to the type of `target` that converts TIMESTAMPTZ values in a time zone. `to_text`: TEXT, not JSON.";
         IntervalToText "interval to text" (interval: Interval) -> Gives::TEXT, [fallible],
             "The cast of an interval to TEXT under `native_types`.";
         IntervalToChar "interval to char" (interval: Interval, pattern: Text) -> Gives::TEXT, [fallible],

@@ -207,6 +207,9 @@ impl Binder<'_> {
     /// `CAST(input AS ty)`.
     pub(super) fn explicit_cast(&self, input: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
         refuse_times_of_others(input.data_type(), ty)?;
+        // A BLOB is the only value that may have no text.
+        let tries_text = safe && is_text(ty) && input.data_type() == DataType::Binary;
+        let input = if tries_text { cast_as(input, DataType::Utf8, safe)? } else { input };
         match ty {
             DataType::Enum(_) if self.native_types() => checked_label(self.text(input)?, ty, safe),
             _ if is_text(ty) => cast(self.without_origin(self.text(input)?), ty),

@@ -218,6 +218,9 @@ impl Binder<'_> {
             RowValue::Expression(_, scope) => Ok(self.row_expression(tokens, scope, slots)?.0),
             RowValue::Cast(input, ty) => {
                 let input = self.row_value(input, tokens, slots)?;
+                // A stored column keeps its NaN and infinities under either setting.
+                let becomes_text = value.text().is_none() && input.data_type().is_nested() && super::literals::is_text(*ty);
+                let input = if becomes_text { super::zones::nested_text(input) } else { input };
                 self.explicit_cast(input, if *ty == DataType::Null { DataType::Utf8 } else { *ty }, false)
             }
             RowValue::IsFalse(input) => {

@@ -64,7 +64,16 @@ pub(super) fn affects_nested_cast(from: DataType, to: DataType) -> bool {
 
 /// A cast from or to a nested type in the session's zone.
 pub(super) fn nested_cast(value: Expr, ty: DataType, safe: bool) -> Expr {
-    let args = vec![value, null(ty), text(ZONE.get().name()), super::integer(safe.into())];
+    cast_in_zone(value, ty, safe, false)
+}
+
+/// A nested value as TEXT. Unlike its JSON, that keeps NaN and infinities.
+pub(super) fn nested_text(value: Expr) -> Expr {
+    cast_in_zone(value, DataType::Utf8, false, true)
+}
+
+fn cast_in_zone(value: Expr, ty: DataType, safe: bool, to_text: bool) -> Expr {
+    let args = vec![value, null(ty), text(ZONE.get().name()), super::integer(safe.into()), super::integer(to_text.into())];
     folded(Expr::Function { function: Function::Operator(OperatorFunction::CastInZone), args, ty })
 }
 

@@ -387,14 +387,8 @@ fn check_keys(table: &CreateTable, complete: bool) -> Result<(), String> {
         }
     }
     for ColumnDef { name, ty, .. } in &table.columns {
-        let is_invalid = match ty {
-            DataType::Interval => all_keys().any(|(_, key)| key.contains(name)),
-            DataType::Json => table.primary_key.contains(name),
-            _ => false,
-        };
-        if is_invalid {
-            let hint = if ty.is_json() { " other than a UNIQUE or SHARD KEY" } else { "" };
-            return Err(format!("'{name}' is {}, which cannot be part of a key{hint}", ty.name()));
+        if *ty == DataType::Interval && all_keys().any(|(_, key)| key.contains(name)) {
+            return Err(format!("'{name}' is INTERVAL, which cannot be part of a key"));
         }
         if (ty.is_json() || ty.is_nested()) && table.sort_key.contains(name) {
             return Err(format!("'{name}' is {}, which cannot be part of the SORT KEY", ty.name()));

@@ -70,15 +70,23 @@ impl Binder<'_> {
     pub(super) fn text(&self, value: Expr) -> Result<Expr, SqlError> {
         let value = match value.data_type() {
             DataType::Bool if !self.is_element(&value) => self.number(value)?,
+            ty if self.text_differs_from_json(ty) => super::zones::nested_text(value),
             _ => self.as_shown(value),
         };
         cast(value, DataType::Utf8)
+    }
+
+    /// Without `native_types`, the text of a nested value is its JSON, which has no NaN or infinities.
+    fn text_differs_from_json(&self, ty: DataType) -> bool {
+        let is_float = |ty| matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Vector(_));
+        self.native_types() && ty.is_nested() && ty.contains(&is_float)
     }
 
     /// A value as one of a column that it is written to, or of a type that it is cast to. MySQL rounds what becomes an integer.
     pub(super) fn stored(&self, value: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
         let value = match ty {
             _ if ty.is_json() && value.data_type() != ty => self.as_member(value)?,
+            _ if is_text(ty) && self.text_differs_from_json(value.data_type()) => self.text(value)?,
             _ if ty.is_integer() && is_text(value.data_type()) && self.is_element(&value) => {
                 return cast_as(cast_as(value, json::EXACT, safe)?, ty, safe);
             }
