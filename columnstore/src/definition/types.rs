@@ -49,10 +49,10 @@ impl ColumnDef {
         self.parameter().filter(|_| matches!(self.ty, Arrow::Utf8View | Arrow::Binary))
     }
 
-    /// The `n` of a list declared as `T[n]`. Several dimensions have none, since PostgreSQL and DuckDB read them in opposite order.
+    /// The `n` of a list declared as `T[n]`. `T` may have a size of its own.
     pub(super) fn list_length(&self) -> Option<usize> {
-        let (element, length) = self.sql_type.strip_suffix(']')?.rsplit_once('[')?;
-        let applies = matches!(self.ty, Arrow::List(_)) && !element.trim_end().ends_with(']');
+        let (_, length) = self.sql_type.strip_suffix(']')?.rsplit_once('[')?;
+        let applies = matches!(self.ty, Arrow::List(_));
         length.trim().parse().ok().filter(|length| applies && *length > 0)
     }
 
@@ -140,12 +140,6 @@ impl ColumnDef {
                 DataType::from_field(field).filter(|ty| matches!(ty, DataType::Uuid | DataType::Enum(_)) || ty.is_json());
             let sql_type = match (annotated, declared.get(at).map_or("", |text| text.trim())) {
                 (Some(ty), _) => ty.name(),
-                (_, text)
-                    if self.sql_type.ends_with(']')
-                        && let Some(element) = without_array_suffix(text) =>
-                {
-                    format!("{element}[]")
-                }
                 (_, text) if text.eq_ignore_ascii_case("TIMESTAMP_S") => "TIMESTAMP(0)".to_owned(),
                 (_, text) if text.eq_ignore_ascii_case("TIMESTAMP_MS") => "TIMESTAMP(3)".to_owned(),
                 (_, text) => text.to_owned(),

@@ -1,6 +1,7 @@
 //! Functions that stand for operators and casts.
 
-use arrow::array::{Array, ArrayRef};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
+use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::Int64Type;
 use stoa_error::Cause;
 use stoa_plan::Collation;
@@ -37,7 +38,11 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::LeftBytes => left_bytes(arguments),
         OperatorFunction::NumberKey => digits::keys(&expanded()?),
         OperatorFunction::JsonNumberKey => json::number_keys(arguments),
-        OperatorFunction::KnownJson => Ok(expanded()?.swap_remove(0)),
+        OperatorFunction::SizedList => sized_list(arguments),
+        OperatorFunction::KnownJson
+        | OperatorFunction::ElementOrigin
+        | OperatorFunction::EntryOrigin
+        | OperatorFunction::ArithmeticOrigin => Ok(expanded()?.swap_remove(0)),
         OperatorFunction::ClockOf => zone::turned(arguments, Zone::clock),
         OperatorFunction::InstantOf => zone::turned(arguments, Zone::instant),
         OperatorFunction::ReadInstant => zone::read(arguments),
@@ -64,6 +69,23 @@ fn single_row(arguments: &Arguments<'_>, expanded: &[ArrayRef]) -> Result<ArrayR
     let rows = arguments.values::<Int64Type>(1);
     let several = (0..arguments.rows).any(|row| expanded[1].is_valid(row) && rows.at(row) > 1);
     if several { refused_for(Cause::SeveralRows, SEVERAL_ROWS) } else { Ok(expanded[0].clone()) }
+}
+
+fn sized_list(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let array = arguments.expanded()?.swap_remove(0);
+    let Some(lists) = array.as_list_opt::<i32>() else { return Ok(array) };
+    let (sizes, safe) = (arguments.values::<Int64Type>(1), arguments.values::<Int64Type>(2));
+    let unfit = BooleanBuffer::collect_bool(lists.len(), |row| {
+        lists.is_valid(row) && i64::from(lists.value_length(row)) != sizes.at(row)
+    });
+    match unfit.set_indices().next() {
+        None => Ok(array),
+        Some(row) if safe.at(row) == 0 => {
+            let (length, size) = (lists.value_length(row), sizes.at(row));
+            refused_for(Cause::WrongValue, format!("cannot cast a list of length {length} to an array of size {size}"))
+        }
+        Some(_) => arrow::compute::nullif(lists, &BooleanArray::from(unfit)),
+    }
 }
 
 fn uuid_of(arguments: &Arguments<'_>) -> Result<ArrayRef> {

@@ -12,6 +12,7 @@ mod aliases;
 mod bind;
 mod catalog;
 mod dialect;
+mod dimensions;
 mod embedding;
 mod error;
 mod file_tables;

@@ -152,6 +152,8 @@ impl Session {
         let mut statement = session.own_names(statement);
         if session.native_types() {
             statement.record_native_types();
+        } else {
+            statement.ignore_dimension_sizes();
         }
         session
             .limit_statement(&statement, cancel, out, |cancel, out| session.run_limited(&statement, text, cancel, progress, out))

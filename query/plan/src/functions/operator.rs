@@ -80,6 +80,14 @@ family! {
             "A string whose byte order is the order of a collation.";
         CollationFold "collation fold" (text: Text, collation: Text) -> Gives::TEXT, [],
             "A string without the differences between characters that a collation ignores.";
+        SizedList "sized list" (list: Value, size: Integer, safe: Integer) -> Gives::First, [fallible, own_nulls],
+            "The size check of a cast to `T[size]`. A list of another length is an error, or NULL with `safe`.";
+        ElementOrigin "element origin" (value: Value) -> Gives::First, [own_nulls],
+            "Annotates an element or field during binding. Finished plans contain no annotations.";
+        EntryOrigin "entry origin" (value: Value) -> Gives::First, [own_nulls],
+            "Annotates a field or map value that was read with brackets.";
+        ArithmeticOrigin "arithmetic origin" (value: Value) -> Gives::First, [own_nulls],
+            "Annotates a number that was computed from elements.";
         NextValue "nextval" (sequence: Text) -> Gives::BIGINT, [fallible, volatile],
             "Advances a sequence and returns its new value.";
         SetValue "setval" (sequence: Text, value: Integer; called: Integer) -> Gives::BIGINT, [fallible, volatile],

@@ -126,11 +126,7 @@ impl Binder<'_> {
         match value.data_type() {
             DataType::Struct(ty) => match ty.position(name) {
                 Some(at) => Ok(self.struct_field(value, ty, at)),
-                None if self.native_types() => {
-                    let near = did_you_mean(name, ty.fields().iter().map(|(name, _)| name.as_str()));
-                    let message = format!("field '{name}' does not exist in {}{near}", value.data_type().name());
-                    Err(SqlError::new(message).because(Cause::NoColumn))
-                }
+                None if self.native_types() => Err(missing_field(ty, name)),
                 None => Ok(null(DataType::JsonMember)),
             },
             DataType::Map(map) if is_text(map.key()) => self.subscript(value, string(name)),
@@ -199,6 +195,11 @@ impl Binder<'_> {
             ))),
         }
     }
+}
+
+pub(super) fn missing_field(ty: StructType, name: &str) -> SqlError {
+    let near = did_you_mean(name, ty.fields().iter().map(|(name, _)| name.as_str()));
+    SqlError::new(format!("field '{name}' does not exist in {}{near}", DataType::Struct(ty).name())).because(Cause::NoColumn)
 }
 
 pub(super) fn extracted(function: NestedFunction, container: Expr, position: Expr, ty: DataType) -> Expr {

@@ -15,7 +15,7 @@ use super::scope::Clause;
 use super::{Binder, column, json};
 use crate::SqlError;
 
-const NAMES: [(&str, F); 68] = [
+const NAMES: [(&str, F); 70] = [
     ("count", F::Count),
     ("sum", F::Sum),
     ("avg", F::Avg),
@@ -56,6 +56,8 @@ const NAMES: [(&str, F); 68] = [
     ("string_agg", F::StringAgg),
     ("array_agg", F::ArrayAgg),
     ("list", F::ArrayAgg),
+    ("histogram", F::ArrayAgg),
+    ("map_agg", F::ArrayAgg),
     ("listagg", F::StringAgg),
     ("first_value", F::FirstValue),
     ("first", F::FirstValue),
@@ -186,7 +188,7 @@ impl Binder<'_> {
             parts.order_by = self.order_of(&call.within_group)?;
             // `percentile_cont(p) WITHIN GROUP (ORDER BY x)` is one of x.
             if let ([key], 1, false) =
-                (&parts.order_by[..], parts.args.len(), matches!(name, "listagg" | "string_agg" | "array_agg" | "list"))
+                (&parts.order_by[..], parts.args.len(), matches!(named(name), Some(F::StringAgg | F::ArrayAgg)))
             {
                 parts.args.insert(0, key.expr.clone());
             }

@@ -1,9 +1,6 @@
-//! Array syntax: PostgreSQL's literals, `ARRAY(subquery)`, and comparisons with `ANY` and `ALL` elements.
+//! Array syntax: PostgreSQL's literals, and comparisons with `ANY` and `ALL` elements.
 
-use sqlparser::ast::{
-    BinaryOperator, CastKind, DataType as SqlType, Expr as Ast, Function, FunctionArgumentClause, FunctionArguments, OrderByExpr,
-    OrderByKind, OrderByOptions, Query, SelectItem, SetExpr, Value as Written, WindowType,
-};
+use sqlparser::ast::{BinaryOperator, CastKind, DataType as SqlType, Expr as Ast, Value as Written};
 use stoa_plan::functions::{Function as Scalar, JsonFunction, NestedFunction, OperatorFunction};
 use stoa_plan::{DataType, Expr};
 
@@ -13,8 +10,7 @@ use super::literals::{self, cast};
 use super::operators::not;
 use super::shorthand::string;
 use super::spelling::{binary, call};
-use super::template::{self, ident};
-use super::{Binder, boolean, integer, json, null};
+use super::{Binder, boolean, integer, json, null, template};
 use crate::{SqlError, types};
 
 fn typed(element: Ast, array: &SqlType) -> Ast {
@@ -93,49 +89,6 @@ pub(super) fn operator(left: &Ast, op: &BinaryOperator, right: &Ast) -> Option<A
         BinaryOperator::QuestionAnd => joined(&BinaryOperator::And),
         _ => None,
     }
-}
-
-/// `ARRAY(SELECT x ... ORDER BY y)`: the values of a query in its order.
-pub(super) fn of_query(query: &Query) -> Option<Ast> {
-    let mut query = query.clone();
-    let by = |column: &str, options| Some(OrderByExpr { expr: template::column(column), options, with_fill: None });
-    let mut columns = vec![ident("element")];
-    let order = match (query.order_by.as_ref().map(|order| &order.kind), &mut *query.body) {
-        (None, _) => None,
-        (Some(OrderByKind::All(options)), _) => by("element", *options),
-        (Some(OrderByKind::Expressions(keys)), SetExpr::Select(select)) if select.distinct.is_none() => {
-            let [item] = &select.projection[..] else { return None };
-            select.projection.push(SelectItem::UnnamedExpr(row_number(item, keys.clone())?));
-            columns.push(ident("place"));
-            by("place", OrderByOptions::default())
-        }
-        // The only item is all that such a query can be ordered by.
-        (Some(OrderByKind::Expressions(keys)), _) => by("element", keys.first()?.options),
-    };
-    let mut all = call("array_agg", vec![template::column("element")]);
-    if let Ast::Function(Function { args: FunctionArguments::List(list), .. }) = &mut all {
-        list.clauses.extend(order.map(|key| FunctionArgumentClause::OrderBy(vec![key])));
-    }
-    let rows = template::derived(query, "elements", columns);
-    let query = template::query("SELECT coalesce($1, []) FROM source", Some(rows), &[&all]).ok()?;
-    Some(Ast::Subquery(Box::new(query)))
-}
-
-/// The number of a row in the ORDER BY of a query, which may name its only item by position or alias.
-fn row_number(item: &SelectItem, mut keys: Vec<OrderByExpr>) -> Option<Ast> {
-    let (SelectItem::UnnamedExpr(value) | SelectItem::ExprWithAlias { expr: value, .. }) = item else { return None };
-    let is_item = |key: &Ast| match (key, item) {
-        (Ast::Identifier(name), SelectItem::ExprWithAlias { alias, .. }) => {
-            super::scope::matches(name, &crate::token::folded(alias))
-        }
-        _ => super::order::position(key).is_some(),
-    };
-    keys.iter_mut().filter(|key| is_item(&key.expr)).for_each(|key| key.expr = value.clone());
-    let mut number = template::expr("row_number() OVER ()", &[]).ok()?;
-    if let Ast::Function(Function { over: Some(WindowType::WindowSpec(window)), .. }) = &mut number {
-        window.order_by = keys;
-    }
-    Some(number)
 }
 
 impl Binder<'_> {

@@ -43,10 +43,11 @@ pub(super) fn applied(value: Expr, collation: Option<Collation>) -> Expr {
 pub(super) fn grouped_operand(key: &Expr, value: &Expr) -> Option<(Expr, Expr)> {
     let Expr::Cast { input, ty: DataType::Collated(_), .. } = key else { return None };
     let operand = match &**input {
-        Expr::Cast { input, .. } if is_text(input.data_type()) => input,
-        _ => input,
+        Expr::Cast { input, .. } if is_text(input.data_type()) => (**input).clone(),
+        other => super::elements::unmarked(other.clone()),
     };
-    Some(((**operand).clone(), zones::retyped(value.clone(), operand.data_type())))
+    let value = zones::retyped(value.clone(), operand.data_type());
+    Some((operand, value))
 }
 
 /// The input, pattern and escape character with which a bytewise LIKE matches under the collation of its operands.

@@ -22,6 +22,9 @@ impl Binder<'_> {
         parts: Parts,
         over: Option<&Over>,
     ) -> Result<Expr, SqlError> {
+        if let "histogram" | "map_agg" = name {
+            return self.map_aggregate(name, parts, over);
+        }
         let collation = collations::derived(parts.args.first());
         let collated = |value| collations::applied(value, collation);
         if let Some(value) = self.distinct_by_key(name, function, &parts, over)? {
@@ -41,6 +44,26 @@ impl Binder<'_> {
             }
             _ => self.primitive(name, function, parts, over).map(collated),
         }
+    }
+
+    /// `histogram` and `map_agg`, which collect a list and convert it to a map.
+    fn map_aggregate(&mut self, name: &str, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+        let function = match (name, &parts.args[..]) {
+            ("histogram", [_]) => NestedFunction::ListHistogram,
+            ("histogram", args) => return Err(SqlError::new(format!("histogram takes 1 argument, not {}", args.len()))),
+            (_, [key, value]) => {
+                let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(self.copied(key)?) };
+                parts.filter = balanced(BinaryOp::And, parts.filter.into_iter().chain([present]).collect());
+                parts.args = vec![self.structure(vec![("key".to_owned(), key.clone()), ("value".to_owned(), value.clone())])?];
+                NestedFunction::MapFromEntries
+            }
+            (_, args) => return Err(SqlError::new(format!("{name} takes 2 arguments, not {}", args.len()))),
+        };
+        let list = match self.distinct_by_key(name, F::ArrayAgg, &parts, over)? {
+            Some(list) => list,
+            None => self.primitive(name, F::ArrayAgg, parts, over)?,
+        };
+        self.call(Function::Nested(function), vec![list])
     }
 
     /// DISTINCT in an aggregate that returns its values, if these have a comparison key: the first value of each key remains.

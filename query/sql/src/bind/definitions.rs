@@ -175,10 +175,6 @@ pub const DEFINED: &[Defined] = &[
     of("mad", &["x"], "list_mad(array_agg(x))", ("mad(1)", "0.0")).meaning("Aggregate: median absolute deviation."),
     of("entropy", &["x"], "coalesce(list_entropy(array_agg(x)), 0)", ("entropy('a')", "0.0"))
         .meaning("Aggregate: Shannon entropy, in bits."),
-    of("histogram", &["x"], "list_histogram(array_agg(x))", ("histogram('a')", "{\"a\":1}"))
-        .meaning("Aggregate: a map from each distinct value to its count."),
-    of("map_agg", &["k", "v"], "map_from_entries(array_agg({'key': k, 'value': v}) FILTER (WHERE k IS NOT NULL))", ("map_agg('a', 1)", "{\"a\":1}"))
-        .meaning("Aggregate: collects key-value pairs into a map. Skips NULL keys; the others must be unique."),
     of("approx_top_k", &["x", "k"], "list_top_k(array_agg(x), k)", ("approx_top_k('a', 2)", "[\"a\"]"))
         .meaning("Aggregate: the `k` most frequent values, computed exactly."),
     of(

@@ -1,10 +1,11 @@
 //! Elements and fields while `native_types` is off.
 //!
 //! They have their declared types in either mode. Existing programs know them as JSON members though, which are strings in a result,
-//! divide without truncation and convert to whatever their context needs. An extracted value is therefore marked by a `TRY_CAST` to its
-//! own type, which is removed before optimization. Nothing is marked while `native_types` is on.
+//! divide without truncation and convert to whatever their context needs. An expression therefore has an [`Origin`]: an annotation node
+//! states it for an extracted value, `Binder::origins` records it for a column, and other expressions derive it from their operands.
+//! Annotations are removed before optimization, and there are none while `native_types` is on.
 
-use stoa_plan::functions::{Function, JsonFunction, common_type};
+use stoa_plan::functions::{Function, JsonFunction, OperatorFunction, common_type};
 use stoa_plan::{BinaryOp, DataType, Expr, Field, UnaryOp};
 
 use super::literals::{cast, cast_later, plain_text};
@@ -22,27 +23,43 @@ pub(super) enum Origin {
     Entry,
 }
 
-fn marked(value: Expr) -> Expr {
-    Expr::Cast { ty: value.data_type(), input: Box::new(value), safe: true }
+impl Origin {
+    const ALL: [Origin; 3] = [Origin::Arithmetic, Origin::Element, Origin::Entry];
+
+    fn annotation(self) -> Function {
+        Function::Operator(match self {
+            Origin::Arithmetic => OperatorFunction::ArithmeticOrigin,
+            Origin::Element => OperatorFunction::ElementOrigin,
+            Origin::Entry => OperatorFunction::EntryOrigin,
+        })
+    }
+
+    /// Annotates a value with this origin, replacing any other.
+    fn mark(self, value: Expr) -> Expr {
+        Expr::Function { function: self.annotation(), ty: value.data_type(), args: vec![unmarked(value)] }
+    }
 }
 
-fn is_marked(value: &Expr) -> bool {
-    matches!(value, Expr::Cast { input, ty, safe: true } if input.data_type() == *ty)
+/// The origin and the operand of an annotation.
+pub(super) fn as_marked(value: &Expr) -> Option<(Origin, &Expr)> {
+    let Expr::Function { function, args, .. } = value else { return None };
+    Origin::ALL.into_iter().find(|origin| origin.annotation() == *function).zip(args.first())
 }
 
-/// The value without its marks, which would hide a constant.
+/// The value without its annotation, which would hide a constant.
 pub(super) fn unmarked(value: Expr) -> Expr {
-    match value {
-        Expr::Cast { input, ty, safe: true } if input.data_type() == ty => unmarked(*input),
-        other => other,
+    match (as_marked(&value).is_some(), value) {
+        (true, Expr::Function { mut args, .. }) => args.swap_remove(0),
+        (_, other) => other,
     }
 }
 
 /// `value` in terms of the `column` of a grouping key, if it is that element without its mark or that JSON member as text.
 pub(super) fn through_key(value: &Expr, key: &Expr, column: &Expr) -> Option<Expr> {
     match (key, value) {
-        (Expr::Cast { input, ty, .. }, _) if is_marked(key) && **input == *value => Some(zones::retyped(column.clone(), *ty)),
-        (Expr::Cast { input, .. }, _) if is_marked(key) => through_key(value, input, column),
+        _ if let Some((_, element)) = as_marked(key) => {
+            (element == value).then(|| zones::retyped(column.clone(), key.data_type()))
+        }
         (
             Expr::Function { function: Function::Json(JsonFunction::Part), args: member, .. },
             Expr::Function { function: Function::Json(JsonFunction::ExtractText), args, .. },
@@ -58,21 +75,21 @@ impl Binder<'_> {
             _ if self.native_types() => value,
             DataType::JsonMember => value,
             DataType::Json => json::call(JsonFunction::Part, vec![value]),
-            _ => marked(unmarked(value)),
+            _ => Origin::Element.mark(value),
         }
     }
 
-    /// A sum of elements. It is marked twice.
+    /// A sum of elements.
     pub(super) fn element_sum(&self, sum: Expr) -> Expr {
-        if self.native_types() || !sum.data_type().is_integer() { sum } else { marked(marked(unmarked(sum))) }
+        if self.native_types() || !sum.data_type().is_integer() { sum } else { Origin::Arithmetic.mark(sum) }
     }
 
-    /// An element that was read as `value['key']`. It is marked three times.
+    /// An element that was read as `value['key']`.
     pub(super) fn entry(&self, element: Expr) -> Expr {
         match element.data_type() {
             _ if self.native_types() => element,
             DataType::JsonMember => zones::retyped(element, DataType::Json),
-            _ => marked(marked(marked(unmarked(element)))),
+            _ => Origin::Entry.mark(element),
         }
     }
 
@@ -80,13 +97,7 @@ impl Binder<'_> {
         let of_result = |result: &Expr| self.origin_before_cast(result).min(Some(Origin::Element));
         let operand = match value {
             Expr::Column(id, _) => return self.origins.get(id).copied(),
-            Expr::Cast { input, .. } if is_marked(value) => {
-                return Some(match &**input {
-                    _ if !is_marked(input) => Origin::Element,
-                    Expr::Cast { input, .. } if is_marked(input) => Origin::Entry,
-                    _ => Origin::Arithmetic,
-                });
-            }
+            _ if let Some((origin, _)) = as_marked(value) => return Some(origin),
             Expr::Case { branches, otherwise, .. } => {
                 return branches.iter().map(|(_, result)| result).chain(otherwise.as_deref()).filter_map(of_result).max();
             }

@@ -11,7 +11,7 @@ use stoa_plan::{DataType, Expr, Literal, UnaryOp, Value};
 use super::literals::{cast, cast_as, folded, literal};
 use super::operators::not;
 use super::rows::row;
-use super::{Binder, json, null, numbers, placed, shorthand, zones};
+use super::{Binder, array_subqueries, json, null, numbers, placed, shorthand, zones};
 use crate::SqlError;
 
 impl Binder<'_> {
@@ -54,6 +54,7 @@ impl Binder<'_> {
             Ast::Interval(interval) => self.interval(interval),
             Ast::BinaryOp { left, op, right } => self.binary(written, left, op, right),
             Ast::UnaryOp { op, expr } => self.unary(op, expr),
+            Ast::Function(call) if let Some(query) = array_subqueries::query_of(call) => self.array_subquery(written, query),
             Ast::Function(function) => match self.column_not_call(function) {
                 Some(column) => column,
                 None => self.function(function),
@@ -94,7 +95,7 @@ impl Binder<'_> {
                 if styles.is_empty() =>
             {
                 let value = self.expr(expr)?;
-                self.cast(value, ty, *is_try)
+                self.sized_cast(value, ty, *is_try)
             }
             _ => self.with_clauses(written),
         }

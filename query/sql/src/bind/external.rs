@@ -215,6 +215,7 @@ impl Search<'_, '_> {
             Expr::Literal(_) if own.is_nested() || own.is_json() || own == DataType::Null => {
                 cast(value.clone(), ty).ok().filter(|json| cast(json.clone(), own).is_ok_and(|back| back == *value))?
             }
+            _ if let Some((_, operand)) = super::elements::as_marked(value) => self.value(input, operand)?,
             // An earlier search has made `unnest` return documents.
             Expr::Cast { input: operand, .. }
                 if let Expr::Column(id, DataType::Json) = **operand

@@ -224,7 +224,7 @@ impl Binder<'_> {
     /// A cast as it is written.
     pub(super) fn cast_expr(&mut self, input: &Ast, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
         if let Some(array) = self.cast_array_literal(input, written, safe)? {
-            return Ok(array);
+            return Ok(self.with_outer_size(array, written, safe));
         }
         let input = if let SqlType::Array(_) = written { self.list_argument(input)? } else { self.expr(input)? };
         // Arrays and members already count as JSON, and keep their subscripts and their output.
@@ -236,7 +236,7 @@ impl Binder<'_> {
             let value = json::as_json(self.as_member(input)?)?;
             return Ok(if is_entry { self.entry(value) } else { value });
         }
-        self.cast(input, written, safe)
+        self.sized_cast(input, written, safe)
     }
 
     /// `CAST(input AS written)`. A length or precision cuts what the cast gives.

@@ -10,6 +10,8 @@
 
 mod access;
 mod aggregates;
+mod array_sizes;
+mod array_subqueries;
 mod arrays;
 mod asof;
 mod budget;
@@ -66,6 +68,7 @@ mod sharing;
 mod shorthand;
 mod special_calls;
 mod spelling;
+mod spelling_reference;
 mod stored;
 mod string_constants;
 mod subqueries;
@@ -111,7 +114,7 @@ pub use row_query::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue,
 pub use sharing::Sharing;
 pub(crate) use sharing::number;
 pub(crate) use spelling::call;
-pub use spelling::{SPELLINGS, Spelling};
+pub use spelling_reference::{SPELLINGS, Spelling};
 pub use view_text::{bind_view, check_stored_view, temporary_view_text, view_text};
 
 use crate::{Catalog, Dialect, QueryText, Shape, SqlError, TableInfo, Wanted};

@@ -94,6 +94,8 @@ pub(super) struct Scope {
     pub(super) clause: Clause,
     /// Whether an item of the SELECT list that cannot be bound calls COLUMNS, and so stands for several.
     pub(super) meets_columns: bool,
+    /// Whether the SELECT list has been bound.
+    pub(super) after_items: bool,
     pub(super) aggregates: Vec<(Field, AggregateCall)>,
     pub(super) in_aggregate: bool,
     pub(super) windows: Vec<Call>,
@@ -125,6 +127,7 @@ impl Scope {
             lambda_parameters: vec![],
             clause,
             meets_columns: false,
+            after_items: false,
             aggregates: vec![],
             in_aggregate: false,
             windows: vec![],

@@ -171,6 +171,7 @@ impl Binder<'_> {
     fn clauses(&mut self, select: &Select, order_by: &[OrderByExpr]) -> Result<Bound, SqlError> {
         self.scope()?.clause = Clause::Items;
         let mut items = self.items(select)?;
+        self.scope()?.after_items = true;
         let constants = self.constant_keys(select, &mut items)?;
         let aliases: Vec<(String, Expr)> =
             items.iter().filter(|item| item.alias).map(|item| (item.name.clone(), item.value.clone())).collect();

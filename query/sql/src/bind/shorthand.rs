@@ -331,11 +331,6 @@ pub(super) fn written(expr: &Ast) -> Option<Ast> {
         {
             arrays::operator(left, op, right)
         }
-        Ast::Function(Function { name, args: FunctionArguments::Subquery(query), .. })
-            if name.to_string().eq_ignore_ascii_case("array") =>
-        {
-            arrays::of_query(query)
-        }
         // `x.upper()` is `upper(x)`.
         Ast::CompoundFieldAccess { root, access_chain } => match access_chain.split_last()? {
             (AccessExpr::Dot(Ast::Function(function)), []) => with_receiver(function, (**root).clone()).map(Ast::Function),

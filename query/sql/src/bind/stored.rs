@@ -2,6 +2,9 @@
 
 use stoa_plan::{Expr, Node, Query};
 
+use super::boolean;
+use super::elements::{as_marked, unmarked};
+
 /// The query with types that plans have. The columns of its output keep theirs.
 pub(super) fn stored(mut query: Query) -> Query {
     super::keys::lower_keys(&mut query);
@@ -18,13 +21,15 @@ pub(super) fn stored(mut query: Query) -> Query {
 }
 
 fn expression(expr: &mut Expr) {
-    // A cast to the same stored type changes nothing.
-    while let Expr::Cast { input, ty, .. } = expr {
-        if input.data_type().stored() != ty.stored() {
-            break;
-        }
-        let input = std::mem::replace(&mut **input, super::boolean(true));
-        *expr = input;
+    // Annotations and casts to the same stored type change nothing.
+    loop {
+        *expr = match expr {
+            Expr::Cast { input, ty, .. } if input.data_type().stored() == ty.stored() => {
+                std::mem::replace(&mut **input, boolean(true))
+            }
+            _ if as_marked(expr).is_some() => unmarked(std::mem::replace(expr, boolean(true))),
+            _ => break,
+        };
     }
     match expr {
         Expr::Column(_, ty)

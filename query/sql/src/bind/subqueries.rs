@@ -22,11 +22,20 @@ use super::{Binder, Relation, column, common_type, filter, integer};
 use crate::SqlError;
 
 impl Binder<'_> {
-    /// The value of an expression with a subquery. GROUP BY and ORDER BY may repeat one of the SELECT list, and mean the same.
+    /// The value of an expression with a subquery.
     pub(super) fn with_subquery(&mut self, written: &Ast) -> Result<Expr, SqlError> {
+        self.bound_once(written, |binder| binder.subquery_value(written))
+    }
+
+    /// Binds an expression that is planned as a subquery. GROUP BY and ORDER BY may repeat one of the SELECT list, and mean the same.
+    pub(super) fn bound_once(
+        &mut self,
+        written: &Ast,
+        bind: impl FnOnce(&mut Self) -> Result<Expr, SqlError>,
+    ) -> Result<Expr, SqlError> {
         let repeats = |scope: &&Scope| matches!(scope.clause, Clause::Items | Clause::Rows("GROUP BY")) && !scope.in_aggregate;
         let Some(scope) = self.scopes.last().filter(repeats) else {
-            return self.subquery_value(written);
+            return bind(self);
         };
         if let Some((_, value)) = scope.listed.iter().find(|(known, _)| known == written) {
             let value = value.clone();
@@ -34,7 +43,7 @@ impl Binder<'_> {
             return Ok(value);
         }
         let (subplans, waiting) = (self.subplans.len(), scope.waiting.len());
-        let value = self.subquery_value(written)?;
+        let value = bind(self)?;
         // Calls in views and CTEs appear only in the plan.
         let is_volatile = self.subplans.iter().skip(subplans).any(|subplan| super::with::is_volatile(&subplan.plan))
             || self.scope()?.waiting.iter().skip(waiting).any(|join| super::with::is_volatile(&join.plan));
@@ -163,14 +172,19 @@ impl Binder<'_> {
         let [value] = &columns[..] else {
             return Err(SqlError::new("a scalar subquery must return one column"));
         };
+        let repeatable = self.is_apart(&plan) && super::with::volatile(query).is_none() && !super::with::is_volatile(&plan);
+        let value = self.single_value(plan, value)?;
+        if repeatable && self.views == 0 {
+            self.values.push((query.clone(), outside, value.clone()));
+        }
+        Ok(value)
+    }
+
+    /// A column of a plan as a scalar subquery.
+    pub(super) fn single_value(&mut self, plan: Plan, value: &Field) -> Result<Expr, SqlError> {
         if self.is_apart(&plan) {
-            let repeatable = super::with::volatile(query).is_none() && !super::with::is_volatile(&plan);
             let parameter = self.parameter(plan, value);
-            let parameter = self.with_origin_of(value, parameter);
-            if repeatable && self.views == 0 {
-                self.values.push((query.clone(), outside, parameter.clone()));
-            }
-            return Ok(parameter);
+            return Ok(self.with_origin_of(value, parameter));
         }
         if has_one_row_at_most(&plan) {
             self.wait(JoinKind::Left, plan, vec![])?;

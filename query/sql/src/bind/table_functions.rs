@@ -171,9 +171,11 @@ impl Binder<'_> {
     /// The value of such a function. If it is a struct that `unnest` expands into columns, also the number of levels to expand.
     pub(super) fn listed_call(&mut self, name: &str, function: TableFunction, call: &Call) -> Result<(Expr, usize), SqlError> {
         let scope = self.scope()?;
-        // GROUP BY and ORDER BY may repeat it.
+        // GROUP BY and ORDER BY may repeat it. Within the SELECT list, volatile calls at different places are separate.
         let written = Ast::Function(call.clone());
-        if let Some((_, value)) = scope.listed.iter().find(|(listed, _)| *listed == written) {
+        let is_shared = scope.after_items || super::with::volatile(call).is_none();
+        let is_same = |listed: &Ast| matches!(listed, Ast::Function(known) if known == call && (is_shared || known.name.span() == call.name.span()));
+        if let Some((_, value)) = scope.listed.iter().find(|(listed, _)| is_same(listed)) {
             return Ok((value.clone(), 0));
         }
         if scope.clause != Clause::Items || scope.in_aggregate {

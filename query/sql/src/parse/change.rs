@@ -28,7 +28,7 @@ pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     ];
     refuse("UPDATE", &clauses, place)?;
     let table = table_name(&target.name, place)?;
-    let assigned = assigned_columns(&update.assignments, &[&target.alias])?.into_iter().map(folded).collect();
+    let assigned = column_names(set_targets(&update.assignments, &target.alias)?);
     let source = QueryText::new(tokens.into_owned(), lines.slice(written)).of(lines.dialect);
     let returning = update.returning.is_some();
     let source = source.parsed_dml(Ast::Update(update), with);
@@ -109,9 +109,30 @@ fn parted(assignments: &mut Vec<Assignment>) -> Result<(), SqlError> {
     Ok(())
 }
 
-/// The columns that are assigned, each once; `qualifiers` may stand before them.
-pub(crate) fn assigned_columns<'a>(assignments: &'a [Assignment], qualifiers: &[&Ident]) -> Result<Vec<&'a Ident>, SqlError> {
-    let mut columns: Vec<&Ident> = Vec::new();
+/// The left side of an assignment.
+pub(crate) struct SetTarget<'a> {
+    pub(crate) column: &'a Ident,
+    /// The path to a struct field; empty for the whole column.
+    pub(crate) fields: Vec<&'a Ident>,
+}
+
+impl SetTarget<'_> {
+    /// Whether one target is the other or a part of it.
+    fn overlaps(&self, other: &Self) -> bool {
+        let mut names = std::iter::once((&self.column, &other.column)).chain(self.fields.iter().zip(&other.fields));
+        names.all(|(a, b)| a.value.eq_ignore_ascii_case(&b.value))
+    }
+}
+
+/// The columns of the targets, each once.
+pub(super) fn column_names<'a>(targets: impl IntoIterator<Item = SetTarget<'a>>) -> Vec<String> {
+    let mut seen = std::collections::HashSet::new();
+    targets.into_iter().map(|target| folded(target.column)).filter(|name| seen.insert(name.clone())).collect()
+}
+
+/// The target of each assignment. The name of the table takes precedence over a struct column of that name.
+pub(crate) fn set_targets<'a>(assignments: &'a [Assignment], table: &Ident) -> Result<Vec<SetTarget<'a>>, SqlError> {
+    let mut targets: Vec<SetTarget<'_>> = Vec::new();
     for assignment in assignments {
         let name = match &assignment.target {
             AssignmentTarget::ColumnName(name) => name,
@@ -122,18 +143,17 @@ pub(crate) fn assigned_columns<'a>(assignments: &'a [Assignment], qualifiers: &[
             }
         };
         let parts: Vec<&Ident> = name.0.iter().filter_map(|part| part.as_ident()).collect();
-        let column = match parts[..] {
-            [column] => column,
-            [table, column] | [_, table, column] if qualifiers.iter().any(|q| folded(q) == folded(table)) => column,
-            _ => {
-                let message = format!("column '{name}' does not exist in the target table");
-                return Err(SqlError::at(message, name.span().start).because(Cause::NoColumn));
-            }
+        let (column, fields) = match &parts[..] {
+            [_, own, column, fields @ ..] | [own, column, fields @ ..] if folded(own) == folded(table) => (*column, fields),
+            [column, fields @ ..] => (*column, fields),
+            [] => return Err(SqlError::at(format!("'{name}' is not a column name"), name.span().start)),
         };
-        if columns.iter().any(|c| c.value.eq_ignore_ascii_case(&column.value)) {
-            return Err(SqlError::at(format!("column '{}' is assigned twice", column.value), column.span.start));
+        let target = SetTarget { column, fields: fields.to_vec() };
+        if targets.iter().any(|known| known.overlaps(&target)) {
+            let what = if fields.is_empty() { format!("column '{}'", column.value) } else { format!("field '{name}'") };
+            return Err(SqlError::at(format!("{what} is assigned twice"), column.span.start));
         }
-        columns.push(column);
+        targets.push(target);
     }
-    Ok(columns)
+    Ok(targets)
 }

@@ -6,7 +6,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::{Location, TokenWithSpan};
 
-use super::change::{assigned_columns, text};
+use super::change::{column_names, set_targets, text};
 use super::cursor::table_name;
 use crate::bind::clauses;
 use crate::lexeme::Lexemes;
@@ -146,10 +146,13 @@ pub(crate) fn new_row(insert: &InsertAst) -> Ident {
 
 /// The columns that are assigned, but for those that take their own new value: keys that are equal hold that already.
 fn assigned(assignments: &[Assignment], table: &Ident, new: &Ident) -> Result<Vec<String>, SqlError> {
-    let columns = assigned_columns(assignments, &[table])?;
+    let targets = set_targets(assignments, table)?;
     let same = |column: &Ident, value: &Expr| new_value(value, new).is_some_and(|name| folded(name) == folded(column));
-    let others = columns.into_iter().zip(assignments).filter(|(column, assignment)| !same(column, &assignment.value));
-    Ok(others.map(|(column, _)| folded(column)).collect())
+    let others = targets
+        .into_iter()
+        .zip(assignments)
+        .filter(|(target, set)| !target.fields.is_empty() || !same(target.column, &set.value));
+    Ok(column_names(others.map(|(target, _)| target)))
 }
 
 /// The column whose new value an expression is: `excluded.c` or `VALUES(c)`.

@@ -4,12 +4,12 @@ use sqlparser::ast::{MergeAction, MergeUpdateExpr, OutputClause, Statement as As
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 
-use super::change::assigned_columns;
+use super::change::{column_names, set_targets};
 use super::cursor::table_name;
 use super::insert::column_name;
 use super::target::Target;
 use crate::rewrite::dml::{NOTHING, without_nothing};
-use crate::token::{self, Lines, folded};
+use crate::token::{self, Lines};
 use crate::{Merge, QueryText, SqlError, Statement};
 
 /// `MERGE INTO t [AS a] USING s ON c WHEN ...`.
@@ -39,8 +39,8 @@ pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<State
             }
             MergeAction::Delete { .. } => found.deletes = true,
             MergeAction::Update(MergeUpdateExpr { assignments, update_predicate: None, delete_predicate: None, .. }) => {
-                let columns = assigned_columns(assignments, &[&target.alias])?;
-                found.assigned.extend(columns.into_iter().map(folded).filter(|column| column != NOTHING));
+                let columns = column_names(set_targets(assignments, &target.alias)?);
+                found.assigned.extend(columns.into_iter().filter(|column| column != NOTHING));
             }
             MergeAction::Update(_) => {
                 let message = "WHERE in a MERGE clause is not supported: use WHEN MATCHED AND condition";

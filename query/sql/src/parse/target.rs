@@ -37,7 +37,7 @@ impl Target {
                 }
             }
             None if update.table.joins.is_empty() => None,
-            None => qualifier(&update.assignments)?,
+            None => qualifier(&update.assignments, &update.table)?,
         };
         Target::among(from, changed, "UPDATE")
     }
@@ -110,12 +110,16 @@ impl Target {
 }
 
 /// The table that the assignments name; `None` if they name none.
-fn qualifier(assignments: &[Assignment]) -> Result<Option<Ident>, SqlError> {
+fn qualifier(assignments: &[Assignment], joined: &TableWithJoins) -> Result<Option<Ident>, SqlError> {
     let mut found: Option<&Ident> = None;
     for assignment in assignments {
         let AssignmentTarget::ColumnName(name) = &assignment.target else { continue };
-        let [table, _] = &name.0[..] else { continue };
-        let Some(table) = table.as_ident() else { continue };
+        let is_table = |name| factors(joined).any(|factor| is_called(factor, name));
+        let table = match name.0.iter().filter_map(|part| part.as_ident()).collect::<Vec<_>>()[..] {
+            [table, _] => table,
+            [table, column, _, ..] if is_table(table) && !is_table(column) => table,
+            _ => continue,
+        };
         if found.is_some_and(|found| folded(found) != folded(table)) {
             return Err(several_tables("UPDATE", table.span.start));
         }

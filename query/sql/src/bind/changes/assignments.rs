@@ -3,29 +3,40 @@
 //! WHERE, ORDER BY and LIMIT select among the old rows. Assignments read the old row too, except in MySQL's single-table statements, where
 //! each one reads the values that the assignments before it have stored.
 
-use sqlparser::ast::{Expr as Ast, Query, SetExpr};
-use stoa_plan::functions::{Function, TimeFunction};
+use sqlparser::ast::{Expr as Ast, Ident, Query, SetExpr};
+use stoa_plan::functions::{Function, NestedFunction, TimeFunction};
 use stoa_plan::unnest::free_columns;
-use stoa_plan::{BinaryOp, ColumnId, Expr, Field, Plan};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Plan};
 
 use super::{Change, ON_UPDATE, ROW_COLUMN, quoted};
 use crate::SqlError;
+use crate::bind::access::missing_field;
 use crate::bind::cases::chosen;
 use crate::bind::operators::balanced;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::select::Item;
+use crate::bind::table_functions::unnest::fields_of;
 use crate::bind::{Binder, Relation, boolean, column, extended, order, placed};
 
 /// The most assignments that read an earlier one. Each adds a level to the plan.
 const MAX_DEPENDENT: usize = 100;
 
+/// One assignment of SET.
+pub(super) struct Assigned<'a> {
+    /// The ordinal of the column.
+    pub(super) column: usize,
+    /// The path to a struct field; empty for the whole column.
+    pub(super) fields: Vec<&'a Ident>,
+    pub(super) value: &'a Ast,
+}
+
 impl Binder<'_> {
-    /// The address and the new columns of the rows that `query` selects. `assigned` has the ordinals and values of SET.
+    /// The address and the new columns of the rows that `query` selects.
     pub(super) fn updated_rows(
         &mut self,
         change: &Change<'_>,
         query: &Query,
-        assigned: &[(usize, &Ast)],
+        assigned: &[Assigned<'_>],
         in_order: bool,
     ) -> Result<Relation, SqlError> {
         let plan = self.rows_to_update(query)?;
@@ -38,8 +49,8 @@ impl Binder<'_> {
         let plan = self.assign(plan, &mut new, assigned, in_order)?;
         for (at, column) in columns.iter().enumerate() {
             let is_automatic = column.expression.as_ref().is_some_and(|text| text.ends_with(ON_UPDATE));
-            let value = match is_automatic && assigned.iter().all(|(own, _)| *own != at) {
-                true => self.time_of_update(&old[at], assigned.iter().map(|(own, _)| (&old[*own], &new[*own])))?,
+            let value = match is_automatic && assigned.iter().all(|set| set.column != at) {
+                true => self.time_of_update(&old[at], assigned.iter().map(|set| (&old[set.column], &new[set.column])))?,
                 false => new[at].clone(),
             };
             items.push(Item::of_column(column.name.clone(), value));
@@ -75,13 +86,37 @@ impl Binder<'_> {
         Ok(self.sorted(plan, keys, rows))
     }
 
+    /// Replaces the part of `whole` at a path of fields. As in PostgreSQL, a NULL struct becomes one whose other fields are NULL.
+    fn with_field(&mut self, whole: Expr, path: &[&Ident], value: Expr) -> Result<Expr, SqlError> {
+        const PACK: Function = Function::Nested(NestedFunction::StructPack);
+        let ty = whole.data_type();
+        let Some((name, rest)) = path.split_first() else { return Ok(self.stored_later(self.as_shown(value), ty)) };
+        let DataType::Struct(row) = ty else {
+            let message = format!("cannot assign to field '{}' of {}: expected a struct", name.value, ty.name());
+            return Err(SqlError::of_type(message).placed(name.span.start));
+        };
+        let at = row.position(&name.value).ok_or_else(|| missing_field(row, &name.value).placed(name.span.start))?;
+        let mut args = match whole {
+            // An earlier assignment has already expanded the struct.
+            Expr::Function { function: PACK, args, .. } => args,
+            other => self.charge(row.fields().len()).map(|()| fields_of(&other))?,
+        };
+        args[at] = self.with_field(args[at].clone(), rest, value)?;
+        Ok(Expr::Function { function: PACK, args, ty })
+    }
+
     /// Replaces the assigned values of a row. Returns the plan that they read.
-    fn assign(&mut self, mut plan: Plan, row: &mut [Expr], assigned: &[(usize, &Ast)], in_order: bool) -> Result<Plan, SqlError> {
+    fn assign(&mut self, mut plan: Plan, row: &mut [Expr], assigned: &[Assigned<'_>], in_order: bool) -> Result<Plan, SqlError> {
         // Stored values become columns of the plan only when a later assignment reads them.
         let mut unread: Vec<(usize, Field)> = vec![];
         let mut dependent = 0;
-        for &(at, written) in assigned {
-            let value = self.item(written)?;
+        for &Assigned { column: at, ref fields, value: written } in assigned {
+            let mut value = self.item(written)?;
+            if !fields.is_empty() {
+                let current =
+                    unread.iter().find(|(own, _)| *own == at).map_or_else(|| row[at].clone(), |(_, field)| column(field));
+                value = self.with_field(current, fields, value)?;
+            }
             let scope = self.scope()?;
             if !scope.aggregates.is_empty() || !scope.windows.is_empty() || !scope.groupings.is_empty() {
                 return Err(placed(SqlError::unsupported("an aggregate or window function in SET"), written));

@@ -5,6 +5,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 
 use crate::bind::template;
+use crate::parse::change::set_targets;
 use crate::{SqlError, TableColumn, TableInfo, prepared};
 
 /// Puts defaults in the place of the word, and makes rows of the forms of INSERT that have none: `DEFAULT VALUES` and `SET c = e, ...`.
@@ -47,13 +48,14 @@ pub(super) fn in_row(row: &mut [Expr], columns: &[ObjectName], info: &TableInfo)
 }
 
 /// The same in SET.
-pub(super) fn in_assignments(assignments: &mut [Assignment], info: &TableInfo) -> Result<(), SqlError> {
+pub(super) fn in_assignments(assignments: &mut [Assignment], table: &Ident, info: &TableInfo) -> Result<(), SqlError> {
     for assignment in assignments.iter_mut().filter(|assignment| is_default(&assignment.value)) {
-        if let AssignmentTarget::ColumnName(name) = &assignment.target
-            && let Some(column) = of_name(name, info)
-        {
-            assignment.value = default(column)?;
+        let Some(target) = set_targets(std::slice::from_ref(assignment), table)?.pop() else { continue };
+        let Some(at) = super::position(target.column, info) else { continue };
+        if let Some(field) = target.fields.last() {
+            return Err(SqlError::at("cannot set a field to DEFAULT", field.span.start));
         }
+        assignment.value = default(&info.columns[at])?;
     }
     Ok(())
 }

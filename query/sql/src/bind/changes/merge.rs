@@ -1,8 +1,9 @@
 //! MERGE: each clause is bound as a statement of its own over the join of table and source. All of them read the table as it was.
 
 use sqlparser::ast::{
-    Assignment, BinaryOperator, Expr, Join, JoinConstraint, JoinOperator, Merge as MergeAst, MergeAction, MergeClause,
-    MergeClauseKind, MergeInsertExpr, MergeInsertKind, SelectItem, Spanned, Statement as Ast, TableFactor, TableWithJoins, With,
+    Assignment, AssignmentTarget, BinaryOperator, Expr, Join, JoinConstraint, JoinOperator, Merge as MergeAst, MergeAction,
+    MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, SelectItem, Spanned, Statement as Ast, TableFactor,
+    TableWithJoins, With,
 };
 use stoa_error::Cause;
 use stoa_plan::optimizer::is_volatile;
@@ -10,7 +11,6 @@ use stoa_plan::{ColumnId, Node, Plan, Query};
 
 use super::{Change, First, ROW_COLUMN, TARGET, changed_table, column_item, defaults, quoted, select, statement};
 use crate::bind::with::volatile;
-use crate::parse::change::assigned_columns;
 use crate::parse::target::Target;
 use crate::rewrite::dml::NOTHING;
 use crate::{Catalog, Merge, SqlError};
@@ -189,7 +189,8 @@ fn rows_of(clause: &MergeClause) -> MergeClauseKind {
 }
 
 fn is_nothing(assignments: &[Assignment]) -> bool {
-    assigned_columns(assignments, &[]).is_ok_and(|columns| columns.iter().any(|column| column.value == NOTHING))
+    let [Assignment { target: AssignmentTarget::ColumnName(name), .. }] = assignments else { return false };
+    name.0.iter().all(|part| part.as_ident().is_some_and(|column| column.value == NOTHING))
 }
 
 fn nested(expr: Expr) -> Expr {

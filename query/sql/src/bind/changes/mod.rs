@@ -22,6 +22,7 @@ use stoa_error::Cause;
 use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Query};
 
+use assignments::Assigned;
 pub use insert::bind_insert;
 pub use merge::{MergeStep, bind_merge};
 pub use on_conflict::{DUPLICATES, bind_duplicate_update};
@@ -30,7 +31,7 @@ pub use returning::CHANGED;
 use super::sharing::Lifting;
 use super::{Binder, OwnTable, Relation, Sharing, aggregates, column, project};
 use crate::error::nearest;
-use crate::parse::change::assigned_columns;
+use crate::parse::change::{SetTarget, set_targets};
 use crate::parse::target::Target;
 use crate::token::folded;
 use crate::{Catalog, Delete, Dialect, QueryText, Shape, SqlError, TableColumn, TableInfo, Update, walk};
@@ -186,11 +187,11 @@ impl Change<'_> {
         mut assignments: Vec<Assignment>,
         condition: Option<Expr>,
     ) -> Result<(Query, bool, Sharing), SqlError> {
-        defaults::in_assignments(&mut assignments, self.info)?;
+        defaults::in_assignments(&mut assignments, self.alias, self.info)?;
         let in_order = self.dialect.is_mysql() && from.len() == 1 && from[0].joins.is_empty();
         let assigned = self.assigned(&assignments)?;
         // The values are part of the query so that their references to CTEs are counted.
-        let values = assigned.iter().map(|(_, value)| SelectItem::UnnamedExpr((*value).clone())).collect();
+        let values = assigned.iter().map(|set| SelectItem::UnnamedExpr(set.value.clone())).collect();
         let query = self.with_clauses(select(values, from, condition)?);
         let mut binder = self.binder();
         let relation = binder.updated_rows(self, &query, &assigned, in_order)?;
@@ -211,16 +212,21 @@ impl Change<'_> {
         Ok((query, timeless, sharing))
     }
 
-    /// The assigned columns, as ordinals, and their values.
-    fn assigned<'v>(&self, assignments: &'v [Assignment]) -> Result<Vec<(usize, &'v Expr)>, SqlError> {
-        let known = quoted(&self.info.name);
-        let columns = assigned_columns(assignments, &[self.alias, &known])?;
-        let mut found = Vec::with_capacity(columns.len());
-        for (name, assignment) in columns.into_iter().zip(assignments) {
-            let column = position(name, self.info);
-            let column = column.ok_or_else(|| missing_column(name, self.info))?;
+    /// Resolves the assigned columns.
+    fn assigned<'v>(&self, assignments: &'v [Assignment]) -> Result<Vec<Assigned<'v>>, SqlError> {
+        let mut found = Vec::with_capacity(assignments.len());
+        for (SetTarget { column: name, fields }, assignment) in set_targets(assignments, self.alias)?.into_iter().zip(assignments)
+        {
+            let column = match position(name, self.info) {
+                Some(column) => column,
+                None if fields.is_empty() => return Err(missing_column(name, self.info)),
+                None => {
+                    let message = format!("column '{}' does not exist in the target table", assignment.target);
+                    return Err(SqlError::at(message, assignment.target.span().start).because(Cause::NoColumn));
+                }
+            };
             broken(walk::visit(&assignment.value, &mut OneRow::new("SET")))?;
-            found.push((column, &assignment.value));
+            found.push(Assigned { column, fields, value: &assignment.value });
         }
         Ok(found)
     }

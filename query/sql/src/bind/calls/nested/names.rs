@@ -9,7 +9,7 @@ use crate::SqlError;
 use crate::bind::calls::{plain_arguments, refuse_clauses};
 use crate::bind::elements::unmarked;
 use crate::bind::literals::{cast, string};
-use crate::bind::{Binder, aggregates, arrays, integer, json, numbers, shorthand, spelling, template};
+use crate::bind::{Binder, arrays, integer, json, numbers, shorthand};
 
 /// The list function that computes an aggregate, with its default argument.
 fn of_aggregate(name: &str) -> Option<(NestedFunction, Option<Expr>)> {
@@ -60,8 +60,7 @@ impl Binder<'_> {
             return self.nested_call(function, args);
         }
         // Only the table function counts in dates, timestamps and decimals.
-        let all = r#"ARRAY(SELECT "the value" FROM unnest($1) WITH ORDINALITY AS "the series"("the value", "its index") ORDER BY "its index")"#;
-        self.expr(&template::expr(all, &[written])?)
+        self.series_subquery(written)
     }
 
     /// Binds a call of a nested function; `None` for other names.
@@ -152,16 +151,6 @@ impl Binder<'_> {
             }
             _ => self.nested_call(function, args),
         }
-    }
-
-    /// An aggregate that has no list kernel for the element type.
-    fn aggregate_subquery(&mut self, list: &Ast, aggregate: &str, rest: &[&Ast]) -> Result<Expr, SqlError> {
-        if aggregates::named(aggregate).is_none() {
-            return Err(SqlError::new(format!("aggregate function '{aggregate}' does not exist")));
-        }
-        let args = std::iter::once(template::column("the element")).chain(rest.iter().copied().cloned()).collect();
-        let subquery = r#"(SELECT $1 FROM unnest($2) AS "the list"("the element"))"#;
-        self.expr(&template::expr(subquery, &[&spelling::call(aggregate, args), list])?)
     }
 
     /// `array_length(list, dimension)`. Further dimensions are those of the first element.
