@@ -93,12 +93,28 @@ pub fn conform(def: &TableDef, batch: &RecordBatch, names: RowNames) -> Result<R
 
 /// The columns of a batch in the table's types.
 pub(crate) fn canonical_columns(def: &TableDef, batch: &RecordBatch, names: RowNames) -> Result<Vec<ArrayRef>> {
+    canonical_columns_trusting(def, batch, names, &[])
+}
+
+/// As [`canonical_columns`], without parsing the JSON columns at the ordinals `valid_json`.
+pub(crate) fn canonical_columns_trusting(
+    def: &TableDef,
+    batch: &RecordBatch,
+    names: RowNames,
+    valid_json: &[usize],
+) -> Result<Vec<ArrayRef>> {
     if batch.num_columns() != def.columns.len() {
         let (given, wanted) = (batch.num_columns(), def.columns.len());
         let what = format!("table '{}' has {wanted} columns, but {given} were given", def.name);
         return Err(Error::Known(Cause::ValueCount, what));
     }
-    def.columns.iter().zip(batch.columns()).map(|(column, array)| canonical_column(def, column, array, names)).collect()
+    let canonical = |(ordinal, (column, array)): (usize, (&ColumnDef, _))| {
+        if valid_json.contains(&ordinal) && column.is_json() {
+            return canonical_column(def, &ColumnDef { sql_type: "TEXT".into(), ..column.clone() }, array, names);
+        }
+        canonical_column(def, column, array, names)
+    };
+    def.columns.iter().zip(batch.columns()).enumerate().map(canonical).collect()
 }
 
 /// A column in its table's type.

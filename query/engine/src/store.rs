@@ -373,6 +373,9 @@ pub trait Rows: Send {
     /// `file` is where they come from; errors of [`Rows::push`] do not contain it.
     fn number_rows(&mut self, file: &str, unit: &'static str, first: u64);
 
+    /// A hint that the caller validates the JSON columns at these ordinals, so that [`Rows::push`] need not.
+    fn assume_valid_json(&mut self, _ordinals: &[usize]) {}
+
     /// Takes rows; columns are matched by position.
     ///
     /// # Errors

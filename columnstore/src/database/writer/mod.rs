@@ -13,7 +13,7 @@ use arrow::array::{Array, ArrayRef, RecordBatch};
 
 use super::Database;
 use crate::definition::TableDef;
-use crate::definition::conform::{RowNames, canonical_columns};
+use crate::definition::conform::{RowNames, canonical_columns, canonical_columns_trusting};
 use crate::segment::Segment;
 use crate::table::Table;
 use crate::values::sizes::{pieces, slices};
@@ -41,6 +41,8 @@ pub struct TableWriter {
     names: RowNames,
     /// The file that it is of, empty if it is of none.
     file: Arc<str>,
+    /// See [`TableWriter::assume_valid_json`].
+    valid_json: Vec<usize>,
     flushes: Flushes,
     /// Segments that are durable and wait for the commit.
     prepared: Vec<(usize, Arc<Segment>)>,
@@ -65,6 +67,7 @@ impl TableWriter {
             rows: 0,
             names: RowNames::default(),
             file: "".into(),
+            valid_json: vec![],
             flushes,
             prepared: vec![],
             failed: false,
@@ -89,6 +92,11 @@ impl TableWriter {
         (self.file, self.names) = (file.into(), RowNames { unit, first });
     }
 
+    /// Declares that the caller validates the JSON columns at these ordinals, so that [`TableWriter::push`] need not.
+    pub fn assume_valid_json(&mut self, ordinals: &[usize]) {
+        self.valid_json = ordinals.to_vec();
+    }
+
     /// Adds rows. Columns are matched by position and cast to the table's types if they have others.
     ///
     /// # Errors
@@ -96,7 +104,7 @@ impl TableWriter {
     /// NULL in a NOT NULL column, a value that does not fit. [`Error::Io`] if a segment could not be written.
     pub fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         let origin = Origin::new(&self.file, self.names);
-        let columns = canonical_columns(&self.table.def, batch, self.names)?;
+        let columns = canonical_columns_trusting(&self.table.def, batch, self.names, &self.valid_json)?;
         self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
         self.push_columns(columns, Some(origin))
     }

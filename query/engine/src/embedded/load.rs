@@ -35,6 +35,10 @@ impl Rows for Writer {
         self.writer.number_rows(file, unit, first);
     }
 
+    fn assume_valid_json(&mut self, ordinals: &[usize]) {
+        self.writer.assume_valid_json(ordinals);
+    }
+
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         let batch = converted_rows(&self.def, batch, self.names)?;
         self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);

@@ -9,6 +9,7 @@ use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::QueryResult;
+use stoa_plan::functions::{Function, JsonFunction};
 use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query, Value};
 use stoa_sql::{Shape, Sharing};
 
@@ -85,6 +86,12 @@ impl CastQuery {
         &self.plan
     }
 
+    /// The positions of the output columns that the query itself validates as JSON. The type alone is no proof: a file can declare it.
+    pub fn validated_json(&self) -> Vec<usize> {
+        let Query { root, output, .. } = &*self.bound;
+        (0..output.len()).filter(|at| is_parsed_json(root, output[*at].id)).collect()
+    }
+
     pub fn into_physical(self) -> Arc<Query> {
         self.plan
     }
@@ -152,6 +159,19 @@ impl CastQuery {
         // What else is wrong with the query is its first error.
         let _ = run(&session.physical(query).ok()?, &mut look);
         message
+    }
+}
+
+/// Whether a column is the result of a cast from text to JSON.
+fn is_parsed_json(plan: &Plan, column: ColumnId) -> bool {
+    match &plan.node {
+        Node::Project { input, exprs } => match exprs.iter().find(|(field, _)| field.id == column) {
+            Some((_, Expr::Column(source, _))) => is_parsed_json(input, *source),
+            Some((_, Expr::Function { function, .. })) => *function == Function::Json(JsonFunction::Parse),
+            _ => false,
+        },
+        Node::Sort { input, .. } => is_parsed_json(input, column),
+        _ => false,
     }
 }
 

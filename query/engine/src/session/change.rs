@@ -139,6 +139,10 @@ fn insert_alone(session: &Session, insert: &Insert, def: &TableDef, source: &Sou
     session.rewriting(cancel, || {
         session.forget_generated_ids();
         let mut incoming = Incoming::new(session, def);
+        // Rules may replace the values of the query.
+        if let (Given::Query(query), None) = (&source.given, &source.rules) {
+            incoming.valid_json = query.validated_json();
+        }
         let run: &Run<'_> = &|plan, sink| session.run_committed(plan, cancel, sink);
         source.each(session, insert, def, cancel, run, &mut |rows| incoming.take(rows, cancel))?;
         incoming.finish(cancel)

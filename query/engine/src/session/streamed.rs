@@ -52,11 +52,13 @@ pub(super) struct Incoming<'a> {
     def: &'a TableDef,
     held: Vec<RecordBatch>,
     load: Option<Box<dyn Rows>>,
+    /// See [`Rows::assume_valid_json`].
+    pub valid_json: Vec<usize>,
 }
 
 impl<'a> Incoming<'a> {
     pub fn new(session: &'a Session, def: &'a TableDef) -> Incoming<'a> {
-        Incoming { session, def, held: vec![], load: None }
+        Incoming { session, def, held: vec![], load: None, valid_json: vec![] }
     }
 
     pub fn take(&mut self, rows: RecordBatch, cancel: &CancelToken) -> Result<()> {
@@ -66,8 +68,9 @@ impl<'a> Incoming<'a> {
             if self.held.iter().map(RecordBatch::num_rows).sum::<usize>() < self.session.store.insert_rows() {
                 return Ok(());
             }
-            let load = self.session.store.rows(&self.def.name)?;
+            let mut load = self.session.store.rows(&self.def.name)?;
             load.table().check_revision(self.def.revision())?;
+            load.assume_valid_json(&self.valid_json);
             self.load = Some(load);
         }
         let Some(load) = &mut self.load else { return Ok(()) };
@@ -77,7 +80,7 @@ impl<'a> Incoming<'a> {
 
     /// How many rows the table has got.
     pub fn finish(self, cancel: &CancelToken) -> Result<u64> {
-        let Incoming { session, def, held, load } = self;
+        let Incoming { session, def, held, load, .. } = self;
         match load {
             Some(load) => load.finish().map_err(Error::after_delivery),
             None => change::within(session, &def.name, cancel, &|transaction| {
