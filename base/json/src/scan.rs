@@ -6,7 +6,7 @@ use std::ops::Range;
 use memchr::memchr3;
 
 use crate::keys::{Colon, colon_behind};
-use crate::valid::special;
+use crate::valid::{digits, special};
 
 /// A value of a document: its text, without blanks around it.
 #[derive(Clone, Copy, Debug)]
@@ -201,8 +201,9 @@ pub fn value_end(bytes: &[u8], start: usize) -> usize {
             }
             bytes.len()
         }
-        _ => {
-            let mut at = start;
+        None => start,
+        Some(_) => {
+            let mut at = digits(bytes, start).unwrap_or(start);
             while bytes.get(at).is_some_and(|byte| *byte > b' ' && !matches!(byte, b',' | b'}' | b']' | b':')) {
                 at += 1;
             }
@@ -212,7 +213,7 @@ pub fn value_end(bytes: &[u8], start: usize) -> usize {
 }
 
 /// The position after the string whose opening quote is at `start`.
-#[inline]
+#[inline(always)]
 pub fn string_end(bytes: &[u8], start: usize) -> usize {
     let mut at = special(bytes, start + 1);
     while let Some(byte) = bytes.get(at) {

@@ -82,7 +82,7 @@ fn string(bytes: &[u8], mut at: usize) -> Option<usize> {
 
 /// Where one or more digits end. Eight are looked at together: a branch for each would be mispredicted at the last.
 #[inline(always)]
-fn digits(bytes: &[u8], from: usize) -> Option<usize> {
+pub(crate) fn digits(bytes: &[u8], from: usize) -> Option<usize> {
     let mut at = from;
     while let Some(eight) = bytes[at..].first_chunk() {
         let values = u64::from_le_bytes(*eight) ^ (ONES * u64::from(b'0'));

@@ -6,12 +6,13 @@
 //! ```
 //! Entries are sorted, so that a range of values is a range of codes. The code of a NULL row is its predecessor's.
 
+use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, DictionaryArray, UInt32Array};
 use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::datatypes::{DataType, UInt32Type};
-use hashbrown::HashMap;
+use hashbrown::{DefaultHashBuilder, HashTable};
 
 use super::condition::Kind;
 use super::entries::{self, EntrySet, Shape};
@@ -22,6 +23,10 @@ use super::values::Keys;
 use super::width::{PACKED, WORDS};
 use super::{Encoded, estimate};
 use crate::Result;
+use crate::values::bytes::equal;
+
+/// After this many equal values, the next one is expected to be equal too.
+const LONG_RUN: usize = 8;
 
 /// A dictionary column.
 #[derive(Debug)]
@@ -41,35 +46,55 @@ pub(super) struct Distinct {
 
 /// Finds the distinct values; `None` if there are more than `limit`.
 pub(super) fn distinct(keys: &Keys<'_>, limit: usize) -> Option<Distinct> {
+    let state = DefaultHashBuilder::default();
     match keys {
-        Keys::Narrow(values) => distinct_of(values, limit),
-        Keys::Wide(values) => distinct_of(values, limit),
-        Keys::Bytes(values) => distinct_of(values, limit),
+        Keys::Narrow(values) => distinct_of(values, limit, |value| state.hash_one(value), |a, b| a == b),
+        Keys::Wide(values) => distinct_of(values, limit, |value| state.hash_one(value), |a, b| a == b),
+        Keys::Bytes(values) => distinct_strings(values, limit),
     }
 }
 
-fn distinct_of<T: Copy + Ord + std::hash::Hash>(values: &[T], limit: usize) -> Option<Distinct> {
-    let mut map: HashMap<T, u32> = HashMap::new();
+/// [`distinct`] for strings.
+pub(super) fn distinct_strings(values: &[&[u8]], limit: usize) -> Option<Distinct> {
+    let state = DefaultHashBuilder::default();
+    let hash = |value: &[u8]| {
+        let mut hasher = state.build_hasher();
+        hasher.write(value);
+        hasher.finish()
+    };
+    distinct_of(values, limit, hash, equal)
+}
+
+fn distinct_of<T: Copy + Ord>(
+    values: &[T],
+    limit: usize,
+    hash: impl Fn(T) -> u64,
+    equal: impl Fn(T, T) -> bool,
+) -> Option<Distinct> {
+    let mut table: HashTable<(T, u32)> = HashTable::new();
     let mut rows = Vec::new();
-    let mut codes = Vec::with_capacity(values.len());
-    let mut last: Option<(T, u32)> = None;
+    let mut codes: Vec<u64> = Vec::with_capacity(values.len());
+    // Comparing with the previous value pays in long runs. Elsewhere its branch is mispredicted.
+    let (mut code, mut run) = (0, 0);
     for (row, &value) in values.iter().enumerate() {
-        if let Some((_, code)) = last.filter(|(same, _)| *same == value) {
-            codes.push(u64::from(code));
-            continue;
+        if run < LONG_RUN || !equal(values[row - 1], value) {
+            let (previous, own_hash) = (code, hash(value));
+            if let Some((_, known)) = table.find(own_hash, |(known, _)| equal(*known, value)) {
+                code = *known;
+            } else if rows.len() < limit {
+                code = rows.len() as u32;
+                rows.push(row as u32);
+                table.insert_unique(own_hash, (value, code), |(known, _)| hash(*known));
+            } else {
+                return None;
+            }
+            run = std::hint::select_unpredictable(code == previous, run + 1, 0);
         }
-        let code = *map.entry(value).or_insert_with(|| {
-            rows.push(row as u32);
-            rows.len() as u32 - 1
-        });
-        if rows.len() > limit {
-            return None;
-        }
-        last = Some((value, code));
         codes.push(u64::from(code));
     }
-    let mut order: Vec<u32> = (0..rows.len() as u32).collect();
-    order.sort_unstable_by_key(|&code| values[rows[code as usize] as usize]);
+    let mut entries: Vec<(T, u32)> = rows.iter().map(|row| values[*row as usize]).zip(0..).collect();
+    entries.sort_unstable_by_key(|(value, _)| *value);
+    let order: Vec<u32> = entries.iter().map(|(_, code)| *code).collect();
     let mut rank = vec![0u64; rows.len()];
     order.iter().enumerate().for_each(|(new, &old)| rank[old as usize] = new as u64);
     codes.iter_mut().for_each(|code| *code = rank[*code as usize]);

@@ -1,6 +1,8 @@
 //! Encoding selection by cost: the size of every candidate, known exactly for numbers and from samples for strings, times a
 //! penalty for the cost of reading.
 
+use std::cell::LazyCell;
+
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::Float64Type;
 use hashbrown::HashSet;
@@ -115,12 +117,11 @@ pub(super) fn encode_as(encoding: Encoding, array: &ArrayRef) -> Result<Option<E
         }
         Encoding::Plain => blob(array, encoding, |out| plain::write(array, kind, out)).map(Some),
         Encoding::Constant => {
-            let keys = keys(array)?;
-            if runlength::ends(&keys).len() != 1 {
-                return Ok(None);
-            }
-            let row = array.nulls().and_then(|n| n.valid_indices().next()).unwrap_or(0);
-            blob(array, encoding, |out| constant::write(array, row, out)).map(Some)
+            let is_constant = match array.as_boolean_opt() {
+                Some(bits) => bits.true_count() == 0 || bits.false_count() == 0,
+                None => runlength::count(&keys(array)?) == 1,
+            };
+            is_constant.then(|| constant_blob(array)).transpose()
         }
         Encoding::RunLength if fixed => {
             let ends = runlength::ends(&keys(array)?);
@@ -154,6 +155,12 @@ pub(super) fn encode_as(encoding: Encoding, array: &ArrayRef) -> Result<Option<E
         }
         Encoding::RunLength | Encoding::Dictionary | Encoding::Nested | Encoding::Struct | Encoding::Shredded => Ok(None),
     }
+}
+
+/// Encodes a column whose values are all equal.
+fn constant_blob(array: &ArrayRef) -> Result<Encoded> {
+    let row = array.nulls().and_then(|n| n.valid_indices().next()).unwrap_or(0);
+    blob(array, Encoding::Constant, |out| constant::write(array, row, out))
 }
 
 fn bit_packed(array: &ArrayRef, residuals: &Residuals) -> Result<Encoded> {
@@ -266,9 +273,9 @@ impl Candidates {
 
 /// Run-length and dictionary for any fixed-width type, offered if they may pay; what was built on the way is used.
 fn by_value(array: &ArrayRef, keys: &Keys<'_>, rival: usize, candidates: &mut Candidates) -> Result<[Option<Encoded>; 2]> {
-    let ends = runlength::ends(keys);
     let mut built = [None, None];
-    if ends.len() * 8 <= array.len() {
+    if runlength::count(keys) * 8 <= array.len() {
+        let ends = runlength::ends(keys);
         let entries = runlength::encode_entries(array, &ends)?;
         candidates.offer(Encoding::RunLength, runlength::size(&entries, &ends));
         if candidates.best() == Some(Encoding::RunLength) {
@@ -341,7 +348,7 @@ fn floats(array: &ArrayRef, kind: Kind) -> Result<Option<Encoded>> {
         candidates.offer(Encoding::ScaledFloat, float::size(scaled));
     }
     let keys = keys(array)?;
-    if runlength::ends(&keys).len() == 1 {
+    if runlength::count(&keys) == 1 {
         return Ok(None);
     }
     let [runs, dictionary] = by_value(array, &keys, rival, &mut candidates)?;
@@ -351,55 +358,77 @@ fn floats(array: &ArrayRef, kind: Kind) -> Result<Option<Encoded>> {
     }
 }
 
-/// Stored bytes of some blocks from all over, decoded, with FSST, with LZ4 and with zstd.
-struct Sample {
-    bytes: usize,
-    fsst: usize,
-    lz4: usize,
-    zstd: usize,
+/// Some blocks from all over a column of strings, which predict its compressed size.
+struct Sample<'a> {
+    blocks: Vec<&'a [&'a [u8]]>,
+    /// The bytes of all strings of the column, and of their lengths.
+    total: usize,
+    framing: usize,
 }
 
-fn sample(values: &[&[u8]], compressor: &::fsst::Compressor) -> Result<Sample> {
-    let blocks = values.len().div_ceil(PACKED);
-    let mut sample = Sample { bytes: 0, fsst: 0, lz4: 0, zstd: 0 };
-    for block in values.chunks(PACKED).step_by(blocks.div_ceil(4)) {
-        sample.bytes += block.iter().map(|v| v.len()).sum::<usize>();
-        sample.fsst += block.iter().map(|v| compressor.compress(v).len()).sum::<usize>() + 4 * PACKED / fsst::GROUP;
-        sample.lz4 += compressed::block(Codec::Lz4, block)?.len();
-        sample.zstd += compressed::block(Codec::Zstd, block)?.len();
+impl<'a> Sample<'a> {
+    fn of(values: &'a [&'a [u8]]) -> Sample<'a> {
+        let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
+        let blocks = values.chunks(PACKED).step_by(values.len().div_ceil(PACKED).div_ceil(4)).collect();
+        Sample { blocks, total: lengths.iter().sum::<u64>() as usize, framing: packed::size(&lengths, true) }
     }
-    Ok(sample)
+
+    fn sum(&self, size: impl Fn(&[u8]) -> usize) -> usize {
+        self.blocks.iter().copied().flatten().map(|value| size(value)).sum()
+    }
+
+    fn extrapolate(&self, stored: usize) -> usize {
+        (stored as f64 / self.sum(<[u8]>::len).max(1) as f64 * self.total as f64) as usize + self.framing
+    }
+
+    /// The size of the column with FSST, given that of each string.
+    fn fsst_size(&self, size: impl Fn(&[u8]) -> usize) -> usize {
+        self.extrapolate(self.sum(size) + self.blocks.len() * 4 * PACKED / fsst::GROUP)
+    }
+
+    fn compressed_size(&self, codec: Codec) -> Result<usize> {
+        let sizes = self.blocks.iter().map(|block| Ok(compressed::block(codec, block)?.len()));
+        Ok(self.extrapolate(sizes.sum::<Result<usize>>()?))
+    }
+}
+
+/// The distinct values among the [`strings`] of an array, if they are few enough for a dictionary.
+fn distinct_texts(array: &ArrayRef, values: &[&[u8]]) -> Result<Option<dictionary::Distinct>> {
+    let filled = (array.null_count() > 0).then(|| keys(array)).transpose()?;
+    let values = if let Some(Keys::Bytes(filled)) = &filled { filled } else { values };
+    let limit = DICTIONARY_LIMIT.min(values.len().div_ceil(2));
+    Ok(if texts_repeat(values) { dictionary::distinct_strings(values, limit) } else { None })
 }
 
 fn texts(array: &ArrayRef) -> Result<Option<Encoded>> {
     let Some(values) = strings(array) else { return Ok(None) };
-    let mut candidates = Candidates { best: None };
-    let compressor = fsst::train(&values);
-    let total: usize = values.iter().map(|v| v.len()).sum();
-    let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
-    let framing = packed::size(&lengths, true);
-    let sample = sample(&values, &compressor)?;
-    let share = |part: usize| (part as f64 / sample.bytes.max(1) as f64 * total as f64) as usize + framing;
-    candidates.offer(Encoding::Plain, total + framing);
-    candidates.offer(Encoding::Fsst, share(sample.fsst) + 9 * compressor.n_symbols());
-    if total >= BULKY && total >= values.len() * 32 {
-        candidates.offer(Encoding::Lz4, share(sample.lz4));
-        candidates.offer(Encoding::Zstd, share(sample.zstd));
+    let distinct = distinct_texts(array, &values)?;
+    if distinct.as_ref().is_some_and(|distinct| distinct.rows.len() == 1) {
+        return constant_blob(array).map(Some);
     }
-    let keys = keys(array)?;
-    if matches!(&keys, Keys::Bytes(values) if texts_repeat(values))
-        && let Some(distinct) = dictionary::distinct(&keys, DICTIONARY_LIMIT.min(array.len().div_ceil(2)))
-    {
-        if distinct.rows.len() == 1 {
-            return encode_as(Encoding::Constant, array);
-        }
+    let sample = Sample::of(&values);
+    let plain_size = sample.total + sample.framing;
+    let compressor = LazyCell::new(|| fsst::train(&values));
+    let fsst_size = LazyCell::new(|| sample.fsst_size(|value| compressor.compress(value).len()));
+    if let Some(distinct) = distinct {
         let entries = dictionary::encode_entries(array, &distinct.rows)?;
         // Codes are so much better to work on than strings that a dictionary may even be larger, of many rows than the strings themselves.
         let size = dictionary::size(&entries, &distinct);
-        let few = values.len() <= DICTIONARY_LIMIT;
-        if size < 2 * share(sample.fsst.min(sample.zstd)) && (size < total + framing || !few) {
+        // A symbol has at most 8 bytes. This bound usually saves the training.
+        let least_fsst_size = sample.fsst_size(|value| value.len().div_ceil(8));
+        if (size < plain_size || values.len() > DICTIONARY_LIMIT)
+            && (size < 2 * least_fsst_size || size < 2 * *fsst_size)
+            && size < 2 * sample.compressed_size(Codec::Zstd)?
+        {
             return blob(array, Encoding::Dictionary, |out| dictionary::write(&entries, &distinct, out)).map(Some);
         }
+    }
+    let mut candidates = Candidates { best: None };
+    candidates.offer(Encoding::Plain, plain_size);
+    candidates.offer(Encoding::Fsst, *fsst_size + 9 * compressor.n_symbols());
+    if sample.total >= BULKY && sample.total >= values.len() * 32 {
+        candidates.offer(Encoding::Lz4, sample.compressed_size(Codec::Lz4)?);
+        candidates.offer(Encoding::Zstd, sample.compressed_size(Codec::Zstd)?);
     }
     match candidates.best() {
         Some(Encoding::Fsst) => blob(array, Encoding::Fsst, |out| fsst::write(&values, &compressor, out)).map(Some),

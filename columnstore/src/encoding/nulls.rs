@@ -31,8 +31,7 @@ impl Nulls {
         if nulls.null_count() == nulls.len() {
             return out.push(3);
         }
-        let roaring: RoaringBitmap = (0..nulls.len() as u32).filter(|&row| nulls.is_null(row as usize)).collect();
-        if roaring.serialized_size() + 4 < nulls.len() / 8 {
+        if let Some(roaring) = smaller_roaring(nulls) {
             out.push(2);
             out.extend((roaring.serialized_size() as u32).to_le_bytes());
             // Writing to memory does not fail.
@@ -40,11 +39,7 @@ impl Nulls {
             return;
         }
         out.push(1);
-        let mut bits = vec![0u8; nulls.len().div_ceil(8)];
-        for row in nulls.valid_indices() {
-            bits[row / 8] |= 1 << (row % 8);
-        }
-        out.extend(bits);
+        out.extend(nulls.inner().bit_chunks().iter_padded().flat_map(u64::to_le_bytes).take(nulls.len().div_ceil(8)));
     }
 
     /// Reads the section.
@@ -133,6 +128,19 @@ impl Nulls {
             }
         }
     }
+}
+
+/// The NULL rows as a Roaring bitmap, if that is smaller than a bit per row.
+fn smaller_roaring(nulls: &NullBuffer) -> Option<RoaringBitmap> {
+    /// A container takes two bytes per member or a bit per row.
+    const CONTAINER: usize = 1 << 16;
+    let rows = nulls.len();
+    let bytes = |first| (2 * nulls.slice(first, CONTAINER.min(rows - first)).null_count()).min(CONTAINER / 8);
+    if (0..rows).step_by(CONTAINER).map(bytes).sum::<usize>() >= rows / 8 {
+        return None;
+    }
+    let roaring = RoaringBitmap::from_sorted_iter((!nulls.inner()).set_indices().map(|row| row as u32)).ok()?;
+    (roaring.serialized_size() + 4 < rows / 8).then_some(roaring)
 }
 
 /// Eight bytes as a word; bytes past the end are 0.

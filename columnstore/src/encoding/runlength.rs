@@ -45,6 +45,18 @@ pub(super) fn ends(keys: &Keys<'_>) -> Vec<u64> {
     }
 }
 
+/// The number of runs.
+pub(super) fn count(keys: &Keys<'_>) -> usize {
+    fn of<T: PartialEq>(values: &[T]) -> usize {
+        values.len() - values.windows(2).filter(|pair| pair[0] == pair[1]).count()
+    }
+    match keys {
+        Keys::Narrow(values) => of(values),
+        Keys::Wide(values) => of(values),
+        Keys::Bytes(values) => of(values),
+    }
+}
+
 /// A row of each run, one that is not NULL where there is one.
 pub(super) fn rows(array: &ArrayRef, ends: &[u64]) -> Vec<u32> {
     let mut start = 0;

@@ -153,7 +153,7 @@ pub(super) fn keys(array: &ArrayRef) -> Result<Keys<'_>> {
             Keys::Narrow(filled(floats.iter().map(|v| float_key(*v) as u64 ^ SIGN), nulls))
         }
         DataType::UInt64 => Keys::Narrow(filled(native::<u64>(array).iter().copied(), nulls)),
-        _ => Keys::Narrow(filled(narrow_ints(array)?.iter().map(|v| *v as u64 ^ SIGN), nulls)),
+        _ => Keys::Narrow(filled(narrow_ints(array)?.into_iter().map(|v| v as u64 ^ SIGN), nulls)),
     })
 }
 
@@ -226,7 +226,8 @@ pub(super) fn residuals(array: &ArrayRef) -> Option<super::residual::Residuals> 
 
 /// The strings of a column, empty where NULL.
 pub(super) fn strings(array: &ArrayRef) -> Option<Vec<&[u8]>> {
-    let value = |row: usize, bytes| if array.is_null(row) { &b""[..] } else { bytes };
+    let nulls = array.nulls();
+    let value = |row: usize, bytes| if nulls.is_some_and(|nulls| nulls.is_null(row)) { &b""[..] } else { bytes };
     match array.data_type() {
         DataType::Utf8View => {
             let strings = array.as_string_view();

@@ -1,7 +1,7 @@
 //! One pass over a column that is about to be encoded: its zone maps, distinct-count sketch, frequent values, size, and codes if values are few.
 
-use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray};
-use arrow::datatypes::{ArrowPrimitiveType, DataType};
+use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, PrimitiveArray};
+use arrow::datatypes::{ArrowPrimitiveType, DataType, UInt32Type};
 use stoa_kernels::hash::shard_hash_bytes;
 
 use super::frequent::{Buckets, Frequent};
@@ -92,7 +92,18 @@ struct DistinctCounter {
 }
 
 impl DistinctCounter {
-    #[inline]
+    fn new(rows: usize, most_codes: usize) -> DistinctCounter {
+        let numbering = Numbering::new(most_codes, rows);
+        DistinctCounter { sketch: Sketch::default(), buckets: Buckets::new(rows), numbering, last: 0, run: 0 }
+    }
+
+    fn finish(self, (zone, space, blocks, raw_bytes): SummaryParts) -> Summary {
+        let DistinctCounter { sketch, mut buckets, numbering, last, run } = self;
+        buckets.add(last, run);
+        Summary { zone, space, blocks, sketch, frequent: buckets.frequent(), raw_bytes, codes: numbering.map(|n| n.found) }
+    }
+
+    #[inline(always)]
     fn push(&mut self, hash: u64) {
         // Runs are common and need the sketch once.
         if hash != self.last || self.run == 0 {
@@ -101,6 +112,11 @@ impl DistinctCounter {
             (self.last, self.run) = (hash, 0);
         }
         self.run += 1;
+        self.number(hash);
+    }
+
+    #[inline(always)]
+    fn number(&mut self, hash: u64) {
         if let Some(numbering) = &mut self.numbering
             && !numbering.push(hash)
         {
@@ -118,10 +134,8 @@ impl DistinctCounter {
 
 /// Looks at a column of a canonical type once. Codes are made if it has no more than `most_codes` distinct values.
 pub(crate) fn summarize(array: &ArrayRef, most_codes: usize) -> Summary {
-    let numbering = Numbering::new(most_codes, array.len());
-    let mut distinct =
-        DistinctCounter { sketch: Sketch::default(), buckets: Buckets::new(array.len()), numbering, last: 0, run: 0 };
-    let (zone, space, blocks, raw_bytes) = match array.data_type() {
+    let mut distinct = DistinctCounter::new(array.len(), most_codes);
+    let parts = match array.data_type() {
         DataType::Utf8View => {
             let strings = array.as_string_view();
             strings_summary(array, |i| strings.value(i).as_bytes(), &mut distinct)
@@ -140,9 +154,7 @@ pub(crate) fn summarize(array: &ArrayRef, most_codes: usize) -> Summary {
             return summarize_unordered(array);
         }),
     };
-    let DistinctCounter { sketch, mut buckets, numbering, last, run } = distinct;
-    buckets.add(last, run);
-    Summary { zone, space, blocks, sketch, frequent: buckets.frequent(), raw_bytes, codes: numbering.map(|n| n.found) }
+    distinct.finish(parts)
 }
 
 /// The summary of values without bounds, such as lists: their NULLs, their size and a distinct count from a sample.
@@ -262,20 +274,63 @@ fn strings_summary<'a>(array: &dyn Array, value: impl Fn(usize) -> &'a [u8], dis
         extremes.push(bounds);
         nulls.push(block_nulls);
     }
+    let has_zero = |i: usize| valid.is_none_or(|v| v.is_valid(i)) && memchr::memchr(0, value(i)).is_some();
+    let (zone, space, blocks) = string_zones(&extremes, &nulls, rows, |length| longest <= length && !(0..rows).any(has_zero));
+    (zone, space, blocks, raw_bytes)
+}
+
+/// [`summarize`] for strings in a sorted dictionary without unused entries. It hashes each entry once, and compares codes.
+pub(crate) fn summarize_dictionary(coded: &DictionaryArray<UInt32Type>, most_codes: usize) -> Summary {
+    let mut distinct = DistinctCounter::new(coded.len(), most_codes);
+    let entries: Vec<&[u8]> = coded.values().as_string_view().bytes_iter().collect();
+    let hashes: Vec<u64> = entries.iter().map(|entry| shard_hash_bytes(entry)).collect();
+    let keyed = |code: usize| KeyedText { key: string_key(entries[code]), bytes: entries[code] };
+    let (mut counts, mut extremes, mut nulls) = (vec![0u32; entries.len()], Vec::new(), Vec::new());
+    for first in (0..coded.len()).step_by(BLOCK_ROWS) {
+        let block = coded.keys().slice(first, BLOCK_ROWS.min(coded.len() - first));
+        let (mut min, mut max) = (usize::MAX, 0);
+        for code in &block {
+            let Some(code) = code.map(|code| code as usize) else {
+                distinct.push_null();
+                continue;
+            };
+            if counts[code] == 0 {
+                distinct.sketch.insert(hashes[code]);
+            }
+            counts[code] += 1;
+            (min, max) = (min.min(code), max.max(code));
+            distinct.number(hashes[code]);
+        }
+        extremes.push((min <= max).then(|| Extremes { min: keyed(min), max: keyed(max) }));
+        nulls.push(block.null_count());
+    }
+    hashes.iter().zip(&counts).for_each(|(hash, count)| distinct.buckets.add(*hash, *count));
+    let fit = |length| entries.iter().all(|entry| entry.len() <= length && !entry.contains(&0));
+    let (zone, space, blocks) = string_zones(&extremes, &nulls, coded.len(), fit);
+    let raw_bytes = entries.iter().zip(counts).map(|(entry, count)| entry.len() as u64 * u64::from(count)).sum();
+    distinct.finish((zone, space, blocks, raw_bytes))
+}
+
+/// Zone maps from the bounds and NULL counts of blocks. `fit` tells whether all strings have at most a length, and no zero byte.
+fn string_zones(
+    extremes: &[Option<Extremes<'_>>],
+    nulls: &[usize],
+    rows: usize,
+    fit: impl FnOnce(usize) -> bool,
+) -> (Zone, KeySpace, Vec<KeySpan>) {
     let min = extremes.iter().flatten().map(|e| e.min).min().map_or(&[][..], |t| t.bytes);
     let max = extremes.iter().flatten().map(|e| e.max).max().map_or(&[][..], |t| t.bytes);
     let shared = min.iter().zip(max).take(BOUND_BYTES).take_while(|(a, b)| a == b).count();
-    let has_zero = |i: usize| valid.is_none_or(|v| v.is_valid(i)) && memchr::memchr(0, value(i)).is_some();
-    let exact = longest <= shared + 8 && !(0..rows).any(has_zero);
+    let exact = fit(shared + 8);
     let space = KeySpace::Bytes { prefix: min[..shared].to_vec(), exact };
     let key = |text: KeyedText<'_>| i128::from(string_key(&text.bytes[shared..]));
-    let blocks = extremes.iter().zip(&nulls).enumerate().map(|(block, (extremes, &nulls))| {
+    let blocks = extremes.iter().zip(nulls).enumerate().map(|(block, (extremes, &nulls))| {
         let rows = (rows - block * BLOCK_ROWS).min(BLOCK_ROWS);
         let known = extremes.map(|e| KeySpan { min: key(e.min), max: key(e.max), nulls, rows });
         known.unwrap_or(KeySpan { nulls, rows, ..KeySpan::EMPTY })
     });
     let blocks = blocks.collect();
-    (string_zone(min, max, nulls.iter().sum(), rows), space, blocks, raw_bytes)
+    (string_zone(min, max, nulls.iter().sum(), rows), space, blocks)
 }
 
 /// A string and its first bytes as a number: most comparisons end with the number.
@@ -309,4 +364,32 @@ fn string_zone(min: &[u8], max: &[u8], nulls: usize, rows: usize) -> Zone {
     }
     let max = (max.is_empty() || !upper.is_empty()).then_some(Datum::Bytes(upper));
     Zone { min: Some(Datum::Bytes(min[..min.len().min(BOUND_BYTES)].to_vec())), max, exact, nulls, rows }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::{StringViewArray, UInt32Array};
+
+    use super::*;
+    use crate::index::zone::encode_blocks;
+
+    #[test]
+    fn a_dictionary_has_the_summary_of_its_strings() {
+        let stored = |Summary { zone, space, blocks, sketch, frequent, raw_bytes, codes }| {
+            let codes = codes.map(|codes| (codes.representatives, codes.codes));
+            (zone, encode_blocks(&blocks, &space), sketch.estimate(), frequent, raw_bytes, codes)
+        };
+        for entries in [["", "a", "b"], ["a", "a\0", "b"], ["key 1", "key 2, which is longer", "key 3"]] {
+            let code = |row: usize| (row > BLOCK_ROWS && row % 7 > 1).then_some((row / 1500 % 3) as u32);
+            let codes: UInt32Array = (0..6 * BLOCK_ROWS + 5).map(code).collect();
+            let entries = StringViewArray::from_iter_values(entries);
+            let strings = arrow::compute::take(&entries, &codes, None).unwrap();
+            let coded = DictionaryArray::new(codes, Arc::new(entries));
+            for most_codes in [0, 2, 3] {
+                assert_eq!(stored(summarize_dictionary(&coded, most_codes)), stored(summarize(&strings, most_codes)));
+            }
+        }
+    }
 }

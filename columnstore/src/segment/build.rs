@@ -17,10 +17,10 @@ use crate::Result;
 use crate::definition::{BitmapIndex, ColumnDef};
 use crate::disk::{Disk, DiskFile};
 use crate::encoding::shredded::{Child, shred};
-use crate::encoding::{Encoded, Encoding, encode, encode_plain, encode_uuids, encode_validity};
+use crate::encoding::{Encoded, EncodedColumn, Encoding, encode, encode_plain, encode_uuids, encode_validity};
 use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
 use crate::index::sketch::Sketch;
-use crate::index::summary::{Summary, summarize, summarize_unordered};
+use crate::index::summary::{Summary, summarize, summarize_dictionary, summarize_unordered};
 use crate::index::zone::encode_blocks;
 use crate::values::nested::Parts;
 
@@ -156,9 +156,15 @@ fn build_leaf(column: &ArrayRef, index: BitmapIndex, encode: fn(&ArrayRef) -> Re
         BitmapIndex::Auto if rows >= AUTO_ROWS => AUTO_VALUES,
         BitmapIndex::Auto | BitmapIndex::None => 0,
     };
-    let summary = summarize(column, most_codes);
-    stoa_scheduler::checkpoint();
     let Encoded { encoding, bytes: data } = encode(column)?;
+    stoa_scheduler::checkpoint();
+    let summary = if encoding == Encoding::Dictionary && *column.data_type() == DataType::Utf8View {
+        // Unpacking the codes costs less than hashing and comparing every string again.
+        let coded = EncodedColumn::open(encoding, column.data_type(), rows, Buffer::from_slice_ref(&data));
+        summarize_dictionary(coded.map_err(crate::Error::Invalid)?.read(0, rows, None)?.as_dictionary(), most_codes)
+    } else {
+        summarize(column, most_codes)
+    };
     let bitmap_index = match &summary.codes {
         // Without a declaration, the writer adds an index only where it is small beside the column.
         Some(codes) if index == BitmapIndex::Declared || estimate_bytes(codes) * 2 <= data.len() => {

@@ -5,6 +5,8 @@ use std::ops::Range;
 use hashbrown::HashMap;
 use stoa_json::{skip_whitespace, string_end, unescaped, value_end};
 
+use crate::values::bytes::equal;
+
 /// While templates keep changing, only one in this many documents is compared with its predecessor.
 const RETRY: usize = 16;
 
@@ -34,8 +36,11 @@ pub(super) fn is_object(text: &str, at: usize) -> bool {
 }
 
 /// The end of the value at `start`, which is not empty.
-#[inline]
+#[inline(always)]
 pub(super) fn skip_value(text: &str, start: usize) -> Option<usize> {
+    if text.as_bytes().get(start) == Some(&b'"') {
+        return Some(string_end(text.as_bytes(), start));
+    }
     Some(value_end(text.as_bytes(), start)).filter(|end| *end > start)
 }
 
@@ -112,12 +117,12 @@ impl<'a> Finder<'a> {
         let (mut at, mut previous_at) = (0, 0);
         for found in &mut self.found {
             let gap = &previous[previous_at..found.start];
-            bytes[at..].starts_with(gap).then_some(())?;
+            equal(bytes.get(at..at + gap.len())?, gap).then_some(())?;
             (previous_at, found.start) = (found.end, at + gap.len());
             at = skip_value(document, found.start)?;
             found.end = at;
         }
-        (bytes[at..] == previous[previous_at..]).then_some(())
+        equal(&bytes[at..], &previous[previous_at..]).then_some(())
     }
 
     fn object(&mut self, document: &str, start: usize, parent: usize) -> Option<usize> {
@@ -141,7 +146,7 @@ impl<'a> Finder<'a> {
     #[inline]
     fn child(&mut self, parent: usize, sibling: Option<usize>, key: &str) -> Option<usize> {
         let predicted = sibling.map_or(self.nodes[parent].first, |sibling| self.nodes[sibling].next);
-        if predicted != 0 && self.nodes[predicted].key == key {
+        if predicted != 0 && equal(self.nodes[predicted].key.as_bytes(), key.as_bytes()) {
             return Some(predicted);
         }
         let child = *self.nodes[parent].children.get(&*unescaped(key))?;

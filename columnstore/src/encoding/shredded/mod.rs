@@ -18,6 +18,7 @@ mod slot;
 mod split;
 #[cfg(test)]
 mod tests;
+mod views;
 
 pub use assemble::JsonDocuments;
 pub use presence::RowSpan;

@@ -23,8 +23,8 @@ const MIN_VALUES: usize = 40;
 /// A prime above any row count, so that its multiples visit each row once, in a scattered order.
 const STRIDE: u64 = 2_654_435_761;
 
-/// The slots, sorted by path; `None` if there are no frequent paths.
-pub(super) fn choose_slots(documents: &StringViewArray) -> Option<Vec<SlotDef>> {
+/// The slots, sorted by path, each with an estimate of its number of values; `None` if there are no frequent paths.
+pub(super) fn choose_slots(documents: &StringViewArray) -> Option<Vec<(SlotDef, usize)>> {
     let rows = documents.len() as u64;
     let scattered = (0..rows).map(|at| (at * STRIDE % rows) as usize).filter(|row| documents.is_valid(*row));
     let (mut sample, mut bytes, mut counts) =
@@ -41,7 +41,7 @@ pub(super) fn choose_slots(documents: &StringViewArray) -> Option<Vec<SlotDef>> 
     let least = sample.len().div_ceil(rarity).max(2).min(sample.len());
     let paths = Some(counts.frequent(least)).filter(|paths| !paths.is_empty())?;
     let (mut finder, mut votes) = (Finder::new(paths.iter()), vec![Votes::default(); paths.len()]);
-    for document in sample {
+    for document in &sample {
         finder.find(document)?;
         let mut at = 0;
         for found in &finder.found {
@@ -50,14 +50,10 @@ pub(super) fn choose_slots(documents: &StringViewArray) -> Option<Vec<SlotDef>> 
         }
     }
     // A path may occur only under duplicate keys that are overridden.
-    let present = paths.into_iter().zip(votes).filter(|(_, votes)| votes.occurs);
-    let slots = present.map(|(keys, votes)| SlotDef {
-        keys,
-        ty: votes.ty(),
-        format: 0,
-        flags: 0,
-        prefix: votes.prefix(),
-        first_child: 0,
+    let present = paths.into_iter().zip(votes).filter(|(_, votes)| votes.count > 0);
+    let slots = present.map(|(keys, votes)| {
+        let def = SlotDef { keys, ty: votes.ty(), format: 0, flags: 0, prefix: votes.prefix(), first_child: 0 };
+        (def, votes.count * (documents.len() - documents.null_count()) / sample.len())
     });
     Some(slots.collect::<Vec<_>>()).filter(|slots| !slots.is_empty())
 }
@@ -137,7 +133,7 @@ impl<'a> PathCounts<'a> {
 /// The types and prefixes of the sampled values of a slot.
 #[derive(Clone, Default)]
 struct Votes<'a> {
-    occurs: bool,
+    count: usize,
     /// The number of values that fit each [`JsonType`].
     types: [usize; JsonType::ALL.len()],
     /// The bytes that each prefix would save.
@@ -146,7 +142,7 @@ struct Votes<'a> {
 
 impl<'a> Votes<'a> {
     fn add(&mut self, gap: &'a str, value: &str) {
-        self.occurs = true;
+        self.count += 1;
         let last_key = gap.rfind(',').filter(|comma| *comma > 0).map(|comma| &gap[comma..]);
         for prefix in std::iter::once(gap).chain(last_key).filter(|prefix| prefix.len() <= MAX_TEXT) {
             *self.prefixes.entry(prefix).or_default() += prefix.len();

@@ -1,19 +1,21 @@
 //! Splits documents into templates and the values of slots. Memory is proportional to the input: absent values take one bit.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, BinaryArray, BooleanArray, BooleanBufferBuilder, NullBufferBuilder, StringViewArray, StringViewBuilder,
-    UInt8Array,
+    Array, ArrayRef, BinaryArray, BooleanArray, BooleanBufferBuilder, StringViewArray, StringViewBuilder, UInt8Array,
 };
-use arrow::buffer::BooleanBuffer;
+use arrow::buffer::{BooleanBuffer, NullBuffer};
 
 use super::finder::{Finder, Found};
 use super::presence::{Presence, expand};
 use super::sample::choose_slots;
 use super::scalars::{self, BARE, NULL, QUOTED};
 use super::schema::{self, JsonType, MARKER_LIMIT, SlotDef, marker};
+use super::views::ViewBuilder;
 use crate::encoding::values::fixed_array;
+use crate::values::bytes::equal;
 use crate::{BLOCK_ROWS, Result};
 
 /// The values of a child column, before encoding.
@@ -32,7 +34,8 @@ impl Child {
 /// The children of a shredded column; `None` if the documents have no frequent paths or are malformed.
 pub(crate) fn shred(documents: &StringViewArray) -> Result<Option<Vec<Child>>> {
     let Some(defs) = choose_slots(documents) else { return Ok(None) };
-    let mut slots: Vec<SlotBuilder> = defs.into_iter().map(|def| SlotBuilder::new(def, documents.len())).collect();
+    let mut slots: Vec<SlotBuilder> =
+        defs.into_iter().map(|(def, values)| SlotBuilder::new(def, documents.len(), values)).collect();
     let Some(templates) = split(documents, &mut slots) else { return Ok(None) };
     let mut children = vec![Child::auxiliary(Arc::new(templates))];
     let defs = slots.into_iter().map(|slot| Ok(slot.finish(&mut children)?.to_bytes())).collect::<Result<Vec<_>>>()?;
@@ -43,25 +46,36 @@ pub(crate) fn shred(documents: &StringViewArray) -> Result<Option<Vec<Child>>> {
 /// Fills the slots and returns the templates.
 fn split(documents: &StringViewArray, slots: &mut [SlotBuilder]) -> Option<StringViewArray> {
     let mut finder = Finder::new(slots.iter().map(|slot| &slot.def.keys));
-    let (mut templates, mut template) = (StringViewBuilder::with_capacity(documents.len()), String::new());
-    let mut scratch = Scratch::default();
+    let (mut templates, mut template) = (ViewBuilder::with_capacity(documents.len()), String::new());
+    let (mut scratch, mut template_row) = (Scratch::default(), None);
     for (row, document) in documents.iter().enumerate() {
         if row.is_multiple_of(BLOCK_ROWS) {
             stoa_scheduler::checkpoint();
         }
         let Some(document) = document else {
-            templates.append_null();
+            templates.push("");
             continue;
         };
-        if !finder.find(document)? {
+        if let (true, Some(row)) = (finder.find(document)?, template_row) {
+            templates.repeat(row);
+        } else {
             write_template(document, &finder.found, slots, &mut template)?;
+            templates.push(&template);
+            template_row = Some(row);
         }
-        templates.append_value(&template);
-        for found in &finder.found {
-            slots[found.slot].push(row, document.get(found.start..found.end)?, &mut scratch);
+        let first_escape = memchr::memchr(b'\\', document.as_bytes()).unwrap_or(document.len());
+        for &Found { slot, start, end } in &finder.found {
+            let slot = &mut slots[slot];
+            slot.present.set_bit(row, true);
+            let json = document.get(start..end)?;
+            if slot.def.ty == JsonType::Text && end <= first_escape && matches!(json.as_bytes(), [b'"', .., b'"']) {
+                slot.push_plain_string(document, start + 1..end - 1);
+            } else {
+                slot.push(json, &mut scratch);
+            }
         }
     }
-    Some(templates.finish())
+    Some(templates.finish(documents.nulls().cloned()))
 }
 
 fn write_template(document: &str, values: &[Found], slots: &[SlotBuilder], out: &mut String) -> Option<()> {
@@ -70,12 +84,15 @@ fn write_template(document: &str, values: &[Found], slots: &[SlotBuilder], out: 
     let mut at = 0;
     for found in values {
         let prefix = &slots[found.slot].def.prefix;
-        let with_prefix = document.as_bytes()[at..found.start].ends_with(prefix);
+        let gap = &document.as_bytes()[at..found.start];
+        let with_prefix = equal(&gap[gap.len().saturating_sub(prefix.len())..], prefix);
         let end = found.start - if with_prefix { prefix.len() } else { 0 };
         if at < end {
             out.push_str(literal(at, end)?);
         }
-        out.extend(marker(found.slot, with_prefix).map(char::from));
+        for byte in marker(found.slot, with_prefix) {
+            out.push(char::from(byte));
+        }
         at = found.end;
     }
     out.push_str(literal(at, document.len())?);
@@ -96,24 +113,38 @@ struct SlotBuilder {
     def: SlotDef,
     present: BooleanBufferBuilder,
     /// The values of a text slot.
-    texts: StringViewBuilder,
-    /// The bits and the validity of the values of any other slot.
+    texts: ViewBuilder,
+    /// The bits of the values of any other slot.
     numbers: Vec<i64>,
-    valid: NullBufferBuilder,
     formats: Vec<u8>,
     exceptions: StringViewBuilder,
 }
 
 impl SlotBuilder {
-    fn new(def: SlotDef, rows: usize) -> SlotBuilder {
+    fn new(def: SlotDef, rows: usize, estimated_values: usize) -> SlotBuilder {
         let mut present = BooleanBufferBuilder::new(rows);
         present.append_n(rows, false);
-        let [texts, exceptions] = [0; 2].map(StringViewBuilder::with_capacity);
-        SlotBuilder { def, present, texts, numbers: vec![], valid: NullBufferBuilder::new(0), formats: vec![], exceptions }
+        let capacity = rows.min(estimated_values + estimated_values / 8);
+        let (texts, numbers) = if def.ty == JsonType::Text { (capacity, 0) } else { (0, capacity) };
+        SlotBuilder {
+            def,
+            present,
+            texts: ViewBuilder::with_capacity(texts),
+            numbers: Vec::with_capacity(numbers),
+            formats: Vec::with_capacity(capacity),
+            exceptions: StringViewBuilder::with_capacity(0),
+        }
+    }
+
+    /// Appends the content of a string without escapes to a text slot.
+    #[inline(always)]
+    fn push_plain_string(&mut self, document: &str, content: Range<usize>) {
+        self.texts.push_part(document, content);
+        self.formats.push(QUOTED);
     }
 
     #[inline]
-    fn push(&mut self, row: usize, json: &str, scratch: &mut Scratch) {
+    fn push(&mut self, json: &str, scratch: &mut Scratch) {
         let format = match self.def.ty {
             JsonType::Text => self.push_text(json, scratch),
             JsonType::Integer => self.push_number(scalars::parse_integer(json).map(|value| (value, 0))),
@@ -125,7 +156,6 @@ impl SlotBuilder {
                 self.push_number(parsed.map(|(value, format, _)| (value.to_bits().cast_signed(), format)))
             }
         };
-        self.present.set_bit(row, true);
         self.formats.push(match format {
             Some(format) => format,
             None if json == "null" => NULL,
@@ -136,10 +166,9 @@ impl SlotBuilder {
         });
     }
 
-    #[inline]
+    #[inline(always)]
     fn push_number(&mut self, parsed: Option<(i64, u8)>) -> Option<u8> {
         self.numbers.push(parsed.map_or(0, |(bits, _)| bits));
-        self.valid.append(parsed.is_some());
         parsed.map(|(_, format)| format)
     }
 
@@ -147,26 +176,30 @@ impl SlotBuilder {
     fn push_text(&mut self, json: &str, Scratch { unescaped, printed }: &mut Scratch) -> Option<u8> {
         let Some(content) = json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else {
             let value = Some(json).filter(|json| *json != "null");
-            self.texts.append_option(value);
+            self.texts.push(value.unwrap_or_default());
             return value.map(|_| BARE);
         };
         if stoa_json::special(content.as_bytes(), 0) == content.len() {
-            self.texts.append_value(content);
+            self.texts.push(content);
             return Some(QUOTED);
         }
         unescaped.clear();
         printed.clear();
         stoa_json::unescape_into(content, unescaped);
-        self.texts.append_value(&*unescaped);
+        self.texts.push(unescaped);
         let format = scalars::escape_format(content);
         scalars::print_text(unescaped, format, printed);
         (printed == json.as_bytes()).then_some(format)
     }
 
     fn values(&mut self) -> Result<ArrayRef> {
-        let (numbers, nulls) = (std::mem::take(&mut self.numbers), self.valid.finish());
+        let numbers = std::mem::take(&mut self.numbers);
+        // A text slot also has the values of its exceptions.
+        let (formats, untyped) = (&self.formats, if self.def.ty == JsonType::Text { NULL } else { EXCEPTION });
+        let valid = || BooleanBuffer::collect_bool(formats.len(), |at| formats[at] != NULL && formats[at] != untyped);
+        let nulls = memchr::memchr2(NULL, untyped, formats).map(|_| NullBuffer::new(valid()));
         Ok(match self.def.ty {
-            JsonType::Text => Arc::new(self.texts.finish()),
+            JsonType::Text => Arc::new(std::mem::take(&mut self.texts).finish(nulls)),
             JsonType::Boolean => {
                 Arc::new(BooleanArray::new(BooleanBuffer::collect_bool(numbers.len(), |at| numbers[at] != 0), nulls))
             }
