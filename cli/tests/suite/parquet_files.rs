@@ -10,6 +10,7 @@ use parquet::basic::{BrotliLevel, Compression, GzipLevel, ZstdLevel};
 use parquet::data_type::{
     ByteArrayType, DataType, DoubleType, FixedLenByteArray, FixedLenByteArrayType, Int32Type, Int64Type, Int96, Int96Type,
 };
+use parquet::file::metadata::{ParquetMetaDataReader, ParquetMetaDataWriter};
 use parquet::file::properties::WriterProperties;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter};
@@ -120,6 +121,29 @@ fn types_that_sql_names_otherwise_are_taken() {
     assert_eq!(place.csv("SELECT * FROM new"), "a,many\n1,\"[1,2]\"\n");
     place.csv("CREATE TABLE u (a INT)");
     place.loaded("u", "y.parquet", &[]);
+}
+
+#[test]
+fn a_dictionary_page_offset_of_zero_is_ignored() {
+    let place = place();
+    let path = place.path("x.parquet");
+    let batch = RecordBatch::try_from_iter([("s", Arc::new(StringArray::from(vec!["a", "b", "a"])) as ArrayRef)]).unwrap();
+    for has_dictionary in [false, true] {
+        let properties = WriterProperties::builder().set_dictionary_enabled(has_dictionary).build();
+        let mut writer = ArrowWriter::try_new(File::create(&path).unwrap(), batch.schema(), Some(properties)).unwrap();
+        writer.write(&batch).unwrap();
+        writer.close().unwrap();
+        let mut footer = ParquetMetaDataReader::new().parse_and_finish(&File::open(&path).unwrap()).unwrap().into_builder();
+        let mut groups = footer.take_row_groups();
+        let chunk = &mut groups[0].columns_mut()[0];
+        let start = chunk.dictionary_page_offset().unwrap_or(chunk.data_page_offset());
+        let builder = chunk.clone().into_builder().set_data_page_offset(start).set_dictionary_page_offset(Some(0));
+        *chunk = builder.build().unwrap();
+        // Readers use the last footer.
+        let file = File::options().append(true).open(&path).unwrap();
+        ParquetMetaDataWriter::new(file, &footer.set_row_groups(groups).build()).finish().unwrap();
+        assert_eq!(place.csv(&format!("SELECT s FROM '{path}' ORDER BY s")), "s\na\na\nb\n");
+    }
 }
 
 #[test]

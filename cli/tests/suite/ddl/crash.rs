@@ -86,3 +86,32 @@ fn a_crash_at_any_sync_leaves_the_old_or_the_new_state() {
         }
     }
 }
+
+#[test]
+fn shredded_json_survives_a_crash_at_any_sync() {
+    let folder = tempfile::tempdir().unwrap();
+    // The two segments have different paths, so that a merge must shred them again.
+    let insert = |key: &str| format!("INSERT INTO e SELECT json_object('n', i, '{key}', i % 3) FROM range(1100) r (i)");
+    let read = |session: &Session| ok(session, "SELECT j::TEXT, j->>'a', j->>'b' FROM e WHERE j.n < 20 ORDER BY 1");
+    let flush = "OPTIMIZE TABLE e FLUSH";
+    let setup = format!("CREATE TABLE e (j JSON); {}; {flush}", insert("a"));
+    for syncs in 0.. {
+        let (disk, session) = prepared(syncs, folder.path());
+        ok(&session, &setup);
+        disk.kill_after_syncs(Some(syncs));
+        let inserted = run(&session, &insert("b")).is_ok();
+        let merged = inserted && run(&session, &format!("{flush}; OPTIMIZE TABLE e FULL")).is_ok();
+        disk.kill_after_syncs(None);
+        let session = open(&disk.crash(), folder.path());
+        let found = read(&session);
+        let keys = if inserted || found.len() > 20 { 2 } else { 1 };
+        let rows = |n: i32| [format!(r#"{{"n":{n},"a":{0}}},{0},"#, n % 3), format!(r#"{{"n":{n},"b":{0}}},,{0}"#, n % 3)];
+        let mut expected: Vec<_> = (0..20).flat_map(|n| rows(n).into_iter().take(keys)).collect();
+        expected.sort();
+        assert_eq!(found, expected, "after {syncs} syncs");
+        if merged {
+            assert!(syncs > 0 && ok(&session, "EXPLAIN ANALYZE SELECT j FROM e").concat().contains("j (shredded)"));
+            break;
+        }
+    }
+}
