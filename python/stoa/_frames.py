@@ -41,7 +41,9 @@ def as_table(value: object) -> object | None:
     if library == "pandas":
         return of_pandas(value) if kind.__name__ == "DataFrame" else None
     if library == "polars" and kind.__name__ == "LazyFrame":
-        return value.collect()  # type: ignore[attr-defined, no-any-return]
+        return of_polars(value.collect())  # type: ignore[attr-defined]
+    if library == "polars" and kind.__name__ == "DataFrame":
+        return of_polars(value)
     if library in ("pyarrow", "polars") and kind.__name__.endswith(("Array", "Scalar", "Series")):
         return None
     if hasattr(kind, "__arrow_c_stream__") or hasattr(kind, "__arrow_c_array__"):
@@ -67,13 +69,24 @@ def contiguous(column: Any) -> object:
     return list(column)
 
 
+def of_polars(frame: Any) -> object:
+    """A Polars DataFrame. It is read in place unless it has UUIDs."""
+    if "'stoa.uuid'" in repr(frame.dtypes) and has("pyarrow"):
+        from . import _extensions
+
+        return _extensions.standard(frame.to_arrow())
+    return frame
+
+
 def of_pandas(frame: Any) -> object:
     """The columns of a pandas DataFrame, without its index."""
     if has("pyarrow"):
         import pyarrow
 
+        from . import _extensions
+
         try:
-            return pyarrow.Table.from_pandas(frame, preserve_index=False)
+            return _extensions.of_pandas(frame)
         except (pyarrow.ArrowException, TypeError, ValueError):
             # Objects of several types: they become texts below.
             pass
@@ -109,10 +122,15 @@ def series(table: Table, at: int, kind: str) -> Any:
 
     is_enum = kind.startswith("ENUM(") and kind.endswith(")")
     if (kind in ("TEXT", "TIMESTAMPTZ") or is_enum) and has("pyarrow"):
-        return to_arrow(table.select(at)).column(0).to_pandas()
-    if ("MAP(" in kind or "VECTOR(" in kind) and has("pyarrow"):
-        # As dicts and lists they would be read back as structs and DOUBLE[].
-        return to_arrow(table.select(at)).column(0).to_pandas(types_mapper=pandas.ArrowDtype)
+        column = to_arrow(table.select(at)).column(0).to_pandas()
+        return column.cat.as_ordered() if is_enum else column
+    if (kind.startswith(("MAP(", "STRUCT(", "VECTOR(")) or kind.endswith("[]")) and has("pyarrow"):
+        from . import _extensions
+
+        # Dicts and lists would lose the types of their elements.
+        column = _extensions.for_pandas(to_arrow(table.select(at))).column(0)
+        if column.type.num_fields:
+            return pandas.arrays.ArrowExtensionArray(column)
     values, missing = table.numpy(at)
     if isinstance(values, list):
         if kind == "INTERVAL":
@@ -134,7 +152,12 @@ def to_polars(source: Rows | Table) -> polars.DataFrame:
         import polars
     except ImportError as error:
         raise InterfaceError("pl() needs Polars: pip install polars") from error
-    return polars.DataFrame(Stream(source, views=True))
+    stream = Stream(source, views=True)
+    if any("UUID" in kind for _, kind in source.columns or []) and has("pyarrow"):
+        from . import _extensions
+
+        return polars.DataFrame(_extensions.for_polars(stream))
+    return polars.DataFrame(stream)
 
 
 def to_arrow(source: Rows | Table) -> pyarrow.Table:

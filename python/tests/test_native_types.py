@@ -3,6 +3,7 @@
 import datetime
 import uuid
 
+import pandas
 import polars
 import pyarrow
 import pytest
@@ -15,6 +16,8 @@ COLUMNS = """a BIGINT[], s STRUCT(b BLOB, t TEXT[]), m MAP(INT, TEXT), v VECTOR(
     z TIMESTAMPTZ, i INTERVAL"""
 ROW = ([1, None], {"b": b"\0\xff", "t": ["it's"]}, {1: None, 2: "b"}, [0.5, 2.0], ID, "ok", NOON, datetime.timedelta(1, 2))
 NULLS = (None,) * len(ROW)
+NESTED = """z, [u] AS us, [e] AS es, []::INT[] AS empty, {'u': u, 'i': i, 'j': '[1]'::JSON, 'd': 1.5::DECIMAL(9,2)} AS s,
+    CASE WHEN u IS NOT NULL THEN MAP {u: [u]} END AS m"""
 INSERT = "INSERT INTO t VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
 
 
@@ -53,16 +56,33 @@ def test_a_recursive_list_is_an_error(native: stoa.Connection) -> None:
         native.execute("SELECT ?", [cycle])
 
 
-@pytest.mark.parametrize(("method", "columns"), [("arrow", "*"), ("pl", "* EXCLUDE (m, u)"), ("df", "* EXCLUDE (e)")])
+@pytest.mark.parametrize("method", ["arrow", "pl", "df"])
+@pytest.mark.parametrize("columns", ["*", NESTED], ids=["plain", "nested"])
 def test_frames_round_trip(native: stoa.Connection, method: str, columns: str) -> None:
     query = f"SELECT {columns} FROM t ORDER BY z"
-    native.register("frame", getattr(native.execute(query), method)())
+    frame = getattr(native.execute(query), method)()
+    assert repr(frame)
+    native.register("frame", frame)
     assert types(native, "FROM frame") == types(native, query)
     assert native.execute("FROM frame ORDER BY z").fetchall() == native.execute(query).fetchall()
+    native.register("frame", frame[1:])
+    assert native.execute("FROM frame").fetchall() == native.execute(query).fetchall()[1:]
+    if columns == NESTED:
+        native.register("frame", getattr(native.execute(f"{query} LIMIT 0"), method)())
+        assert types(native, "FROM frame") == types(native, query)
 
 
-def test_polars_returns_uuids_as_bytes(native: stoa.Connection) -> None:
-    native.register("frame", native.execute("SELECT u FROM t").pl())
+def test_ordered_categories_are_enums(native: stoa.Connection) -> None:
+    ordered = pandas.Categorical(["10", "9", None], ["é:", "9", "10"], ordered=True)
+    native.register("frame", pandas.DataFrame({"e": ordered, "t": ordered.as_unordered(), "n": pandas.Categorical([1, 2, 3], ordered=True)}))
+    assert types(native, "FROM frame") == ["ENUM('é:', '9', '10')", "TEXT", "BIGINT"]
+    native.execute("SET native_types = OFF; CREATE TABLE numbers (n INT)")
+    assert types(native, "SELECT e FROM frame") == ["TEXT"]
+    assert native.execute("INSERT INTO numbers SELECT e FROM frame; SELECT sum(n) FROM numbers").fetchall() == [(19,)]
+
+
+def test_bytes_are_inserted_as_uuids(native: stoa.Connection) -> None:
+    native.register("frame", polars.DataFrame({"u": [ID.bytes, None]}))
     native.execute("CREATE TABLE ids (u UUID)")
     native.execute("INSERT INTO ids SELECT u FROM frame")
     assert native.execute("FROM ids ORDER BY u").fetchall() == native.execute("SELECT u FROM t ORDER BY u").fetchall()
