@@ -333,6 +333,16 @@ def everything(address: str, password: str) -> None:
     refused("ccess denied", connect, address, "another") if password else None
 
 
+def ingest_maps(address: str) -> None:
+    """A table created from a result keeps the logical types of map keys and values, whose metadata the driver drops."""
+    query = "SELECT MAP {uuid(): 'ok'::ENUM('sad', 'ok')} AS m, [{'a': MAP {'k': MAP {1: '[1]'::JSON}}, 'b': MAP {'k': MAP {1: 'x'}}}] AS l"
+    with connect(address, "") as connection, connection.cursor() as cursor:
+        rows = cursor.execute(query).fetch_arrow_table()
+        cursor.adbc_ingest("maps", rows)
+        expect(cursor.execute("DESCRIBE SELECT * FROM maps").fetchall(), cursor.execute(f"DESCRIBE {query}").fetchall())
+        expect(cursor.execute("FROM maps").fetch_arrow_table().to_pylist(), rows.to_pylist())
+
+
 @contextmanager
 def served(stoa: str, data: str, *options: str) -> Iterator[str]:
     """`stoa serve` on free ports."""
@@ -372,6 +382,8 @@ def main() -> int:
         print("a data directory")
         with served(stoa, f"{folder}/open") as address:
             everything(address, "")
+        with served(stoa, f"{folder}/native", "--native-types") as address:
+            ingest_maps(address)
         with served(stoa, f"{folder}/guarded", "--password=secret") as address:
             with connect(address, "secret") as connection:
                 expect(connection.cursor().execute("SELECT 1").fetchall(), [(1,)])

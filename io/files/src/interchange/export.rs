@@ -11,7 +11,7 @@ use stoa_plan::types::{DataType, EnumType, LOGICAL_TYPE_KEY, json_metadata};
 
 use super::leaves::{map_array, map_columns};
 use super::text::INTERVAL_STYLE_KEY;
-use super::{POLARS_ENUM_KEY, Result, UUID_EXTENSION};
+use super::{POLARS_ENUM_KEY, Result, UUID_EXTENSION, map_metadata};
 
 const NATIVE_JSON: &str = "json";
 
@@ -42,7 +42,11 @@ pub fn export(batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> {
         }
     };
     map_columns(batch, &|field, array| {
-        if field.data_type().is_nested() { map_array(field, array, &element) } else { scalar(field, array, zone) }
+        if !field.data_type().is_nested() {
+            return scalar(field, array, zone);
+        }
+        let (field, array) = map_array(field, array, &element)?;
+        Ok((map_metadata::save(field.with_data_type(array.data_type().clone())), array))
     })
 }
 

@@ -12,7 +12,7 @@ use stoa_functions::Zone;
 use stoa_plan::types::{DataType, MAX_TYPE_DEPTH};
 
 use super::leaves::trimmed;
-use super::{POLARS_ENUM_KEY, Result, UUID_EXTENSION};
+use super::{POLARS_ENUM_KEY, Result, UUID_EXTENSION, map_metadata};
 use crate::{fitted, sql_type, taken};
 
 /// The key of field metadata that marks an interval: the 12 bytes of a Parquet INTERVAL, or the string that Stoa writes instead.
@@ -21,7 +21,7 @@ pub(crate) const PARQUET_INTERVAL: &str = "stoa.parquet_interval";
 /// The type of a column under `native_types`. A nested type that SQL cannot express, such as an empty struct, is JSON.
 #[must_use]
 pub fn native_type(field: &Field) -> DataType {
-    type_at(field, 0).and_then(|ty| ty.check_limits().ok()).unwrap_or(DataType::Json)
+    type_at(&map_metadata::restore(field), 0).and_then(|ty| ty.check_limits().ok()).unwrap_or(DataType::Json)
 }
 
 fn type_at(field: &Field, depth: usize) -> Option<DataType> {

@@ -4,6 +4,7 @@ mod export;
 mod import;
 mod json;
 mod leaves;
+mod map_metadata;
 mod text;
 
 pub(crate) use export::is_native_json;
