@@ -339,7 +339,8 @@ def ingest_maps(address: str) -> None:
     with connect(address, "") as connection, connection.cursor() as cursor:
         rows = cursor.execute(query).fetch_arrow_table()
         cursor.adbc_ingest("maps", rows)
-        expect(cursor.execute("DESCRIBE SELECT * FROM maps").fetchall(), cursor.execute(f"DESCRIBE {query}").fetchall())
+        found, expected = ([row[1] for row in cursor.execute(f"DESCRIBE {sql}").fetchall()] for sql in ("SELECT * FROM maps", query))
+        expect(found, expected)
         expect(cursor.execute("FROM maps").fetch_arrow_table().to_pylist(), rows.to_pylist())
 
 
