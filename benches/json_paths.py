@@ -9,6 +9,7 @@ Also measures grouping by a case-insensitive column beside a binary one. pip ins
 
 import argparse
 import pathlib
+import sys
 import time
 
 import duckdb
@@ -98,7 +99,10 @@ def best(runs: int, *cases: tuple[Engine, str]) -> list[float]:
 def compare_paths(args: argparse.Namespace, stoa: Stoa, chdb: ChDB, file: pathlib.Path) -> None:
     execute(stoa, f"CREATE TABLE plain AS SELECT i, {', '.join(PLAIN)} FROM '{file}'")
     # Declaring no types matches Stoa. The limit keeps rare keys from taking a column each.
-    chdb.run("CREATE OR REPLACE TABLE events (id Int64, doc JSON(max_dynamic_paths = 128)) ENGINE = MergeTree ORDER BY id")
+    # The default format for the remaining keys merges five times slower on the irregular shape. No query reads those keys.
+    chdb.run("""CREATE OR REPLACE TABLE events (id Int64, doc JSON(max_dynamic_paths = 128)) ENGINE = MergeTree ORDER BY id
+        SETTINGS object_shared_data_serialization_version = 'map_with_buckets'""")
+    print("loading chdb, which takes minutes for 2 million irregular documents", file=sys.stderr)
     chdb.run(f"INSERT INTO events SELECT i, assumeNotNull(text) FROM file('{file}', Parquet)")
     chdb.run("OPTIMIZE TABLE events FINAL")
     print("| | stoa ms | chdb ms | plain ms | |\n|---|---|---|---|---|")
