@@ -531,6 +531,34 @@ interface Transaction {
   lock @15 (request :LockRequest) -> (result :Done, waiting :Bool, skipped :List(UInt64));
   # As Leaf.lookUp, on these partitions as the transaction sees them. Since version 1.9.
   lookUp @16 (ordinals :List(UInt32), plan :Data) -> (rows :Data);
+  # Opens the write operator of a statement. Since version 1.9; needs feature level 1.
+  write @17 (setup :WriteSetup) -> (result :Done, write :Write);
+}
+
+struct WriteSetup {
+  write @0 :UInt64;          # from the same sequence as query numbers
+  limits @1 :QueryLimits;
+  definition @2 :Data;       # the target: a message of manifest.capnp's Table
+  operator @3 :Data;         # a message of plan.capnp's WriteOperator
+  addresses @4 :List(Text);  # the masters
+  owners @5 :List(UInt32);   # for each partition a position in `addresses`
+}
+
+# A write operator on one leaf. It stages rows from fragments, and from `Leaf.receive` with the write as `query` and the step as `number`.
+# Number 0xffffffff carries bitmaps of deleted rows. Dropping it discards the staged rows.
+interface Write {
+  # Applies the staged rows to the transaction, once. After a failure the caller must undo the statement.
+  apply @0 () -> (result :Done, written :Written);
+  cancel @1 () -> ();
+}
+
+struct Written {
+  ordinals @0 :List(UInt32); # the partitions that changed
+  proposed @1 :UInt64;       # input rows of inserts and upserts
+  inserted @2 :UInt64;
+  updated @3 :UInt64;        # new row versions, or rows that an upsert replaced
+  removed @4 :UInt64;        # deleted rows and the old versions of updated ones, except in upserts
+  unchanged @5 :UInt64;      # updates that kept all values
 }
 
 struct LockRequest {
@@ -647,6 +675,10 @@ struct Fragment {
       keys @6 :List(UInt32); # columns, as positions among those of the fragment
       to @7 :List(Text);     # addresses
       owners @8 :List(UInt32);  # for each partition a position in `to`
+    }
+    write :group {           # into an open write operator of this leaf; needs feature level 1
+      id @15 :UInt64;
+      step @16 :UInt32;
     }
   }
   filters @4 :List(Filter);  # results are right without them

@@ -555,3 +555,43 @@ struct Exchange {
     shuffle @3 :List(Expression);  # by hash of these
   }
 }
+
+# The root of a message: what leaves do with the input of a statement that changes a table. Since version 2.
+struct WriteOperator {
+  steps @0 :List(WriteStep); # one for each input query
+  affectsOnce @1 :Bool;      # changing a row twice is an error
+  countsUnchanged @2 :Bool;
+  bulk @3 :Bool;             # inserted rows go straight to segments
+}
+
+struct WriteStep {
+  union {
+    insert @0 :Void;         # the input has the columns of the table
+    delete @1 :Void;         # row addresses, or bitmaps of them
+    update :group {          # the address, then the new columns
+      joined @2 :Bool;       # a row may come several times
+      keepsKeys @3 :Bool;
+    }
+    upsert :group {
+      action @4 :ConflictAction;
+      key @5 :UInt32;        # the unique key that is the conflict target, counted from 1; 0: all
+    }
+  }
+  rules @6 :RowRules;
+  assignments @7 :Data;      # the SET list of an upsert: a Query message over a row number, the existing row and the proposed row
+  assignmentRules @8 :RowRules;
+}
+
+enum ConflictAction {
+  replace @0;
+  skip @1;
+  update @2;
+  updateOnce @3;
+}
+
+# Computed defaults, generated columns and CHECK constraints.
+struct RowRules {
+  omitted @0 :List(UInt32);  # columns whose input is ignored
+  program @1 :Data;          # a Query message from a row number and a row to the same, followed by a violation flag for each constraint
+  conditions @2 :List(Text); # the constraints, as errors show them
+}

@@ -151,6 +151,7 @@ fn within_chain<I: ExactSizeIterator>(list: I) -> capnp::Result<I> {
 fn read_one_fragment(from: fragment::Reader<'_>) -> capnp::Result<FragmentRequest> {
     let destination = match from.get_destination().which()? {
         fragment::destination::Caller(()) => RowDestination::Caller,
+        fragment::destination::Write(_) => return Err(capnp::Error::unimplemented("write operators".into())),
         fragment::destination::Leaves(to) => {
             RowDestination::Leaves { number: to.get_number(), addresses: read_texts(to.get_addresses()?)? }
         }
