@@ -160,8 +160,8 @@ struct Described {
 interface Peer {
   # A message of the consensus for this node, and the answer to it.
   consensus @0 (message :Data) -> (result :Data);
-  # A statement of a session on another coordinator that only the leader may run. Dropping the call cancels it.
-  decide @1 (user :Text, database :Text, sql :Text) -> (result :Decided);
+  # A statement of a session on another coordinator that only the leader may run. Dropping the call cancels it. `warnings`: since version 1.9.
+  decide @1 (user :Text, database :Text, sql :Text) -> (result :Decided, warnings :List(Text));
   # Gives a coordinator that has no part in a cluster its number in the caller's.
   adopt @2 (node :UInt64) -> (result :Done);
   status @3 () -> (status :PeerStatus);

@@ -39,7 +39,8 @@ interface Leaf {
   load @4 (database :Text, table :Text, ordinal :UInt32) -> (result :Loading);
 
   # Statistics of a database's tables over the partitions that the leaf has, for planning.
-  statistics @5 (database :Text, ordinals :List(UInt32)) -> (result :Statistics);
+  # `tables` (1.9): only these, as far as they exist; empty: all.
+  statistics @5 (database :Text, ordinals :List(UInt32), tables :List(Text)) -> (result :Statistics);
 
   # Begins to change rows of some partitions. Dropped before it is prepared or committed, the transaction has changed nothing.
   # `blind`: it reads nothing, and what it sees matters only when it prepares or commits.
@@ -80,7 +81,8 @@ interface Leaf {
   restore @17 (database :Text, ordinal :UInt32, from :BackupPlace) -> (result :Done);
 
   # All that a catalog can be made of again.
-  holdings @18 () -> (result :Holdings);
+  # `onlyDropped` (1.9): without the catalog, and with only the tables in the recycle bin.
+  holdings @18 (onlyDropped :Bool) -> (result :Holdings);
 
   # Begins a query, runs the only fragment that it has here, and ends it; `rows` as in Query.run. Since version 1.1.
   query @19 (setup :QuerySetup, fragment :Fragment, sink :RowSink) -> (result :Ran, rows :Data);
@@ -135,6 +137,10 @@ interface Leaf {
 
   # The transactions that wait for locks here, for deadlock detection. Since version 1.9.
   lockWaits @34 (database :Text) -> (result :Done, waits :List(LockWait));
+
+  # Brings the leaf's copy of the catalog to `version`. `data` is a delta from version `base`, or the whole catalog if `base` is 0.
+  # `needsFull`: the delta was not stored. Since version 1.9; needs feature level 1.
+  storeCatalog @35 (cluster :UInt64, base :UInt64, version :UInt64, data :Data) -> (result :Done, needsFull :Bool);
 }
 
 # All rows that a fragment on one leaf has for another leaf.
