@@ -141,6 +141,11 @@ interface Leaf {
   # Brings the leaf's copy of the catalog to `version`. `data` is a delta from version `base`, or the whole catalog if `base` is 0.
   # `needsFull`: the delta was not stored. Since version 1.9; needs feature level 1.
   storeCatalog @35 (cluster :UInt64, base :UInt64, version :UInt64, data :Data) -> (result :Done, needsFull :Bool);
+
+  # A step of an attempt to split the partitions of a database, of which there are `partitions`. Orders commit or abort the attempt.
+  # `remaining` counts the segments that `prepare` has left for another call. Since version 1.9.
+  split @36 (database :Text, attempt :UInt64, partitions :UInt32, step :SplitStep, copies :List(LogEnd))
+      -> (result :Done, remaining :UInt64, sealed :List(LogEnd));
 }
 
 # All rows that a fragment on one leaf has for another leaf.
@@ -277,6 +282,7 @@ struct Orders {
   timestamp @8 :UInt64;            # of the coordinator's logical clock; 0: not sent
   peers @9 :List(Text);            # addresses of the leaves to which it tests its links; only with a version and a timestamp
   fault @10 :Text;                  # what is wrong with its clock or links; likewise
+  splits @11 :List(SplitOrder);    # the attempts to split a database that have not aborted; since version 1.9
 
   struct Copy {
     database @0 :Text;
@@ -372,6 +378,24 @@ struct Position {
   lsn @0 :UInt64;
   term @1 :UInt64;
   checksum @2 :UInt64;             # of its body
+}
+
+enum SplitStep {
+  prepare @0;                      # hash and link segments
+  drain @1;                        # refuse prepares, and wait for transactions in doubt
+  seal @2;                         # refuse commits, and return the ends of the masters' logs
+  build @3;                        # write the new partitions at those positions
+  close @4;                        # refuse reads
+}
+
+struct LogEnd {
+  ordinal @0 :UInt32;
+  position @1 :Position;
+}
+
+struct SplitOrder {
+  attempt @0 :UInt64;              # the catalog version at which it began
+  committed @1 :Bool;
 }
 
 struct LeaseRequest {
