@@ -146,6 +146,10 @@ interface Leaf {
   # `remaining` counts the segments that `prepare` has left for another call. Since version 1.9.
   split @36 (database :Text, attempt :UInt64, partitions :UInt32, step :SplitStep, copies :List(LogEnd))
       -> (result :Done, remaining :UInt64, sealed :List(LogEnd));
+
+  # As `resolve`, for several transactions and partitions. `lazy`: commits need not be on disk yet, so the caller must repeat the call
+  # without it before the decisions are forgotten. Since version 1.9; needs feature level 1.
+  resolveAll @37 (database :Text, resolutions :List(Resolution), lazy :Bool) -> (result :Done);
 }
 
 # All rows that a fragment on one leaf has for another leaf.
@@ -347,6 +351,7 @@ struct Report {
     failure @5 :Text;              # why it cannot do what it was told; empty: it can
     fed @6 :List(FedCopy);         # a master: the copies that it feeds
     bytes @7 :UInt64;              # of its files: segments, log, and the manifest with rows in memory
+    firstLazyLsn @8 :UInt64;       # a master: its first lazy resolution that may not be on every disk; 0: none
   }
 
   struct FedCopy {
@@ -476,6 +481,7 @@ struct QuerySetup {
   moment @4 :UInt64;         # what is read is as it was then, in microseconds since 1970; 0: as it is now
   freshness @5 :Freshness;
   limits @6 :QueryLimits;
+  tables @7 :List(Text);     # all tables that it reads; empty: unknown. Since version 1.9
 }
 
 # The limits of the statement that a query belongs to; 0: no limit. Since version 1.9.
@@ -563,6 +569,8 @@ interface Transaction {
   lookUp @16 (ordinals :List(UInt32), plan :Data) -> (rows :Data);
   # Opens the write operator of a statement. Since version 1.9; needs feature level 1.
   write @17 (setup :WriteSetup) -> (result :Done, write :Write);
+  # As `insert`, for several partitions. After a failure the statement must be undone. Since version 1.9; needs feature level 1.
+  insertAll @18 (table :Text, partitions :List(PartitionRows), keepsKeys :Bool) -> (result :Done);
 }
 
 struct WriteSetup {
@@ -807,4 +815,16 @@ struct Statistics {
     tables @0 :Data;           # a message of statistics.capnp
     failure @1 :Failure;
   }
+}
+
+struct Resolution {
+  transaction @0 :UInt64;
+  commit @1 :Bool;
+  timestamp @2 :UInt64;      # of the commit
+  ordinals @3 :List(UInt32);
+}
+
+struct PartitionRows {
+  ordinal @0 :UInt32;
+  rows @1 :NumberedRows;
 }

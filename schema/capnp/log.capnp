@@ -36,6 +36,7 @@ struct Prepared {
 struct Outcome {
   transaction @0 :UInt64;
   commit @1 :Bool;
+  lazy @2 :Bool;                         # of `resolve`: copies may acknowledge it before it is on disk
 }
 
 struct Rows {
