@@ -15,6 +15,16 @@ struct Table {
   files @5 :List(File);
   count @6 :UInt64;          # files of the whole table
   first @7 :Bool;            # the first of them is the first here
+  # The following fields need feature level 1.
+  splitsText @8 :Bool;       # delimited text is read by byte ranges
+  target @9 :Target;         # set for COPY and LOAD DATA; `constants` then has the values of `key=value` folders
+}
+
+# The table whose column types and defaults the files are parsed with.
+struct Target {
+  table @0 :Text;
+  order @1 :List(Text);      # the column list of the statement
+  zone @2 :Text;             # of timestamps without an offset
 }
 
 struct Option {
@@ -29,4 +39,7 @@ struct File {
   changed @3 :UInt64;        # the time of its last change, in nanoseconds since 1970
   from @4 :UInt64;           # the part that is read: what has its middle between these bytes
   to @5 :UInt64;
+  # The following fields need feature level 1.
+  remote @6 :Bool;           # `name` is an S3 URL, which the leaf checks against its own list and opens with its own credentials
+  etag @7 :Text;             # of a remote file; empty: one leaf reads all of it, and `bytes` is an estimate
 }
