@@ -176,7 +176,7 @@ impl MemoryBudget {
     }
 
     /// Makes operators spill earlier, which leaves room for a write operator and its transaction.
-    pub(crate) fn leave_room_for_writes(&self) {
+    pub fn leave_room_for_writes(&self) {
         self.spill_quarters.store(2, Ordering::Relaxed);
     }
 

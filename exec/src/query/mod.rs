@@ -30,6 +30,7 @@ pub(crate) mod stream;
 mod union;
 mod values;
 pub(crate) mod window;
+pub mod write_input;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

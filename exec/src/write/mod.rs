@@ -2,6 +2,8 @@
 
 mod repeats;
 mod row_program;
+mod rules;
+mod staged;
 mod upsert;
 mod writer;
 
@@ -13,6 +15,8 @@ use stoa_columnstore::{RowSet, TableDef};
 use crate::{Error, MemoryBudget, Reservation, Settings};
 
 pub use row_program::RowProgram;
+pub use rules::{check_violation_message, generated_column_message, value_text};
+pub use staged::{Routed, StagedWrite, WriteCounts, in_groups};
 pub use upsert::{Assign, Upsert, UpsertCounts};
 pub use writer::Writer;
 
@@ -77,6 +81,32 @@ pub fn reserve_buffer(reservation: &mut Reservation, bytes: usize, threshold: us
 /// If it is not numeric.
 pub fn addresses(rows: &RecordBatch) -> crate::Result<Vec<u64>> {
     Ok(arrow::compute::cast(rows.column(0), &DataType::UInt64)?.as_primitive::<UInt64Type>().values().to_vec())
+}
+
+/// Adds the first column of a batch, which has addresses or bitmaps of them, to a set.
+///
+/// # Errors
+/// If it has neither.
+pub fn add_addresses(set: &mut RowSet, rows: &RecordBatch) -> crate::Result<()> {
+    if let Some(bitmaps) = rows.column(0).as_binary_opt::<i32>() {
+        for bitmap in bitmaps.iter().flatten() {
+            set.add(&RowSet::from_bytes(bitmap)?);
+        }
+    } else {
+        set.extend(addresses(rows)?);
+    }
+    Ok(())
+}
+
+/// The error message for a MERGE in which several source rows match a row.
+#[must_use]
+pub fn merged_twice_message(def: &TableDef) -> String {
+    format!("MERGE cannot change a row of table '{}' twice: ensure that at most one source row matches each target row", def.name)
+}
+
+/// A batch whose columns are matched by position.
+fn unnamed(columns: impl IntoIterator<Item = ArrayRef>) -> crate::Result<RecordBatch> {
+    Ok(RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|column| ("", column, true)))?)
 }
 
 /// A batch without its first column.

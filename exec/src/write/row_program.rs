@@ -3,14 +3,14 @@
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use stoa_functions::budget::{Budget, Mark};
-use stoa_plan::{DataType, ExchangeKind, Expr, Field, Node, Query};
+use stoa_plan::{DataType, ExchangeKind, Expr, Field, Node, Query, Scan};
 
 use crate::batch::canonical;
 use crate::batch::columns::filter_batch;
 use crate::expression::Expression;
 use crate::operators::project::{Output, project};
 use crate::query::{guarded, output_schema};
-use crate::{Batch, Layout, Parameters, QueryContext, Result};
+use crate::{Batch, Error, Layout, Parameters, QueryContext, Result};
 
 /// A compiled query that runs on the calling thread.
 pub struct RowProgram {
@@ -33,18 +33,25 @@ impl RowProgram {
     /// # Errors
     /// If an expression cannot be compiled.
     pub fn compile(query: &Query, context: &QueryContext) -> Result<Option<RowProgram>> {
-        if context.settings.no_fast_paths || !query.subplans.is_empty() || query.uses_sequences() {
-            return Ok(None);
-        }
-        let (mut above, mut plan) = (Vec::new(), &query.root);
-        while let Node::Filter { input, .. }
-        | Node::Project { input, .. }
-        | Node::Exchange { input, kind: ExchangeKind::Gather } = &plan.node
-        {
-            above.push(&plan.node);
-            plan = input;
-        }
-        let Node::Scan(scan) = &plan.node else { return Ok(None) };
+        if context.settings.no_fast_paths { Ok(None) } else { RowProgram::build(query, context) }
+    }
+
+    /// Whether a query only filters and projects one table.
+    #[must_use]
+    pub fn supports(query: &Query) -> bool {
+        scan_and_steps(query).is_some()
+    }
+
+    /// Compiles a query from another node, which must map so many columns to so many.
+    pub(super) fn with_columns(query: &Query, input: usize, output: usize, context: &QueryContext) -> Result<RowProgram> {
+        let fits = |program: &RowProgram| program.output.len() == output && program.input.iter().all(|ordinal| *ordinal < input);
+        RowProgram::build(query, context)?
+            .filter(fits)
+            .ok_or_else(|| Error::Internal("a row program does not match its table".into()))
+    }
+
+    fn build(query: &Query, context: &QueryContext) -> Result<Option<RowProgram>> {
+        let Some((scan, above)) = scan_and_steps(query) else { return Ok(None) };
         let (budget, parameters) = (context.budget(), Parameters::default());
         let _budget = budget.enter();
         let compile = |expr: &Expr, layout: &Layout| Expression::compile(expr, layout, &parameters, &context.settings);
@@ -89,4 +96,17 @@ impl RowProgram {
             Ok(RecordBatch::try_new(self.schema.clone(), columns.collect::<Result<_>>()?)?)
         })
     }
+}
+
+/// The scan of a query and the nodes above it, from the root down.
+fn scan_and_steps(query: &Query) -> Option<(&Scan, Vec<&Node>)> {
+    let (mut above, mut plan) = (Vec::new(), &query.root);
+    while let Node::Filter { input, .. } | Node::Project { input, .. } | Node::Exchange { input, kind: ExchangeKind::Gather } =
+        &plan.node
+    {
+        above.push(&plan.node);
+        plan = input;
+    }
+    let Node::Scan(scan) = &plan.node else { return None };
+    (query.subplans.is_empty() && !query.uses_sequences()).then_some((scan, above))
 }

@@ -4,17 +4,17 @@
 //! Old rows are collected in a bitmap, and new ones in a spool that overflows to disk. All deletes precede all inserts, so unique
 //! keys are checked against the state after the statement, as `SET id = id + 1` requires.
 
-use arrow::array::{AsArray, RecordBatch};
+use arrow::array::RecordBatch;
 use stoa_columnstore::{RowSet, TableDef};
 use stoa_plan::write::WriteKind;
 
 use super::repeats::Repeats;
-use super::{WriteTarget, addresses, without_address};
+use super::{WriteTarget, add_addresses, without_address};
 use crate::context::held::Held;
 use crate::{Batch, Error, QueryContext, Reservation, Result, row_bytes};
 
 /// The spool keeps this fraction of the memory limit in memory; the input and the transaction need the rest.
-const SPOOL_SHARE: usize = 16;
+pub(super) const SPOOL_SHARE: usize = 16;
 
 /// The pending changes of a statement.
 pub struct Writer {
@@ -47,25 +47,14 @@ impl Writer {
     ) -> std::result::Result<(), E> {
         match *kind {
             WriteKind::Insert | WriteKind::Upsert(_) => self.spool(&complete(rows)?, false)?,
-            WriteKind::Delete => self.delete(&rows)?,
+            WriteKind::Delete => add_addresses(&mut self.deleted, &rows)?,
             WriteKind::Update { joined, keeps_keys } => {
                 let rows = if joined { self.repeats.remove(def, &rows)? } else { rows };
                 if rows.num_rows() > 0 {
-                    self.delete(&rows)?;
+                    add_addresses(&mut self.deleted, &rows)?;
                     self.spool(&without_address(&complete(rows)?), keeps_keys)?;
                 }
             }
-        }
-        Ok(())
-    }
-
-    fn delete(&mut self, rows: &RecordBatch) -> Result<()> {
-        if let Some(bitmaps) = rows.column(0).as_binary_opt::<i32>() {
-            for bitmap in bitmaps.iter().flatten() {
-                self.deleted.add(&RowSet::from_bytes(bitmap)?);
-            }
-        } else {
-            self.deleted.extend(addresses(rows)?);
         }
         Ok(())
     }

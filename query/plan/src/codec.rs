@@ -24,6 +24,7 @@ mod strategy;
 mod types;
 mod values;
 mod window;
+mod write;
 
 use capnp::serialize;
 use stoa_schema::limits::{self, MAX_COLUMNS, MAX_MESSAGE_SEGMENTS, MAX_PLAN_BYTES, MAX_SUBPLANS, PLAN_VERSION};
@@ -34,6 +35,7 @@ use crate::{FilterId, ParameterId, Query, Subplan, SubplanKind};
 use budget::Budget;
 pub use statistics::{TableSummary, decode_statistics, encode_statistics};
 pub(crate) use values::ALL_AGGREGATES;
+pub use write::{decode_write, encode_write};
 
 /// Why a message is not a plan, or a plan has no message.
 #[derive(Debug, thiserror::Error)]

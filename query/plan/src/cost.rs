@@ -114,6 +114,10 @@ cost_model! {
     /// Rows per key above which a table is assumed to have duplicate keys.
     min_key_repetition: Ratio = 1.2, forced 0.0;
 
+    // Distribution of writes
+    /// The largest lookup whose rows the coordinator writes.
+    max_gathered_write: Rows = 1_000.0;
+
     // Distribution of joins
     /// One node joins this many rows as fast as the leaves would after a shuffle.
     max_gathered_join: Rows = 200_000.0;

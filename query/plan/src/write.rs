@@ -1,9 +1,13 @@
 //! Write operators: the root of a statement that changes a table.
 
+mod distributed;
+
 use std::sync::Arc;
 
 use crate::explain::{Explained, tree};
 use crate::{ColumnId, DataType, ExchangeKind, Expr, Node, NodeId, Plan, Query, ROW_ADDRESS, SortKey};
+
+pub use distributed::{DistributedWrite, LeafOperator, RowRules, WriteStep, is_point_write, leaf_input};
 
 /// Applies the rows of a query to a table.
 #[derive(Clone, Debug, PartialEq)]
@@ -98,6 +102,17 @@ impl Write {
             let title = format!("{verb} {}", crate::names::shown(&self.table));
             let details = detail.into_iter().map(str::to_owned).collect();
             plans.push((purpose, Explained { id: NodeId(last + 1), title, details, rows: input.rows, inputs: vec![input] }));
+        }
+        plans
+    }
+
+    /// As [`Write::tree`] for a [`leaf_input`], whose gather the operator replaces.
+    #[must_use]
+    pub fn tree_on_leaves(&self) -> Vec<(String, Explained)> {
+        let mut plans = self.tree();
+        if let Some((_, operator)) = plans.last_mut() {
+            operator.details.push("on the leaves".to_owned());
+            operator.inputs = operator.inputs.iter_mut().flat_map(|gather| std::mem::take(&mut gather.inputs)).collect();
         }
         plans
     }

@@ -1,0 +1,240 @@
+//! The write operator of a leaf ([`stoa_plan::write::DistributedWrite`]).
+//!
+//! Fragments call [`StagedWrite::route`], and the leaf that owns a partition stages its rows. No table changes before all inputs have
+//! ended on all leaves, so a statement never reads its own changes. Every unique key contains the shard key, so each partition can then
+//! check its keys alone.
+
+mod apply;
+mod spool;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use arrow::array::{ArrayRef, RecordBatch, UInt32Array, UInt64Array};
+use arrow::compute::take_record_batch;
+use parking_lot::Mutex;
+use stoa_columnstore::{RowNames, RowSet, TableDef, conform, partition_of_address};
+use stoa_error::{Failure, FailureKind};
+use stoa_plan::write::{LeafOperator, RowRules, WriteKind, WriteStep};
+
+use super::rules::CompiledRules;
+use super::{RowProgram, add_addresses, addresses, merged_twice_message, unnamed, without_address};
+use crate::{Error, QueryContext, Reservation};
+use spool::{Spool, Spooled};
+
+pub use apply::WriteCounts;
+pub use spool::in_groups;
+
+/// Unlike [`Error`], a failure keeps storage errors that are the user's.
+type Result<T> = std::result::Result<T, Failure>;
+
+/// Consecutive rows that go to one partition when there is no shard key.
+const ROUND_ROBIN_ROWS: u64 = 1 << 16;
+
+/// The pending changes of a statement on one leaf. Several threads may route and stage at once.
+pub struct StagedWrite {
+    def: TableDef,
+    operator: LeafOperator,
+    steps: Vec<Step>,
+    ctx: QueryContext,
+    /// The number of partitions in the database.
+    partitions: u32,
+    /// Those of this leaf.
+    own: Vec<u32>,
+    /// Counts the rows that were spread without a shard key.
+    spread: AtomicU64,
+    memory: Mutex<Reservation>,
+    /// `None` once it is applied.
+    staged: Mutex<Option<Staged>>,
+}
+
+#[derive(Default)]
+struct Staged {
+    deleted: RowSet,
+    /// By partition and step.
+    rows: BTreeMap<(u32, u32), Spool>,
+}
+
+/// A compiled [`WriteStep`].
+struct Step {
+    kind: WriteKind,
+    rules: Option<CompiledRules>,
+    assignments: Option<(RowProgram, Option<CompiledRules>)>,
+}
+
+/// What a batch of input changes.
+#[derive(Default)]
+pub struct Routed {
+    /// Deleted rows, and the old versions of updated ones.
+    pub deleted: RowSet,
+    /// New rows in the table's types, by partition. Those of an update begin with their old address.
+    pub rows: Vec<(u32, RecordBatch)>,
+}
+
+fn malformed(what: &str) -> Failure {
+    Error::Internal(format!("a write operator received {what}")).into()
+}
+
+impl Step {
+    fn compile(step: &WriteStep, def: &TableDef, ctx: &QueryContext) -> Result<Step> {
+        if matches!(step.kind, WriteKind::Upsert(on) if on.key.is_some_and(|key| key >= def.unique_keys.len())) {
+            return Err(malformed("an unknown unique key"));
+        }
+        let compile = |rules: &Option<RowRules>| rules.as_ref().map(|rules| CompiledRules::new(rules, def, ctx)).transpose();
+        let width = def.columns.len();
+        let assignments = match &step.assignments {
+            Some((query, rules)) => Some((RowProgram::with_columns(query, 1 + 2 * width, 1 + width, ctx)?, compile(rules)?)),
+            None => None,
+        };
+        Ok(Step { kind: step.kind.clone(), rules: compile(&step.rules)?, assignments })
+    }
+
+    /// The number of columns before those of the table.
+    fn prefix(&self) -> usize {
+        usize::from(matches!(self.kind, WriteKind::Update { .. } | WriteKind::Delete))
+    }
+}
+
+impl StagedWrite {
+    /// An operator for the partitions `own`, out of `partitions`. `seed` picks the first one for rows without a shard key.
+    ///
+    /// # Errors
+    /// If the operator does not fit the table.
+    pub fn new(
+        def: TableDef,
+        operator: LeafOperator,
+        (own, partitions): (Vec<u32>, u32),
+        seed: u32,
+        ctx: QueryContext,
+    ) -> Result<StagedWrite> {
+        let mut keys = def.shard_key.iter().chain(def.unique_keys.iter().flat_map(|key| &key.columns));
+        if def.reference || def.columns.is_empty() || partitions == 0 || keys.any(|key| *key as usize >= def.columns.len()) {
+            return Err(malformed("an unsupported table"));
+        }
+        let steps = operator.steps.iter().map(|step| Step::compile(step, &def, &ctx)).collect::<Result<_>>()?;
+        let (memory, staged) = (Mutex::new(ctx.memory.reserve("changed rows")), Mutex::new(Some(Staged::default())));
+        let spread = AtomicU64::new(u64::from(seed) * ROUND_ROBIN_ROWS);
+        Ok(StagedWrite { def, operator, steps, ctx, partitions, own, spread, memory, staged })
+    }
+
+    /// The table.
+    pub fn def(&self) -> &TableDef {
+        &self.def
+    }
+
+    /// Its plan.
+    pub fn operator(&self) -> &LeafOperator {
+        &self.operator
+    }
+
+    /// Its memory budget and cancellation.
+    pub fn context(&self) -> &QueryContext {
+        &self.ctx
+    }
+
+    /// The step with a number, if the rows have its columns.
+    fn step(&self, number: u32, rows: &RecordBatch) -> Result<&Step> {
+        let width = |step: &Step| step.prefix() + if step.kind == WriteKind::Delete { 0 } else { self.def.columns.len() };
+        self.steps
+            .get(number as usize)
+            .filter(|step| width(step) == rows.num_columns())
+            .ok_or_else(|| malformed("unexpected columns"))
+    }
+
+    /// Completes and checks input rows, and assigns them to partitions. Errors count rows from `first`.
+    ///
+    /// # Errors
+    /// If a value does not fit its column or violates a constraint.
+    pub fn route(&self, step: u32, input: &RecordBatch, first: u64) -> Result<Routed> {
+        let (step, names, mut routed) = (self.step(step, input)?, RowNames { first, ..RowNames::default() }, Routed::default());
+        if step.prefix() > 0 {
+            add_addresses(&mut routed.deleted, input)?;
+            self.check_once(&routed.deleted, input.num_rows() as u64)?;
+        }
+        if step.kind != WriteKind::Delete {
+            let (address, values) = input.columns().split_at(step.prefix());
+            let values = match &step.rules {
+                Some(rules) => {
+                    let numbers: ArrayRef = Arc::new(UInt64Array::from_value(0, input.num_rows()));
+                    without_address(&rules.apply(&[&[numbers], values].concat(), names)?)
+                }
+                None => unnamed(values.iter().cloned())?,
+            };
+            routed.rows = self.split(address, conform(&self.def, &values, names)?.columns())?;
+        }
+        Ok(routed)
+    }
+
+    /// Assigns rows that another leaf has routed to their partitions again.
+    ///
+    /// # Errors
+    /// If they are not rows of the step.
+    pub fn route_received(&self, step: u32, rows: &RecordBatch) -> Result<Vec<(u32, RecordBatch)>> {
+        let (address, values) = rows.columns().split_at(self.step(step, rows)?.prefix());
+        if values.iter().map(|values| values.data_type()).eq(self.def.columns.iter().map(|column| &column.ty)) {
+            return self.split(address, values);
+        }
+        self.split(address, conform(&self.def, &unnamed(values.iter().cloned())?, RowNames::default())?.columns())
+    }
+
+    /// Without a shard key, an updated row stays in its partition, and a new one on its leaf.
+    fn split(&self, address: &[ArrayRef], values: &[ArrayRef]) -> Result<Vec<(u32, RecordBatch)>> {
+        let all = unnamed(address.iter().chain(values).cloned())?;
+        let by_partition = if !self.def.shard_key.is_empty() {
+            self.def.rows_by_partition(values, self.partitions as usize)
+        } else if address.is_empty() {
+            let turn = self.spread.fetch_add(all.num_rows() as u64, Ordering::Relaxed) / ROUND_ROBIN_ROWS;
+            let own = turn.checked_rem(self.own.len() as u64).map(|at| self.own[at as usize]);
+            return Ok(vec![(own.unwrap_or((turn % u64::from(self.partitions)) as u32), all)]);
+        } else {
+            let mut rows = vec![vec![]; self.partitions as usize];
+            for (row, address) in (0u32..).zip(addresses(&all)?) {
+                rows.get_mut(partition_of_address(address) as usize).ok_or_else(|| malformed("an invalid address"))?.push(row);
+            }
+            rows
+        };
+        let take = |(ordinal, rows): (u32, Vec<u32>)| {
+            let rows =
+                if rows.len() == all.num_rows() { Ok(all.clone()) } else { take_record_batch(&all, &UInt32Array::from(rows)) };
+            Ok((ordinal, rows.map_err(Error::from)?))
+        };
+        (0u32..).zip(by_partition).filter(|(_, rows)| !rows.is_empty()).map(take).collect()
+    }
+
+    /// Stages routed rows for a partition of this leaf.
+    ///
+    /// # Errors
+    /// If temporary space runs out, or the statement has ended.
+    pub fn stage(&self, ordinal: u32, step: u32, rows: &RecordBatch) -> Result<()> {
+        self.ctx.cancel.check()?;
+        let rows = Spooled::new(rows, &self.ctx, &self.memory)?;
+        self.staged.lock().as_mut().ok_or_else(Failure::cancelled)?.rows.entry((ordinal, step)).or_default().push(rows);
+        Ok(())
+    }
+
+    /// Stages the deletion of rows of this leaf.
+    ///
+    /// # Errors
+    /// As [`StagedWrite::union`], or if the statement has ended.
+    pub fn stage_deleted(&self, rows: &RowSet) -> Result<()> {
+        self.union(&mut self.staged.lock().as_mut().ok_or_else(Failure::cancelled)?.deleted, rows)
+    }
+
+    /// Adds deleted rows to others.
+    ///
+    /// # Errors
+    /// If the sets overlap in a MERGE.
+    pub fn union(&self, all: &mut RowSet, more: &RowSet) -> Result<()> {
+        let expected = if self.operator.affects_once { all.len() + more.len() } else { 0 };
+        all.add(more);
+        self.check_once(all, expected)
+    }
+
+    fn check_once(&self, rows: &RowSet, expected: u64) -> Result<()> {
+        if self.operator.affects_once && rows.len() < expected {
+            return Err(Failure::new(FailureKind::User, merged_twice_message(&self.def)));
+        }
+        Ok(())
+    }
+}
