@@ -728,12 +728,35 @@ struct Fragment {
   # without rows. They have no chains of their own. With an empty `plan` nothing else runs.
   chain @13 :List(Fragment);
   awaited @14 :List(Awaited);  # it begins when these rows have arrived
+  relay @17 :Relay;          # only in a chain; absent: rows go directly to their receivers. Needs feature level 1
+  routing :union {           # how a shuffle chooses the leaf of a row; all but `hashed` need feature level 1
+    hashed @18 :Void;
+    skewed :group {          # as `hashed`, but some rows stay on their leaf
+      nulls @19 :Bool;       # those with a NULL key
+      frequent @20 :Bool;    # those with a frequent key, except for at least one row per key
+      keptKeys @21 :UInt32;  # with `frequent`: the leaf receives these keys and its position in `to` under this number
+    }
+    addressed @22 :Void;     # the only key is a UInt32 position in `to`, and is not sent
+  }
+}
+
+# One leaf collects the small outputs of all senders, and delivers them as the only sender.
+struct Relay {
+  address @0 :Text;
+  senders @1 :UInt32;
+  collected @2 :UInt32;      # the number under which it collects them
+  maxBytes @3 :UInt32;       # a larger output goes directly to the receivers, before the relay gets an empty one
+  direct @4 :UInt32;         # the number of such an output
 }
 
 # Rows of a fragment of a chain.
 struct Awaited {
   number @0 :UInt32;
   senders @1 :UInt32;        # how many leaves deliver them, this one included
+  union {
+    separate @2 :Void;
+    partOf @3 :UInt32;       # the fragment reads them with the rows of this number; needs feature level 1
+  }
 }
 
 # The keys of a run-time filter.

@@ -553,6 +553,11 @@ struct Exchange {
     gather @1 :Void;         # to the one merging fragment
     broadcast @2 :Void;      # whole, to every partition's fragment
     shuffle @3 :List(Expression);  # by hash of these
+    skewedShuffle :group {   # a shuffle below a join that leaves some rows where they are; since version 2
+      keys @4 :List(Expression);
+      nulls @5 :Bool;        # rows with a NULL key
+      frequent @6 :Bool;     # rows with a frequent key
+    }
   }
 }
 

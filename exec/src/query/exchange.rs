@@ -34,7 +34,7 @@ impl Executor<'_> {
                 Ok(self.rows(rows, false))
             }
             // Fragments that hold a shuffle run once over all partitions: its rows just pass.
-            ExchangeKind::Shuffle(_) => self.open(input, scope),
+            ExchangeKind::Shuffle(_) | ExchangeKind::SkewedShuffle(..) => self.open(input, scope),
         }
     }
 

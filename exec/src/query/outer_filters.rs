@@ -48,7 +48,7 @@ pub(super) fn filter_sources(query: &Query) -> HashMap<FilterId, FilterSource> {
         let Node::Join(join) = &plan.node else { return };
         let build = join.side(join.build);
         let Node::Exchange { kind, .. } = &build.node else { return };
-        let is_shuffle = matches!(kind, ExchangeKind::Shuffle(_));
+        let is_shuffle = kind.shuffle_keys().is_some();
         if *kind != ExchangeKind::Gather && drops_probe_rows(join) {
             sources.extend(join.publishes.iter().filter_map(|(id, on)| {
                 let key = side_key(join.on.get(*on as usize)?, join.build);

@@ -43,7 +43,9 @@ impl Required {
             Node::Window(window) => self.read(&window.input, with(&wanted, window.expressions())),
             Node::Limit { input, .. } | Node::Exchange { input, .. } => {
                 let mut wanted = wanted.clone();
-                if let Node::Exchange { kind: stoa_plan::ExchangeKind::Shuffle(exprs), .. } = &plan.node {
+                if let Node::Exchange { kind, .. } = &plan.node
+                    && let Some(exprs) = kind.shuffle_keys()
+                {
                     wanted = with(&wanted, exprs);
                 }
                 self.read(input, wanted);

@@ -166,6 +166,11 @@ impl Names {
             Node::Exchange { kind, .. } => match kind {
                 ExchangeKind::Gather => ("Gather".to_owned(), vec![]),
                 ExchangeKind::Broadcast => ("Broadcast".to_owned(), vec![]),
+                ExchangeKind::SkewedShuffle(keys, skew) => {
+                    let local = [skew.nulls.then_some("NULL keys"), skew.frequent.then_some("frequent keys")];
+                    let local: Vec<_> = local.into_iter().flatten().collect();
+                    (format!("Shuffle by {}", self.list(keys)), vec![format!("kept local: {}", local.join(", "))])
+                }
                 ExchangeKind::Shuffle(keys) => (format!("Shuffle by {}", self.list(keys)), vec![]),
             },
         }

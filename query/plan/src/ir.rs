@@ -257,6 +257,28 @@ pub enum ExchangeKind {
     Broadcast,
     /// By hash of the expressions to the partitions' fragments above.
     Shuffle(Vec<Expr>),
+    /// A shuffle of a join input that leaves some rows where they are. The join's other input is shuffled too.
+    SkewedShuffle(Vec<Expr>, Skew),
+}
+
+/// The rows that stay on their leaf in an [`ExchangeKind::SkewedShuffle`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Skew {
+    /// Rows with a NULL key, which match nothing.
+    pub nulls: bool,
+    /// Rows with a key that their leaf finds to be frequent. At least one row of each key is still shuffled.
+    pub frequent: bool,
+}
+
+impl ExchangeKind {
+    /// The keys of either kind of shuffle.
+    #[must_use]
+    pub fn shuffle_keys(&self) -> Option<&[Expr]> {
+        match self {
+            ExchangeKind::Shuffle(keys) | ExchangeKind::SkewedShuffle(keys, _) => Some(keys),
+            ExchangeKind::Gather | ExchangeKind::Broadcast => None,
+        }
+    }
 }
 
 impl Plan {

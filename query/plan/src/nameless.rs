@@ -36,7 +36,9 @@ pub fn nameless(plan: &Plan) -> Plan {
         };
         node.expressions_mut().into_iter().for_each(&mut within);
         match &mut node.node {
-            Node::Exchange { kind: ExchangeKind::Shuffle(by), .. } => by.iter_mut().for_each(within),
+            Node::Exchange { kind: ExchangeKind::Shuffle(by) | ExchangeKind::SkewedShuffle(by, _), .. } => {
+                by.iter_mut().for_each(within);
+            }
             Node::Join(join) => join.publishes.iter_mut().for_each(|(filter, _)| *filter = FilterId(filters.of(*filter))),
             Node::Scan(scan) => {
                 for (filter, column) in &mut scan.runtime_filters {

@@ -282,6 +282,10 @@ fn exchange(from: wire::exchange::Reader<'_>, depth: usize, budget: &mut Budget)
     let kind = match from.which().map_err(|e| newer("kind of exchange", e))? {
         wire::exchange::Which::Gather(()) => ExchangeKind::Gather,
         wire::exchange::Which::Broadcast(()) => ExchangeKind::Broadcast,
+        wire::exchange::Which::SkewedShuffle(from) => {
+            let skew = crate::Skew { nulls: from.get_nulls(), frequent: from.get_frequent() };
+            ExchangeKind::SkewedShuffle(expressions("shuffle keys", from.get_keys()?, budget)?, skew)
+        }
         wire::exchange::Which::Shuffle(keys) => ExchangeKind::Shuffle(expressions("shuffle keys", keys?, budget)?),
     };
     Ok(Node::Exchange { input: boxed(from.get_input(), from.has_input(), depth, budget)?, kind })

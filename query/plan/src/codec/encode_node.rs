@@ -274,6 +274,12 @@ fn exchange(input: &Plan, kind: &ExchangeKind, mut to: wire::exchange::Builder<'
     match kind {
         ExchangeKind::Gather => to.set_gather(()),
         ExchangeKind::Broadcast => to.set_broadcast(()),
+        ExchangeKind::SkewedShuffle(keys, skew) => {
+            let mut to = to.reborrow().init_skewed_shuffle();
+            to.set_nulls(skew.nulls);
+            to.set_frequent(skew.frequent);
+            expressions(keys, to.init_keys(list("shuffle keys", keys.len())?), budget)?;
+        }
         ExchangeKind::Shuffle(keys) => {
             expressions(keys, to.reborrow().init_shuffle(list("shuffle keys", keys.len())?), budget)?;
         }

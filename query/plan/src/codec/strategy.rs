@@ -148,8 +148,13 @@ fn numbered(node: BoxedStrategy<Node>) -> BoxedStrategy<Plan> {
 fn unary(inner: BoxedStrategy<Plan>) -> impl Strategy<Value = Node> {
     let input = inner.prop_map(Box::new).boxed();
     let limit = (option::of(any::<u64>()), any::<u64>()).boxed();
-    let kind =
-        prop_oneof![Just(ExchangeKind::Gather), Just(ExchangeKind::Broadcast), vec(expr(), 0..3).prop_map(ExchangeKind::Shuffle)];
+    let kind = prop_oneof![
+        Just(ExchangeKind::Gather),
+        Just(ExchangeKind::Broadcast),
+        vec(expr(), 0..3).prop_map(ExchangeKind::Shuffle),
+        (vec(expr(), 0..3), any::<(bool, bool)>())
+            .prop_map(|(keys, (nulls, frequent))| ExchangeKind::SkewedShuffle(keys, crate::Skew { nulls, frequent }))
+    ];
     prop_oneof![
         (input.clone(), expr()).prop_map(|(input, predicate)| Node::Filter { input, predicate }),
         (input.clone(), vec((field(), expr()), 0..3)).prop_map(|(input, exprs)| Node::Project { input, exprs }),

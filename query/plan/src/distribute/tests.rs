@@ -52,7 +52,7 @@ fn exchanges(plan: Plan, leaves: usize) -> Vec<&'static str> {
             found.push(match kind {
                 ExchangeKind::Gather => "gather",
                 ExchangeKind::Broadcast => "broadcast",
-                ExchangeKind::Shuffle(_) => "shuffle",
+                ExchangeKind::Shuffle(_) | ExchangeKind::SkewedShuffle(..) => "shuffle",
             });
         }
     });

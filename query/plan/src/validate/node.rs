@@ -107,7 +107,9 @@ fn over_one_input(node: &Node, mut input: Columns, context: &Context) -> Check<C
             arguments(generate, scope)?;
             generate.defines().try_for_each(|field| add(&mut input, field))?;
         }
-        Node::Exchange { kind: ExchangeKind::Shuffle(keys), .. } => expressions(keys, scope)?,
+        Node::Exchange { kind: ExchangeKind::Shuffle(keys) | ExchangeKind::SkewedShuffle(keys, _), .. } => {
+            expressions(keys, scope)?
+        }
         Node::Window(window) => {
             super::window::check(window, scope)?;
             window.calls.iter().try_for_each(|(field, _)| add(&mut input, field))?;
