@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use stoa_engine::{Result, Store, repair_interrupted_ddl, roll_back_abandoned_ddl};
 
+use crate::admin::TableClass;
 use crate::cluster::{Cluster, Shared};
 
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -25,7 +26,9 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
             (pending, is_due) = (Some(shared.admin.catalog().databases.keys().cloned().collect()), true);
         }
         if let Some(pending) = pending.as_mut().filter(|_| is_due) {
-            for database in shared.admin.catalog().databases.keys() {
+            for database in
+                shared.admin.catalog().databases.keys().filter(|name| shared.admin.has_tables(name, TableClass::Unfinished))
+            {
                 succeeded(database, roll_back_abandoned_ddl(&Cluster::internal(database, shared)));
             }
             pending.retain(|database| !succeeded(database, repair(Cluster::internal(database, shared))));

@@ -157,9 +157,13 @@ impl PeerService for Coordinator {
     }
 
     fn decide(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<Decided> {
+        Ok(self.decide_with_warnings(statement, cancelled)?.0)
+    }
+
+    fn decide_with_warnings(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<(Decided, Vec<String>)> {
         // A fenced leader is about to be replaced.
         if !self.membership.consensus().map_err(Error::into_failure)?.is_leader() || self.shared.admin.wait_for_clock().is_err() {
-            return Ok(Decided::NotLeader);
+            return Ok((Decided::NotLeader, vec![]));
         }
         let store = Cluster::named(&statement.database, &statement.user, &self.shared);
         // What a definition leaves out is the error of the session that it came from.
@@ -179,7 +183,7 @@ impl PeerService for Coordinator {
         self.statements.run(&statement.user, &session, &statement.sql, cancelled, run)?;
         let rows = rows.map_or(Ok(vec![]), |(schema, batches)| chunk(&schema, &batches))?;
         let (changed, version) = (session.affected_rows(), self.membership.catalog().version);
-        Ok(Decided::Done { text, changed, rows, version })
+        Ok((Decided::Done { text, changed, rows, version }, session.take_notes()))
     }
 
     fn adopt(&self, node: u64) -> Result<()> {

@@ -6,6 +6,7 @@
 //! moves only to copies that the catalog names: a leaf that is gone loses its roles to replicas that have everything, and a leaf that
 //! is back brings its own copies up to date.
 
+mod catalog_copies;
 mod jobs;
 
 use std::collections::{BTreeMap, HashMap};
@@ -15,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use stoa_catalog::decisions::{self, Contact, LeafTimeouts, Line, MAX_CLOCK_OFFSET, is_gone};
-use stoa_catalog::{Catalog, Command, LeafState, NodeId, Partition};
+use stoa_catalog::{Catalog, Command, FeatureLevel, LeafState, NodeId, Partition};
 use stoa_engine::{Error, Result};
 use stoa_rpc::LeafPool;
 use stoa_rpc::identity::is_refusal;
@@ -26,6 +27,7 @@ use crate::admin::fencing::{Monitor, SAMPLE_PERIOD, watch_clocks};
 use crate::admin::stale_reference::EXCLUSION_DELAY;
 use crate::cluster::Shared;
 use crate::verification::{DropChecks, repair_peers};
+use catalog_copies::{CatalogSender, UpdateCache};
 
 /// How often a leaf is asked.
 const BEAT: Duration = Duration::from_millis(200);
@@ -46,6 +48,7 @@ pub struct Supervision {
     known: Mutex<BTreeMap<NodeId, Known>>,
     /// Copies that jobs bring up to date, and since when.
     copying: Mutex<BTreeMap<Place, Instant>>,
+    catalog_updates: UpdateCache,
     pub(crate) monitor: Monitor,
     pub(crate) drop_checks: DropChecks,
 }
@@ -89,8 +92,9 @@ impl Supervision {
         let (processed, kept) = self.known.lock().get(&leaf).map_or(((0, 0), None), |k| (k.processed, Some(k.report.kept)));
         let catalog = admin.catalog();
         let copies = decisions::orders(&catalog, leaf);
-        // A leaf that has reported its version of the catalog gets a newer one.
-        let keep = kept.filter(|kept| *kept != catalog.version).and_then(|_| serde_json::to_vec(&*catalog).ok());
+        // Older leaves take their copy of the catalog only from a heartbeat.
+        let outdated = kept.filter(|kept| *kept != catalog.version && catalog.feature_level < FeatureLevel::V1);
+        let keep = outdated.and_then(|_| serde_json::to_vec(&*catalog).ok());
         Arc::new(Orders {
             roster: Some(catalog.roster(leaf)),
             version: catalog.version,
@@ -300,6 +304,7 @@ impl Watch {
     /// Asks a leaf again and again.
     fn ask(&self, id: NodeId, ended: &AtomicBool) {
         let (monitor, clock, mut next_sample) = (self.shared.admin.monitor(), &self.shared.clock, Instant::now());
+        let mut sender = CatalogSender::default();
         while !self.over() && !ended.load(Ordering::Relaxed) {
             let catalog = self.shared.admin.catalog();
             if self.shared.admin.leads()
@@ -314,6 +319,7 @@ impl Watch {
                 let began = Instant::now();
                 match monitor.heartbeat(&self.leaves, (id, &leaf.address), clock, orders) {
                     Ok(mut report) => {
+                        sender.update(&self.shared, &leaf.address, report.kept);
                         if !report.links.is_empty() {
                             monitor.verdicts(&catalog).defer_failures(&catalog, id, &mut report);
                         }

@@ -2,11 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use stoa_catalog::{Catalog, Command};
+use stoa_catalog::Command;
 use stoa_engine::{RetryLimit, TtlTimer, ttl_warning};
 use stoa_exec::CancelToken;
 
 use crate::access::CLUSTER;
+use crate::admin::{ClusterAdmin, TableClass};
 use crate::cluster::{Cluster, Shared};
 
 /// Runs until `ended` is set.
@@ -27,8 +28,10 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
 }
 
 /// A warning for each table whose expiry is paused.
-pub(crate) fn warnings(catalog: &Catalog) -> impl Iterator<Item = String> {
-    catalog
-        .live_databases()
-        .flat_map(|(_, database)| database.tables.values().filter_map(|table| ttl_warning(database.sql_name(), table.table())))
+pub(crate) fn warnings(admin: &ClusterAdmin) -> Vec<String> {
+    let mut warnings = vec![];
+    for (name, database) in admin.catalog().live_databases() {
+        warnings.extend(admin.tables_of(name, TableClass::Paused).iter().filter_map(|def| ttl_warning(database.sql_name(), def)));
+    }
+    warnings
 }

@@ -83,7 +83,7 @@ fn identify_by_data(catalog: &Catalog, id: NodeId, seen: &Sighting<'_>, probe: &
     if copies.is_empty() {
         return identify_empty(catalog, id, probe);
     }
-    let kept = serde_json::from_slice::<Catalog>(&seen.holdings.catalog).unwrap_or_default();
+    let kept = Catalog::decode_copy(&seen.holdings.catalog).unwrap_or_default();
     if let Some(refusal) = refuse_foreign(catalog, kept.cluster_id) {
         return refusal;
     }

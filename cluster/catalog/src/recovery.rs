@@ -102,7 +102,7 @@ pub fn recover_identified(
 fn newest(held: &BTreeMap<String, Holdings>, findings: &mut Vec<Finding>) -> Option<Catalog> {
     let mut newest: Option<(Catalog, &String)> = None;
     for (address, holdings) in held.iter().filter(|(_, holdings)| !holdings.catalog.is_empty()) {
-        match serde_json::from_slice::<Catalog>(&holdings.catalog) {
+        match Catalog::decode_copy(&holdings.catalog) {
             Ok(catalog) if newest.as_ref().is_none_or(|(other, _)| other.version < catalog.version) => {
                 newest = Some((catalog, address));
             }

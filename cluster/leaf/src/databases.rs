@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use stoa_columnstore::{Database, Options, encode_definition};
+use stoa_columnstore::{Database, Options, TableDef, encode_definition};
 use stoa_rpc::leaf::{DatabaseStatus, InDoubt, MergeStatus, REFERENCE};
 use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders, ReferenceState, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
@@ -242,12 +242,17 @@ impl Databases {
 
     /// Every copy with its tables, those of REFERENCE tables included.
     pub fn held(&self) -> Vec<HeldCopy> {
+        self.held_with(|_| true)
+    }
+
+    /// Every copy, with some of its tables.
+    pub fn held_with(&self, wanted: fn(&TableDef) -> bool) -> Vec<HeldCopy> {
         let open = self.open.read();
         let mut all = Vec::new();
         for (name, parts) in &*open {
             let copies = parts.partitions.iter().map(|(ordinal, copy)| (*ordinal, copy.term(), copy.database()));
             let reference = (REFERENCE, 0, parts.reference.clone());
-            all.extend(copies.chain([reference]).map(|(ordinal, term, database)| held(name, ordinal, term, &database)));
+            all.extend(copies.chain([reference]).map(|(ordinal, term, database)| held(name, ordinal, term, &database, wanted)));
         }
         all
     }
@@ -431,8 +436,8 @@ fn check_name(name: &str) -> Result<()> {
 }
 
 /// A copy that acts for a term, with its tables.
-fn held(name: &str, ordinal: u32, term: u64, database: &Database) -> HeldCopy {
-    let tables = database.tables().iter().map(|table| encode_definition(&table.def)).collect();
+fn held(name: &str, ordinal: u32, term: u64, database: &Database, wanted: fn(&TableDef) -> bool) -> HeldCopy {
+    let tables = database.tables().iter().filter(|table| wanted(&table.def)).map(|table| encode_definition(&table.def)).collect();
     let (position, bytes) = (sent(database.position()), bytes(database));
     HeldCopy { database: name.to_owned(), ordinal, term, position, bytes, tables }
 }

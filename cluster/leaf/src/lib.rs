@@ -60,8 +60,9 @@ use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::leaf::{
-    Change, DatabaseStatus, Delivery, Freshness, InDoubt, LeafQuery, LeafService, LeafTransaction, Load, LockWait, MergeStatus,
-    OptimizeHow, QuerySetup, REFERENCE, SegmentFindings, SegmentRequest, StorageRequest, TransactionSetup,
+    CatalogReply, CatalogUpdate, Change, DatabaseStatus, Delivery, Freshness, InDoubt, LeafQuery, LeafService, LeafTransaction,
+    Load, LockWait, MergeStatus, OptimizeHow, QuerySetup, REFERENCE, SegmentFindings, SegmentRequest, StorageRequest,
+    TransactionSetup,
 };
 use stoa_rpc::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report};
 use stoa_rpc::{Failure, FailureKind, LeafPool, PeerPool, Result};
@@ -291,7 +292,11 @@ impl LeafService for Leaf {
     }
 
     fn statistics(&self, database: &str, ordinals: &[u32]) -> Result<Vec<u8>> {
-        let summaries = self.databases.tables(database, ordinals, 0)?.summaries();
+        self.table_statistics(database, ordinals, &[])
+    }
+
+    fn table_statistics(&self, database: &str, ordinals: &[u32], tables: &[String]) -> Result<Vec<u8>> {
+        let summaries = self.databases.tables(database, ordinals, 0)?.summaries(tables);
         encode_statistics(&summaries).map_err(|e| Failure::new(FailureKind::Fatal, e.to_string()))
     }
 
@@ -457,6 +462,15 @@ impl LeafService for Leaf {
 
     fn restore(&self, database: &str, ordinal: u32, from: &BackupPlace) -> Result<()> {
         backup::restore(&self.databases.without_role(database, ordinal)?, ordinal, from)
+    }
+
+    fn store_catalog(&self, update: CatalogUpdate) -> Result<CatalogReply> {
+        let ordered = self.heard.lock().version;
+        self.kept.store(&update, self.identity.local().identity.cluster, ordered)
+    }
+
+    fn dropped_holdings(&self) -> Result<Holdings> {
+        Ok(Holdings { copies: self.databases.held_with(stoa_columnstore::TableDef::is_dropped), ..Holdings::default() })
     }
 
     fn holdings(&self) -> Result<Holdings> {

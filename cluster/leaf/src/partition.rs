@@ -74,12 +74,7 @@ enum Role {
 
 /// Bytes of a data directory.
 pub(crate) fn bytes(database: &Database) -> u64 {
-    segments(database) + beside(database)
-}
-
-/// Bytes of the segments of a data directory.
-fn segments(database: &Database) -> u64 {
-    database.tables().iter().map(|table| table.bytes_on_disk()).sum()
+    database.segment_bytes() + beside(database)
 }
 
 /// Bytes of the files beside the segments: the log, and the manifest, which has the rows that were in memory when it was written.
@@ -272,7 +267,7 @@ impl Partition {
             database.resume_maintenance();
         }
         let failure = if state.failure.is_empty() { database.log_failure().unwrap_or(of_role) } else { state.failure.clone() };
-        let bytes = segments(&database) + state.beside(&database);
+        let bytes = database.segment_bytes() + state.beside(&database);
         let (term, position) = (state.term, sent(database.position()));
         CopyReport { database: self.home.database.clone(), ordinal: self.ordinal, term, role, position, failure, fed, bytes }
     }

@@ -24,6 +24,8 @@ pub(crate) struct ReferenceTracker {
     /// The transactions that were in doubt at the start. They precede any commits that were lost.
     recovered: Vec<u64>,
     history: Mutex<History>,
+    /// The highest version of a table, after the counter of definitions at which it was computed.
+    version: Mutex<Option<(u64, u64)>>,
     gate: Mutex<Gate>,
     compared: Condvar,
 }
@@ -76,7 +78,15 @@ impl ReferenceTracker {
         let gaps = gaps.as_chunks::<2>().0.iter().copied().filter(|[_, after]| *after > 0).collect();
         let history = Mutex::new(History { last, gaps, interrupted: reopened });
         let gate = Mutex::new(Gate { waiting: reopened, version: 0 });
-        Arc::new(ReferenceTracker { database: database.clone(), reopened, recovered, history, gate, compared: Condvar::new() })
+        Arc::new(ReferenceTracker {
+            database: database.clone(),
+            reopened,
+            recovered,
+            history,
+            version: Mutex::default(),
+            gate,
+            compared: Condvar::new(),
+        })
     }
 
     /// Starts overdue merges, once the tables are known to be current.
@@ -87,7 +97,10 @@ impl ReferenceTracker {
     }
 
     fn version(&self) -> u64 {
-        self.database.tables().iter().map(|table| table.def.version().max(1)).max().unwrap_or(0)
+        let (mut cached, definitions) = (self.version.lock(), self.database.plan_versions().0);
+        cached.take_if(|(counter, _)| *counter != definitions);
+        let highest = || self.database.tables().iter().map(|table| table.def.version().max(1)).max().unwrap_or(0);
+        cached.get_or_insert_with(|| (definitions, highest())).1
     }
 
     /// Stores the history of a log that reaches `lsn`.

@@ -102,10 +102,10 @@ impl Tables {
         some.flat_map(Source::names).map(|name| self.table(&name)).collect()
     }
 
-    /// What the optimizer asks for, of every table.
-    pub fn summaries(&self) -> Vec<TableSummary> {
+    /// What the optimizer asks for, of the named tables that are here; without names, of all.
+    pub fn summaries(&self, names: &[String]) -> Vec<TableSummary> {
         let some = self.partitions.first().into_iter().chain([&self.reference]);
-        let names: Vec<String> = some.flat_map(Source::names).collect();
+        let names: Vec<String> = if names.is_empty() { some.flat_map(Source::names).collect() } else { names.to_vec() };
         let summary = |name: String| {
             let table = self.table(&name).ok()?;
             let statistics = stoa_exec::table_statistics(&table);

@@ -4,6 +4,7 @@
 //! a query. A table is kept until one of its partitions changes, so that nothing old is held on to.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -11,13 +12,18 @@ use stoa_columnstore::{Result, Table};
 
 /// Tables that are kept at most; with more, all are made again.
 const MOST: usize = 4096;
+/// How many tables one call of [`WholeTables::prune`] examines on average.
+const PRUNED: usize = 128;
 
 /// By database, table and the ordinals of partitions.
 type Key = (String, String, Vec<u32>);
 
 /// The tables that were made lately.
 #[derive(Default)]
-pub(crate) struct WholeTables(Mutex<HashMap<Key, Whole>>);
+pub(crate) struct WholeTables {
+    cached: Mutex<HashMap<Key, Whole>>,
+    prunes: AtomicUsize,
+}
 
 struct Whole {
     parts: Vec<Weak<Table>>,
@@ -33,11 +39,11 @@ impl Whole {
 impl WholeTables {
     /// The table over these parts, which `make` makes if it is not here.
     pub fn get(&self, key: Key, parts: &[Arc<Table>], make: impl FnOnce() -> Result<Table>) -> Result<Arc<Table>> {
-        if let Some(known) = self.0.lock().get(&key).filter(|known| known.is_of(parts)) {
+        if let Some(known) = self.cached.lock().get(&key).filter(|known| known.is_of(parts)) {
             return Ok(known.table.clone());
         }
         let table = Arc::new(make()?);
-        let mut kept = self.0.lock();
+        let mut kept = self.cached.lock();
         if kept.len() >= MOST {
             kept.clear();
         }
@@ -47,7 +53,10 @@ impl WholeTables {
 
     /// Lets go of tables whose partitions have changed or are gone.
     pub fn prune(&self) {
-        self.0.lock().retain(|_, whole| whole.parts.iter().all(|part| part.strong_count() > 0));
+        let mut cached = self.cached.lock();
+        if self.prunes.fetch_add(1, Ordering::Relaxed).is_multiple_of(cached.len() / PRUNED + 1) {
+            cached.retain(|_, whole| whole.parts.iter().all(|part| part.strong_count() > 0));
+        }
     }
 }
 
@@ -74,6 +83,6 @@ mod tests {
         assert!(!Arc::ptr_eq(&first, &tables.get(key, &parts, make).unwrap()));
         drop(parts);
         tables.prune();
-        assert!(tables.0.lock().is_empty());
+        assert!(tables.cached.lock().is_empty());
     }
 }

@@ -188,7 +188,8 @@ pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
         removed.map_err(io_error(path))
     };
     for (table, is_folder) in entries(&files.tables())? {
-        let known = catalog.tables.values().any(|t| table.file_name().is_some_and(|n| n == t.id.to_string().as_str()));
+        let id = table.file_name().and_then(|name| name.to_str()?.parse().ok());
+        let known = id.and_then(|id| catalog.table_of(id)).is_some_and(|known| table.ends_with(known.id.to_string()));
         if !known || !is_folder {
             remove(&table, is_folder)?;
             continue;

@@ -131,12 +131,12 @@ impl Catalog {
         (catalog.term, catalog.checksum) = (from.get_term(), from.get_checksum());
         for table in from.get_tables().map_err(damaged)? {
             let table = read_table(table, files).map_err(damaged)??;
-            catalog.tables.insert(table.name().to_lowercase(), Arc::new(table));
+            catalog.tables.insert(Arc::new(table));
         }
         for view in from.get_views().map_err(damaged)? {
             let text = |t: capnp::Result<capnp::text::Reader<'_>>| t.and_then(|t| Ok(t.to_string()?)).map_err(damaged);
             let name = text(view.get_name())?;
-            catalog.views.insert(name.to_lowercase(), (name, text(view.get_sql())?));
+            Arc::make_mut(&mut catalog.views).insert(name.to_lowercase(), (name, text(view.get_sql())?));
         }
         for body in from.get_pending().map_err(damaged)? {
             for change in log::decode_changes(body.map_err(damaged)?)? {
@@ -260,7 +260,7 @@ mod tests {
             let manifest = catalog.encode_in(1, most).expect("encoded");
             assert!(manifest.len() > whole);
             let (read, _) = Catalog::decode(&manifest, &files).expect("decoded");
-            let memory = &read.tables["t"].partitions[0].memory;
+            let memory = &read.named("t").unwrap().partitions[0].memory;
             assert_eq!((&*memory.live(u64::MAX).expect("live").0, memory.next()), (&*rows, 100));
         }
     }

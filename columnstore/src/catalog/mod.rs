@@ -6,9 +6,11 @@
 pub(crate) mod check;
 pub(crate) mod directory;
 pub(crate) mod manifest;
+mod persistent_map;
 mod prepared;
 pub(crate) mod recovery;
 pub(crate) mod segment_changes;
+mod tables;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,6 +25,7 @@ use crate::table::{Partition, Stored, Table};
 use crate::{Error, Result};
 use prepared::Prepared;
 use segment_changes::added_segments;
+use tables::Tables;
 
 /// Where the files of a data directory are.
 pub(crate) struct Files {
@@ -86,9 +89,9 @@ pub(crate) struct Catalog {
     pub(crate) stored: u64,
     pub(crate) next_table_id: u64,
     pub(crate) next_segment_id: u64,
-    pub(crate) tables: BTreeMap<String, Arc<Table>>,
+    pub(crate) tables: Tables,
     /// Name as written, and text.
-    pub(crate) views: BTreeMap<String, (String, String)>,
+    pub(crate) views: Arc<BTreeMap<String, (String, String)>>,
     /// Prepared transactions, by number.
     pub(crate) prepared: BTreeMap<u64, Arc<Prepared>>,
     /// The decisions of this directory, by transaction: whether it commits.
@@ -107,8 +110,8 @@ impl Catalog {
             stored: 0,
             next_table_id: 0,
             next_segment_id: 0,
-            tables: BTreeMap::new(),
-            views: BTreeMap::new(),
+            tables: Tables::default(),
+            views: Arc::default(),
             prepared: BTreeMap::new(),
             decided: BTreeMap::new(),
         }
@@ -126,13 +129,13 @@ impl Catalog {
 
     /// A table, by its number.
     pub(crate) fn table_of(&self, id: u64) -> Option<&Arc<Table>> {
-        self.tables.values().find(|table| table.id == id)
+        self.tables.by_id(id)
     }
 
     /// [`Error::AlreadyExists`] if a table or view has this name.
     pub(crate) fn check_free(&self, name: &str) -> Result<()> {
         let key = name.to_lowercase();
-        if self.tables.contains_key(&key) || self.views.contains_key(&key) {
+        if self.tables.get(&key).is_some() || self.views.contains_key(&key) {
             return Err(Error::AlreadyExists(name.into()));
         }
         Ok(())
@@ -152,23 +155,25 @@ impl Catalog {
         match change {
             Change::CreateTable { id, def } => self.create_table(*id, def),
             Change::DropTable(id) => {
-                let name = self.existing(*id)?.name().to_lowercase();
-                self.tables.remove(&name);
+                self.tables.remove(self.existing(*id)?.id);
                 self.definitions += 1;
                 Ok(())
             }
             Change::CreateView { name, sql } => {
                 let key = name.to_lowercase();
-                if self.tables.contains_key(&key) {
+                if self.tables.get(&key).is_some() {
                     return Err(Error::AlreadyExists(name.clone()));
                 }
-                self.views.insert(key, (name.clone(), sql.clone()));
+                Arc::make_mut(&mut self.views).insert(key, (name.clone(), sql.clone()));
                 self.definitions += 1;
                 Ok(())
             }
             Change::DropView(name) => {
                 self.definitions += 1;
-                self.views.remove(&name.to_lowercase()).map(drop).ok_or_else(|| Error::NoSuchTable(name.clone()))
+                Arc::make_mut(&mut self.views)
+                    .remove(&name.to_lowercase())
+                    .map(drop)
+                    .ok_or_else(|| Error::NoSuchTable(name.clone()))
             }
             Change::Insert { table, partition, rows } => self.insert(*table, *partition, rows),
             Change::Attach { table, partition, segments } => self.attach(*table, *partition, segments),
@@ -201,7 +206,7 @@ impl Catalog {
     fn create_table(&mut self, id: u64, def: &Arc<TableDef>) -> Result<()> {
         self.check_free(&def.name)?;
         let partitions = (0..def.partitions).map(|_| Arc::new(Partition::default())).collect();
-        self.tables.insert(def.name.to_lowercase(), Arc::new(Table::new(id, Arc::clone(def), partitions)));
+        self.tables.insert(Arc::new(Table::new(id, Arc::clone(def), partitions)));
         self.next_table_id = self.next_table_id.max(id + 1);
         self.definitions += 1;
         Ok(())
@@ -213,8 +218,7 @@ impl Catalog {
         if before != after {
             self.check_free(&def.name)?;
         }
-        self.tables.remove(&before);
-        self.tables.insert(after, Arc::new(table.with_definition(def)?));
+        self.tables.insert(Arc::new(table.with_definition(def)?));
         self.definitions += 1;
         Ok(())
     }
@@ -239,15 +243,14 @@ impl Catalog {
 
     fn truncate(&mut self, id: u64) -> Result<()> {
         let emptied = self.existing(id)?.emptied();
-        self.tables.insert(emptied.name().to_lowercase(), Arc::new(emptied));
+        self.tables.insert(Arc::new(emptied));
         self.stored += 1;
         Ok(())
     }
 
     fn change(&mut self, table: u64, partition: usize, change: impl FnOnce(&mut Partition) -> Result<()>) -> Result<()> {
-        let found = self.tables.values_mut().find(|t| t.id == table);
-        let found = found.ok_or_else(|| Error::NoSuchTable(format!("number {table}")))?;
-        *found = Arc::new(found.with_partition(partition, change)?);
+        let changed = self.existing(table)?.with_partition(partition, change)?;
+        self.tables.insert(Arc::new(changed));
         Ok(())
     }
 

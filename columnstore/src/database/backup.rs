@@ -93,7 +93,7 @@ impl BackupSource {
             catalog.resolve(transaction, committed.contains(&transaction))?;
         }
         catalog.decided.clear();
-        catalog.tables.retain(|_, table| keep(table.name()));
+        catalog.tables.retain(|table| keep(table.name()));
         Ok(BackupSource { catalog: Arc::new(catalog) })
     }
 
@@ -252,8 +252,8 @@ fn decode(manifest: &[u8], files: &Arc<Files>) -> Result<Catalog> {
 
 fn without_dropped(catalog: &Catalog) -> Catalog {
     let mut catalog = catalog.clone();
-    catalog.tables.retain(|_, table| !table.def.is_dropped());
-    catalog.views.retain(|name, _| !TableName::decode(name).is_dropped());
+    catalog.tables.retain(|table| !table.def.is_dropped());
+    Arc::make_mut(&mut catalog.views).retain(|name, _| !TableName::decode(name).is_dropped());
     catalog
 }
 
@@ -294,9 +294,8 @@ impl Database {
         };
         let offsets =
             (reserve(&self.next_table_id, catalog.next_table_id), reserve(&self.next_segment_id, catalog.next_segment_id));
-        for table in catalog.tables.values_mut() {
-            *table = Arc::new(self.fetch_table(table, offsets, fetch)?);
-        }
+        let fetched = catalog.tables.values().map(|table| self.fetch_table(table, offsets, fetch).map(Arc::new));
+        catalog.tables = fetched.collect::<Result<_>>()?;
         let changes = self.changes_of(&catalog)?;
         self.commit(|head| match is_empty(&head.catalog) {
             true => Ok((changes, ())),

@@ -33,10 +33,10 @@ impl LogEnd {
 
 impl Database {
     pub(super) fn publish(&self, catalog: &Arc<Catalog>) {
-        let before = self.plan_versions();
+        let (before, stamp) = (self.plan_versions(), self.catalog().tables.stamp());
         self.snapshots.publish(catalog);
         if before != (catalog.definitions, catalog.stored) {
-            self.wake_indexer(catalog);
+            self.wake_indexer(catalog, stamp);
         }
     }
 

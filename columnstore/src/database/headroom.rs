@@ -11,7 +11,7 @@ const HEADROOM: usize = 1 << 20;
 
 /// Allocates the headroom of a log, after `bytes` for the next record.
 pub(super) fn allocate(log: &LogWriter, catalog: &Catalog, bytes: usize) -> Result<()> {
-    if catalog.tables.values().any(|table| table.def.ttl().is_some()) { log.allocate(bytes + HEADROOM) } else { Ok(()) }
+    if catalog.tables.totals().expiring > 0 { log.allocate(bytes + HEADROOM) } else { Ok(()) }
 }
 
 /// Fails if the record of these changes must not be written.

@@ -36,14 +36,14 @@ impl Database {
         let lacking = alive().filter(|segment| segment.lacks_indexes() && !segment.file().is_damaged());
         let built = lacking.take_while(|_| !is_cancelled()).try_for_each(|segment| workers.run(|| segment.build_indexes()));
         // The definition may have changed meanwhile.
-        self.wake_indexer(&self.catalog());
+        self.wake_indexer(&self.catalog(), 0);
         built
     }
 
-    /// Requests a pass for a published state.
-    pub(super) fn wake_indexer(&self, catalog: &Catalog) {
+    /// Requests a pass for a published state, if a table with segments has changed since `stamp`.
+    pub(super) fn wake_indexer(&self, catalog: &Catalog, stamp: u64) {
         if let Some(wake) = self.files.indexer.as_ref().and_then(|wake| wake.get())
-            && catalog.segments().any(|segment| segment.stores_indexes())
+            && catalog.tables.changed_since(stamp).flat_map(|table| table.segments()).any(|segment| segment.stores_indexes())
         {
             wake();
         }
@@ -61,7 +61,7 @@ impl Database {
             }
         }));
         if self.catalog().segments().any(|segment| segment.lacks_indexes()) {
-            self.wake_indexer(&self.catalog());
+            self.wake_indexer(&self.catalog(), 0);
         }
     }
 }

@@ -5,6 +5,7 @@
 //! are throttled, so that queries and writers have most of the machine ([`crate::MergeThrottle`]). Flushes are not, and do not
 //! wait for merges, because they free memory: a merge gets a thread of its own.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
@@ -13,6 +14,7 @@ use std::time::{Duration, Instant};
 use super::Database;
 use super::merge_policy::{due_merge, forced_merge, is_reclaim_due};
 use super::tasks::{Maintenance, Task};
+use crate::catalog::Catalog;
 use crate::definition::TableDef;
 use crate::options::{Durability, Options};
 use crate::table::{Partition, Table};
@@ -34,6 +36,8 @@ const BACKPRESSURE_FACTOR: usize = 8;
 /// Above this many segments to merge in a partition, queries suffer more from the segments than from merges, which are not
 /// throttled then.
 const URGENT_SEGMENTS: usize = 64;
+/// How many tables one call of [`Database::resume_maintenance`] examines on average.
+const RESUMED_TABLES: usize = 32;
 
 /// A flush or merge of a partition: which rows to rewrite.
 struct RewriteJob {
@@ -178,8 +182,13 @@ impl Database {
     /// copy that may write. It does not block.
     pub fn resume_maintenance(self: &Arc<Self>) {
         let catalog = self.catalog();
+        let period = catalog.tables.len() / RESUMED_TABLES + 1;
+        if !self.maintenance.resumes.fetch_add(1, Ordering::Relaxed).is_multiple_of(period) {
+            return;
+        }
         let mut segments = catalog.tables.values().flat_map(|table| &table.partitions).flat_map(|part| &part.segments);
         if !self.options.eager_maintenance && segments.any(|stored| is_reclaim_due(stored, &self.options)) {
+            self.maintenance.rescan.store(true, Ordering::Release);
             self.wake_maintenance();
         }
     }
@@ -270,27 +279,57 @@ struct MaintenanceLoop {
     last_merged: (u64, usize),
     /// The thread of the last merge.
     merger: Option<JoinHandle<()>>,
+    /// The stamp of the tables when candidates were last collected; 0: all tables are candidates.
+    seen: u64,
+    /// The partitions that may need a flush, by table ID.
+    flushes: BTreeSet<(u64, usize)>,
+    /// Those that may need a merge.
+    merges: BTreeSet<(u64, usize)>,
 }
 
 impl MaintenanceLoop {
+    /// Adds the partitions that have changed or failed to the candidates. Returns the state in which to examine them.
+    fn collect_candidates(&mut self, database: &Database) -> Arc<Catalog> {
+        let (is_master, catalog) = (database.is_master(), database.catalog());
+        let mut tasks = database.maintenance.tasks.lock();
+        tasks.retain(|task| match task {
+            Task::Flush(id, _) | Task::Merge(id, _) => is_master && catalog.table_of(id).is_some(),
+            Task::Checkpoint => true,
+        });
+        if !is_master {
+            (self.seen, self.flushes, self.merges) = Default::default();
+            return catalog;
+        }
+        let failed = tasks.failed().filter_map(|task| match task {
+            Task::Flush(id, partition) | Task::Merge(id, partition) => Some((id, partition)),
+            Task::Checkpoint => None,
+        });
+        let changed = catalog.tables.changed_since(std::mem::replace(&mut self.seen, catalog.tables.stamp()));
+        for part in changed.flat_map(|table| (0..table.partitions.len()).map(|partition| (table.id, partition))).chain(failed) {
+            self.flushes.insert(part);
+            self.merges.insert(part);
+        }
+        catalog
+    }
+
     /// Runs the tasks that are due; with `aged`, flushes all rows in memory.
     fn run_due(&mut self, database: &Arc<Database>, aged: bool) {
-        let parts = database.maintained_partitions();
-        let is_there = |task: Task| match task {
-            Task::Flush(id, number) | Task::Merge(id, number) => {
-                parts.binary_search_by_key(&(id, number), |(table, partition)| (table.id, *partition)).is_ok()
-            }
-            Task::Checkpoint => true,
-        };
-        database.maintenance.tasks.lock().retain(is_there);
+        if database.maintenance.rescan.swap(false, Ordering::AcqRel) || aged {
+            self.seen = 0;
+        }
+        let catalog = self.collect_candidates(database);
         // Errors are recorded by `run_task`, and the other partitions are served.
-        for (table, partition) in parts {
-            let (part, task) = (&table.partitions[partition], Task::Flush(table.id, partition));
+        for (id, partition) in std::mem::take(&mut self.flushes) {
+            let Some(part) = catalog.table_of(id).and_then(|table| table.partitions.get(partition)) else { continue };
+            let task = Task::Flush(id, partition);
             let aged = aged && part.memory.next() > part.memory.first();
             if (aged || is_flush_due(part, &database.options) || database.has_failed(task)) && database.may_start(task) {
                 let _ = database.run_job(task, |_, part| Ok(RewriteJob::flush(part)));
+                // A job can give up without an error.
+                self.flushes.insert((id, partition));
             }
         }
+        drop(catalog);
         let rested = self.merge(database);
         let log_is_long = database.log_bytes() >= database.options.checkpoint_bytes;
         if (log_is_long || aged || database.has_failed(Task::Checkpoint)) && database.may_start(Task::Checkpoint) {
@@ -306,15 +345,21 @@ impl MaintenanceLoop {
         if self.merger.as_ref().is_some_and(|merger| !merger.is_finished()) {
             return soon;
         }
-        let mut parts = database.maintained_partitions();
-        let next = parts.partition_point(|(table, partition)| (table.id, *partition) <= self.last_merged);
+        let catalog = self.collect_candidates(database);
+        let mut parts: Vec<_> = self.merges.iter().copied().collect();
+        let next = parts.partition_point(|part| *part <= self.last_merged);
         parts.rotate_left(next);
         let mut again = None;
-        for (table, partition) in parts {
-            let task = Task::Merge(table.id, partition);
-            let due = due_merge(&table.def, &table.partitions[partition], &database.options);
-            let permit = match due.map(|due| due.pending) {
-                Ok(0) if !database.has_failed(task) => continue,
+        for (id, partition) in parts {
+            let task = Task::Merge(id, partition);
+            let due = catalog
+                .table_of(id)
+                .and_then(|table| Some(due_merge(&table.def, table.partitions.get(partition)?, &database.options)));
+            let permit = match due.map_or(Ok(0), |due| due.map(|due| due.pending)) {
+                Ok(0) if !database.has_failed(task) => {
+                    self.merges.remove(&(id, partition));
+                    continue;
+                }
                 // No merge is due: running the task clears the error of the failed one.
                 Ok(0) => None,
                 _ if !database.may_start(task) => continue,
@@ -329,7 +374,7 @@ impl MaintenanceLoop {
                 }
                 _ => None,
             };
-            self.last_merged = (table.id, partition);
+            self.last_merged = (id, partition);
             let database = Arc::clone(database);
             let merge = move || {
                 let _scope = database.options.scheduler.maintenance_task().enter();
@@ -368,7 +413,7 @@ fn run(database: &Weak<Database>) {
             let _ = database.sync();
         }
         let unsynced = database.is_unsynced();
-        let waiting = database.tables().iter().any(|table| table.rows_in_memory() > 0);
+        let waiting = database.catalog().tables.totals().unflushed > 0;
         state.unflushed_since = if waiting && !aged { state.unflushed_since.or_else(|| Some(Instant::now())) } else { None };
         drop(database);
         // Batches the commits that follow within this time.

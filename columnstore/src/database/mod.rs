@@ -229,6 +229,19 @@ impl Database {
         self.catalog().tables.values().cloned().collect()
     }
 
+    /// The tables that were created or changed since the call that last set `stamp`, which starts at 0.
+    #[must_use]
+    pub fn changed_tables(&self, stamp: &mut u64) -> Vec<Arc<Table>> {
+        let catalog = self.catalog();
+        catalog.tables.changed_since(std::mem::replace(stamp, catalog.tables.stamp())).cloned().collect()
+    }
+
+    /// The size of the segment files of all tables.
+    #[must_use]
+    pub fn segment_bytes(&self) -> u64 {
+        self.catalog().tables.totals().segment_bytes
+    }
+
     /// The newest published state of a table; names are compared without regard to case.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<Arc<Table>> {

@@ -107,7 +107,7 @@ impl Database {
     pub fn table_manifest(&self, name: &str) -> Result<Vec<u8>> {
         let catalog = self.catalog();
         let (next_table_id, next_segment_id) = (catalog.next_table_id, catalog.next_segment_id);
-        let tables = [(name.to_lowercase(), Arc::clone(settled(&catalog, name)?))].into();
+        let tables = std::iter::once(Arc::clone(settled(&catalog, name)?)).collect();
         Catalog { tables, next_table_id, next_segment_id, ..Catalog::new(Arc::clone(&self.files)) }.encode(0)
     }
 

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
@@ -88,6 +88,11 @@ impl Tasks {
         self.failed.get(&task).map(|failure| failure.error.as_str())
     }
 
+    /// The tasks that failed when they last ran.
+    pub fn failed(&self) -> impl Iterator<Item = Task> {
+        self.failed.keys().copied()
+    }
+
     /// Any current error.
     pub fn any_error(&self) -> Option<&str> {
         self.failed.values().next().map(|failure| failure.error.as_str())
@@ -119,6 +124,10 @@ pub(crate) struct Maintenance {
     pub(super) thread: Mutex<Option<Thread>>,
     /// There was a commit since the last run.
     pub(super) due: AtomicBool,
+    /// A merge may be due in a table that has not changed.
+    pub(super) rescan: AtomicBool,
+    /// Counts the calls of [`crate::Database::resume_maintenance`].
+    pub(super) resumes: AtomicUsize,
     pub(super) tasks: Mutex<Tasks>,
 }
 

@@ -32,6 +32,7 @@ enum Asked {
         /// How many rows it changed, if it is a statement that does.
         changed: Option<u64>,
         version: u64,
+        warnings: Vec<String>,
     },
     /// Nothing was done, for this reason.
     NoLeader(String),
@@ -40,13 +41,19 @@ enum Asked {
 impl ClusterAdmin {
     /// Has the leader run a statement, and waits until this coordinator has its changes: what it gives. `None` if this coordinator leads;
     /// it has every change made so far then, and runs the statement itself. The number is that of the rows that it changed, if it is one that does.
-    pub(crate) fn forward(&self, statement: &ForLeader, cancel: &CancelToken) -> Result<Option<(Outcome, Option<u64>)>> {
+    pub(crate) fn forward(
+        &self,
+        statement: &ForLeader,
+        cancel: &CancelToken,
+        raised: &mut Vec<String>,
+    ) -> Result<Option<(Outcome, Option<u64>)>> {
         let began = Instant::now();
         loop {
             cancel.check()?;
             match self.ask_leader(statement, cancel)? {
                 Asked::Here => return Ok(None),
-                Asked::Done { outcome, changed, version } => {
+                Asked::Done { outcome, changed, version, warnings } => {
+                    raised.extend(warnings);
                     self.wait_for(version, BEHIND);
                     return Ok(Some((outcome, changed)));
                 }
@@ -86,16 +93,16 @@ impl ClusterAdmin {
                 }
             };
             scope.spawn(watch);
-            let ran = peer.decide(statement, end);
+            let ran = peer.decide_with_warnings(statement, end);
             done.store(true, Ordering::Relaxed);
             ran
         });
         cancel.check()?;
         match ran {
-            Ok(Decided::Done { text, changed, rows, version }) => {
-                Ok(Asked::Done { outcome: given(text, rows)?, changed, version })
+            Ok((Decided::Done { text, changed, rows, version }, warnings)) => {
+                Ok(Asked::Done { outcome: given(text, rows)?, changed, version, warnings })
             }
-            Ok(Decided::NotLeader) => Ok(Asked::NoLeader(format!("{} is no longer the leader", leader.address))),
+            Ok((Decided::NotLeader, _)) => Ok(Asked::NoLeader(format!("{} is no longer the leader", leader.address))),
             Err(_) if end.load(Ordering::Relaxed) => {
                 Err(Error::retryable("the leader changed during the statement: its outcome is unknown, check it before retrying"))
             }

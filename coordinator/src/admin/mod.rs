@@ -20,6 +20,7 @@ mod restore;
 mod show;
 pub(crate) mod stale_reference;
 mod steps;
+mod table_index;
 mod users;
 mod warnings;
 
@@ -41,6 +42,7 @@ use crate::cluster;
 use crate::membership::consensus_error;
 use crate::processes::Processes;
 use crate::supervision::Supervision;
+pub(crate) use table_index::TableClass;
 
 /// How long a new database waits for its replicas; they come after it too.
 const REPLICAS: Duration = Duration::from_secs(5);
@@ -75,7 +77,7 @@ pub struct ClusterAdmin {
     /// The incarnations of leaf processes that ran beside another one with their ID, by address.
     clones: Mutex<HashMap<String, u64>>,
     /// Databases as sessions see them, with the version of the catalog that they are of.
-    seen: Mutex<HashMap<String, (u64, Arc<cluster::Database>)>>,
+    seen: Mutex<HashMap<String, table_index::IndexedDatabase>>,
 }
 
 impl ClusterAdmin {
@@ -295,24 +297,6 @@ impl ClusterAdmin {
         self.database(&self.catalog().resolve(name).map_err(invalid)?.name)
     }
 
-    /// A database as it is now, by its storage name.
-    ///
-    /// # Errors
-    /// If there is none of this name.
-    pub fn database(&self, name: &str) -> Result<Arc<cluster::Database>> {
-        let catalog = self.catalog();
-        let key = name.to_lowercase();
-        let mut seen = self.seen.lock();
-        if let Some((version, database)) = seen.get(&key)
-            && *version == catalog.version
-        {
-            return Ok(database.clone());
-        }
-        let database = Arc::new(view_of(&catalog, name)?);
-        seen.insert(key, (catalog.version, database.clone()));
-        Ok(database)
-    }
-
     /// Changes the catalog alone; what leaves have to do for it is the caller's.
     pub(crate) fn change(&self, command: &Command) -> Result<()> {
         self.membership.change(command).map(drop)
@@ -353,7 +337,7 @@ fn view_of(catalog: &Catalog, name: &str) -> Result<cluster::Database> {
     catalog.database(name).map(|database| view(catalog, database)).map_err(invalid)
 }
 
-/// A database as sessions see it.
+/// The placement of a database as sessions see it. [`ClusterAdmin::database`] adds its tables and views.
 fn view(catalog: &Catalog, database: &CatalogDatabase) -> cluster::Database {
     let online =
         |id: &NodeId| catalog.leaves.get(id).filter(|leaf| leaf.state == LeafState::Online).map(|leaf| leaf.address.clone());
@@ -371,8 +355,8 @@ fn view(catalog: &Catalog, database: &CatalogDatabase) -> cluster::Database {
         reference: catalog.leaves.values().filter(|leaf| !leaf.behind).map(|leaf| leaf.address.clone()).collect(),
         detached: catalog.leaves.values().filter(|l| l.state == LeafState::Detached).map(|l| l.address.clone()).collect(),
         held: catalog.leaves.values().find(|leaf| leaf.receives).map(|leaf| leaf.address.clone()),
-        tables: Arc::new(database.tables.iter().map(|(key, definition)| (key.clone(), definition.table().clone())).collect()),
-        views: Arc::new(database.views.clone()),
+        tables: Arc::default(),
+        views: Arc::default(),
         read: None,
     }
 }

@@ -61,7 +61,7 @@ impl ClusterAdmin {
 
 /// The leaves must be distinct nodes of one cluster.
 fn check_identities(held: &BTreeMap<String, Holdings>, nodes: &BTreeMap<String, NodeInfo>) -> Result<()> {
-    let catalogs = || held.values().filter_map(|held| serde_json::from_slice::<Catalog>(&held.catalog).ok());
+    let catalogs = || held.values().filter_map(|held| Catalog::decode_copy(&held.catalog).ok());
     let related = |a: u64, b: u64| a == b || catalogs().any(|kept| kept.has_had_id(a) && kept.has_had_id(b));
     let identified: Vec<_> =
         nodes.iter().map(|(address, node)| (address, node.identity)).filter(|(_, id)| id.cluster != 0).collect();

@@ -13,10 +13,9 @@ use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::LeafService;
 use stoa_rpc::replication::Report;
 
-use super::ClusterAdmin;
 use super::moves::is_online;
 use super::probes::Majority;
-use super::reference::reference_tables;
+use super::{ClusterAdmin, TableClass};
 use crate::cluster::{Database, in_parallel};
 
 /// How long a coordinator relies on a confirmation. It is short because it adds to the failover time of writes.
@@ -35,15 +34,17 @@ pub(super) struct CatalogLease {
     witnesses: Vec<String>,
 }
 
-fn has_reference(catalog: &Catalog) -> bool {
-    catalog.databases.values().flat_map(reference_tables).next().is_some()
-}
-
 impl ClusterAdmin {
+    fn has_reference(&self, catalog: &Catalog) -> bool {
+        catalog.databases.keys().any(|name| self.has_tables(name, TableClass::Reference))
+    }
+
     /// Takes a leaf out if its REFERENCE tables were rolled back. Returns false while the leaf has to wait for that decision.
     pub(crate) fn compare_reference(&self, leaves: &LeafPool, id: NodeId) -> Result<bool> {
         let catalog = self.catalog();
-        let Some(leaf) = catalog.leaves.get(&id).filter(|leaf| has_reference(&catalog) && !leaf.behind) else { return Ok(true) };
+        let Some(leaf) = catalog.leaves.get(&id).filter(|leaf| self.has_reference(&catalog) && !leaf.behind) else {
+            return Ok(true);
+        };
         let read = || -> Result<_> {
             // Read before the leaf's state, so that a concurrent commit is not mistaken for a lost one.
             let watermarks = self.watermarks.lock();
@@ -81,7 +82,7 @@ impl ClusterAdmin {
     pub(crate) fn note_progress(&self, id: NodeId, report: &Report) {
         let catalog = self.catalog();
         self.watermarks.lock().screen(&catalog, report);
-        if let Some(leaf) = catalog.leaves.get(&id).filter(|_| has_reference(&catalog)) {
+        if let Some(leaf) = catalog.leaves.get(&id).filter(|_| self.has_reference(&catalog)) {
             let _ = self.note_reference(&self.leaves, id, &leaf.address);
         }
     }
@@ -154,7 +155,7 @@ impl ClusterAdmin {
             if (1..=catalog.version).contains(&version) {
                 return Ok(true);
             }
-            let Ok(kept) = serde_json::from_slice::<Catalog>(&leaf.holdings()?.catalog) else { return Ok(false) };
+            let Ok(kept) = Catalog::decode_copy(&leaf.holdings()?.catalog) else { return Ok(false) };
             let same = catalog.leaves.keys().all(|id| kept.is_online(*id) || !catalog.is_online(*id));
             Ok(kept.version >= version && (same || kept.version <= catalog.version))
         };

@@ -267,7 +267,7 @@ impl Rows for ClusterRows {
             let definition = Definition::new(TableDef::clone(&def));
             admin.change(&Command::CreateTable { database: database.clone(), definition })?;
         }
-        summaries.forget(&database);
+        summaries.forget(&database, &def.name);
         Ok(rows)
     }
 }

@@ -108,12 +108,21 @@ impl ClusterStore for Cluster {
     }
 
     fn forward(&self, sql: &str, cancel: &CancelToken) -> Result<Option<(Outcome, Option<u64>)>> {
+        self.forward_with_warnings(sql, cancel, &mut vec![])
+    }
+
+    fn forward_with_warnings(
+        &self,
+        sql: &str,
+        cancel: &CancelToken,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<(Outcome, Option<u64>)>> {
         let statement =
             ForLeader { user: self.user.clone(), database: self.database.clone(), sql: self.with_limits(sql, cancel) };
         // Only the leader knows whether it has committed, so it enforces the timeout.
         cancel.check()?;
         cancel.stop_timer();
-        let forwarded = self.shared.admin.forward(&statement, cancel)?;
+        let forwarded = self.shared.admin.forward(&statement, cancel, warnings)?;
         cancel.start_timer()?;
         Ok(forwarded)
     }
@@ -137,6 +146,19 @@ impl ClusterStore for Cluster {
     fn partitions_read(&self, query: &Query) -> Option<String> {
         let all = self.view().ok()?.masters.len();
         routing::partitions_read(query, all).map(|read| format!("reads {} of {}", read.len(), count(all, "partition")))
+    }
+
+    fn statistics_changed(&self, table: &str) -> Option<std::time::Instant> {
+        match self.elsewhere(table) {
+            Some((other, table)) => other.statistics_changed(table),
+            None => self.shared.statistics_changed(&*self.view().ok()?, self.key(table)),
+        }
+    }
+
+    fn prefetch_statistics(&self) {
+        if let Ok(database) = self.view() {
+            self.shared.prefetch_statistics(&database, &database.tables.keys().cloned().collect::<Vec<_>>());
+        }
     }
 
     fn send_definitions(&self) {

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use stoa_catalog::{Catalog, Command, FeatureLevel, Privilege, Scope};
 use stoa_columnstore::{SchemaChange, TableDef, decode_definition};
-use stoa_engine::{Dropped, Error, RecycleBin, Result, Store};
+use stoa_engine::{ClusterStore, Dropped, Error, RecycleBin, Result, Store};
 use stoa_rpc::leaf::{Change, REFERENCE};
 
 use super::{Cluster, Shared};
-use crate::admin::invalid;
+use crate::admin::{TableClass, invalid};
 
 impl RecycleBin for Cluster {
     fn retention(&self) -> Duration {
@@ -23,8 +23,8 @@ impl RecycleBin for Cluster {
             if database.dropped().is_some() {
                 entries.push(Dropped::Database(database.sql_name().to_owned()));
             } else {
-                let dropped = database.tables.values().filter(|definition| definition.table().is_dropped());
-                entries.extend(dropped.map(|definition| Dropped::Table(self.seen(definition.table(), database.sql_name()))));
+                let dropped = self.shared.admin.tables_of(&database.name, TableClass::Dropped);
+                entries.extend(dropped.iter().map(|def| Dropped::Table(self.seen(def, database.sql_name()))));
             }
         }
         entries
@@ -39,6 +39,7 @@ impl RecycleBin for Cluster {
     fn database_bytes(&self, key: &str) -> u64 {
         self.shared.admin.catalog().resolve_any(key).map_or(0, |database| {
             let cluster = Cluster::internal(&database.name, &self.shared);
+            cluster.prefetch_statistics();
             database.tables.keys().map(|table| cluster.bytes(table)).sum()
         })
     }
@@ -92,7 +93,7 @@ fn check_name(name: &str) -> Result<()> {
 /// Deletes the purged tables that a leaf still has because it was unreachable. Only the leader calls it.
 pub(crate) fn delete_purged_tables(shared: &Shared, address: &str) -> Result<()> {
     let leaf = shared.leaves.leaf(address)?;
-    let held = leaf.holdings()?;
+    let held = leaf.dropped_holdings()?;
     // A table gets its name in the recycle bin after the catalog has it, so the catalog must be read second.
     shared.admin.confirm()?;
     let catalog = shared.admin.catalog();
@@ -108,5 +109,8 @@ pub(crate) fn delete_purged_tables(shared: &Shared, address: &str) -> Result<()>
 fn is_purged(catalog: &Catalog, database: &str, held: &TableDef) -> bool {
     let is_same = |def: &TableDef| def.name == held.name || def.was_called(&held.name) || def.continues(held);
     held.is_dropped()
-        && catalog.database(database).is_ok_and(|database| !database.tables.values().any(|known| is_same(known.table())))
+        && catalog.database(database).is_ok_and(|database| {
+            !database.tables.contains_key(&held.name.to_lowercase())
+                && !database.tables.values().any(|known| is_same(known.table()))
+        })
 }

@@ -12,7 +12,7 @@ use stoa_rpc::leaf::Change;
 use stoa_rpc::{Cause, Failure, FailureKind};
 
 use super::Cluster;
-use crate::admin::Claim;
+use crate::admin::{Claim, TableClass};
 
 /// A change with its database, in whose terms it names tables.
 type Placed = (Cluster, SchemaChange);
@@ -163,7 +163,10 @@ impl Cluster {
         if let Err(error) = sent {
             tracing::warn!(table = change.name(), %error, "a leaf missed a schema change, and will receive it when the table is used");
         }
-        self.storage_name().iter().for_each(|database| self.shared.summaries.forget(database));
+        // Statistics that were fetched since the commit may be those of the former table.
+        if let (Some(def), Ok(database)) = (&def, self.storage_name()) {
+            self.shared.summaries.forget(&database, &def.name);
+        }
         Ok(())
     }
 
@@ -186,7 +189,9 @@ impl Cluster {
     /// Sends the leaves the definition of a table that had a name, before another one gets it.
     pub(super) fn send_renamed(&self, name: &str) -> Result<()> {
         let database = self.view()?;
-        for table in database.tables.values().filter(|table| table.was_called(name)) {
+        for table in
+            self.shared.admin.tables_of(&database.name, TableClass::Renamed).iter().filter(|table| table.was_called(name))
+        {
             // A partition that kept it under that name would lose its rows.
             if !table.reference {
                 database.placement()?;

@@ -1,11 +1,9 @@
 //! Statistics of a cluster's tables: what the leaves know, put together.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+mod cache;
 
-use parking_lot::Mutex;
+use std::collections::BTreeMap;
+
 use stoa_columnstore::{CoarseSketch, TableDef};
 use stoa_engine::Result;
 use stoa_plan::codec::{TableSummary, decode_statistics};
@@ -14,85 +12,30 @@ use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use super::Database;
 use super::fragments::in_parallel;
+pub use cache::Summaries;
 
-/// How long statistics are good for: only plans hang on them, never results.
-const FRESH: Duration = Duration::from_secs(10);
-/// The pause after leaves did not answer.
-const FAILED: Duration = Duration::from_secs(1);
+/// Bounds the size of a reply.
+const TABLES_PER_CALL: usize = 512;
 /// Distinct values by rows from which on no value seems to come twice.
 const UNIQUE: f64 = 0.95;
 /// From this share on the sketches of two keys are within their error of having no value in common.
 const DISJOINT: f64 = 0.9;
 
-type ByTable = Arc<BTreeMap<String, TableSummary>>;
-
-/// Statistics that were asked for lately, by database.
-#[derive(Default)]
-pub struct Summaries {
-    lately: Mutex<HashMap<String, Asked>>,
-    /// Counts how often they were other ones.
-    version: AtomicU64,
-}
-
-#[derive(Clone)]
-struct Asked {
-    until: Instant,
-    /// The leaves did not answer: these are older, or none.
-    failed: bool,
-    tables: ByTable,
-    version: u64,
-}
-
-impl Summaries {
-    /// The statistics of a database, by table in lower case; asks the leaves if they are old. If those do not answer, the old ones are
-    /// good enough.
-    pub(super) fn get(&self, database: &Database, pool: &LeafPool) -> ByTable {
-        self.asked(database, pool).tables
-    }
-
-    /// A number that stays as long as the statistics of a database do.
-    pub(super) fn version(&self, database: &Database, pool: &LeafPool) -> u64 {
-        self.asked(database, pool).version
-    }
-
-    fn asked(&self, database: &Database, pool: &LeafPool) -> Asked {
-        let known = self.lately.lock().get(&database.name).cloned();
-        if let Some(asked) = &known
-            && Instant::now() < asked.until
-            && (asked.failed || database.tables.iter().all(|(name, def)| asked.tables.contains_key(name) || def.is_dropped()))
-        {
-            return asked.clone();
-        }
-        let answer = ask(database, pool);
-        let failed = answer.is_err();
-        let until = Instant::now() + if failed { FAILED } else { FRESH };
-        let asked = match (known, answer) {
-            (Some(same), Err(_)) => Asked { until, failed, ..same },
-            (Some(same), Ok(tables)) if *same.tables == tables => Asked { until, failed, ..same },
-            (_, tables) => {
-                let version = self.version.fetch_add(1, Ordering::Relaxed);
-                Asked { until, failed, tables: Arc::new(tables.unwrap_or_default()), version }
-            }
-        };
-        self.lately.lock().insert(database.name.clone(), asked.clone());
-        asked
-    }
-
-    /// The next query reads new ones.
-    pub(super) fn forget(&self, database: &str) {
-        self.lately.lock().remove(database);
-    }
-}
-
-fn ask(database: &Database, pool: &LeafPool) -> Result<BTreeMap<String, TableSummary>> {
+/// Fetches the statistics of some tables, by name in lower case.
+fn ask(database: &Database, tables: &[String], pool: &LeafPool) -> Result<BTreeMap<String, TableSummary>> {
     let placement: Vec<(String, Vec<u32>)> = database.placement()?.into_iter().collect();
     let parts = in_parallel(&placement, |(address, ordinals)| {
-        let bytes = pool.leaf(address)?.statistics(&database.name, ordinals)?;
-        decode_statistics(&bytes).map_err(|e| Failure::new(FailureKind::Fatal, format!("leaf {address}: {e}")))
+        let (leaf, mut all) = (pool.leaf(address)?, BTreeMap::new());
+        for tables in tables.chunks(TABLES_PER_CALL) {
+            let found = decode_statistics(&leaf.table_statistics(&database.name, ordinals, tables)?);
+            let found = found.map_err(|e| Failure::new(FailureKind::Fatal, format!("leaf {address}: {e}")))?;
+            // An older leaf returns every table each time.
+            all.extend(found.into_iter().map(|summary| (summary.name.to_lowercase(), summary)));
+        }
+        Ok(all)
     })?;
     let mut merged: BTreeMap<String, TableSummary> = BTreeMap::new();
-    for summary in parts.into_iter().flatten() {
-        let key = summary.name.to_lowercase();
+    for (key, summary) in parts.into_iter().flatten() {
         let Some(def) = database.tables.get(&key) else { continue };
         match merged.remove(&key) {
             None => drop(merged.insert(key, summary)),

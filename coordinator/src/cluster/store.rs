@@ -105,15 +105,14 @@ impl Store for Cluster {
             return other.statistics(table);
         }
         let database = self.view().ok()?;
-        Some(self.shared.summaries.get(&database, &self.shared.leaves).get(&table.to_lowercase())?.statistics.clone())
+        Some(self.shared.summary(&database, self.key(table))?.statistics.clone())
     }
 
     fn bytes(&self, table: &str) -> u64 {
         if let Some((other, table)) = self.elsewhere(table) {
             return other.bytes(table);
         }
-        let summaries = self.view().map(|database| self.shared.summaries.get(&database, &self.shared.leaves));
-        summaries.ok().and_then(|all| all.get(&table.to_lowercase()).map(|s| s.bytes)).unwrap_or(0)
+        self.view().ok().and_then(|database| self.shared.summary(&database, self.key(table))).map_or(0, |summary| summary.bytes)
     }
 
     fn create_table(&self, def: TableDef) -> Result<()> {
@@ -214,12 +213,11 @@ impl Store for Cluster {
     }
 
     fn plan_basis(&self) -> Option<PlanBasis> {
-        let database = self.view().ok()?;
-        let statistics = self.shared.summaries.version(&database, &self.shared.leaves);
+        self.view().map(drop).ok()?;
         let scope = format!("{}\n{}", self.user, self.database);
         // Cached plans were authorized for the current user of that name.
         let catalog = self.shared.admin.catalog();
-        (!self.principal.is_dropped(&catalog)).then_some(PlanBasis { scope, definitions: catalog.version, statistics })
+        (!self.principal.is_dropped(&catalog)).then_some(PlanBasis { scope, definitions: catalog.version, statistics: 0 })
     }
 
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
@@ -333,7 +331,7 @@ impl Store for Cluster {
             transaction.truncate(&def)?;
             Box::new(transaction).commit(cancel)
         })?;
-        self.shared.summaries.forget(&self.storage_name()?);
+        self.shared.summaries.forget(&self.storage_name()?, &self.key(table));
         Ok(())
     }
 

@@ -30,7 +30,7 @@ impl Observer {
         gauge!("stoa_partitions_offline").set(all(&|database| catalog.offline(database).len()));
         gauge!("stoa_partitions_without_replica").set(all(&|database| catalog.without_replica(database).len()));
         gauge!("stoa_clock_difference_seconds").set(difference(&standing));
-        gauge!("stoa_ttl_paused_tables").set(crate::ttl::warnings(&catalog).count() as f64);
+        gauge!("stoa_ttl_paused_tables").set(crate::ttl::warnings(&self.admin).len() as f64);
         stoa_engine::ttl_counters().into_iter().for_each(|(name, value)| counter!(name).absolute(value));
         self.record_databases(&catalog, &standing);
         self.record_fencing(&catalog);

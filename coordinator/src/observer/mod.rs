@@ -62,6 +62,7 @@ impl Observer {
         }
         let standing = self.standing.lock().clone();
         let mut all = troubles(&catalog, &standing, self.admin.majority());
+        all.extend(crate::ttl::warnings(&self.admin).into_iter().map(troubles::of_expiry));
         all.extend(troubles::of_fencing(&catalog, &self.admin.monitor().verdicts(&catalog)));
         all.extend(self.admin.monitor().unreachable(&catalog).into_iter().map(troubles::of_unreachable));
         all

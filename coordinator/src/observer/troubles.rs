@@ -72,8 +72,12 @@ pub(super) fn troubles(catalog: &Catalog, standing: &Standing, majority: Majorit
     of_coordinators(catalog, standing, majority, &mut add);
     of_leaves(catalog, standing, &mut add);
     of_databases(catalog, &mut add);
-    crate::ttl::warnings(catalog).for_each(|text| add(Subject::Expiry(text.clone()), text));
     all
+}
+
+/// The warning about a table whose expiry is paused.
+pub(super) fn of_expiry(text: String) -> Trouble {
+    Trouble { subject: Subject::Expiry(text.clone()), text }
 }
 
 fn of_coordinators(catalog: &Catalog, standing: &Standing, majority: Majority, add: &mut dyn FnMut(Subject, String)) {

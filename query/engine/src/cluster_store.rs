@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Instant;
 
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
@@ -113,6 +114,27 @@ pub trait ClusterStore {
     /// # Errors
     /// Those of the statement, or that there is no leader.
     fn forward(&self, sql: &str, cancel: &CancelToken) -> Result<Option<(Outcome, Option<u64>)>>;
+
+    /// As [`ClusterStore::forward`], and collects the warnings that the statement raised on the leader.
+    ///
+    /// # Errors
+    /// As [`ClusterStore::forward`].
+    fn forward_with_warnings(
+        &self,
+        sql: &str,
+        cancel: &CancelToken,
+        _warnings: &mut Vec<String>,
+    ) -> Result<Option<(Outcome, Option<u64>)>> {
+        self.forward(sql, cancel)
+    }
+
+    /// When the statistics of a table last changed enough to outdate cached plans.
+    fn statistics_changed(&self, _table: &str) -> Option<Instant> {
+        None
+    }
+
+    /// Fetches the statistics of all tables of the database together, before they are listed.
+    fn prefetch_statistics(&self) {}
 
     /// Whether the session runs a statement that another coordinator has forwarded.
     fn is_forwarded(&self) -> bool {

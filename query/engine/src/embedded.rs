@@ -184,7 +184,7 @@ impl Store for Embedded {
     fn view(&self, name: &str) -> Option<String> {
         let name = self.names.kept(name);
         databases::check_view_name(&name).ok()?;
-        self.database.views().into_iter().find(|(view, _)| view.eq_ignore_ascii_case(&name)).map(|(_, text)| text)
+        self.database.view(&name)
     }
 
     fn database_name(&self) -> &str {

@@ -18,7 +18,7 @@ pub(super) fn directories(root: &Path, databases: &Path) -> Result<Found> {
         return Err(StorageError::Locked { path: root.to_owned(), pid: None }.into());
     };
     // Without it the number of partitions of a database is unknown.
-    let catalog: Catalog = kept_catalog(root).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+    let catalog: Catalog = kept_catalog(root).and_then(|bytes| Catalog::decode_copy(&bytes).ok()).unwrap_or_default();
     let mut found = Vec::new();
     for database in folders(databases)? {
         let partitions = catalog.database(&name(&database)).map_or(0, |database| database.partitions.len() as u32);

@@ -12,9 +12,10 @@ use stoa_schema::leaf_capnp::{gate, leaf};
 use super::delivery::RemoteDelivery;
 use super::load::RemoteLoad;
 use super::messages::{
-    read_decision, read_entered, read_loading, read_merge_status, read_statistics, read_status, write_change, write_resolution,
+    read_decision, read_entered, read_loading, read_merge_status, read_status, write_change, write_resolution,
     write_storage_request,
 };
+use super::metadata::{self, CatalogReply, CatalogUpdate};
 use super::repair::{SegmentFindings, SegmentRequest, call_failed, read_findings, read_part};
 use super::{
     Acknowledgement, Beginning, Change, DatabaseStatus, Delivery, FragmentRequest, Freshness, InDoubt, LeafQuery, LeafService,
@@ -245,14 +246,20 @@ impl LeafService for RemoteLeaf {
     }
 
     fn statistics(&self, database: &str, ordinals: &[u32]) -> Result<Vec<u8>> {
-        let (database, ordinals) = (database.to_owned(), ordinals.to_vec());
-        self.open.remote.call(self.silence, move |leaf| async move {
-            let mut request = leaf.statistics_request();
-            request.get().set_database(&database);
-            request.get().set_ordinals(&ordinals[..])?;
-            let response = request.send().promise.await?;
-            read_statistics(response.get()?.get_result()?)
-        })
+        self.table_statistics(database, ordinals, &[])
+    }
+
+    fn table_statistics(&self, database: &str, ordinals: &[u32], tables: &[String]) -> Result<Vec<u8>> {
+        let (database, ordinals, tables) = (database.to_owned(), ordinals.to_vec(), tables.to_vec());
+        self.open.remote.call(self.silence, move |leaf| metadata::statistics(leaf, database, ordinals, tables))
+    }
+
+    fn store_catalog(&self, update: CatalogUpdate) -> Result<CatalogReply> {
+        self.open.remote.call(SHORT, move |leaf| metadata::store_catalog(leaf, update))
+    }
+
+    fn dropped_holdings(&self) -> Result<Holdings> {
+        self.open.remote.call(SHORT, metadata::dropped_holdings)
     }
 
     fn begin_transaction(&self, setup: TransactionSetup) -> Result<Arc<dyn LeafTransaction>> {

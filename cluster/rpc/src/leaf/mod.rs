@@ -4,6 +4,7 @@ pub(crate) mod client;
 mod delivery;
 pub(crate) mod load;
 pub(crate) mod messages;
+mod metadata;
 mod repair;
 pub(crate) mod server;
 
@@ -19,6 +20,7 @@ use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo,
 pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
+pub use metadata::{CatalogReply, CatalogUpdate};
 pub use repair::{SegmentFindings, SegmentRequest};
 pub use stoa_replication::REFERENCE;
 
@@ -120,6 +122,30 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If the database or a partition is not here.
     fn statistics(&self, database: &str, ordinals: &[u32]) -> Result<Vec<u8>>;
+
+    /// As [`LeafService::statistics`], for the named tables; without names, for all. An older leaf always returns all.
+    ///
+    /// # Errors
+    /// If the database or a partition is not here.
+    fn table_statistics(&self, database: &str, ordinals: &[u32], _tables: &[String]) -> Result<Vec<u8>> {
+        self.statistics(database, ordinals)
+    }
+
+    /// Updates its copy of the catalog. Needs feature level 1.
+    ///
+    /// # Errors
+    /// If the update is outdated, comes from another cluster, or cannot be written.
+    fn store_catalog(&self, _update: CatalogUpdate) -> Result<CatalogReply> {
+        Ok(CatalogReply::NeedsFull)
+    }
+
+    /// As [`LeafService::holdings`], but it may omit everything except the tables in the recycle bin.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    fn dropped_holdings(&self) -> Result<Holdings> {
+        self.holdings()
+    }
 
     /// Begins to change rows. Dropped before it is prepared or committed, the transaction has changed nothing.
     ///

@@ -174,9 +174,14 @@ impl leaf::Server for LeafServer {
         let params = params.get()?;
         let database = params.get_database()?.to_string()?;
         let ordinals: Vec<u32> = params.get_ordinals()?.iter().collect();
-        let service = self.service.clone();
-        write_statistics(blocking(move || service.statistics(&database, &ordinals)).await, results.get().init_result());
+        let (service, tables) = (self.service.clone(), read_texts(params.get_tables()?)?);
+        let statistics = blocking(move || service.table_statistics(&database, &ordinals, &tables)).await;
+        write_statistics(statistics, results.get().init_result());
         Ok(())
+    }
+
+    async fn store_catalog(self: Rc<Self>, params: leaf::StoreCatalogParams, to: leaf::StoreCatalogResults) -> capnp::Result<()> {
+        super::metadata::serve_catalog(self.service.clone(), params, to).await
     }
 
     async fn begin_transaction(
@@ -386,9 +391,10 @@ impl leaf::Server for LeafServer {
         Ok(())
     }
 
-    async fn holdings(self: Rc<Self>, _: leaf::HoldingsParams, mut results: leaf::HoldingsResults) -> capnp::Result<()> {
-        let service = self.service.clone();
-        replication_messages::write_holdings(blocking(move || service.holdings()).await, results.get().init_result());
+    async fn holdings(self: Rc<Self>, params: leaf::HoldingsParams, mut results: leaf::HoldingsResults) -> capnp::Result<()> {
+        let (service, only_dropped) = (self.service.clone(), params.get()?.get_only_dropped());
+        let holdings = blocking(move || if only_dropped { service.dropped_holdings() } else { service.holdings() }).await;
+        replication_messages::write_holdings(holdings, results.get().init_result());
         Ok(())
     }
 

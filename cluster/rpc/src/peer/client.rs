@@ -12,7 +12,7 @@ use super::messages::{read_decided, read_entered, read_process, read_status, wri
 use super::{Decided, ForLeader, ListedProcess, PeerService, PeerStatus};
 use crate::connection::{Connection, Connections, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
 use crate::identity::{NodeDirectory, read_node_info, write_node_info};
-use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello};
+use crate::messages::{Hello, newer_call, read_done, read_listing, read_texts, write_hello};
 use crate::session::Cancelled;
 use crate::{Failure, Io, Result, Security, row_stream};
 
@@ -105,11 +105,16 @@ impl PeerService for RemotePeer {
     }
 
     fn decide(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<Decided> {
+        Ok(self.decide_with_warnings(statement, cancelled)?.0)
+    }
+
+    fn decide_with_warnings(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<(Decided, Vec<String>)> {
         let statement = statement.clone();
         let outcome = self.remote.start(move |peer| async move {
             let mut request = peer.decide_request();
             write_for_leader(&statement, request.get());
-            read_decided(request.send().promise.await?.get()?.get_result()?)
+            let response = request.send().promise.await?;
+            Ok((read_decided(response.get()?.get_result()?)?, read_texts(response.get()?.get_warnings()?)?))
         });
         let (_, nothing) = mpsc::channel::<()>(1);
         row_stream::drain(nothing, outcome, &mut |_| match cancelled.load(Ordering::Relaxed) {

@@ -37,6 +37,14 @@ pub trait PeerService: Send + Sync {
     /// Those of the statement.
     fn decide(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<Decided>;
 
+    /// As [`PeerService::decide`], with the warnings of the statement.
+    ///
+    /// # Errors
+    /// As [`PeerService::decide`].
+    fn decide_with_warnings(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<(Decided, Vec<String>)> {
+        Ok((self.decide(statement, cancelled)?, vec![]))
+    }
+
     /// Whether it can apply batches of catalog commands.
     fn has_atomic_ddl(&self) -> bool {
         true

@@ -52,8 +52,11 @@ impl peer::Server for PeerServer {
         let statement = read_for_leader(params.get()?)?;
         let (service, cancelled) = (self.service()?, Cancelled::default());
         let _guard = CancelOnDrop(cancelled.clone());
-        let decided = blocking(move || service.decide(&statement, &cancelled)).await;
-        write_decided(decided, results.get().init_result());
+        let decided = blocking(move || service.decide_with_warnings(&statement, &cancelled)).await;
+        if let Some((_, warnings)) = decided.as_ref().ok().filter(|(_, warnings)| !warnings.is_empty()) {
+            results.get().set_warnings(&warnings[..])?;
+        }
+        write_decided(decided.map(|(decided, _)| decided), results.get().init_result());
         Ok(())
     }
 

@@ -285,7 +285,7 @@ pub(crate) fn write_holdings(outcome: Result<Holdings>, to: holdings::Builder<'_
     }
 }
 
-pub(super) fn read_holdings(from: holdings::Reader<'_>) -> Result<Holdings> {
+pub(crate) fn read_holdings(from: holdings::Reader<'_>) -> Result<Holdings> {
     let read = |from: holdings::copy::Reader<'_>| {
         Ok(HeldCopy {
             database: from.get_database()?.to_string()?,

@@ -38,7 +38,7 @@ impl Load {
         let TableWriter { database, table, creates, rows, prepared: segments, mut flushes, .. } = writer;
         // The check reads the new files, which a move may have deleted.
         database.check_master(&database.head.lock())?;
-        let now = database.tables().into_iter().find(|now| now.id == table.id);
+        let now = database.catalog().table_of(table.id).cloned();
         let now = now.as_ref().unwrap_or(&table);
         let checked = unique::check(now, &altered(&segments, &table, now), flushes.take_origins())?;
         Ok(Load { checked, table, creates, rows, segments, database })

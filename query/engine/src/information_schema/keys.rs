@@ -17,7 +17,7 @@ pub(super) const REFERENTIAL: &str = "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONST
 
 pub(super) fn statistics(source: &Source<'_>) -> Rows {
     let mut all = vec![];
-    for table in source.tables()? {
+    for table in source.tables_with_statistics()? {
         let unique = table.def.unique_keys.iter().map(|key| (&key.name, &key.columns, true));
         for (name, columns, is_unique) in
             unique.chain(table.def.indexes().iter().map(|index| (&index.name, &index.columns, false)))

@@ -123,6 +123,12 @@ impl Source<'_> {
         Ok(all)
     }
 
+    /// The same, for listings that show statistics.
+    fn tables_with_statistics(&self) -> Result<Vec<Listed>> {
+        self.databases()?.iter().filter_map(|(_, store)| store.cluster()).for_each(crate::ClusterStore::prefetch_statistics);
+        self.tables()
+    }
+
     /// The views that the user may see: database, name and text.
     fn views(&self) -> Result<Vec<(String, String, String)>> {
         let mut all = vec![];

@@ -39,7 +39,7 @@ pub(super) fn tables(source: &Source<'_>) -> Rows {
         row.extend([null(), null(), null(), null(), text(COLLATION), null(), text(""), text("")]);
         all.push(row);
     }
-    for table in source.tables()? {
+    for table in source.tables_with_statistics()? {
         let rows = table.store.statistics(&table.def.name).map_or(0, |statistics| statistics.rows);
         let mut row = texts([CATALOG, &table.database, &table.def.name, "BASE TABLE", ENGINE]).to_vec();
         row.extend([number(10), text("Dynamic")].into_iter().chain(sizes(rows, table.store.bytes(&table.def.name))));
@@ -83,5 +83,5 @@ pub(super) fn partitions(source: &Source<'_>) -> Rows {
         row.extend([Value::Null, Value::Null, Value::Null, Value::Null, text(""), text(""), Value::Null]);
         row
     };
-    Ok(source.tables()?.into_iter().map(row).collect())
+    Ok(source.tables_with_statistics()?.into_iter().map(row).collect())
 }

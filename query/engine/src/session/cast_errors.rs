@@ -4,6 +4,7 @@
 //! instead of such values and their texts beside them: the first row that has one without the other is the one at fault.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use stoa_columnstore::{RowNames, TableDef};
@@ -41,17 +42,17 @@ impl CastQuery {
     pub fn kept(session: &Session, text: &str, bind: impl FnOnce() -> Result<(Query, bool)>) -> Result<CastQuery> {
         let (basis, plans) = (session.plan_basis(), session.store.plans());
         let [planned, bound] = ["PLANNED", "BOUND"].map(|form| Shape::of(text).under(form));
-        let get = |shape, basis| plans.get(shape, basis);
         if let Some(basis) = &basis
-            && let (Some(plan), Some(bound)) = (get(&planned, basis), get(&bound, basis))
+            && let (Some(plan), Some(bound)) = (session.cached_plan(&planned, basis), plans.get(&bound, basis))
         {
             return Ok(CastQuery { bound, plan });
         }
+        let began = Instant::now();
         let (query, timeless) = bind()?;
         let query = CastQuery::plan(session, query)?;
         if let (true, Some(basis)) = (timeless, basis) {
-            plans.put(&bound, Sharing::only(&bound), basis.clone(), query.bound.clone());
-            plans.put(&planned, Sharing::only(&planned), basis, query.plan.clone());
+            plans.put(&bound, Sharing::only(&bound), basis.clone(), began, query.bound.clone());
+            plans.put(&planned, Sharing::only(&planned), basis, began, query.plan.clone());
         }
         Ok(query)
     }
@@ -66,17 +67,18 @@ impl CastQuery {
         let (basis, plans) = (session.plan_basis(), session.store.plans());
         let (Some((shape, _)), Some(basis)) = (shape_of, basis) else { return CastQuery::plan(session, bind(None)?.0) };
         let [planned, bound] = ["PLANNED", "BOUND"].map(|form| shape.under(form));
-        if let (Some(plan), Some(bound)) = (plans.get(&planned, &basis), plans.get(&bound, &basis)) {
+        if let (Some(plan), Some(bound)) = (session.cached_plan(&planned, &basis), plans.get(&bound, &basis)) {
             return Ok(CastQuery { bound, plan });
         }
+        let began = Instant::now();
         let (query, timeless, sharing) = bind(shape_of)?;
         let plan = Arc::new(sharing.undefine(session.physical(sharing.define(query.clone(), shape))?));
         let (query, values) = (Arc::new(query), sharing.values(shape.literals()).unwrap_or_default());
         let own = |plan: &Arc<Query>| if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
         let found = CastQuery { bound: own(&query), plan: own(&plan) };
         if timeless {
-            plans.put(&bound, sharing.clone(), basis.clone(), query);
-            plans.put(&planned, sharing, basis, plan);
+            plans.put(&bound, sharing.clone(), basis.clone(), began, query);
+            plans.put(&planned, sharing, basis, began, plan);
         }
         Ok(found)
     }

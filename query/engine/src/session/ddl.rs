@@ -248,6 +248,9 @@ pub(super) fn drop_views(session: &Session, names: &[String], if_exists: bool) -
 }
 
 pub(super) fn show_tables(session: &Session) -> Result<Outcome> {
+    if let Some(cluster) = session.store.cluster() {
+        cluster.prefetch_statistics();
+    }
     let mut rows = Vec::new();
     for table in session.store.tables().iter().filter(|table| is_listed(&*session.store, &table.name)) {
         let kind = if table.reference { "REFERENCE" } else { "SHARDED" };

@@ -79,6 +79,15 @@ impl Session {
         }
     }
 
+    /// Adds the leader's warnings, except those already raised here. The leader runs statements as for a MySQL client; other clients
+    /// find its notices in the message.
+    pub(super) fn add_forwarded_warnings(&self, mut warnings: Vec<String>) {
+        warnings.retain(|warning| self.mysql && !self.diagnostics.lock().warnings.contains(warning));
+        for warning in warnings {
+            self.warn(warning);
+        }
+    }
+
     pub(super) fn set_changed_rows(&self, rows: u64) {
         self.set_affected_rows(Some(rows));
     }

@@ -118,15 +118,6 @@ fn has_default_name(def: &TableDef, key: &UniqueKey) -> bool {
     key.name == NewKey::PRIMARY || key.name.eq_ignore_ascii_case(&columns.join("_"))
 }
 
-/// Repeats the leader's warnings about skipped indexes, which arrive only as a part of its message.
-pub(super) fn warn_forwarded(session: &Session, outcome: &Outcome) {
-    if session.mysql
-        && let Outcome::Done(message) = outcome
-    {
-        message.split("; ").filter(|part| part.starts_with(SKIPPED)).for_each(|notice| session.warn(notice.to_owned()));
-    }
-}
-
 /// Why the store cannot have indexes yet.
 pub(super) fn unavailable(session: &Session) -> Option<&'static str> {
     session.store.cluster().filter(|cluster| !cluster.supports_indexes()).map(|_| NOT_UPGRADED)

@@ -1,6 +1,7 @@
 //! Queries that run by the plan cache: the plan of a text is kept for later texts of its shape.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Query;
@@ -29,7 +30,7 @@ impl Session {
                 found => Some(found.and_then(|(schema, batches)| out.send(Outcome::Rows { schema, batches }))),
             };
         }
-        let plan = self.store.plans().get(shape, &self.plan_basis()?)?;
+        let plan = self.cached_plan(shape, &self.plan_basis()?)?;
         match self.limit(Workload::Select, cancel, |cancel| self.catch_panic(|| self.rows(&plan, cancel, progress, out))) {
             Err(error) if error.is_altered() => None,
             done => Some(done),
@@ -54,12 +55,13 @@ impl Session {
     /// The plan of a query that is all of a text: kept for the next time if it will be right then.
     fn plan_to_keep(&self, query: &QueryText, shape: &Shape, sql: &str) -> Result<Arc<Query>> {
         let Some(basis) = self.plan_basis() else { return self.plan(query).map(Arc::new) };
+        let began = Instant::now();
         let (bound, timeless, sharing) = stoa_sql::bind_shared(query, &self.view(), shape, sql)?;
         let plan = Arc::new(sharing.undefine(self.physical(sharing.define(bound, shape))?));
         let values = sharing.values(shape.literals()).unwrap_or_default();
         let own = if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
         if timeless {
-            self.store.plans().put(shape, sharing, basis, plan);
+            self.store.plans().put(shape, sharing, basis, began, plan);
         }
         Ok(own)
     }

@@ -399,7 +399,6 @@ impl Session {
         }
         match self.run_on_leader(statement, text, cancel)? {
             Some((outcome, changed)) => {
-                indexes::warn_forwarded(self, &outcome);
                 self.set_affected_rows(changed);
                 out.send(outcome)
             }

@@ -10,6 +10,7 @@ use std::collections::{HashMap, HashSet};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Instant;
 
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -49,7 +50,35 @@ pub struct Plans {
     /// The version of a data directory's segments that the plans were last checked against,
     segments_version: AtomicU64,
     /// and a fingerprint of each table's segments at that time.
-    segments: Mutex<HashMap<u64, (usize, u64)>>,
+    segments: Mutex<Fingerprints>,
+}
+
+#[derive(Default)]
+struct Fingerprints {
+    /// See [`Database::changed_tables`].
+    stamp: u64,
+    /// The number of segments and the sum of their IDs, by table ID.
+    tables: HashMap<u64, (usize, u64)>,
+    /// The size of `tables` from which it is rebuilt without the dropped ones.
+    max_tables: usize,
+}
+
+impl Fingerprints {
+    /// Returns the names of the tables whose segments have changed since the last call.
+    fn update(&mut self, database: &Database) -> HashSet<String> {
+        let mut changed = HashSet::new();
+        for table in database.changed_tables(&mut self.stamp) {
+            let fingerprint = (table.segments().count(), table.segments().map(|segment| segment.id()).sum());
+            if self.tables.insert(table.id, fingerprint).unwrap_or_default() != fingerprint {
+                changed.insert(TableName::decode(table.name()).table.to_lowercase());
+            }
+        }
+        if self.tables.len() > self.max_tables {
+            self.tables = database.tables().iter().filter_map(|table| self.tables.remove_entry(&table.id)).collect();
+            self.max_tables = 2 * self.tables.len();
+        }
+        changed
+    }
 }
 
 /// A plan for texts of one shape.
@@ -61,6 +90,8 @@ pub(super) struct Kept {
     internal: bool,
     /// The segments of one of its tables have changed.
     stale: AtomicBool,
+    /// When planning began.
+    began: Instant,
     plan: Arc<Query>,
     /// The same, if it may read no more than a few rows.
     pub small: Option<SmallQuery>,
@@ -69,6 +100,10 @@ pub(super) struct Kept {
 impl Kept {
     fn is_valid(&self, basis: &PlanBasis) -> bool {
         self.basis == *basis && !self.stale.load(Ordering::Relaxed)
+    }
+
+    fn with_values(&self, values: &Values) -> Arc<Query> {
+        if values.is_empty() { self.plan.clone() } else { Arc::new(self.plan.with_values(values)) }
     }
 
     /// The values of its parameters, if it is right for these literals on this basis.
@@ -94,14 +129,7 @@ impl Plans {
             return;
         }
         let Some(mut known) = self.segments.try_lock() else { return };
-        let (before, mut changed) = (std::mem::take(&mut *known), HashSet::new());
-        for table in database.tables() {
-            let fingerprint = (table.segments().count(), table.segments().map(|segment| segment.id()).sum());
-            known.insert(table.id, fingerprint);
-            if before.get(&table.id).copied().unwrap_or_default() != fingerprint {
-                changed.insert(TableName::decode(table.name()).table.to_lowercase());
-            }
-        }
+        let changed = known.update(database);
         for kept in self.shapes.lock().iter().flat_map(|(_, plans)| plans) {
             if kept.plan.scans().iter().any(|scan| changed.contains(&scan.name().table.to_lowercase())) {
                 kept.stale.store(true, Ordering::Relaxed);
@@ -113,7 +141,7 @@ impl Plans {
     /// The plan of a text, if one was made on this basis that is right for its literals.
     pub(super) fn get(&self, shape: &Shape, basis: &PlanBasis) -> Option<Arc<Query>> {
         let (kept, values) = self.find(shape, shape.literals(), basis)?;
-        Some(if values.is_empty() { kept.plan.clone() } else { Arc::new(kept.plan.with_values(&values)) })
+        Some(kept.with_values(&values))
     }
 
     /// The plan for a text of this shape with these literals, and the values of its parameters.
@@ -130,7 +158,7 @@ impl Plans {
     }
 
     /// Keeps a plan for the texts of a shape that it is right for.
-    pub(super) fn put(&self, shape: &Shape, sharing: Sharing, basis: PlanBasis, plan: Arc<Query>) {
+    pub(super) fn put(&self, shape: &Shape, sharing: Sharing, basis: PlanBasis, began: Instant, plan: Arc<Query>) {
         if shape.key().len() > MAX_TEXT {
             return;
         }
@@ -149,6 +177,7 @@ impl Plans {
             dialect,
             internal: shape.is_internal(),
             stale: false.into(),
+            began,
             small: SmallQuery::new(&plan),
             plan,
         }));
@@ -156,17 +185,29 @@ impl Plans {
 }
 
 impl Session {
+    /// As [`Plans::get`], unless a cluster has found significantly different statistics for one of its tables since.
+    pub(super) fn cached_plan(&self, shape: &Shape, basis: &PlanBasis) -> Option<Arc<Query>> {
+        let Some(cluster) = self.store.cluster() else { return self.store.plans().get(shape, basis) };
+        let (kept, values) = self.store.plans().find(shape, shape.literals(), basis)?;
+        if kept.plan.scans().iter().any(|scan| cluster.statistics_changed(&scan.table) > Some(kept.began)) {
+            kept.stale.store(true, Ordering::Relaxed);
+            return None;
+        }
+        Some(kept.with_values(&values))
+    }
+
     /// The plan of a part of a statement, kept under a text that has all that it depends on. `bind` also gives whether it is the same whenever
     /// it is bound.
     pub(super) fn kept_plan(&self, text: &str, bind: impl FnOnce() -> Result<(Query, bool)>) -> Result<Arc<Query>> {
         let (basis, shape) = (self.plan_basis(), Shape::of(text).under("PART"));
-        if let Some(plan) = basis.as_ref().and_then(|basis| self.store.plans().get(&shape, basis)) {
+        if let Some(plan) = basis.as_ref().and_then(|basis| self.cached_plan(&shape, basis)) {
             return Ok(plan);
         }
+        let began = Instant::now();
         let (bound, timeless) = bind()?;
         let plan = Arc::new(self.physical(bound)?);
         if let (true, Some(basis)) = (timeless, basis) {
-            self.store.plans().put(&shape, Sharing::only(&shape), basis, plan.clone());
+            self.store.plans().put(&shape, Sharing::only(&shape), basis, began, plan.clone());
         }
         Ok(plan)
     }

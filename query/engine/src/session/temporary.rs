@@ -320,7 +320,12 @@ impl Session {
         cancel: &CancelToken,
     ) -> Result<Option<(Outcome, Option<u64>)>> {
         let Some(cluster) = self.store.cluster() else { return Ok(None) };
-        let forward = |text: &str| cluster.forward(&self.with_own_settings(statement, text), cancel);
+        let forward = |text: &str| {
+            let mut warnings = vec![];
+            let forwarded = cluster.forward_with_warnings(&self.with_own_settings(statement, text), cancel, &mut warnings);
+            self.add_forwarded_warnings(warnings);
+            forwarded
+        };
         let Statement::CreateTableAs { table, query } = statement else { return forward(text) };
         let Some((before, after)) = text.rsplit_once(query.sql()) else { return forward(text) };
         let fills_here = self.open.lock().is_some() && self.store.table(&table.name).is_none();

@@ -1,0 +1,109 @@
+//! Databases as sessions see them, updated in place when the catalog changes, with the few tables that background work looks for.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stoa_catalog::{Catalog, differences};
+use stoa_columnstore::{TableDef, TableState};
+use stoa_engine::Result;
+
+use super::{ClusterAdmin, invalid, view};
+use crate::cluster::Database;
+
+/// A property by which tables are indexed.
+#[derive(Clone, Copy)]
+pub(crate) enum TableClass {
+    Reference,
+    /// In the recycle bin.
+    Dropped,
+    /// Staged or locked by DDL.
+    Unfinished,
+    /// With former names.
+    Renamed,
+    /// With a TTL whose expiry is paused.
+    Paused,
+}
+
+impl TableClass {
+    const ALL: [TableClass; 5] = [Self::Reference, Self::Dropped, Self::Unfinished, Self::Renamed, Self::Paused];
+
+    fn contains(self, def: &TableDef) -> bool {
+        match self {
+            TableClass::Reference => def.reference,
+            TableClass::Dropped => def.is_dropped(),
+            TableClass::Unfinished => def.state() != TableState::Live,
+            TableClass::Renamed => !def.former_names().is_empty(),
+            TableClass::Paused => def.ttl().is_some_and(|ttl| ttl.paused.is_some()),
+        }
+    }
+}
+
+type Tables = BTreeMap<String, Arc<TableDef>>;
+
+/// A database in one version of the catalog.
+#[derive(Default)]
+pub(super) struct IndexedDatabase {
+    version: u64,
+    database: Arc<Database>,
+    classes: [Tables; TableClass::ALL.len()],
+}
+
+impl IndexedDatabase {
+    fn update(&mut self, catalog: &Catalog, stored: &stoa_catalog::Database) {
+        // The tables are copied only if a running statement still uses them.
+        let Database { mut tables, mut views, .. } = Arc::unwrap_or_clone(std::mem::take(&mut self.database));
+        for (key, definition) in differences(&tables, &stored.tables, |old, new| Arc::ptr_eq(old, new.table())) {
+            let def = definition.map(stoa_catalog::Definition::table);
+            set(Arc::make_mut(&mut tables), &key, def);
+            for class in TableClass::ALL {
+                set(&mut self.classes[class as usize], &key, def.filter(|def| class.contains(def)));
+            }
+        }
+        for (key, text) in differences(&views, &stored.views, PartialEq::eq) {
+            set(Arc::make_mut(&mut views), &key, text);
+        }
+        (self.version, self.database) = (catalog.version, Arc::new(Database { tables, views, ..view(catalog, stored) }));
+    }
+}
+
+fn set<T: Clone>(map: &mut BTreeMap<String, T>, key: &str, value: Option<&T>) {
+    match value {
+        Some(value) => map.insert(key.to_owned(), value.clone()),
+        None => map.remove(key),
+    };
+}
+
+impl ClusterAdmin {
+    /// A database as it is now, by its storage name.
+    ///
+    /// # Errors
+    /// If there is none of this name.
+    pub fn database(&self, name: &str) -> Result<Arc<Database>> {
+        self.indexed(name, |indexed| indexed.database.clone())
+    }
+
+    /// The tables of a class in a database, by its storage name.
+    pub(crate) fn tables_of(&self, database: &str, class: TableClass) -> Vec<Arc<TableDef>> {
+        self.indexed(database, |indexed| indexed.classes[class as usize].values().cloned().collect()).unwrap_or_default()
+    }
+
+    /// Whether a database has a table of a class.
+    pub(crate) fn has_tables(&self, database: &str, class: TableClass) -> bool {
+        self.indexed(database, |indexed| !indexed.classes[class as usize].is_empty()).unwrap_or(false)
+    }
+
+    fn indexed<T>(&self, name: &str, read: impl FnOnce(&IndexedDatabase) -> T) -> Result<T> {
+        let (key, mut seen) = (name.to_lowercase(), self.seen.lock());
+        let catalog = self.catalog();
+        if let Some(indexed) = seen.get(&key).filter(|indexed| indexed.version == catalog.version) {
+            return Ok(read(indexed));
+        }
+        if seen.len() > catalog.databases.len() {
+            seen.retain(|name, _| catalog.databases.contains_key(name));
+        }
+        let stored = catalog.database(name).map_err(invalid)?;
+        let indexed = seen.entry(key).or_default();
+        indexed.update(&catalog, stored);
+        Ok(read(indexed))
+    }
+}
