@@ -40,7 +40,7 @@ pub(crate) const GAUGES: [(&str, &str); 30] = [
     ("stoa_leaves", "Leaves by state: online, offline or detached."),
     ("stoa_partitions", "Partitions across all databases."),
     ("stoa_partitions_offline", "Partitions with no complete copy on an online leaf."),
-    ("stoa_partitions_without_replica", "Partitions of REDUNDANCY 2 databases that have only one copy."),
+    ("stoa_partitions_without_replica", "Online partitions with fewer copies than their REDUNDANCY."),
     ("stoa_nodes_fenced", "Nodes that are fenced for a wrong clock or a broken link."),
     ("stoa_clocks_out_of_bounds", "Nodes whose clock differs from the majority by more than the maximum offset."),
     ("stoa_links_broken", "Broken links between responsive leaves, counting each direction."),

@@ -344,6 +344,10 @@ impl AuthContext<'_> {
             | AdminCommand::ExplainRebalance { .. }
             | AdminCommand::RestoreRedundancy { .. }
             | AdminCommand::ExplainRestoreRedundancy { .. }
+            | AdminCommand::SetRedundancy { .. }
+            | AdminCommand::ExplainSetRedundancy { .. }
+            | AdminCommand::SplitPartitions { .. }
+            | AdminCommand::ExplainSplitPartitions { .. }
             | AdminCommand::CancelRebalance { .. }
             | AdminCommand::RebalanceStatus { .. }
             | AdminCommand::ClearOrphans

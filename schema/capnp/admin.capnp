@@ -74,6 +74,11 @@ interface Admin {
   clusterNodes @38 () -> (result :Listing);
   # RESTORE TABLE. Empty `newDatabase` and `newName`: those in the backup; empty `backup`: the latest. Since version 1.9.
   restoreTable @39 (database :Text, table :Text, newDatabase :Text, newName :Text, place :Text, backup :Text) -> (result :Said);
+  # ALTER DATABASE ... REDUNDANCY and SPLIT PARTITIONS, and their plans. They wait and are cancelled like `rebalance`. Since version 1.9.
+  setRedundancy @40 (database :Text, redundancy :UInt8) -> (result :Said);
+  explainSetRedundancy @41 (database :Text, redundancy :UInt8) -> (result :Listing);
+  splitPartitions @42 (database :Text) -> (result :Said);
+  explainSplitPartitions @43 (database :Text) -> (result :Listing);
 }
 
 struct Said {

@@ -447,6 +447,21 @@ interface FedCopy {
   finishCopy @3 () -> (result :Stands);
   # The copy becomes an orphan, and an empty one takes its place. Since version 1.9.
   setAside @4 () -> (result :Done);
+  # The next part of the copy's log after `after`, for a replica that is being promoted. Since version 1.9.
+  readTail @5 (after :Position) -> (result :TailPart);
+}
+
+struct TailPart {
+  union {
+    end @0 :Void;                  # also if the log does not contain `after`
+    records @1 :List(Record);      # the parameters of FedCopy.write
+    file :group {                  # the parameters of FedCopy.file
+      name @2 :Text;
+      data @3 :Data;
+      last @4 :Bool;
+    }
+    failure @5 :Failure;
+  }
 }
 
 struct Record {

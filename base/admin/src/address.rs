@@ -39,7 +39,12 @@ impl AdminCommand {
                     *leaf = parse_address(leaf)?;
                 }
             }
-            AdminCommand::RestoreRedundancy { database } | AdminCommand::ExplainRestoreRedundancy { database } => {
+            AdminCommand::RestoreRedundancy { database }
+            | AdminCommand::ExplainRestoreRedundancy { database }
+            | AdminCommand::SetRedundancy { database, .. }
+            | AdminCommand::ExplainSetRedundancy { database, .. }
+            | AdminCommand::SplitPartitions { database }
+            | AdminCommand::ExplainSplitPartitions { database } => {
                 given(database, DATABASE)?;
             }
             AdminCommand::Backup { database, to: place, .. }

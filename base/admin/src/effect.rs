@@ -30,6 +30,8 @@ impl AdminCommand {
             | AdminCommand::AttachLeaf { .. }
             | AdminCommand::Rebalance { .. }
             | AdminCommand::RestoreRedundancy { .. }
+            | AdminCommand::SetRedundancy { .. }
+            | AdminCommand::SplitPartitions { .. }
             | AdminCommand::CancelRebalance { .. }
             | AdminCommand::ClearOrphans
             | AdminCommand::ResourcePool(_)
@@ -47,6 +49,8 @@ impl AdminCommand {
             | AdminCommand::ResourcePools
             | AdminCommand::ExplainRebalance { .. }
             | AdminCommand::ExplainRestoreRedundancy { .. }
+            | AdminCommand::ExplainSetRedundancy { .. }
+            | AdminCommand::ExplainSplitPartitions { .. }
             | AdminCommand::ExplainClearOrphans
             | AdminCommand::RebalanceStatus { .. }
             | AdminCommand::ExplainRecover { .. } => Effect::None,

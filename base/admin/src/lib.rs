@@ -195,6 +195,30 @@ pub enum AdminCommand {
     ResourcePool(PoolCommand),
     /// `SHOW RESOURCE POOLS`.
     ResourcePools,
+    /// `ALTER DATABASE ... REDUNDANCY`.
+    SetRedundancy {
+        /// The database.
+        database: String,
+        /// Copies of each partition.
+        redundancy: u8,
+    },
+    /// `EXPLAIN ALTER DATABASE ... REDUNDANCY`.
+    ExplainSetRedundancy {
+        /// The database.
+        database: String,
+        /// Copies of each partition.
+        redundancy: u8,
+    },
+    /// `ALTER DATABASE ... SPLIT PARTITIONS`.
+    SplitPartitions {
+        /// The database.
+        database: String,
+    },
+    /// `EXPLAIN ALTER DATABASE ... SPLIT PARTITIONS`.
+    ExplainSplitPartitions {
+        /// The database.
+        database: String,
+    },
 }
 
 /// A text as a literal of SQL.
@@ -214,6 +238,10 @@ fn on(database: &str) -> String {
 /// A database behind the word DATABASE, or none for the session's.
 pub(crate) fn named(database: &str) -> String {
     if database.is_empty() { String::new() } else { format!(" {}", quote_identifier(database)) }
+}
+
+fn alter(database: &str) -> String {
+    format!("ALTER DATABASE {}", quote_identifier(database))
 }
 
 fn rebalance(database: &str, full: bool) -> String {
@@ -253,9 +281,13 @@ impl AdminCommand {
             AdminCommand::CreateCollatedDatabase { name, if_not_exists, partitions, redundancy, asynchronous, collation } => {
                 create_database(name, *if_not_exists, *partitions, *redundancy, *asynchronous) + " COLLATE " + &text(collation)
             }
-            AdminCommand::SetCollation { database, collation } => {
-                format!("ALTER DATABASE {} COLLATE {}", quote_identifier(database), text(collation))
+            AdminCommand::SetCollation { database, collation } => format!("{} COLLATE {}", alter(database), text(collation)),
+            AdminCommand::SetRedundancy { database, redundancy } => format!("{} REDUNDANCY {redundancy}", alter(database)),
+            AdminCommand::ExplainSetRedundancy { database, redundancy } => {
+                format!("EXPLAIN {} REDUNDANCY {redundancy}", alter(database))
             }
+            AdminCommand::SplitPartitions { database } => format!("{} SPLIT PARTITIONS", alter(database)),
+            AdminCommand::ExplainSplitPartitions { database } => format!("EXPLAIN {} SPLIT PARTITIONS", alter(database)),
             AdminCommand::DropDatabase { name: database, if_exists } => {
                 format!("DROP DATABASE {}{}", if_set(*if_exists, "IF EXISTS "), quote_identifier(database))
             }

@@ -11,7 +11,7 @@ pub enum AdminCommand {
     AddLeaf {
         /// Address of the leaf (HOST:PORT)
         address: String,
-        /// Availability group, 1 or 2 [default: the smaller group]
+        /// Availability group, 1 to 3 [default: the smallest group; 3 only if it has a leaf]
         #[arg(long, value_name = "N")]
         group: Option<u8>,
     },
@@ -43,7 +43,7 @@ pub enum AdminCommand {
         /// Number of partitions [default: number of leaves times the coordinator's cores]
         #[arg(long, value_name = "N")]
         partitions: Option<u32>,
-        /// Copies of each partition, 1 or 2 [default: 2 if both availability groups have leaves, otherwise 1]
+        /// Copies of each partition, 1 to 3 [default: 2 if several availability groups have leaves, otherwise 1]
         #[arg(long, value_name = "N")]
         redundancy: Option<u8>,
         /// Acknowledge commits before they reach disk; a machine crash can lose the last 100 ms of commits
@@ -106,6 +106,26 @@ pub enum AdminCommand {
     },
     /// Create missing replicas without moving other partitions
     RestoreRedundancy {
+        /// Database name
+        #[arg(value_name = "DATABASE")]
+        of: String,
+        /// Show the plan without executing it
+        #[arg(long)]
+        explain: bool,
+    },
+    /// Change the number of copies of each partition, and create or drop replicas to match
+    SetRedundancy {
+        /// Database name
+        #[arg(value_name = "DATABASE")]
+        of: String,
+        /// Copies of each partition, 1 to 3
+        redundancy: u8,
+        /// Show the plan without executing it
+        #[arg(long)]
+        explain: bool,
+    },
+    /// Double the number of partitions of a database
+    SplitPartitions {
         /// Database name
         #[arg(value_name = "DATABASE")]
         of: String,

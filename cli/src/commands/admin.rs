@@ -146,6 +146,14 @@ fn call(command: &AdminCommand) -> Call {
         }
         AdminCommand::RestoreRedundancy { of, explain: false } => Call::RestoreRedundancy { database: of.clone() },
         AdminCommand::RestoreRedundancy { of, explain: true } => Call::ExplainRestoreRedundancy { database: of.clone() },
+        AdminCommand::SetRedundancy { of, redundancy, explain: false } => {
+            Call::SetRedundancy { database: of.clone(), redundancy: *redundancy }
+        }
+        AdminCommand::SetRedundancy { of, redundancy, explain: true } => {
+            Call::ExplainSetRedundancy { database: of.clone(), redundancy: *redundancy }
+        }
+        AdminCommand::SplitPartitions { of, explain: false } => Call::SplitPartitions { database: of.clone() },
+        AdminCommand::SplitPartitions { of, explain: true } => Call::ExplainSplitPartitions { database: of.clone() },
         AdminCommand::RebalanceStatus { of } => Call::RebalanceStatus { database: of.clone().unwrap_or_default() },
         AdminCommand::CancelRebalance { of } => Call::CancelRebalance { database: of.clone().unwrap_or_default() },
         AdminCommand::Backups(command) => backups_call(command),

@@ -53,6 +53,13 @@ pub enum Command {
         /// The new one.
         to: String,
     },
+    /// Sets the redundancy of a database and starts [`Job::ChangeRedundancy`].
+    SetRedundancy {
+        /// Its storage name.
+        database: String,
+        /// Copies of every partition.
+        redundancy: u8,
+    },
     /// Sets the default collation of a database.
     SetCollation {
         /// Its storage name.
@@ -261,7 +268,7 @@ pub enum CatalogError {
         partitions: usize,
     },
     /// There is no group of this number.
-    #[error("invalid availability group {0}: must be 1 or 2")]
+    #[error("invalid availability group {0}: must be 1, 2 or 3")]
     Group(u8),
     /// A number of partitions that cannot be.
     #[error("a database must have 1 to {most} partitions, not {0}", most = stoa_columnstore::MAX_PARTITIONS)]

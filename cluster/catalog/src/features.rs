@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use stoa_replication::FeatureLevel;
 
+use crate::placement::THIRD_GROUP;
 use crate::{Catalog, CatalogError, Command, NodeId};
 
 /// The stored form of a [`FeatureLevel`].
@@ -18,6 +19,9 @@ impl Command {
             Command::Batch(commands) => commands.iter().map(Command::level).max().unwrap_or_default(),
             Command::SetTtlClock(_)
             | Command::SetCollation { .. }
+            | Command::SetRedundancy { .. }
+            | Command::AddLeaf { group: Some(THIRD_GROUP), .. }
+            | Command::Join { group: Some(THIRD_GROUP), .. }
             | Command::MoveLeaf { .. }
             | Command::ResourcePool(_)
             | Command::RenameDatabase { .. } => FeatureLevel::V1,

@@ -17,6 +17,7 @@ mod features;
 pub mod identity;
 pub mod placement;
 pub mod recovery;
+mod redundancy;
 mod roles;
 mod standing;
 #[cfg(test)]
@@ -61,9 +62,9 @@ pub enum LeafState {
 pub struct Leaf {
     /// Where it listens, HOST:PORT.
     pub address: String,
-    /// Its availability group, 1 or 2.
+    /// Its availability group, 1 to 3.
     pub group: u8,
-    /// Its pair in the other group.
+    /// Its pair. Only groups 1 and 2 are paired.
     pub pair: Option<NodeId>,
     /// Whether it takes part.
     pub state: LeafState,
@@ -129,6 +130,8 @@ pub enum Job {
     RestoreRedundancy,
     /// A leaf is emptied.
     Drain(NodeId),
+    /// Replicas are created or dropped to match a new redundancy; masters stay in place.
+    ChangeRedundancy,
 }
 
 /// The catalog.
@@ -243,6 +246,7 @@ impl Catalog {
             Command::TakeOut { address, state } => self.take_out(address, *state)?,
             Command::BeginTerm { database, partition, term } => self.begin_term(database, *partition, *term)?,
             Command::SetTtlClock(state) => self.ttl_clock.clone_from(state),
+            Command::SetRedundancy { database, redundancy } => self.set_redundancy(database, *redundancy)?,
             Command::SetJob { database, job } => self.set_job(database, *job)?,
             Command::Batch(commands) => self.atomically(|next| commands.iter().try_for_each(|command| next.apply(command)))?,
         }
@@ -283,13 +287,7 @@ impl Catalog {
         if self.coordinator(address).is_some() {
             return Err(CatalogError::Refused(format!("{address} is a coordinator of this cluster")));
         }
-        let in_group = |group: u8| self.leaves.values().filter(|leaf| leaf.group == group).count();
-        let group = match group {
-            Some(group) if placement::GROUPS.contains(&group) => group,
-            Some(group) => return Err(CatalogError::Group(group)),
-            None if in_group(2) < in_group(1) => 2,
-            None => 1,
-        };
+        let group = self.group_of_new_leaf(group)?;
         let id = NodeId(self.last_node + 1);
         self.last_node += 1;
         let (address, state) = (address.to_owned(), LeafState::Online);
@@ -367,11 +365,8 @@ impl Catalog {
         if partitions == 0 || partitions > stoa_columnstore::MAX_PARTITIONS {
             return Err(CatalogError::Partitions(partitions));
         }
-        let online = self.leaves.iter().filter(|(_, leaf)| leaf.state == LeafState::Online);
-        let leaves: Vec<placement::Leaf> =
-            online.map(|(id, leaf)| placement::Leaf { id: *id, group: leaf.group, pair: leaf.pair, draining: false }).collect();
         // A replica counts once it has what the master has, be it nothing.
-        let placed = placement::place(partitions, redundancy, kind, &leaves)?;
+        let placed = placement::place(partitions, redundancy, kind, &self.online_leaves(None))?;
         let database = Database {
             name: name.to_owned(),
             redundancy,

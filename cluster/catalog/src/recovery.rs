@@ -276,6 +276,8 @@ fn roles(place: &Place<'_>, before: &Partition, mut found: Vec<Found<'_>>, findi
             "an orphan: it is in the same availability group as the master"
         } else if left == 0 {
             "an orphan: there are copies enough"
+        } else if copies.spares.iter().any(|spare| place.group(*spare) == place.group(other.leaf)) {
+            "an orphan: it is in the same availability group as another replica"
         } else {
             left -= 1;
             copies.spares.push(other.leaf);

@@ -1,6 +1,6 @@
 //! Roles of copies change: failover, rebalance, and leaves that go.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use stoa_columnstore::TableDef;
@@ -24,13 +24,16 @@ pub struct PartitionChange {
 impl Partition {
     /// A replica takes over from a master that is lost. The replica may be lost too, without being noticed yet: the old master stays
     /// in sync, so that nothing is acknowledged without it until the new one reports, and either can serve alone.
-    fn take_out(&mut self, leaf: NodeId, online: &BTreeSet<NodeId>) {
+    /// `masters` counts the masters of each online leaf; the replica with the fewest is chosen.
+    fn take_out(&mut self, leaf: NodeId, masters: &mut BTreeMap<NodeId, usize>) {
         let copies = &mut self.copies;
         if copies.master == Some(leaf)
-            && let Some(at) = copies.replicas.iter().position(|copy| online.contains(copy))
+            && let Some((count, at)) =
+                copies.replicas.iter().enumerate().filter_map(|(at, copy)| Some((*masters.get(copy)?, at))).min()
         {
             let replica = std::mem::replace(&mut copies.replicas[at], leaf);
             copies.master = Some(replica);
+            masters.insert(replica, count + 1);
             self.term += 1;
         }
     }
@@ -67,8 +70,10 @@ impl Catalog {
             }
             (leaf.state, leaf.receives) = (state, false);
         }
-        for partition in self.databases.values_mut().flat_map(|d| &mut d.partitions) {
-            partition.take_out(id, &others);
+        for database in self.databases.values_mut() {
+            let count = |leaf| database.partitions.iter().filter(|partition| partition.copies.master == Some(leaf)).count();
+            let mut masters = others.iter().map(|leaf| (*leaf, count(*leaf))).collect();
+            database.partitions.iter_mut().for_each(|partition| partition.take_out(id, &mut masters));
         }
         Ok(())
     }

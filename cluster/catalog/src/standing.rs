@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use super::{Catalog, Database, Leaf, LeafState, NodeId, Partition};
-use crate::placement::{Copies, PlacementKind};
+use crate::placement::Copies;
 
 impl Catalog {
     /// Whether a leaf takes part.
@@ -33,7 +33,7 @@ impl Catalog {
         format!("their copies are on {}, which must be brought online", leaves.join(", "))
     }
 
-    /// The partitions of a database that are there and lack the replica that it is to have.
+    /// The partitions of a database that are online with fewer copies than its redundancy.
     #[must_use]
     pub fn without_replica(&self, database: &Database) -> Vec<u32> {
         let lacks = |partition: &Partition| {
@@ -46,7 +46,7 @@ impl Catalog {
     /// Leaves that are online and get no copies of a database, as it places them on pairs and theirs is missing.
     #[must_use]
     pub fn unused(&self, database: &Database) -> Vec<&Leaf> {
-        if database.redundancy < 2 || database.placement != PlacementKind::Paired {
+        if database.redundancy < 2 || !database.placement.uses_pairs(&self.online_leaves(None)) {
             return vec![];
         }
         let has = |leaf: NodeId| database.partitions.iter().any(|partition| partition.copies.roles().any(|copy| copy == leaf));
@@ -90,6 +90,7 @@ pub fn partitions_are(ordinals: &[u32], database: &str) -> String {
 mod tests {
     use super::*;
     use crate::Command;
+    use crate::placement::PlacementKind;
 
     /// Four leaves in two pairs, (a, b) and (c, d), with a database on both.
     fn catalog() -> Catalog {

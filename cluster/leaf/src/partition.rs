@@ -1,5 +1,6 @@
 //! A copy of a partition: its data directory, and what it is to the other copies.
 
+mod catch_up;
 mod promotion;
 
 use std::fs;
@@ -38,6 +39,8 @@ pub(crate) struct Partition {
     current: RwLock<Arc<Database>>,
     state: Mutex<State>,
     grants: Mutex<Grants>,
+    /// Held while a candidate fetches records from another copy.
+    catching_up: Mutex<()>,
 }
 
 struct State {
@@ -133,7 +136,14 @@ impl Partition {
             verified: !reopened,
             abandoned: false,
         };
-        Ok(Arc::new(Partition { home: home.clone(), ordinal, current: RwLock::new(database), state: Mutex::new(state), grants }))
+        Ok(Arc::new(Partition {
+            home: home.clone(),
+            ordinal,
+            current: RwLock::new(database),
+            state: Mutex::new(state),
+            grants,
+            catching_up: Mutex::default(),
+        }))
     }
 
     /// The data directory, whatever the copy is.
@@ -310,7 +320,7 @@ impl Partition {
     }
 
     fn check_feeder(&self, state: &State, feeder: u64) -> Result<()> {
-        if state.feeder == feeder && matches!(state.role, Role::Replica) {
+        if state.feeder == feeder && matches!(state.role, Role::Replica | Role::Candidate(_)) {
             return Ok(());
         }
         Err(Failure::new(FailureKind::Retryable, format!("{} has another master", self.name())))

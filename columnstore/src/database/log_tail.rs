@@ -50,6 +50,8 @@ impl LogRecord {
 /// The end of the log, in memory for the replicas.
 pub(crate) struct LogTail {
     pub(super) position: Position,
+    /// The end of the log when this copy last became the master. Replicas continue from it, even if a checkpoint has removed the record.
+    pub(super) promoted_at: Option<Position>,
     pub(super) records: VecDeque<LogRecord>,
     bytes: usize,
 }
@@ -57,7 +59,7 @@ pub(crate) struct LogTail {
 impl LogTail {
     /// Starts after the last record of a state.
     pub(super) fn after(catalog: &Catalog) -> LogTail {
-        LogTail { position: position(catalog), records: VecDeque::new(), bytes: 0 }
+        LogTail { position: position(catalog), promoted_at: None, records: VecDeque::new(), bytes: 0 }
     }
 
     /// Truncates to a state.

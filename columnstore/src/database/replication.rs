@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::Database;
 use super::commit_queue::CommitFailure;
 use super::head::{Head, Replication, Role};
-use super::log_tail::{LogRecord, Position};
+use super::log_tail::{LogRecord, Position, position};
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::{added_paths, added_segments};
 use crate::error::{corrupt, io_error};
@@ -52,6 +52,7 @@ impl Database {
             return Err(Error::NotMaster(format!("its log is in term {}, not {term}", head.catalog.term)));
         }
         self.end_role(&mut head, "a new term began")?;
+        self.log_tail.lock().promoted_at = Some(position(&head.catalog));
         let next = |counter: &std::sync::atomic::AtomicU64, at_least: u64| {
             counter.fetch_max(at_least, std::sync::atomic::Ordering::Relaxed);
         };
@@ -125,6 +126,9 @@ impl Database {
         }
         {
             let tail = self.log_tail.lock();
+            if tail.promoted_at == Some(other) {
+                return Ok(true);
+            }
             if other.lsn >= tail.position.lsn {
                 return Ok(other == tail.position);
             }

@@ -19,6 +19,10 @@ fn one(name: &str) -> Option<&str> {
     Some(name).filter(|name| !name.is_empty())
 }
 
+fn latest(place: &str) -> Origin<'_> {
+    Origin { place, backup: None }
+}
+
 fn rebalance(full: bool) -> Job {
     if full { Job::RebalanceFull } else { Job::Rebalance }
 }
@@ -32,10 +36,8 @@ impl ClusterAdmin {
         auth: &AuthContext<'_>,
         cancel: &CancelToken,
     ) -> Result<Outcome> {
-        let restore = |database: &str, new_name: &str, from: Origin<'_>| {
-            let database = or(database, auth.database);
-            self.restore(database, or(new_name, database), from, cancel)
-        };
+        let own = auth.database;
+        let restore = |old: &str, new: &str, from: Origin<'_>| self.restore(or(old, own), or(new, or(old, own)), from, cancel);
         let done = match command {
             AdminCommand::CreateDatabase { name, if_not_exists: true, .. }
             | AdminCommand::CreateCollatedDatabase { name, if_not_exists: true, .. }
@@ -54,9 +56,7 @@ impl ClusterAdmin {
                 format!("database {name} does not exist, skipping")
             }
             AdminCommand::DropDatabase { name, .. } => drop_database(&Cluster::named(name, auth.user, shared), name)?,
-            AdminCommand::AddLeaf { address, group } => {
-                self.add_leaf(shared, address, Some(*group).filter(|group| *group > 0))?
-            }
+            AdminCommand::AddLeaf { address, group } => self.add_leaf(shared, address, (*group > 0).then_some(*group))?,
             AdminCommand::RemoveLeaf { address, force } => self.remove_leaf(address, *force, cancel)?,
             AdminCommand::AttachLeaf { address } => self.attach_leaf(shared, one(address))?,
             AdminCommand::DetachLeaf { address, force } => self.detach_leaf(address, *force, cancel)?,
@@ -65,14 +65,14 @@ impl ClusterAdmin {
             AdminCommand::KillQuery { query } => self.kill(*query, auth)?,
             AdminCommand::Rebalance { database, full } => self.move_copies(rebalance(*full), one(database), cancel)?,
             AdminCommand::RestoreRedundancy { database } => self.move_copies(Job::RestoreRedundancy, one(database), cancel)?,
+            AdminCommand::SetRedundancy { database, redundancy } => self.set_redundancy(database, *redundancy, cancel)?,
+            AdminCommand::ExplainSetRedundancy { database, redundancy } => return self.explain_redundancy(database, *redundancy),
+            AdminCommand::SplitPartitions { .. } => return Err(stoa_engine::Error::Invalid("splits are not supported".into())),
+            AdminCommand::ExplainSplitPartitions { .. } => return Err(stoa_engine::Error::Invalid("not supported".into())),
             AdminCommand::CancelRebalance { database } => self.cancel_move(one(database))?,
             AdminCommand::Recover { leaves } => self.recover(leaves)?,
-            AdminCommand::Backup { database, to, incremental } => {
-                backup(shared, or(database, auth.database), to, !incremental, cancel)?
-            }
-            AdminCommand::Restore { database, new_name, from } => {
-                restore(database, new_name, Origin { place: from, backup: None })?
-            }
+            AdminCommand::Backup { database, to, incremental } => backup(shared, or(database, own), to, !incremental, cancel)?,
+            AdminCommand::Restore { database, new_name, from } => restore(database, new_name, latest(from))?,
             AdminCommand::Backups(command) => return manage_backups(command, cancel, &restore),
             AdminCommand::User(command) => return self.manage_users(command, None, auth),
             AdminCommand::ResourcePool(command) => self.manage_pools(command)?,
@@ -88,7 +88,7 @@ impl ClusterAdmin {
             AdminCommand::Leaves => return self.show_leaves(),
             AdminCommand::Coordinators => return self.show_aggregators(),
             AdminCommand::Databases => return self.show_databases(auth),
-            AdminCommand::Partitions { database } => return self.show_partitions(or(database, auth.database)),
+            AdminCommand::Partitions { database } => return self.show_partitions(or(database, own)),
             AdminCommand::ClusterStatus => return self.show_cluster_status(),
             AdminCommand::ClusterNodes => return self.show_cluster_nodes(),
             AdminCommand::ProcessList => return self.show_processlist(auth),

@@ -35,8 +35,20 @@ impl ClusterAdmin {
 
     /// Raises the level if all nodes answer and support a higher one.
     pub(super) fn raise_feature_level(&self) {
+        if !self.catalog().leaves.is_empty() {
+            self.raise_if_supported();
+        }
+    }
+
+    /// Raises the level for a feature that precedes the first database, even in a cluster without leaves.
+    pub(super) fn require_level(&self, level: FeatureLevel, feature: &str) -> Result<()> {
+        self.raise_if_supported();
+        self.catalog().require(level, feature).map_err(super::invalid)
+    }
+
+    fn raise_if_supported(&self) {
         let catalog = self.catalog();
-        let incomplete = catalog.leaves.is_empty() || catalog.leaves.values().any(|leaf| leaf.state == LeafState::Offline);
+        let incomplete = catalog.leaves.values().any(|leaf| leaf.state == LeafState::Offline);
         if catalog.feature_level >= FeatureLevel::SUPPORTED || incomplete {
             return;
         }

@@ -7,7 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_catalog::{Catalog, Command, Leaf, LeafState};
+use stoa_catalog::placement::THIRD_GROUP;
+use stoa_catalog::{Catalog, Command, FeatureLevel, Leaf, LeafState};
 use stoa_columnstore::{decode_definition, encode_definition};
 use stoa_engine::{Error, Result};
 use stoa_rpc::leaf::{Change, LeafService, REFERENCE};
@@ -28,6 +29,9 @@ impl ClusterAdmin {
     pub(super) fn add_leaf(&self, shared: &Shared, address: &str, group: Option<u8>) -> Result<String> {
         if self.has_moved_to(address) {
             return self.attach_leaf(shared, Some(address));
+        }
+        if group == Some(THIRD_GROUP) {
+            self.require_level(FeatureLevel::V1, "availability group 3")?;
         }
         self.join(address, group)?;
         if let Err(error) = retry_until_online(|| self.rejoin(shared, address, COPY_LIMIT)) {

@@ -15,6 +15,7 @@ mod moves;
 pub(crate) mod probes;
 mod processes;
 mod recover;
+mod redundancy;
 mod reference;
 mod restore;
 mod show;
@@ -31,7 +32,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use stoa_catalog::decisions::Watermarks;
-use stoa_catalog::placement::{GROUPS, PlacementKind};
+use stoa_catalog::placement::PlacementKind;
 use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, LeafState, NodeId, Partition};
 use stoa_engine::{DdlLocks, Error, Result, SessionDefaults, count};
 use stoa_rpc::LeafPool;
@@ -317,8 +318,7 @@ impl Drop for Claim {
 
 /// The default redundancy of a database: two copies where there are leaves for both.
 fn usual_redundancy(catalog: &Catalog) -> u8 {
-    let online = |group: u8| catalog.leaves.values().any(|leaf| leaf.state == LeafState::Online && leaf.group == group);
-    if GROUPS.into_iter().all(online) { 2 } else { 1 }
+    catalog.online_groups().clamp(1, 2)
 }
 
 /// Pairs, where every leaf has its pair; otherwise some leaves would have nothing.

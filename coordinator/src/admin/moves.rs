@@ -66,7 +66,8 @@ impl ClusterAdmin {
         let done: Vec<String> = names.iter().zip(steps).map(|(name, steps)| self.describe_steps(job, name, steps)).collect();
         let what = if job == Job::RestoreRedundancy { "redundancy restored:" } else { "rebalanced" };
         let done = self.unless_offline(format!("{what} {}", done.join(", ")), &names)?;
-        Ok(self.with_unused(done, &names))
+        let done = self.with_unused(done, &names);
+        Ok(if job == Job::RestoreRedundancy { done } else { self.with_split_hints(done, &names) })
     }
 
     fn describe_steps(&self, job: Job, name: &str, steps: usize) -> String {
@@ -91,22 +92,31 @@ impl ClusterAdmin {
             return Ok(0);
         }
         check_room(&catalog, &self.ask_reports(is_online), catalog.database(name).map_err(invalid)?, &planned)?;
+        self.start_and_wait(&Command::SetJob { database: name.to_owned(), job: Some(job) }, name, job, planned.len(), cancel)?;
+        Ok(planned.len())
+    }
+
+    /// Applies the command that starts a job of `planned` steps, and waits until none is left.
+    pub(super) fn start_and_wait(
+        &self,
+        start: &Command,
+        name: &str,
+        job: Job,
+        planned: usize,
+        cancel: &CancelToken,
+    ) -> Result<()> {
         let cancels = self.cancels.load(Ordering::Relaxed);
-        self.decide(&Command::SetJob { database: name.to_owned(), job: Some(job) })?;
+        self.decide(start)?;
         loop {
             let catalog = self.catalog();
             let database = catalog.database(name).map_err(invalid)?;
             if database.job.is_none() {
                 let left = steps(&catalog, database, job).map_err(invalid)?;
                 if left.is_empty() {
-                    return Ok(planned.len());
+                    return Ok(());
                 }
                 if self.cancels.load(Ordering::Relaxed) != cancels {
-                    return Err(Error::Invalid(format!(
-                        "cancelled with {} of {} left",
-                        left.len(),
-                        count(planned.len(), "step")
-                    )));
+                    return Err(Error::Invalid(format!("cancelled with {} of {} left", left.len(), count(planned, "step"))));
                 }
                 // It was done, and a replica has fallen behind since, as that of a new master does for a short time.
                 self.decide(&Command::SetJob { database: name.to_owned(), job: Some(job) })?;

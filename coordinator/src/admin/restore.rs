@@ -13,7 +13,7 @@ use stoa_rpc::backup::BackupPlace;
 use stoa_rpc::leaf::{Change, REFERENCE};
 use stoa_rpc::{Cause, Failure, FailureKind};
 
-use super::{ClusterAdmin, invalid, usual_placement, usual_redundancy, view};
+use super::{ClusterAdmin, invalid, usual_placement, view};
 use crate::cluster::{at, in_parallel};
 
 impl ClusterAdmin {
@@ -103,7 +103,7 @@ impl ClusterAdmin {
 
 /// The database that a backup becomes on the leaves that there are.
 fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<Database> {
-    let redundancy = definitions.redundancy.min(usual_redundancy(catalog));
+    let redundancy = definitions.redundancy.min(catalog.online_groups().max(1));
     let (partitions, placement, asynchronous) = (definitions.partitions, usual_placement(catalog), definitions.asynchronous);
     let mut planned = Catalog::clone(catalog);
     let create = Command::CreateDatabase { name: name.to_owned(), partitions, redundancy, placement, asynchronous };

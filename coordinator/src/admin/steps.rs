@@ -14,13 +14,17 @@ use super::{ClusterAdmin, invalid, warnings};
 impl ClusterAdmin {
     /// EXPLAIN REBALANCE PARTITIONS, EXPLAIN RESTORE REDUNDANCY.
     pub(super) fn explain_move(&self, job: Job, database: Option<&str>) -> Result<Outcome> {
-        let catalog = self.catalog();
+        self.explain_job(&self.catalog(), job, database)
+    }
+
+    /// The steps that a job would have in a catalog.
+    pub(super) fn explain_job(&self, catalog: &Catalog, job: Job, database: Option<&str>) -> Result<Outcome> {
         let reports = self.ask_reports(is_online);
         let mut rows = Vec::new();
         for name in self.databases_named(database)? {
             let found = catalog.database(&name).map_err(invalid)?;
-            for step in steps(&catalog, found, job).map_err(invalid)? {
-                let [action, ordinal, host, port, phase] = described(&catalog, &step);
+            for step in steps(catalog, found, job).map_err(invalid)? {
+                let [action, ordinal, host, port, phase] = described(catalog, &step);
                 let bytes = bytes(&reports, found, &name.to_lowercase(), &step);
                 let time = estimate(&reports, bytes);
                 rows.push([
@@ -35,7 +39,7 @@ impl ClusterAdmin {
                     String::new(),
                 ]);
             }
-            for warning in [warnings::offline(&catalog, found), warnings::unused(&catalog, found)].into_iter().flatten() {
+            for warning in [warnings::offline(catalog, found), warnings::unused(catalog, found)].into_iter().flatten() {
                 let [ordinal, host, port, phase, time, bytes] = [const { String::new() }; 6];
                 rows.push([found.sql_name().to_owned(), "WARNING".to_owned(), ordinal, host, port, phase, time, bytes, warning]);
             }

@@ -2,7 +2,8 @@
 
 use stoa_catalog::placement::GROUPS;
 use stoa_catalog::{Catalog, Database, partitions_are};
-use stoa_engine::{Error, Result};
+use stoa_columnstore::MAX_PARTITIONS;
+use stoa_engine::{Error, Result, count};
 
 use super::ClusterAdmin;
 
@@ -24,7 +25,24 @@ pub(super) fn unused(catalog: &Catalog, database: &Database) -> Option<String> {
     Some(format!("{leaves} {} {get} no partitions of '{}': {way_out}", addresses.join(", "), database.sql_name()))
 }
 
+/// Suggests a split if some leaves cannot get a master. Replicas serve no queries.
+fn split_hint(catalog: &Catalog, database: &Database) -> Option<String> {
+    let (leaves, partitions) =
+        (catalog.leaves.keys().filter(|leaf| catalog.is_online(**leaf)).count(), database.partitions.len());
+    (leaves > partitions && partitions * 2 <= MAX_PARTITIONS as usize).then(|| {
+        let (name, partitions) = (database.sql_name(), count(partitions, "partition"));
+        format!("'{name}' has {partitions} for {leaves} leaves: run ALTER DATABASE {name} SPLIT PARTITIONS, and rebalance again")
+    })
+}
+
 impl ClusterAdmin {
+    /// The result of REBALANCE, with a hint for each database that has fewer partitions than there are leaves.
+    pub(super) fn with_split_hints(&self, done: String, databases: &[String]) -> String {
+        let catalog = self.catalog();
+        let hints = databases.iter().filter_map(|name| split_hint(&catalog, catalog.database(name).ok()?));
+        hints.fold(done, |done, hint| format!("{done}. Hint: {hint}"))
+    }
+
     /// An answer with what else there is to know of these databases.
     pub(super) fn with_unused(&self, done: String, databases: &[String]) -> String {
         let catalog = self.catalog();

@@ -26,7 +26,7 @@ pub(super) enum Subject {
     Leaf(NodeId),
     /// Partitions of a database are offline.
     Offline(String),
-    /// Partitions of a database have one copy.
+    /// Partitions of a database lack a replica.
     Replicas(String),
     /// Copies of a database on a leaf cannot do what they are to.
     Copies(NodeId, String),
@@ -176,14 +176,21 @@ fn of_leaves(catalog: &Catalog, standing: &Standing, add: &mut dyn FnMut(Subject
 
 fn of_databases(catalog: &Catalog, add: &mut dyn FnMut(Subject, String)) {
     for (key, database) in catalog.live_databases() {
-        let (offline, single) = (catalog.offline(database), catalog.without_replica(database));
+        let (offline, lacking) = (catalog.offline(database), catalog.without_replica(database));
         if !offline.is_empty() {
             let text =
                 format!("{} offline: {}", partitions_are(&offline, database.sql_name()), catalog.way_back(database, &offline));
             add(Subject::Offline(key.clone()), text);
         }
-        if !single.is_empty() {
-            add(Subject::Replicas(key.clone()), format!("{} without a replica", partitions_are(&single, database.sql_name())));
+        let has_replica =
+            |ordinal: &u32| database.partitions[*ordinal as usize].copies.replicas.iter().any(|copy| catalog.is_online(*copy));
+        let (double, single): (Vec<u32>, Vec<u32>) = lacking.into_iter().partition(has_replica);
+        let kinds = [(single, "without a replica"), (double, "missing one of two replicas")];
+        let found = kinds.iter().filter(|(ordinals, _)| !ordinals.is_empty());
+        let texts: Vec<String> =
+            found.map(|(ordinals, what)| format!("{} {what}", partitions_are(ordinals, database.sql_name()))).collect();
+        if !texts.is_empty() {
+            add(Subject::Replicas(key.clone()), texts.join("; "));
         }
     }
 }

@@ -7,12 +7,13 @@ import { small } from "/table.js";
 
 /** How the copies of partitions stand. */
 const COPIES = "SHOW CLUSTER STATUS";
+const REDUNDANCIES = ["1", "2", "3"];
 
 function databases(rows) {
   const open = (row) => element("a", { href: `#/cluster/${encodeURIComponent(row.database)}` }, row.database);
   const lacks = (row) => {
     if (row.offline_partitions) return element("span", { class: "tag bad" }, `offline: ${row.offline_partitions}`);
-    if (row.partitions_without_replica) return element("span", { class: "tag warn" }, `one copy only: ${row.partitions_without_replica}`);
+    if (row.partitions_without_replica) return element("span", { class: "tag warn" }, `replica missing: ${row.partitions_without_replica}`);
     return element("span", { class: "tag good" }, "complete");
   };
   return small("Databases", [["Database", open, "wide"], ["Partitions", (row) => row.partitions, true], ["Copies", (row) => row.redundancy, true], ["State", lacks]], rows);
@@ -61,7 +62,38 @@ const moves = (statement, sure) => (rows) => {
   return element("div", {}, small("Steps", columns, rows), element("p", {}, button));
 };
 
-export function cluster(main, { parts: [database] }) {
+/** The redundancy and the partition count of a database, with links to the plans that change them. */
+const layout = (database) => (rows) => {
+  const row = rows.find((other) => other.database.toLowerCase() === database.toLowerCase());
+  if (!row) return element("p", { class: "dim" }, "The database does not exist.");
+  const link = (change, title) => element("a", { href: `#/cluster/${encodeURIComponent(database)}/${change}` }, title);
+  const others = REDUNDANCIES.filter((copies) => copies !== String(row.redundancy));
+  return element(
+    "div",
+    {},
+    element("p", {}, `${counted(Number(row.partitions), "partition")}, redundancy ${row.redundancy}`),
+    element("p", { class: "row" }, link("split", `Split into ${2 * row.partitions} partitions`), ...others.map((copies) => link(copies, `Change to redundancy ${copies}`))),
+  );
+};
+
+/** The panel with the plan of the change that a link of `layout` names, if any. */
+function alteration(database, change) {
+  const alter = `ALTER DATABASE ${name(database)}`;
+  if (REDUNDANCIES.includes(change)) {
+    const sql = `${alter} REDUNDANCY ${change}`;
+    return [{ title: `Plan for redundancy ${change}`, sql: `EXPLAIN ${sql}`, fresh: true, make: moves(sql, `Change the redundancy to ${change}?`) }];
+  }
+  if (change !== "split") return [];
+  const sql = `${alter} SPLIT PARTITIONS`;
+  const make = (rows) => {
+    const columns = Object.keys(rows[0] ?? {}).map((key) => [key.replaceAll("_", " "), (row) => row[key]]);
+    const button = doing("Split the partitions", sql, "Double the number of partitions? A split cannot be undone.");
+    return element("div", {}, small("Steps", columns, rows), element("p", {}, button));
+  };
+  return [{ title: "Plan for a split", sql: `EXPLAIN ${sql}`, fresh: true, make }];
+}
+
+export function cluster(main, { parts: [database, change] }) {
   const leaves = async (rows) => {
     const copies = objects(await query(COPIES)).filter((row) => !database || row.database_name?.replace(/_\w+$/, "") === database);
     const ends = new Map(copies.filter((copy) => copy.role === "Master").map((copy) => [copy.database_name, Number(copy.position)]));
@@ -86,6 +118,8 @@ export function cluster(main, { parts: [database] }) {
   const [restore, rebalance] = [`RESTORE REDUNDANCY${on}`, `REBALANCE PARTITIONS${on}`];
   return watch(main, [
     all[0],
+    { title: "Partitions and redundancy", sql: "SHOW DATABASES", make: layout(database) },
+    ...alteration(database, change),
     { title: "What restoring the copies would do", sql: `EXPLAIN ${restore}`, fresh: true, make: moves(restore, "Make the missing copies?") },
     { title: "What a rebalance would do", sql: `EXPLAIN ${rebalance}`, fresh: true, make: moves(rebalance, "Move these partitions?") },
   ]);

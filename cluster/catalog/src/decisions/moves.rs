@@ -39,17 +39,11 @@ pub struct Moves {
 /// If there is nothing to place copies on.
 pub fn steps(catalog: &Catalog, database: &Database, job: Job) -> Result<Vec<Step>, PlacementError> {
     let drained = if let Job::Drain(leaf) = job { Some(leaf) } else { None };
-    let online = catalog.leaves.iter().filter(|(_, leaf)| leaf.state == LeafState::Online);
-    let leaf = |(id, leaf): (&NodeId, &crate::Leaf)| placement::Leaf {
-        id: *id,
-        group: leaf.group,
-        pair: leaf.pair,
-        draining: drained == Some(*id),
-    };
-    let leaves: Vec<placement::Leaf> = online.map(leaf).collect();
+    let leaves = catalog.online_leaves(drained);
     let current: Vec<Copies> = database.partitions.iter().map(|p| without_lost(catalog, p.copies.clone())).collect();
     match job {
         Job::RestoreRedundancy => placement::restore_redundancy(&current, database.redundancy, &leaves),
+        Job::ChangeRedundancy => placement::change_redundancy(&current, database.redundancy, &leaves),
         Job::Rebalance | Job::Drain(_) => placement::rebalance(&current, database.redundancy, database.placement, &leaves),
         Job::RebalanceFull => {
             let others = catalog.databases.values().filter(|other| other.name != database.name && other.dropped().is_none());
@@ -125,7 +119,9 @@ pub fn moves(catalog: &Catalog, name: &str, steps: &[Step], in_sync: &dyn Fn(u32
             }
             Action::Promote | Action::PromoteWithDrop | Action::Drop => {
                 let ready = |copy: NodeId| now.roles().any(|role| role == copy) || in_sync(step.partition, copy);
-                if !step.after.roles().all(ready) {
+                // A master that has not compared itself with its replicas may have been rolled back.
+                let compared = || now.replicas.iter().all(|copy| in_sync(step.partition, *copy));
+                if !step.after.roles().all(ready) || step.after.replicas.len() < now.replicas.len() && !compared() {
                     continue;
                 }
                 step.after.clone()

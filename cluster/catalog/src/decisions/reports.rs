@@ -133,7 +133,10 @@ fn after(catalog: &Catalog, redundancy: u8, partition: &Partition, report: &Copy
     let mut ahead = report.fed.iter().filter(|fed| fed.failure == FedReport::AHEAD).filter_map(|fed| catalog.leaf(&fed.address));
     if let Some((ahead, _)) = ahead.find(|(id, _)| copies.all().any(|copy| copy == *id)) {
         // The most complete copy leads, even a spare or one whose leaf is still rejoining. The others count again once they have caught up.
-        return Copies { master: Some(ahead), replicas: vec![], spares: copies.all().filter(|copy| *copy != ahead).collect() };
+        // A second replica stays in sync if the first takes over: neither has followed the old master.
+        let stays = |copy: &NodeId| copies.replicas.contains(&ahead) && copies.replicas.contains(copy);
+        let (replicas, spares) = copies.all().filter(|copy| *copy != ahead).partition(stays);
+        return Copies { master: Some(ahead), replicas, spares };
     }
     if report.failure.is_empty() && copies.master.is_some_and(|master| may_lead(catalog, master)) {
         // The master goes on without those that were lost before it was heard of.

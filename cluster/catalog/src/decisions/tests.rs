@@ -1,5 +1,6 @@
 //! Decisions, over random clusters and what happens to them. `PROPTEST_CASES` sets how many clusters.
 
+mod three_groups;
 mod world;
 
 use std::collections::{BTreeMap, BTreeSet};

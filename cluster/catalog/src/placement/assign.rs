@@ -4,6 +4,9 @@
 //! and the sum of costs is least. It is a minimum-cost flow with a convex cost on the bins: each item starts where it is cheapest, then
 //! items are passed along shortest paths from fuller bins to emptier ones for as long as that helps. Each path is a shortest one, so no
 //! cycle of negative cost ever arises and the end is the optimum.
+//!
+//! The copies of an item are in bins of different groups. No path moves two of them into the same group: the direct pass from the first
+//! one's source to the second one's target costs no more, and is found earlier.
 
 /// A bin in which an item may be, and what it costs there.
 #[derive(Clone, Copy, Debug)]
@@ -36,11 +39,15 @@ pub(super) struct Bin {
     pub besides: usize,
     /// What an item adds to that.
     pub item: usize,
+    /// Bins of one group hold at most one copy of an item.
+    pub group: u8,
 }
 
 struct Assignment<'a> {
     choices: &'a [Vec<Choice>],
     bins: &'a [Bin],
+    /// Copies of each item. They are numbered consecutively, and count as items in the fields below.
+    copies: usize,
     /// The bin of each item.
     at: Vec<usize>,
     /// The items of each bin.
@@ -50,14 +57,26 @@ struct Assignment<'a> {
 
 /// Chooses a bin for each item. Every item has at least one choice.
 pub(super) fn assign(choices: &[Vec<Choice>], bins: &[Bin]) -> Vec<usize> {
-    let cheapest = |item: &Vec<Choice>| item.iter().min_by_key(|choice| choice.cost).map_or(0, |choice| choice.bin);
-    let at: Vec<usize> = choices.iter().map(cheapest).collect();
+    assign_copies(choices, bins, 1)
+}
+
+/// Chooses `copies` bins for each item, one item after the other. Every item has choices in at least so many groups.
+pub(super) fn assign_copies(choices: &[Vec<Choice>], bins: &[Bin], copies: usize) -> Vec<usize> {
+    let mut at: Vec<usize> = Vec::new();
+    for item in choices {
+        let first = at.len();
+        for _ in 0..copies {
+            let free = item.iter().filter(|choice| at[first..].iter().all(|bin| bins[*bin].group != bins[choice.bin].group));
+            let cheapest = free.min_by_key(|choice| choice.cost).map_or(0, |choice| choice.bin);
+            at.push(cheapest);
+        }
+    }
     let count = bins.len();
     let mut members = vec![Vec::new(); count];
     for (item, bin) in at.iter().enumerate() {
         members[*bin].push(item);
     }
-    let mut assignment = Assignment { choices, bins, at, members, passes: vec![vec![None; count]; count] };
+    let mut assignment = Assignment { choices, bins, copies, at, members, passes: vec![vec![None; count]; count] };
     for bin in 0..count {
         assignment.refresh(bin);
     }
@@ -71,7 +90,8 @@ impl Assignment<'_> {
         let mut row = vec![None; self.bins.len()];
         for &item in &self.members[bin] {
             let here = self.cost(item, bin);
-            for choice in &self.choices[item] {
+            let is_free = |bin: usize| self.siblings(item).all(|other| self.bins[other].group != self.bins[bin].group);
+            for choice in self.choices[item / self.copies].iter().filter(|choice| is_free(choice.bin)) {
                 let cost = choice.cost - here;
                 let best: &mut Option<Pass> = &mut row[choice.bin];
                 if choice.bin != bin && best.is_none_or(|best| cost < best.cost) {
@@ -82,8 +102,14 @@ impl Assignment<'_> {
         self.passes[bin] = row;
     }
 
+    /// The bins of the other copies of an item.
+    fn siblings(&self, item: usize) -> impl Iterator<Item = usize> {
+        let first = item - item % self.copies;
+        (first..first + self.copies).filter(move |other| *other != item).map(|other| self.at[other])
+    }
+
     fn cost(&self, item: usize, bin: usize) -> i64 {
-        self.choices[item].iter().find(|choice| choice.bin == bin).map_or(0, |choice| choice.cost)
+        self.choices[item / self.copies].iter().find(|choice| choice.bin == bin).map_or(0, |choice| choice.cost)
     }
 
     /// Passes items along one path that makes things better. False: there is none.
@@ -141,6 +167,7 @@ impl Assignment<'_> {
                 self.members[from].retain(|item| *item != pass.item);
                 self.members[to].push(pass.item);
                 self.at[pass.item] = to;
+                touched.extend(self.siblings(pass.item));
             }
             touched.push(from);
             to = from;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Copies, GROUPS, Leaf, Placement, PlacementError, PlacementKind, pairs, targets};
+use super::target::{Item, optimize};
+use super::{Copies, GROUPS, Leaf, Others, Placement, PlacementError, PlacementKind, has_third_group, pairs, targets};
 use crate::NodeId;
 
 /// Places the partitions of a new database.
@@ -10,11 +11,17 @@ use crate::NodeId;
 /// Where numbers do not come out even, leaves earlier in the list get one more.
 ///
 /// # Errors
-/// If there is no leaf to place on, or none in one of the groups (redundancy 2), or no pair (paired, redundancy 2).
+/// If there is no leaf to place on, fewer groups than copies, or no pair (paired, redundancy 2).
 pub fn place(partitions: u32, redundancy: u8, kind: PlacementKind, leaves: &[Leaf]) -> Result<Placement, PlacementError> {
     let open = targets(redundancy, leaves)?;
     Ok(match (redundancy, kind) {
         (1, _) => (0..partitions as usize).map(|p| alone(open[p % open.len()].id)).collect(),
+        _ if has_third_group(&open) => {
+            let nowhere = Copies::default();
+            let items: Vec<Item<'_>> = (0..partitions).map(|partition| Item { partition, copies: &nowhere }).collect();
+            let goals = optimize(&items, redundancy, kind, &open, &Others::default())?.into_iter();
+            goals.map(|goal| Copies { replicas: goal.replicas, ..alone(goal.master) }).collect()
+        }
         (_, PlacementKind::Paired) => paired(partitions as usize, &pairs(&open)?),
         (_, PlacementKind::LoadBalanced) => load_balanced(partitions as usize, &open),
     })

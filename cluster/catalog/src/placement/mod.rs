@@ -14,7 +14,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -23,10 +23,12 @@ use crate::NodeId;
 
 pub use initial::place;
 pub use rebalance::{Action, Step, rebalance, rebalance_beside};
-pub use restore::restore_redundancy;
+pub use restore::{change_redundancy, restore_redundancy};
 
-/// The availability groups: a partition of a database with redundancy 2 has a copy in each.
+/// The default availability groups, whose leaves form pairs.
 pub const GROUPS: [u8; 2] = [1, 2];
+/// The optional availability group that redundancy 3 requires.
+pub const THIRD_GROUP: u8 = 3;
 
 /// How the second copies are spread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -38,6 +40,13 @@ pub enum PlacementKind {
     /// The second copies of a leaf's partitions are spread over the leaves of the other group. Losing one leaf loads the others
     /// evenly; losing one in each group takes partitions off line.
     LoadBalanced,
+}
+
+impl PlacementKind {
+    /// Whether copies go to pairs. With a third group they never do, because its leaves would stay empty.
+    pub(crate) fn uses_pairs(self, open: &[Leaf]) -> bool {
+        self == PlacementKind::Paired && !has_third_group(open)
+    }
 }
 
 impl fmt::Display for PlacementKind {
@@ -54,7 +63,7 @@ impl fmt::Display for PlacementKind {
 pub struct Leaf {
     /// Which node it is.
     pub id: NodeId,
-    /// Its availability group, 1 or 2.
+    /// Its availability group, 1 to 3.
     pub group: u8,
     /// Its pair in the other group, if it has one.
     pub pair: Option<NodeId>,
@@ -142,28 +151,45 @@ pub enum PlacementError {
     /// Paired placement without a pair.
     #[error("paired placement requires a pair of online leaves: use load balanced placement, or restart the paired leaf")]
     NoPairs,
-    /// Neither 1 nor 2.
-    #[error("invalid redundancy {0}: must be 1 or 2")]
+    /// Out of range.
+    #[error("invalid redundancy {0}: must be 1, 2 or 3")]
     Redundancy(u8),
+    /// Redundancy 3 with an empty group.
+    #[error(
+        "redundancy 3 requires an online leaf in availability group {0}: add one with ADD LEAF 'HOST:PORT' INTO \
+         GROUP {0}, or use a lower REDUNDANCY"
+    )]
+    EmptyGroupOfThree(u8),
+}
+
+/// The availability groups of these leaves.
+pub(crate) fn groups(leaves: &[Leaf]) -> BTreeSet<u8> {
+    leaves.iter().map(|leaf| leaf.group).collect()
+}
+
+fn has_third_group(leaves: &[Leaf]) -> bool {
+    leaves.iter().any(|leaf| leaf.group == THIRD_GROUP)
+}
+
+fn group_of(leaves: &[Leaf], id: NodeId) -> Option<u8> {
+    leaves.iter().find(|leaf| leaf.id == id).map(|leaf| leaf.group)
 }
 
 /// The leaves that may get copies, or why a placement with this redundancy is impossible.
-fn targets(redundancy: u8, leaves: &[Leaf]) -> Result<Vec<Leaf>, PlacementError> {
-    if !(1..=2).contains(&redundancy) {
+pub(crate) fn targets(redundancy: u8, leaves: &[Leaf]) -> Result<Vec<Leaf>, PlacementError> {
+    if !(1..=THIRD_GROUP).contains(&redundancy) {
         return Err(PlacementError::Redundancy(redundancy));
     }
     let open: Vec<Leaf> = leaves.iter().filter(|leaf| !leaf.draining).copied().collect();
     if open.is_empty() {
         return Err(PlacementError::NoLeaves);
     }
-    if redundancy == 2 {
-        for group in GROUPS {
-            if !open.iter().any(|leaf| leaf.group == group) {
-                return Err(PlacementError::EmptyGroup(group));
-            }
-        }
+    let groups = groups(&open);
+    match (1..=THIRD_GROUP).find(|group| groups.len() < usize::from(redundancy) && !groups.contains(group)) {
+        None => Ok(open),
+        Some(empty) if redundancy == 2 => Err(PlacementError::EmptyGroup(empty)),
+        Some(empty) => Err(PlacementError::EmptyGroupOfThree(empty)),
     }
-    Ok(open)
 }
 
 /// The pairs of which both leaves may get copies, as (leaf of group 1, leaf of group 2), in the order of `open`.

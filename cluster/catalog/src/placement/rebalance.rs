@@ -1,9 +1,10 @@
 //! The steps that lead from the copies that there are to the copies that there should be.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::target::{Goal, goals};
-use super::{Copies, Leaf, Others, PlacementError, PlacementKind};
+use super::{Copies, Leaf, Others, PlacementError, PlacementKind, group_of};
 use crate::NodeId;
 
 /// What a step does. `Display` gives the name that EXPLAIN REBALANCE PARTITIONS shows.
@@ -104,7 +105,7 @@ struct Planner<'a> {
 impl Planner<'_> {
     fn plan(mut self) {
         self.fail_over();
-        let wanted: Vec<NodeId> = [Some(self.goal.master), self.goal.replica].into_iter().flatten().collect();
+        let wanted: Vec<NodeId> = [&[self.goal.master], &self.goal.replicas[..]].concat();
         for leaf in &wanted {
             self.copy(*leaf);
         }
@@ -127,7 +128,9 @@ impl Planner<'_> {
 
     /// The roles of the goal; every other copy is a spare.
     fn normalized(&self) -> Copies {
-        let roles = Copies { master: Some(self.goal.master), replicas: self.goal.replica.into_iter().collect(), spares: vec![] };
+        let mut replicas = self.goal.replicas.clone();
+        replicas.sort_by_key(|replica| self.now.replicas.iter().position(|copy| copy == replica));
+        let roles = Copies { master: Some(self.goal.master), replicas, spares: vec![] };
         let spares = self.now.all().filter(|copy| !roles.roles().any(|role| role == *copy)).collect();
         Copies { spares, ..roles }
     }
@@ -142,7 +145,7 @@ impl Planner<'_> {
         }
         let mut live: Vec<NodeId> = self.now.replicas.iter().copied().filter(|copy| self.leaf(*copy).is_some()).collect();
         // The one that is to be the master at the end, or else one that stays.
-        live.sort_by_key(|copy| (*copy != self.goal.master, Some(*copy) != self.goal.replica, *copy));
+        live.sort_by_key(|copy| (*copy != self.goal.master, !self.goal.replicas.contains(copy), *copy));
         let Some(master) = live.first().copied() else { return };
         let spares = self.now.all().filter(|copy| !live.contains(copy)).collect();
         let after = Copies { master: Some(master), replicas: live[1..].to_vec(), spares };
@@ -155,8 +158,9 @@ impl Planner<'_> {
         }
         let mut after = self.now.clone();
         after.spares.retain(|copy| *copy != target);
-        let group = |id: NodeId| self.leaf(id).map(|leaf| leaf.group);
-        let free = self.redundancy == 2 && !self.now.roles().any(|copy| group(copy) == group(target));
+        let mut groups: BTreeSet<u8> = self.now.roles().filter_map(|copy| group_of(self.leaves, copy)).collect();
+        let free = groups.len() < usize::from(self.redundancy)
+            && group_of(self.leaves, target).is_some_and(|group| groups.insert(group));
         if free {
             // The only live copy of its group: it is a replica at once, and those that are gone have no role any more.
             let (live, dead): (Vec<_>, Vec<_>) = after.replicas.iter().copied().partition(|copy| self.leaf(*copy).is_some());

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::assign::{Bin, Choice, assign};
-use super::{Copies, GROUPS, Leaf, Others, PlacementError, PlacementKind, masters, pairs, targets};
+use super::assign::{Bin, Choice, assign, assign_copies};
+use super::{Copies, Leaf, Others, PlacementError, PlacementKind, groups, masters, pairs, targets};
 use crate::NodeId;
 
 /// Cost of making a copy where there is none. It outweighs everything below over all partitions.
@@ -14,12 +14,12 @@ const CATCH_UP: i64 = 1 << 34;
 const UNSEAT: i64 = 1 << 24;
 
 /// What one partition should look like.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Goal {
     /// The partition's ordinal.
     pub partition: u32,
     pub master: NodeId,
-    pub replica: Option<NodeId>,
+    pub replicas: Vec<NodeId>,
 }
 
 /// A partition that has a live copy with a role, and what is known of its copies.
@@ -60,22 +60,38 @@ pub(super) fn goals(
     let live = |copies: &Copies| copies.roles().any(|copy| leaves.iter().any(|leaf| leaf.id == copy));
     let numbered = (0u32..).zip(current).map(|(partition, copies)| Item { partition, copies });
     let items: Vec<Item<'_>> = numbered.filter(|item| live(item.copies)).collect();
-    let holders = if redundancy == 1 {
-        spread(&items, open.iter().map(|leaf| leaf.id), others).into_iter().map(|leaf| vec![leaf]).collect()
-    } else if kind == PlacementKind::Paired {
-        spread_pairs(&items, &pairs(&open)?, others)
-    } else {
-        let group = |group: u8| open.iter().filter(move |leaf| leaf.group == group).map(|leaf| leaf.id);
-        let (first, second) = (spread(&items, group(GROUPS[0]), others), spread(&items, group(GROUPS[1]), others));
-        first.into_iter().zip(second).map(|(first, second)| vec![first, second]).collect()
-    };
-    Ok(masters::elect(&items, holders, others))
+    optimize(&items, redundancy, kind, &open, others)
 }
 
-/// One copy of each partition, evenly over these leaves.
-fn spread(items: &[Item<'_>], leaves: impl Iterator<Item = NodeId>, others: &Others) -> Vec<NodeId> {
-    let mut ids: Vec<NodeId> = leaves.collect();
-    ids.sort_unstable();
+/// The goals of partitions on the `open` leaves, which have at least `redundancy` groups.
+pub(super) fn optimize(
+    items: &[Item<'_>],
+    redundancy: u8,
+    kind: PlacementKind,
+    open: &[Leaf],
+    others: &Others,
+) -> Result<Vec<Goal>, PlacementError> {
+    let (groups, copies) = (groups(open), usize::from(redundancy));
+    let holders = if copies == 1 || copies < groups.len() {
+        spread(items, open.to_vec(), copies, others)
+    } else if kind.uses_pairs(open) {
+        spread_pairs(items, &pairs(open)?, others)
+    } else {
+        // Every group holds every partition, so the groups are independent.
+        let mut holders = vec![Vec::new(); items.len()];
+        for group in groups {
+            let members = open.iter().filter(|leaf| leaf.group == group).copied().collect();
+            holders.iter_mut().zip(spread(items, members, 1, others)).for_each(|(all, one)| all.extend(one));
+        }
+        holders
+    };
+    Ok(masters::elect(items, holders, open, others))
+}
+
+/// So many copies of each partition, in different groups and evenly over these leaves.
+fn spread(items: &[Item<'_>], mut leaves: Vec<Leaf>, copies: usize, others: &Others) -> Vec<Vec<NodeId>> {
+    leaves.sort_unstable_by_key(|leaf| leaf.id);
+    let ids: Vec<NodeId> = leaves.iter().map(|leaf| leaf.id).collect();
     let bins: BTreeMap<NodeId, usize> = ids.iter().copied().zip(0..).collect();
     let choice = |item: &Item<'_>, (index, leaf): (usize, NodeId)| {
         let cost = item.weigh(leaf, &bins);
@@ -85,8 +101,8 @@ fn spread(items: &[Item<'_>], leaves: impl Iterator<Item = NodeId>, others: &Oth
     };
     let choices: Vec<Vec<Choice>> =
         items.iter().map(|item| ids.iter().copied().enumerate().map(|leaf| choice(item, leaf)).collect()).collect();
-    let bins: Vec<Bin> = ids.iter().map(|leaf| Bin { besides: others.copies(*leaf), item: 1 }).collect();
-    assign(&choices, &bins).into_iter().map(|bin| ids[bin]).collect()
+    let bins: Vec<Bin> = leaves.iter().map(|leaf| Bin { besides: others.copies(leaf.id), item: 1, group: leaf.group }).collect();
+    assign_copies(&choices, &bins, copies).chunks(copies).map(|bins| bins.iter().map(|bin| ids[*bin]).collect()).collect()
 }
 
 /// Both copies of each partition on one pair, evenly over the pairs.
@@ -101,7 +117,7 @@ fn spread_pairs(items: &[Item<'_>], pairs: &[(NodeId, NodeId)], others: &Others)
     };
     let choices: Vec<Vec<Choice>> =
         items.iter().map(|item| pairs.iter().copied().enumerate().map(|pair| choice(item, pair)).collect()).collect();
-    let bin = |pair: &(NodeId, NodeId)| Bin { besides: others.copies(pair.0) + others.copies(pair.1), item: 2 };
+    let bin = |pair: &(NodeId, NodeId)| Bin { besides: others.copies(pair.0) + others.copies(pair.1), item: 2, group: 0 };
     let bins: Vec<Bin> = pairs.iter().map(bin).collect();
     assign(&choices, &bins).into_iter().map(|bin| vec![pairs[bin].0, pairs[bin].1]).collect()
 }

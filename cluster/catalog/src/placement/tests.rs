@@ -1,5 +1,7 @@
 //! The properties of `README.md`, over random clusters.
 
+mod three_groups;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
@@ -45,17 +47,15 @@ fn check(placement: &[Copies], of: &[usize], redundancy: u8, kind: PlacementKind
         prop_assert!(copies.master.is_some() && copies.spares.is_empty(), "partition {p}: {copies:?}");
         prop_assert_eq!(roles.len(), usize::from(redundancy));
         prop_assert!(roles.iter().all(|copy| used.contains(copy)));
-        if redundancy == 2 {
-            prop_assert_ne!(group(roles[0]), group(roles[1]), "partition {}", p);
-            if kind == PlacementKind::Paired {
-                let pair = leaves.iter().find(|leaf| leaf.id == roles[0]).and_then(|leaf| leaf.pair);
-                prop_assert_eq!(pair, Some(roles[1]));
-            }
+        prop_assert_eq!(roles.iter().map(|copy| group(*copy)).collect::<BTreeSet<_>>().len(), roles.len(), "partition {}", p);
+        if redundancy == 2 && kind == PlacementKind::Paired {
+            let pair = leaves.iter().find(|leaf| leaf.id == roles[0]).and_then(|leaf| leaf.pair);
+            prop_assert_eq!(pair, Some(roles[1]));
         }
     }
     let masters = counts(&used, of.iter().filter_map(|p| placement[*p].master));
     prop_assert!(is_even(masters.iter().copied()), "masters {masters:?}");
-    for side in GROUPS {
+    for side in groups(leaves) {
         let members: Vec<NodeId> = used.iter().copied().filter(|leaf| redundancy == 1 || group(*leaf) == Some(side)).collect();
         let copies = of.iter().flat_map(|p| placement[*p].roles()).filter(|copy| members.contains(copy));
         prop_assert!(is_even(counts(&members, copies).into_iter()), "copies in group {side}");
@@ -377,7 +377,8 @@ fn errors_of_impossible_placements_name_the_way_out() {
     assert!(message(1, PlacementKind::Paired, &[]).contains("ADD LEAF"));
     assert!(message(2, PlacementKind::Paired, &cluster(2, 0)).contains("availability group 2"));
     assert!(message(2, PlacementKind::LoadBalanced, &cluster(0, 2)).contains("availability group 1"));
-    assert!(message(3, PlacementKind::Paired, &cluster(2, 2)).contains("1 or 2"));
+    assert!(message(3, PlacementKind::Paired, &cluster(2, 2)).contains("availability group 3"));
+    assert!(message(4, PlacementKind::Paired, &cluster(2, 2)).contains("1, 2 or 3"));
     let mut apart = cluster(1, 1);
     apart[0].pair = None;
     apart[1].pair = None;

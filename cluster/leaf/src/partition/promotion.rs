@@ -113,10 +113,15 @@ impl Partition {
             let own = (!state.verified).then(|| state.lineage.history(sent(self.database().position())));
             state.role = Role::Candidate(Election::new(own, uptime()));
             state.failure.clear();
+            // A candidate takes only the records that it fetches itself.
+            state.feeder += 1;
         }
         let Role::Candidate(election) = &mut state.role else { return };
         for address in election.keep(in_sync, feed) {
             self.repeat(state.term, sender, ASK, move |copy, term, sender| copy.ask(&address, term, sender));
+        }
+        for address in if begins { election.plan_fetches() } else { vec![] } {
+            self.repeat(state.term, sender, ASK, move |copy, term, sender| copy.catch_up(&address, term, sender));
         }
         if !self.try_to_lead(state, sender) && begins {
             self.repeat(state.term, sender, POLL, |copy, _, sender| copy.try_to_lead(&mut copy.state.lock(), sender));
@@ -129,7 +134,7 @@ impl Partition {
         term: u64,
         sender: &Arc<ReplicaSender>,
         pause: Duration,
-        step: impl Fn(&Partition, u64, &Arc<ReplicaSender>) -> bool + Send + 'static,
+        step: impl Fn(&Arc<Partition>, u64, &Arc<ReplicaSender>) -> bool + Send + 'static,
     ) {
         let (copy, sender) = (self.clone(), sender.clone());
         let run = move || {
@@ -160,7 +165,7 @@ impl Partition {
     }
 
     /// Begins the term if the election is won. Returns false while a lease of an earlier master may be valid.
-    fn try_to_lead(&self, state: &mut State, sender: &Arc<ReplicaSender>) -> bool {
+    pub(super) fn try_to_lead(&self, state: &mut State, sender: &Arc<ReplicaSender>) -> bool {
         let Role::Candidate(election) = &state.role else { return true };
         let (database, term, now) = (self.database(), state.term, uptime());
         let end = sent(database.position());
@@ -188,7 +193,7 @@ impl Partition {
 }
 
 impl State {
-    fn election(&mut self, term: u64) -> Option<&mut Election> {
+    pub(super) fn election(&mut self, term: u64) -> Option<&mut Election> {
         match &mut self.role {
             Role::Candidate(election) if self.term == term => Some(election),
             _ => None,

@@ -3,6 +3,9 @@
 //! A copy that was found on disk may have been rolled back. It is *unverified* until it has been in sync with a master or has compared itself
 //! with the other copies ([`Election`]). If the catalog lets it lead without an in-sync copy to compare with, it records a [`Fork`]: another
 //! copy that is ahead of the fork may hold acknowledged writes. Without a fork, records that the master lacks were never acknowledged.
+//!
+//! With two replicas, a failed master may have sent its last records to only one. If the other began its term without them, the first would
+//! need a full copy, and one failure would cost two copies. A verified candidate therefore first fetches them ([`Election::plan_fetches`]).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -122,13 +125,15 @@ pub struct Election {
     /// The copies whose first question is on its way.
     asked: Vec<String>,
     answers: BTreeMap<String, CopyHistory>,
+    /// The in-sync copies whose last records have yet to be fetched.
+    unfetched: Vec<String>,
 }
 
 impl Election {
     /// Begins with the history of an unverified copy, or with `None` for a verified one.
     #[must_use]
     pub fn new(own: Option<CopyHistory>, now: Duration) -> Election {
-        Election { own, began: now, in_sync: vec![], feed: vec![], asked: vec![], answers: BTreeMap::new() }
+        Election { own, began: now, in_sync: vec![], feed: vec![], asked: vec![], answers: BTreeMap::new(), unfetched: vec![] }
     }
 
     /// Takes the copies of the latest order. Returns the new ones to ask.
@@ -136,8 +141,30 @@ impl Election {
         let before: Vec<String> = self.all().cloned().collect();
         (self.in_sync, self.feed) = (in_sync.to_vec(), feed.to_vec());
         let new: Vec<String> = self.all().filter(|address| !before.contains(address) && self.awaits(address)).cloned().collect();
+        self.unfetched.retain(|address| in_sync.contains(address));
         self.asked.extend_from_slice(&new);
         new
+    }
+
+    /// Chooses the copies to fetch records from, after the first order. With a single other copy there are none: it is the old master.
+    pub fn plan_fetches(&mut self) -> Vec<String> {
+        if self.own.is_none() && self.in_sync.len() > 1 {
+            self.unfetched.clone_from(&self.in_sync);
+        }
+        self.unfetched.clone()
+    }
+
+    /// Whether the last records of a copy have yet to be fetched.
+    #[must_use]
+    pub fn fetches(&self, address: &str) -> bool {
+        self.unfetched.iter().any(|other| other == address)
+    }
+
+    /// Records the end of an attempt to fetch. A copy that was not `reached` is tried again for a while.
+    pub fn fetched(&mut self, address: &str, reached: bool, now: Duration) {
+        if reached || now >= self.began + PATIENCE {
+            self.unfetched.retain(|other| other != address);
+        }
     }
 
     /// The in-sync copies and the spares of the latest order.
@@ -169,7 +196,9 @@ impl Election {
     /// The outcome so far. Only the catalog ends the wait for an in-sync copy.
     #[must_use]
     pub fn verdict(&self, now: Duration) -> Verdict {
-        let Some(own) = &self.own else { return Verdict::Lead { forks: false } };
+        let Some(own) = &self.own else {
+            return self.unfetched.first().cloned().map_or(Verdict::Lead { forks: false }, Verdict::Wait);
+        };
         let ahead = || self.answers.iter().filter(|(_, other)| other.is_ahead_of(own));
         let eligible =
             ahead().filter(|(address, other)| !(other.abandoned || other.missed_epoch_of(own)) || self.in_sync.contains(address));
@@ -227,6 +256,18 @@ mod tests {
             election.answer("b", other);
             assert_eq!(election.verdict(PATIENCE), *verdict);
         }
+    }
+
+    #[test]
+    fn a_promoted_replica_fetches_until_the_others_answer_or_are_dropped() {
+        let (mut election, others) = (Election::new(None, Duration::ZERO), ["master".to_owned(), "replica".to_owned()]);
+        election.keep(&others, &[]);
+        assert_eq!(election.plan_fetches(), others);
+        election.keep(&others[1..], &[]);
+        election.fetched("replica", false, Duration::ZERO);
+        assert_eq!(election.verdict(PATIENCE), Verdict::Wait("replica".into()));
+        election.fetched("replica", false, PATIENCE);
+        assert_eq!(election.verdict(PATIENCE), Verdict::Lead { forks: false });
     }
 
     #[test]

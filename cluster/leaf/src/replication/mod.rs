@@ -17,6 +17,7 @@ mod pace;
 mod receiving;
 mod renewal;
 mod shipping;
+mod tail;
 
 pub use copies::{FedCopies, is_lost, report_lost};
 pub use election::{Divergence, Election, Fork, Lineage, Verdict, report_behind};

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stoa_columnstore::{CopyReceiver, FileReceiver, LogRecord, MAX_RECORD_BYTES};
-use stoa_rpc::replication::{FedCopy, MANIFEST, Position, Record};
+use stoa_rpc::replication::{FedCopy, MANIFEST, Position, Record, TailPart};
 use stoa_rpc::{Failure, FailureKind, Result};
 
-use super::sent;
+use super::tail::TailReader;
+use super::{received, sent};
 use crate::partition::Partition;
 
 /// A copy while a master feeds it.
@@ -26,6 +27,7 @@ struct State {
     replacement: Option<(CopyReceiver, Vec<u8>)>,
     /// The record of which more is to come.
     partial: Vec<u8>,
+    tail: TailReader,
 }
 
 impl Receiving {
@@ -94,6 +96,11 @@ impl FedCopy for Receiving {
             }
             Ok(())
         })
+    }
+
+    fn read_tail(&self, after: Position) -> Result<Option<TailPart>> {
+        let log = self.partition.log_for(self.feeder)?;
+        self.state.lock().tail.read(&log, received(after))
     }
 
     fn set_aside(&self) -> Result<()> {

@@ -180,6 +180,18 @@ commands! {
     text restore_redundancy restore_redundancy_request (RestoreRedundancyParams, RestoreRedundancyResults)
         [AdminCommand::RestoreRedundancy { database }]
         database: text set_database get_database;
+    text set_redundancy set_redundancy_request (SetRedundancyParams, SetRedundancyResults)
+        [AdminCommand::SetRedundancy { database, redundancy }]
+        database: text set_database get_database, redundancy: plain set_redundancy get_redundancy;
+    rows explain_set_redundancy explain_set_redundancy_request (ExplainSetRedundancyParams, ExplainSetRedundancyResults)
+        [AdminCommand::ExplainSetRedundancy { database, redundancy }]
+        database: text set_database get_database, redundancy: plain set_redundancy get_redundancy;
+    text split_partitions split_partitions_request (SplitPartitionsParams, SplitPartitionsResults)
+        [AdminCommand::SplitPartitions { database }]
+        database: text set_database get_database;
+    rows explain_split_partitions explain_split_partitions_request (ExplainSplitPartitionsParams, ExplainSplitPartitionsResults)
+        [AdminCommand::ExplainSplitPartitions { database }]
+        database: text set_database get_database;
     text cancel_rebalance cancel_rebalance_request (CancelRebalanceParams, CancelRebalanceResults)
         [AdminCommand::CancelRebalance { database }]
         database: text set_database get_database;
@@ -325,6 +337,10 @@ mod tests {
             AdminCommand::Rebalance { database: database(), full: true },
             AdminCommand::RestoreRedundancy { database: database() },
             AdminCommand::CancelRebalance { database: database() },
+            AdminCommand::SetRedundancy { database: database(), redundancy: 3 },
+            AdminCommand::ExplainSetRedundancy { database: database(), redundancy: 3 },
+            AdminCommand::SplitPartitions { database: database() },
+            AdminCommand::ExplainSplitPartitions { database: database() },
             AdminCommand::ClearOrphans,
             AdminCommand::ExplainRebalance { database: database(), full: true },
             AdminCommand::ExplainRestoreRedundancy { database: database() },

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use stoa_schema::leaf_capnp::{fed_copy, leaf};
 
-use super::messages::{read_fed, read_heartbeat, read_holdings, read_stands, write_orders, write_record};
+use super::messages::{read_fed, read_heartbeat, read_holdings, read_stands, write_orders, write_position, write_record};
+use super::tail::{TailPart, read_part};
 use super::{FedCopy, Holdings, Orders, Position, Record, Report};
 use crate::connection::{LONG, Remote};
 use crate::liveness::Liveness;
@@ -79,6 +80,14 @@ impl FedCopy for RemoteCopy {
     fn set_aside(&self) -> Result<()> {
         self.call(|copy| async move {
             read_done(copy.set_aside_request().send().promise.await.map_err(newer_call)?.get()?.get_result()?)
+        })
+    }
+
+    fn read_tail(&self, after: Position) -> Result<Option<TailPart>> {
+        self.call(move |copy| async move {
+            let mut request = copy.read_tail_request();
+            write_position(after, request.get().init_after());
+            read_part(request.send().promise.await.map_err(newer_call)?.get()?.get_result()?)
         })
     }
 

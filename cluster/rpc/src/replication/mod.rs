@@ -4,6 +4,7 @@ pub(crate) mod client;
 pub(crate) mod history;
 pub(crate) mod messages;
 pub(crate) mod server;
+mod tail;
 
 use crate::{Failure, FailureKind, Result};
 
@@ -12,6 +13,8 @@ pub use stoa_replication::{
     LeaseRequest, Mismatch, NodeInfo, Orders, Position, ReferenceCommit, ReferenceState, Report, RoleOrder, Roster,
     orphan_database, orphan_name,
 };
+
+pub use tail::TailPart;
 
 /// A record of a log, or a part of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +52,15 @@ pub trait FedCopy: Send + Sync {
     /// As [`FedCopy::write`]; and if its leaf cannot keep orphans.
     fn set_aside(&self) -> Result<()> {
         Err(Failure::new(FailureKind::Fatal, "this copy cannot be set aside"))
+    }
+
+    /// Reads the next part of the copy's log after `after`, the end of the caller's log. `None`: the copy has no more records, or its
+    /// log does not contain that position.
+    ///
+    /// # Errors
+    /// If the copy has a master of a later term, or cannot be read.
+    fn read_tail(&self, _after: Position) -> Result<Option<TailPart>> {
+        Ok(None)
     }
 
     /// From now on files are those of a new copy, [`MANIFEST`] the last of them.

@@ -6,7 +6,8 @@ use capnp::capability::Rc;
 use stoa_schema::leaf_capnp::fed_copy;
 
 use super::FedCopy;
-use super::messages::{read_record, write_stands};
+use super::messages::{read_position, read_record, write_stands};
+use super::tail::write_part;
 use crate::Result;
 use crate::io::urgent;
 use crate::messages::write_done;
@@ -43,6 +44,16 @@ impl fed_copy::Server for FedCopyServer {
 
     async fn set_aside(self: Rc<Self>, _: fed_copy::SetAsideParams, mut results: fed_copy::SetAsideResults) -> capnp::Result<()> {
         write_done(self.call(|copy| copy.set_aside()).await, results.get().init_result());
+        Ok(())
+    }
+
+    async fn read_tail(
+        self: Rc<Self>,
+        params: fed_copy::ReadTailParams,
+        mut results: fed_copy::ReadTailResults,
+    ) -> capnp::Result<()> {
+        let after = read_position(params.get()?.get_after()?);
+        write_part(self.call(move |copy| copy.read_tail(after)).await, results.get().init_result());
         Ok(())
     }
 

@@ -189,3 +189,23 @@ fn fields_of_other_calls_keep_their_positions() {
         to.set_backup("d-1");
     });
 }
+
+#[test]
+fn messages_for_redundancy_and_splits_are_stable() {
+    use stoa_schema::leaf_capnp::{fed_copy, tail_part};
+
+    check_built("admin-set-redundancy", |m| {
+        let mut to: admin::set_redundancy_params::Builder<'_> = m.init_root();
+        to.set_database("d");
+        to.set_redundancy(3);
+    });
+    check_built("admin-split-partitions", |m| m.init_root::<admin::split_partitions_params::Builder<'_>>().set_database("d"));
+    check_built("fed-read-tail", |m| m.init_root::<fed_copy::read_tail_params::Builder<'_>>().init_after().set_lsn(7));
+    check_built("fed-tail-records", |m| m.init_root::<tail_part::Builder<'_>>().init_records(1).get(0).set_lsn(8));
+    check_built("fed-tail-file", |m| {
+        let mut to = m.init_root::<tail_part::Builder<'_>>().init_file();
+        to.set_name("n");
+        to.set_data(b"x");
+        to.set_last(true);
+    });
+}

@@ -12,7 +12,7 @@ pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Stateme
         return sequence(cursor);
     }
     if cursor.take("DATABASE") || cursor.take("SCHEMA") {
-        return collations::alter_database(cursor);
+        return super::cluster::alter_database(cursor, false);
     }
     cursor.expect("TABLE")?;
     let if_exists = cursor.take_two("IF", "EXISTS");

@@ -43,6 +43,29 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
     ))
 }
 
+/// `d {[SET] REDUNDANCY [=] n | SPLIT PARTITIONS | COLLATE c}`, after ALTER DATABASE.
+pub(super) fn alter_database(mut cursor: Cursor<'_>, explain: bool) -> Result<Statement, SqlError> {
+    let database = cursor.name()?;
+    let command = if cursor.take("REDUNDANCY") || cursor.take_two("SET", "REDUNDANCY") {
+        cursor.take_token(&Token::Eq);
+        let redundancy = number(&mut cursor)?;
+        if explain {
+            AdminCommand::ExplainSetRedundancy { database, redundancy }
+        } else {
+            AdminCommand::SetRedundancy { database, redundancy }
+        }
+    } else if cursor.take("SPLIT") {
+        cursor.expect("PARTITIONS")?;
+        if explain { AdminCommand::ExplainSplitPartitions { database } } else { AdminCommand::SplitPartitions { database } }
+    } else if explain || cursor.peek_word().as_deref() == Some("PARTITIONS") {
+        return Err(cursor.error("expected REDUNDANCY or SPLIT PARTITIONS"));
+    } else {
+        return collations::alter_database(cursor, database);
+    };
+    cursor.expect_end()?;
+    Ok(Statement::Admin(command))
+}
+
 /// SYNC or ASYNC.
 fn is_async(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
     if cursor.take("SYNC") {
@@ -156,6 +179,9 @@ pub(super) fn restore_redundancy(mut cursor: Cursor<'_>, explain: bool) -> Resul
 pub(super) fn explain(cursor: &mut Cursor<'_>) -> Option<Result<Statement, SqlError>> {
     if cursor.peek_word().as_deref() == Some("REBALANCE") {
         return Some(rebalance(cursor.clone(), true));
+    }
+    if cursor.take_two("ALTER", "DATABASE") || cursor.take_two("ALTER", "SCHEMA") {
+        return Some(alter_database(cursor.clone(), true));
     }
     if cursor.take_two("RESTORE", "REDUNDANCY") {
         return Some(restore_redundancy(cursor.clone(), true));
@@ -358,6 +384,10 @@ mod tests {
             ("CREATE DATABASE d PARTITIONS many", "expected a number"),
             ("CREATE DATABASE d DURABILITY 1", "expected SYNC or ASYNC"),
             ("KILL QUERY 99999999999999999999999", "expected a number"),
+            ("ALTER DATABASE d SET REDUNDANCY = 256", "expected a number"),
+            ("ALTER DATABASE d PARTITIONS 8", "SPLIT PARTITIONS"),
+            ("ALTER DATABASE d SPLIT PARTITIONS 8", "expected the end"),
+            ("EXPLAIN ALTER DATABASE d COLLATE nocase", "expected REDUNDANCY"),
             ("SHOW LEAVES NOW", "expected the end"),
         ] {
             let error = parse(sql).unwrap_err().to_string();

@@ -88,9 +88,9 @@ pub(super) fn alter_table(cursor: &mut Cursor<'_>) -> Result<Option<AlterTable>,
     Ok(Some(AlterTable::SetCollation { collation: required_clause(cursor)?, convert }))
 }
 
-/// `d [CHARACTER SET x] COLLATE y`, after ALTER DATABASE.
-pub(super) fn alter_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
-    let (database, collation) = (cursor.name()?, required_clause(&mut cursor)?.name().to_owned());
+/// `[CHARACTER SET x] COLLATE y`, after `ALTER DATABASE database`.
+pub(super) fn alter_database(mut cursor: Cursor<'_>, database: String) -> Result<Statement, SqlError> {
+    let collation = required_clause(&mut cursor)?.name().to_owned();
     cursor.expect_end()?;
     Ok(Statement::Admin(AdminCommand::SetCollation { database, collation }))
 }

@@ -53,6 +53,10 @@ fn moves() -> Vec<AdminCommand> {
     let mut all = vec![
         AdminCommand::RestoreRedundancy { database: name() },
         AdminCommand::ExplainRestoreRedundancy { database: name() },
+        AdminCommand::SetRedundancy { database: name(), redundancy: 3 },
+        AdminCommand::ExplainSetRedundancy { database: name(), redundancy: 3 },
+        AdminCommand::SplitPartitions { database: name() },
+        AdminCommand::ExplainSplitPartitions { database: name() },
         AdminCommand::ClearOrphans,
         AdminCommand::ExplainClearOrphans,
     ];

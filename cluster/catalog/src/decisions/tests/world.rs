@@ -51,6 +51,7 @@ pub(super) enum Event {
     LogFails(usize),
     NewLeader,
     Ask(Job),
+    SetRedundancy(u8),
     Cancel,
 }
 
@@ -165,6 +166,9 @@ impl World {
             Event::NewLeader => self.reports.clear(),
             // It may be refused: another runs.
             Event::Ask(job) => drop(self.catalog.apply(&Command::SetJob { database: NAME.into(), job: Some(job) })),
+            Event::SetRedundancy(redundancy) => {
+                drop(self.catalog.apply(&Command::SetRedundancy { database: NAME.into(), redundancy }))
+            }
             Event::Cancel => self.decide(&Command::SetJob { database: NAME.into(), job: None })?,
         }
         self.finish()
