@@ -143,14 +143,6 @@ impl BytesFold {
         }
     }
 
-    /// If most rows start a group, their strings are copied: loads them into the cache together.
-    fn prepare_new_groups(&mut self, strings: &StringViewArray) {
-        let new_groups = self.words.iter().rev().take(strings.len()).take_while(|word| **word == Word::NONE).count();
-        if 2 * new_groups > strings.len() && !strings.data_buffers().is_empty() {
-            std::hint::black_box(strings.bytes_iter().filter_map(<[u8]>::last).fold(0, |all, byte| all ^ byte));
-        }
-    }
-
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) {
         if let Ids::Many(ids) = ids {
             self.touch(ids.iter().copied());
@@ -166,7 +158,6 @@ impl BytesFold {
                 self.add(0, Word::of_view(views[row]), || strings.value(row).as_bytes());
             }
         } else if let Some(strings) = values.as_string_view_opt() {
-            self.prepare_new_groups(strings);
             for (row, view) in strings.views().iter().enumerate().filter(|(row, _)| strings.is_valid(*row)) {
                 self.add(ids.at(row), Word::of_view(*view), || strings.value(row).as_bytes());
             }
