@@ -13,6 +13,7 @@ use crate::outbox::{Outbox, Receiver};
 use crate::query::Query;
 use crate::received::Incoming;
 use crate::routes::Routes;
+use crate::write::WriteSink;
 
 /// Batches of fewer rows are shuffled together with the next one.
 const SHUFFLED: usize = 1024;
@@ -28,12 +29,18 @@ pub(crate) struct Destination<'a> {
 }
 
 enum Kind<'a> {
+    Write(WriteSink<'a>),
     /// A caller that hands rows on as they come, their form, and the bytes that it got.
     Stream(&'a mut dyn ChunkSink, RowForm, u64),
     /// All rows go to this leaf, if it is among the receivers, and to the first receiver of the outbox, if there are others.
     Copies(Option<Incoming>, Option<Outbox<'a>>),
     /// The outbox has a receiver for each place of the routes; the one at `here` stands for this leaf.
-    Shuffle { routes: Routes, here: Option<usize>, own: Incoming, outbox: Outbox<'a> },
+    Shuffle {
+        routes: Routes,
+        here: Option<usize>,
+        own: Incoming,
+        outbox: Outbox<'a>,
+    },
 }
 
 impl<'a> Destination<'a> {
@@ -57,6 +64,7 @@ impl<'a> Destination<'a> {
         let outbox = |receivers| Outbox::new(query.workers(), receivers);
         let form = if fragment.packed { RowForm::Packed } else { RowForm::Codes };
         let kind = match &fragment.destination {
+            RowDestination::Write { write, step } => Kind::Write(WriteSink::new(query, *write, *step)?),
             RowDestination::Caller if fragment.codes => Kind::Copies(None, Some(outbox(vec![Receiver::Caller(caller, form)]))),
             RowDestination::Caller => Kind::Stream(caller, form, 0),
             RowDestination::Leaves { number, addresses } => {
@@ -77,7 +85,7 @@ impl<'a> Destination<'a> {
 
     /// Whether strings may come as codes of dictionaries.
     pub fn takes_codes(&self) -> bool {
-        !matches!(self.kind, Kind::Stream(..))
+        !matches!(self.kind, Kind::Stream(..) | Kind::Write(_))
     }
 
     pub fn take(&mut self, batches: &[RecordBatch]) -> Result<()> {
@@ -85,6 +93,7 @@ impl<'a> Destination<'a> {
         let check = || if self.query.is_cancelled() { Err(Failure::cancelled()) } else { Ok(()) };
         let mut pieces = batches.chunks(SPLIT * workers.threads());
         match &mut self.kind {
+            Kind::Write(sink) => sink.take(batches),
             Kind::Stream(caller, form, sent) => write_rows(batches, *form, &mut |chunk| {
                 check()?;
                 *sent += chunk.len() as u64;
@@ -118,6 +127,7 @@ impl<'a> Destination<'a> {
     /// Waits until all rows have arrived: the bytes that went out.
     pub fn finish(self) -> Result<u64> {
         let (own, outbox) = match self.kind {
+            Kind::Write(sink) => return sink.finish(),
             Kind::Stream(.., sent) => return Ok(sent),
             Kind::Copies(own, outbox) => (own, outbox),
             Kind::Shuffle { own, outbox, .. } => (Some(own), Some(outbox)),

@@ -45,6 +45,7 @@ mod state_file;
 mod tables;
 mod transaction;
 mod whole;
+mod write;
 
 use std::fs::File;
 use std::net::SocketAddr;
@@ -271,7 +272,7 @@ impl LeafService for Leaf {
     }
 
     fn receive(&self, query: u64, number: u32) -> Result<Box<dyn Delivery>> {
-        Ok(Box::new(received::Incoming::new(self.runner.query(query)?, number)))
+        self.runner.receive(query, number)
     }
 
     fn change(&self, change: Change) -> Result<()> {

@@ -24,6 +24,7 @@ use crate::destination::Destination;
 use crate::files::WithFiles;
 use crate::received::Arrived;
 use crate::tables::Tables;
+use crate::write::Writes;
 
 /// A query.
 pub(crate) struct Query {
@@ -38,6 +39,7 @@ pub(crate) struct Query {
     progress: Progress,
     workers: Workers,
     peers: Arc<LeafPool>,
+    writes: Arc<Writes>,
     /// Folders whose files it may read.
     folders: Arc<[PathBuf]>,
 }
@@ -53,7 +55,28 @@ impl Query {
         folders: Arc<[PathBuf]>,
     ) -> Query {
         let (received, progress) = (Mutex::default(), Progress::default());
-        Query { setup, tables, context, permit, received, arrival: Condvar::new(), progress, workers, peers, folders }
+        Query {
+            setup,
+            tables,
+            context,
+            permit,
+            received,
+            arrival: Condvar::new(),
+            progress,
+            workers,
+            peers,
+            writes: Arc::default(),
+            folders,
+        }
+    }
+
+    /// Lets its fragments end in these write operators.
+    pub fn feeding(self, writes: &Arc<Writes>) -> Query {
+        Query { writes: writes.clone(), ..self }
+    }
+
+    pub fn writes(&self) -> &Writes {
+        &self.writes
     }
 
     pub fn cancel(&self) {

@@ -11,12 +11,14 @@ use stoa_exec::scheduler::Workers;
 use stoa_exec::{Admission, CancelToken, MemoryBudget, Parameters, PoolLimits, QueryContext, SmallQuery, TemporarySpace};
 use stoa_plan::codec::decode;
 use stoa_rpc::ipc::small_chunk;
-use stoa_rpc::leaf::{LeafQuery, QueryLimits, QuerySetup};
+use stoa_rpc::leaf::{Delivery, LeafQuery, QueryLimits, QuerySetup, WriteSetup};
 use stoa_rpc::{Cause, Failure, FailureKind, LeafPool, Result};
 
 use crate::Setup;
 use crate::query::{Handle, Query};
+use crate::received::Incoming;
 use crate::tables::Tables;
+use crate::write::{Staging, Writes};
 
 /// Transactions that may be open at once.
 const MOST_TRANSACTIONS: usize = 4096;
@@ -27,6 +29,7 @@ pub(crate) struct Runner {
     pub peers: Arc<LeafPool>,
     pub admission: Arc<Admission>,
     queries: Mutex<HashMap<u64, Weak<Query>>>,
+    writes: Arc<Writes>,
     /// Since when transactions are open, by numbers of their own.
     transactions: Mutex<BTreeMap<u64, Instant>>,
     /// REFERENCE tables were to be changed here since the last report.
@@ -46,7 +49,16 @@ impl Runner {
             Admission::new(setup.queries, MemoryBudget::with_disk(setup.memory_limit, TemporarySpace::new(directory)));
         let (queries, transactions, changes_reference) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
         let peers = Arc::new(peers);
-        Ok(Runner { setup, peers, admission, queries, transactions, changes_reference, lock_waiters: AtomicUsize::new(0) })
+        Ok(Runner {
+            setup,
+            peers,
+            admission,
+            queries,
+            writes: Arc::default(),
+            transactions,
+            changes_reference,
+            lock_waiters: AtomicUsize::new(0),
+        })
     }
 
     /// Begins a query over these tables.
@@ -66,7 +78,7 @@ impl Runner {
         let (permit, memory) = (permit?, self.admission.query_memory(&cancel, self.setup.query_memory));
         let context = QueryContext { settings: self.setup.settings.clone(), cancel, memory };
         let (workers, peers, files) = (self.workers(), self.peers.clone(), self.setup.files.clone());
-        let query = Arc::new(Query::new(setup, tables, context, permit, workers, peers, files));
+        let query = Arc::new(Query::new(setup, tables, context, permit, workers, peers, files).feeding(&self.writes));
         let mut queries = self.queries.lock();
         queries.retain(|_, query| query.strong_count() > 0);
         if queries.insert(id, Arc::downgrade(&query)).is_some() {
@@ -101,6 +113,23 @@ impl Runner {
         found.ok_or_else(|| Failure::new(FailureKind::Retryable, format!("query {query} is no longer running on this leaf")))
     }
 
+    /// Opens a write operator for these partitions. The queries that feed it pass admission.
+    pub fn open_write(&self, setup: WriteSetup, ordinals: Vec<u32>) -> Result<Arc<Staging>> {
+        let cancel = self.token(&setup.limits);
+        let task = cancel.new_task();
+        let _scope = task.enter();
+        let memory = self.admission.query_memory(&cancel, self.setup.query_memory);
+        self.writes.open(setup, ordinals, QueryContext { settings: self.setup.settings.clone(), cancel, memory }, self.workers())
+    }
+
+    /// Takes the rows of another node for a query or a write operator.
+    pub fn receive(&self, receiver: u64, number: u32) -> Result<Box<dyn Delivery>> {
+        match self.query(receiver) {
+            Ok(query) => Ok(Box::new(Incoming::new(query, number))),
+            Err(ended) => Ok(self.writes.get(receiver).map_err(|_| ended)?.receive(number)),
+        }
+    }
+
     /// The memory of one transaction.
     pub fn memory(&self) -> Arc<MemoryBudget> {
         self.admission.memory().part(self.setup.query_memory)
@@ -121,6 +150,7 @@ impl Runner {
     }
 
     pub fn cancel_all(&self) {
+        self.writes.cancel_all();
         self.queries.lock().values().filter_map(Weak::upgrade).for_each(|query| query.cancel());
     }
 

@@ -4,6 +4,7 @@
 //! an address carries the ordinal of its partition; those of REFERENCE tables stay as they are.
 
 mod locks;
+mod write;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -18,7 +19,8 @@ use stoa_exec::Reservation;
 use stoa_exec::scheduler::Workers;
 use stoa_rpc::ipc::{one_chunk, read_chunk};
 use stoa_rpc::leaf::{
-    LeafQuery, LeafTransaction, Load, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup, REFERENCE, TransactionSetup,
+    LeafQuery, LeafTransaction, LeafWrite, Load, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup, REFERENCE,
+    TransactionSetup, WriteSetup,
 };
 use stoa_rpc::{Cause, Failure, FailureKind, Result};
 
@@ -305,6 +307,10 @@ impl LeafTransaction for Transaction {
         let _scope = self.workers.task().enter();
         let writer = part.database.writer(table).map_err(refused)?;
         Ok(Box::new(PartitionLoad::new(writer, Some(part.clone()), self.workers.clone())))
+    }
+
+    fn write(self: Arc<Self>, setup: WriteSetup) -> Result<Arc<dyn LeafWrite>> {
+        Ok(Arc::new(write::OpenWrite::new(self, setup)?))
     }
 
     fn truncate(&self, table: &str, ordinal: u32) -> Result<()> {

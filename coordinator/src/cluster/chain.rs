@@ -23,7 +23,7 @@ impl Chain {
     /// Adds a fragment with the requests for its leaves.
     pub fn push(&mut self, fragment: &Fragment, requests: Vec<FragmentRequest>) {
         self.senders.extend(match fragment.destination {
-            Destination::Caller | Destination::Client => None,
+            Destination::Caller | Destination::Client | Destination::Write { .. } => None,
             Destination::Stay(number) => Some((number, 1)),
             Destination::Leaves(number) | Destination::Shuffle { number, .. } => Some((number, requests.len() as u32)),
         });

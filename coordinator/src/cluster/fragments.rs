@@ -266,6 +266,7 @@ impl QueryOnLeaves<'_> {
         let addresses = |leaves: &[&String]| leaves.iter().copied().cloned().collect();
         match to {
             Destination::Caller | Destination::Client => RowDestination::Caller,
+            Destination::Write { write, step } => RowDestination::Write { write: *write, step: *step },
             Destination::Stay(number) => RowDestination::Leaves { number: *number, addresses: addresses(&leaves[place..=place]) },
             Destination::Leaves(number) => RowDestination::Leaves { number: *number, addresses: addresses(leaves) },
             Destination::Shuffle { number, keys } => {
@@ -316,7 +317,7 @@ impl QueryOnLeaves<'_> {
     }
 }
 
-fn limits(cancel: &CancelToken) -> QueryLimits {
+pub(super) fn limits(cancel: &CancelToken) -> QueryLimits {
     let (pool, limits) = cancel.pool().map(|pool| (pool.name().to_owned(), pool.limits())).unwrap_or_default();
     let stoa_exec::PoolLimits { memory_percentage, query_memory_percentage, cpu_percentage, .. } = limits;
     QueryLimits { pool, memory_percentage, query_memory_percentage, cpu_percentage, timeout: cancel.time_left() }

@@ -38,6 +38,10 @@ impl ClusterStore for Cluster {
         self.shared.admin.catalog().feature_level >= FeatureLevel::V1
     }
 
+    fn writes_on_leaves(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
+    }
+
     fn supports_indexes(&self) -> bool {
         self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
     }

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use stoa_engine::{Error, FileTables, Result};
+use stoa_exec::query::write_input::run_write_input;
 use stoa_exec::{
-    CancelToken, ExternalTable, Fragments, Profile, Progress, QueryContext, Relay, ResultSink, Tables, stream_query_on,
+    CancelToken, Destination, ExternalTable, Fragments, Profile, Progress, QueryContext, Relay, ResultSink, Tables,
+    stream_query_on,
 };
 use stoa_plan::names::TableName;
 use stoa_plan::{Query, Scan};
@@ -62,6 +64,25 @@ impl Shared {
         })?;
         let ran = ran.map_err(|error| self.or_altered(error, &home, query));
         ran.map_err(|error| if delivered && cancel.check().is_ok() { error.after_delivery() } else { error })
+    }
+
+    /// As [`Shared::stream`], for a query whose rows go to a write operator on the leaves.
+    pub(super) fn feed_write(
+        &self,
+        over: (Arc<Database>, Option<&Participants>),
+        (query, files): (&Query, &FileTables),
+        cancel: &CancelToken,
+        progress: &Progress,
+        operator: Destination,
+    ) -> Result<Profile> {
+        let (context, home) = (self.context(cancel), over.0.clone());
+        let no_rows = &mut ResultSink { take: &mut |_, _| Ok(()), whole: false, complete: true, relay: None };
+        let ran = self.admission.run(query, cancel, no_rows, |_| {
+            self.on_leaves(over, (query, files), progress, |leaves| {
+                run_write_input(&self.scheduler.workers(), query, (leaves, &Here(files)), &context, progress, operator)
+            })
+        })?;
+        ran.map_err(|error| self.or_altered(error, &home, query))
     }
 
     /// A leaf lacks a table while a rename is on its way to the leaf or to this coordinator. The query is planned again then.

@@ -8,6 +8,7 @@
 //!
 //! Loads ([`super::load`]) and TRUNCATE are such transactions too.
 
+mod leaf_writes;
 mod locks;
 mod places;
 mod reads;
@@ -25,8 +26,10 @@ use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_columnstore::{Clock, RowSet, TableDef};
 use stoa_engine::{Error, FileTables, LockWaiter, Result, Transaction, is_temporary};
+use stoa_exec::write::WriteCounts;
 use stoa_exec::{CancelToken, FoundResult, Profile, Progress, ResultSink, SmallQuery};
 use stoa_plan::names::TableName;
+use stoa_plan::write::DistributedWrite;
 use stoa_plan::{Literal, ParameterId, Query};
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{LeafTransaction, Load, LockRequest, NumberedRows, TransactionSetup};
@@ -313,6 +316,15 @@ impl Transaction for ClusterTransaction {
 
     fn delete_set(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
         self.remove(table, rows)
+    }
+
+    fn write_on_leaves(
+        &mut self,
+        write: &DistributedWrite,
+        cancel: &CancelToken,
+        progress: &Progress,
+    ) -> Result<Option<WriteCounts>> {
+        self.run_write(write, cancel, progress)
     }
 
     fn lock_writes(&mut self) -> Result<()> {

@@ -58,6 +58,13 @@ pub enum Destination {
     Caller,
     /// Through the caller to its client, which decodes them.
     Client,
+    /// Into a write operator that is open on the leaves.
+    Write {
+        /// The number of the operator.
+        write: u64,
+        /// The step that the rows belong to.
+        step: u32,
+    },
     /// To every leaf that takes part in the query, to be received under this number.
     Leaves(u32),
     /// Nowhere: each leaf receives its own rows under this number.

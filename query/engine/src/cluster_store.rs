@@ -32,6 +32,11 @@ pub trait ClusterStore {
         false
     }
 
+    /// Whether all leaves can run write operators.
+    fn writes_on_leaves(&self) -> bool {
+        false
+    }
+
     /// Whether all nodes can store secondary indexes.
     fn supports_indexes(&self) -> bool {
         false

@@ -4,10 +4,10 @@ use std::borrow::Cow;
 
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::datatypes::{DataType as Arrow, Field};
-use arrow::util::display::array_value_to_string;
 use stoa_columnstore::{ColumnDef, RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::Conversion;
+pub(crate) use stoa_exec::write::value_text;
 use stoa_plan::DataType;
 
 use crate::{Error, Result};
@@ -30,7 +30,7 @@ pub(crate) fn converted_rows<'b>(def: &TableDef, batch: &'b RecordBatch, names: 
     Ok(Cow::Owned(RecordBatch::try_from_iter(columns.collect::<Result<Vec<_>>>()?).map_err(stoa_exec::Error::from)?))
 }
 
-fn needs_cast(column: &ColumnDef, from: &Arrow) -> bool {
+pub(crate) fn needs_cast(column: &ColumnDef, from: &Arrow) -> bool {
     match &column.ty {
         to if to == from || *from == Arrow::Null => false,
         Arrow::Interval(_) => DataType::from_arrow(from) == Some(DataType::Utf8),
@@ -56,14 +56,4 @@ pub(crate) fn converted(table: &str, column: &ColumnDef, values: &ArrayRef, name
             let what = what.split_once(&format!("{place}: ")).map_or(what.as_str(), |(_, what)| what);
             Error::Known(Cause::WrongValue, format!("table '{table}', {place}{row}: {what}"))
         })
-}
-
-/// A value as text that can be cast back to its type.
-pub(crate) fn value_text(values: &ArrayRef, row: usize) -> Result<String> {
-    let value = values.slice(row, 1);
-    let value = match DataType::from_arrow(value.data_type()).filter(|ty| ty.is_nested()) {
-        Some(ty) => Conversion { lossless: true, ..Conversion::default() }.apply(&value, ty, DataType::Utf8),
-        None => Ok(value),
-    };
-    Ok(value.and_then(|value| array_value_to_string(&value, 0)).map_err(stoa_exec::Error::from)?)
 }

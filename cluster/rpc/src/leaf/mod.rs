@@ -18,6 +18,7 @@ pub use crate::query::{
 };
 use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report};
 pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};
+pub use crate::transaction::write::{LeafWrite, WriteSetup, Written};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
 pub use metadata::{CatalogReply, CatalogUpdate};

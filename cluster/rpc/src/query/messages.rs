@@ -118,6 +118,11 @@ pub(crate) fn write_fragment(from: &FragmentRequest, mut to: fragment::Builder<'
     }
     match &from.destination {
         RowDestination::Caller => to.init_destination().set_caller(()),
+        RowDestination::Write { write, step } => {
+            let mut to = to.init_destination().init_write();
+            to.set_id(*write);
+            to.set_step(*step);
+        }
         RowDestination::Leaves { number, addresses } => {
             let mut to = to.init_destination().init_leaves();
             to.set_number(*number);
@@ -151,7 +156,7 @@ fn within_chain<I: ExactSizeIterator>(list: I) -> capnp::Result<I> {
 fn read_one_fragment(from: fragment::Reader<'_>) -> capnp::Result<FragmentRequest> {
     let destination = match from.get_destination().which()? {
         fragment::destination::Caller(()) => RowDestination::Caller,
-        fragment::destination::Write(_) => return Err(capnp::Error::unimplemented("write operators".into())),
+        fragment::destination::Write(to) => RowDestination::Write { write: to.get_id(), step: to.get_step() },
         fragment::destination::Leaves(to) => {
             RowDestination::Leaves { number: to.get_number(), addresses: read_texts(to.get_addresses()?)? }
         }
@@ -326,6 +331,7 @@ mod tests {
         ];
         for destination in [
             RowDestination::Caller,
+            RowDestination::Write { write: 7, step: 1 },
             RowDestination::Leaves { number: 2, addresses: addresses.clone() },
             RowDestination::Shuffle { number: 3, keys: vec![1], addresses, owners: vec![1, 0, 1] },
         ] {

@@ -148,6 +148,13 @@ pub enum RowDestination {
     /// Back to the caller.
     #[default]
     Caller,
+    /// Into a write operator that is open on the leaves.
+    Write {
+        /// The number of the operator.
+        write: u64,
+        /// The step that the rows belong to.
+        step: u32,
+    },
     /// To all of these leaves, which receive them under this number.
     Leaves {
         /// The number.

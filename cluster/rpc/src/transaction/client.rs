@@ -10,6 +10,7 @@ use stoa_schema::leaf_capnp::transaction;
 use super::lease::keep_renewing;
 use super::locks::{self, LockReply, LockRequest};
 use super::messages::{read_chunk, read_committed, read_duplicates, read_prepared, write_rows};
+use super::write::{LeafWrite, RemoteWrite, WriteSetup};
 use super::{LeafTransaction, NumberedRows};
 use crate::connection::{LONG, Remote};
 use crate::fragments::within;
@@ -164,6 +165,18 @@ impl LeafTransaction for RemoteTransaction {
             Ok(RemoteLoad::new(read_loading(response.get()?.get_result()?)?, io, leaf))
         })?;
         Ok(Box::new(load))
+    }
+
+    fn write(self: Arc<Self>, setup: WriteSetup) -> Result<Arc<dyn LeafWrite>> {
+        let io = self.remote.io().clone();
+        let write = self.remote.call(self.silence, move |(transaction, leaf)| async move {
+            let mut request = transaction.write_request();
+            setup.encode(request.get().init_setup())?;
+            let response = request.send().promise.await?;
+            read_done(response.get()?.get_result()?)?;
+            Ok(RemoteWrite(Remote::new(io, (response.get()?.get_write()?, leaf))))
+        })?;
+        Ok(Arc::new(write))
     }
 
     fn truncate(&self, table: &str, ordinal: u32) -> Result<()> {

@@ -5,6 +5,7 @@ mod lease;
 pub(crate) mod locks;
 pub(crate) mod messages;
 pub(crate) mod server;
+pub(crate) mod write;
 
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ use crate::Result;
 use crate::leaf::{LeafQuery, Load};
 use crate::query::{Freshness, QueryLimits};
 use locks::{LockReply, LockRequest};
+use write::{LeafWrite, WriteSetup};
 
 /// Changes of rows on a leaf. An ordinal may be [`crate::leaf::REFERENCE`]. Calls come one after the other.
 pub trait LeafTransaction: Send + Sync {
@@ -75,6 +77,14 @@ pub trait LeafTransaction: Send + Sync {
     /// # Errors
     /// If there is no such table or partition here.
     fn load(&self, table: &str, ordinal: u32) -> Result<Box<dyn Load>>;
+
+    /// Opens the write operator of a statement. Needs feature level 1.
+    ///
+    /// # Errors
+    /// If the operator is malformed.
+    fn write(self: Arc<Self>, _setup: WriteSetup) -> Result<Arc<dyn LeafWrite>> {
+        Err(crate::Failure::new(crate::FailureKind::Fatal, "this leaf does not support write operators"))
+    }
 
     /// Removes all rows of a table, those too that others add until the commit.
     ///

@@ -11,6 +11,7 @@ use super::LeafTransaction;
 use super::lease::Lease;
 use super::locks::{read_request, write_reply};
 use super::messages::{read_rows, write_chunk, write_committed, write_duplicates, write_prepared};
+use super::write::{WriteServer, WriteSetup};
 use crate::Result;
 use crate::io::blocking;
 use crate::leaf::messages::write_loading;
@@ -209,6 +210,18 @@ impl transaction::Server for TransactionServer {
         let (table, ordinal) = (params.get()?.get_table()?.to_string()?, params.get()?.get_ordinal());
         let load = self.call(move |transaction| transaction.load(&table, ordinal)).await;
         write_loading(load.map(|load| new_client(LoadServer::new(load))), results.get().init_result());
+        Ok(())
+    }
+
+    async fn write(
+        self: Rc<Self>,
+        params: transaction::WriteParams,
+        mut results: transaction::WriteResults,
+    ) -> capnp::Result<()> {
+        let (setup, transaction) = (WriteSetup::decode(params.get()?.get_setup()?)?, self.transaction.clone());
+        let write = self.call(move |_| transaction.write(setup)).await;
+        let opened = write.map(|write| results.get().set_write(new_client(WriteServer(write))));
+        write_done(opened, results.get().init_result());
         Ok(())
     }
 

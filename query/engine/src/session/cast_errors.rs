@@ -109,11 +109,16 @@ impl CastQuery {
 
     /// Runs it and hands its rows on as they come.
     pub fn stream(&self, session: &Session, def: &TableDef, run: &Run<'_>, take: &mut Take<'_>) -> Result<()> {
+        streamed::each(run, &self.plan, take).map_err(|error| self.explain_error(error, session, def, run))?
+    }
+
+    /// Names the column and the value if the query failed because one does not fit. This runs the query again.
+    pub fn explain_error(&self, error: Error, session: &Session, def: &TableDef, run: &Run<'_>) -> Error {
         let again = |query: &Query, look: &mut Look<'_>| {
             let mut take = |batch: RecordBatch| if look(&batch) { Ok(()) } else { Err(stoa_exec::Error::Cancelled.into()) };
             streamed::each(run, query, &mut take)?
         };
-        streamed::each(run, &self.plan, take).map_err(|error| self.named(error, session, def, &again))?
+        self.named(error, session, def, &again)
     }
 
     /// The error of the query, with the first value that does not fit its column if that is why it failed.

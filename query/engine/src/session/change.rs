@@ -10,6 +10,7 @@ use stoa_exec::write::{UpsertCounts, WriteTarget, Writer};
 use stoa_sql::{Insert, OnDuplicate};
 
 use super::cast_errors::CastQuery;
+use super::leaf_write::LeafWrite;
 pub(super) use super::lock_waits::within;
 use super::numbers::WrittenIds;
 use super::returning::{self, Returned, Returning};
@@ -89,6 +90,13 @@ pub(super) fn insert(
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
         session.forget_generated_ids();
+        if let (Given::Query(query), None) = (&source.given, &returning)
+            && let Some(write) = LeafWrite::insert(session, def, query.physical(), &insert.columns, on_key.as_ref())
+            && let Some(counts) = write.run(session, transaction, def, &[query], cancel)?
+        {
+            let written = UpsertCounts { added: counts.inserted, changed: counts.updated, unchanged: counts.unchanged };
+            return Ok((report(session, insert.on_duplicate, &written, counts.proposed), None));
+        }
         let ctx = session.store.write_context(cancel);
         let kind = write::insert_kind(on_key.as_ref());
         let (mut spool, mut given) = (Writer::new(ctx.clone()), 0);
@@ -114,17 +122,22 @@ pub(super) fn insert(
             }
             UpsertCounts { added: given, ..UpsertCounts::default() }
         };
-        let unchanged = if session.mysql { written.unchanged } else { 0 };
-        match insert.on_duplicate {
-            OnDuplicate::Update => session.set_upserted_rows(written.added, written.changed, unchanged),
-            _ => session.set_changed_rows(written.added + written.changed),
-        }
-        Ok((message(insert.on_duplicate, &written, given), returned.finish()?))
+        Ok((report(session, insert.on_duplicate, &written, given), returned.finish()?))
     })?;
     Ok(returning::outcome(done))
 }
 
-fn message(on_duplicate: OnDuplicate, UpsertCounts { added, changed, .. }: &UpsertCounts, given: u64) -> String {
+/// Records the number of affected rows, and returns the message.
+fn report(
+    session: &Session,
+    on_duplicate: OnDuplicate,
+    &UpsertCounts { added, changed, unchanged }: &UpsertCounts,
+    given: u64,
+) -> String {
+    match on_duplicate {
+        OnDuplicate::Update => session.set_upserted_rows(added, changed, if session.mysql { unchanged } else { 0 }),
+        _ => session.set_changed_rows(added + changed),
+    }
     let inserted = count(added, "row");
     match on_duplicate {
         OnDuplicate::Refuse => format!("{inserted} inserted"),

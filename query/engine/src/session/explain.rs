@@ -28,8 +28,8 @@ pub(super) fn run(
     let mut passes = query.traces_optimizer.then(Vec::new);
     let mut optimize = |bound| session.physical_traced(bound, passes.as_mut());
     let (mut plans, query) = if let Some(change) = query.explained_change() {
-        let write = write::plan(session, &session.own_names(change), &mut optimize)?;
-        (write.tree(), write.input)
+        let (write, on_leaves) = write::plan(session, &session.own_names(change), &mut optimize)?;
+        (if on_leaves { write.tree_on_leaves() } else { write.tree() }, write.input)
     } else {
         // EXPLAIN ANALYZE takes no locks, so it refuses FOR UPDATE.
         let query =

@@ -1,14 +1,15 @@
 //! MERGE: all of its steps read the table as it was, and feed one write operator.
 
 use arrow::array::RecordBatch;
-use stoa_columnstore::RowNames;
+use stoa_columnstore::{RowNames, TableDef};
 use stoa_exec::CancelToken;
-use stoa_exec::write::{Writer, addresses, without_address};
+use stoa_exec::write::{Writer, addresses, merged_twice_message, without_address};
 use stoa_plan::write::WriteKind;
 use stoa_sql::{Merge, MergeStep};
 
 use super::cast_errors::CastQuery;
 use super::change::{check_assigned, check_same, within};
+use super::leaf_write::{Input, LeafWrite};
 use super::returning::{self, Returned, Returning};
 use super::rules::Rules;
 use super::write::{Target, input, update_kind};
@@ -22,6 +23,12 @@ pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> R
     let returning = Returning::plan(session, merge.returning, None, || Ok(merge.bind_returning(&session.view())?))?;
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
+        if let Some(write) = on_leaves(session, merge, def, &steps)
+            && let Some(counts) =
+                write.run(session, transaction, def, &Vec::from_iter(steps.iter().map(|step| &step.query)), cancel)?
+        {
+            return Ok((report(session, counts.inserted, counts.updated, counts.removed.saturating_sub(counts.updated)), None));
+        }
         let ctx = session.store.write_context(cancel);
         let (mut returned, mut writer) = (Returned::new(returning.as_ref(), session, def, &ctx), Writer::new(ctx.clone()));
         let (mut inserted, mut updated, mut deleted) = (0, 0, 0);
@@ -45,14 +52,29 @@ pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> R
             })?;
         }
         if writer.deleted().len() < updated + deleted {
-            let way_out = "ensure that at most one source row matches each target row";
-            return Err(Error::Invalid(format!("MERGE cannot change a row of table '{}' twice: {way_out}", def.name)));
+            return Err(Error::Invalid(merged_twice_message(def)));
         }
         writer.finish(&mut Target { transaction, def })?;
-        session.set_changed_rows(inserted + updated + deleted);
-        Ok((format!("{} inserted, {updated} updated, {deleted} deleted", count(inserted, "row")), returned.finish()?))
+        Ok((report(session, inserted, updated, deleted), returned.finish()?))
     })?;
     Ok(returning::outcome(done))
+}
+
+/// Records the number of affected rows, and returns the message.
+fn report(session: &Session, inserted: u64, updated: u64, deleted: u64) -> String {
+    session.set_changed_rows(inserted + updated + deleted);
+    format!("{} inserted, {updated} updated, {deleted} deleted", count(inserted, "row"))
+}
+
+fn on_leaves(session: &Session, merge: &Merge, def: &TableDef, steps: &[Step<'_>]) -> Option<LeafWrite> {
+    let inputs = steps.iter().map(|Step { kind, query, named }| Input {
+        kind,
+        query: query.physical(),
+        columns: if *kind == WriteKind::Insert { &named[..] } else { &merge.assigned[..] },
+    });
+    let mut write = (!merge.returning).then(|| LeafWrite::plan(session, def, &inputs.collect::<Vec<_>>()))??;
+    write.0.operator.affects_once = true;
+    Some(write)
 }
 
 /// A planned [`MergeStep`].

@@ -27,6 +27,7 @@ mod insert;
 mod isolation;
 mod kept;
 mod kinds;
+mod leaf_write;
 mod limits;
 mod load;
 mod lock_waits;

@@ -14,18 +14,18 @@ use parking_lot::Mutex;
 use stoa_columnstore::{Check, ColumnDef, Computed, RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
+use stoa_exec::write::{RowProgram, check_violation_message, generated_column_message};
 use stoa_plan::Query;
+use stoa_plan::write::RowRules;
 use stoa_sql::{RowQuery, RowSelection, RowValue, TableInfo, quote_identifier};
 
+use super::leaf_write::NeedsSession;
 use super::returning::rows_table;
 use super::{Session, expressions, numbers, table_info};
-use crate::stored_values::value_text;
 use crate::{Error, Result, conform};
 
 /// Numbers the rows, or has their addresses.
 const ROW: &str = "$row";
-/// Most columns of a row that an error shows, and characters of each.
-const SHOWN: (usize, usize) = (12, 40);
 
 /// See the module.
 pub(super) struct Rules {
@@ -112,6 +112,35 @@ impl Rules {
         let kept = self.computed(session, &address, &columns, &vec![false; columns.num_columns()], cancel)?;
         let names = std::iter::once(ROW).chain(self.def.columns.iter().map(|column| column.name.as_str()));
         batch(names.map(str::to_owned).zip(kept).collect(), rows.num_rows())
+    }
+
+    /// The rules for a write operator on the leaves, whose input has these types. `named` has the columns of an INSERT.
+    pub fn for_leaves(
+        &self,
+        session: &Session,
+        types: &[DataType],
+        named: Option<&[String]>,
+    ) -> std::result::Result<Option<RowRules>, NeedsSession> {
+        let (mut omitted, mut missing) = (vec![], vec![false; types.len()]);
+        for (ordinal, column) in self.def.columns.iter().enumerate() {
+            let is_given = named.map(|named| is_named(named, column) && types[ordinal] != DataType::Null);
+            match (self.def.computed(ordinal), is_given) {
+                (Some(Computed::Numbered { .. }), Some(_)) => return Err(NeedsSession),
+                // The session warns that it ignores the values.
+                (Some(Computed::Generated(_)), Some(true)) if session.mysql => return Err(NeedsSession),
+                (Some(Computed::Generated(_)), None) | (Some(_), Some(false)) => {
+                    omitted.push(ordinal as u32);
+                    missing[ordinal] = named.is_some();
+                }
+                _ => {}
+            }
+        }
+        if !self.has_work(&missing) {
+            return Ok(None);
+        }
+        let program = self.plan(session, &missing).ok().filter(|plan| RowProgram::supports(plan) && !has_intervals(&self.def));
+        let conditions = self.def.checks.iter().map(|check| condition(check).to_owned()).collect();
+        Ok(Some(RowRules { omitted, program: Arc::unwrap_or_clone(program.ok_or(NeedsSession)?), conditions }))
     }
 
     /// The columns that a statement gives no values for.
@@ -237,25 +266,17 @@ impl Rules {
 
 /// The error of a row for which a condition is false, with its values.
 pub(super) fn broken(def: &TableDef, check: &Check, columns: &[ArrayRef], row: usize) -> Error {
-    let value = |column: &ArrayRef| match column.is_null(row) {
-        true => "NULL".to_owned(),
-        false => {
-            let text = value_text(column, row).unwrap_or_else(|_| "?".to_owned());
-            match text.char_indices().nth(SHOWN.1) {
-                Some((end, _)) => format!("{}...", &text[..end]),
-                None => text,
-            }
-        }
-    };
-    let values = def.columns.iter().zip(columns).take(SHOWN.0);
-    let mut values: Vec<String> = values.map(|(column, values)| format!("{} = {}", column.name, value(values))).collect();
-    if columns.len() > SHOWN.0 {
-        values.push("...".to_owned());
-    }
-    let (table, values) = (&def.name, values.join(", "));
-    let (_, condition) = stoa_sql::Dialect::of(check.condition.trim_end_matches(stoa_sql::NATIVE_TYPES_MARK));
-    let what = format!("table '{table}': the row ({values}) violates CHECK constraint '{}' ({condition})", check.name);
-    Error::Known(Cause::FailedCheck, what)
+    Error::Known(Cause::FailedCheck, check_violation_message(def, (&check.name, condition(check)), columns, row))
+}
+
+/// The condition of a constraint as the user wrote it.
+fn condition(check: &Check) -> &str {
+    stoa_sql::Dialect::of(check.condition.trim_end_matches(stoa_sql::NATIVE_TYPES_MARK)).1
+}
+
+/// Whether an INSERT with this column list supplies a column.
+fn is_named(named: &[String], column: &ColumnDef) -> bool {
+    named.is_empty() || named.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
 }
 
 fn has_intervals(def: &TableDef) -> bool {
@@ -264,9 +285,8 @@ fn has_intervals(def: &TableDef) -> bool {
 
 /// The columns of an INSERT that it does not name, as those without values.
 fn without_missing(def: &TableDef, named: &[String], rows: &RecordBatch) -> Result<RecordBatch> {
-    let is_named = |name: &str| named.is_empty() || named.iter().any(|other| other.eq_ignore_ascii_case(name));
     let columns = def.columns.iter().enumerate().zip(rows.columns()).map(|((ordinal, column), values)| {
-        let missing = def.computed(ordinal).is_some() && !is_named(&column.name);
+        let missing = def.computed(ordinal).is_some() && !is_named(named, column);
         (column.name.clone(), if missing { Arc::new(NullArray::new(rows.num_rows())) } else { values.clone() })
     });
     batch(columns.collect(), rows.num_rows())
@@ -274,8 +294,7 @@ fn without_missing(def: &TableDef, named: &[String], rows: &RecordBatch) -> Resu
 
 /// The error of a statement that writes a generated column.
 pub(super) fn generated(def: &TableDef, column: &str) -> Error {
-    let way_out = "omit it, or use DEFAULT";
-    Error::Invalid(format!("column '{column}' of table '{}' is a generated column: {way_out}", def.name))
+    Error::Invalid(generated_column_message(def, column))
 }
 
 fn batch(columns: Vec<(String, ArrayRef)>, rows: usize) -> Result<RecordBatch> {

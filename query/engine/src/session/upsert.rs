@@ -18,12 +18,14 @@ use super::cast_errors::CastQuery;
 use super::change::check_assigned;
 use super::returning::rows_table;
 use super::rules::Rules;
-use super::write::Target;
+use super::write::{Target, may_change};
 use crate::{Error, Result};
 
 /// A planned upsert.
 pub(super) struct OnKey {
     pub on_conflict: OnConflict,
+    /// The SET list may change the shard key.
+    pub moves_rows: bool,
     /// The SET list, and the rules for the rows that it produces.
     assignments: Option<(CastQuery, Option<Rules>)>,
 }
@@ -40,7 +42,12 @@ impl OnKey {
                 None => CastQuery::plan(session, bind()?.0)?,
             };
             let action = if insert.conflict_key.is_some() { ConflictAction::UpdateOnce } else { ConflictAction::Update };
-            planned = Some(OnKey { on_conflict: OnConflict { action, key: None }, assignments: Some((query, Rules::of(def))) });
+            let moves_rows = may_change(def, &insert.assigned, &def.shard_key);
+            planned = Some(OnKey {
+                on_conflict: OnConflict { action, key: None },
+                moves_rows,
+                assignments: Some((query, Rules::of(def))),
+            });
         }
         if let (Some(planned), Some(names @ [_, ..])) = (&mut planned, insert.conflict_key.as_deref()) {
             planned.on_conflict.key = Some(unique_key(def, names)?);
@@ -55,7 +62,12 @@ impl OnKey {
             OnDuplicate::Replace => ConflictAction::Replace,
             OnDuplicate::Skip => ConflictAction::Skip,
         };
-        Some(OnKey { on_conflict: OnConflict { action, key: None }, assignments: None })
+        Some(OnKey { on_conflict: OnConflict { action, key: None }, moves_rows: false, assignments: None })
+    }
+
+    /// The plan of the SET list.
+    pub fn set_list(&self) -> Option<&Query> {
+        self.assignments.as_ref().map(|(query, _)| query.physical())
     }
 
     /// As [`Upsert::run`].

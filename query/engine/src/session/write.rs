@@ -12,6 +12,7 @@ use stoa_sql::{Delete, ON_UPDATE, Statement, Update};
 
 use super::cast_errors::CastQuery;
 use super::change::{check_assigned, check_same, within};
+use super::leaf_write::{Input, LeafWrite};
 use super::returning::{self, Returned, Returning};
 use super::rules::Rules;
 use super::upsert::OnKey;
@@ -72,12 +73,16 @@ pub(super) fn insert_kind(on_key: Option<&OnKey>) -> WriteKind {
 
 /// The operator of an UPDATE that assigns these columns.
 pub(super) fn update_kind(def: &TableDef, assigned: &[String], joined: bool) -> WriteKind {
-    let may_change = |ordinal: &u32| match def.computed(*ordinal as usize) {
+    WriteKind::Update { joined, keeps_keys: !def.unique_keys.iter().any(|key| may_change(def, assigned, &key.columns)) }
+}
+
+/// Whether an update that assigns these columns can change a key.
+pub(super) fn may_change(def: &TableDef, assigned: &[String], key: &[u32]) -> bool {
+    key.iter().any(|ordinal| match def.computed(*ordinal as usize) {
         Some(Computed::Generated(_)) => true,
         Some(Computed::Default(text)) if text.ends_with(ON_UPDATE) => true,
         _ => assigned.iter().any(|name| name.to_lowercase() == def.columns[*ordinal as usize].name.to_lowercase()),
-    };
-    WriteKind::Update { joined, keeps_keys: !def.unique_keys.iter().flat_map(|key| &key.columns).any(may_change) }
+    })
 }
 
 fn update_input(update: &Update, bound: Query) -> Query {
@@ -89,33 +94,57 @@ fn delete_plan(session: &Session, table: &str, input: Arc<Query>) -> Write {
     if session.store.scans_bitmaps() { write.with_bitmap_scan() } else { write }
 }
 
-/// The plan of an INSERT, UPDATE or DELETE, for EXPLAIN.
-pub(super) fn plan(session: &Session, statement: &Statement, optimize: &mut dyn FnMut(Query) -> Result<Query>) -> Result<Write> {
+/// The plan of an INSERT, UPDATE or DELETE, for EXPLAIN, and whether its operator runs on the leaves.
+pub(super) fn plan(
+    session: &Session,
+    statement: &Statement,
+    optimize: &mut dyn FnMut(Query) -> Result<Query>,
+) -> Result<(Write, bool)> {
     if let Some((session, statement)) = session.resolve_targets(statement)? {
         return plan(&session, &statement, optimize);
     }
     session.check_privileges(statement)?;
-    match statement {
+    let (mut write, on_leaves) = match statement {
         Statement::Insert(insert) => {
             let (def, view) = (session.existing(&insert.table)?, session.view());
             let by_name = insert.with_names(&view)?;
             let insert = by_name.as_ref().unwrap_or(insert);
             let input = Arc::new(optimize(stoa_sql::bind_insert(insert, &view)?)?);
-            let kind = insert_kind(OnKey::plan(session, insert, None, &def)?.as_ref());
-            Ok(Write { table: insert.table.clone(), kind, input })
+            let on_key = OnKey::plan(session, insert, None, &def)?;
+            let on_leaves =
+                LeafWrite::insert(session, &def, &input, &insert.columns, on_key.as_ref()).filter(|_| !insert.returning);
+            (Write { table: insert.table.clone(), kind: insert_kind(on_key.as_ref()), input }, on_leaves)
         }
         Statement::Update(update) => {
             let def = session.existing(&update.table)?;
             check_assigned(&def, &update.assigned)?;
             let input = Arc::new(optimize(update_input(update, stoa_sql::bind_update(update, &session.view())?))?);
-            Ok(Write { table: update.table.clone(), kind: update_kind(&def, &update.assigned, update.joined), input })
+            let kind = update_kind(&def, &update.assigned, update.joined);
+            let on_leaves = update_on_leaves(session, &def, update, &kind, &input);
+            (Write { table: update.table.clone(), kind, input }, on_leaves)
         }
         Statement::Delete(delete) => {
-            session.existing(&delete.table)?;
-            Ok(delete_plan(session, &delete.table, Arc::new(optimize(stoa_sql::bind_delete(delete, &session.view())?)?)))
+            let def = session.existing(&delete.table)?;
+            let write = delete_plan(session, &delete.table, Arc::new(optimize(stoa_sql::bind_delete(delete, &session.view())?)?));
+            let on_leaves = delete_on_leaves(session, &def, &write).filter(|_| !delete.returning);
+            (write, on_leaves)
         }
-        _ => Err(Error::Invalid("EXPLAIN supports only queries, INSERT, UPDATE and DELETE".into())),
-    }
+        _ => return Err(Error::Invalid("EXPLAIN supports only queries, INSERT, UPDATE and DELETE".into())),
+    };
+    let Some(input) = on_leaves.and_then(|mut write| write.0.inputs.pop()) else { return Ok((write, false)) };
+    write.input = Arc::new(input);
+    Ok((write, true))
+}
+
+fn update_on_leaves(session: &Session, def: &TableDef, update: &Update, kind: &WriteKind, query: &Query) -> Option<LeafWrite> {
+    let mut write =
+        (!update.returning).then(|| LeafWrite::plan(session, def, &[Input { kind, query, columns: &update.assigned }]))??;
+    write.0.operator.counts_unchanged = session.skips_unchanged_rows();
+    Some(write)
+}
+
+fn delete_on_leaves(session: &Session, def: &TableDef, write: &Write) -> Option<LeafWrite> {
+    LeafWrite::plan(session, def, &[Input { kind: &write.kind, query: &write.input, columns: &[] }])
 }
 
 pub(super) fn update(session: &Session, update: &Update, cancel: &CancelToken) -> Result<Outcome> {
@@ -134,6 +163,16 @@ pub(super) fn update_table(session: &Session, def: &TableDef, update: &Update, c
     let returning = Returning::plan(session, update.returning, None, || Ok(update.bind_returning(&view)?))?;
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
+        if let Some(write) = update_on_leaves(session, def, update, &kind, query.physical())
+            && let Some(counts) = write.run(session, transaction, def, &[&query], cancel)?
+        {
+            if counts.updated == counts.removed {
+                session.set_updated_rows(counts.updated, counts.unchanged);
+                return Ok((format!("{} updated", count(counts.updated, "row")), None));
+            }
+            // A join gave a row several shard keys. No partition has seen both versions, so the session finds and reports them.
+            transaction.undo();
+        }
         let ctx = session.store.write_context(cancel);
         let (mut returned, mut writer) = (Returned::new(returning.as_ref(), session, def, &ctx), Writer::new(ctx.clone()));
         let mut unchanged = 0;
@@ -177,7 +216,17 @@ pub(super) fn delete_rows(
     check: &dyn Fn() -> Result<()>,
 ) -> Result<Outcome> {
     let write = delete_plan(session, &def.name, addresses);
+    let report = |deleted: u64| {
+        session.set_changed_rows(deleted);
+        check().map(|()| format!("{} deleted", count(deleted, "row")))
+    };
     let done = within(session, &def.name, cancel, &|transaction| {
+        if returning.is_none()
+            && let Some(write) = delete_on_leaves(session, def, &write)
+            && let Some(counts) = write.run(session, transaction, def, &[], cancel)?
+        {
+            return Ok((report(counts.removed)?, None));
+        }
         let ctx = session.store.write_context(cancel);
         let (mut returned, mut writer) = (Returned::new(returning, session, def, &ctx), Writer::new(ctx.clone()));
         let mut take = |rows| writer.push(&write.kind, def, rows, &mut Ok);
@@ -185,9 +234,7 @@ pub(super) fn delete_rows(
         returned.push_stored(transaction, writer.deleted())?;
         let deleted = writer.deleted().len();
         writer.finish(&mut Target { transaction, def })?;
-        session.set_changed_rows(deleted);
-        check()?;
-        Ok((format!("{} deleted", count(deleted, "row")), returned.finish()?))
+        Ok((report(deleted)?, returned.finish()?))
     })?;
     Ok(returning::outcome(done))
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowSet, TableDef};
+use stoa_exec::write::WriteCounts;
 use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, QueryResult, ResultSink, SmallQuery};
+use stoa_plan::write::DistributedWrite;
 use stoa_plan::{Literal, ParameterId, Query};
 
 use crate::{Error, FileTables, Result};
@@ -106,6 +108,19 @@ pub trait Transaction: Send {
     /// If a row does not fit.
     fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
         self.insert(table, batch)
+    }
+
+    /// Runs a write operator on the leaves of a cluster. `None` if it cannot run there, and nothing has changed.
+    ///
+    /// # Errors
+    /// Those of its inputs, and as [`Transaction::insert`]. The caller must undo the statement.
+    fn write_on_leaves(
+        &mut self,
+        _write: &DistributedWrite,
+        _cancel: &CancelToken,
+        _progress: &Progress,
+    ) -> Result<Option<WriteCounts>> {
+        Ok(None)
     }
 
     /// Begins a statement.

@@ -1,0 +1,131 @@
+//! The end of a fragment that feeds a write operator: it stages the rows of this leaf and sends the others to their masters.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, BinaryArray, RecordBatch};
+use rayon::prelude::*;
+use stoa_columnstore::RowSet;
+use stoa_exec::batch::codes::in_one_batch;
+use stoa_exec::row_bytes;
+use stoa_exec::scheduler::step;
+use stoa_exec::write::{Routed, in_groups};
+use stoa_rpc::ipc::RowForm;
+use stoa_rpc::leaf::Delivery;
+use stoa_rpc::{ChunkSink, Failure, FailureKind, Result};
+
+use super::{DELETED, Staging};
+use crate::outbox::{Outbox, Receiver};
+use crate::query::Query;
+
+/// Addresses in one bitmap, at about two bytes each at most.
+const BITMAP_ROWS: u64 = 1 << 20;
+
+pub(crate) struct WriteSink<'a> {
+    query: &'a Query,
+    staging: Arc<Staging>,
+    step: u32,
+    outbox: Outbox<'a>,
+    /// Sent at the end, because bitmaps are small.
+    deleted: RowSet,
+    /// The input rows so far.
+    rows: u64,
+}
+
+impl<'a> WriteSink<'a> {
+    pub fn new(query: &'a Query, write: u64, step: u32) -> Result<WriteSink<'a>> {
+        let staging = query.writes().get(write)?;
+        query.context().memory.leave_room_for_writes();
+        Ok(WriteSink { outbox: outbox(query, &staging, step), query, staging, step, deleted: RowSet::default(), rows: 0 })
+    }
+
+    /// The position of the leaf that has a partition; `None` for this leaf.
+    fn owner(&self, ordinal: u32) -> Result<Option<usize>> {
+        let unknown = || Failure::new(FailureKind::Fatal, format!("partition {ordinal} does not exist"));
+        let owner = *self.staging.owners.get(ordinal as usize).ok_or_else(unknown)? as usize;
+        Ok((!self.query.is_here(&self.staging.addresses[owner])).then_some(owner))
+    }
+
+    pub fn take(&mut self, batches: &[RecordBatch]) -> Result<()> {
+        let (staging, number, workers) = (self.staging.clone(), self.step, self.query.workers());
+        let mut groups = vec![];
+        for group in in_groups(batches, staging.write.context(), |batch| (batch.num_rows(), row_bytes(batch))) {
+            groups.push((self.rows + 1, group));
+            self.rows += group.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
+        }
+        let route = |(first, group): &(u64, &[RecordBatch])| staging.write.route(number, &in_one_batch(group)?, *first);
+        for groups in groups.chunks(workers.threads().max(1)) {
+            self.query.context().cancel.check()?;
+            let routed: Vec<Result<Routed>> = match groups {
+                [only] => vec![workers.run_small(|| route(only))],
+                _ => workers.install(|| groups.par_iter().map(|group| step(|| route(group))).collect()),
+            };
+            routed.into_iter().try_for_each(|routed| self.deliver(routed?))?;
+        }
+        self.outbox.send()
+    }
+
+    fn deliver(&mut self, Routed { deleted, rows }: Routed) -> Result<()> {
+        self.staging.write.union(&mut self.deleted, &deleted)?;
+        rows.into_iter().try_for_each(|(ordinal, rows)| match self.owner(ordinal)? {
+            Some(leaf) => self.outbox.put(leaf, &[rows]),
+            None => self.staging.stage(ordinal, self.step, &rows),
+        })
+    }
+
+    /// Waits until all rows are staged, and returns the bytes sent.
+    pub fn finish(mut self) -> Result<u64> {
+        let mut bitmaps = outbox(self.query, &self.staging, DELETED);
+        self.deleted.compress();
+        for (ordinal, rows) in self.deleted.by_partition() {
+            let Some(leaf) = self.owner(ordinal)? else {
+                self.staging.write.stage_deleted(&rows)?;
+                continue;
+            };
+            for piece in rows.pieces(BITMAP_ROWS) {
+                let bitmap: ArrayRef = Arc::new(BinaryArray::from_iter_values([piece.to_bytes()]));
+                bitmaps.put(leaf, &[RecordBatch::try_from_iter([("", bitmap)]).map_err(stoa_exec::Error::from)?])?;
+            }
+        }
+        Ok(self.outbox.finish()? + bitmaps.finish()?)
+    }
+}
+
+fn outbox<'a>(query: &'a Query, staging: &Staging, number: u32) -> Outbox<'a> {
+    let stream = |address: &String| Stream { query, address: address.clone(), write: staging.number, number, open: None };
+    Outbox::new(
+        query.workers(),
+        staging.addresses.iter().map(|address| Receiver::Leaves(vec![Box::new(stream(address))])).collect(),
+    )
+}
+
+/// Rows for the operator on another leaf. It opens with its first chunk, because most statements send none.
+struct Stream<'a> {
+    query: &'a Query,
+    address: String,
+    write: u64,
+    number: u32,
+    open: Option<Box<dyn Delivery>>,
+}
+
+impl ChunkSink for Stream<'_> {
+    fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
+        match &mut self.open {
+            Some(open) => open.write(chunk),
+            none => none.insert(self.query.peer(&self.address)?.receive(self.write, self.number)?).write(chunk),
+        }
+    }
+}
+
+impl Delivery for Stream<'_> {
+    fn form(&mut self) -> Result<RowForm> {
+        Ok(RowForm::Packed)
+    }
+
+    fn close(&mut self) {
+        self.open.iter_mut().for_each(|open| open.close());
+    }
+
+    fn finish(&mut self) -> Result<()> {
+        self.open.iter_mut().try_for_each(|open| open.finish())
+    }
+}
