@@ -208,6 +208,13 @@ fn large_changes_reach_the_replicas() {
     let cluster = Cluster::start_with(1, 2, &[("STOA_QUERY_MEMORY", "8MiB")]);
     cluster.ok(&table(200_000));
     assert!(cluster.ok("EXPLAIN DELETE FROM t").contains("by segment bitmaps"));
+    let on_leaves = |sql: &str| cluster.ok(&format!("EXPLAIN {sql}")).contains("on the leaves");
+    for sql in ["DELETE FROM t", "UPDATE t SET v = u.v FROM t u WHERE t.id = u.id", "REPLACE INTO t SELECT id + 1, v, s FROM t"] {
+        assert!(on_leaves(sql), "{sql}");
+    }
+    for sql in ["UPDATE t SET v = 1 WHERE id = 5", "DELETE FROM t RETURNING id", "REPLACE INTO t SELECT * FROM t ORDER BY v"] {
+        assert!(!on_leaves(sql), "{sql}");
+    }
     cluster.ok("BEGIN; UPDATE t SET id = id + 1, v = 1; DELETE FROM t WHERE id % 2 = 1; COMMIT; DELETE FROM t WHERE id > 100000");
     cluster.signal(1, "KILL");
     assert!(cluster.ok(TOTALS).ends_with("\n50000,2500050000,50000\n"));

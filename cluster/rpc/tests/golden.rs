@@ -299,6 +299,35 @@ fn messages_of_large_changes() {
     check("transaction-reinsert", &message(|m| m.init_root::<transaction::insert_params::Builder<'_>>().set_keeps_keys(true)));
 }
 
+#[test]
+fn messages_of_write_operators() {
+    let setup = message(|m| {
+        let mut to: stoa_schema::leaf_capnp::write_setup::Builder<'_> = m.init_root();
+        to.set_write(7);
+        to.set_definition(b"table");
+        to.set_operator(b"plan");
+        to.set_addresses(&["a:1"][..]).unwrap();
+        to.set_owners(&[0, 0][..]).unwrap();
+    });
+    check("write-setup", &setup);
+    let fragment = message(|m| {
+        let mut to = m.init_root::<fragment::Builder<'_>>().init_destination().init_write();
+        to.set_id(7);
+        to.set_step(1);
+    });
+    check("leaf-fragment-write", &fragment);
+    let written = message(|m| {
+        let mut to: stoa_schema::leaf_capnp::written::Builder<'_> = m.init_root();
+        to.set_ordinals(&[1][..]).unwrap();
+        to.set_proposed(2);
+        to.set_inserted(3);
+        to.set_updated(4);
+        to.set_removed(5);
+        to.set_unchanged(6);
+    });
+    check("write-written", &written);
+}
+
 fn loads() -> Vec<(&'static str, Vec<u8>)> {
     let load = message(|m| {
         let mut to: transaction::load_params::Builder<'_> = m.init_root();
