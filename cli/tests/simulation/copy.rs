@@ -110,6 +110,7 @@ impl Copy {
             _ => {
                 let mut election = Election::new((!self.verified).then(|| self.lineage.history(self.position())), now);
                 election.keep(in_sync, feed);
+                election.plan_fetches();
                 self.leave(Role::Candidate(election));
                 self.tenure = tenure;
             }

@@ -25,6 +25,7 @@ pub enum Event {
     FencedForClock,
     FencedForLink,
     Promotion,
+    FetchedTail,
     DeposedMasterRefusal,
     WriteDuringFaults,
     DistributedWrite,

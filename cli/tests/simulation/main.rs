@@ -21,6 +21,7 @@ mod reference;
 mod replication;
 mod scenario;
 mod storage;
+mod three_copies;
 mod world;
 
 use std::collections::BTreeMap;
@@ -39,9 +40,15 @@ fn number(name: &str, default: u64) -> u64 {
 }
 
 /// The events of a seed, and why it failed.
-fn run(seed: u64) -> (Events, Option<String>) {
-    let mut world = World::new(seed);
-    let failure = catch_unwind(AssertUnwindSafe(|| world.run())).err().map(|panic| {
+fn run(seed: u64, redundancy: u8) -> (Events, Option<String>) {
+    let mut world = World::new(seed, redundancy);
+    let phases = || {
+        if redundancy == 3 {
+            world.run_with_three_copies(seed);
+        }
+        world.run();
+    };
+    let failure = catch_unwind(AssertUnwindSafe(phases)).err().map(|panic| {
         world.trace_state();
         let why = panic.downcast_ref::<String>().map_or("panic", String::as_str);
         format!("STOA_SIMULATION_SEED={seed} STOA_SIMULATION_SEEDS=1: {why}")
@@ -54,7 +61,17 @@ fn run(seed: u64) -> (Events, Option<String>) {
 
 #[test]
 fn no_write_is_lost_and_no_read_is_stale_or_torn() {
-    let (first, count) = (number("STOA_SIMULATION_SEED", 1), number("STOA_SIMULATION_SEEDS", SAMPLE));
+    run_seeds(2, SAMPLE, &REQUIRED);
+}
+
+#[test]
+fn three_copies_survive_the_loss_of_any_two_leaves() {
+    run_seeds(3, three_copies::PAIRS, &[Event::FetchedTail]);
+}
+
+/// Runs `sample` seeds by default, in which the `required` events must occur.
+fn run_seeds(redundancy: u8, sample: u64, required: &[Event]) {
+    let (first, count) = (number("STOA_SIMULATION_SEED", 1), number("STOA_SIMULATION_SEEDS", sample));
     let summarize = |(events, failure): (Events, Option<String>)| {
         if count == 1 {
             println!("{}", events.trace.join("\n"));
@@ -63,18 +80,19 @@ fn no_write_is_lost_and_no_read_is_stale_or_torn() {
     };
     // Not the global pool, which storage needs while a seed waits for it.
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
-    let runs: Vec<_> = pool.install(|| (first..first + count).into_par_iter().map(run).map(summarize).collect());
-    let mut totals: BTreeMap<Event, u64> = REQUIRED.map(|event| (event, 0)).into();
+    let runs: Vec<_> =
+        pool.install(|| (first..first + count).into_par_iter().map(|seed| run(seed, redundancy)).map(summarize).collect());
+    let mut totals: BTreeMap<Event, u64> = required.iter().map(|event| (*event, 0)).collect();
     for (event, times) in runs.iter().flat_map(|(counts, _)| counts) {
         *totals.entry(*event).or_default() += times;
     }
     println!("{count} seeds: {totals:?}");
     let failures: Vec<String> = runs.into_iter().filter_map(|(_, failure)| failure).collect();
     assert!(failures.is_empty(), "{} seeds failed:\n{}", failures.len(), failures.join("\n"));
-    assert!(count < SAMPLE || totals.values().all(|times| *times > 0), "some events never happened: {totals:?}");
+    assert!(count < sample || required.iter().all(|event| totals[event] > 0), "some events never happened: {totals:?}");
 }
 
 #[test]
 fn a_seed_repeats_its_run() {
-    assert_eq!(run(1).0.trace, run(1).0.trace);
+    assert_eq!(run(1, 2).0.trace, run(1, 2).0.trace);
 }

@@ -49,6 +49,8 @@ pub enum Request {
     Lease(LeaseRequest),
     /// Opens a session for the master of a term.
     Open(u64),
+    /// Fences the copy for the candidate of a term, and asks for its records after a position.
+    Fetch(u64, Position),
     Append(Shipment),
     /// Replaces the copy with a whole log.
     Replace(Shipment),
@@ -58,6 +60,7 @@ pub enum Request {
 pub enum Reply {
     History(CopyHistory),
     Granted,
+    Tail(Option<Shipment>),
     Opened(Position, CopyHistory),
     /// The copy has the records up to this LSN.
     Fed(u64),

@@ -1,11 +1,14 @@
 //! Calls between leaves: elections, leases and log shipping.
 
+use std::time::Duration;
+
 use stoa_catalog::NodeId;
 use stoa_columnstore::Position;
 use stoa_leaf::Divergence;
 use stoa_rpc::replication::{CopyHistory, LeaseRequest};
 
 use crate::copy::{Copy, Role, Session};
+use crate::events::Event;
 use crate::message::{Body, Call, Reply, Request};
 use crate::storage::Shipment;
 use crate::world::World;
@@ -26,6 +29,9 @@ impl World {
         let (sent, new_session, mut calls) = (self.time.now(), self.unique(), Vec::new());
         let leaf = self.leaf(from);
         for (partition, copy) in &mut leaf.copies {
+            if let Role::Candidate(election) = &mut copy.role {
+                leaf.process.roster.leaves.iter().for_each(|(_, address)| election.fetched(address, false, sent));
+            }
             copy.try_to_lead(sent);
             for (address, session, request) in copy.requests(sessions, new_session, &leaf.process.roster.leaves) {
                 calls.push((Call { partition: *partition, address, tenure: copy.tenure, session, sent }, request));
@@ -54,6 +60,9 @@ impl World {
             Request::Open(term) => {
                 copy.accept_feeder(*term, call.session).then(|| Reply::Opened(copy.database.position(), copy.history()))
             }
+            Request::Fetch(term, after) => copy.accept_feeder(*term, call.session).then(|| {
+                Reply::Tail(Shipment::read(&copy.database, after.lsn).filter(|_| copy.database.has(*after).unwrap_or(false)))
+            }),
             _ if copy.feeder != call.session || !matches!(copy.role, Role::Replica) => Some(Reply::Refused),
             Request::Replace(_) if copy.follows => None,
             Request::Replace(shipment) => {
@@ -73,6 +82,12 @@ impl World {
             election.answer(address, *history);
             copy.try_to_lead(now);
         }
+        if let Reply::Tail(tail) = reply {
+            if copy.take_tail(address, tail.as_ref(), now) {
+                self.record(Event::FetchedTail, (id, call.partition, address));
+            }
+            return None;
+        }
         let Role::Master(master) = &mut copy.role else { return None };
         let (_, session) = master.sessions.get_mut(address).filter(|(number, _)| *number == call.session)?;
         match (reply, *session) {
@@ -87,7 +102,7 @@ impl World {
                 master.sessions.remove(address);
                 master.gate.change(|fed| fed.fail(address, "the session has ended".into(), false));
             }
-            (Reply::Opened(..) | Reply::History(_), _) => {}
+            (Reply::Opened(..) | Reply::History(_) | Reply::Tail(_), _) => {}
         }
         None
     }
@@ -101,6 +116,10 @@ impl Copy {
         if let Role::Candidate(election) = &self.role {
             let awaited = leaves.iter().map(|(_, address)| address).filter(|address| election.awaits(address));
             requests.extend(awaited.map(|address| (address.clone(), 0, Request::History)));
+            let unfetched = leaves.iter().map(|(_, address)| address).filter(|address| election.fetches(address));
+            requests.extend(
+                unfetched.map(|address| (address.clone(), new_session, Request::Fetch(self.term, self.database.position()))),
+            );
         }
         let Role::Master(master) = &mut self.role else { return requests };
         let mut fed = master.gate.change(|fed| fed.clone());
@@ -124,6 +143,19 @@ impl Copy {
             }
         }
         requests
+    }
+
+    /// A candidate appends the records of another copy. Returns whether there were any.
+    fn take_tail(&mut self, address: &str, tail: Option<&Shipment>, now: Duration) -> bool {
+        let Role::Candidate(election) = &mut self.role else { return false };
+        // If its log has grown since the request, it asks again.
+        if !election.fetches(address) || tail.is_some_and(|tail| tail.after != self.database.position().lsn) {
+            return false;
+        }
+        let appended = tail.is_some_and(|tail| !tail.records.is_empty() && tail.apply(&self.database).is_ok());
+        election.fetched(address, true, now);
+        self.try_to_lead(now);
+        appended
     }
 
     /// Appends a shipment, unless it is a duplicate.

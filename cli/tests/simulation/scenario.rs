@@ -1,4 +1,4 @@
-//! The phases of a run. After each one the cluster must regain full redundancy, with every acknowledged write in both copies.
+//! The phases of a run. After each one the cluster must regain full redundancy, with every acknowledged write in all copies.
 
 use rand::Rng;
 use rand::seq::SliceRandom;
@@ -26,18 +26,18 @@ impl World {
         }
         self.finish_job(Job::Rebalance);
         if self.chance(0.5) {
-            self.lose_both_copies();
+            self.lose_all_copies();
         } else {
             self.restart_all();
         }
         self.recover();
     }
 
-    fn steps(&mut self, count: usize) {
+    pub fn steps(&mut self, count: usize) {
         (0..count).for_each(|_| self.step());
     }
 
-    fn run_until(&mut self, goal: &str, reached: impl Fn(&World) -> bool) {
+    pub fn run_until(&mut self, goal: &str, reached: impl Fn(&World) -> bool) {
         for _ in 0..RECOVERY_STEPS / 10 {
             self.steps(10);
             if reached(self) {
@@ -47,9 +47,8 @@ impl World {
         panic!("timed out waiting until {goal}");
     }
 
-    /// Overlapping faults, and then a fault that loses data on one disk while the other copies are healthy and reachable.
-    fn round(&mut self, fault: Event) {
-        let old = (fault == Event::Rollback && self.chance(0.5)).then(|| LEAVES.map(|id| self.leaf(id).snapshot()));
+    /// Injects overlapping faults for a while, and then ends them.
+    pub fn overlap_faults(&mut self) {
         self.faulty = true;
         self.steps(FAULTY_STEPS);
         self.faulty = false;
@@ -58,6 +57,12 @@ impl World {
         LEAVES.into_iter().for_each(|id| self.start(id));
         self.set_job(None);
         self.run_until("all leaves are online", World::is_online);
+    }
+
+    /// Overlapping faults, and then a fault that loses data on one disk while the other copies are healthy and reachable.
+    fn round(&mut self, fault: Event) {
+        let old = (fault == Event::Rollback && self.chance(0.5)).then(|| LEAVES.map(|id| self.leaf(id).snapshot()));
+        self.overlap_faults();
         self.finish_job(Job::RestoreRedundancy);
         let partition = self.random.random_range(0..PARTITIONS);
         let victim = self.pick(&Vec::from_iter(self.partition(partition).copies.roles()));
@@ -100,13 +105,13 @@ impl World {
         self.events.counts.insert(Event::RepairedSegment, repaired);
     }
 
-    fn await_write(&mut self, partition: u32) {
+    pub fn await_write(&mut self, partition: u32) {
         let count = |world: &World| world.clients.acknowledged[partition as usize].len();
         let before = count(self);
         self.run_until("a write is acknowledged", |world| count(world) > before);
     }
 
-    fn finish_job(&mut self, job: Job) {
+    pub fn finish_job(&mut self, job: Job) {
         self.set_job(Some(job));
         self.recover();
     }
@@ -125,11 +130,12 @@ impl World {
         let Some(master) = partition.copies.master.and_then(copy).filter(|copy| copy.serves(self.time.now())) else {
             return false;
         };
-        let [replica] = partition.copies.replicas[..] else { return false };
-        master.master().unwrap().gate.change(|fed| fed.all_in_sync()) && copy(replica).is_some_and(|copy| copy.follows)
+        partition.copies.roles().count() == usize::from(self.catalog.databases[DATABASE].redundancy)
+            && master.master().unwrap().gate.change(|fed| fed.all_in_sync())
+            && partition.copies.replicas.iter().all(|replica| copy(*replica).is_some_and(|copy| copy.follows))
     }
 
-    fn recover(&mut self) {
+    pub fn recover(&mut self) {
         self.run_until("all partitions are redundant", |world| {
             world.catalog.databases[DATABASE].job.is_none()
                 && world.is_online()
@@ -158,20 +164,20 @@ impl World {
         }
     }
 
-    /// Both copies of a partition fail at once, and are missed in any order. The first to return serves alone.
-    fn lose_both_copies(&mut self) {
+    /// All copies of a partition fail at once, and are missed in any order. The first to return serves alone.
+    fn lose_all_copies(&mut self) {
         let partition = self.random.random_range(0..PARTITIONS);
-        let mut both: Vec<NodeId> = self.partition(partition).copies.roles().collect();
-        both.iter().for_each(|id| self.crash(*id));
+        let mut all: Vec<NodeId> = self.partition(partition).copies.roles().collect();
+        all.iter().for_each(|id| self.crash(*id));
         self.messages.clear();
-        both.shuffle(&mut self.random);
-        both.iter().for_each(|id| self.take_out(*id));
-        both.shuffle(&mut self.random);
-        self.start(both[0]);
+        all.shuffle(&mut self.random);
+        all.iter().for_each(|id| self.take_out(*id));
+        all.shuffle(&mut self.random);
+        self.start(all[0]);
         self.run_until("the first copy to return serves", |world| {
-            world.leaves[&both[0]].copies[&partition].serves(world.time.now())
+            world.leaves[&all[0]].copies[&partition].serves(world.time.now())
         });
         self.await_write(partition);
-        self.start(both[1]);
+        all[1..].iter().for_each(|id| self.start(*id));
     }
 }

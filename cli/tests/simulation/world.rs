@@ -67,14 +67,14 @@ pub struct World {
     last_unique: u64,
 }
 
-fn new_catalog(placement: PlacementKind) -> Catalog {
+fn new_catalog(placement: PlacementKind, redundancy: u8) -> Catalog {
     let address = |id: NodeId| format!("127.0.0.1:{}", 1000 + id.0);
     let mut catalog = Catalog::default();
-    let leaves = LEAVES.map(|id| Command::AddLeaf { address: address(id), group: None });
+    let leaves = LEAVES.map(|id| Command::AddLeaf { address: address(id), group: Some((id.0 as u8 - 1) % redundancy + 1) });
     let coordinators = COORDINATORS.map(|id| Command::AddCoordinator { address: address(id) });
     let level = Command::RaiseLevel { level: FeatureLevel::V1, cluster_id: 1, last_node: COORDINATORS[2].0 };
     let database =
-        Command::CreateDatabase { name: DATABASE.into(), partitions: PARTITIONS, redundancy: 2, placement, asynchronous: false };
+        Command::CreateDatabase { name: DATABASE.into(), partitions: PARTITIONS, redundancy, placement, asynchronous: false };
     for command in leaves.iter().chain(&coordinators).chain([&level, &database]) {
         catalog.apply(command).unwrap();
     }
@@ -82,8 +82,10 @@ fn new_catalog(placement: PlacementKind) -> Catalog {
 }
 
 impl World {
-    pub fn new(seed: u64) -> World {
-        let catalog = new_catalog(if seed.is_multiple_of(2) { PlacementKind::LoadBalanced } else { PlacementKind::Paired });
+    /// A cluster with an availability group for each copy.
+    pub fn new(seed: u64, redundancy: u8) -> World {
+        let catalog =
+            new_catalog(if seed.is_multiple_of(2) { PlacementKind::LoadBalanced } else { PlacementKind::Paired }, redundancy);
         let (time, open) = (Time::default(), OpenCopies::default());
         let leaf = |id| Leaf::new(catalog.identity(id), catalog.leaves[&id].address.clone(), open.clone(), seed << 8 | id.0);
         let mut world = World {

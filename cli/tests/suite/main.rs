@@ -70,6 +70,7 @@ mod progress;
 mod python_client;
 mod rebalance;
 mod recover;
+mod redundancy;
 mod reference;
 mod repair;
 mod resource_limits;

@@ -389,3 +389,15 @@ fn a_load_into_a_moved_copy_is_retryable_and_leaves_no_folder() {
     assert!(matches!(writer.prepare(), Err(Error::NotMaster(_))));
     assert!(!folder.exists());
 }
+
+#[test]
+fn a_replica_continues_from_a_new_master_that_has_just_checkpointed() {
+    let folder = tempfile::tempdir().unwrap();
+    let [first, second] = ["first", "second"].map(|name| open(&folder.path().join(name)));
+    Link::from(&first, &second, 1);
+    first.create_table(wide_table("wide")).unwrap();
+    second.checkpoint().unwrap();
+    Link::from(&second, &first, 2);
+    insert(&second, 0, 10).unwrap();
+    same(&first, &second);
+}
