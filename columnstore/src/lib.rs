@@ -31,8 +31,8 @@ pub use checksum::checksum;
 pub use clock::{Clock, MAX_TIMESTAMP};
 pub use database::{
     BackupContents, BackupFile, BackupSegment, BackupSource, BackupTable, CheckedSegments, CommitPause, CopyReceiver, CopySource,
-    Database, FetchFile, FileReceiver, LockWait, Locks, LogRecord, MergeState, MergeStatus, Origin, Position, Replication,
-    Savepoint, Scrubbed, Scrubber, SegmentFile, Snapshot, TableWriter, Transaction,
+    Database, Fence, FetchFile, FileReceiver, LockWait, Locks, LogRecord, MergeState, MergeStatus, Origin, Position, Replication,
+    Savepoint, Scrubbed, Scrubber, SegmentFile, Snapshot, Splitter, TableWriter, Transaction,
 };
 pub use definition::alter::{AlterTable, Layout};
 pub use definition::codec::{decode_definition, encode_definition};

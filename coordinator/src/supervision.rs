@@ -101,6 +101,7 @@ impl Supervision {
             processed,
             copies,
             repair_peers: repair_peers(&catalog, leaf),
+            splits: catalog.split_orders(),
             catalog: keep.unwrap_or_default(),
             ..Orders::default()
         })
@@ -252,6 +253,7 @@ impl Watch {
                 self.look(&catalog);
                 self.fence();
                 self.finish_jobs(&catalog);
+                self.shared.admin.resume_splits(&catalog);
                 if let Err(error) = self.shared.admin.end_receiving(&catalog) {
                     tracing::warn!(%error, "REFERENCE tables cannot be changed yet");
                 }

@@ -3,12 +3,14 @@
 mod identity;
 
 mod history;
+mod split;
 
 use std::time::Duration;
 
 pub use history::{CopyHistory, LeaseRequest, ReferenceCommit, ReferenceState, orphan_database, orphan_name};
 
 pub use identity::{FeatureLevel, Identity, Mismatch, NodeInfo, Roster};
+pub use split::{SplitOrder, SplitReply, SplitRequest, SplitStep, split_name};
 
 /// The `ordinal` that names the copy of REFERENCE tables.
 pub const REFERENCE: u32 = u32::MAX;
@@ -26,6 +28,8 @@ pub struct Orders {
     pub copies: Vec<CopyOrder>,
     /// The other online leaves, from which damaged files are repaired; empty if this one is not online.
     pub repair_peers: Vec<String>,
+    /// The attempts to split a database that have not aborted.
+    pub splits: Vec<SplitOrder>,
     /// A version that the leaf reported as its own and that no catalog has had; 0: none.
     pub supersedes: u64,
     /// The coordinator's logical clock; 0: not sent, and neither are `peers` and `fault`.

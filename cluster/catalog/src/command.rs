@@ -212,6 +212,13 @@ pub enum Command {
         /// What; none: nothing.
         job: Option<Job>,
     },
+    /// Requests, aborts or commits a split of all partitions of a database.
+    Split {
+        /// Its storage name before the split.
+        database: String,
+        /// The change.
+        change: crate::SplitChange,
+    },
     /// Stores [`Catalog::ttl_clock`].
     SetTtlClock(String),
     /// A table gets another definition.

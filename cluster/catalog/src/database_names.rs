@@ -1,6 +1,6 @@
 //! The names of databases in SQL and in storage.
 //!
-//! Leaves, commands and [`Catalog::databases`] identify a database by its *storage name*, which never changes. Statements and grants use its
+//! Leaves, commands and [`Catalog::databases`] identify a database by its *storage name*, which only a split changes. Statements and grants use its
 //! *SQL name*. The two differ for a database that is in the recycle bin, was recovered under another name, or was created while a dropped
 //! one had its name. So neither DROP nor UNDROP needs the leaves.
 
@@ -48,7 +48,7 @@ impl Catalog {
     /// The SQL name for a storage name; an unknown one stays as it is.
     #[must_use]
     pub fn sql_name<'a>(&'a self, stored: &'a str) -> &'a str {
-        self.database(stored).ok().and_then(|database| database.alias.as_deref()).unwrap_or(stored)
+        self.database(&self.current_name(stored)).ok().and_then(|database| database.alias.as_deref()).unwrap_or(stored)
     }
 
     /// The storage name for a new database.
@@ -58,7 +58,13 @@ impl Catalog {
     pub fn new_storage_name(&self, name: &str) -> Result<String, CatalogError> {
         self.check_free_database(name)?;
         let mut names = std::iter::once(name.to_owned()).chain((self.version..).map(|number| format!("{name:.40}__{number}")));
-        Ok(names.find(|name| self.database(name).is_err() && self.resolve_any(name).is_err()).unwrap_or_default())
+        Ok(names
+            .find(|name| {
+                self.database(&self.current_name(name)).is_err()
+                    && !self.is_split_target(&name.to_lowercase())
+                    && self.resolve_any(name).is_err()
+            })
+            .unwrap_or_default())
     }
 
     pub(crate) fn check_free_database(&self, name: &str) -> Applied {

@@ -73,6 +73,7 @@ impl Database {
             alias: self.alias.clone(),
             partitions: self.partitions.clone(),
             collation: self.collation.clone(),
+            splits: self.splits.clone(),
             ..*self
         }
     }

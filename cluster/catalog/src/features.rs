@@ -23,6 +23,7 @@ impl Command {
             | Command::AddLeaf { group: Some(THIRD_GROUP), .. }
             | Command::Join { group: Some(THIRD_GROUP), .. }
             | Command::MoveLeaf { .. }
+            | Command::Split { .. }
             | Command::ResourcePool(_)
             | Command::RenameDatabase { .. } => FeatureLevel::V1,
             Command::CreateTable { definition, .. } if !definition.table().indexes().is_empty() => FeatureLevel::V1,

@@ -19,6 +19,7 @@ pub mod placement;
 pub mod recovery;
 mod redundancy;
 mod roles;
+mod split;
 mod standing;
 #[cfg(test)]
 mod tests;
@@ -37,6 +38,7 @@ pub use coordinators::Coordinator;
 pub use definition::Definition;
 pub use delta::{CatalogDelta, differences};
 pub use roles::PartitionChange;
+pub use split::{SplitChange, SplitPlan, Splits};
 pub use standing::{partitions_are, ranges};
 pub use stoa_replication::FeatureLevel;
 pub use users::{Grants, Privilege, Scope, User};
@@ -116,6 +118,9 @@ pub struct Database {
     /// The name of the default collation of its new tables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub collation: Option<String>,
+    /// Its pending and committed splits.
+    #[serde(default, skip_serializing_if = "Splits::is_empty")]
+    pub splits: Splits,
 }
 
 /// What an operator wants done with the copies of a database. Steps are planned again from the copies that there are, so
@@ -245,6 +250,7 @@ impl Catalog {
             Command::Revoke { user, privileges, scope } => self.revoke(user, privileges, scope)?,
             Command::TakeOut { address, state } => self.take_out(address, *state)?,
             Command::BeginTerm { database, partition, term } => self.begin_term(database, *partition, *term)?,
+            Command::Split { database, change } => self.change_split(database, change)?,
             Command::SetTtlClock(state) => self.ttl_clock.clone_from(state),
             Command::SetRedundancy { database, redundancy } => self.set_redundancy(database, *redundancy)?,
             Command::SetJob { database, job } => self.set_job(database, *job)?,
@@ -270,8 +276,9 @@ impl Catalog {
         self.databases.get(&name.to_lowercase()).ok_or_else(|| missing("database", name))
     }
 
+    /// Also accepts a storage name from before a split, so that DDL which spans the split can commit.
     fn database_mut(&mut self, name: &str) -> Result<&mut Database, CatalogError> {
-        self.databases.get_mut(&name.to_lowercase()).ok_or_else(|| missing("database", name))
+        self.databases.get_mut(&self.current_name(name)).ok_or_else(|| missing("database", name))
     }
 
     /// The leaf that listens at an address.
@@ -377,6 +384,7 @@ impl Catalog {
             job: None,
             alias: None,
             collation: None,
+            splits: Splits::default(),
             asynchronous,
         };
         self.databases.insert(name.to_lowercase(), database);

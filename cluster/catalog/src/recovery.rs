@@ -70,6 +70,7 @@ pub fn recover_identified(
     let mut findings = Vec::new();
     let kept = newest(held, &mut findings);
     let mut catalog = renumbered(readdressed(kept.clone().unwrap_or_default(), nodes, &mut findings), current);
+    catalog.recover_splits(&Vec::from_iter(held.values()));
     leaves(&mut catalog, held, &mut findings);
     if kept.is_none() {
         catalog.databases = databases(held, &mut findings);
@@ -321,10 +322,10 @@ fn databases(held: &BTreeMap<String, Holdings>, findings: &mut Vec<Finding>) -> 
             format!("{}, redundancy {redundancy}: if it had more, their rows are missing", count(partitions.len(), "partition"));
         findings.push(Finding::of("CREATE DATABASE", what).in_database(&name, None));
         let (tables, views, placement) = (BTreeMap::new(), BTreeMap::new(), PlacementKind::LoadBalanced);
-        let (alias, collation, job, asynchronous) = (None, None, None, false);
+        let (alias, collation, job, asynchronous, splits) = Default::default();
         databases.insert(
             name.clone(),
-            Database { name, alias, redundancy, placement, partitions, tables, views, job, asynchronous, collation },
+            Database { name, alias, redundancy, placement, partitions, tables, views, job, asynchronous, collation, splits },
         );
     }
     databases

@@ -118,6 +118,8 @@ impl Catalog {
 
     /// The master of a partition begins a new term.
     pub(super) fn begin_term(&mut self, database: &str, partition: u32, term: u64) -> Result<(), CatalogError> {
+        // Ordinals from before a split are invalid.
+        self.database(database)?;
         let database = self.database_mut(database)?;
         let name = database.name.clone();
         let found = database.partitions.get_mut(partition as usize);
@@ -147,6 +149,8 @@ impl Catalog {
     pub(super) fn set_partitions(&mut self, changes: &[PartitionChange]) -> Result<(), CatalogError> {
         for change in changes {
             self.check_copies(change)?;
+            // Ordinals from before a split are invalid.
+            self.database(&change.database)?;
             let database = self.database_mut(&change.database)?;
             let what = format!("partition {} of database '{}'", change.partition, database.name);
             let Some(partition) = database.partitions.get_mut(change.partition as usize) else {

@@ -1,6 +1,7 @@
 //! The databases of a leaf: a data directory for each copy of a partition, one for the REFERENCE tables.
 
 mod ddl;
+mod split;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -44,6 +45,7 @@ pub(crate) struct Databases {
     pub orphans: Arc<Orphans>,
     /// The tables of the last queries.
     whole: Arc<WholeTables>,
+    splits: split::Splits,
 }
 
 /// The parts of a database that are here.
@@ -69,12 +71,10 @@ impl Databases {
             damaged: Mutex::default(),
             orphans: Arc::new(Orphans::open(root.with_file_name("orphans"))),
             whole: Arc::default(),
+            splits: split::Splits::default(),
         };
         let _ = std::fs::remove_dir_all(root.with_file_name(DELETING));
-        for name in names(root)? {
-            let parts = databases.reopen(&databases.home(&name))?;
-            databases.open.write().insert(name, parts);
-        }
+        databases.reopen_all()?;
         Ok(databases)
     }
 
@@ -307,6 +307,7 @@ impl Databases {
     /// Makes partitions of a database, empty; those that are there stay as they are.
     pub fn create(&self, name: &str, ordinals: &[u32]) -> Result<()> {
         check_name(name)?;
+        self.release_retired(name)?;
         if let Some(ordinal) = ordinals.iter().find(|o| **o >= stoa_columnstore::MAX_PARTITIONS) {
             return Err(Failure::new(FailureKind::User, format!("database '{name}' cannot have a partition {ordinal}")));
         }
@@ -342,6 +343,7 @@ impl Databases {
     /// Drops a database, if it is here. Queries that read it finish with what they have open.
     pub fn drop_database(&self, name: &str) -> Result<()> {
         check_name(name)?;
+        self.forget_split(name)?;
         let mut open = self.open.write();
         self.damaged.lock().retain(|(database, _), _| database != name);
         if let Some(parts) = open.remove(name) {

@@ -6,6 +6,8 @@
 //! DIR/catalog                            the last catalog that the coordinators gave it to keep
 //! DIR/databases/<database>/<ordinal>/    a data directory for each copy of a partition; `<ordinal>-<n>` when it was replaced
 //! DIR/databases/<database>/reference/    one for the leaf's copy of the REFERENCE tables
+//! DIR/databases/<database>/split         the stage of a split of its partitions
+//! DIR/discarded/                         what splits have left, while it is being deleted
 //! DIR/deleting/                          a copy or database that is being deleted
 //! DIR/orphans/                           copies that were set aside
 //! ```
@@ -65,7 +67,9 @@ use stoa_rpc::leaf::{
     Load, LockWait, MergeStatus, OptimizeHow, QuerySetup, REFERENCE, SegmentFindings, SegmentRequest, StorageRequest,
     TransactionSetup,
 };
-use stoa_rpc::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report};
+use stoa_rpc::replication::{
+    CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest,
+};
 use stoa_rpc::{Failure, FailureKind, LeafPool, PeerPool, Result};
 
 use catalog_backup::CatalogBackup;
@@ -383,7 +387,7 @@ impl LeafService for Leaf {
             let (incarnation, sequence) = orders.processed;
             let processed = if incarnation == self.incarnation { sequence } else { 0 };
             self.repair.follow(orders);
-            self.databases.order(orders, processed, &self.sender);
+            self.databases.settle_splits(orders, || self.databases.order(orders, processed, &self.sender));
             heard.version = orders.version;
             if orders.timestamp > 0 {
                 heard.links.set_peers(&orders.peers);
@@ -422,6 +426,7 @@ impl LeafService for Leaf {
     }
 
     fn feed(&self, database: &str, ordinal: u32, term: u64) -> Result<(Arc<dyn FedCopy>, Position)> {
+        self.databases.await_split(database);
         let copy = self.databases.copy(database, ordinal)?;
         let (feeder, position) = copy.feed(term)?;
         Ok((Arc::new(Receiving::new(copy, feeder)), position))
@@ -450,6 +455,10 @@ impl LeafService for Leaf {
         let follow =
             |source: &ReferenceState| self.databases.parts(&source.database)?.tracker.follow(source, &self.databases.orphans);
         sources.iter().try_for_each(follow)
+    }
+
+    fn split(&self, request: SplitRequest) -> Result<SplitReply> {
+        self.databases.split(&request)
     }
 
     fn drop_partition(&self, database: &str, ordinal: u32) -> Result<()> {

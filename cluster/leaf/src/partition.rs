@@ -146,6 +146,14 @@ impl Partition {
         }))
     }
 
+    /// Opens a copy that a split has just built. It cannot have been rolled back, and has granted no lease.
+    pub fn open_built(home: &Home, ordinal: u32) -> stoa_columnstore::Result<Arc<Partition>> {
+        let copy = Partition::open(home, ordinal, 0)?;
+        copy.state.lock().verified = true;
+        *copy.grants.lock() = Grants::default();
+        Ok(copy)
+    }
+
     /// The data directory, whatever the copy is.
     pub fn database(&self) -> Arc<Database> {
         self.current.read().clone()
@@ -154,6 +162,7 @@ impl Partition {
     /// The data directory of the master, which holds a lease.
     pub fn master(&self) -> Result<Arc<Database>> {
         let (shipping, database) = self.serving()?.ok_or_else(|| self.elsewhere())?;
+        database.check_readable()?;
         shipping.wait_for_lease()?;
         Ok(database)
     }
@@ -386,7 +395,7 @@ impl Partition {
     pub fn end(&self) {
         let mut state = self.state.lock();
         match &state.role {
-            Role::Master(shipping) => shipping.end("the database was dropped"),
+            Role::Master(shipping) => shipping.end("the database was dropped or split"),
             Role::Candidate(_) => state.role = Role::None { given_up: true },
             _ => {}
         }

@@ -30,7 +30,7 @@ pub(crate) struct ReferenceTracker {
     compared: Condvar,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct History {
     last: ReferenceCommit,
     /// See [`ReferenceState::gaps`]; the newest first.
@@ -87,6 +87,14 @@ impl ReferenceTracker {
             gate,
             compared: Condvar::new(),
         })
+    }
+
+    /// The tracker of a clone of these tables.
+    pub fn continued_in(&self, clone: &Arc<Database>) -> Arc<ReferenceTracker> {
+        let (tracker, history) = (ReferenceTracker::new(clone, false), self.history.lock().clone());
+        tracker.store(&history, clone.lsn());
+        *tracker.history.lock() = history;
+        tracker
     }
 
     /// Starts overdue merges, once the tables are known to be current.

@@ -18,19 +18,21 @@ pub(crate) fn read<const N: usize>(path: &Path) -> io::Result<Option<[u64; N]>> 
 
 /// Replaces a file atomically. A failure is only logged, because a leaf with a full disk must still serve reads.
 pub(crate) fn write(path: &Path, words: &[u64], fsync: bool) {
-    let replace = || {
-        let temporary = path.with_extension("new");
-        let mut file = File::create(&temporary)?;
-        file.write_all(&encode(words))?;
-        if fsync {
-            file.sync_all()?;
-        }
-        fs::rename(&temporary, path)?;
-        path.parent().filter(|_| fsync).map_or(Ok(()), |folder| File::open(folder)?.sync_all())
-    };
-    if let Err(error) = replace() {
+    if let Err(error) = replace(path, words, fsync) {
         tracing::warn!(%error, "could not write {}", path.display());
     }
+}
+
+/// As [`write`], for a caller that depends on the file.
+pub(crate) fn replace(path: &Path, words: &[u64], fsync: bool) -> io::Result<()> {
+    let temporary = path.with_extension("new");
+    let mut file = File::create(&temporary)?;
+    file.write_all(&encode(words))?;
+    if fsync {
+        file.sync_all()?;
+    }
+    fs::rename(&temporary, path)?;
+    path.parent().filter(|_| fsync).map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }
 
 fn encode(words: &[u64]) -> Vec<u8> {

@@ -11,6 +11,7 @@ use parking_lot::MutexGuard;
 
 use super::Database;
 use super::commit_queue::CommitFailure;
+use super::fence::Fence;
 use super::head::{Head, Role};
 use super::headroom;
 use super::log_tail::{LogRecord, position};
@@ -50,6 +51,7 @@ impl Database {
                 return Ok(value);
             }
             head.catalog.check_prepared(&changes)?;
+            self.fence.check_prepares(&head.catalog, &changes)?;
             let mut next = Catalog::clone(&head.catalog);
             changes.iter().try_for_each(|change| next.apply(change))?;
             for removal in drop_empty_segments(&head.catalog, &changes, &next) {
@@ -188,6 +190,7 @@ impl Database {
     }
 
     pub(super) fn check_master(&self, head: &Head) -> Result<()> {
+        self.fence.check(Fence::Sealed)?;
         if let Some(why) = &self.group_commit.lock().fenced {
             return Err(Error::NotMaster(why.clone()));
         }

@@ -14,6 +14,7 @@ mod commit_queue;
 mod copy;
 mod ddl;
 mod ddl_barrier;
+mod fence;
 mod forward;
 mod group_commit;
 mod head;
@@ -35,6 +36,7 @@ mod rewrite;
 mod schema;
 mod scrubber;
 mod snapshots;
+mod split;
 mod tasks;
 mod time_windows;
 mod transaction;
@@ -62,6 +64,7 @@ use crate::options::{Durability, Options};
 use crate::table::Table;
 use commit_queue::GroupCommit;
 use ddl_barrier::DdlBarrier;
+use fence::AtomicFence;
 use head::Head;
 use lock_table::LockTable;
 use log_tail::LogTail;
@@ -71,6 +74,7 @@ use tasks::Maintenance;
 pub use backup::{BackupContents, BackupFile, BackupSegment, BackupSource, BackupTable, FetchFile};
 pub use commit_pause::CommitPause;
 pub use copy::{CopyReceiver, CopySource, FileReceiver, SegmentFile};
+pub use fence::Fence;
 pub use head::Replication;
 pub use lock_table::LockWait;
 pub use locks::Locks;
@@ -78,6 +82,7 @@ pub use log_tail::{LogRecord, Position};
 pub use merge_status::{MergeState, MergeStatus};
 pub use repair::CheckedSegments;
 pub use scrubber::{Scrubbed, Scrubber};
+pub use split::Splitter;
 pub use transaction::{Savepoint, Transaction};
 pub use writer::{Origin, TableWriter};
 
@@ -107,6 +112,7 @@ pub struct Database {
     /// Whether commits of rows are acknowledged before they are on disk ([`Durability::Async`]).
     async_commit: AtomicBool,
     ddl_barrier: DdlBarrier,
+    fence: AtomicFence,
     /// May be locked while `head` is, but not the reverse.
     locks: Mutex<LockTable>,
     /// The lock of the folder, held while it is open.
@@ -174,6 +180,7 @@ impl Database {
             manifest_lock: Mutex::default(),
             maintenance: Maintenance::default(),
             ddl_barrier: DdlBarrier::default(),
+            fence: AtomicFence::default(),
             locks: Mutex::default(),
             async_commit: AtomicBool::new(options.durability == Durability::Async),
             options,
@@ -265,6 +272,7 @@ impl Database {
     }
 
     fn catalog_at(&self, timestamp: u64, timeout: Duration) -> Result<Arc<Catalog>> {
+        self.fence.check(Fence::Closed)?;
         if timestamp == 0 { Ok(self.catalog()) } else { self.snapshots.at(timestamp, timeout) }
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::Database;
+use super::fence::Fence;
 use super::head::{Head, Role};
 use super::log_tail::{LogRecord, Position};
 use crate::catalog::Catalog;
@@ -22,6 +23,7 @@ impl Database {
     /// applied then.
     pub fn replicate(self: &Arc<Self>, records: &[LogRecord]) -> Result<Position> {
         let mut head = self.head.lock();
+        self.fence.check(Fence::Closed)?;
         if !matches!(head.role, Role::Replica) {
             return Err(Error::NotMaster("it is not a replica".into()));
         }

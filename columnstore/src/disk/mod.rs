@@ -98,6 +98,16 @@ pub trait Disk: Send + Sync {
     /// Those of the disk.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
+    /// Gives a complete file a second name, or makes a durable copy if the disk has no hard links.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let (bytes, file) = (self.read(from)?, self.create(to)?);
+        file.append(&bytes)?;
+        file.sync()
+    }
+
     /// Removes a file.
     ///
     /// # Errors
@@ -217,6 +227,14 @@ impl Disk for LocalDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         fs::rename(from, to)
+    }
+
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        fs::hard_link(from, to).or_else(|_| {
+            let (mut source, mut copy) = (File::open(from)?, File::create_new(to)?);
+            io::copy(&mut source, &mut copy)?;
+            copy.sync_data()
+        })
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {

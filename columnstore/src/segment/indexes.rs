@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef};
@@ -17,6 +17,7 @@ use super::stored::StoredSegment;
 use super::{Segment, SegmentDisk, ticks};
 use crate::Result;
 use crate::definition::collation::comparison_key;
+use crate::disk::Disk;
 use crate::disk::mapped::failed;
 use crate::error::{corrupt, io_error};
 use crate::index::key_index::spread;
@@ -167,8 +168,6 @@ impl Segment {
 
     /// `pause` is called before each batch of rows.
     fn build_index(&self, owner: u64, columns: &[u32], pause: fn()) -> Result<Buffer> {
-        let (began, since) = (ticks(), failed());
-        self.stored.begin_scan(began);
         let read = |rows: Range<usize>| {
             pause();
             self.def
@@ -176,11 +175,32 @@ impl Segment {
                 .map(|c| Ok(comparison_key(c, &self.values(c.ordinal as usize, rows.start, rows.len(), None)?)))
                 .collect()
         };
-        let bytes = SegmentIndex::build(owner, self.rows(), &read);
-        // An index of damaged values would outlive their repair.
+        self.checked_scan(|| SegmentIndex::build(owner, self.rows(), &read))
+    }
+
+    /// Runs a scan, and fails if it may have read damaged values: a stored result would outlive their repair.
+    pub(crate) fn checked_scan<T>(&self, scan: impl FnOnce() -> Result<T>) -> Result<T> {
+        let (began, since) = (ticks(), failed());
+        self.stored.begin_scan(began);
+        let result = scan();
         self.stored.verify_mappings();
         self.stored.check_scan(began, since)?;
-        bytes
+        result
+    }
+
+    /// Links its file and its index files into another data directory.
+    pub(crate) fn link_to(&self, disk: &dyn Disk, path: &Path) -> Result<()> {
+        if disk.length(self.path()).is_err() {
+            // Repairs a missing file.
+            self.stored.check()?;
+        }
+        disk.link(self.path(), path).map_err(io_error(path))?;
+        for owner in self.index_files().into_keys().filter(|owner| self.stored.has_index(*owner)) {
+            let index = self.stored.index_path(owner);
+            // That directory builds the ones that it lacks.
+            let _ = disk.link(&index, &path.with_file_name(index.file_name().unwrap_or_default()));
+        }
+        Ok(())
     }
 
     /// Writes the index files of a new segment from its rows. After a failure the background build tries again.

@@ -19,6 +19,7 @@ mod redundancy;
 mod reference;
 mod restore;
 mod show;
+mod split;
 pub(crate) mod stale_reference;
 mod steps;
 mod table_index;
@@ -65,6 +66,7 @@ pub struct ClusterAdmin {
     catalog_lease: Mutex<stale_reference::CatalogLease>,
     /// How often jobs were cancelled here.
     cancels: AtomicU64,
+    splits: split::SplitJobs,
     /// Held while the cluster is changed.
     changing: Mutex<()>,
     /// Held while a leaf is given the REFERENCE tables, which may take long: what else changes the cluster goes on.
@@ -99,6 +101,7 @@ impl ClusterAdmin {
             watermarks: Mutex::default(),
             catalog_lease: Mutex::default(),
             cancels: AtomicU64::new(0),
+            splits: split::SplitJobs::default(),
             changing: Mutex::default(),
             giving: Mutex::default(),
             making: Arc::default(),
@@ -334,6 +337,9 @@ pub(crate) fn invalid(error: impl Into<CatalogError>) -> Error {
 }
 
 fn view_of(catalog: &Catalog, name: &str) -> Result<cluster::Database> {
+    if let Some(now) = catalog.split_from(name) {
+        return Err(Error::retryable(format!("the partitions of database '{}' were split: try again", now.sql_name())));
+    }
     catalog.database(name).map(|database| view(catalog, database)).map_err(invalid)
 }
 

@@ -139,7 +139,7 @@ impl ClusterAdmin {
         let catalog = self.catalog();
         let dropped = catalog.databases.values().filter(|found| database.is_none() && found.dropped().is_some());
         for name in self.databases_named(database)?.into_iter().chain(dropped.map(|found| found.name.clone())) {
-            if self.catalog().database(&name).is_ok_and(|database| database.job.is_some()) {
+            if self.cancel_split(&name)? || self.catalog().database(&name).is_ok_and(|database| database.job.is_some()) {
                 self.cancels.fetch_add(1, Ordering::Relaxed);
                 self.decide(&Command::SetJob { database: name.clone(), job: None })?;
                 cancelled.push(
@@ -308,7 +308,11 @@ impl ClusterAdmin {
                 let database = catalog.databases.get(name);
                 let partition = database.and_then(|database| database.partitions.get(copy.ordinal as usize));
                 let assigned = partition.is_some_and(|p| p.copies.all().any(|other| other == id));
-                if assigned && copy.set_aside_from().is_none() || self.is_claimed(&copy.database) {
+                if assigned && copy.set_aside_from().is_none()
+                    || self.is_claimed(&copy.database)
+                    || self.catalog().is_split_target(name)
+                    || database.is_none() && self.catalog().databases.contains_key(name)
+                {
                     continue;
                 }
                 let fails =

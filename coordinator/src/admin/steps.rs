@@ -65,6 +65,7 @@ impl ClusterAdmin {
         let mut rows = Vec::new();
         for name in self.databases_named(database)? {
             let found = catalog.database(&name).map_err(invalid)?;
+            rows.extend(self.split_status(&catalog, found));
             let Some(job) = found.job else { continue };
             let key = name.to_lowercase();
             let left = steps(&catalog, found, job).map_err(invalid)?;

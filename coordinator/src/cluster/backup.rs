@@ -40,7 +40,7 @@ pub(crate) fn backup(shared: &Shared, name: &str, to: &str, full: bool, cancel: 
     Cluster::internal(name, shared).send_definitions();
     let cancelled = || cancel.check().is_err();
     let place = Place::open(to, true, &cancelled)?;
-    let mut frozen = shared.retry_limit.retry(cancel, || freeze(shared, name))?;
+    let mut frozen = shared.retry_limit.retry(cancel, || freeze(shared, &shared.admin.catalog().current_name(name)))?;
     let lsns = frozen.leaves.iter().flat_map(|leaf| &leaf.partitions).map(|partition| partition.lsn);
     let backup = new_name(lsns.max().unwrap_or(0));
     place.begin(&backup, &frozen.definitions.database)?;

@@ -86,11 +86,13 @@ impl Drop for Watch {
 
 /// Has the partitions forget outcomes. Where a leaf does not answer they stay, which costs a few bytes.
 fn forget(shared: &Shared) {
-    let forgotten =
-        in_parallel(&shared.transactions.due(), |((database, ordinal), transactions)| match master(shared, database, *ordinal) {
-            Some(address) => shared.leaves.leaf(&address)?.forget(database, *ordinal, transactions),
+    let forgotten = in_parallel(&shared.transactions.due(), |((database, ordinal), transactions)| {
+        let (database, mut ordinals) = shared.admin.catalog().descendants(database, *ordinal);
+        ordinals.try_for_each(|ordinal| match master(shared, &database, ordinal) {
+            Some(address) => shared.leaves.leaf(&address)?.forget(&database, ordinal, transactions),
             None => Ok(()),
-        });
+        })
+    });
     if let Err(failure) = forgotten {
         tracing::debug!(%failure, "could not purge transaction outcomes from a partition");
     }

@@ -33,6 +33,8 @@ impl Shared {
     ) -> Option<Option<u64>> {
         let began = Instant::now();
         loop {
+            let (current, children) = self.admin.catalog().descendants(database, ordinal);
+            let (database, ordinal) = (current.as_str(), children.start);
             let leaf = master(self, database, ordinal).and_then(|address| self.leaves.leaf(&address).ok());
             let outcome = leaf.and_then(|leaf| leaf.outcome(database, ordinal, transaction).ok());
             if outcome.is_some() || over() || began.elapsed() > self.retry_limit.0 || wait(ASK, cancel).is_err() {
@@ -44,6 +46,7 @@ impl Shared {
     /// The outcome of a change of a database that has been, or would be, decided under one of these numbers. Only its coordinator had the
     /// deciding partition: all of them are asked. Partitions that had prepared the change are resolved, so that no query waits for them.
     pub(super) fn outcome(&self, database: &str, transactions: &[u64], cancel: &CancelToken) -> Result<StatementOutcome> {
+        let database = &self.admin.catalog().current_name(database);
         let partitions: Vec<u32> = (0u32..).zip(&self.admin.database(database)?.masters).map(|(ordinal, _)| ordinal).collect();
         let (committed, began) = (OnceLock::new(), Instant::now());
         let over = || committed.get().is_some() || began.elapsed() > self.retry_limit.0;
@@ -66,6 +69,10 @@ impl Shared {
             }
             Ok(silent)
         })?;
+        if let Some(now) = self.admin.catalog().split_from(database) {
+            // Any of the new partitions may have decided it.
+            return self.outcome(&now.name, transactions, cancel);
+        }
         let outcome = match (committed.into_inner(), silent.into_iter().flatten().next()) {
             (Some((transaction, timestamp)), _) => {
                 if !self.resolve(database, &[transaction], Some(timestamp)) {

@@ -39,6 +39,6 @@ pub(crate) fn sent(position: LogPosition) -> Position {
 }
 
 /// A position as it was sent.
-fn received(position: Position) -> LogPosition {
+pub(crate) fn received(position: Position) -> LogPosition {
     LogPosition { lsn: position.lsn, term: position.term, checksum: position.checksum }
 }

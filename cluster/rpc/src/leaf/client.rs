@@ -33,7 +33,10 @@ use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello};
 use crate::query::client::{RemoteQuery, start};
 use crate::query::messages::{read_begun, read_ran, write_fragment, write_outputs, write_setup};
 use crate::replication::client as replication_client;
-use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, history};
+use crate::replication::{
+    CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest, history,
+    split,
+};
 use crate::transaction::client::RemoteTransaction;
 use crate::transaction::locks::{LockWait, lock_waits};
 use crate::transaction::messages as transaction_messages;
@@ -436,6 +439,10 @@ impl LeafService for RemoteLeaf {
     fn lock_waits(&self, database: &str) -> Result<Vec<LockWait>> {
         let database = database.to_owned();
         self.open.remote.call(self.silence, move |leaf| lock_waits(leaf, database))
+    }
+
+    fn split(&self, request: SplitRequest) -> Result<SplitReply> {
+        self.open.remote.call(LONG, move |leaf| split::call(leaf, request))
     }
 
     fn follow_reference(&self, sources: Vec<ReferenceState>) -> Result<()> {

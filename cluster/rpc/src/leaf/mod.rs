@@ -16,7 +16,9 @@ pub use crate::query::{
     Awaited, Filter, FilterMembers, FragmentRequest, Freshness, LeafQuery, MAX_CHAIN, NodeProfile, QueryLimits, QuerySetup,
     RowDestination, RunProfile, SmallOutput,
 };
-use crate::replication::{CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report};
+use crate::replication::{
+    CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest,
+};
 pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};
 pub use crate::transaction::write::{LeafWrite, WriteSetup, Written};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
@@ -226,6 +228,14 @@ pub trait LeafService: Send + Sync {
     /// If the copy is not here. Damage is not an error.
     fn check_segments(&self, _database: &str, _ordinal: u32, _table: Option<&str>, _first: u64) -> Result<SegmentFindings> {
         Err(repair::unsupported())
+    }
+
+    /// Runs a step of an attempt to split a database.
+    ///
+    /// # Errors
+    /// If the step fails, after which the attempt cannot commit.
+    fn split(&self, _request: SplitRequest) -> Result<SplitReply> {
+        Err(crate::Failure::new(crate::FailureKind::Fatal, "this leaf cannot split partitions"))
     }
 
     /// Whether all files of a share, a message of `files.capnp`, are here as the caller knows them, below folders whose files the leaf reads.

@@ -26,6 +26,7 @@ use crate::query::server::{self as query_server, QueryOfCall, QueryServer};
 use crate::replication::history;
 use crate::replication::messages as replication_messages;
 use crate::replication::server::FedCopyServer;
+use crate::replication::split;
 use crate::transaction::locks::write_waits;
 use crate::transaction::messages as transaction_messages;
 use crate::transaction::server::TransactionServer;
@@ -349,6 +350,12 @@ impl leaf::Server for LeafServer {
     async fn lock_waits(self: Rc<Self>, params: leaf::LockWaitsParams, mut results: leaf::LockWaitsResults) -> capnp::Result<()> {
         let (service, database) = (self.service.clone(), params.get()?.get_database()?.to_string()?);
         write_waits(blocking(move || service.lock_waits(&database)).await, results.get());
+        Ok(())
+    }
+
+    async fn split(self: Rc<Self>, params: leaf::SplitParams, mut results: leaf::SplitResults) -> capnp::Result<()> {
+        let (service, request) = (self.service.clone(), split::read_request(params.get()?)?);
+        split::write_reply(blocking(move || service.split(request)).await, results.get());
         Ok(())
     }
 

@@ -73,6 +73,7 @@ pub(super) fn write_orders(from: &Orders, mut to: orders::Builder<'_>) -> capnp:
         to.set_repair_peers(&from.repair_peers[..])?;
     }
     to.set_supersedes(from.supersedes);
+    super::split::write_orders(&from.splits, to.reborrow());
     if let Some(roster) = &from.roster {
         write_roster(roster, to.reborrow().init_roster())?;
     }
@@ -99,6 +100,7 @@ pub(crate) fn read_orders(from: orders::Reader<'_>) -> capnp::Result<Orders> {
         timestamp: from.get_timestamp(),
         peers: read_texts(from.get_peers()?)?,
         repair_peers: read_texts(from.get_repair_peers()?)?,
+        splits: super::split::read_orders(from)?,
         fault: from.get_fault()?.to_string()?,
         copies,
         supersedes,
@@ -330,6 +332,7 @@ mod tests {
             copies,
             supersedes: 6,
             repair_peers: vec!["d:4".into()],
+            splits: vec![stoa_replication::SplitOrder { attempt: 2, committed: true }],
             timestamp: 8,
             peers: vec!["b:1".into()],
             fault: "why".into(),

@@ -4,14 +4,15 @@ pub(crate) mod client;
 pub(crate) mod history;
 pub(crate) mod messages;
 pub(crate) mod server;
+pub(crate) mod split;
 mod tail;
 
 use crate::{Failure, FailureKind, Result};
 
 pub use stoa_replication::{
     CopyHistory, CopyOrder, CopyReport, CopyRole, FailingLink, FeatureLevel, FedReport, FedState, HeldCopy, Holdings, Identity,
-    LeaseRequest, Mismatch, NodeInfo, Orders, Position, ReferenceCommit, ReferenceState, Report, RoleOrder, Roster,
-    orphan_database, orphan_name,
+    LeaseRequest, Mismatch, NodeInfo, Orders, Position, ReferenceCommit, ReferenceState, Report, RoleOrder, Roster, SplitOrder,
+    SplitReply, SplitRequest, SplitStep, orphan_database, orphan_name, split_name,
 };
 
 pub use tail::TailPart;
