@@ -160,6 +160,8 @@ pub struct CopyReport {
     pub failure: String,
     /// A master: the copies that it feeds.
     pub fed: Vec<FedReport>,
+    /// A master: its first record that is replicated without a sync, and that a power failure could remove without a loss of data.
+    pub first_lazy_lsn: Option<u64>,
     /// Bytes of its files: segments, log, and the manifest with rows in memory.
     pub bytes: u64,
 }

@@ -153,6 +153,7 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     let _ = signal.recv();
     drop(signal);
     admission.close();
+    leaf.await_commits();
     wind_down(&listener, args.node.shutdown(), &|| admission.load().0, &|| leaf.cancel_all());
     ended("leaf")
 }

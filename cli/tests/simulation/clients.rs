@@ -29,6 +29,8 @@ pub struct Clients {
     distributed: Vec<(u64, [u32; 2])>,
     /// The next phases of distributed writes, each with its partition.
     phases: VecDeque<(u32, Operation)>,
+    /// When each write was prepared.
+    prepared: BTreeMap<u64, Duration>,
     /// Decided writes, each with its participant and the time at which it is acknowledged.
     decided: BTreeMap<u64, (u32, Duration)>,
     read: Option<Read>,
@@ -117,6 +119,7 @@ impl World {
                     }
                 }
                 Operation::Prepare { write, decider } => {
+                    clients.prepared.insert(write, self.time.now());
                     let decide = Operation::Decide { write, participant: partition, prepared: commit.unwrap() };
                     clients.phases.push_back((decider, decide));
                 }
@@ -126,9 +129,22 @@ impl World {
                         clients.acknowledged[partition as usize].insert(write);
                         events.count(Event::DistributedWrite);
                     }
-                    clients.phases.push_back((participant, Operation::Resolve { write, commit }));
+                    let (Operation::Decide { prepared, .. }, Some(commit)) = (operation, commit) else {
+                        clients.phases.push_back((participant, Operation::Resolve { write, commit }));
+                        continue;
+                    };
+                    // It can be acknowledged as soon as the participant's clock must have passed the commit.
+                    let lag = Duration::from_micros((commit.saturating_sub(prepared) / 9 + 1) * 10);
+                    let due = (clients.prepared[&write] + lag).min(self.time.now() + RESOLVE_WAIT);
+                    clients.decided.insert(write, (participant, due));
+                    clients.phases.push_back((participant, Operation::ResolveLazily { write, decider: partition, commit }));
                 }
-                Operation::Flush | Operation::Resolve { .. } => {}
+                Operation::ResolveLazily { write, decider, commit } => {
+                    clients.acknowledged[partition as usize].insert(write);
+                    clients.phases.push_back((partition, Operation::Confirm { write, decider, commit }));
+                }
+                Operation::Confirm { write, decider, .. } => clients.phases.push_back((decider, Operation::Forget { write })),
+                Operation::Flush | Operation::Resolve { .. } | Operation::Forget { .. } => {}
             }
         }
     }
@@ -165,7 +181,9 @@ impl World {
         let master =
             |partition| leaf.copies.get(partition).filter(|copy| copy.serves(self.time.now())).map(|copy| &*copy.database);
         let masters: Vec<&Database> = partitions.iter().map(master).collect::<Option<_>>()?;
-        let newest = || masters.iter().try_fold(0, |newest, master| Ok(master.settled_timestamp(Duration::ZERO)?.max(newest)));
+        let newest = |through| {
+            masters.iter().try_fold(0, |newest, master| Ok(master.settled_timestamp(&[], through, Duration::ZERO)?.max(newest)))
+        };
         let admitted = leaf.clock.admit(freshness, at, newest);
         Some(admitted.and_then(|at| masters.iter().map(|master| Ok(rows(&master.snapshot_at(at, Duration::ZERO)?))).collect()))
     }

@@ -203,6 +203,17 @@ impl Copy {
             Role::Master(master) => (CopyRole::Master, (String::new(), master.gate.change(|fed| fed.report(number)))),
         };
         let (failure, position) = (self.database.log_failure().unwrap_or(failure), self.position());
-        CopyReport { database: DATABASE.to_owned(), ordinal, term: self.term, role, position, failure, fed, bytes: 0 }
+        let first_lazy_lsn = self.database.first_lazy_lsn();
+        CopyReport {
+            database: DATABASE.to_owned(),
+            ordinal,
+            term: self.term,
+            role,
+            position,
+            failure,
+            fed,
+            first_lazy_lsn,
+            bytes: 0,
+        }
     }
 }

@@ -7,6 +7,7 @@
 //! `STOA_SIMULATION_SEEDS` is the number of seeds, and `STOA_SIMULATION_SEED` the first one. A run of one seed prints its trace.
 
 mod clients;
+mod commits;
 mod copy;
 #[allow(dead_code, reason = "others use the rest")]
 #[path = "../../../columnstore/tests/model/disk.rs"]

@@ -32,6 +32,9 @@ pub enum Operation {
     Decide { write: u64, participant: u32, prepared: u64 },
     AskOutcome { write: u64, participant: u32 },
     Resolve { write: u64, commit: Option<u64> },
+    ResolveLazily { write: u64, decider: u32, commit: u64 },
+    Confirm { write: u64, decider: u32, commit: u64 },
+    Forget { write: u64 },
 }
 
 impl Operation {
@@ -39,8 +42,10 @@ impl Operation {
     pub fn is_ready(self, database: &Database) -> bool {
         let in_doubt = database.in_doubt();
         match self {
-            Operation::Insert { .. } | Operation::AskOutcome { .. } => true,
-            Operation::Resolve { write, .. } => in_doubt.iter().all(|(other, _)| *other == write),
+            Operation::Insert { .. } | Operation::AskOutcome { .. } | Operation::Forget { .. } => true,
+            Operation::Resolve { write, .. } | Operation::ResolveLazily { write, .. } | Operation::Confirm { write, .. } => {
+                in_doubt.iter().all(|(other, _)| *other == write)
+            }
             _ => in_doubt.is_empty(),
         }
     }
@@ -54,6 +59,9 @@ impl Operation {
             Operation::Prepare { write, decider } => insert(database, write)?.prepare(write, decider).map(Some),
             Operation::Decide { write, prepared, .. } => insert(database, write)?.commit_deciding(write, prepared).map(Some),
             Operation::AskOutcome { write, .. } => database.outcome(write),
+            Operation::ResolveLazily { write, commit, .. } => database.resolve_lazily(write, Some(commit)).map(|()| None),
+            Operation::Confirm { write, commit, .. } => database.resolve(write, Some(commit)).map(|()| None),
+            Operation::Forget { write } => database.forget(&[write]).map(|()| None),
             Operation::Resolve { write, commit } => database.resolve(write, commit).map(|()| None),
         }
     }

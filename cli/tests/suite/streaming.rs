@@ -229,6 +229,7 @@ fn a_leaf_sends_more_rows_than_it_holds() {
     let shuffled = RowDestination::Shuffle { number: 1, keys: vec![0], addresses, owners: vec![0] };
     for (number, destination) in [(71, copies), (72, shuffled)] {
         let setup = |address: &str, ordinals| QuerySetup {
+            tables: vec![],
             limits: Default::default(),
             query: number,
             database: "stoa".into(),

@@ -211,3 +211,44 @@ fn what_is_in_doubt_becomes_what_was_decided() {
     assert!(transaction.commit(decider, false, 0).is_err());
     assert_eq!(query("SELECT count(*) AS n FROM t"), "n\n2\n");
 }
+
+#[test]
+fn an_acknowledged_commit_is_complete_for_other_coordinators() {
+    let cluster = Cluster::with(2, 2);
+    let clients = [0, 1].map(|node| cluster.client_at(vec![cluster.address(node)]));
+    let run = |client: usize, sql: &str| {
+        let client = &clients[client % 2];
+        client.execute(sql, &|| false, &mut |_| Ok(())).unwrap_or_else(|error| panic!("{sql}: {error}"));
+        client.changed_rows()
+    };
+    let count = |client: usize, sql: &str| -> usize {
+        clients[client % 2].query(sql).unwrap().batches.iter().map(RecordBatch::num_rows).sum()
+    };
+    run(0, "CREATE TABLE t (id BIGINT PRIMARY KEY, v INT)");
+    for round in 0..20 {
+        let rows = Vec::from_iter((0..20).map(|id| format!("({id}, {round})"))).join(", ");
+        run(round, &format!("BEGIN; INSERT INTO t VALUES {rows}; COMMIT"));
+        assert_eq!(count(round + 1, &format!("SELECT id FROM t WHERE v = {round}")), 20);
+        assert_eq!(run(round, "UPDATE t SET v = -1"), Some(20));
+        assert_eq!(count(round + 1, &format!("SELECT v FROM t WHERE id = {round} AND v = -1")), 1);
+        run(round, "BEGIN; SELECT id FROM t FOR UPDATE NOWAIT; UPDATE t SET v = -2; COMMIT");
+        run(round + 1, "BEGIN; SELECT id FROM t FOR UPDATE NOWAIT; UPDATE t SET v = -3; COMMIT");
+        run(round, if round % 3 == 0 { "TRUNCATE t" } else { "DELETE FROM t WHERE v = -3" });
+    }
+}
+
+#[test]
+fn a_transaction_survives_the_loss_of_a_leaf_that_it_does_not_touch() {
+    let cluster = Cluster::start(2);
+    cluster.ok("CREATE DATABASE single PARTITIONS 2 REDUNDANCY 1; CREATE TABLE single.t (id BIGINT PRIMARY KEY, v INT)");
+    let run = |client: &stoa_client::Client, sql: &str| client.execute(sql, &|| false, &mut |_| Ok(()));
+    let clients = Vec::from_iter((0..8).map(|_| cluster.client()));
+    for (id, client) in clients.iter().enumerate() {
+        run(client, &format!("USE single; BEGIN; INSERT INTO t VALUES ({id}, 0)")).unwrap();
+    }
+    cluster.signal(2, "KILL");
+    let survivors = Vec::from_iter(clients.iter().filter(|client| run(client, "SAVEPOINT s; SELECT 1; COMMIT").is_ok()));
+    assert!((1..8).contains(&survivors.len()));
+    cluster.start_again();
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM single.t"), format!("n\n{}\n", survivors.len()));
+}

@@ -1,6 +1,7 @@
 //! The databases of a leaf: a data directory for each copy of a partition, one for the REFERENCE tables.
 
 mod ddl;
+mod snapshots;
 mod split;
 
 use std::collections::BTreeMap;
@@ -20,7 +21,6 @@ use crate::orphans::{Orphans, is_damage};
 use crate::partition::{Home, Partition, bytes, folder, io, parse_folder};
 use crate::reference::ReferenceTracker;
 use crate::replication::{ReplicaSender, is_lost, report_lost, sent};
-use crate::tables::Tables;
 use crate::whole::WholeTables;
 
 const REFERENCE_FOLDER: &str = "reference";
@@ -367,6 +367,7 @@ impl Databases {
             };
             database.merge_status().into_iter().map(status).collect::<Vec<_>>()
         };
+        self.await_commits(name, &[]);
         Ok(self.parts(name)?.all().flat_map(of).collect())
     }
 
@@ -387,17 +388,6 @@ impl Databases {
     pub fn partition(&self, name: &str, ordinal: u32) -> Result<Arc<Database>> {
         let parts = self.parts(name)?;
         if ordinal == REFERENCE { Ok(parts.reference) } else { parts.get(name, ordinal) }
-    }
-
-    /// The tables of a database over some of its partitions, in the snapshot of a timestamp; 0: in the newest.
-    pub fn tables(&self, name: &str, ordinals: &[u32], timestamp: u64) -> Result<Tables> {
-        let parts = self.parts(name)?;
-        parts.tracker.wait_until_compared()?;
-        let at = |database: &Database| Ok(database.snapshot_at(timestamp, CATCH_UP)?);
-        let partition =
-            |ordinal: &u32| at(&*parts.get(name, *ordinal).map_err(|failure| self.explain(name, *ordinal, failure))?);
-        let partitions = ordinals.iter().map(partition).collect::<Result<_>>()?;
-        Ok(Tables::committed(at(&parts.reference)?, partitions, ordinals, (name.to_owned(), self.whole.clone())))
     }
 
     /// The parts of a database.

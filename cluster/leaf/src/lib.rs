@@ -41,6 +41,7 @@ mod received;
 mod reference;
 mod repair;
 mod replication;
+mod resolution;
 mod routes;
 mod runner;
 mod state_file;
@@ -64,8 +65,8 @@ use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::leaf::{
     CatalogReply, CatalogUpdate, Change, DatabaseStatus, Delivery, Freshness, InDoubt, LeafQuery, LeafService, LeafTransaction,
-    Load, LockWait, MergeStatus, OptimizeHow, QuerySetup, REFERENCE, SegmentFindings, SegmentRequest, StorageRequest,
-    TransactionSetup,
+    Load, LockWait, MergeStatus, OptimizeHow, QuerySetup, Resolution, ResolveRequest, SegmentFindings, SegmentRequest,
+    StorageRequest, TransactionSetup,
 };
 use stoa_rpc::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest,
@@ -208,15 +209,22 @@ impl Leaf {
     }
 
     /// The timestamp at which to read some partitions and the REFERENCE tables.
-    fn read_timestamp(&self, database: &str, ordinals: &[u32], freshness: Freshness, timestamp: u64) -> Result<u64> {
-        self.clock.admit(freshness, timestamp, || {
+    fn read_timestamp(
+        &self,
+        database: &str,
+        ordinals: &[u32],
+        tables: &[String],
+        freshness: Freshness,
+        timestamp: u64,
+    ) -> Result<u64> {
+        self.clock.admit(freshness, timestamp, |through| {
             let parts = self.databases.parts(database)?;
             let later = |newest: u64, ordinal: &u32| {
                 let copy =
                     parts.get(database, *ordinal).map_err(|failure| self.databases.explain(database, *ordinal, failure))?;
-                Ok(newest.max(copy.settled_timestamp(databases::CATCH_UP)?))
+                Ok(newest.max(copy.settled_timestamp(tables, through, databases::CATCH_UP)?))
             };
-            ordinals.iter().try_fold(parts.reference.settled_timestamp(databases::CATCH_UP)?, later)
+            ordinals.iter().try_fold(parts.reference.settled_timestamp(tables, through, databases::CATCH_UP)?, later)
         })
     }
 
@@ -224,6 +232,11 @@ impl Leaf {
     #[must_use]
     pub fn copy_warnings(&self) -> Vec<String> {
         self.databases.warnings()
+    }
+
+    /// Waits briefly for the resolution of prepared transactions, so that a shutdown leaves none in doubt.
+    pub fn await_commits(&self) {
+        self.databases.status().iter().for_each(|database| self.databases.await_commits(&database.name, &[]));
     }
 
     /// Ends the queries that are here.
@@ -255,14 +268,16 @@ impl LeafService for Leaf {
     }
 
     fn begin(&self, mut setup: QuerySetup) -> Result<Arc<dyn LeafQuery>> {
-        setup.timestamp = self.read_timestamp(&setup.database, &setup.ordinals, setup.freshness, setup.timestamp)?;
-        let tables = self.databases.tables(&setup.database, &setup.ordinals, setup.timestamp)?;
+        setup.timestamp =
+            self.read_timestamp(&setup.database, &setup.ordinals, &setup.tables, setup.freshness, setup.timestamp)?;
+        let tables = self.databases.tables(&setup.database, &setup.ordinals, &setup.tables, setup.timestamp)?;
         self.runner.begin(setup, tables)
     }
 
     fn look_up(&self, mut setup: QuerySetup, plan: Vec<u8>) -> Option<Vec<u8>> {
-        setup.timestamp = self.read_timestamp(&setup.database, &setup.ordinals, setup.freshness, setup.timestamp).ok()?;
-        let tables = self.databases.tables(&setup.database, &setup.ordinals, setup.timestamp).ok()?;
+        setup.timestamp =
+            self.read_timestamp(&setup.database, &setup.ordinals, &setup.tables, setup.freshness, setup.timestamp).ok()?;
+        let tables = self.databases.tables(&setup.database, &setup.ordinals, &setup.tables, setup.timestamp).ok()?;
         self.runner.look_up(&plan, &tables)
     }
 
@@ -301,13 +316,16 @@ impl LeafService for Leaf {
     }
 
     fn table_statistics(&self, database: &str, ordinals: &[u32], tables: &[String]) -> Result<Vec<u8>> {
-        let summaries = self.databases.tables(database, ordinals, 0)?.summaries(tables);
+        let summaries = self.databases.tables(database, ordinals, tables, 0)?.summaries(tables);
         encode_statistics(&summaries).map_err(|e| Failure::new(FailureKind::Fatal, e.to_string()))
     }
 
     fn begin_transaction(&self, mut setup: TransactionSetup) -> Result<Arc<dyn LeafTransaction>> {
-        setup.timestamp = self.read_timestamp(&setup.database, &setup.ordinals, setup.freshness, setup.timestamp)?;
+        setup.timestamp = self.read_timestamp(&setup.database, &setup.ordinals, &[], setup.freshness, setup.timestamp)?;
         let parts = self.databases.parts(&setup.database)?;
+        if setup.blind {
+            self.databases.await_commits(&setup.database, &[]);
+        }
         // The leader's own transaction, which refills the REFERENCE tables, has no timestamp and must not wait for the leader.
         if setup.blind || setup.timestamp != 0 || !setup.ordinals.is_empty() {
             parts.tracker.wait_until_compared()?;
@@ -316,10 +334,12 @@ impl LeafService for Leaf {
     }
 
     fn resolve(&self, database: &str, ordinal: u32, transaction: u64, commit: Option<u64>) -> Result<()> {
-        if let (REFERENCE, Some(timestamp)) = (ordinal, commit) {
-            return self.databases.parts(database)?.tracker.commit(transaction, timestamp);
-        }
-        self.databases.partition(database, ordinal)?.resolve(transaction, commit).map_err(Failure::from)
+        let resolutions = vec![Resolution { transaction, commit, ordinals: vec![ordinal] }];
+        self.resolve_all(ResolveRequest { database: database.to_owned(), resolutions, lazy: false })
+    }
+
+    fn resolve_all(&self, request: ResolveRequest) -> Result<()> {
+        resolution::resolve(&self.databases, &request)
     }
 
     fn outcome(&self, database: &str, ordinal: u32, transaction: u64) -> Result<Option<u64>> {

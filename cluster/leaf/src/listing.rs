@@ -11,7 +11,7 @@ use crate::databases::Databases;
 /// What tables take in the partitions that are asked for.
 pub fn storage(databases: &Databases, request: &StorageRequest) -> Result<Vec<u8>> {
     let (reference, ordinals): (Vec<u32>, Vec<u32>) = request.ordinals.iter().partition(|ordinal| **ordinal == REFERENCE);
-    let tables = databases.tables(&request.database, &ordinals, 0)?;
+    let tables = databases.tables(&request.database, &ordinals, &request.tables, 0)?;
     let mut listing = StorageListing::new(stoa_columnstore::StorageRequest {
         detail: match request.detail {
             StorageDetail::Columns => stoa_columnstore::StorageDetail::Columns,

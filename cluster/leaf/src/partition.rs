@@ -288,7 +288,17 @@ impl Partition {
         let failure = if state.failure.is_empty() { database.log_failure().unwrap_or(of_role) } else { state.failure.clone() };
         let bytes = database.segment_bytes() + state.beside(&database);
         let (term, position) = (state.term, sent(database.position()));
-        CopyReport { database: self.home.database.clone(), ordinal: self.ordinal, term, role, position, failure, fed, bytes }
+        CopyReport {
+            database: self.home.database.clone(),
+            ordinal: self.ordinal,
+            term,
+            role,
+            position,
+            failure,
+            fed,
+            first_lazy_lsn: database.first_lazy_lsn(),
+            bytes,
+        }
     }
 
     /// The master of a term comes to feed the copy: by which number it is known, and where the copy stands.

@@ -1,8 +1,8 @@
 //! The logical clock of a leaf, and the timestamps at which it lets coordinators read.
 //!
-//! A commit is published on its leaves before it is acknowledged, or else has been in doubt for so long that reads wait for it.
-//! A read therefore misses no acknowledged commit if nothing newer than its
-//! timestamp is published when it arrives, or if its timestamp is later than a reading of this clock taken after the read began.
+//! When a commit is acknowledged, each of its leaves has published it, or has a clock that is past its timestamp, or has had it in doubt
+//! for so long that all reads wait for it. A read therefore misses no acknowledged commit if its timestamp is later than a reading of this
+//! clock taken after the read began, or if nothing newer is published once the transactions prepared before its arrival are resolved.
 
 use std::sync::{Arc, OnceLock};
 
@@ -45,17 +45,17 @@ impl ReadClock {
         }
     }
 
-    /// The timestamp at which to serve a read. `newest` returns the latest `Database::settled_timestamp` of its partitions.
+    /// The timestamp at which to serve a read. `newest` returns the latest `Database::settled_timestamp` of its partitions, given `through`.
     ///
     /// # Errors
     /// If the read needs a later timestamp, which is in [`Failure::oldest`].
-    pub fn admit(&self, freshness: Freshness, timestamp: u64, newest: impl FnOnce() -> Result<u64>) -> Result<u64> {
+    pub fn admit(&self, freshness: Freshness, timestamp: u64, newest: impl FnOnce(u64) -> Result<u64>) -> Result<u64> {
         let predates_startup = self.synchronized.get().map_or(freshness != Freshness::Unchecked, |since| timestamp < *since);
         match freshness {
             _ if timestamp == 0 => Ok(0),
-            Freshness::Latest => newest().map(|_| self.exchange(timestamp)),
+            Freshness::Latest => newest(0).map(|_| self.exchange(timestamp)),
             _ if predates_startup => Err(Error::SnapshotExpired { oldest: self.clock.tick() }.into()),
-            Freshness::Checked if newest()? > timestamp => {
+            Freshness::Checked if newest(self.clock.tick())? > timestamp => {
                 let failure = Failure::new(FailureKind::Retryable, "the snapshot may be missing a recent commit");
                 Err(failure.with_oldest(self.clock.tick()))
             }

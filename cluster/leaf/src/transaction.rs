@@ -9,6 +9,7 @@ mod write;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
@@ -22,16 +23,19 @@ use stoa_rpc::leaf::{
     LeafQuery, LeafTransaction, LeafWrite, Load, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup, REFERENCE,
     TransactionSetup, WriteSetup,
 };
-use stoa_rpc::{Cause, Failure, FailureKind, Result};
+use stoa_rpc::{Failure, FailureKind, Result, parallel};
 
 use crate::databases::{CATCH_UP, Parts};
 use crate::load::PartitionLoad;
 use crate::read_clock::ReadClock;
+use crate::resolution::PARALLEL_PARTITIONS;
 use crate::runner::{Entered, Runner};
 use crate::tables::Tables;
 
 /// Calls with at most this many rows run on the calling thread, where they wait for no other statement.
 const SMALL_WRITE_ROWS: usize = 4096;
+/// How long a load waits for prepared transactions on its table: longer than the recovery from a lost coordinator takes.
+const LOAD_WAIT: Duration = Duration::from_secs(5);
 
 /// A table of the coordinator's plan was dropped, or replaced, since the transaction began: planned again, the statement may succeed.
 fn refused(error: stoa_columnstore::Error) -> Failure {
@@ -140,6 +144,8 @@ pub(crate) struct Transaction {
     copies: Parts,
     clock: Arc<ReadClock>,
     setup: TransactionSetup,
+    /// A reading of the clock at its beginning.
+    began: u64,
     reference: Arc<Part>,
     partitions: BTreeMap<u32, Arc<Part>>,
     runner: Arc<Runner>,
@@ -160,6 +166,7 @@ impl Transaction {
         let memory = Mutex::new(runner.memory().reserve("rows of a transaction"));
         let (copies, clock) = (parts.clone().only(&setup.ordinals), clock.clone());
         Ok(Transaction {
+            began: clock.exchange(0),
             copies,
             clock,
             setup,
@@ -258,7 +265,7 @@ impl LeafTransaction for Transaction {
     fn limited_query(&self, query: u64, limits: QueryLimits) -> Result<Arc<dyn LeafQuery>> {
         let TransactionSetup { database, address, ordinals, timestamp, freshness, .. } = self.setup.clone();
         let tables = Tables::seen_by(&self.reference, &self.partitions, &ordinals)?;
-        self.runner.begin(QuerySetup { query, limits, database, address, ordinals, timestamp, freshness }, tables)
+        self.runner.begin(QuerySetup { query, limits, database, address, ordinals, timestamp, freshness, tables: vec![] }, tables)
     }
 
     fn look_up(&self, ordinals: Vec<u32>, plan: Vec<u8>) -> Option<Vec<u8>> {
@@ -271,6 +278,12 @@ impl LeafTransaction for Transaction {
 
     fn reinsert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {
         self.add(table, ordinal, rows, true)
+    }
+
+    fn insert_all(&self, table: &str, partitions: Vec<(u32, NumberedRows)>, keeps_keys: bool) -> Result<()> {
+        let rows: usize = partitions.iter().map(|(_, rows)| rows.numbers.len()).sum();
+        let width = if rows <= SMALL_WRITE_ROWS { 1 } else { self.workers.threads() };
+        parallel::map(partitions, width, |(ordinal, rows)| self.add(table, ordinal, rows, keeps_keys)).into_iter().collect()
     }
 
     fn delete_set(&self, table: &str, ordinal: u32, rows: Vec<u8>) -> Result<()> {
@@ -304,6 +317,8 @@ impl LeafTransaction for Transaction {
 
     fn load(&self, table: &str, ordinal: u32) -> Result<Box<dyn Load>> {
         let part = self.changed(ordinal)?;
+        // An acknowledged delete may have freed keys that the load adds.
+        part.database.settled_timestamp(&[table.to_owned()], self.began, LOAD_WAIT)?;
         let _scope = self.workers.task().enter();
         let writer = part.database.writer(table).map_err(refused)?;
         Ok(Box::new(PartitionLoad::new(writer, Some(part.clone()), self.workers.clone())))
@@ -386,14 +401,9 @@ impl LeafTransaction for Transaction {
         }
         let parts: Vec<_> = ordinals.iter().map(|ordinal| self.part(*ordinal)?.take()).collect::<Result<_>>()?;
         let prepare = |part: State| part.commit(&self.workers, |part| part.prepare(self.setup.transaction, decider));
-        let prepare = &prepare;
-        // Each waits for its own disk writes.
-        std::thread::scope(|scope| {
-            let threads: Vec<_> = parts.into_iter().map(|part| scope.spawn(move || prepare(part))).collect();
-            let defect = |_| Err(Failure::new(FailureKind::Fatal, "internal error during a commit").because(Cause::Defect));
-            let results: Vec<Result<u64>> = threads.into_iter().map(|t| t.join().unwrap_or_else(defect)).collect();
-            Ok(results.into_iter().collect::<Result<Vec<u64>>>()?.into_iter().max().unwrap_or(0))
-        })
+        let bounds = parallel::map(parts, PARALLEL_PARTITIONS, prepare).into_iter().collect::<Result<Vec<u64>>>()?;
+        // A fresh reading is a valid bound too, and tells the coordinator how far this clock is.
+        Ok(if bounds.iter().any(|bound| *bound > 0) { self.clock.exchange(0) } else { 0 })
     }
 
     fn commit(&self, ordinal: u32, deciding: bool, prepared: u64) -> Result<u64> {

@@ -32,6 +32,7 @@ mod listen;
 mod liveness;
 mod messages;
 mod mysql;
+pub mod parallel;
 pub mod peer;
 mod query;
 pub mod replication;

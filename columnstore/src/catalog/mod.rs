@@ -189,7 +189,7 @@ impl Catalog {
             Change::AlterTable { id, def } => self.alter_table(*id, def),
             Change::TruncateTable(id) => self.truncate(*id),
             Change::Prepare { transaction, decider, changes } => self.prepare(*transaction, *decider, changes),
-            Change::Resolve { transaction, commit } => self.resolve(*transaction, *commit),
+            Change::Resolve { transaction, commit, .. } => self.resolve(*transaction, *commit),
             Change::Decide { transaction, commit } => {
                 self.decided.insert(*transaction, *commit);
                 Ok(())

@@ -50,7 +50,7 @@ pub(crate) fn removed_segments(before: &Catalog, change: &Change) -> Vec<Arc<Seg
             segments.retain(|segment| removed.contains(&segment.id()));
             segments
         }
-        Change::Resolve { transaction, commit } => {
+        Change::Resolve { transaction, commit, .. } => {
             let prepared = before.prepared.get(transaction).map(|prepared| &prepared.changes[..]).unwrap_or_default();
             if *commit {
                 prepared.iter().flat_map(|change| removed_segments(before, change)).collect()
@@ -65,7 +65,7 @@ pub(crate) fn removed_segments(before: &Catalog, change: &Change) -> Vec<Arc<Seg
 /// The changes that remove the segments whose last rows `changes` deleted, on the way from one state to the next.
 pub(crate) fn drop_empty_segments(before: &Catalog, changes: &[Change], after: &Catalog) -> Vec<Change> {
     let applied = changes.iter().flat_map(|change| match change {
-        Change::Resolve { transaction, commit: true } => before.prepared.get(transaction).map_or(&[][..], |p| &p.changes),
+        Change::Resolve { transaction, commit: true, .. } => before.prepared.get(transaction).map_or(&[][..], |p| &p.changes),
         change => std::slice::from_ref(change),
     });
     let removal = |change: &Change| {

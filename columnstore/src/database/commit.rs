@@ -14,6 +14,7 @@ use super::commit_queue::CommitFailure;
 use super::fence::Fence;
 use super::head::{Head, Role};
 use super::headroom;
+use super::lazy_resolutions::lazily_resolved;
 use super::log_tail::{LogRecord, position};
 use crate::catalog::Catalog;
 use crate::catalog::directory::remove_logs;
@@ -39,7 +40,7 @@ impl Database {
         plan: impl FnOnce(&Head) -> Result<(Vec<Change>, T)>,
         then: impl FnOnce(&mut Head),
     ) -> Result<T> {
-        let waits;
+        let (waits, syncs);
         let mut emptied = Vec::new();
         let (lsn, failures, value) = {
             let mut head = self.head.lock();
@@ -72,6 +73,10 @@ impl Database {
             next.checksum = self.write_record(&mut head, &next, on_disk, &body)?;
             head.catalog = Arc::new(next);
             head.note_commit(&changes);
+            syncs = self.must_sync(&head, head.catalog.sequence - 1);
+            if let Some(transaction) = lazily_resolved(&changes) {
+                self.lazy_resolutions.lock().push(head.catalog.sequence, transaction);
+            }
             then(&mut head);
             self.ship(&head, body, added_segments(&changes));
             waits = self.must_sync(&head, on_disk) || matches!(head.role, Role::Master(_));
@@ -82,6 +87,9 @@ impl Database {
         };
         if waits {
             self.wait_committed(lsn, failures)?;
+            if syncs || !self.options.fsync {
+                self.lazy_resolutions.lock().synced(lsn);
+            }
         }
         emptied.iter().for_each(|segment| segment.set_delete_on_drop(true));
         self.wake_maintenance();

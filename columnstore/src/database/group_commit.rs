@@ -122,7 +122,7 @@ impl Database {
 
     /// Whether the records after `on_disk` have to be on disk to be committed.
     pub(super) fn must_sync(&self, head: &Head, on_disk: u64) -> bool {
-        self.options.fsync && (head.must_sync > on_disk || self.durability() == Durability::Sync)
+        self.options.fsync && (head.must_sync > on_disk || (head.last_eager > on_disk && self.durability() == Durability::Sync))
     }
 
     /// Makes all commits so far durable (fsync), those of [`Durability::Async`] too.
@@ -164,10 +164,10 @@ impl Database {
         }
     }
 
-    /// Whether there are commits that are not on disk.
+    /// Whether there are asynchronous commits that are not on disk.
     pub(super) fn is_unsynced(&self) -> bool {
         let newest = self.head.lock().catalog.sequence;
-        self.options.fsync && self.group_commit.lock().on_disk < newest
+        self.options.fsync && self.durability() == Durability::Async && self.group_commit.lock().on_disk < newest
     }
 
     pub(super) fn commit_error(&self, failure: CommitFailure) -> Error {

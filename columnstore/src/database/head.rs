@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::forward::Forward;
+use super::lazy_resolutions::lazily_resolved;
 use crate::catalog::Catalog;
 use crate::log::{Change, LogWriter};
 
@@ -16,6 +17,8 @@ pub(crate) struct Head {
     pub(super) log_number: u64,
     /// The last LSN that has to be on disk to be acknowledged, whatever the durability.
     pub(super) must_sync: u64,
+    /// The last LSN that is not a lazy resolution.
+    pub(super) last_eager: u64,
     /// Forwarding addresses of rows that a flush or merge moved, for transactions with an older snapshot; each with the LSN of
     /// that commit.
     pub(crate) forwards: Vec<(u64, Arc<Forward>)>,
@@ -33,6 +36,7 @@ impl Head {
             log: Arc::new(log),
             log_number,
             must_sync,
+            last_eager: must_sync,
             forwards: Vec::new(),
             pauses: CommitPauses::default(),
             modified: BTreeMap::new(),
@@ -41,6 +45,10 @@ impl Head {
 
     /// Records whether the commit of these changes has to be on disk to be acknowledged.
     pub(super) fn note_commit(&mut self, changes: &[Change]) {
+        if lazily_resolved(changes).is_some() {
+            return;
+        }
+        self.last_eager = self.catalog.sequence;
         if !changes.iter().all(is_of_rows) {
             self.must_sync = self.catalog.sequence;
         }
@@ -85,7 +93,7 @@ pub trait Replication: Send + Sync {
     /// Records up to this one are in the log. Called in order; must not block.
     fn written(&self, lsn: u64);
 
-    /// Waits until the required replicas have all records up to this one on disk.
+    /// Waits until the required replicas have all records up to this one, on disk if the records require that.
     ///
     /// # Errors
     /// Why this copy must not acknowledge them: another copy is the master.

@@ -21,6 +21,7 @@ mod head;
 mod headroom;
 mod indexer;
 mod insert;
+mod lazy_resolutions;
 mod lock_table;
 mod locks;
 mod log_check;
@@ -66,6 +67,7 @@ use commit_queue::GroupCommit;
 use ddl_barrier::DdlBarrier;
 use fence::AtomicFence;
 use head::Head;
+use lazy_resolutions::LazyResolutions;
 use lock_table::LockTable;
 use log_tail::LogTail;
 use snapshots::SnapshotHistory;
@@ -95,6 +97,7 @@ pub struct Database {
     head: Mutex<Head>,
     group_commit: Mutex<GroupCommit>,
     log_tail: Mutex<LogTail>,
+    lazy_resolutions: Mutex<LazyResolutions>,
     /// Signalled when a sync of the log has ended.
     sync_ended: Condvar,
     /// Signalled when a commit pause has ended.
@@ -166,6 +169,7 @@ impl Database {
             files,
             group_commit: Mutex::new(GroupCommit::at(catalog.sequence)),
             log_tail: Mutex::new(LogTail::after(&catalog)),
+            lazy_resolutions: Mutex::default(),
             sync_ended: Condvar::new(),
             pause_ended: Condvar::new(),
             snapshots: SnapshotHistory::new(
@@ -268,12 +272,21 @@ impl Database {
     /// [`Error::InDoubt`] if one of them stays in doubt, [`Error::SnapshotExpired`] if the state is not retained
     /// ([`Options::keep_snapshots`]).
     pub fn snapshot_at(&self, timestamp: u64, timeout: Duration) -> Result<Snapshot> {
-        Ok(Snapshot(self.catalog_at(timestamp, timeout)?))
+        self.snapshot_of(&[], timestamp, timeout)
     }
 
-    fn catalog_at(&self, timestamp: u64, timeout: Duration) -> Result<Arc<Catalog>> {
+    /// As [`Database::snapshot_at`], for a reader of these tables only; empty: of all. It does not wait for transactions on other tables,
+    /// so those must not be read from the result.
+    ///
+    /// # Errors
+    /// As [`Database::snapshot_at`].
+    pub fn snapshot_of(&self, tables: &[String], timestamp: u64, timeout: Duration) -> Result<Snapshot> {
+        Ok(Snapshot(self.catalog_at(tables, timestamp, timeout)?))
+    }
+
+    fn catalog_at(&self, tables: &[String], timestamp: u64, timeout: Duration) -> Result<Arc<Catalog>> {
         self.fence.check(Fence::Closed)?;
-        if timestamp == 0 { Ok(self.catalog()) } else { self.snapshots.at(timestamp, timeout) }
+        if timestamp == 0 { Ok(self.catalog()) } else { self.snapshots.at(tables, timestamp, timeout) }
     }
 
     /// The commit timestamp of the newest published state.
@@ -282,12 +295,13 @@ impl Database {
         self.snapshots.timestamp()
     }
 
-    /// A timestamp at which every acknowledged commit is visible. Waits up to `timeout` for transactions that have long been in doubt.
+    /// A timestamp at which every acknowledged commit to `tables` is visible; empty: to any table. Waits up to `timeout` for prepared
+    /// transactions that may commit at or before `through`, or have long been in doubt.
     ///
     /// # Errors
     /// [`Error::InDoubt`] if one of them stays in doubt.
-    pub fn settled_timestamp(&self, timeout: Duration) -> Result<u64> {
-        self.snapshots.settled_timestamp(timeout)
+    pub fn settled_timestamp(&self, tables: &[String], through: u64, timeout: Duration) -> Result<u64> {
+        self.snapshots.settled_timestamp(tables, through, timeout)
     }
 
     /// Drops expired snapshots.

@@ -57,7 +57,7 @@ impl MovedRows<'_> {
         for (&transaction, prepared) in &catalog.prepared {
             if prepared.changes.iter().any(|change| self.are_deleted_by(change)) {
                 let changes = prepared.changes.iter().map(forwarded).collect::<Option<_>>()?;
-                record.push(Change::Resolve { transaction, commit: false });
+                record.push(Change::Resolve { transaction, commit: false, lazy: false });
                 record.push(Change::Prepare { transaction, decider: prepared.decider, changes });
             }
         }

@@ -15,7 +15,7 @@ use crate::{Error, Result};
 
 impl Database {
     /// Appends and applies records of the master, whose segment files have been received. They are published when this returns,
-    /// and on disk unless [`crate::Durability::Async`] allows less. Returns the end of the log.
+    /// and on disk unless they are asynchronous commits or lazy resolutions. Returns the end of the log.
     ///
     /// # Errors
     /// [`Error::NotMaster`] if this copy is not a replica; [`Error::Invalid`] if a record does not follow the last one or has an

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use super::Database;
 use super::commit_queue::CommitFailure;
 use super::head::{Head, Replication, Role};
+use super::lazy_resolutions::LazyResolutions;
 use super::log_tail::{LogRecord, Position, position};
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::{added_paths, added_segments};
@@ -73,6 +74,7 @@ impl Database {
             }
         }
         head.role = Role::Master(replication);
+        *self.lazy_resolutions.lock() = LazyResolutions::of_new_master(head.catalog.sequence);
         self.snapshots.reset();
         Ok(())
     }

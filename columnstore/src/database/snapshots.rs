@@ -4,7 +4,7 @@
 //! - A read at a timestamp gets the newest state committed at or before it. Later commits get later timestamps.
 //! - A transaction over several directories has one commit timestamp in all of them, later than every timestamp at which any of them was
 //!   read without it. Each participant returns a lower bound when it prepares; the decider takes the largest.
-//! - From prepare until publication or abort, reads at or after that lower bound wait, because the transaction may commit below them.
+//! - From prepare until publication or abort, reads of its tables at or after that lower bound wait, because it may commit below them.
 //! - Timestamps ascend in commit order. A single-directory commit therefore gets a timestamp below the lower bound of the oldest prepared
 //!   transaction, and distributed commits enter the log in timestamp order ([`SnapshotHistory::log_commit`]).
 //!
@@ -12,7 +12,7 @@
 //! start again. A decider then reports that timestamp for its earlier commits. It is odd and exact commit timestamps are even, so
 //! participants can tell that it is only an upper bound.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,12 +21,14 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::catalog::Catalog;
 use crate::clock::{Clock, MAX_TIMESTAMP};
+use crate::log::Change;
 use crate::{Error, Result};
 
 /// Maximum number of retained snapshots, whatever their age.
 const MAX_SNAPSHOTS: usize = 4096;
 
-/// Microseconds after which a prepared transaction may have been acknowledged without being resolved here. Coordinators wait twice as long.
+/// Microseconds after which a prepared transaction may have been acknowledged at a timestamp that this clock has not reached.
+/// Coordinators wait twice as long.
 const OVERDUE: u64 = 500_000;
 
 /// The published states of a data directory.
@@ -60,6 +62,19 @@ struct PendingTransaction {
     logged: bool,
     /// From when it may have been acknowledged ([`Clock::elapsed`]).
     overdue: u64,
+    /// The IDs of the tables that it changes.
+    tables: BTreeSet<u64>,
+}
+
+impl PendingTransaction {
+    /// A transaction that this directory decides. It is published before it is acknowledged.
+    fn deciding(timestamp: u64, tables: BTreeSet<u64>) -> PendingTransaction {
+        PendingTransaction { earliest: timestamp, logged: false, overdue: u64::MAX, tables }
+    }
+
+    fn is_prepared(&self) -> bool {
+        self.overdue != u64::MAX
+    }
 }
 
 struct LoggedCommit {
@@ -72,6 +87,13 @@ struct LoggedCommit {
 impl Versions {
     fn newest(&self) -> &(u64, Arc<Catalog>, u64) {
         &self.snapshots[self.snapshots.len() - 1]
+    }
+
+    /// A pending transaction that satisfies a condition and changes one of these tables; empty: any table.
+    fn find_pending(&self, tables: &[String], condition: impl Fn(&PendingTransaction) -> bool) -> Option<u64> {
+        let ids = || tables.iter().filter_map(|name| self.newest().1.table(name)).map(|table| table.id);
+        let is_read = |pending: &PendingTransaction| tables.is_empty() || ids().any(|id| pending.tables.contains(&id));
+        self.pending.iter().find(|(_, pending)| condition(pending) && is_read(pending)).map(|(transaction, _)| *transaction)
     }
 
     fn push(&mut self, timestamp: u64, catalog: Arc<Catalog>, published: u64) {
@@ -123,10 +145,12 @@ impl SnapshotHistory {
     }
 
     /// The same, after waiting up to `timeout` for the prepared transactions that may have been acknowledged already.
-    pub fn settled_timestamp(&self, timeout: Duration) -> Result<u64> {
+    pub fn settled_timestamp(&self, tables: &[String], through: u64, timeout: Duration) -> Result<u64> {
         let (now, deadline) = (self.clock.elapsed(), Instant::now() + timeout);
         let mut versions = self.versions.lock();
-        while let Some((&transaction, _)) = versions.pending.iter().find(|(_, pending)| pending.overdue <= now) {
+        let may_be_acknowledged =
+            |pending: &PendingTransaction| pending.overdue <= now || (pending.is_prepared() && pending.earliest <= through);
+        while let Some(transaction) = versions.find_pending(tables, may_be_acknowledged) {
             if self.changed.wait_until(&mut versions, deadline).timed_out() {
                 return Err(Error::InDoubt(format!("the outcome of transaction {transaction} is not known yet")));
             }
@@ -142,16 +166,15 @@ impl SnapshotHistory {
             .timed_out()
     }
 
-    /// The state at a timestamp. Waits up to `timeout` for transactions that may commit at or before it.
-    pub fn at(&self, timestamp: u64, timeout: Duration) -> Result<Arc<Catalog>> {
+    /// The state at a timestamp. Waits up to `timeout` for transactions on `tables` that may commit at or before it.
+    pub fn at(&self, tables: &[String], timestamp: u64, timeout: Duration) -> Result<Arc<Catalog>> {
         if timestamp > MAX_TIMESTAMP {
             return Err(Error::Invalid(format!("invalid timestamp {timestamp}")));
         }
         let deadline = Instant::now() + timeout;
         let mut versions = self.versions.lock();
         self.clock.observe(timestamp);
-        while let Some((transaction, _)) = versions.pending.iter().find(|(_, pending)| pending.earliest <= timestamp) {
-            let transaction = *transaction;
+        while let Some(transaction) = versions.find_pending(tables, |pending| pending.earliest <= timestamp) {
             if self.changed.wait_until(&mut versions, deadline).timed_out() {
                 return Err(Error::InDoubt(format!("the outcome of transaction {transaction} is not known yet")));
             }
@@ -201,24 +224,24 @@ impl SnapshotHistory {
     }
 
     /// Registers a transaction that is about to be prepared. Returns the lower bound of its commit timestamp.
-    pub fn prepare(&self, transaction: u64) -> u64 {
+    pub fn prepare(&self, transaction: u64, tables: BTreeSet<u64>) -> u64 {
         let mut versions = self.versions.lock();
         let earliest = self.clock.tick();
         versions
             .pending
-            .insert(transaction, PendingTransaction { earliest, logged: false, overdue: self.clock.elapsed() + OVERDUE });
+            .insert(transaction, PendingTransaction { earliest, logged: false, overdue: self.clock.elapsed() + OVERDUE, tables });
         earliest
     }
 
     /// Chooses the commit timestamp of a transaction that this directory decides. `prepared` is the largest lower bound of the other
     /// participants. Waits up to `timeout` for the transactions that may commit before it.
-    pub fn decide(&self, transaction: u64, prepared: u64, timeout: Duration) -> Result<u64> {
+    pub fn decide(&self, transaction: u64, tables: BTreeSet<u64>, prepared: u64, timeout: Duration) -> Result<u64> {
         let mut versions = self.versions.lock();
         self.clock.observe(prepared);
         let timestamp = self.clock.tick().next_multiple_of(2);
         self.clock.observe(timestamp);
         // Registered first: from here on reads wait for it, and later prepares get later bounds.
-        versions.pending.insert(transaction, PendingTransaction { earliest: timestamp, logged: false, overdue: u64::MAX });
+        versions.pending.insert(transaction, PendingTransaction::deciding(timestamp, tables));
         let turn = self.wait_for_earlier(&mut versions, transaction, timestamp, timeout);
         if turn.is_ok() {
             versions.decided.insert(transaction, timestamp);
@@ -274,8 +297,8 @@ impl SnapshotHistory {
     /// Notes that the commit of a distributed transaction is in the log, with the state after it.
     pub fn log_commit(&self, transaction: u64, timestamp: u64, catalog: &Arc<Catalog>) {
         let mut versions = self.versions.lock();
-        let new = PendingTransaction { earliest: timestamp, logged: true, overdue: u64::MAX };
-        versions.pending.entry(transaction).or_insert(new).logged = true;
+        let new = || PendingTransaction::deciding(timestamp, catalog.tables.values().map(|table| table.id).collect());
+        versions.pending.entry(transaction).or_insert_with(new).logged = true;
         versions.logged.push_back(LoggedCommit { transaction, timestamp, catalog: Arc::clone(catalog) });
         self.changed.notify_all();
     }
@@ -322,8 +345,11 @@ impl SnapshotHistory {
         let now = self.clock.tick() | 1;
         self.clock.observe(now);
         let newest = Arc::clone(&versions.newest().1);
-        let pending = |transaction: &u64| (*transaction, PendingTransaction { earliest: now, logged: false, overdue: 0 });
-        versions.pending = newest.prepared.keys().map(pending).collect();
+        let pending = newest.prepared.iter().map(|(transaction, prepared)| {
+            let tables = prepared.changes.iter().filter_map(Change::modified_table).collect();
+            (*transaction, PendingTransaction { earliest: now, logged: false, overdue: 0, tables })
+        });
+        versions.pending = pending.collect();
         versions.logged.clear();
         versions.decided.clear();
         versions.start = now;

@@ -45,7 +45,8 @@ pub(crate) enum Change {
     /// Prepares a transaction. Its changes are not of this kind or the next ones.
     Prepare { transaction: u64, decider: u32, changes: Vec<Change> },
     /// Commits or aborts a prepared transaction.
-    Resolve { transaction: u64, commit: bool },
+    /// `lazy`: copies may acknowledge it before it is on disk.
+    Resolve { transaction: u64, commit: bool, lazy: bool },
     /// Records the decision about a distributed transaction.
     Decide { transaction: u64, commit: bool },
     /// Drops decisions that all participants have applied.
@@ -276,7 +277,11 @@ fn encode_pending(change: &Change, mut to: change::Builder<'_>) {
             prepared.set_decider(*decider);
             encode_list(changes, prepared.init_changes(changes.len() as u32));
         }
-        Change::Resolve { transaction, commit } => outcome(to.init_resolve(), *transaction, *commit),
+        Change::Resolve { transaction, commit, lazy } => {
+            let mut to = to.init_resolve();
+            to.set_lazy(*lazy);
+            outcome(to, *transaction, *commit);
+        }
         Change::Decide { transaction, commit } => outcome(to.init_decide(), *transaction, *commit),
         Change::Forget(transactions) => {
             let mut list = to.reborrow().init_forget(transactions.len() as u32);
@@ -399,7 +404,7 @@ fn decode_change(from: change::Reader<'_>) -> capnp::Result<std::result::Result<
         change::Prepare(prepared) => return decode_prepare(prepared?),
         change::Resolve(outcome) => {
             let outcome = outcome?;
-            Change::Resolve { transaction: outcome.get_transaction(), commit: outcome.get_commit() }
+            Change::Resolve { transaction: outcome.get_transaction(), commit: outcome.get_commit(), lazy: outcome.get_lazy() }
         }
         change::Decide(outcome) => {
             let outcome = outcome?;

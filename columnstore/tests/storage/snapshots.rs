@@ -100,7 +100,7 @@ fn reads_at_expired_timestamps_fail_after_a_restart() {
     assert!(matches!(passed, Err(Error::SnapshotExpired { oldest }) if oldest == database.timestamp()), "{passed:?}");
     // A prepared transaction may commit at any timestamp that is still readable.
     let now = database.timestamp();
-    assert!(matches!(database.settled_timestamp(Duration::ZERO), Err(Error::InDoubt(_))));
+    assert!(matches!(database.settled_timestamp(&[], 0, Duration::ZERO), Err(Error::InDoubt(_))));
     assert!(matches!(database.snapshot_at(now, Duration::ZERO).map(drop), Err(Error::InDoubt(_))));
     database.resolve(1, Some(before)).unwrap();
     assert_eq!(seen(&database, now), BTreeSet::from([1]));

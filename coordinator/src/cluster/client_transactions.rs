@@ -114,7 +114,7 @@ impl ClientTransactions {
         })
     }
 
-    /// A transaction was committed and resolved everywhere: its decider may forget it once the client will not ask.
+    /// A transaction was committed: its decider may forget it once it is confirmed and the client will not ask.
     pub(super) fn forget(&self, database: &str, ordinal: u32, transaction: u64) {
         let mut state = self.state.lock();
         let kept = if state.call.is_some() { KEPT } else { Duration::ZERO };

@@ -20,7 +20,7 @@ use stoa_rpc::ipc::write_rows;
 use stoa_rpc::leaf::{
     Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QueryLimits, QuerySetup, RowDestination, common_form,
 };
-use stoa_rpc::{Cause, Failure, FailureKind, Gather, RemoteProgress, Running};
+use stoa_rpc::{Failure, FailureKind, Gather, RemoteProgress, Running};
 
 use super::chain::Chain;
 use super::read_time::ReadTime;
@@ -35,6 +35,8 @@ pub(super) struct QueryOnLeaves<'a> {
     shared: &'a Shared,
     /// The timestamp that it shares with reads of other databases; `None`: it chooses its own.
     pub pinned: Option<Arc<ReadTime>>,
+    /// See [`QuerySetup::tables`].
+    pub tables: Vec<String>,
     /// The transaction that it is a part of.
     within: Option<&'a Participants>,
     begun: Mutex<Option<Arc<Vec<OneLeaf>>>>,
@@ -78,7 +80,18 @@ impl<'a> QueryOnLeaves<'a> {
         files: &'a FileTables,
     ) -> QueryOnLeaves<'a> {
         let (number, begun, progress) = (AtomicU64::new(number), Mutex::default(), Arc::default());
-        QueryOnLeaves { number, database, shared, pinned: None, within, begun, chain: Mutex::default(), progress, files }
+        QueryOnLeaves {
+            number,
+            database,
+            shared,
+            pinned: None,
+            tables: vec![],
+            within,
+            begun,
+            chain: Mutex::default(),
+            progress,
+            files,
+        }
     }
 
     /// The progress on all leaves together, by their last reports.
@@ -135,6 +148,7 @@ impl<'a> QueryOnLeaves<'a> {
                     timestamp: time.timestamp,
                     freshness: time.freshness(address)?,
                     limits: limits(&ctx.cancel),
+                    tables: self.tables.clone(),
                 })
             };
             begin(placement.iter().map(setup).collect::<Result<_, Failure>>()?)
@@ -419,14 +433,7 @@ pub(crate) fn in_parallel<T: Sync, R: Send>(
     items: &[T],
     each: impl Fn(&T) -> Result<R, Failure> + Sync,
 ) -> Result<Vec<R>, Failure> {
-    let Some((first, others)) = items.split_first() else { return Ok(vec![]) };
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = others.iter().map(|item| scope.spawn(|| each(item))).collect();
-        let defect = |_| Err(Failure::new(FailureKind::Fatal, "internal error in a call to a leaf").because(Cause::Defect));
-        let of_first = each(first);
-        let of_others = threads.into_iter().map(|thread| thread.join().unwrap_or_else(defect));
-        all_or_worst(std::iter::once(of_first).chain(of_others))
-    })
+    all_or_worst(stoa_rpc::parallel::map(items, items.len(), each).into_iter())
 }
 
 /// All results, or the error that caused the others.

@@ -13,10 +13,12 @@ use parking_lot::Mutex;
 use stoa_catalog::{Catalog, Leaf};
 use stoa_engine::Result;
 use stoa_rpc::leaf::{InDoubt, REFERENCE};
+use stoa_rpc::parallel::Jobs;
 
 use super::Shared;
 use super::fragments::in_parallel;
 use super::lost_leaves::give_up;
+use super::resolution::Unconfirmed;
 
 /// The time between two rounds.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -26,20 +28,28 @@ const DOUBT_LIMIT: Duration = Duration::from_secs(2);
 /// Outcomes that can be forgotten, by database and partition, and after how many rounds. Rounds are counted, not time: a coordinator that
 /// stood still meanwhile gave no answers either.
 #[derive(Default)]
-pub struct Transactions(Mutex<BTreeMap<(String, u32), HashMap<u64, u32>>>);
+pub struct Transactions {
+    expiring: Mutex<BTreeMap<(String, u32), HashMap<u64, u32>>>,
+    /// Their outcomes are kept even after they expire.
+    pub(super) unconfirmed: Unconfirmed,
+    /// The resolutions of acknowledged commits.
+    pub(super) resolving: Jobs,
+}
 
 impl Transactions {
     /// A partition may forget the outcome of a transaction once a time has passed, from now on.
     pub(super) fn forget(&self, database: &str, ordinal: u32, transaction: u64, after: Duration) {
         let rounds = (after.as_millis() / PERIOD.as_millis()) as u32;
-        self.0.lock().entry((database.to_owned(), ordinal)).or_default().insert(transaction, rounds);
+        self.expiring.lock().entry((database.to_owned(), ordinal)).or_default().insert(transaction, rounds);
     }
 
     /// A round is over: what can be forgotten now.
     pub(super) fn due(&self) -> Vec<((String, u32), Vec<u64>)> {
-        let mut all = self.0.lock();
+        let mut all = self.expiring.lock();
         let due = all.iter_mut().map(|(place, transactions)| {
-            let now = transactions.extract_if(|_, rounds| std::mem::replace(rounds, rounds.saturating_sub(1)) == 0);
+            let now = transactions.extract_if(|transaction, rounds| {
+                std::mem::replace(rounds, rounds.saturating_sub(1)) == 0 && !self.unconfirmed.contains(*transaction)
+            });
             (place.clone(), now.map(|(transaction, _)| transaction).collect::<Vec<u64>>())
         });
         let due = due.filter(|(_, transactions)| !transactions.is_empty()).collect();
@@ -49,7 +59,7 @@ impl Transactions {
 }
 
 /// Resolves transactions in doubt and gives up lost leaves, until it is dropped.
-pub struct Watch(Arc<AtomicBool>);
+pub struct Watch(Arc<AtomicBool>, Arc<Transactions>);
 
 impl Watch {
     /// Begins.
@@ -57,8 +67,12 @@ impl Watch {
     /// # Errors
     /// If there is no thread for it.
     pub fn start(shared: &Shared) -> Result<Watch> {
-        let watch = Watch(Arc::default());
-        for (name, work) in [("stoa-in-doubt", resolve_all as fn(&Shared, &AtomicBool)), ("stoa-lost-leaves", give_up)] {
+        let watch = Watch(Arc::default(), shared.transactions.clone());
+        for (name, work) in [
+            ("stoa-in-doubt", resolve_all as fn(&Shared, &AtomicBool)),
+            ("stoa-decisions", forget_all),
+            ("stoa-lost-leaves", give_up),
+        ] {
             let (shared, ended) = (shared.clone(), watch.0.clone());
             crate::supervision::thread(name, move || work(&shared, &ended))?;
         }
@@ -66,11 +80,19 @@ impl Watch {
     }
 }
 
-/// Forgets and resolves, until `ended` is set.
+/// Confirms commits and forgets outcomes, until `ended` is set. A confirmation may wait for a transaction in doubt.
+fn forget_all(shared: &Shared, ended: &AtomicBool) {
+    while !ended.load(Ordering::Relaxed) {
+        shared.transactions.unconfirmed.confirm(shared);
+        forget(shared);
+        std::thread::sleep(PERIOD);
+    }
+}
+
+/// Resolves, until `ended` is set.
 fn resolve_all(shared: &Shared, ended: &AtomicBool) {
     let mut since: HashMap<(String, InDoubt), Instant> = HashMap::new();
     while !ended.load(Ordering::Relaxed) {
-        forget(shared);
         if shared.admin.leads() {
             resolve(shared, &mut since);
         }
@@ -81,6 +103,7 @@ fn resolve_all(shared: &Shared, ended: &AtomicBool) {
 impl Drop for Watch {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
+        self.1.resolving.wait(DOUBT_LIMIT);
     }
 }
 

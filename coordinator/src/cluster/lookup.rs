@@ -48,6 +48,7 @@ impl Cluster {
             timestamp,
             freshness: Freshness::Latest,
             limits: Default::default(),
+            tables: routing::tables_read(query),
         };
         read_chunk(leaf.look_up(setup, encode(query).ok()?)?).ok()
     }

@@ -23,6 +23,7 @@ mod read_time;
 mod reader;
 mod recycle_bin;
 mod reference;
+mod resolution;
 mod routing;
 mod schema;
 mod statistics;

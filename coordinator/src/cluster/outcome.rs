@@ -12,6 +12,7 @@ use super::Shared;
 use super::client_transactions::{FENCED, KEPT};
 use super::fragments::in_parallel;
 use super::in_doubt::master;
+use super::resolution::Decided;
 
 /// The pause between two calls to a partition that does not answer and must.
 pub(super) const ASK: Duration = Duration::from_millis(100);
@@ -60,6 +61,7 @@ impl Shared {
                     self.clock.observe(timestamp);
                     // One of them at most is committed.
                     let _ = committed.set((transaction, timestamp));
+                    self.transactions.unconfirmed.add(self.decided_anywhere(database, transaction, Some(timestamp)));
                     KEPT
                 } else {
                     FENCED
@@ -100,25 +102,19 @@ impl Shared {
     /// Resolves transactions on all partitions that may have prepared them. Those that do not answer are resolved later
     /// ([`super::in_doubt`]). Returns whether all answered.
     fn resolve(&self, database: &str, transactions: &[u64], commit: Option<u64>) -> bool {
-        let Ok(now) = self.admin.database(database) else { return false };
-        let masters = (0u32..).zip(&now.masters).filter_map(|(ordinal, master)| Some((master.clone()?, ordinal)));
+        let resolve = |transaction: &u64| {
+            let mut decided = self.decided_anywhere(database, *transaction, commit);
+            decided.try_resolve(self);
+            decided.places.len()
+        };
+        transactions.iter().map(resolve).sum::<usize>() == 0
+    }
+
+    /// A transaction whose participants are unknown.
+    fn decided_anywhere(&self, database: &str, transaction: u64, commit: Option<u64>) -> Decided {
+        let now = self.admin.database(database).unwrap_or_default();
+        let masters = now.masters.iter().map(|master| master.clone().unwrap_or_default()).zip(0u32..);
         let copies = now.leaves.iter().map(|address| (address.clone(), REFERENCE));
-        let places: Vec<(String, u32)> = masters.chain(copies).collect();
-        let some: Vec<&[(String, u32)]> = places.chunks(places.len().div_ceil(AT_ONCE).max(1)).collect();
-        let resolved = in_parallel(&some, |some| {
-            let mut all = true;
-            for ((address, ordinal), transaction) in some.iter().flat_map(|place| transactions.iter().map(move |t| (place, *t))) {
-                let leaf = self.leaves.leaf(address);
-                if let Err(failure) = leaf.and_then(|leaf| leaf.resolve(database, *ordinal, transaction, commit)) {
-                    tracing::debug!(transaction, ordinal, %failure, "a transaction was not resolved in a partition");
-                    all = false;
-                }
-            }
-            Ok(all)
-        });
-        if let Err(failure) = &resolved {
-            tracing::warn!(%failure, "transactions were not resolved in all partitions");
-        }
-        resolved.is_ok_and(|all| !all.contains(&false)) && now.masters.iter().all(Option::is_some)
+        Decided { database: database.to_owned(), transaction, commit, places: masters.chain(copies).collect() }
     }
 }

@@ -122,7 +122,8 @@ impl Shared {
             database = routing::narrowed(database, query);
         }
         let (number, began) = (self.numbers.next(self.admin.node()), Instant::now());
-        let leaves = QueryOnLeaves::new(database, self, number, within, files);
+        let mut leaves = QueryOnLeaves::new(database, self, number, within, files);
+        leaves.tables = routing::tables_read(query);
         progress.follow(leaves.how_far());
         let result = run(&leaves).map_err(Error::from);
         // The leaves log the same number.

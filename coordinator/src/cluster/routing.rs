@@ -35,6 +35,12 @@ pub(super) fn partitions_read(query: &Query, partitions: usize) -> Option<BTreeS
     (read.len() < partitions && !read.is_empty()).then_some(read)
 }
 
+/// The names of the tables that a query scans.
+pub(super) fn tables_read(query: &Query) -> Vec<String> {
+    let names: BTreeSet<&String> = query.scans().into_iter().map(|scan| &scan.table).collect();
+    names.into_iter().cloned().collect()
+}
+
 /// Whether a query reads a REFERENCE table.
 pub(super) fn reads_reference(query: &Query) -> bool {
     scans(query, &|scan| scan.reference)

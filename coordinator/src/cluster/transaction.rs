@@ -55,6 +55,8 @@ pub(super) struct Participants {
     /// What they see matters only when they prepare or commit.
     blind: bool,
     open: Mutex<BTreeMap<String, Arc<dyn LeafTransaction>>>,
+    /// The leaves that hold the snapshot in case it is needed. They get no calls, and may fail, until they are opened.
+    reserved: Mutex<BTreeMap<String, Arc<dyn LeafTransaction>>>,
     /// The leaves that were open at the last refresh. Each moves to the new snapshot when it is next used.
     outdated: BTreeMap<String, OnceLock<stoa_rpc::Result<()>>>,
     is_refreshed: bool,
@@ -68,6 +70,16 @@ impl Participants {
         if let Some(open) = open {
             return self.catch_up(address, &*open).map(|()| open);
         }
+        let reserved = self.reserved.lock().get(address).cloned();
+        let begun = reserved.map_or_else(|| self.begin_on(address), Ok)?;
+        if self.locks_writes {
+            begun.lock(LockRequest::Writes).map_err(|e| at(address, e))?;
+        }
+        // Another thread may have begun too: the first one counts, and nothing was done on the other.
+        Ok(self.open.lock().entry(address.to_owned()).or_insert(begun).clone())
+    }
+
+    fn begin_on(&self, address: &str) -> std::result::Result<Arc<dyn LeafTransaction>, Failure> {
         let masters = (0u32..).zip(&self.database.masters);
         let time = self.read_time()?;
         let setup = TransactionSetup {
@@ -80,12 +92,7 @@ impl Participants {
             blind: self.blind,
         };
         let begun = self.pool.leaf(address)?.begin_transaction(setup);
-        let begun = begun.inspect_err(|e| self.clock.observe(e.oldest())).map_err(|e| at(address, e))?;
-        if self.locks_writes {
-            begun.lock(LockRequest::Writes).map_err(|e| at(address, e))?;
-        }
-        // Another thread may have begun too: the first one counts, and nothing was done on the other.
-        Ok(self.open.lock().entry(address.to_owned()).or_insert(begun).clone())
+        begun.inspect_err(|e| self.clock.observe(e.oldest())).map_err(|e| at(address, e))
     }
 
     /// Whether it changes this database.
@@ -155,6 +162,7 @@ impl ClusterTransaction {
             session,
             blind,
             open: Mutex::default(),
+            reserved: Mutex::default(),
             outdated: BTreeMap::new(),
             is_refreshed: false,
             locks_writes: false,
@@ -256,7 +264,7 @@ impl Transaction for ClusterTransaction {
         }
         let own = &mut self.participants;
         self.home = if own.database.sql_name == name { own.database.clone() } else { self.shared.admin.resolve(name)? };
-        if own.open.get_mut().is_empty() {
+        if own.open.get_mut().is_empty() && own.reserved.get_mut().is_empty() {
             own.database = self.home.clone();
         }
         Ok(())
@@ -279,7 +287,7 @@ impl Transaction for ClusterTransaction {
     }
 
     fn look(&self) -> Result<()> {
-        self.participants.begin_everywhere()
+        self.participants.reserve_snapshot().map_err(Error::from)
     }
 
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {

@@ -36,7 +36,8 @@ impl Watermarks {
             }
             let known = self.partitions.entry(copy.database.clone()).or_default();
             if let Some(lsn) = copy.fed.iter().filter(|fed| fed.state == FedState::InSync).map(|fed| fed.lsn).min() {
-                known.insert(copy.ordinal, lsn.min(copy.position.lsn));
+                let durable = copy.first_lazy_lsn.map_or(copy.position.lsn, |lazy| copy.position.lsn.min(lazy.saturating_sub(1)));
+                known.insert(copy.ordinal, lsn.min(durable));
                 return true;
             }
             let waits = copy.fed.iter().any(|fed| fed.failure == FedReport::UNCOMPARED);

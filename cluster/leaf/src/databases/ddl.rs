@@ -58,6 +58,7 @@ impl Databases {
             OptimizeHow::Full => database.optimize_table(table, true),
             OptimizeHow::Flush => database.flush_table(table),
         };
+        self.await_commits(name, &[table.to_owned()]);
         let homes = self.homes(name, table)?;
         homes.iter().try_for_each(optimize)?;
         Ok(homes.iter().try_for_each(|database| database.update_indexes(table, &|| false))?)

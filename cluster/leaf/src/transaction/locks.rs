@@ -1,6 +1,6 @@
 //! Locks, snapshot refresh and read validation across the partitions of a leaf.
 //!
-//! Locks are held until the coordinator releases them, after the commit is visible everywhere, or until its connection ends.
+//! Locks are held until the coordinator releases them, after the commit is decided, or until its connection ends.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -87,7 +87,9 @@ impl Transaction {
 
     fn refresh(&self, timestamp: u64, freshness: Freshness) -> Result<()> {
         self.check_leases()?;
-        let newest = || self.parts().try_fold(0, |newest, part| Ok(part.database.settled_timestamp(CATCH_UP)?.max(newest)));
+        let newest = |through| {
+            self.parts().try_fold(0, |newest, part| Ok(part.database.settled_timestamp(&[], through, CATCH_UP)?.max(newest)))
+        };
         let timestamp = self.clock.admit(freshness, timestamp, newest)?;
         self.in_all_parts(|transaction| transaction.refresh(timestamp, CATCH_UP))?;
         self.savepoint()

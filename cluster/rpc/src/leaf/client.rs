@@ -19,7 +19,7 @@ use super::metadata::{self, CatalogReply, CatalogUpdate};
 use super::repair::{SegmentFindings, SegmentRequest, call_failed, read_findings, read_part};
 use super::{
     Acknowledgement, Beginning, Change, DatabaseStatus, Delivery, FragmentRequest, Freshness, InDoubt, LeafQuery, LeafService,
-    LeafTransaction, Load, MergeStatus, OptimizeHow, QuerySetup, SmallOutput, StorageRequest, TransactionSetup,
+    LeafTransaction, Load, MergeStatus, OptimizeHow, QuerySetup, ResolveRequest, SmallOutput, StorageRequest, TransactionSetup,
 };
 use crate::backup::client as backup_client;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
@@ -288,6 +288,10 @@ impl LeafService for RemoteLeaf {
             write_resolution(commit, request.get());
             read_done(request.send().promise.await?.get()?.get_result()?)
         })
+    }
+
+    fn resolve_all(&self, request: ResolveRequest) -> Result<()> {
+        self.open.remote.call(self.silence, move |leaf| request.send(leaf))
     }
 
     fn outcome(&self, database: &str, ordinal: u32, transaction: u64) -> Result<Option<u64>> {

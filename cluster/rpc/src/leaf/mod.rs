@@ -20,6 +20,7 @@ use crate::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest,
 };
 pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};
+pub use crate::transaction::resolution::{Resolution, ResolveRequest};
 pub use crate::transaction::write::{LeafWrite, WriteSetup, Written};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
@@ -162,6 +163,14 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If that cannot be stored, or others that come before it are in doubt.
     fn resolve(&self, database: &str, ordinal: u32, transaction: u64, commit: Option<u64>) -> Result<()>;
+
+    /// As [`LeafService::resolve`], for several transactions and partitions. Needs feature level 1.
+    ///
+    /// # Errors
+    /// If any of them fails.
+    fn resolve_all(&self, request: ResolveRequest) -> Result<()> {
+        request.one_by_one(self)
+    }
 
     /// The commit timestamp of a transaction that a partition decides on, if it commits. One that the partition does not know never commits
     /// after this call.

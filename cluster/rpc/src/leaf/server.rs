@@ -13,7 +13,7 @@ use super::messages::{
     write_received, write_statistics, write_status,
 };
 use super::repair::{SegmentRequest, write_findings, write_part};
-use super::{Delivery, Freshness, LeafService, Load};
+use super::{Delivery, Freshness, LeafService, Load, ResolveRequest};
 use crate::admission::{Handshake, Role};
 use crate::backup::messages as backup_messages;
 use crate::backup::server::BackupServer;
@@ -205,6 +205,12 @@ impl leaf::Server for LeafServer {
         let service = self.service.clone();
         let resolved = urgent(move || service.resolve(&database, ordinal, transaction, commit)).await;
         write_done(resolved, results.get().init_result());
+        Ok(())
+    }
+
+    async fn resolve_all(self: Rc<Self>, params: leaf::ResolveAllParams, mut to: leaf::ResolveAllResults) -> capnp::Result<()> {
+        let (service, request) = (self.service.clone(), ResolveRequest::read(params.get()?)?);
+        write_done(urgent(move || service.resolve_all(request)).await, to.get().init_result());
         Ok(())
     }
 

@@ -62,6 +62,9 @@ pub(crate) fn write_setup(from: &QuerySetup, mut to: query_setup::Builder<'_>) -
     to.set_address(&from.address);
     to.set_moment(from.timestamp);
     to.set_freshness(from.freshness.into());
+    if !from.tables.is_empty() {
+        to.set_tables(&from.tables[..])?;
+    }
     if from.limits != QueryLimits::default() {
         write_limits(&from.limits, to.reborrow().init_limits());
     }
@@ -77,6 +80,7 @@ pub(crate) fn read_setup(from: query_setup::Reader<'_>) -> capnp::Result<QuerySe
         timestamp: from.get_moment(),
         freshness: from.get_freshness()?.into(),
         limits: read_limits(from.get_limits()?)?,
+        tables: crate::messages::read_texts(from.get_tables()?)?,
     })
 }
 
@@ -302,6 +306,7 @@ mod tests {
     #[test]
     fn setups_come_back() {
         let setup = QuerySetup {
+            tables: vec!["t".into()],
             query: 1,
             database: "d".into(),
             address: "a:1".into(),

@@ -46,6 +46,8 @@ pub struct QuerySetup {
     pub freshness: Freshness,
     /// The limits of its statement.
     pub limits: QueryLimits,
+    /// All tables that it reads, so that it need not wait for transactions on others; empty: unknown.
+    pub tables: Vec<String>,
 }
 
 /// The limits of the statement that a query belongs to. Leaves before protocol 1.9 ignore them.

@@ -212,6 +212,7 @@ fn write_copy(from: &CopyReport, mut to: report::copy::Builder<'_>) {
     write_position(from.position, to.reborrow().init_position());
     to.set_failure(&from.failure);
     to.set_bytes(from.bytes);
+    to.set_first_lazy_lsn(from.first_lazy_lsn.unwrap_or(0));
     let mut fed = to.init_fed(from.fed.len() as u32);
     (0u32..).zip(&from.fed).for_each(|(i, copy)| write_feeding(copy, fed.reborrow().get(i)));
 }
@@ -229,6 +230,7 @@ fn read_copy(from: report::copy::Reader<'_>) -> capnp::Result<CopyReport> {
         role,
         position: read_position(from.get_position()?),
         failure: from.get_failure()?.to_string()?,
+        first_lazy_lsn: Some(from.get_first_lazy_lsn()).filter(|lsn| *lsn > 0),
         fed: from.get_fed()?.iter().map(read_feeding).collect::<capnp::Result<_>>()?,
         bytes: from.get_bytes(),
     })
@@ -347,6 +349,7 @@ mod tests {
         let fed = |state| FedReport { address: "a:1".into(), state, lsn: 4, failure: "gone".into(), copied: (5, 6) };
         let states = [FedState::Connecting, FedState::Copying, FedState::Following, FedState::InSync, FedState::Failed];
         let copy = |role| CopyReport {
+            first_lazy_lsn: Some(3),
             database: "d".into(),
             ordinal: 1,
             term: 2,

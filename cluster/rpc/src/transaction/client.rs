@@ -98,6 +98,25 @@ impl LeafTransaction for RemoteTransaction {
         self.add(table, ordinal, rows, true)
     }
 
+    fn insert_all(&self, table: &str, mut partitions: Vec<(u32, NumberedRows)>, keeps_keys: bool) -> Result<()> {
+        if partitions.len() <= 1 {
+            return partitions.pop().map_or(Ok(()), |(ordinal, rows)| self.add(table, ordinal, rows, keeps_keys));
+        }
+        let table = table.to_owned();
+        self.call(move |transaction| async move {
+            let mut request = transaction.insert_all_request();
+            request.get().set_table(&table);
+            request.get().set_keeps_keys(keeps_keys);
+            let mut list = request.get().init_partitions(partitions.len() as u32);
+            for (index, (ordinal, rows)) in (0u32..).zip(partitions) {
+                let mut to = list.reborrow().get(index);
+                to.set_ordinal(ordinal);
+                write_rows(&rows, to.init_rows())?;
+            }
+            read_done(request.send().promise.await?.get()?.get_result()?)
+        })
+    }
+
     fn delete_set(&self, table: &str, ordinal: u32, rows: Vec<u8>) -> Result<()> {
         let table = table.to_owned();
         self.call(move |transaction| async move {

@@ -4,6 +4,7 @@ pub(crate) mod client;
 mod lease;
 pub(crate) mod locks;
 pub(crate) mod messages;
+pub(crate) mod resolution;
 pub(crate) mod server;
 pub(crate) mod write;
 
@@ -64,6 +65,13 @@ pub trait LeafTransaction: Send + Sync {
     fn reinsert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {
         self.insert(table, ordinal, rows)
     }
+
+    /// As [`LeafTransaction::insert`], or [`LeafTransaction::reinsert`] if `keeps_keys`, for several partitions. More than one partition
+    /// needs feature level 1.
+    ///
+    /// # Errors
+    /// The failure of the first partition that fails. Others may have their rows then.
+    fn insert_all(&self, table: &str, partitions: Vec<(u32, NumberedRows)>, keeps_keys: bool) -> Result<()>;
 
     /// Deletes rows by their values, as many as the chunk has.
     ///

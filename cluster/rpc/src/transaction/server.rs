@@ -79,6 +79,20 @@ impl transaction::Server for TransactionServer {
         Ok(())
     }
 
+    async fn insert_all(
+        self: Rc<Self>,
+        params: transaction::InsertAllParams,
+        mut results: transaction::InsertAllResults,
+    ) -> capnp::Result<()> {
+        let params = params.get()?;
+        let (table, keeps_keys) = (params.get_table()?.to_string()?, params.get_keeps_keys());
+        let partitions = params.get_partitions()?.iter().map(|from| Ok((from.get_ordinal(), read_rows(from.get_rows()?)?)));
+        let partitions = partitions.collect::<capnp::Result<_>>()?;
+        let inserted = self.call(move |transaction| transaction.insert_all(&table, partitions, keeps_keys)).await;
+        write_done(inserted, results.get().init_result());
+        Ok(())
+    }
+
     async fn delete(
         self: Rc<Self>,
         params: transaction::DeleteParams,

@@ -91,6 +91,7 @@ const ROLES: [(CopyRole, report::Role); 3] =
 fn reported() -> Report {
     let fed = |(state, _)| FedReport { address: "a:1".into(), state, lsn: 11, failure: "gone".into(), copied: (12, 13) };
     let copy = |(role, _)| CopyReport {
+        first_lazy_lsn: None,
         database: "d".into(),
         ordinal: 7,
         term: 8,

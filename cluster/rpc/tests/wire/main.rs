@@ -1,5 +1,6 @@
 //! The interfaces as others see them: clients and nodes of other programs and versions, on real connections.
 
+mod commits;
 mod golden;
 mod leaves;
 mod locks;

@@ -55,6 +55,7 @@ fn a_query_runs_on_a_leaf_of_the_version_before() {
     let pool = LeafPool::new(Io::start("test-io").unwrap(), Security::default()).with_silence(Duration::from_millis(300));
     let leaf = pool.leaf(&address).unwrap();
     let setup = QuerySetup {
+        tables: vec![],
         limits: Default::default(),
         query: 42,
         database: "d".into(),
@@ -84,6 +85,7 @@ fn a_query_runs_on_a_leaf_of_the_version_before() {
     assert_eq!(leaf.has_files(b"share"), Ok(false));
     assert!(
         leaf.begin(QuerySetup {
+            tables: vec![],
             limits: Default::default(),
             query: 43,
             database: "d".into(),

@@ -92,7 +92,7 @@ impl Transaction {
     /// Ends the transaction. Returns its commit timestamp, or for a prepare the lower bound of that, or 0 if it changed nothing.
     pub(super) fn commit_as(mut self, mode: &CommitMode) -> Result<u64> {
         if matches!(mode, CommitMode::Prepare { .. }) {
-            self.database.ddl_barrier.wait(&self.changed.keys().copied().chain(self.loads.iter().map(Load::table)));
+            self.database.ddl_barrier.wait(&self.changed_tables());
         }
         let (inserted, timeout, began) = (self.inserted()?, self.timeout(), Instant::now());
         self.validate_early()?;
@@ -112,7 +112,7 @@ impl Transaction {
         let snapshots = &self.database.snapshots;
         let decided = match mode {
             CommitMode::Decide { transaction, prepared: prepared @ 1.. } => {
-                snapshots.decide(*transaction, *prepared, DECIDE_TIMEOUT)?
+                snapshots.decide(*transaction, self.changed_tables().collect(), *prepared, DECIDE_TIMEOUT)?
             }
             _ => 0,
         };
@@ -127,7 +127,7 @@ impl Transaction {
             };
             let records = mode.records(head, changes)?;
             if let (CommitMode::Prepare { transaction, .. }, [_, ..]) = (mode, &records[..]) {
-                since.set(snapshots.prepare(*transaction));
+                since.set(snapshots.prepare(*transaction, self.changed_tables().collect()));
             }
             Ok((records, removed))
         };
@@ -150,6 +150,10 @@ impl Transaction {
             _ if decided > 0 => decided,
             _ => snapshots.timestamp(),
         })
+    }
+
+    fn changed_tables(&self) -> impl Iterator<Item = u64> + Clone {
+        self.changed.keys().copied().chain(self.loads.iter().map(Load::table))
     }
 
     fn timeout(&self) -> Duration {

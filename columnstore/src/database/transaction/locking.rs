@@ -220,7 +220,7 @@ impl Transaction {
     /// # Errors
     /// Those of [`crate::Database::snapshot_at`]; a conflict that the commit would report; those of [`Locks::check`].
     pub fn refresh(&mut self, timestamp: u64, timeout: Duration) -> Result<()> {
-        let newer = self.database.catalog_at(timestamp, timeout)?;
+        let newer = self.database.catalog_at(&[], timestamp, timeout)?;
         if newer.term != self.snapshot.term {
             self.locks.check()?;
         }

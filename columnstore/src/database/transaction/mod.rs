@@ -78,7 +78,7 @@ impl Database {
     /// # Errors
     /// As [`Database::snapshot_at`].
     pub fn begin_at(self: &Arc<Self>, timestamp: u64, timeout: Duration) -> Result<Transaction> {
-        let state = self.catalog_at(timestamp, timeout)?;
+        let state = self.catalog_at(&[], timestamp, timeout)?;
         Ok(self.begin_on(|| state))
     }
 

@@ -18,7 +18,7 @@ use super::commit_protocol::CommitMode;
 use crate::Result;
 use crate::catalog::segment_changes::removed_segments;
 use crate::database::Database;
-use crate::database::head::Head;
+use crate::database::head::{Head, Role};
 use crate::log::Change;
 
 /// How long a decided transaction waits for those before it. The caller retries after that.
@@ -47,12 +47,31 @@ impl Transaction {
 }
 
 impl Database {
-    /// Commits a prepared transaction at a timestamp, or aborts it (`None`). Idempotent: nothing happens if it is not prepared
-    /// here.
+    /// Commits a prepared transaction at a timestamp, or aborts it (`None`). Idempotent: if it is not prepared here, this only
+    /// makes an earlier lazy resolution durable.
     ///
     /// # Errors
     /// [`crate::Error::InDoubt`] if transactions that come before it are in doubt; [`crate::Error::Io`].
     pub fn resolve(self: &Arc<Self>, transaction: u64, commit: Option<u64>) -> Result<()> {
+        self.resolve_as(transaction, commit, false)
+    }
+
+    /// As [`Database::resolve`], but a master publishes and replicates a commit without a sync. The decider must keep its decision until
+    /// [`Database::resolve`] has succeeded too, which costs nothing if a later commit has synced the log.
+    ///
+    /// # Errors
+    /// As [`Database::resolve`].
+    pub fn resolve_lazily(self: &Arc<Self>, transaction: u64, commit: Option<u64>) -> Result<()> {
+        self.resolve_as(transaction, commit, true)
+    }
+
+    /// The LSN of this master's first lazy resolution that a power failure could remove from a copy.
+    #[must_use]
+    pub fn first_lazy_lsn(&self) -> Option<u64> {
+        self.lazy_resolutions.lock().first_lsn()
+    }
+
+    fn resolve_as(self: &Arc<Self>, transaction: u64, commit: Option<u64>, lazy: bool) -> Result<()> {
         if let Some(timestamp) = commit {
             self.snapshots.wait_to_log(transaction, timestamp, RESOLVE_TIMEOUT)?;
         }
@@ -60,13 +79,16 @@ impl Database {
         let plan = |head: &Head| {
             if head.catalog.prepared.contains_key(&transaction) {
                 resolves.set(true);
-                let change = Change::Resolve { transaction, commit: commit.is_some() };
-                let removed = removed_segments(&head.catalog, &change);
-                return Ok((vec![change], removed));
+                let change = |lazy| Change::Resolve { transaction, commit: commit.is_some(), lazy };
+                let removed = removed_segments(&head.catalog, &change(false));
+                // Files may be deleted only when the record that removes them is durable.
+                let lazy = lazy && commit.is_some() && removed.is_empty() && matches!(head.role, Role::Master(_));
+                return Ok((vec![change(lazy)], removed));
             }
             // Another call has just resolved it: wait until that record is durable.
             let just_now = self.catalog().prepared.contains_key(&transaction);
-            Ok((if just_now { vec![Change::Forget(vec![])] } else { vec![] }, vec![]))
+            let unsynced = !lazy && commit.is_some() && self.lazy_resolutions.lock().may_contain(transaction);
+            Ok((if just_now || unsynced { vec![Change::Forget(vec![])] } else { vec![] }, vec![]))
         };
         let ordered = |head: &mut Head| {
             if let Some(timestamp) = commit.filter(|_| resolves.get()) {
@@ -108,7 +130,7 @@ impl Database {
         self.catalog().in_doubt()
     }
 
-    /// Drops decisions that all participants have applied.
+    /// Drops decisions that all participants have applied durably.
     ///
     /// # Errors
     /// [`crate::Error::Io`].

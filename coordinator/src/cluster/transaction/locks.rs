@@ -136,6 +136,7 @@ impl ClusterTransaction {
             session: own.session.clone(),
             snapshot: Mutex::new(Snapshot::Pinned(time)),
             open: Mutex::default(),
+            reserved: Mutex::default(),
             outdated: BTreeMap::new(),
             ..*own
         };

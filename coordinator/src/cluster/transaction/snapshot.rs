@@ -44,6 +44,7 @@ impl ClusterTransaction {
         }
         self.home =
             if own.is_on(&self.home.name) { own.database.clone() } else { self.shared.admin.database(&self.home.name)? };
+        own.reserved.get_mut().clear();
         own.outdated = own.open.get_mut().keys().map(|address| (address.clone(), OnceLock::new())).collect();
         (*own.snapshot.get_mut(), own.is_refreshed) = (Snapshot::Unused, true);
         if let Some(reads) = &mut self.reads {
@@ -60,6 +61,20 @@ impl Participants {
         if may_restart && matches!(self.snapshot.get_mut(), Snapshot::Unused) {
             *self.snapshot.get_mut() = Snapshot::Latest(None);
         }
+    }
+
+    /// Keeps the snapshot readable on all online masters, without making them participants.
+    pub(super) fn reserve_snapshot(&self) -> Result<()> {
+        let reserve = |address: &&String| {
+            if self.open.lock().contains_key(*address) {
+                self.leaf(address)?;
+            } else if !self.reserved.lock().contains_key(*address) {
+                let begun = self.begin_on(address)?;
+                self.reserved.lock().insert((*address).clone(), begun);
+            }
+            Ok(())
+        };
+        in_parallel(&Vec::from_iter(self.database.serving()), reserve).map(drop)
     }
 
     /// Moves an open leaf to the current snapshot.

@@ -1,5 +1,6 @@
 //! Two-phase commit: the first of the changed partitions is the decider. The others prepare, then the decider commits together with the
 //! decision, then the others are resolved. From the decision on the transaction is committed, whatever fails; before it, it never happened.
+//! The client usually gets its reply at the decision, while the resolution runs in the background ([`crate::cluster::resolution`]).
 //! Partitions that were not resolved are so later ([`crate::cluster::in_doubt`]). The coordinator asks the decider when the reply to a commit
 //! is lost ([`crate::cluster::outcome`]): a transaction that the decider does not know never commits, so that one of a single partition has a
 //! number too. The client asks when its coordinator is lost ([`crate::cluster::client_transactions`]).
@@ -8,14 +9,30 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use stoa_engine::{Error, Result, wait};
+use stoa_catalog::FeatureLevel;
+use stoa_engine::{Error, Result};
 use stoa_exec::CancelToken;
 use stoa_rpc::leaf::{LeafTransaction, REFERENCE};
 use stoa_rpc::{Failure, FailureKind};
 
 use super::{ClusterTransaction, Place};
 use crate::cluster::fragments::{at, in_parallel};
-use crate::cluster::outcome::{ASK, IN_DOUBT_DELAY};
+use crate::cluster::outcome::IN_DOUBT_DELAY;
+use crate::cluster::resolution::Decided;
+
+/// A leaf's reply to a prepare.
+struct Vote {
+    /// A reading of its clock, and the lower bound of the commit timestamp.
+    timestamp: u64,
+    received: Instant,
+}
+
+impl Vote {
+    /// A lower bound of the leaf's clock. As leases do, it assumes that the rates of monotonic clocks differ by less than a tenth.
+    fn clock_now(&self) -> u64 {
+        self.timestamp.saturating_add(self.received.elapsed().as_micros() as u64 / 10 * 9)
+    }
+}
 
 impl ClusterTransaction {
     /// Commits on all partitions that were changed, or on none.
@@ -28,23 +45,51 @@ impl ClusterTransaction {
         let decider = self.decider()?;
         self.client_transactions.note(self.participants.number)?;
         let others: Vec<Place> = self.touched.iter().filter(|place| **place != decider).cloned().collect();
-        let decided = self.prepare(&others, &decider).and_then(|(leaf, latest)| self.decide(&*leaf, &decider, latest, cancel));
-        let timestamp = match decided {
-            Ok(timestamp) => timestamp,
-            Err(error) => {
-                // Where the outcome is not known, those that prepared wait for it.
-                if !matches!(error, Error::Unknown(_)) {
-                    self.resolve(&others, None);
-                }
-                return Err(error);
+        let outcome = self.prepare(&others, &decider).and_then(|(leaf, votes)| {
+            // A commit in one partition may be backdated, unless it has a lower bound. Serializable commits must keep their order.
+            let bound = votes.iter().map(|vote| vote.timestamp).fold(self.reads.is_some().into(), u64::max);
+            Ok((self.decide(&*leaf, &decider, bound, cancel)?, votes))
+        });
+        let (database, transaction) = (&self.database().name, self.participants.number);
+        let mut decided = Decided { database: database.clone(), transaction, commit: None, places: others };
+        let (timestamp, votes) = outcome.inspect_err(|error| {
+            // Where the outcome is not known, those that prepared wait for it.
+            if !matches!(error, Error::Unknown(_)) {
+                decided.try_resolve(&self.shared);
             }
-        };
+        })?;
         // Queries through this coordinator see it from now on.
         self.participants.clock.observe(timestamp);
-        if self.resolve_all(others, timestamp, cancel) {
-            self.client_transactions.forget(&self.database().name, decider.1, self.participants.number);
+        if !decided.places.is_empty() {
+            let is_past = votes.iter().all(|vote| vote.clock_now() > timestamp);
+            self.resolve(Decided { commit: Some(timestamp), ..decided }, is_past, cancel);
         }
+        self.client_transactions.forget(database, decider.1, transaction);
         Ok(())
+    }
+
+    /// Resolves a commit, in the background if possible. `is_past`: the clocks of all participants have passed its timestamp, so every
+    /// later snapshot includes it and waits for the resolution.
+    fn resolve(&self, decided: Decided, is_past: bool, cancel: &CancelToken) {
+        let (transactions, began) = (&self.shared.transactions, Instant::now());
+        transactions.unconfirmed.add(decided.clone());
+        if is_past && self.may_reply_early() {
+            let shared = self.shared.clone();
+            transactions.resolving.spawn(move || {
+                decided.resolve(&shared, &CancelToken::default());
+            });
+        } else if !decided.resolve(&self.shared, cancel) {
+            std::thread::sleep(IN_DOUBT_DELAY.saturating_sub(began.elapsed()));
+        }
+    }
+
+    /// A SERIALIZABLE transaction must hold its claims until it is visible, and the leader compares REFERENCE tables by their resolved commits.
+    /// Bulk loads would gain nothing.
+    fn may_reply_early(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= FeatureLevel::V1
+            && self.reads.is_none()
+            && !self.participants.blind
+            && self.touched.iter().all(|(_, ordinal)| *ordinal != REFERENCE)
     }
 
     /// The partition that decides: the first one that is changed, so that those that decide do not wait for each other in a circle, or any
@@ -59,19 +104,20 @@ impl ClusterTransaction {
         online.map_or_else(|| self.master(0), Ok)
     }
 
-    /// Prepares the changes of these places. Returns the transaction on the decider's leaf, and the latest of the timestamps.
-    fn prepare(&self, places: &[Place], decider: &Place) -> Result<(Arc<dyn LeafTransaction>, u64)> {
+    /// Prepares the changes of these places. Returns the transaction on the decider's leaf, and the votes of the leaves with changes.
+    fn prepare(&self, places: &[Place], decider: &Place) -> Result<(Arc<dyn LeafTransaction>, Vec<Vote>)> {
         let mut leaves: BTreeMap<&String, Vec<u32>> = BTreeMap::new();
         for (address, ordinal) in places {
             leaves.entry(address).or_default().push(*ordinal);
         }
         // Connects to the decider first: without it no partition needs to prepare.
         let decides = self.participants.leaf(&decider.0)?;
-        let timestamps = in_parallel(&leaves.into_iter().collect::<Vec<_>>(), |(address, ordinals)| {
-            self.participants.leaf(address)?.prepare(ordinals, decider.1).map_err(|e| at(address, e))
+        let mut votes = in_parallel(&leaves.into_iter().collect::<Vec<_>>(), |(address, ordinals)| {
+            let timestamp = self.participants.leaf(address)?.prepare(ordinals, decider.1).map_err(|e| at(address, e))?;
+            Ok(Vote { timestamp, received: Instant::now() })
         })?;
-        // A commit in one partition may be backdated, unless it has a lower bound. Serializable commits must keep their order.
-        Ok((decides, timestamps.into_iter().max().unwrap_or(0).max(self.reads.is_some().into())))
+        votes.retain(|vote| vote.timestamp > 0);
+        Ok((decides, votes))
     }
 
     /// Commits on the decider, and with that everywhere; returns the commit timestamp. If the reply is lost the partition is asked for its
@@ -94,64 +140,6 @@ impl ClusterTransaction {
                 self.database().name
             ))),
         }
-    }
-
-    /// The leaf that has a place now: partitions get other masters.
-    fn address_now(&self, (address, ordinal): &Place) -> Option<String> {
-        let now = self.shared.admin.database(&self.database().name).ok()?;
-        if *ordinal == REFERENCE {
-            return now.leaves.contains(address).then(|| address.clone());
-        }
-        now.masters.get(*ordinal as usize)?.clone()
-    }
-
-    /// Resolves the partitions that prepared, for a while: queries read the changes from then on. Returns whether all are resolved; the others
-    /// are so later.
-    fn resolve_all(&self, mut places: Vec<Place>, timestamp: u64, cancel: &CancelToken) -> bool {
-        let (began, all) = (Instant::now(), places.len());
-        loop {
-            places = self.resolve(&places, Some(timestamp));
-            // A copy of the REFERENCE tables on a leaf that is away is resolved when that is back.
-            let waits = places.iter().any(|place| place.1 != REFERENCE || self.address_now(place).is_some());
-            if !waits || began.elapsed() > self.shared.retry_limit.0 || wait(ASK, cancel).is_err() {
-                break;
-            }
-        }
-        if !places.is_empty() {
-            std::thread::sleep(IN_DOUBT_DELAY.saturating_sub(began.elapsed()));
-            let (transaction, left) = (self.participants.number, places.len());
-            tracing::warn!(
-                transaction,
-                left,
-                all,
-                "a committed transaction is in doubt in some partitions: they will be resolved"
-            );
-        }
-        places.is_empty()
-    }
-
-    /// Resolves partitions that prepared, with the commit timestamp if there is one. Returns those that are not resolved.
-    fn resolve(&self, places: &[Place], commit: Option<u64>) -> Vec<Place> {
-        let (mut leaves, mut left) = (BTreeMap::<String, Vec<&Place>>::new(), Vec::new());
-        for place in places {
-            match self.address_now(place) {
-                Some(address) => leaves.entry(address).or_default().push(place),
-                None => left.push(place.clone()),
-            }
-        }
-        let (database, number) = (&self.database().name, self.participants.number);
-        let resolve = |(address, places): &(String, Vec<&Place>)| {
-            let leaf = self.participants.pool.leaf(address).ok();
-            let resolved =
-                |place: &&&Place| leaf.as_ref().is_some_and(|leaf| leaf.resolve(database, place.1, number, commit).is_ok());
-            // A leaf that did not answer once is not asked the rest.
-            let done = places.iter().take_while(resolved).count();
-            Ok(places[done..].iter().copied().cloned().collect::<Vec<Place>>())
-        };
-        let leaves: Vec<(String, Vec<&Place>)> = leaves.into_iter().collect();
-        let of_leaves = in_parallel(&leaves, resolve).map_or_else(|_| places.to_vec(), |left| left.concat());
-        left.extend(of_leaves);
-        left
     }
 }
 

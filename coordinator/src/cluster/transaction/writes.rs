@@ -13,6 +13,11 @@ use crate::cluster::fragments::{at, in_parallel};
 const LIST_ROWS: usize = 1 << 17;
 /// Addresses that one call carries as a bitmap, at about two bytes each at most.
 const BITMAP_ROWS: u64 = 1 << 22;
+/// Bytes up to which the rows of several partitions share a call.
+const INSERT_BYTES: usize = 16 << 20;
+
+/// The positions in a batch of the rows for one partition.
+type RoutedRows = (Place, Vec<u32>);
 
 impl ClusterTransaction {
     /// Errors name rows by `numbers`, or by position if that is empty.
@@ -30,19 +35,40 @@ impl ClusterTransaction {
                 self.split(&def, &batch)?
             };
             self.touched.extend(parts.iter().map(|(place, _)| place.clone()));
-            in_parallel(&parts, |((address, ordinal), rows)| {
-                let mut rows = numbered(&batch, rows, first + 1)?;
-                for number in &mut rows.numbers {
-                    *number = numbers.get(*number as usize - 1).copied().unwrap_or(*number);
-                }
+            in_parallel(&self.by_leaf(&parts), |(address, parts)| {
                 let leaf = self.participants.leaf(address)?;
-                let added =
-                    if keeps_keys { leaf.reinsert(&def.name, *ordinal, rows) } else { leaf.insert(&def.name, *ordinal, rows) };
-                added.map_err(|e| at(address, e))
+                let send = |message| leaf.insert_all(&def.name, message, keeps_keys).map_err(|e| at(address, e));
+                let (mut message, mut bytes) = (Vec::new(), 0);
+                for ((_, ordinal), rows) in parts {
+                    let mut rows = numbered(&batch, rows, first + 1)?;
+                    for number in &mut rows.numbers {
+                        *number = numbers.get(*number as usize - 1).copied().unwrap_or(*number);
+                    }
+                    if bytes + rows.chunk.len() > INSERT_BYTES {
+                        send(std::mem::take(&mut message))?;
+                        bytes = 0;
+                    }
+                    bytes += rows.chunk.len();
+                    message.push((*ordinal, rows));
+                }
+                send(message)
             })?;
             self.inserted += batch.num_rows() as u64;
         }
         Ok(all.num_rows() as u64)
+    }
+
+    /// Groups the partitions that can share a call.
+    fn by_leaf<'a>(&self, parts: &'a [RoutedRows]) -> Vec<(&'a String, Vec<&'a RoutedRows>)> {
+        let batches = self.shared.admin.catalog().feature_level >= FeatureLevel::V1;
+        let mut leaves: Vec<(&String, Vec<&RoutedRows>)> = Vec::new();
+        for part @ ((address, _), _) in parts {
+            match leaves.iter_mut().find(|(leaf, _)| batches && *leaf == address) {
+                Some((_, parts)) => parts.push(part),
+                None => leaves.push((address, vec![part])),
+            }
+        }
+        leaves
     }
 
     pub(super) fn remove(&mut self, table: &str, rows: &RowSet) -> Result<u64> {

@@ -271,7 +271,7 @@ impl World {
         let CopyOrder { database, ordinal, term, .. } = order;
         let lsn = self.disks.get(&(ordinal, leaf)).copied().unwrap_or(0);
         let position = Position { lsn, term, checksum: 0 };
-        CopyReport { database, ordinal, term, role, position, failure, fed, bytes: 0 }
+        CopyReport { database, ordinal, term, role, position, failure, fed, first_lazy_lsn: None, bytes: 0 }
     }
 
     /// A master feeds a copy: how that stands.
