@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use stoa_rpc::ipc::write_chunks;
+use stoa_rpc::ipc::write_rows;
 use stoa_rpc::session::{SessionService, StatementOutcome, TableLoad, random_number};
 use stoa_rpc::{Failure, FailureKind, Result, RowOrigin, SessionClient};
 
@@ -43,7 +43,7 @@ impl Loader {
     /// If a row does not fit, of this batch or of one before; nothing of the load stays then.
     pub fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         self.rows += batch.num_rows() as u64;
-        write_chunks(std::slice::from_ref(batch), &mut |chunk| self.load.write(chunk, self.origin.take()))
+        write_rows(std::slice::from_ref(batch), self.session.load_form(), &mut |chunk| self.load.write(chunk, self.origin.take()))
     }
 
     /// Makes all rows visible; how many they are. If the coordinator is lost meanwhile, another one is asked what came of it.

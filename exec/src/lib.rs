@@ -26,7 +26,7 @@ pub use error::{Error, Result};
 pub use expression::sequences::{SequenceScope, SequenceSource};
 pub use expression::{Parameters, literal};
 pub use operators::external::{ExternalRows, ExternalTable};
-pub use operators::files::file_table;
+pub use operators::files::{file_table, load_target, loaded_files};
 pub use operators::scan::keys::{explain_indexes, scan_shard_hashes};
 pub use operators::scan::statistics::table_statistics;
 pub use query::admission::{Admission, AdmissionLimits, AdmissionPermit};

@@ -125,6 +125,7 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     let defaults = EngineSetup::from_env();
     let (memory_limit, query_memory) = args.node.memory(defaults.memory_limit);
     crate::huge_pages::configure(memory_limit);
+    stoa_engine::enable_remote_files();
     let setup = Setup {
         threads: args.threads.unwrap_or(defaults.threads).max(1),
         memory_limit,

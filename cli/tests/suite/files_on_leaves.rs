@@ -193,3 +193,61 @@ fn a_query_on_files_ends_when_it_is_cancelled() {
     assert!(ran.is_err_and(|error| error.to_string().contains("cancelled")) && began.elapsed() < Duration::from_secs(20));
     canceller.join().unwrap();
 }
+
+/// A cluster whose nodes have files that differ only in one column, which shows who has read a row: 0 is the coordinator.
+fn with_marked_files(root: &Path, text: &str) -> Leaves {
+    let folder = |node: usize| {
+        write(root, &format!("files{node}/year=2024/a.csv"), &text.replace('@', &node.to_string()));
+        let file = File::options().write(true).open(root.join(format!("files{node}/year=2024/a.csv"))).unwrap();
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        root.join(format!("files{node}"))
+    };
+    start(root, &[vec![folder(1)], vec![folder(2)]], &folder(0), &settings())
+}
+
+/// 12,000 records of two lines each.
+fn marked_rows() -> String {
+    let rows = (1..=12_000).map(|id| format!("{id},@,\"{}\r\nsaid \"\"so\"\"\"\r\n", "x".repeat(90)));
+    std::iter::once("\u{feff}id,node,note\r\n".to_owned()).chain(rows).collect()
+}
+
+#[test]
+fn leaves_load_ranges_of_one_file() {
+    let root = tempfile::tempdir().unwrap();
+    let cluster = with_marked_files(root.path(), &marked_rows());
+    let ok = |sql: &str| run(&cluster, sql).unwrap();
+    let check = |from: &str, nodes: &str| {
+        let found = ok(&format!("SELECT count(*), sum(id), count(DISTINCT note), min(node), max(node) FROM {from}"));
+        assert_eq!(found, [format!("12000|72006000|1|{nodes}")], "{from}");
+    };
+    check("'*/a.csv'", "1|2");
+    // Rows that may reach the client before all boundaries are verified come from one reader.
+    assert_eq!(ok("SELECT node FROM '*/a.csv' WHERE id IN (1, 12000)").windows(2).filter(|pair| pair[0] == pair[1]).count(), 1);
+    ok("CREATE TABLE made AS SELECT * FROM '*/a.csv'");
+    check("made", "1|2");
+    ok("CREATE TABLE t (id INT PRIMARY KEY, node INT, note TEXT, year INT, d INT DEFAULT 7, CHECK (id > 0))");
+    for (load, nodes) in [
+        ("COPY t FROM '*/a.csv'", "1|2"),
+        ("INSERT INTO t (id, node, note, year) SELECT * FROM '*/a.csv'", "1|2"),
+        ("BEGIN; COPY t FROM '*/a.csv'; ROLLBACK; BEGIN; COPY t FROM '*/a.csv'; COMMIT", "1|2"),
+        ("REPLACE INTO t (id, node, note, year) SELECT * FROM '*/a.csv'", "0|0"),
+    ] {
+        ok(load);
+        check("t WHERE year = 2024 AND d = 7", nodes);
+        assert_eq!(ok("SELECT count(*) FROM t WHERE id = 11999"), ["1"]);
+        assert!(run(&cluster, "INSERT INTO t SELECT *, 1 FROM made").unwrap_err().contains("duplicate key"));
+        ok("TRUNCATE t");
+    }
+}
+
+#[test]
+fn a_failed_load_names_its_line_and_keeps_nothing() {
+    let root = tempfile::tempdir().unwrap();
+    let cluster = with_marked_files(root.path(), &(marked_rows() + "x,@,y\r\n"));
+    run(&cluster, "CREATE TABLE t (id INT PRIMARY KEY, node INT, note TEXT)").unwrap();
+    for begin in ["", "BEGIN;"] {
+        let error = run(&cluster, &format!("{begin} COPY t FROM '*/a.csv'")).unwrap_err();
+        assert!(error.contains("column 'id', line 24002"), "{error}");
+        assert_eq!(run(&cluster, "SELECT count(*) FROM t").unwrap(), ["0"]);
+    }
+}

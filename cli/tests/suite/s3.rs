@@ -294,3 +294,29 @@ fn listings_keep_keys_and_detect_lake_tables() {
         crate::binary::fails(&run(key), "Delta Lake");
     }
 }
+
+#[test]
+fn leaves_read_objects() {
+    let (address, bucket) = serve();
+    let rows = |count: u32| (1..=count).map(|id| format!("{id},{}\n", "x".repeat(100))).collect::<Vec<_>>().concat();
+    let put = |key: &str, count| {
+        bucket.lock().unwrap().objects.insert(format!("/bucket/{key}"), format!("id,s\n{}", rows(count)).into())
+    };
+    put("open/large.csv", 12_000);
+    put("closed/a.csv", 1);
+    for file in 0..17 {
+        put(&format!("open/many/{file}.csv"), 1 + file);
+    }
+    let endpoint = format!("http://{address}");
+    let options = [("STOA_FILES", "s3://bucket/open"), ("STOA_ALWAYS_SHUFFLE", "1")];
+    let cluster = Cluster::start_with(1, 2, &[&variables(&endpoint)[..], &options].concat());
+    cluster.ok("CREATE TABLE t (id INT, s TEXT, SHARD KEY (id))");
+    let totals = |from: &str| format!("SELECT count(*) AS n, sum(id) AS s FROM {from}");
+    for (files, expected) in [("'s3://bucket/open/large.csv'", "n,s\n12000,72006000\n"), ("'many/*.csv'", "n,s\n153,969\n")] {
+        assert!(cluster.ok(&format!("EXPLAIN {}", totals(files))).contains("read by the leaves"));
+        assert_eq!(cluster.ok(&totals(files)), expected);
+        cluster.ok(&format!("TRUNCATE t; COPY t FROM {files}"));
+        assert_eq!(cluster.ok(&totals("t")), expected);
+    }
+    cluster.fails("COPY t FROM 's3://bucket/closed/a.csv'", "outside the allowed directories");
+}

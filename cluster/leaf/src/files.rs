@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stoa_columnstore::Table;
-use stoa_exec::{ExternalTable, Storage};
-use stoa_files::{Files, read_share};
+use stoa_exec::{CancelToken, ExternalTable, Storage};
+use stoa_files::{Cancel, Files, ShareReader};
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::tables::Tables;
@@ -19,9 +19,11 @@ pub(crate) struct WithFiles<'a> {
 
 impl<'a> WithFiles<'a> {
     /// With the files of a share, below these folders; none if it is empty.
-    pub fn new(tables: &'a Tables, share: &[u8], folders: &[PathBuf]) -> Result<WithFiles<'a>> {
+    pub fn new(tables: &'a Tables, share: &[u8], folders: &[PathBuf], cancel: &CancelToken) -> Result<WithFiles<'a>> {
         let refused = |error: stoa_files::Error| Failure::new(FailureKind::User, error.to_string()).because(error.cause());
-        let files = if share.is_empty() { vec![] } else { read_share(share, folders).map_err(refused)? };
+        let target = |name: &str| stoa_exec::load_target(&Storage::table(tables, name).ok()?.def, false).ok();
+        let reader = ShareReader { folders, tables: &target, cancel: Cancel(cancel.flag().clone()) };
+        let files = if share.is_empty() { vec![] } else { reader.read(share).map_err(refused)? };
         Ok(WithFiles { tables, files })
     }
 }
@@ -33,6 +35,14 @@ impl Storage for WithFiles<'_> {
 
     fn external(&self, name: &str) -> Option<Arc<dyn ExternalTable>> {
         let (_, files) = self.files.iter().find(|(known, _)| known == name)?;
-        Some(stoa_exec::file_table(files.clone()))
+        Some(match files.loaded_into() {
+            Some(table) => stoa_exec::loaded_files(files.clone(), self.table(table).ok()?.def.clone()),
+            None => stoa_exec::file_table(files.clone()),
+        })
     }
+}
+
+/// Whether this leaf can read the files of a share.
+pub(crate) fn has_files(share: &[u8], folders: &[PathBuf]) -> bool {
+    ShareReader::probe(share, folders).inspect_err(|error| tracing::info!(%error, "this leaf cannot read shared files")).is_ok()
 }

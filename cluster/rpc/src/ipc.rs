@@ -174,7 +174,7 @@ pub(crate) fn decode(pieces: impl IntoIterator<Item = Buffer>) -> std::result::R
 
 /// About how many bytes the rows of a batch take, without what their buffers have besides.
 #[must_use]
-pub(crate) fn row_bytes(batch: &RecordBatch) -> usize {
+pub fn row_bytes(batch: &RecordBatch) -> usize {
     batch.columns().iter().map(column_bytes).sum()
 }
 
@@ -258,7 +258,7 @@ mod tests {
         for (rows, is_packed) in [(batch(50_000), true), (RecordBatch::try_from_iter([("a", intervals)]).unwrap(), false)] {
             let mut back = vec![];
             write_rows(std::slice::from_ref(&rows), RowForm::Packed, &mut |chunk| {
-                assert_eq!(read_chunk(chunk.clone()).is_err(), is_packed, "clients send no packed rows");
+                assert_eq!(read_chunk(chunk.clone()).is_err(), is_packed);
                 assert_eq!(bytes_when_read(&chunk) > chunk.len(), is_packed);
                 back.extend(read_rows(chunk)?);
                 Ok(())

@@ -1,22 +1,20 @@
 //! Rows on their way into a table of a cluster.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::thread::{Builder, JoinHandle};
+mod senders;
 
-use arrow::array::{RecordBatch, UInt32Array};
-use arrow::compute::take_record_batch;
+use std::sync::{Arc, OnceLock};
+
+use arrow::array::RecordBatch;
 use parking_lot::Mutex;
-use stoa_catalog::{Command, Definition};
+use stoa_catalog::{Command, Definition, FeatureLevel};
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_engine::{Error, Result, Rows, Transaction, conform};
 use stoa_exec::CancelToken;
-use stoa_rpc::ipc::write_chunks;
-use stoa_rpc::leaf::Load;
-use stoa_rpc::{Cause, Failure, FailureKind, RowOrigin};
+use stoa_rpc::ipc::{RowForm, row_bytes};
+use stoa_rpc::{Failure, FailureKind};
 
-use super::fragments::{all_or_worst, at, in_parallel};
+use self::senders::{Round, Route, Senders};
+use super::fragments::{at, in_parallel};
 use super::transaction::{ClusterTransaction, Place};
 use super::{ClientTransactions, Database, Shared, Summaries};
 use crate::ClusterAdmin;
@@ -24,8 +22,12 @@ use crate::admin::Claim;
 
 /// Rows of a batch that go to one partition at most when there is no shard key.
 const ROWS_TOGETHER: usize = 1 << 16;
-/// Parts of batches that wait for a place beside the one on its way.
-const QUEUED: usize = 1;
+/// The bytes per partition that a round aims at.
+const MESSAGE_BYTES: usize = 256 << 10;
+/// A round takes at most this fraction of the memory limit of a query. One is collected, one queued and one sent at a time.
+const ROUND_FRACTION: usize = 32;
+/// The most batches in a round, since each has a fixed cost.
+const ROUND_BATCHES: usize = 256;
 
 /// A load into all partitions of a table, which commits as any other transaction does. Rows are on their way to their places while the
 /// next ones are made ready: what a place refuses is the error of a later call.
@@ -34,10 +36,10 @@ pub(super) struct ClusterRows {
     def: Arc<TableDef>,
     summaries: Arc<Summaries>,
     transaction: Arc<ClusterTransaction>,
-    /// By ordinal; of a REFERENCE table, by leaf. None once it has failed.
-    loads: Vec<PlaceLoad>,
-    /// A place does not take its rows.
-    failed: Arc<AtomicBool>,
+    /// `None` once the load has failed.
+    senders: Option<Senders>,
+    round: Round,
+    round_bytes: usize,
     /// Rows of a table without a shard key, by partition.
     spread: Vec<usize>,
     rows: u64,
@@ -46,49 +48,6 @@ pub(super) struct ClusterRows {
     file: String,
     /// The table gets into the catalog together with these rows.
     creates: Option<(Arc<ClusterAdmin>, Claim)>,
-}
-
-/// A load into one place, by a thread of its own: a slow place holds up the others only once rows wait for it.
-struct PlaceLoad {
-    place: Place,
-    parts: SyncSender<Part>,
-    thread: JoinHandle<(Box<dyn Load>, stoa_rpc::Result<()>)>,
-    /// It got rows.
-    used: bool,
-}
-
-/// Rows for a place, and where they come from.
-type Part = (RecordBatch, Option<RowOrigin>);
-
-impl PlaceLoad {
-    /// The transaction is not rolled back while rows are on their way.
-    fn start(
-        place: Place,
-        load: Box<dyn Load>,
-        transaction: Arc<ClusterTransaction>,
-        failed: Arc<AtomicBool>,
-    ) -> Result<PlaceLoad> {
-        let (parts, queue) = sync_channel(QUEUED);
-        let address = place.0.clone();
-        let run = move || {
-            let (load, sent) = send(load, &queue);
-            failed.fetch_or(sent.is_err(), Ordering::Relaxed);
-            drop(transaction);
-            (load, sent.map_err(|failure| at(&address, failure)))
-        };
-        let fail = |e| Failure::new(FailureKind::Retryable, format!("cannot start a load thread: {e}"));
-        let thread = Builder::new().name("stoa-load".to_owned()).spawn(run).map_err(fail)?;
-        Ok(PlaceLoad { place, parts, thread, used: false })
-    }
-}
-
-/// Sends parts until there are no more.
-fn send(mut load: Box<dyn Load>, parts: &Receiver<Part>) -> (Box<dyn Load>, stoa_rpc::Result<()>) {
-    // The rows of further chunks follow those of the first.
-    let mut write =
-        |(rows, mut origin): Part| write_chunks(std::slice::from_ref(&rows), &mut |chunk| load.write(chunk, origin.take()));
-    let sent = parts.iter().try_for_each(&mut write);
-    (load, sent)
 }
 
 impl ClusterRows {
@@ -100,18 +59,18 @@ impl ClusterRows {
     ) -> Result<ClusterRows> {
         let (name, transaction) =
             (database.name.clone(), Arc::new(ClusterTransaction::blind(database, shared, client_transactions)));
-        let (places, failed) = (transaction.homes(&def)?, Arc::<AtomicBool>::default());
-        let loads = in_parallel(&places, |place| transaction.load(&def, place))?;
-        let start = |(place, load)| PlaceLoad::start(place, load, transaction.clone(), failed.clone());
-        let loads = places.into_iter().zip(loads).map(start).collect::<Result<_>>()?;
+        let places = transaction.homes(&def)?;
+        let form = if shared.admin.catalog().feature_level >= FeatureLevel::V1 { RowForm::Packed } else { RowForm::Canonical };
+        let memory = shared.query_memory.min(shared.admission.memory().limit());
         Ok(ClusterRows {
             database: name,
             summaries: shared.summaries.clone(),
-            loads,
-            failed,
+            senders: Some(Senders::start(&transaction, &def, &places, form)?),
+            round: Round::default(),
+            round_bytes: (places.len() * MESSAGE_BYTES).min(memory / ROUND_FRACTION),
             transaction,
             def,
-            spread: vec![],
+            spread: vec![0; places.len()],
             rows: 0,
             names: RowNames::default(),
             file: String::new(),
@@ -125,80 +84,51 @@ impl ClusterRows {
         self
     }
 
-    /// The rows of a batch for each partition.
-    fn split(&mut self, batch: &RecordBatch) -> Result<Vec<PlacedRows>> {
-        let partitions = self.loads.len();
-        let all = |at| PlacedRows { at, rows: batch.clone(), first: 0, numbers: vec![] };
-        if self.def.reference {
-            return Ok((0..partitions).map(all).collect());
+    fn route(&mut self, rows: usize) -> Route {
+        if self.def.reference || self.spread.len() == 1 {
+            Route::Everywhere
+        } else if self.def.shard_key.is_empty() {
+            let index = fewest(&self.spread);
+            self.spread[index] += rows;
+            Route::To(index)
+        } else {
+            Route::Hashed(OnceLock::new())
         }
-        if partitions == 1 {
-            return Ok(vec![all(0)]);
-        }
-        let mut parts = Vec::new();
-        if self.def.shard_key.is_empty() {
-            self.spread.resize(partitions, 0);
-            for first in (0..batch.num_rows()).step_by(ROWS_TOGETHER) {
-                let rows = batch.slice(first, ROWS_TOGETHER.min(batch.num_rows() - first));
-                let at = fewest(&self.spread);
-                self.spread[at] += rows.num_rows();
-                parts.push(PlacedRows { at, rows, first, numbers: vec![] });
-            }
-            return Ok(parts);
-        }
-        for (at, numbers) in placed(&self.def, batch, partitions) {
-            let numbers = UInt32Array::from(numbers);
-            let rows = take_record_batch(batch, &numbers).map_err(stoa_exec::Error::from)?;
-            parts.push(PlacedRows { at, rows, first: 0, numbers: numbers.values().to_vec() });
-        }
-        Ok(parts)
     }
 
-    /// Hands rows of a batch to their place; `names` has the name of the first row in errors.
-    fn hand_over(&mut self, part: PlacedRows, names: RowNames) -> Result<()> {
-        let first = names.first.saturating_add(part.first as u64);
-        let lines = names.unit == RowNames::LINES;
-        // Only of unique keys it is found by a leaf that a row cannot be there.
-        let named = !self.def.unique_keys.is_empty();
-        let origin = named.then(|| RowOrigin { file: self.file.clone(), lines, first, numbers: part.numbers });
-        let load = &mut self.loads[part.at];
-        load.used = true;
-        if self.failed.load(Ordering::Relaxed) || load.parts.send((part.rows, origin)).is_err() {
-            self.end()?;
-            // The thread that takes no more has returned its error.
-            return Err(Failure::new(FailureKind::Fatal, "a load ended unexpectedly").into());
+    /// Adds conformed rows to the current round.
+    fn add(&mut self, rows: RecordBatch) -> Result<()> {
+        let Round { names, file, rows: before, .. } = &self.round;
+        let follows = *file == self.file && names.unit == self.names.unit && names.first.saturating_add(*before) == self.names.first;
+        if !follows && !self.def.unique_keys.is_empty() {
+            self.send_round()?;
         }
-        Ok(())
+        if self.round.batches.is_empty() {
+            (self.round.names, self.round.file) = (self.names, self.file.clone());
+        }
+        let (route, count) = (self.route(rows.num_rows()), rows.num_rows() as u64);
+        self.names.first = self.names.first.saturating_add(count);
+        self.rows += count;
+        self.round.rows += count;
+        self.round.bytes += row_bytes(&rows);
+        self.round.batches.push((rows, route));
+        if self.round.bytes >= self.round_bytes || self.round.batches.len() >= ROUND_BATCHES { self.send_round() } else { Ok(()) }
     }
 
-    /// Waits until all rows are where they belong: the loads of the places that got some.
-    fn end(&mut self) -> Result<Vec<(Place, Box<dyn Load>)>> {
-        let wait = |PlaceLoad { place, parts, thread, used }| {
-            drop(parts);
-            let defect = |_| Err(Failure::new(FailureKind::Fatal, "internal error during a load").because(Cause::Defect));
-            let ended = thread.join().map_or_else(defect, |(load, sent)| sent.map(|()| load));
-            ended.map(|load| (place, load, used))
-        };
-        if self.loads.is_empty() {
-            return Err(over());
+    fn send_round(&mut self) -> Result<()> {
+        let senders = self.senders.take().ok_or_else(over)?;
+        if self.round.batches.is_empty() || senders.send(std::mem::take(&mut self.round)) {
+            self.senders = Some(senders);
+            return Ok(());
         }
-        let ended = all_or_worst(std::mem::take(&mut self.loads).into_iter().map(wait)).map_err(given_up)?;
-        Ok(ended.into_iter().filter(|(_, _, used)| *used).map(|(place, load, _)| (place, load)).collect())
+        senders.finish().map_err(given_up)?;
+        Err(Failure::new(FailureKind::Fatal, "a load ended unexpectedly").into())
     }
 }
 
 /// The first partition that has the fewest rows: batches are of different sizes, and large and small ones may take turns.
 fn fewest(rows: &[usize]) -> usize {
     rows.iter().enumerate().min_by_key(|(_, rows)| **rows).map_or(0, |(at, _)| at)
-}
-
-/// Rows of a batch that go to one place.
-struct PlacedRows {
-    at: usize,
-    rows: RecordBatch,
-    /// Which of the batch they are: those from this one on, or if they do not follow each other, these.
-    first: usize,
-    numbers: Vec<u32>,
 }
 
 fn over() -> Error {
@@ -232,21 +162,18 @@ impl Rows for ClusterRows {
     }
 
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        let names = self.names;
-        let batch = &self.def.marked(&conform(&self.def, batch, names)?)?;
-        if self.loads.is_empty() {
+        let batch = self.def.marked(&conform(&self.def, batch, self.names)?)?;
+        if self.senders.is_none() {
             return Err(over());
         }
-        for part in self.split(batch)? {
-            self.hand_over(part, names)?;
-        }
-        self.names.first = names.first.saturating_add(batch.num_rows() as u64);
-        self.rows += batch.num_rows() as u64;
-        Ok(())
+        let mut starts = (0..batch.num_rows()).step_by(ROWS_TOGETHER);
+        starts.try_for_each(|first| self.add(batch.slice(first, ROWS_TOGETHER.min(batch.num_rows() - first))))
     }
 
     fn finish(mut self: Box<Self>) -> Result<u64> {
-        let loads: Vec<(Place, _)> = self.end()?.into_iter().map(|(place, load)| (place, Mutex::new(load))).collect();
+        self.send_round()?;
+        let loads = self.senders.take().ok_or_else(over)?.finish().map_err(given_up)?;
+        let loads: Vec<(Place, _)> = loads.into_iter().map(|sent| (sent.place, Mutex::new(sent.load))).collect();
         in_parallel(&loads, |(place, load)| load.lock().prepare().map_err(|e| at(&place.0, e))).map_err(given_up)?;
         let ClusterRows { database, def, summaries, transaction, rows, creates, .. } = *self;
         // The threads that had it too have ended.

@@ -4,8 +4,10 @@
 
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
-use stoa_files::{ColumnRequest, Files, Filters, Stream};
+use arrow::array::{RecordBatch, new_null_array};
+use arrow::datatypes::DataType;
+use stoa_columnstore::{RowNames, TableDef, conform};
+use stoa_files::{Column, ColumnRequest, Files, Filters, Stream, Table};
 use stoa_plan::Scan;
 
 use super::external::{ExternalRows, ExternalTable};
@@ -44,5 +46,59 @@ impl ExternalRows for Stream {
 
     fn any(&self) -> Result<Option<RecordBatch>> {
         Stream::any(self).map_err(|error| Error::Known(error.cause(), error.to_string()))
+    }
+}
+
+/// A table as file readers see it. `inferred`: its types were inferred from a file.
+///
+/// # Errors
+/// If a default is damaged.
+pub fn load_target(def: &TableDef, inferred: bool) -> stoa_columnstore::Result<Table> {
+    let column = |(ordinal, column): (usize, &stoa_columnstore::ColumnDef)| -> stoa_columnstore::Result<Column> {
+        Ok(Column {
+            name: column.name.clone(),
+            ty: column.ty.clone(),
+            nullable: column.nullable,
+            max_length: column.max_length(),
+            sql_type: if column.is_instant() { column.logical_type().name() } else { column.sql_type.clone() },
+            default: match def.computed(ordinal) {
+                // Columns of this type are computed when the rows are written.
+                Some(_) => Some(new_null_array(&DataType::Null, 1)),
+                None => def.default_value(ordinal)?,
+            },
+        })
+    };
+    let columns = def.columns.iter().enumerate().map(column).collect::<stoa_columnstore::Result<_>>()?;
+    Ok(Table { name: def.name.clone(), columns, order: None, by_name: false, inferred })
+}
+
+/// The rows of [`Files::for_load`], in the column types of their table.
+#[must_use]
+pub fn loaded_files(files: Arc<Files>, def: Arc<TableDef>) -> Arc<dyn ExternalTable> {
+    Arc::new(LoadedFiles { files: FileTable(files), def })
+}
+
+struct LoadedFiles {
+    files: FileTable,
+    def: Arc<TableDef>,
+}
+
+impl ExternalTable for LoadedFiles {
+    fn open(&self, columns: &[u32]) -> Result<Box<dyn ExternalRows>> {
+        let columns = columns.iter().map(|ordinal| *ordinal as usize).collect();
+        Ok(Box::new(LoadedRows { rows: self.files.open(&[])?, def: self.def.clone(), columns }))
+    }
+}
+
+struct LoadedRows {
+    rows: Box<dyn ExternalRows>,
+    def: Arc<TableDef>,
+    columns: Vec<usize>,
+}
+
+impl ExternalRows for LoadedRows {
+    fn next(&self) -> Result<Option<RecordBatch>> {
+        let Some(rows) = self.rows.any()? else { return Ok(None) };
+        Ok(Some(conform(&self.def, &rows, RowNames::default())?.project(&self.columns)?))
     }
 }

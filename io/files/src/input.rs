@@ -2,11 +2,13 @@
 
 use std::fs::File;
 use std::io::{self, Cursor, Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use parquet::file::reader::Length;
 
 use crate::remote::Bytes;
 use crate::{Cancel, Error, Format, Options, Result, arrow_file, delimited, pasted, workbook};
@@ -51,6 +53,23 @@ pub(crate) struct Text {
     pub samples: Vec<Vec<u8>>,
     /// The sheet of a workbook whose cells it has, with commas between them and texts in quotes.
     pub sheet: Option<String>,
+    /// The file, if it stores the text without compression or another encoding.
+    pub seekable: Option<Seekable>,
+}
+
+/// A text file that can be read from any offset.
+pub(crate) struct Seekable {
+    bytes: Bytes,
+    pub size: u64,
+    cancel: Cancel,
+}
+
+impl Seekable {
+    /// A reader of a range. It invalidates earlier readers, including [`Text::rest`].
+    pub fn range(&self, range: Range<u64>) -> io::Result<Box<dyn Read + Send>> {
+        let input = self.bytes.sequential(range.start)?.take(range.end.min(self.size).saturating_sub(range.start));
+        Ok(Box::new(self.cancel.reader(input)))
+    }
 }
 
 /// What files begin with that hold neither Parquet nor text, and what can be done about them.
@@ -86,16 +105,17 @@ pub(crate) fn open(path: &Path, options: &Options, progress: &Progress) -> Resul
         }
         return content(Box::new(io::stdin()), path, options, None);
     }
-    match Bytes::open(path, &options.cancel).map_err(Error::file(path))? {
+    let bytes = Bytes::open(path, &options.cancel).map_err(Error::file(path))?;
+    match &bytes {
         Bytes::Local(file) => {
-            let about = file.metadata().map_err(Error::file(path))?;
-            let stored = about.is_file().then_some(about.len());
-            content(Box::new(Counted { input: file, progress: progress.clone() }), path, options, stored)
+            let is_stored = file.metadata().map_err(Error::file(path))?.is_file();
+            let input = Counted { input: file.clone(), progress: progress.clone() };
+            content(Box::new(input), path, options, is_stored.then_some(bytes))
         }
         Bytes::Remote(blocks) => {
             // The bytes that identify the format are fetched without read-ahead: this may be a Parquet file.
             blocks.announce(std::iter::once(MAGIC as u64..u64::MAX));
-            content(Box::new(blocks.reader(0)), path, options, Some(0))
+            content(bytes.sequential(0).map_err(Error::file(path))?, path, options, Some(bytes))
         }
     }
 }
@@ -105,9 +125,8 @@ pub(crate) fn stream(input: Box<dyn Read + Send>, path: &Path, options: &Options
     content(input, path, options, None)
 }
 
-/// The content of a file, by the format of its first bytes. `stored`: its size if it can be read at any place; 0 if that
-/// takes time.
-fn content(input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: Option<u64>) -> Result<Input> {
+/// The content of a file, by the format of its first bytes. `stored`: the file, if it can be read from any offset.
+fn content(input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: Option<Bytes>) -> Result<Input> {
     let Decompressed { mut magic, rest, layers } = decompress(input, &options.cancel).map_err(Error::file(path))?;
     let (input, stored) = (options.cancel.reader(rest), stored.filter(|_| layers == 0));
     if magic.len() < MAGIC
@@ -146,8 +165,12 @@ fn content(input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: 
         None => Box::new(input),
     };
     let mut text = Text::new(input, path, encoding)?;
-    if let (Some(size), None) = (stored, encoding) {
-        text.samples = samples(path, size).map_err(Error::file(path))?;
+    if let (Some(bytes), None) = (stored, encoding) {
+        let size = bytes.len();
+        if let Bytes::Local(_) = bytes {
+            text.samples = samples(path, size).map_err(Error::file(path))?;
+        }
+        text.seekable = Some(Seekable { bytes, size, cancel: options.cancel.clone() });
     }
     Ok(if json { Input::Json(text) } else { Input::Text(text) })
 }
@@ -193,7 +216,7 @@ impl Text {
             let what = not_utf8(&head[begin..]);
             return Err(Error::content(path, format!("line {line}: {what}")));
         }
-        Ok(Text { head, rest: input, whole: length < HEAD, encoding, has_bom, samples: vec![], sheet: None })
+        Ok(Text { head, rest: input, whole: length < HEAD, encoding, has_bom, samples: vec![], sheet: None, seekable: None })
     }
 }
 

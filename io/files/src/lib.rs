@@ -37,7 +37,9 @@ pub use filter::{ColumnRequest, Filters, fitted};
 pub use foreign::{read_columns, sql_type, taken};
 pub use input::{Progress, reserve_standard_input};
 pub use interchange::{export, export_for_mysql, map_leaves, native_type, needs_export, printable, read_as, read_in_zone};
-pub use many::{Files, SeenFile, SharedTable, Stream, expand, expand_cancellable, is_below, read_share, write_share};
+pub use many::{
+    Files, SeenFile, ShareReader, SharedTable, Stream, expand, expand_cancellable, is_below, read_share, write_share,
+};
 pub use options::{Compression, DateOrder, Format, Options};
 pub use remote::{Addresses, RemoteFile, RemoteStore, is_address, use_addresses, use_remote_store};
 pub use sink::{BadRow, Place, Rejected, Sink};

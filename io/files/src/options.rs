@@ -310,13 +310,22 @@ impl Options {
         }
     }
 
+    /// Options by their names and values.
+    ///
+    /// # Errors
+    /// As [`Options::set`].
+    pub fn named(given: &[(String, String)]) -> Result<Options, String> {
+        let mut options = Options::default();
+        given.iter().try_for_each(|(name, value)| options.set(name, value))?;
+        Ok(options)
+    }
+
     /// The options of files that are a table of a query, by their names and values.
     ///
     /// # Errors
     /// As [`Options::set`] and [`Options::for_reading`].
     pub fn of_table(given: &[(String, String)]) -> Result<Options, String> {
-        let mut options = Options::default();
-        given.iter().try_for_each(|(name, value)| options.set(name, value))?;
+        let mut options = Options::named(given)?;
         // A function for a format is a hint: what the file holds decides between the kinds of text.
         options.format = options.format.filter(|format| !matches!(format, Format::Csv | Format::Json));
         options.for_reading()

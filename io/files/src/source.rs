@@ -141,12 +141,16 @@ impl Source {
 
     /// The rows of a part of the file; `None`: it has none.
     pub(crate) fn part(mut self, part: &Part) -> Option<Source> {
-        match &mut self.content {
-            Content::Parquet(file) => file.part = Some(part.clone()),
-            Content::Arrow(_) | Content::Json(_) | Content::Delimited(_) if !part.has_middle() => return None,
-            Content::Arrow(_) | Content::Json(_) | Content::Delimited(_) => {}
-        }
-        Some(self)
+        let is_split = match &mut self.content {
+            Content::Parquet(file) => {
+                file.part = Some(part.clone());
+                true
+            }
+            // A reader that skips bad rows would not notice a wrong boundary.
+            Content::Delimited(file) => !self.tolerant && part.text_range().is_some_and(|range| file.restrict(range)),
+            Content::Arrow(_) | Content::Json(_) => false,
+        };
+        (is_split || part.has_middle()).then_some(self)
     }
 
     /// The file, if it is one of Parquet.

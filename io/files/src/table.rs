@@ -5,6 +5,7 @@ use std::path::Path;
 use arrow::array::{ArrayRef, UInt32Array, new_null_array};
 use arrow::compute::take;
 use arrow::datatypes::DataType;
+use arrow::error::ArrowError;
 
 use crate::{Error, Result};
 
@@ -53,6 +54,20 @@ pub struct Table {
 }
 
 impl Table {
+    /// The same table with the values of a file's `key=value` folders as defaults.
+    ///
+    /// # Errors
+    /// If a value does not fit its column.
+    pub fn with_folders(&self, values: Vec<(String, ArrayRef)>) -> std::result::Result<Table, ArrowError> {
+        let mut table = self.clone();
+        for (name, value) in values {
+            if let Some(column) = table.columns.iter_mut().find(|column| column.name.eq_ignore_ascii_case(&name)) {
+                column.default = Some(crate::fitted(&value, &column.ty)?);
+            }
+        }
+        Ok(table)
+    }
+
     /// For each column, its position among the columns that a file names: by name, or by position where the table has none of the
     /// names. `None`: the file does not have it, and its rows have the column's default.
     pub(crate) fn match_columns(&self, path: &Path, names: &[String]) -> Result<Vec<Option<usize>>> {

@@ -10,7 +10,7 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::codec::decode;
 use stoa_plan::{DataType, Literal, Value};
 use stoa_rpc::admin::{AdminCommand, AdminReply};
-use stoa_rpc::ipc::{RowForm, chunk, read_chunk, write_rows};
+use stoa_rpc::ipc::{RowForm, chunk, read_rows, write_rows};
 use stoa_rpc::session::{Answer, AnswerPart, Cancelled, Parameter, TableLoad};
 use stoa_rpc::{Result, RowOrigin};
 
@@ -182,7 +182,7 @@ impl TableLoad for ClientLoad {
             rows.number_rows(&file, if lines { RowNames::LINES } else { RowNames::ROWS }, first);
             self.file = file;
         }
-        let (_, batches) = read_chunk(chunk)?;
+        let batches = read_rows(chunk)?;
         let pushed = batches.iter().try_for_each(|batch| rows.push(batch)).map_err(|error| self.named(error));
         if pushed.is_err() {
             // What came before this row does not stay without it.

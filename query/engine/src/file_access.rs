@@ -45,7 +45,7 @@ impl FileAccess {
     /// As [`FileAccess::files`], until it is cancelled.
     pub(crate) fn expand(&self, name: &str, cancel: &Cancel) -> Result<Vec<PathBuf>> {
         #[cfg(feature = "backup")]
-        crate::remote::enable();
+        crate::remote::enable_remote_files();
         let Some(folders) = self.folders() else { return Ok(stoa_files::expand_cancellable(name, cancel)?) };
         let path = below(folders, name)?;
         let found = stoa_files::expand_cancellable(&path.to_string_lossy(), cancel)?;
@@ -141,7 +141,7 @@ fn below(folders: &[PathBuf], name: &str) -> Result<PathBuf> {
 }
 
 /// Whether an address is below another one. Both are compared as written and as parsed, since parsing removes tabs and resolves `..`.
-fn is_below_address(folder: &str, name: &str) -> bool {
+pub(crate) fn is_below_address(folder: &str, name: &str) -> bool {
     // A pattern is listed from the folder before its first wildcard, whatever follows that.
     let lists_elsewhere = name.split_once('*').is_some_and(|(prefix, _)| !is_below_address(folder, prefix));
     if lists_elsewhere || !name.strip_prefix(folder.trim_end_matches('/')).is_some_and(|rest| rest.starts_with('/')) {

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::ExternalTable;
-use stoa_files::{Cancel, Files, Note, Options, SharedTable, write_share};
+use stoa_files::{Cancel, Files, Note, Options, SeenFile, SharedTable, write_share};
 use stoa_plan::names::LocalName;
 use stoa_plan::{DataType, Query, ScanSource, StatisticsSource, TableStatistics};
 use stoa_sql::{
@@ -15,7 +16,7 @@ use stoa_sql::{
 
 use crate::file_access::FileAccess;
 use crate::session::{View, sql_type_name};
-use crate::{Error, GivenTable, Result, Session, Store};
+use crate::{ClusterStore, Error, GivenTable, Result, Session, Store};
 
 /// Bytes of files from which on the leaves of a cluster read them: what is less is read before they are asked.
 const MANY: u64 = 4 << 20;
@@ -27,6 +28,12 @@ const NOTES: usize = 3;
 pub struct FileTables {
     tables: Arc<Vec<Opened>>,
     pub(crate) given: Arc<Vec<GivenTable>>,
+    /// The leaves can read byte ranges of delimited text.
+    splits_text: bool,
+    /// The rows of queries go to a plain INSERT, which is atomic and ignores their order.
+    feeds_insert: bool,
+    /// A query has read byte ranges, so its errors may name wrong lines or come from a wrong boundary.
+    inexact_errors: Arc<AtomicBool>,
 }
 
 /// Files that are a table.
@@ -35,6 +42,7 @@ struct Opened {
     /// Its name in the statement.
     name: String,
     files: Arc<Files>,
+    options: FileOptions,
     /// For the leaves of a cluster, if these read it, each its share.
     shared: Option<SharedTable>,
 }
@@ -44,11 +52,7 @@ struct Opened {
 /// # Errors
 /// If there is none of a name, or it does not take the value.
 pub(crate) fn file_options(given: &FileOptions) -> Result<Options> {
-    let mut options = Options::default();
-    for (name, value) in given {
-        options.set(name, value).map_err(Error::Invalid)?;
-    }
-    Ok(options)
+    Options::named(given).map_err(Error::Invalid)
 }
 
 impl FileTables {
@@ -70,14 +74,26 @@ impl FileTables {
             let seen = access.look(&paths);
             let files = Arc::new(Files::open(paths, &options)?);
             let shared = seen.and_then(|seen| SharedTable::new(&table.name, &files, &table.options, seen));
-            Ok(Opened { name: table.name.clone(), files, shared })
+            Ok(Opened { name: table.name.clone(), files, options: table.options.clone(), shared })
         };
-        Ok(FileTables { tables: Arc::new(tables.iter().map(open).collect::<Result<_>>()?), given: Arc::default() })
+        Ok(FileTables { tables: Arc::new(tables.iter().map(open).collect::<Result<_>>()?), ..FileTables::default() })
+    }
+
+    /// One table of [`Files::for_load`].
+    pub(crate) fn of_load(name: &str, files: Files, options: FileOptions, access: &FileAccess) -> FileTables {
+        let files = Arc::new(files);
+        let shared = access.look(files.paths()).and_then(|seen| SharedTable::new(name, &files, &options, seen));
+        FileTables { tables: Arc::new(vec![Opened { name: name.to_owned(), files, options, shared }]), ..FileTables::default() }
     }
 
     /// Leaves the files that are large to the leaves of a cluster, if these have them too.
-    pub(crate) fn shared_by(self, store: &dyn Store) -> FileTables {
+    pub(crate) fn shared_by(mut self, store: &dyn Store, cancel: &Cancel) -> FileTables {
         let net = store.net();
+        self.splits_text = net.leaves > 1 && store.cluster().is_some_and(ClusterStore::splits_files);
+        for table in Arc::make_mut(&mut self.tables).iter_mut().filter(|table| self.splits_text && table.shared.is_none()) {
+            let seen = SeenFile::look_remote(table.files.paths(), net.leaves, cancel);
+            table.shared = seen.and_then(|seen| SharedTable::new(&table.name, &table.files, &table.options, seen));
+        }
         let is_large = |table: &SharedTable| net.leaves > 1 && (table.bytes() >= MANY || net.always_shuffle);
         let large = self.sharing(&is_large);
         let have_files = |all: Vec<u8>| store.cluster().is_some_and(|cluster| cluster.leaves_have_files(&all));
@@ -93,7 +109,33 @@ impl FileTables {
     /// The same where leaves read none but some of the files.
     fn sharing(&self, is_shared: &dyn Fn(&SharedTable) -> bool) -> FileTables {
         let table = |table: &Opened| Opened { shared: table.shared.clone().filter(is_shared), ..table.clone() };
-        FileTables { tables: Arc::new(self.tables.iter().map(table).collect()), given: self.given.clone() }
+        FileTables { tables: Arc::new(self.tables.iter().map(table).collect()), ..self.clone() }
+    }
+
+    /// The same files for the input of a plain INSERT on the leaves.
+    pub(crate) fn feeding_insert(&self) -> FileTables {
+        FileTables { feeds_insert: true, ..self.clone() }
+    }
+
+    /// The same files for one query. Delimited text is cut into ranges if the query verifies all of them before it yields a row.
+    #[must_use]
+    pub fn for_query(&self, query: &Query) -> FileTables {
+        let mut files = self.clone();
+        if self.splits_text {
+            for table in Arc::make_mut(&mut files.tables) {
+                let splits = |shared: &mut SharedTable| shared.may_have_text() && query.drains(&shared.name, self.feeds_insert);
+                if let Some(shared) = table.shared.take_if(splits) {
+                    table.shared = Some(shared.splitting_text());
+                    self.inexact_errors.store(true, Ordering::Relaxed);
+                }
+            }
+        }
+        files
+    }
+
+    /// Whether the leaves read a table.
+    pub(crate) fn is_shared(&self, name: &str) -> bool {
+        self.shared().any(|table| table.name == name)
     }
 
     /// The files that leaves read.
@@ -125,10 +167,14 @@ impl FileTables {
 
     /// Whether an error may be one of leaves that read files: this process may be able to read them, or knows more about what is wrong.
     pub(crate) fn may_have_failed_on_leaves(&self, error: &Error) -> bool {
+        let is_about_data = matches!(error.kind(), FailureKind::User | FailureKind::DuplicateKey);
+        if is_about_data && error.cause() != Cause::LockTimeout && self.inexact_errors.load(Ordering::Relaxed) {
+            return true;
+        }
         let Error::Node(failure) = error else { return false };
         let is_of_rows = matches!(failure.cause, Cause::DivisionByZero | Cause::Overflow | Cause::SeveralRows);
         let is_final = matches!(failure.kind, FailureKind::Cancelled | FailureKind::Denied | FailureKind::DuplicateKey);
-        self.are_shared() && !is_final && !is_of_rows
+        self.are_shared() && !is_final && !is_of_rows && failure.cause != Cause::RolledBack
     }
 
     /// Whether there are none.

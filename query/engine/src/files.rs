@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use arrow::array::{ArrayRef, RecordBatch, new_null_array};
-use arrow::datatypes::DataType;
+use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::{Failure, FailureKind};
-use stoa_files::{BadRow, Column, Place, Rejected, Sink, Table};
+use stoa_files::{BadRow, Place, Rejected, Sink, Table};
 
 use crate::{Error, Result, Rows};
 
@@ -15,22 +14,7 @@ use crate::{Error, Result, Rows};
 /// # Errors
 /// If a default is damaged.
 pub fn file_table(def: &TableDef, inferred: bool) -> Result<Table> {
-    let column = |(ordinal, column): (usize, &stoa_columnstore::ColumnDef)| -> Result<Column> {
-        Ok(Column {
-            name: column.name.clone(),
-            ty: column.ty.clone(),
-            nullable: column.nullable,
-            max_length: column.max_length(),
-            sql_type: if column.is_instant() { column.logical_type().name() } else { column.sql_type.clone() },
-            default: match def.computed(ordinal) {
-                // Columns of this type are computed when the rows are written.
-                Some(_) => Some(new_null_array(&DataType::Null, 1)),
-                None => def.default_value(ordinal)?,
-            },
-        })
-    };
-    let columns = def.columns.iter().enumerate().map(column).collect::<Result<_>>()?;
-    Ok(Table { name: def.name.clone(), columns, order: None, by_name: false, inferred })
+    Ok(stoa_exec::load_target(def, inferred)?)
 }
 
 /// A table for the rows of a file whose folders are named after columns: these are not in the file.
@@ -38,13 +22,7 @@ pub fn file_table(def: &TableDef, inferred: bool) -> Result<Table> {
 /// # Errors
 /// If a value does not fit its column.
 pub fn with_folders(table: &Table, values: Vec<(String, ArrayRef)>) -> Result<Table> {
-    let mut table = table.clone();
-    for (name, value) in values {
-        if let Some(column) = table.columns.iter_mut().find(|column| column.name.eq_ignore_ascii_case(&name)) {
-            column.default = Some(stoa_files::fitted(&value, &column.ty).map_err(stoa_exec::Error::from)?);
-        }
-    }
-    Ok(table)
+    Ok(table.with_folders(values).map_err(stoa_exec::Error::from)?)
 }
 
 /// Puts the rows of a file into a table.

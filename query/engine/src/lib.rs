@@ -55,6 +55,8 @@ pub use information_schema::{ClientProcess, Clients, Granted};
 pub use lock_wait::LockWaiter;
 pub use memory::available_memory;
 pub use recycle_bin::{DEFAULT_DROP_RETENTION, Dropped, Expiry, RecycleBin, drop_database, parse_retention};
+#[cfg(feature = "backup")]
+pub use remote::enable_remote_files;
 pub use resource_pools::show_resource_pools;
 pub use retry::{RetryLimit, wait};
 pub use session::repair_interrupted_ddl;

@@ -13,6 +13,10 @@ impl stoa_files::RemoteFile for Opened {
         self.0.size()
     }
 
+    fn etag(&self) -> Option<&str> {
+        self.0.etag()
+    }
+
     fn read(&self, from: u64, length: usize) -> io::Result<Vec<u8>> {
         self.0.read(from, length)
     }
@@ -25,12 +29,16 @@ impl RemoteStore for Store {
         Ok(Arc::new(Opened(RemoteFile::open_cancellable(address, cancel.0.clone())?)))
     }
 
+    fn is_below(&self, prefix: &str, address: &str) -> bool {
+        crate::file_access::is_below_address(prefix, address)
+    }
+
     fn list(&self, prefix: &str, limit: usize, cancel: &Cancel) -> io::Result<Vec<String>> {
         stoa_backup::list_files_cancellable(prefix, limit, &cancel.0)
     }
 }
 
-/// Has files at addresses be read.
-pub(crate) fn enable() {
+/// Lets this process read files at URLs. Sessions call it themselves.
+pub fn enable_remote_files() {
     stoa_files::use_remote_store(Store);
 }

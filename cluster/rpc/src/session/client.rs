@@ -22,6 +22,7 @@ use crate::call_queue::CallQueue;
 use crate::connection::{LONG, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
 use crate::fragments::RemoteProgress;
 use crate::io::gone;
+use crate::ipc::RowForm;
 use crate::messages::{Hello, read_count, read_done, read_texts, write_hello, write_origin};
 use crate::{FINDS_OUT, Failure, FailureKind, Io, Result, RowOrigin, Security, check_length, row_stream};
 
@@ -37,8 +38,8 @@ pub struct SessionClient {
     remote: Remote<session::Client>,
     address: String,
     link: Arc<SessionLink>,
-    /// The coordinator finds out the outcome of statements of others.
-    finds_out: bool,
+    /// The coordinator's minor protocol version.
+    minor: u16,
 }
 
 /// The connection of a session and its statements.
@@ -116,7 +117,7 @@ impl SessionClient {
             };
             let (remote, finds_out) = (Remote::new(own, session), minor >= FINDS_OUT);
             link.open.store(login.lost && finds_out, Ordering::Relaxed);
-            Ok(Ok(SessionClient { remote, address: to, link: Arc::new(link), finds_out }))
+            Ok(Ok(SessionClient { remote, address: to, link: Arc::new(link), minor }))
         })
     }
 
@@ -140,7 +141,14 @@ impl SessionClient {
     /// Whether the coordinator takes numbers for statements, and answers [`SessionService::outcome`].
     #[must_use]
     pub fn finds_out(&self) -> bool {
-        self.finds_out
+        self.minor >= FINDS_OUT
+    }
+
+    /// The most compact form in which the coordinator accepts the rows of a load.
+    #[must_use]
+    pub fn load_form(&self) -> RowForm {
+        const PACKED_LOADS: u16 = 9;
+        if self.minor >= PACKED_LOADS { RowForm::Packed } else { RowForm::Canonical }
     }
 
     /// Whether the coordinator is shutting down, and did not begin the last statement.

@@ -25,7 +25,7 @@ pub(crate) struct BufferedRows {
     /// Their numbers, ascending; all rows if there are none.
     picked: Option<Vec<u32>>,
     /// About how large they are.
-    bytes: usize,
+    pub(super) bytes: usize,
     /// Their origin, if errors have to name it.
     origin: Option<Origin>,
 }

@@ -36,10 +36,21 @@ pub(crate) struct Flush {
 
 /// A segment whose file is written, and the thread that syncs it to disk.
 struct Flushed {
+    /// Of the rows that it was made of.
+    bytes: usize,
     partition: usize,
     segment: Arc<Segment>,
     origins: Option<Origins>,
     sync: Option<JoinHandle<std::io::Result<()>>>,
+}
+
+impl Flushed {
+    /// Waits until the file is on disk.
+    fn synced(&mut self) -> Result<()> {
+        let Some(sync) = self.sync.take() else { return Ok(()) };
+        let synced = sync.join().unwrap_or_else(|_| Err(std::io::Error::other("the file could not be synced")));
+        synced.map_err(io_error(self.segment.path()))
+    }
 }
 
 impl Flush {
@@ -48,7 +59,12 @@ impl Flush {
         Ok(Flush { database: Arc::clone(database), def: Arc::clone(&table.def), partition, place, rows })
     }
 
+    fn bytes(&self) -> usize {
+        self.rows.iter().map(|rows| rows.bytes).sum()
+    }
+
     fn run(self, fsync: bool) -> Result<Flushed> {
+        let bytes = self.bytes();
         let gathered = (0..self.def.columns.len()).into_par_iter().map(|ordinal| step(|| gather(&self.rows, ordinal)));
         let (columns, order) = sorted(gathered.collect::<Result<Vec<ArrayRef>>>()?, &self.def)?;
         let origins = Origins::new(self.rows.iter().map(BufferedRows::origin).collect(), order);
@@ -56,7 +72,7 @@ impl Flush {
         let (segment, file) = self.database.build_segment(&self.def, self.place, &columns)?;
         drop(columns);
         let sync = fsync.then(|| std::thread::spawn(move || file.sync()));
-        Ok(Flushed { partition: self.partition, segment, origins, sync })
+        Ok(Flushed { bytes, partition: self.partition, segment, origins, sync })
     }
 }
 
@@ -64,6 +80,7 @@ impl Flush {
 pub(crate) struct Flushes {
     fsync: bool,
     running: usize,
+    running_bytes: usize,
     workers: Workers,
     done: Vec<Flushed>,
     /// By the segment's number.
@@ -79,7 +96,7 @@ impl Flushes {
         let (sender, receiver) = channel();
         let (fsync, workers) = (options.fsync, options.scheduler.workers());
         let (done, origins) = (Vec::new(), BTreeMap::new());
-        Flushes { fsync, running: 0, workers, done, origins, numbers: 0, sender, receiver }
+        Flushes { fsync, running: 0, running_bytes: 0, workers, done, origins, numbers: 0, sender, receiver }
     }
 
     /// Starts one; waits for another if too many run.
@@ -88,6 +105,7 @@ impl Flushes {
             self.wait()?;
         }
         let (sender, fsync, database) = (self.sender.clone(), self.fsync, Arc::clone(&flush.database));
+        self.running_bytes += flush.bytes();
         self.workers.spawn(Box::new(move || {
             let result = catch_unwind(AssertUnwindSafe(|| flush.run(fsync)));
             let result = result.unwrap_or_else(|_| Err(Error::Invalid("internal error: a segment could not be encoded".into())));
@@ -104,8 +122,34 @@ impl Flushes {
         let lost = || Error::Invalid("internal error: a segment was lost".into());
         stoa_scheduler::release();
         let result = self.receiver.recv().map_err(|_| lost())?;
+        self.record(result)
+    }
+
+    /// The size of the rows that are still being encoded.
+    pub(crate) fn running_bytes(&mut self) -> Result<usize> {
+        while let Ok(result) = self.receiver.try_recv() {
+            self.record(result)?;
+        }
+        Ok(self.running_bytes)
+    }
+
+    /// Waits until all are encoded.
+    pub(crate) fn drain(&mut self) -> Result<()> {
+        while self.running > 0 {
+            self.wait()?;
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, result: Result<Flushed>) -> Result<()> {
         self.running -= 1;
         let mut flushed = result?;
+        self.running_bytes -= flushed.bytes;
+        // A thread keeps its stack until it is joined.
+        self.done
+            .iter_mut()
+            .filter(|done| done.sync.as_ref().is_some_and(JoinHandle::is_finished))
+            .try_for_each(Flushed::synced)?;
         if let Some(origins) = flushed.origins.take().filter(|origins| self.numbers + origins.numbers() <= MAX_ROW_NUMBERS) {
             self.numbers += origins.numbers();
             self.origins.insert(flushed.segment.id(), origins);
@@ -121,15 +165,10 @@ impl Flushes {
 
     /// Waits for all to be on disk. Segments come back in the order in which they were started.
     pub(crate) fn finish(&mut self) -> Result<Vec<(usize, Arc<Segment>)>> {
-        while self.running > 0 {
-            self.wait()?;
-        }
+        self.drain()?;
         let mut segments = Vec::new();
-        for flushed in self.done.drain(..) {
-            if let Some(sync) = flushed.sync {
-                let synced = sync.join().unwrap_or_else(|_| Err(std::io::Error::other("the file could not be synced")));
-                synced.map_err(io_error(flushed.segment.path()))?;
-            }
+        for mut flushed in self.done.drain(..) {
+            flushed.synced()?;
             segments.push((flushed.partition, flushed.segment));
         }
         segments.sort_by_key(|(_, segment)| segment.id());

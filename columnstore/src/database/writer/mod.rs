@@ -26,6 +26,8 @@ pub use origin::Origin;
 
 /// Rows of a batch that go to one partition when there is no shard key.
 const ROUND_ROBIN_ROWS: usize = 1 << 16;
+/// The bytes that a string view takes in addition to an offset.
+const VIEW_BYTES: usize = 12;
 
 /// Adds rows to a table, all of them or none: nothing is visible before [`TableWriter::finish`], and a writer that is dropped
 /// without it leaves nothing behind.
@@ -86,6 +88,29 @@ impl TableWriter {
         self.rows
     }
 
+    /// The approximate size of the rows that are buffered or being encoded.
+    ///
+    /// # Errors
+    /// If a segment could not be written.
+    pub fn buffered_bytes(&mut self) -> Result<usize> {
+        let running = self.flushes.running_bytes().map_err(|error| self.fail(error))?;
+        let views = self.table.def.columns.iter().filter(|column| !column.ty.is_primitive()).count() * VIEW_BYTES;
+        Ok(running + self.buffers.iter().map(|buffer| buffer.bytes() + buffer.rows() * views).sum::<usize>())
+    }
+
+    /// Frees the memory of all rows by writing them to segments, which may be small.
+    ///
+    /// # Errors
+    /// If a segment could not be written.
+    pub fn spill(&mut self) -> Result<()> {
+        self.flush_all().and_then(|()| self.flushes.drain()).map_err(|error| self.fail(error))
+    }
+
+    fn fail(&mut self, error: Error) -> Error {
+        self.failed = true;
+        self.database.explain_write_error(error)
+    }
+
     /// Restarts the numbering of rows in errors: the next row is `first`, and rows are called `unit`, for example `line`. `file`:
     /// where they come from, for errors that are found after the push; it may be empty.
     pub fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
@@ -129,8 +154,7 @@ impl TableWriter {
                 self.add(slices(&columns, rows), origin.as_ref())
             }),
         };
-        self.failed |= added.is_err();
-        added.map_err(|error| self.database.explain_write_error(error))
+        added.map_err(|error| self.fail(error))
     }
 
     fn add(&mut self, columns: Vec<ArrayRef>, origin: Option<&Origin>) -> Result<()> {
@@ -205,12 +229,17 @@ impl TableWriter {
         self.write_remaining().map_err(|error| self.database.explain_write_error(error))
     }
 
-    fn write_remaining(&mut self) -> Result<()> {
+    fn flush_all(&mut self) -> Result<()> {
         for partition in 0..self.buffers.len() {
             while self.buffers[partition].rows() > 0 {
                 self.flush(partition)?;
             }
         }
+        Ok(())
+    }
+
+    fn write_remaining(&mut self) -> Result<()> {
+        self.flush_all()?;
         let written = self.flushes.finish()?;
         if self.database.options().fsync {
             let partitions: std::collections::BTreeSet<usize> = written.iter().map(|(partition, _)| *partition).collect();

@@ -185,6 +185,12 @@ impl RemoteFile {
         self.version.size
     }
 
+    /// The tag of the version that was opened, if it has one.
+    #[must_use]
+    pub fn etag(&self) -> Option<&str> {
+        self.version.etag.as_deref()
+    }
+
     /// So many bytes from a place on.
     ///
     /// # Errors

@@ -11,6 +11,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use memchr::{memchr_iter, memrchr, memrchr2_iter};
 use parking_lot::Mutex;
 
+use super::ranges::no_boundary;
 use super::records::Records;
 use super::rows::{Layout, Parsed};
 use crate::json::Objects;
@@ -26,8 +27,10 @@ const MAX_RECORD: usize = 1 << 30;
 /// A part of a text.
 struct Block {
     text: Vec<u8>,
-    /// It is the last one.
+    /// The file ends with it.
     over: bool,
+    /// The input ends with it.
+    last: bool,
 }
 
 /// Cuts a text into blocks.
@@ -40,6 +43,8 @@ pub(crate) struct Cutter {
     pub newline: u8,
     /// Blocks whose rows are made: their room is used again.
     pub used: Used,
+    /// The file continues after the input, which must end with a complete record.
+    pub continues: bool,
 }
 
 /// Room for blocks.
@@ -54,15 +59,15 @@ impl Cutter {
         // What is there already is made rows of at once.
         let first = text.len() >= BLOCK / 8;
         let read = if first { 1 } else { (&mut self.input).take(missing).read_to_end(&mut text)? as u64 };
-        let over = !first && read < missing;
-        if !over {
+        let last = !first && read < missing;
+        if !last {
             let end = end_of_records(&text, self.quote, self.newline);
             self.begun = self.used.lock().pop().unwrap_or_default();
             self.begun.clear();
             self.begun.extend_from_slice(&text[end..]);
             text.truncate(end);
         }
-        Ok(Block { text, over })
+        Ok(Block { text, over: last && !self.continues, last })
     }
 }
 
@@ -102,10 +107,10 @@ pub(crate) fn read<S: Sink>(
             Ok(done) => done.map_err(Error::file(path))?,
             Err(_) => return Err(Error::content(path, format!("cannot read the input starting at line {}", reader.line)).into()),
         };
-        let over = block.over;
+        let (over, last) = (block.over, block.last);
         reader.take(block, parsed, &layout, sink)?;
-        if over {
-            return Ok(());
+        if last {
+            return if over || reader.carried.is_empty() { Ok(()) } else { Err(Error::file(path)(no_boundary()).into()) };
         }
     }
     Err(Error::content(path, "unexpected end of input").into())
@@ -135,8 +140,8 @@ fn start(mut cutter: Cutter, layout: &Arc<Layout>, threads: usize) -> Receiver<R
             }
             match cutter.next() {
                 Ok(block) => {
-                    let over = block.over;
-                    if blocks.send((block, out)).is_err() || over {
+                    let last = block.last;
+                    if blocks.send((block, out)).is_err() || last {
                         return;
                     }
                 }
@@ -171,7 +176,7 @@ impl Taken<'_> {
         layout: &Layout,
         sink: &mut S,
     ) -> std::result::Result<(), S::Error> {
-        let Block { mut text, over } = block;
+        let Block { mut text, over, last } = block;
         let mut parsed = parsed;
         if !self.carried.is_empty() {
             let growth = self.needed.saturating_sub(self.carried.len()) + 2 * BLOCK + text.len();
@@ -180,7 +185,7 @@ impl Taken<'_> {
                 return Err(Error::content(self.path, what).into());
             }
             self.carried.extend_from_slice(&text);
-            if self.carried.len() < self.needed && !over {
+            if self.carried.len() < self.needed && !last {
                 return Ok(());
             }
             text = std::mem::take(&mut self.carried);

@@ -7,11 +7,13 @@ mod dialect;
 mod header;
 mod marks;
 mod padding;
+mod ranges;
 mod records;
 mod rows;
 mod scan;
 mod types;
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use stoa_functions::Zone;
@@ -50,6 +52,10 @@ pub(crate) struct File {
     bare_header: bool,
     /// See [`Layout::typed_cells`].
     typed_cells: bool,
+    /// Rows of bare delimiters at the end are dropped.
+    skips_padding: bool,
+    /// See [`File::restrict`].
+    range: Option<Range<u64>>,
 }
 
 impl File {
@@ -78,14 +84,27 @@ impl File {
         };
         let Start { dialect, from, line, bare_header, .. } = start;
         // An explicit NULL marker or number format overrides the conventions of spreadsheets.
-        let is_padded = names.len() > 1
+        let skips_padding = names.len() > 1
             && options.nulls.is_empty()
-            && padding::is_from_spreadsheet(&text, &dialect, dialect.skip > 0 && options.skip.is_none())
-            && padding::remove(&mut text, from, dialect.syntax.delimiter);
+            && padding::is_from_spreadsheet(&text, &dialect, dialect.skip > 0 && options.skip.is_none());
+        let is_padded = skips_padding && padding::remove(&mut text, from, dialect.syntax.delimiter);
         let is_inferred = table.is_none_or(|table| table.inferred) && options.decimal.is_none() && options.thousands.is_none();
         let (types, typed_cells) = (Types::default(), text.sheet.is_some() && is_inferred);
-        let mut file =
-            File { path: path.to_owned(), text, dialect, usual, names, types, columns, from, line, bare_header, typed_cells };
+        let mut file = File {
+            path: path.to_owned(),
+            text,
+            dialect,
+            usual,
+            names,
+            types,
+            columns,
+            from,
+            line,
+            bare_header,
+            typed_cells,
+            skips_padding,
+            range: None,
+        };
         file.find_types(options, table)?;
         if is_padded {
             file.types.notes.push(Note::Skipped("empty rows at the end of the file are skipped: --null '' keeps them".into()));
@@ -214,9 +233,20 @@ impl File {
         }
         self.dialect.forms.zone = zone;
         let layout = self.layout(table.clone(), tolerant);
+        if let (Some(range), Some(file)) = (&self.range, &self.text.seekable) {
+            let cutter = self.range_cutter(file, range, &layout).map_err(Error::file(&self.path))?;
+            return blocks::read(&self.path, cutter, layout, self.line, threads, sink);
+        }
         let newline = if self.text.head.contains(&b'\n') { b'\n' } else { b'\r' };
         let begun = self.text.head.split_off(self.from);
-        let cutter = Cutter { input: self.text.rest, begun, quote: self.dialect.syntax.quote, newline, used: Used::default() };
+        let cutter = Cutter {
+            input: self.text.rest,
+            begun,
+            quote: self.dialect.syntax.quote,
+            newline,
+            used: Used::default(),
+            continues: false,
+        };
         blocks::read(&self.path, cutter, layout, self.line, threads, sink)
     }
 }

@@ -30,7 +30,7 @@ pub(super) fn is_from_spreadsheet(text: &Text, dialect: &Dialect, has_titles: bo
 }
 
 /// Where the final run of delimiters and line breaks starts.
-fn run_start(text: &[u8], delimiter: u8) -> usize {
+pub(super) fn run_start(text: &[u8], delimiter: u8) -> usize {
     text.iter().rposition(|byte| ![delimiter, b'\r', b'\n'].contains(byte)).map_or(0, |at| at + 1)
 }
 
@@ -57,6 +57,11 @@ pub(super) fn remove(text: &mut Text, from: usize, delimiter: u8) -> bool {
         text.rest = Box::new(Unpadded { input, delimiter, held, in_row: start > from, ready: Cursor::default() });
     }
     is_padded
+}
+
+/// Removes the padding from a stream that starts at a record.
+pub(super) fn without_padding(input: Box<dyn Read + Send>, delimiter: u8) -> Box<dyn Read + Send> {
+    Box::new(Unpadded { input, delimiter, held: vec![], in_row: false, ready: Cursor::default() })
 }
 
 /// Passes a stream through, except for the padding at its end.

@@ -175,6 +175,13 @@ impl Layout {
         records.number(rows, line);
     }
 
+    /// The length of the first `count` records of a text; `None` unless they are complete and well-formed.
+    pub(super) fn skip(&self, text: &[u8], count: usize, records: &mut Records) -> Option<usize> {
+        let mut parser = self.parser(text, false);
+        records.clear();
+        (0..count).all(|_| self.record(&mut parser, records) == Ok(true)).then(|| parser.at())
+    }
+
     fn schema(&self) -> SchemaRef {
         let field = |column: &crate::Column| Field::new(&column.name, column.ty.clone(), true);
         Arc::new(Schema::new(self.table.columns.iter().map(field).collect::<Vec<_>>()))

@@ -165,7 +165,14 @@ impl File {
         let mut layout = self.layout(table.clone(), tolerant);
         layout.dialect.forms.zone = zone;
         // Texts have no line breaks in JSON, so that objects end at the end of a line wherever each has its own.
-        let cutter = Cutter { input: self.text.rest, begun: self.text.head, quote: None, newline: b'\n', used: Used::default() };
+        let cutter = Cutter {
+            input: self.text.rest,
+            begun: self.text.head,
+            quote: None,
+            newline: b'\n',
+            used: Used::default(),
+            continues: false,
+        };
         read(&self.path, cutter, layout, 1, threads, sink)
     }
 }

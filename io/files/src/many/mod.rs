@@ -2,10 +2,12 @@
 
 mod lake;
 mod listing;
+mod load;
 mod paths;
 mod reading;
 mod row_groups;
 mod schema;
+mod seen;
 mod share;
 mod statistics;
 mod stream;
@@ -25,8 +27,9 @@ use crate::{
 pub use self::listing::{expand, expand_cancellable};
 pub(crate) use self::paths::{NULL_FOLDER, is_plain_in_folder};
 pub(crate) use self::schema::Found;
+pub use self::seen::{SeenFile, is_below};
 pub(crate) use self::share::Part;
-pub use self::share::{SeenFile, SharedTable, is_below, read_share, write_share};
+pub use self::share::{ShareReader, SharedTable, read_share, write_share};
 pub use self::stream::Stream;
 
 /// Files whose columns are looked at before any row is read, if not all are asked for.
@@ -39,7 +42,9 @@ const FILENAME: &str = "filename";
 pub struct Files {
     paths: Vec<PathBuf>,
     /// The part that is read of each of them; empty: all of all.
-    parts: Vec<Part>,
+    parts: Vec<(SeenFile, Part)>,
+    /// See [`Files::for_load`].
+    target: Option<load::Target>,
     /// How many files the whole table has.
     count: usize,
     /// The first of them is the first here.
@@ -143,6 +148,7 @@ impl Files {
             native,
             has_schema: first.has_schema(),
             parts: vec![],
+            target: None,
             count: paths.len(),
             has_first: true,
             understood: first.options(),
@@ -170,6 +176,12 @@ impl Files {
                 self.constants.push(values);
             }
         }
+    }
+
+    /// The files.
+    #[must_use]
+    pub fn paths(&self) -> &[PathBuf] {
+        &self.paths
     }
 
     /// Names and types of the columns.

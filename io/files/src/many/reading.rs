@@ -160,11 +160,16 @@ impl Files {
 
     /// What is read of a file; `None`: nothing.
     pub(super) fn wanted_of(&self, file: usize, filters: &Filters) -> Result<Option<Source>> {
-        let source = self.source(file)?.filtered(filters);
-        Ok(match self.parts.get(file) {
-            Some(part) => source.part(part),
-            None => Some(source),
-        })
+        self.own_part(file, self.source(file)?.filtered(filters))
+    }
+
+    /// Restricts an open file to the part of this share.
+    pub(super) fn own_part(&self, file: usize, source: Source) -> Result<Option<Source>> {
+        let Some((seen, part)) = self.parts.get(file) else { return Ok(Some(source)) };
+        if seen.is_versioned() {
+            seen.check(&self.paths[file], &self.options.cancel)?;
+        }
+        Ok(source.part(part))
     }
 
     pub(super) fn read_one<S: Sink>(
@@ -175,6 +180,9 @@ impl Files {
         threads: usize,
         sink: &mut S,
     ) -> std::result::Result<(), S::Error> {
+        if let Some(target) = &self.target {
+            return self.load_one(file, target, threads, sink);
+        }
         let table = self.table(columns.iter().map(|at| *at as usize), &filters.requests, file);
         let Some(source) = self.wanted_of(file, filters)? else { return Ok(()) };
         source.read(&table, threads, &mut Fitted { table: &table, path: &self.paths[file], sink })

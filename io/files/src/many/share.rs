@@ -1,36 +1,27 @@
 //! Shares of files: what another process needs to read its part of them as this one would. `schema/capnp/files.capnp` is their form.
 //!
 //! All shares of a table together have each of its rows once. For that the files, one behind the other, are cut at equal distances. What is read as
-//! a whole, a row group of a Parquet file or all of another file, belongs to the share that has its middle.
+//! a whole, a row group of a Parquet file or all of another file, belongs to the share that has its middle. Delimited text may instead
+//! be cut at record boundaries: see [`SharedTable::splitting_text`].
 
-use std::fs;
 use std::ops::Range;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::StreamWriter;
 use capnp::serialize;
+use stoa_functions::Zone;
 use stoa_plan::{Field, Node, Plan, Query, Values, codec};
 use stoa_schema::files_capnp as wire;
 use stoa_schema::limits::{MAX_LIST, MAX_PLAN_BYTES, plan_reader_options};
 
 use super::Files;
-use crate::{Error, Options, Result, evidence};
-
-/// A file below one of the folders whose files a server reads, as it was before anything was read of it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SeenFile {
-    /// Which of the folders.
-    folder: u32,
-    /// The path below it.
-    name: String,
-    bytes: u64,
-    /// The time of its last change, in nanoseconds since 1970.
-    changed: u64,
-}
+use super::load::Target;
+use super::seen::{SeenFile, Version};
+use crate::source::is_named_parquet;
+use crate::{Cancel, Error, Options, Result, Table, evidence};
 
 /// A table of files that several processes can read, each its share.
 #[derive(Clone)]
@@ -40,7 +31,8 @@ pub struct SharedTable {
     /// The files.
     pub files: Arc<Files>,
     options: Vec<(String, String)>,
-    seen: Vec<SeenFile>,
+    seen: Arc<[SeenFile]>,
+    splits_text: bool,
 }
 
 /// The part of a file that a share has.
@@ -50,9 +42,15 @@ pub(crate) struct Part {
     bytes: u64,
     /// Those of the part.
     range: Range<u64>,
+    splits_text: bool,
 }
 
 impl Part {
+    /// Its bytes, if delimited text is cut there.
+    pub fn text_range(&self) -> Option<Range<u64>> {
+        (self.splits_text && self.range != (0..self.bytes)).then(|| self.range.clone())
+    }
+
     /// Whether it has the middle of the file.
     pub fn has_middle(&self) -> bool {
         self.range.contains(&(self.bytes / 2))
@@ -77,55 +75,11 @@ fn parts(sizes: impl Iterator<Item = u64> + Clone, share: usize, of: usize) -> V
         let end = begin + u128::from(bytes);
         if begin < to && from < end {
             let range = (from.max(begin) - begin) as u64..(to.min(end) - begin) as u64;
-            found.push((file, Part { bytes, range }));
+            found.push((file, Part { bytes, range, splits_text: false }));
         }
         begin = end;
     }
     found
-}
-
-impl SeenFile {
-    /// How a file below one of the folders is now; `None`: it is no plain file there.
-    #[must_use]
-    pub fn look(path: &Path, folders: &[PathBuf]) -> Option<SeenFile> {
-        let (folder, below) = (0..).zip(folders).find_map(|(at, folder)| Some((at, path.strip_prefix(folder).ok()?)))?;
-        let (bytes, changed) = state(path)?;
-        Some(SeenFile { folder, name: below.to_str()?.to_owned(), bytes, changed })
-    }
-
-    /// Where the file is, if it is here as it was seen.
-    fn find(&self, folders: &[PathBuf]) -> Result<PathBuf> {
-        let name = Path::new(&self.name);
-        let none = |what: &str| Error::content(name, what);
-        let folder = folders.get(self.folder as usize);
-        let folder = folder.ok_or_else(|| none("the file is outside the allowed directories of this leaf (--files DIR)"))?;
-        let path = folder.join(name);
-        let is_plain = name.components().all(|part| matches!(part, Component::Normal(_)));
-        // A link may lead elsewhere.
-        if !is_plain || !path.canonicalize().is_ok_and(|path| is_below(folders, &path)) {
-            return Err(none("the file does not exist in the allowed directories of this leaf"));
-        }
-        if state(&path) != Some((self.bytes, self.changed)) {
-            return Err(none("the file changed after the query started"));
-        }
-        if !evidence::of(&path).is_empty() {
-            return Err(none("the file has rows that do not match the inferred types"));
-        }
-        Ok(path)
-    }
-}
-
-/// The size of a plain file, and the time of its last change.
-fn state(path: &Path) -> Option<(u64, u64)> {
-    let about = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
-    let changed = about.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
-    Some((about.len(), u64::try_from(changed.as_nanos()).ok()?))
-}
-
-/// Whether a path without links is below one of the folders.
-#[must_use]
-pub fn is_below(folders: &[PathBuf], path: &Path) -> bool {
-    folders.iter().any(|folder| folder.canonicalize().is_ok_and(|folder| path.starts_with(folder)))
 }
 
 impl SharedTable {
@@ -134,7 +88,26 @@ impl SharedTable {
     #[must_use]
     pub fn new(name: &str, files: &Arc<Files>, options: &[(String, String)], seen: Vec<SeenFile>) -> Option<SharedTable> {
         let is_plain = files.paths.len() == seen.len() && files.paths.iter().all(|path| evidence::of(path).is_empty());
-        is_plain.then(|| SharedTable { name: name.to_owned(), files: files.clone(), options: options.to_vec(), seen })
+        is_plain.then(|| SharedTable {
+            name: name.to_owned(),
+            files: files.clone(),
+            options: options.to_vec(),
+            seen: seen.into(),
+            splits_text: false,
+        })
+    }
+
+    /// The same table, whose delimited files are cut into byte ranges. The rows of its shares are valid only once all shares were
+    /// read to their end without an error, and line numbers in errors count from the start of a range.
+    #[must_use]
+    pub fn splitting_text(self) -> SharedTable {
+        SharedTable { splits_text: true, ..self }
+    }
+
+    /// Whether [`SharedTable::splitting_text`] may have an effect.
+    #[must_use]
+    pub fn may_have_text(&self) -> bool {
+        !self.files.paths.iter().all(|path| is_named_parquet(path, &self.files.options))
     }
 
     /// Bytes of all files.
@@ -144,7 +117,8 @@ impl SharedTable {
     }
 
     fn write(&self, share: usize, of: usize, mut to: wire::table::Builder<'_>) -> Result<()> {
-        let parts = parts(self.seen.iter().map(|file| file.bytes), share, of);
+        let mut parts = parts(self.seen.iter().map(|file| file.bytes), share, of);
+        parts.retain(|(file, part)| self.seen[*file].is_versioned() || part.has_middle());
         let files: Vec<usize> = parts.iter().map(|(file, _)| *file).collect();
         to.set_name(&self.name);
         write_options(&self.options, to.reborrow().init_options(self.options.len() as u32));
@@ -154,15 +128,26 @@ impl SharedTable {
         to.set_constants(&write_constants(&self.files, &files)?);
         to.set_count(self.seen.len() as u64);
         to.set_first(files.first() == Some(&0));
+        to.set_splits_text(self.splits_text);
+        if let Some(target) = &self.files.target {
+            write_target(target, to.reborrow().init_target());
+        }
         let mut list = to.init_files(parts.len() as u32);
         for (at, (file, part)) in (0..).zip(parts) {
             let (seen, mut to) = (&self.seen[file], list.reborrow().get(at));
             to.set_folder(seen.folder);
             to.set_name(&seen.name);
             to.set_bytes(seen.bytes);
-            to.set_changed(seen.changed);
-            to.set_from(part.range.start);
-            to.set_to(part.range.end);
+            match &seen.version {
+                Version::Local { changed } => to.set_changed(*changed),
+                Version::Remote { etag } => {
+                    to.set_remote(true);
+                    to.set_etag(etag.as_deref().unwrap_or_default());
+                }
+            }
+            let range = if seen.is_versioned() { part.range } else { 0..part.bytes };
+            to.set_from(range.start);
+            to.set_to(range.end);
         }
         Ok(())
     }
@@ -188,23 +173,75 @@ pub fn write_share(tables: &[&SharedTable], share: usize, of: usize) -> Result<V
 /// # Errors
 /// If one is not, or the message is malformed.
 pub fn read_share(message: &[u8], folders: &[PathBuf]) -> Result<Vec<(String, Arc<Files>)>> {
-    let mut rest = message;
-    let message = serialize::read_message(&mut rest, plan_reader_options(message.len())).map_err(malformed)?;
-    let share = message.get_root::<wire::share::Reader<'_>>().map_err(malformed)?;
-    if text(share.get_version())? != env!("CARGO_PKG_VERSION") {
-        return Err(malformed("it comes from another version, which may parse files differently"));
-    }
-    share.get_tables().map_err(malformed)?.iter().map(|table| read_table(table, folders)).collect()
+    ShareReader { folders, tables: &|_| None, cancel: Cancel::default() }.read(message)
 }
 
-fn read_table(from: wire::table::Reader<'_>, folders: &[PathBuf]) -> Result<(String, Arc<Files>)> {
+/// A process that reads shares.
+pub struct ShareReader<'a> {
+    /// The directories and URL prefixes that it may read.
+    pub folders: &'a [PathBuf],
+    /// Finds the table that files are loaded into.
+    pub tables: &'a dyn Fn(&str) -> Option<Table>,
+    /// Stops reading the files.
+    pub cancel: Cancel,
+}
+
+impl ShareReader<'_> {
+    /// As [`read_share`]. The version of an S3 object is checked when it is opened.
+    ///
+    /// # Errors
+    /// As [`read_share`].
+    pub fn read(&self, message: &[u8]) -> Result<Vec<(String, Arc<Files>)>> {
+        let mut rest = message;
+        let message = serialize::read_message(&mut rest, plan_reader_options(message.len())).map_err(malformed)?;
+        let share = message.get_root::<wire::share::Reader<'_>>().map_err(malformed)?;
+        if text(share.get_version())? != env!("CARGO_PKG_VERSION") {
+            return Err(malformed("it comes from another version, which may parse files differently"));
+        }
+        share.get_tables().map_err(malformed)?.iter().map(|table| read_table(table, self)).collect()
+    }
+
+    /// Checks that the files of a share are below these folders, and that the first one of each table is accessible.
+    ///
+    /// # Errors
+    /// The reason why this process cannot read them.
+    pub fn probe(message: &[u8], folders: &[PathBuf]) -> Result<()> {
+        let reader = ShareReader { folders, tables: &|_| Some(Table::default()), cancel: Cancel::default() };
+        let tables = reader.read(message)?;
+        let mut first = tables.iter().filter_map(|(_, files)| files.parts.first().zip(files.paths.first()));
+        first.try_for_each(|((seen, _), path)| seen.check(path, &reader.cancel))
+    }
+}
+
+fn write_target(Target { table, zone }: &Target, mut to: wire::target::Builder<'_>) {
+    let order = table.order.as_deref().unwrap_or_default();
+    to.set_table(&table.name);
+    to.set_zone(zone.name());
+    let mut list = to.init_order(order.len() as u32);
+    (0..).zip(order).for_each(|(at, name)| list.set(at, name));
+}
+
+fn read_target(from: wire::target::Reader<'_>, reader: &ShareReader<'_>) -> Result<Target> {
+    let table = (reader.tables)(&text(from.get_table())?).ok_or_else(|| malformed("its target table does not exist"))?;
+    let order: Vec<String> = from.get_order().map_err(malformed)?.iter().map(text).collect::<Result<_>>()?;
+    let zone = Zone::parse(&text(from.get_zone())?).map_err(malformed)?;
+    Ok(Target { table: Table { order: (!order.is_empty()).then_some(order), ..table }, zone })
+}
+
+fn read_table(from: wire::table::Reader<'_>, reader: &ShareReader<'_>) -> Result<(String, Arc<Files>)> {
+    let target = from.has_target().then(|| read_target(from.get_target().map_err(malformed)?, reader)).transpose()?;
+    let parse = if target.is_some() { Options::named } else { Options::of_table };
+    let options = |given: &[(String, String)]| parse(given).map(|options| Options { cancel: reader.cancel.clone(), ..options });
     let given = read_options(from.get_options().map_err(malformed)?)?;
     let forms = read_options(from.get_forms().map_err(malformed)?)?;
     let (mut paths, mut parts) = (vec![], vec![]);
     for file in from.get_files().map_err(malformed)? {
         let (folder, name, bytes) = (file.get_folder(), text(file.get_name())?, file.get_bytes());
-        paths.push(SeenFile { folder, name, bytes, changed: file.get_changed() }.find(folders)?);
-        parts.push(Part { bytes: bytes.max(1), range: file.get_from()..file.get_to() });
+        let etag = Some(text(file.get_etag())?).filter(|etag| !etag.is_empty());
+        let version = if file.get_remote() { Version::Remote { etag } } else { Version::Local { changed: file.get_changed() } };
+        let (seen, range) = (SeenFile { folder, name, bytes, version }, file.get_from()..file.get_to());
+        paths.push(seen.find(reader.folders)?);
+        parts.push((seen, Part { bytes: bytes.max(1), range, splits_text: from.get_splits_text() }));
     }
     let columns = codec::decode(from.get_columns().map_err(malformed)?).map_err(malformed)?.output;
     let constants = read_constants(from.get_constants().map_err(malformed)?, paths.len())?;
@@ -218,12 +255,13 @@ fn read_table(from: wire::table::Reader<'_>, folders: &[PathBuf]) -> Result<(Str
         named: super::are_named(&columns[..own]),
         columns,
         constants,
-        forms: Options::of_table(&[&given[..], &forms].concat()).map_err(malformed)?,
-        options: Options::of_table(&given).map_err(malformed)?,
+        forms: options(&[&given[..], &forms].concat()).map_err(malformed)?,
+        options: options(&given).map_err(malformed)?,
         count: usize::try_from(from.get_count()).unwrap_or(usize::MAX),
         has_first: from.get_first(),
         paths,
         parts,
+        target,
         ..Files::default()
     };
     Ok((text(from.get_name())?, Arc::new(files)))
@@ -291,6 +329,8 @@ fn malformed(why: impl std::fmt::Display) -> Error {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -99,7 +99,7 @@ impl Stream {
         self.take(|| {
             let Wanted { files, filters, .. } = &*self.wanted;
             let numbers = files.wanted(filters);
-            if numbers.iter().all(|file| is_named_parquet(&files.paths[*file], &files.options)) {
+            if numbers.iter().all(|file| files.target.is_none() && is_named_parquet(&files.paths[*file], &files.options)) {
                 return Reading::RowGroups(RowGroups::new(numbers));
             }
             let readers = self.threads.clamp(1, numbers.len());

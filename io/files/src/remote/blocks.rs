@@ -56,7 +56,12 @@ impl Blocks {
     }
 
     pub fn reader(self: Arc<Self>, offset: u64) -> impl Read + Send {
-        Reader { blocks: self, offset }
+        Reader { blocks: self, offset, evicts: false }
+    }
+
+    /// A reader that evicts the blocks it has passed.
+    pub fn sequential(self: Arc<Self>, offset: u64) -> impl Read + Send {
+        Reader { blocks: self, offset, evicts: true }
     }
 
     /// Up to `wanted` bytes from an offset; at least one before the end of the file.
@@ -105,6 +110,7 @@ impl Blocks {
 struct Reader {
     blocks: Arc<Blocks>,
     offset: u64,
+    evicts: bool,
 }
 
 impl Read for Reader {
@@ -112,6 +118,9 @@ impl Read for Reader {
         let bytes = self.blocks.read(self.offset, buffer.len())?;
         buffer[..bytes.len()].copy_from_slice(&bytes);
         self.offset += bytes.len() as u64;
+        if self.evicts {
+            self.blocks.cache.lock().retain(|block| block.range.end != self.offset);
+        }
         Ok(bytes.len())
     }
 }

@@ -18,6 +18,11 @@ pub trait RemoteFile: Send + Sync {
     /// How many bytes it has.
     fn size(&self) -> u64;
 
+    /// The tag of the version that was opened, if it has one.
+    fn etag(&self) -> Option<&str> {
+        None
+    }
+
     /// So many bytes from a place on.
     ///
     /// # Errors
@@ -47,6 +52,11 @@ pub trait RemoteStore: Send + Sync {
     /// # Errors
     /// If they cannot be listed.
     fn list(&self, prefix: &str, limit: usize, cancel: &Cancel) -> io::Result<Vec<String>>;
+
+    /// Whether an address is certain to resolve to a file below a prefix.
+    fn is_below(&self, _prefix: &str, _address: &str) -> bool {
+        false
+    }
 }
 
 impl RemoteStore for Addresses {
@@ -115,6 +125,14 @@ impl Bytes {
         match self {
             Bytes::Local(_) => Ok(Bytes::Local(Arc::new(File::open(path)?))),
             Bytes::Remote(blocks) => Ok(Bytes::Remote(blocks.clone())),
+        }
+    }
+
+    /// A reader for a single pass.
+    pub fn sequential(&self, start: u64) -> io::Result<Box<dyn Read + Send>> {
+        match self {
+            Bytes::Local(_) => self.reader(start),
+            Bytes::Remote(blocks) => Ok(Box::new(blocks.clone().sequential(start))),
         }
     }
 

@@ -77,7 +77,7 @@ impl Session {
         let (mut has_delivered, mut mismatch, mut on_leaves) = (false, None, true);
         loop {
             let files = self.open_files(&tables, cancel)?;
-            let files = if on_leaves { files.shared_by(&*self.store) } else { files.read_here() };
+            let files = if on_leaves { files.shared_by(&*self.store, &Cancel(cancel.flag().clone())) } else { files.read_here() };
             let session = Session { files, ..self.clone() };
             let mut each = |outcome| {
                 has_delivered = true;
@@ -87,7 +87,7 @@ impl Session {
             match ran {
                 Ok(()) => return Ok(true),
                 Err(error) if !has_delivered && session.files.may_have_failed_on_leaves(&error) => {
-                    tracing::debug!(%error, "leaves could not read the files: reading them on the coordinator");
+                    tracing::info!(%error, "leaves could not read the files: reading them on the coordinator");
                     on_leaves = false;
                 }
                 Err(error) if has_delivered || !session.files.are_outdated() => {

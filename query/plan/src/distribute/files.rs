@@ -1,6 +1,6 @@
 //! Files that leaves read: where nothing on the leaves makes less of their rows, the merging fragment reads them itself.
 
-use crate::{ExchangeKind, Node, Plan, ScanSource};
+use crate::{ExchangeKind, Node, Plan, Query, ScanSource};
 
 /// Has the merging fragment read the files whose rows would only be gathered: they come in the order of the files, and take one way less.
 pub(super) fn list_here(plan: &mut Plan) {
@@ -23,4 +23,36 @@ fn read_here(plan: &mut Plan) -> bool {
         Node::Project { input, .. } | Node::Limit { input, .. } => read_here(input),
         _ => false,
     }
+}
+
+impl Query {
+    /// Whether all leaves finish every scan of a table before the first row of the result is used.
+    /// `deferred`: the consumer uses no row before the query has ended.
+    #[must_use]
+    pub fn drains(&self, table: &str, deferred: bool) -> bool {
+        let root = if deferred { Demand::Drained } else { Demand::Streamed };
+        drains(&self.root, table, root) && self.subplans.iter().all(|subplan| drains(&subplan.plan, table, Demand::Streamed))
+    }
+}
+
+/// How the output of an operator is consumed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Demand {
+    /// Completely, before any of it reaches the result.
+    Drained,
+    Streamed,
+    /// Only its first rows, so that even a grouping may stop early.
+    Limited,
+}
+
+fn drains(plan: &Plan, table: &str, demand: Demand) -> bool {
+    let below = match &plan.node {
+        Node::Scan(scan) => return scan.table != table || demand == Demand::Drained,
+        Node::Sort { keys, .. } if !keys.is_empty() => Demand::Drained,
+        Node::Aggregate(aggregate) if aggregate.keys.is_empty() || demand != Demand::Limited => Demand::Drained,
+        Node::Filter { .. } | Node::Project { .. } | Node::Union { .. } | Node::Exchange { .. } => demand,
+        Node::Join(join) if !join.on.is_empty() => demand,
+        _ => Demand::Limited,
+    };
+    plan.inputs().into_iter().all(|input| drains(input, table, below))
 }
