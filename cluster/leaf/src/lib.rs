@@ -308,7 +308,8 @@ impl LeafService for Leaf {
     fn load(&self, database: &str, table: &str, ordinal: u32) -> Result<Box<dyn Load>> {
         let partition = self.databases.partition(database, ordinal)?;
         let writer = partition.writer(table)?;
-        Ok(Box::new(load::PartitionLoad::new(writer, None, self.runner.workers())))
+        let memory = load::WriterMemory::new(&self.runner, &self.runner.memory(), 1);
+        Ok(Box::new(load::PartitionLoad::new(writer, None, self.runner.workers(), memory)))
     }
 
     fn statistics(&self, database: &str, ordinals: &[u32]) -> Result<Vec<u8>> {
@@ -384,7 +385,7 @@ impl LeafService for Leaf {
     }
 
     fn has_files(&self, share: &[u8]) -> Result<bool> {
-        Ok(stoa_files::read_share(share, self.runner.files()).is_ok())
+        Ok(files::has_files(share, self.runner.files()))
     }
 
     fn heartbeat(&self, orders: &Arc<Orders>) -> Result<Report> {

@@ -144,7 +144,7 @@ impl Query {
             chain.wait_for(&fragment.awaited)?;
         }
         let received = self.received_for(&plan, fragment)?;
-        let tables = WithFiles::new(&self.tables, &fragment.files, &self.folders)?;
+        let tables = WithFiles::new(&self.tables, &fragment.files, &self.folders, &self.context.cancel)?;
         let codes = to.takes_codes();
         // A caller that reads another leaf first would not see a failure behind these rows.
         let confirm = || if fragment.chain.is_empty() { Ok(()) } else { chain.confirm() };

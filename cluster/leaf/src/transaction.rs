@@ -26,7 +26,7 @@ use stoa_rpc::leaf::{
 use stoa_rpc::{Failure, FailureKind, Result, parallel};
 
 use crate::databases::{CATCH_UP, Parts};
-use crate::load::PartitionLoad;
+use crate::load::{PartitionLoad, WriterMemory};
 use crate::read_clock::ReadClock;
 use crate::resolution::PARALLEL_PARTITIONS;
 use crate::runner::{Entered, Runner};
@@ -321,7 +321,9 @@ impl LeafTransaction for Transaction {
         part.database.settled_timestamp(&[table.to_owned()], self.began, LOAD_WAIT)?;
         let _scope = self.workers.task().enter();
         let writer = part.database.writer(table).map_err(refused)?;
-        Ok(Box::new(PartitionLoad::new(writer, Some(part.clone()), self.workers.clone())))
+        let writers = if ordinal == REFERENCE { 1 } else { self.partitions.len() };
+        let memory = WriterMemory::new(&self.runner, &self.runner.memory(), writers);
+        Ok(Box::new(PartitionLoad::new(writer, Some(part.clone()), self.workers.clone(), memory)))
     }
 
     fn write(self: Arc<Self>, setup: WriteSetup) -> Result<Arc<dyn LeafWrite>> {

@@ -8,8 +8,9 @@ use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_catalog::{Command, Definition, FeatureLevel};
 use stoa_columnstore::{RowNames, TableDef};
-use stoa_engine::{Error, Result, Rows, Transaction, conform};
-use stoa_exec::CancelToken;
+use stoa_engine::{Error, FileTables, Result, Rows, Transaction, conform};
+use stoa_exec::{CancelToken, Progress};
+use stoa_plan::write::DistributedWrite;
 use stoa_rpc::ipc::{RowForm, row_bytes};
 use stoa_rpc::{Failure, FailureKind};
 
@@ -99,7 +100,8 @@ impl ClusterRows {
     /// Adds conformed rows to the current round.
     fn add(&mut self, rows: RecordBatch) -> Result<()> {
         let Round { names, file, rows: before, .. } = &self.round;
-        let follows = *file == self.file && names.unit == self.names.unit && names.first.saturating_add(*before) == self.names.first;
+        let follows =
+            *file == self.file && names.unit == self.names.unit && names.first.saturating_add(*before) == self.names.first;
         if !follows && !self.def.unique_keys.is_empty() {
             self.send_round()?;
         }
@@ -168,6 +170,27 @@ impl Rows for ClusterRows {
         }
         let mut starts = (0..batch.num_rows()).step_by(ROWS_TOGETHER);
         starts.try_for_each(|first| self.add(batch.slice(first, ROWS_TOGETHER.min(batch.num_rows() - first))))
+    }
+
+    fn write_on_leaves(
+        &mut self,
+        write: &DistributedWrite,
+        files: &FileTables,
+        cancel: &CancelToken,
+        progress: &Progress,
+    ) -> Result<bool> {
+        if self.rows > 0 || !self.transaction.can_write(write) {
+            return Ok(false);
+        }
+        std::mem::take(self.senders.as_mut().ok_or_else(over)?).finish().map_err(given_up)?;
+        // Until the rows are in, the load counts as failed.
+        let idle = self.senders.take();
+        let transaction = Arc::get_mut(&mut self.transaction).ok_or_else(over)?;
+        transaction.see_files(files);
+        let counts = transaction.run_write(&self.def, write, cancel, progress)?;
+        self.rows = counts.ok_or_else(|| Error::retryable("a partition went offline: try again"))?.inserted;
+        self.senders = idle;
+        Ok(true)
     }
 
     fn finish(mut self: Box<Self>) -> Result<u64> {

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stoa_catalog::{FeatureLevel, Privilege, Scope};
-use stoa_engine::{ClusterStore, Error, Outcome, Result, SequenceAccess, Store, count};
+use stoa_engine::{ClusterStore, Error, Outcome, Result, RetryLimit, SequenceAccess, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_plan::names::has_reserved_character;
@@ -12,6 +13,9 @@ use stoa_rpc::peer::ForLeader;
 use stoa_sql::{SessionNames, Statement};
 
 use super::{Cluster, in_parallel, routing};
+
+/// How long a statement waits for restarting leaves before the coordinator reads its files.
+const FILES_WAIT: Duration = Duration::from_secs(3);
 
 impl Cluster {
     /// A text for the leader, preceded by the limits of its statement.
@@ -96,10 +100,18 @@ impl ClusterStore for Cluster {
     }
 
     fn leaves_have_files(&self, share: &[u8]) -> bool {
-        let Ok(leaves) = self.readable().and_then(|database| database.placement()) else { return false };
-        let leaves: Vec<&String> = leaves.keys().collect();
-        let asked = in_parallel(&leaves, |address| self.shared.leaves.leaf(address)?.has_files(share));
-        asked.is_ok_and(|all| all.into_iter().all(|has| has))
+        let ask = || -> Result<bool> {
+            let leaves: Vec<String> = self.readable()?.placement()?.into_keys().collect();
+            Ok(in_parallel(&leaves, |address| self.shared.leaves.leaf(address)?.has_files(share))?.into_iter().all(|has| has))
+        };
+        let asked = RetryLimit(self.shared.retry_limit.0.min(FILES_WAIT)).retry(&CancelToken::default(), ask);
+        asked
+            .inspect_err(|error| tracing::info!(%error, "leaves are unavailable: reading files on the coordinator"))
+            .unwrap_or(false)
+    }
+
+    fn splits_files(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= FeatureLevel::V1
     }
 
     fn leave_out(&self, offline: bool) -> Result<String> {

@@ -109,6 +109,7 @@ impl Shared {
         progress: &Progress,
         run: impl FnOnce(&dyn Fragments) -> stoa_exec::Result<Profile>,
     ) -> Result<Profile> {
+        let files = &files.for_query(query);
         if routing::reads_reference(query) {
             self.admin.confirm_reference(within.is_none().then_some(&*database))?;
         }

@@ -120,6 +120,8 @@ pub(super) struct ClusterTransaction {
     touched: BTreeSet<Place>,
     /// The number of inserted rows.
     inserted: u64,
+    /// The tables whose statistics the commit outdates.
+    loaded: BTreeSet<String>,
     /// The copies of the REFERENCE tables, once it changes them.
     copies: OnceLock<Vec<Place>>,
     /// A leaf did not go back to where a statement began: all that is left is to roll back.
@@ -175,6 +177,7 @@ impl ClusterTransaction {
             client_transactions,
             touched: BTreeSet::new(),
             inserted: 0,
+            loaded: BTreeSet::new(),
             copies: OnceLock::new(),
             broken: None,
             files: FileTables::default(),
@@ -332,7 +335,7 @@ impl Transaction for ClusterTransaction {
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<Option<WriteCounts>> {
-        self.run_write(write, cancel, progress)
+        self.run_write(&*self.def(&write.table)?, write, cancel, progress)
     }
 
     fn lock_writes(&mut self) -> Result<()> {
@@ -412,6 +415,7 @@ impl Transaction for ClusterTransaction {
         }
         let committed = self.commit_in_two_phases(cancel);
         self.release_locks(self.participants.clock.tick());
+        self.loaded.iter().for_each(|table| self.shared.summaries.forget(&self.database().name, table));
         committed
     }
 }

@@ -101,6 +101,11 @@ pub trait ClusterStore {
     /// Whether all leaves that a query runs on have the files of a share, which `stoa_files::write_share` wrote.
     fn leaves_have_files(&self, share: &[u8]) -> bool;
 
+    /// Whether the leaves can read S3 objects, byte ranges of delimited text, and the files of COPY.
+    fn splits_files(&self) -> bool {
+        false
+    }
+
     /// The names of the session's user and database.
     fn session(&self) -> SessionNames;
 

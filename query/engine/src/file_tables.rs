@@ -55,6 +55,12 @@ pub(crate) fn file_options(given: &FileOptions) -> Result<Options> {
     Options::named(given).map_err(Error::Invalid)
 }
 
+/// Whether a statement failed because of its input. It has then changed nothing, and an open transaction goes on.
+pub(crate) fn is_data_error(error: &Error) -> bool {
+    matches!(error.kind(), FailureKind::User | FailureKind::DuplicateKey)
+        && !matches!(error.cause(), Cause::LockTimeout | Cause::Deadlock | Cause::RowLocked | Cause::RowChanged)
+}
+
 impl FileTables {
     /// Finds out what the files hold.
     ///
@@ -167,13 +173,15 @@ impl FileTables {
 
     /// Whether an error may be one of leaves that read files: this process may be able to read them, or knows more about what is wrong.
     pub(crate) fn may_have_failed_on_leaves(&self, error: &Error) -> bool {
-        let is_about_data = matches!(error.kind(), FailureKind::User | FailureKind::DuplicateKey);
-        if is_about_data && error.cause() != Cause::LockTimeout && self.inexact_errors.load(Ordering::Relaxed) {
+        if is_data_error(error) && self.inexact_errors.load(Ordering::Relaxed) {
             return true;
         }
         let Error::Node(failure) = error else { return false };
         let is_of_rows = matches!(failure.cause, Cause::DivisionByZero | Cause::Overflow | Cause::SeveralRows);
-        let is_final = matches!(failure.kind, FailureKind::Cancelled | FailureKind::Denied | FailureKind::DuplicateKey);
+        let is_final = matches!(
+            failure.kind,
+            FailureKind::Cancelled | FailureKind::Denied | FailureKind::Conflict | FailureKind::DuplicateKey
+        );
         self.are_shared() && !is_final && !is_of_rows && failure.cause != Cause::RolledBack
     }
 

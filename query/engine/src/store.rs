@@ -12,6 +12,7 @@ use stoa_exec::{
     ResultSink, Settings, SmallQuery, TemporarySpace,
 };
 use stoa_plan::distribute::Net;
+use stoa_plan::write::DistributedWrite;
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
@@ -381,6 +382,21 @@ pub trait Rows: Send {
     /// # Errors
     /// If a row does not fit, naming table, column and row.
     fn push(&mut self, batch: &RecordBatch) -> Result<()>;
+
+    /// Has the leaves of a cluster insert the rows of a query over committed data, instead of any [`Rows::push`]. False if they cannot.
+    ///
+    /// # Errors
+    /// Those of the query, or if a row does not fit.
+    fn write_on_leaves(
+        &mut self,
+        write: &DistributedWrite,
+        files: &FileTables,
+        cancel: &CancelToken,
+        progress: &Progress,
+    ) -> Result<bool> {
+        let _ = (write, files, cancel, progress);
+        Ok(false)
+    }
 
     /// Makes all rows visible; how many they are.
     ///

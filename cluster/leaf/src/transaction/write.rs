@@ -10,7 +10,8 @@ use stoa_rpc::leaf::{LeafWrite, WriteSetup, Written};
 use stoa_rpc::{Failure, Result};
 
 use super::{Part, Transaction, refused};
-use crate::write::Staging;
+use crate::load::WriterMemory;
+use crate::write::{BulkSink, Staging};
 
 /// The coordinator's handle of a write operator.
 pub(super) struct OpenWrite {
@@ -21,7 +22,44 @@ pub(super) struct OpenWrite {
 impl OpenWrite {
     pub fn new(transaction: Arc<Transaction>, setup: WriteSetup) -> Result<OpenWrite> {
         let staging = transaction.runner.open_write(setup, transaction.setup.ordinals.clone())?;
-        Ok(OpenWrite { transaction, staging })
+        let (operator, open) = (staging.write.operator(), OpenWrite { transaction, staging: staging.clone() });
+        if operator.bulk && operator.steps.iter().all(|step| step.kind == WriteKind::Insert) {
+            let sink = open.bulk_sink()?;
+            staging.bulk.get_or_init(|| sink);
+        }
+        Ok(open)
+    }
+
+    fn bulk_sink(&self) -> Result<BulkSink> {
+        let (Transaction { runner, partitions, .. }, write) = (&*self.transaction, &self.staging.write);
+        let _scope = self.staging.workers.task().enter();
+        let open = |(ordinal, part): (&u32, &Arc<Part>)| {
+            let writer = part.database.writer(&write.def().name).map_err(refused)?;
+            writer.table().def.check_revision(write.def().revision())?;
+            Ok((*ordinal, writer, WriterMemory::new(runner, &write.context().memory, partitions.len())))
+        };
+        partitions.iter().map(open).collect::<Result<_>>().map(BulkSink::new)
+    }
+
+    /// Attaches the segments of a bulk insert, and stages the rows of partitions that got few. Returns the attached rows by partition.
+    fn attach_segments(&self) -> Result<Vec<(u32, u64)>> {
+        let Staging { write, workers, bulk, .. } = &*self.staging;
+        let (mut attached, mut large) = (vec![], vec![]);
+        for (ordinal, partition) in bulk.get().map(BulkSink::take).unwrap_or_default() {
+            partition.held.iter().try_for_each(|rows| write.stage(ordinal, 0, rows))?;
+            if partition.writer.rows() > 0 {
+                attached.push((ordinal, partition.writer.rows()));
+                large.push((self.transaction.changed(ordinal)?, partition));
+            }
+        }
+        // One thread more than workers keeps these busy while a file is synced.
+        let results = stoa_rpc::parallel::map(large, workers.threads() + 1, |(part, mut partition)| {
+            write.context().cancel.check()?;
+            partition.writer.prepare().map_err(refused)?;
+            workers.install(|| part.attach(partition.writer))
+        });
+        results.into_iter().collect::<Result<()>>()?;
+        Ok(attached)
     }
 
     fn target(&self, ordinal: u32) -> Result<Target<'_>> {
@@ -39,7 +77,12 @@ impl LeafWrite for OpenWrite {
     fn apply(&self) -> Result<Written> {
         let Staging { write, workers, failure, .. } = &*self.staging;
         failure.get().cloned().map_or(Ok(()), Err)?;
-        let (counts, changed) = workers.run_small(|| write.apply(|ordinal| self.target(ordinal)))?;
+        let attached = self.attach_segments()?;
+        let (mut counts, mut changed) = workers.run_small(|| write.apply(|ordinal| self.target(ordinal)))?;
+        for (ordinal, rows) in attached {
+            changed.insert(ordinal);
+            counts += WriteCounts { proposed: rows, inserted: rows, ..WriteCounts::default() };
+        }
         let WriteCounts { proposed, inserted, updated, removed, unchanged } = counts;
         Ok(Written { ordinals: changed.into_iter().collect(), proposed, inserted, updated, removed, unchanged })
     }

@@ -3,6 +3,7 @@
 //! Staged rows reach the transaction only when the coordinator applies them. A fragment that outlives its failed statement therefore
 //! changes nothing.
 
+mod bulk;
 mod sink;
 
 use std::collections::HashMap;
@@ -19,6 +20,7 @@ use stoa_rpc::ipc::read_rows;
 use stoa_rpc::leaf::{Delivery, WriteSetup};
 use stoa_rpc::{ChunkSink, Failure, FailureKind, Result};
 
+pub(crate) use bulk::BulkSink;
 pub(crate) use sink::WriteSink;
 
 /// The number under which leaves send bitmaps of deleted rows. New rows have the number of their step.
@@ -38,7 +40,8 @@ impl Writes {
         let operator = decode_write(&operator).map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
         let seed = stoa_columnstore::checksum(&number.to_le_bytes()) as u32;
         let write = StagedWrite::new(decode_definition(&definition)?, operator, (ordinals, owners.len() as u32), seed, ctx)?;
-        let staging = Arc::new(Staging { number, write, workers, addresses, owners, failure: OnceLock::new() });
+        let staging =
+            Arc::new(Staging { number, write, workers, addresses, owners, failure: OnceLock::new(), bulk: OnceLock::new() });
         let mut open = self.0.lock();
         open.retain(|_, write| write.strong_count() > 0);
         open.insert(number, Arc::downgrade(&staging));
@@ -65,12 +68,14 @@ pub(crate) struct Staging {
     owners: Vec<u32>,
     /// Why received rows could not be staged. Applying reports it, because the reply to a chunk would lose its kind.
     pub failure: OnceLock<Failure>,
+    /// Takes the rows instead of `write`, if the operator is a bulk insert.
+    pub bulk: OnceLock<BulkSink>,
 }
 
 impl Staging {
     /// Takes routed rows for a partition of this leaf.
     fn stage(&self, ordinal: u32, step: u32, rows: &RecordBatch) -> Result<()> {
-        self.write.stage(ordinal, step, rows)
+        self.bulk.get().map_or_else(|| self.write.stage(ordinal, step, rows), |bulk| bulk.push(ordinal, rows))
     }
 
     /// Takes the rows that another leaf sends under a number.

@@ -47,6 +47,7 @@ pub(super) struct PlaceLoad {
 }
 
 /// The running threads.
+#[derive(Default)]
 pub(super) struct Senders(Vec<Sender>);
 
 struct Sender {
@@ -86,10 +87,10 @@ impl Senders {
         opened.into_iter().enumerate().map(start).collect::<Result<_>>().map(Senders)
     }
 
-    /// Queues a round; false if a thread has failed.
+    /// Queues a round; false if a thread has failed, or none runs.
     pub fn send(&self, round: Round) -> bool {
         let round = Arc::new(round);
-        self.0.iter().all(|sender| sender.rounds.send(round.clone()).is_ok())
+        !self.0.is_empty() && self.0.iter().all(|sender| sender.rounds.send(round.clone()).is_ok())
     }
 
     /// Waits until all rows have arrived. Returns the loads that got some.

@@ -27,14 +27,15 @@ type Open = (String, Arc<dyn LeafWrite>);
 
 impl ClusterTransaction {
     /// As [`stoa_engine::Transaction::write_on_leaves`]. The inputs of a blind transaction read committed data.
-    pub(super) fn run_write(
+    pub fn run_write(
         &mut self,
+        def: &TableDef,
         write: &DistributedWrite,
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<Option<WriteCounts>> {
         self.usable()?;
-        let (def, own) = (self.def(&write.table)?, &self.participants);
+        let own = &self.participants;
         let Some(leaves) = self.leaves_of(write) else { return Ok(None) };
         write.inputs.iter().try_for_each(|input| self.note_reads(input))?;
         if !def.unique_keys.is_empty() && write.operator.steps.iter().any(|step| matches!(step.kind, WriteKind::Upsert(_))) {
@@ -43,7 +44,7 @@ impl ClusterTransaction {
         if !own.blind {
             if self.spans_databases(write) { own.pin().map(drop) } else { own.will_read(&leaves) }?;
         }
-        let setup = self.write_setup(write, &def, cancel)?;
+        let setup = self.write_setup(write, def, cancel)?;
         let open = in_parallel(&leaves, |address| {
             Ok((address.clone(), own.leaf(address)?.write(setup.clone()).map_err(|e| at(address, e))?))
         })?;
@@ -63,7 +64,15 @@ impl ClusterTransaction {
             self.touch(ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
             counts += WriteCounts { proposed, inserted, updated, removed, unchanged };
         }
+        if counts.inserted >= ROWS_AT_ONCE as u64 {
+            self.loaded.insert(def.name.clone());
+        }
         Ok(Some(counts))
+    }
+
+    /// Whether all partitions that a write needs are online.
+    pub fn can_write(&self, write: &DistributedWrite) -> bool {
+        self.leaves_of(write).is_some()
     }
 
     fn spans_databases(&self, write: &DistributedWrite) -> bool {

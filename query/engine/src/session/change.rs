@@ -149,6 +149,12 @@ fn report(
 
 /// The rows of an INSERT that is a transaction of its own; how many.
 fn insert_alone(session: &Session, insert: &Insert, def: &TableDef, source: &Source, cancel: &CancelToken) -> Result<u64> {
+    if let Given::Query(query) = &source.given
+        && let Some(write) = LeafWrite::insert(session, def, query.physical(), &insert.columns, None)
+        && let Some(rows) = insert_on_leaves(session, def, write, &[query], cancel)?
+    {
+        return Ok(rows);
+    }
     session.rewriting(cancel, || {
         session.forget_generated_ids();
         let mut incoming = Incoming::new(session, def);
@@ -159,6 +165,21 @@ fn insert_alone(session: &Session, insert: &Insert, def: &TableDef, source: &Sou
         let run: &Run<'_> = &|plan, sink| session.run_committed(plan, cancel, sink);
         source.each(session, insert, def, cancel, run, &mut |rows| incoming.take(rows, cancel))?;
         incoming.finish(cancel)
+    })
+}
+
+/// Runs a plain INSERT on the leaves and returns its number of rows. `None`: nothing has changed, and the session must run it.
+pub(super) fn insert_on_leaves(
+    session: &Session,
+    def: &TableDef,
+    write: LeafWrite,
+    queries: &[&CastQuery],
+    cancel: &CancelToken,
+) -> Result<Option<u64>> {
+    let write = if session.open.lock().is_none() { write.in_bulk() } else { write };
+    within(session, &def.name, cancel, &|transaction| {
+        check_same(transaction, def)?;
+        Ok(write.run(session, transaction, def, queries, cancel)?.map(|counts| counts.inserted))
     })
 }
 

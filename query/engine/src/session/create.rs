@@ -7,6 +7,7 @@ use stoa_plan::{DataType, Field, Query};
 use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText};
 
 use super::kinds::Operation;
+use super::leaf_write::LeafWrite;
 use super::schema::{SchemaTransaction, same_name};
 use super::{Session, collations, ddl, expressions, indexes, sequences, streamed, ttl};
 use crate::{Error, Result, Rows, count};
@@ -68,7 +69,8 @@ pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &Qu
 /// Fills a temporary table that the leader has created for CREATE TABLE AS.
 pub(super) fn fill_created(session: &Session, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
     let plan = session.physical(stoa_sql::bind_table_query(query, &session.view())?.0)?;
-    let rows = load(session, session.store.rows(table)?, &mut |rows| write_query(session, &plan, rows, cancel))?;
+    let fill = || load(session, session.store.rows(table)?, &mut |rows| write_query(session, &plan, rows, cancel));
+    let rows = session.rewriting(cancel, fill)?;
     Ok(created_with(session, table, rows))
 }
 
@@ -83,6 +85,14 @@ fn is_skipped(session: &Session, create: &CreateTable) -> bool {
 
 /// The query of a temporary table runs in the open transaction, if there is one. It must not begin one, which would not see the table.
 fn write_query(session: &Session, plan: &Query, rows: &mut dyn Rows, cancel: &CancelToken) -> Result<()> {
+    if session.open.lock().is_none()
+        && let Some(LeafWrite(write)) = LeafWrite::insert(session, rows.table(), plan, &[], None).map(LeafWrite::in_bulk)
+        && rows
+            .write_on_leaves(&write, &session.files.feeding_insert(), cancel, &session.progress())
+            .map_err(Error::after_delivery)?
+    {
+        return Ok(());
+    }
     let run = |plan: &Query, sink: &mut ResultSink<'_>| session.read_admitted(plan, true, cancel, &session.progress(), sink);
     streamed::each(&run, plan, &mut |batch| rows.push(&batch).map_err(Error::after_delivery))?
 }

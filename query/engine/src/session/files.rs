@@ -4,6 +4,8 @@
 //! (`ScanSource::LeafFiles`), and each receives its share with the fragment. If they fail, the statement is retried with the coordinator
 //! reading the files.
 
+mod on_leaves;
+
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use arrow::datatypes::SchemaRef;
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::{CancelToken, Profile, Progress, QueryResult, ResultSink};
-use stoa_files::{Cancel, CopyWriter, Files, Options, Rejected, Source};
+use stoa_files::{Cancel, CopyWriter, Files, Options, Rejected, Source, Table};
 use stoa_plan::Query;
 use stoa_sql::{Copy, CopyFrom, FileOptions, FileTable, QueryText, Statement, Zone};
 
@@ -217,8 +219,8 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
     let stop = Cancel(cancel.flag().clone());
     let paths =
         if of_client.is_some() { vec![PathBuf::from(&copy.path)] } else { session.file_access()?.expand(&copy.path, &stop)? };
-    let given = if session.mysql { file_options(&as_mysql(&copy.options))? } else { file_options(&copy.options)? };
-    let given = Options { cancel: stop, ..given };
+    let named = if session.mysql { as_mysql(&copy.options) } else { copy.options.clone() };
+    let given = Options { cancel: stop, ..file_options(&named)? };
     let load = Load {
         def: &def,
         columns: &copy.columns,
@@ -228,7 +230,11 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
         zone: session.zone(),
     };
     let on_key = OnKey::of_rows(copy.on_duplicate);
-    let (rows, rejected) = if on_key.is_some() || session.open.lock().is_some() {
+    let (rows, rejected) = if on_key.is_none()
+        && let Some(rows) = load.run_on_leaves(session, named, cancel)?
+    {
+        (rows, None)
+    } else if on_key.is_some() || session.open.lock().is_some() {
         // A client sends its file only once, but the statement may restart.
         let mut received = of_client.map(|_| PendingRows::new(session, def.clone()));
         let left_out = received.as_mut().map(|rows| load.run(rows)).transpose()?.flatten();
@@ -324,12 +330,13 @@ struct Load<'a> {
 }
 
 impl Load<'_> {
+    fn target(&self) -> Result<Table> {
+        Ok(Table { order: (!self.columns.is_empty()).then(|| self.columns.to_vec()), ..file_table(self.def, false)? })
+    }
+
     /// Hands on all rows; how many were left out, and where they are.
     fn run(&self, rows: &mut dyn Rows) -> Result<Option<(u64, PathBuf)>> {
-        let mut target = file_table(self.def, false)?;
-        if !self.columns.is_empty() {
-            target.order = Some(self.columns.to_vec());
-        }
+        let target = self.target()?;
         let mut rejected = Rejected::new(&self.def.name, self.options.skip_bad_rows);
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         if let (Some(files), [name]) = (self.of_client, &self.paths[..]) {

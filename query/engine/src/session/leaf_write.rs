@@ -62,6 +62,9 @@ impl LeafWrite {
         columns: &[String],
         on_key: Option<&OnKey>,
     ) -> Option<LeafWrite> {
+        // An upsert depends on the order of a file's rows.
+        let lifted = on_key.is_none().then(|| query.with_files_on_leaves(&|name| session.files.is_shared(name))).flatten();
+        let query = lifted.as_ref().unwrap_or(query);
         let mut write = LeafWrite::plan(session, def, &[Input { kind: &insert_kind(on_key), query, columns }])?;
         if let Some(on_key) = on_key
             && let Some(set_list) = on_key.set_list()
@@ -75,6 +78,12 @@ impl LeafWrite {
         Some(write)
     }
 
+    /// The same INSERT as the last statement of its transaction, which lets it write segments directly.
+    pub fn in_bulk(mut self) -> LeafWrite {
+        self.0.operator.bulk = true;
+        self
+    }
+
     /// Runs it. `None`: nothing has changed, and the session must run the operator. `queries` are the inputs that yield new rows.
     pub fn run(
         &self,
@@ -84,7 +93,12 @@ impl LeafWrite {
         queries: &[&CastQuery],
         cancel: &CancelToken,
     ) -> Result<Option<WriteCounts>> {
-        let error = match transaction.write_on_leaves(&self.0, cancel, &session.progress()) {
+        if self.0.operator.steps.iter().all(|step| step.kind == WriteKind::Insert) {
+            transaction.see_files(&session.files.feeding_insert());
+        }
+        let written = transaction.write_on_leaves(&self.0, cancel, &session.progress());
+        transaction.see_files(&session.files);
+        let error = match written {
             Err(error) if may_be_failed_cast(&error) => error,
             done => return done,
         };

@@ -9,13 +9,14 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::{ColumnDef, RowNames, TableDef};
 use stoa_error::Cause;
-use stoa_exec::{CancelToken, KeptRows};
+use stoa_exec::{CancelToken, KeptRows, Progress};
+use stoa_plan::write::DistributedWrite;
 
 use super::kinds::{Operation, or_view};
 use super::rules::Rules;
 use super::timeouts::Busy;
 use super::{Session, Workload, change};
-use crate::{Error, Result, Rows, conform};
+use crate::{Error, FileTables, Result, Rows, conform};
 
 /// Bytes of a load that wait in memory for its transaction; the rest is spilled.
 const PENDING_BYTES: usize = 16 << 20;
@@ -256,6 +257,17 @@ impl Rows for RuledRows {
         let kept = self.rules.keep(&self.session, batch, self.names, &CancelToken::default())?;
         self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
         self.rows.push(&kept)
+    }
+
+    /// The operator has the rules.
+    fn write_on_leaves(
+        &mut self,
+        write: &DistributedWrite,
+        files: &FileTables,
+        cancel: &CancelToken,
+        progress: &Progress,
+    ) -> Result<bool> {
+        self.rows.write_on_leaves(write, files, cancel, progress)
     }
 
     fn finish(self: Box<Self>) -> Result<u64> {

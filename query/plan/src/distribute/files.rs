@@ -26,12 +26,39 @@ fn read_here(plan: &mut Plan) -> bool {
 }
 
 impl Query {
+    /// A query that only lists files, with the leaves reading them. That pays off if the rows stay on the leaves.
+    #[must_use]
+    pub fn with_files_on_leaves(&self, is_shared: &dyn Fn(&str) -> bool) -> Option<Query> {
+        if !matches!(self.scans()[..], [scan] if scan.is_external() && is_shared(&scan.table)) || !self.subplans.is_empty() {
+            return None;
+        }
+        let mut query = self.clone();
+        read_on_leaves(&mut query.root).then(|| {
+            let rows = query.root.rows;
+            query.root = Plan::new(Node::Exchange { input: Box::new(query.root.take()), kind: ExchangeKind::Gather });
+            query.root.rows = rows;
+            query.number();
+            query
+        })
+    }
+
     /// Whether all leaves finish every scan of a table before the first row of the result is used.
     /// `deferred`: the consumer uses no row before the query has ended.
     #[must_use]
     pub fn drains(&self, table: &str, deferred: bool) -> bool {
         let root = if deferred { Demand::Drained } else { Demand::Streamed };
         drains(&self.root, table, root) && self.subplans.iter().all(|subplan| drains(&subplan.plan, table, Demand::Streamed))
+    }
+}
+
+fn read_on_leaves(plan: &mut Plan) -> bool {
+    match &mut plan.node {
+        Node::Scan(scan) => {
+            scan.set_source(ScanSource::LeafFiles);
+            true
+        }
+        Node::Project { input, .. } => read_on_leaves(input),
+        _ => false,
     }
 }
 
