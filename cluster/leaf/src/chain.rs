@@ -16,11 +16,31 @@ use crate::query::Query;
 /// How often a fragment that waits for rows checks for failures.
 const POLL: Duration = Duration::from_millis(10);
 
+/// The part of an exchange that a delivery belongs to.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Leg {
+    /// To a receiver that counts its senders.
+    Awaited,
+    /// To a receiver that waits only for a relay.
+    Bypass,
+    /// To a relay, after the rows that bypass it have arrived.
+    ToRelay,
+}
+
+/// Outputs by the address of their leaf.
+type Outputs = BTreeMap<String, Vec<SmallOutput>>;
+
+#[derive(Default)]
+struct Held {
+    for_receivers: Outputs,
+    has_bypass: bool,
+    for_relays: Outputs,
+}
+
 /// The small outputs of the fragments of one call.
 pub(crate) struct Chain<'a> {
     query: &'a Query,
-    /// By the address of their leaf.
-    held: Mutex<BTreeMap<String, Vec<SmallOutput>>>,
+    held: Mutex<Held>,
     sent: Mutex<Vec<Acknowledgement>>,
 }
 
@@ -30,14 +50,28 @@ impl<'a> Chain<'a> {
     }
 
     /// Keeps rows for the next message to a leaf.
-    pub fn hold(&self, address: &str, output: SmallOutput) {
-        self.held.lock().entry(address.to_owned()).or_default().push(output);
+    pub fn hold(&self, address: &str, output: SmallOutput, leg: Leg) {
+        if leg == Leg::Bypass && output.chunk.is_empty() {
+            return;
+        }
+        let mut held = self.held.lock();
+        held.has_bypass |= leg == Leg::Bypass;
+        let outputs = if leg == Leg::ToRelay { &mut held.for_relays } else { &mut held.for_receivers };
+        outputs.entry(address.to_owned()).or_default().push(output);
     }
 
     /// Sends what it holds.
     pub fn send(&self) -> Result<()> {
         let held = std::mem::take(&mut *self.held.lock());
-        for (address, outputs) in held {
+        self.deliver(held.for_receivers)?;
+        if held.has_bypass {
+            self.confirm()?;
+        }
+        self.deliver(held.for_relays)
+    }
+
+    fn deliver(&self, outputs: Outputs) -> Result<()> {
+        for (address, outputs) in outputs {
             self.sent.lock().push(self.query.peer(&address)?.deliver(self.query.number(), outputs));
         }
         Ok(())
@@ -50,6 +84,9 @@ impl<'a> Chain<'a> {
 
     /// Waits for the rows of other leaves.
     pub fn wait_for(&self, awaited: &[Awaited]) -> Result<()> {
+        if self.query.has_received(awaited, Duration::ZERO) {
+            return Ok(());
+        }
         self.send()?;
         while !self.query.has_received(awaited, POLL) {
             if self.query.is_cancelled() {

@@ -1,22 +1,25 @@
 //! Where the rows of a fragment go: to its caller, to all leaves, or each to the leaf that its keys belong to.
 
+pub(crate) mod relay;
+
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use rayon::prelude::*;
 use stoa_rpc::ipc::{RowForm, write_rows};
-use stoa_rpc::leaf::{Delivery, FragmentRequest, RowDestination, SmallOutput};
+use stoa_rpc::leaf::{Delivery, FragmentRequest, Routing, RowDestination, SmallOutput};
 use stoa_rpc::{ChunkSink, Failure, Result};
 
-use crate::chain::Chain;
+use self::relay::Relayed;
+use crate::chain::{Chain, Leg};
 use crate::outbox::{Outbox, Receiver};
 use crate::query::Query;
 use crate::received::Incoming;
-use crate::routes::Routes;
+use crate::routes::{Routes, Sampling, malformed};
 use crate::write::WriteSink;
 
-/// Batches of fewer rows are shuffled together with the next one.
-const SHUFFLED: usize = 1024;
+/// Batches are split together until they have this many rows per leaf, because each part has a fixed cost.
+const ROWS_PER_PART: usize = 512;
 /// Batches that each worker splits before their rows are sent.
 const SPLIT: usize = 64;
 /// Bytes up to which the only chunk for a leaf goes there together with those of other fragments.
@@ -40,7 +43,54 @@ enum Kind<'a> {
         here: Option<usize>,
         own: Incoming,
         outbox: Outbox<'a>,
+        kept_keys: Option<Box<Incoming>>,
     },
+    Relayed(Box<Relayed<'a>>),
+}
+
+/// The chain that takes small outputs, if the fragment is in one.
+type InChain<'a> = Option<(&'a Chain<'a>, Leg)>;
+
+impl<'a> Kind<'a> {
+    /// Delivers to the receivers of a fragment, under the number of its destination or under `renumbered`.
+    fn exchange(
+        query: &'a Arc<Query>,
+        fragment: &FragmentRequest,
+        renumbered: Option<u32>,
+        chain: InChain<'a>,
+    ) -> Result<Kind<'a>> {
+        match &fragment.destination {
+            RowDestination::Leaves { number, addresses } => {
+                Ok(Kind::copies(query, renumbered.unwrap_or(*number), addresses, chain))
+            }
+            RowDestination::Shuffle { number, keys, addresses, owners } => {
+                let (number, here) = (renumbered.unwrap_or(*number), addresses.iter().position(|address| query.is_here(address)));
+                let sampling = if query.context().settings.always_shuffle { Sampling::FORCED } else { Sampling::DEFAULT };
+                let receivers = addresses.iter().map(|address| Receiver::Leaves(vec![way(query, number, address, chain)]));
+                let kept_keys = if let Routing::Skewed { kept_keys, .. } = fragment.routing { kept_keys } else { None };
+                Ok(Kind::Shuffle {
+                    routes: Routes::new(keys, owners, addresses.len())?.with_routing(fragment.routing, here, sampling)?,
+                    here,
+                    own: Incoming::new(query.clone(), number),
+                    outbox: Outbox::new(query.workers(), receivers.collect()),
+                    kept_keys: kept_keys.map(|number| Box::new(Incoming::new(query.clone(), number))),
+                })
+            }
+            _ => Err(malformed("its rows do not go to leaves")),
+        }
+    }
+
+    fn copies(query: &'a Arc<Query>, number: u32, addresses: &[String], chain: InChain<'a>) -> Kind<'a> {
+        let others = addresses.iter().filter(|address| !query.is_here(address));
+        let others: Vec<_> = others.map(|address| way(query, number, address, chain)).collect();
+        let own = (others.len() < addresses.len()).then(|| Incoming::new(query.clone(), number));
+        Kind::Copies(own, (!others.is_empty()).then(|| Outbox::new(query.workers(), vec![Receiver::Leaves(others)])))
+    }
+}
+
+fn way<'a>(query: &'a Query, number: u32, address: &str, chain: InChain<'a>) -> Box<dyn Delivery + 'a> {
+    let chain = chain.filter(|_| !query.is_here(address));
+    Box::new(Way { query, number, address: address.to_owned(), chain, first: vec![], open: None })
 }
 
 impl<'a> Destination<'a> {
@@ -51,33 +101,15 @@ impl<'a> Destination<'a> {
         caller: &'a mut dyn ChunkSink,
         chain: Option<&'a Chain<'a>>,
     ) -> Result<Destination<'a>> {
-        let way = |number, address: &String| -> Box<dyn Delivery + 'a> {
-            Box::new(Way {
-                query,
-                number,
-                address: address.clone(),
-                chain: chain.filter(|_| !query.is_here(address)),
-                first: vec![],
-                open: None,
-            })
-        };
         let outbox = |receivers| Outbox::new(query.workers(), receivers);
         let form = if fragment.packed { RowForm::Packed } else { RowForm::Codes };
         let kind = match &fragment.destination {
             RowDestination::Write { write, step } => Kind::Write(WriteSink::new(query, *write, *step)?),
             RowDestination::Caller if fragment.codes => Kind::Copies(None, Some(outbox(vec![Receiver::Caller(caller, form)]))),
             RowDestination::Caller => Kind::Stream(caller, form, 0),
-            RowDestination::Leaves { number, addresses } => {
-                let others = addresses.iter().filter(|address| !query.is_here(address));
-                let others: Vec<_> = others.map(|address| way(*number, address)).collect();
-                let own = (others.len() < addresses.len()).then(|| Incoming::new(query.clone(), *number));
-                Kind::Copies(own, (!others.is_empty()).then(|| outbox(vec![Receiver::Leaves(others)])))
-            }
-            RowDestination::Shuffle { number, keys, addresses, owners } => Kind::Shuffle {
-                routes: Routes::new(keys, owners, addresses.len())?,
-                here: addresses.iter().position(|address| query.is_here(address)),
-                own: Incoming::new(query.clone(), *number),
-                outbox: outbox(addresses.iter().map(|address| Receiver::Leaves(vec![way(*number, address)])).collect()),
+            RowDestination::Leaves { .. } | RowDestination::Shuffle { .. } => match fragment.relay.as_ref().zip(chain) {
+                Some((relay, chain)) => Kind::Relayed(Box::new(Relayed::new(query, fragment, relay, chain)?)),
+                None => Kind::exchange(query, fragment, None, chain.map(|chain| (chain, Leg::Awaited)))?,
             },
         };
         Ok(Destination { query, kind })
@@ -105,10 +137,11 @@ impl<'a> Destination<'a> {
                 pieces.try_for_each(|piece| check().and_then(|()| outbox.put(0, piece)))?;
                 outbox.send()
             }
-            Kind::Shuffle { routes, here, own, outbox } => {
+            Kind::Relayed(relayed) => relayed.take(batches),
+            Kind::Shuffle { routes, here, own, outbox, .. } => {
                 for piece in pieces {
                     check()?;
-                    let groups: Vec<&[RecordBatch]> = piece.chunk_by(|a, _| a.num_rows() < SHUFFLED).collect();
+                    let groups = groups_of(piece, ROWS_PER_PART * routes.leaves());
                     let split: Result<Vec<_>> = match groups[..] {
                         [only] => routes.split(only).map(|parts| vec![parts]),
                         _ => workers.install(|| {
@@ -130,11 +163,28 @@ impl<'a> Destination<'a> {
             Kind::Write(sink) => return sink.finish(),
             Kind::Stream(.., sent) => return Ok(sent),
             Kind::Copies(own, outbox) => (own, outbox),
-            Kind::Shuffle { own, outbox, .. } => (Some(own), Some(outbox)),
+            Kind::Relayed(relayed) => return relayed.finish(),
+            Kind::Shuffle { routes, own, outbox, kept_keys, .. } => {
+                if let Some(mut kept_keys) = kept_keys {
+                    kept_keys.take(&routes.kept_keys()?)?;
+                    kept_keys.finish()?;
+                }
+                (Some(own), Some(outbox))
+            }
         };
         own.into_iter().try_for_each(|mut own| own.finish())?;
         outbox.map_or(Ok(0), Outbox::finish)
     }
+}
+
+/// Consecutive batches with at least so many rows, and the rest.
+fn groups_of(batches: &[RecordBatch], rows: usize) -> Vec<&[RecordBatch]> {
+    let mut pending = 0;
+    let is_last = |batch: &RecordBatch| {
+        pending = if pending >= rows { 0 } else { pending } + batch.num_rows();
+        pending >= rows
+    };
+    batches.split_inclusive(is_last).collect()
 }
 
 /// The way to a query on another leaf. It is opened with the first rows that no chain takes: many a fragment has few or none for it.
@@ -142,7 +192,7 @@ struct Way<'a> {
     query: &'a Query,
     number: u32,
     address: String,
-    chain: Option<&'a Chain<'a>>,
+    chain: InChain<'a>,
     /// A small chunk, which the chain gets unless another one follows.
     first: Vec<u8>,
     open: Option<Box<dyn Delivery>>,
@@ -181,8 +231,8 @@ impl Delivery for Way<'_> {
     fn finish(&mut self) -> Result<()> {
         match (&mut self.open, self.chain) {
             (Some(open), _) => open.finish()?,
-            (None, Some(chain)) => {
-                chain.hold(&self.address, SmallOutput { number: self.number, chunk: std::mem::take(&mut self.first) });
+            (None, Some((chain, leg))) => {
+                chain.hold(&self.address, SmallOutput { number: self.number, chunk: std::mem::take(&mut self.first) }, leg);
             }
             (None, None) => {}
         }

@@ -11,7 +11,7 @@ use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_exec::context::profile::Profile;
 use stoa_exec::scheduler::Workers;
-use stoa_exec::{AdmissionPermit, FragmentSink, Progress, QueryContext, stream_fragment_on};
+use stoa_exec::{AdmissionPermit, FragmentSink, Progress, QueryContext, ReceivedRows, stream_fragment_on};
 use stoa_plan::codec::decode;
 use stoa_plan::{FilterId, SubplanKind};
 use stoa_rpc::leaf::{
@@ -20,11 +20,19 @@ use stoa_rpc::leaf::{
 use stoa_rpc::{ChunkSink, Failure, FailureKind, LeafPool, Result};
 
 use crate::chain::Chain;
-use crate::destination::Destination;
+use crate::destination::{Destination, relay};
 use crate::files::WithFiles;
 use crate::received::Arrived;
 use crate::tables::Tables;
 use crate::write::Writes;
+
+/// The rows under one number.
+#[derive(Default)]
+struct Arrivals {
+    senders: Vec<Arc<Arrived>>,
+    /// Waiting fragments are woken when this many senders have delivered.
+    awaited: usize,
+}
 
 /// A query.
 pub(crate) struct Query {
@@ -33,7 +41,7 @@ pub(crate) struct Query {
     context: QueryContext,
     permit: AdmissionPermit,
     /// By the number under which rows were sent.
-    received: Mutex<HashMap<u32, Vec<Arc<Arrived>>>>,
+    received: Mutex<HashMap<u32, Arrivals>>,
     arrival: Condvar,
     /// Of all of its fragments.
     progress: Progress,
@@ -98,16 +106,30 @@ impl Query {
 
     /// Adds rows of another fragment.
     pub fn received(&self, number: u32, rows: Arrived) {
-        self.received.lock().entry(number).or_default().push(Arc::new(rows));
-        self.arrival.notify_all();
+        let mut received = self.received.lock();
+        let arrivals = received.entry(number).or_default();
+        arrivals.senders.push(Arc::new(rows));
+        if arrivals.senders.len() == arrivals.awaited {
+            self.arrival.notify_all();
+        }
     }
 
     /// Whether these rows are here, or come within a time.
     pub fn has_received(&self, awaited: &[Awaited], within: Duration) -> bool {
-        let lacks = |received: &mut HashMap<u32, Vec<_>>| {
-            awaited.iter().any(|rows| received.get(&rows.number).map_or(0, Vec::len) < rows.senders as usize)
+        let lacks = |received: &mut HashMap<u32, Arrivals>| {
+            awaited.iter().any(|rows| {
+                let arrivals = received.entry(rows.number).or_default();
+                arrivals.awaited = rows.senders as usize;
+                arrivals.senders.len() < arrivals.awaited
+            })
         };
         !self.arrival.wait_while_for(&mut self.received.lock(), lacks, within).timed_out()
+    }
+
+    /// The rows of each sender under a number.
+    pub fn rows(&self, number: u32) -> Result<Vec<ReceivedRows>> {
+        let senders = self.received.lock().get(&number).map(|arrivals| arrivals.senders.clone()).unwrap_or_default();
+        senders.iter().map(|sender| sender.rows(&self.workers)).collect()
     }
 
     /// What other fragments sent for one.
@@ -115,8 +137,11 @@ impl Query {
         let mut rows = HashMap::new();
         for subplan in &plan.subplans {
             let SubplanKind::Received(number) = subplan.kind else { continue };
-            let senders = self.received.lock().get(&number).cloned().unwrap_or_default();
-            rows.insert(number, senders.iter().map(|sender| sender.rows(&self.workers)).collect::<Result<_>>()?);
+            let mut senders = self.rows(number)?;
+            for part in fragment.awaited.iter().filter(|part| part.part_of == Some(number)) {
+                senders.append(&mut self.rows(part.number)?);
+            }
+            rows.insert(number, senders);
         }
         let filters = fragment.filters.iter().map(|filter| Ok((FilterId(filter.id), Arc::new(key_set(filter)?))));
         Ok(stoa_exec::Received { rows, filters: filters.collect::<Result<_>>()? })
@@ -125,9 +150,16 @@ impl Query {
     /// Runs the chain of a fragment, then the fragment.
     fn run_all(self: &Arc<Self>, fragment: &FragmentRequest, sink: &mut dyn ChunkSink) -> Result<RunProfile> {
         let chain = Chain::new(self);
-        let earlier = |earlier| self.counted(|| self.run(earlier, Destination::new(self, earlier, sink, Some(&chain))?, &chain));
-        let profiles: Vec<RunProfile> = fragment.chain.iter().map(earlier).collect::<Result<_>>()?;
-        chain.send()?;
+        let (mut profiles, mut forwarded) = (vec![], 0);
+        for (at, earlier) in fragment.chain.iter().enumerate() {
+            // Fragments that need not wait run first, so that their outputs share messages.
+            if !self.has_received(&earlier.awaited, Duration::ZERO) {
+                relay::forward(self, &fragment.chain[forwarded..at], &chain)?;
+                forwarded = at;
+            }
+            profiles.push(self.counted(|| self.run(earlier, Destination::new(self, earlier, sink, Some(&chain))?, &chain))?);
+        }
+        relay::forward(self, &fragment.chain[forwarded..], &chain)?;
         let last = if fragment.plan.is_empty() && !profiles.is_empty() {
             RunProfile::default()
         } else {
@@ -140,9 +172,7 @@ impl Query {
     fn run(&self, fragment: &FragmentRequest, mut to: Destination<'_>, chain: &Chain<'_>) -> Result<RunProfile> {
         let plan = decode(&fragment.plan).map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
         // The query counts as running meanwhile: another call of it may be making these rows.
-        if !fragment.awaited.is_empty() {
-            chain.wait_for(&fragment.awaited)?;
-        }
+        chain.wait_for(&fragment.awaited)?;
         let received = self.received_for(&plan, fragment)?;
         let tables = WithFiles::new(&self.tables, &fragment.files, &self.folders, &self.context.cancel)?;
         let codes = to.takes_codes();

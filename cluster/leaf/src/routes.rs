@@ -1,12 +1,18 @@
 //! Which leaf each row of a shuffle goes to.
 
+mod frequent;
+
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, RecordBatch};
-use arrow::datatypes::{Float32Type, Float64Type};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use arrow::datatypes::{Float32Type, Float64Type, UInt32Type};
 use stoa_columnstore::{ShardHasher, partition_of};
 use stoa_exec::batch::codes::{in_one_batch, rows_by_part};
+use stoa_rpc::leaf::Routing;
 use stoa_rpc::{Failure, FailureKind, Result};
+
+use self::frequent::FrequentKeys;
+pub(crate) use self::frequent::Sampling;
 
 /// From a row's keys to its leaf, by the partition that their hash has.
 pub(crate) struct Routes {
@@ -15,6 +21,14 @@ pub(crate) struct Routes {
     owners: Vec<u32>,
     leaves: u32,
     hasher: ShardHasher,
+    rule: Rule,
+}
+
+/// A [`Routing`] with its state.
+enum Rule {
+    Hashed,
+    Skewed { here: u32, nulls: bool, frequent: Option<Box<FrequentKeys>> },
+    Addressed,
 }
 
 impl Routes {
@@ -24,17 +38,55 @@ impl Routes {
         if keys.is_empty() || owners.is_empty() || owners.iter().any(|owner| *owner >= leaves) {
             return Err(malformed("it has no keys, or targets an unknown leaf"));
         }
-        Ok(Routes { keys, owners: owners.to_vec(), leaves, hasher: ShardHasher::default() })
+        Ok(Routes { keys, owners: owners.to_vec(), leaves, hasher: ShardHasher::default(), rule: Rule::Hashed })
+    }
+
+    /// The same leaves with another routing. `here` is the position of this leaf.
+    pub fn with_routing(self, routing: Routing, here: Option<usize>, sampling: Sampling) -> Result<Routes> {
+        let rule = match routing {
+            Routing::Hashed => Rule::Hashed,
+            Routing::Addressed => Rule::Addressed,
+            Routing::Skewed { nulls, kept_keys } => Rule::Skewed {
+                here: here.ok_or_else(|| malformed("it keeps rows on a leaf that is not a receiver"))? as u32,
+                nulls,
+                frequent: kept_keys.map(|_| Box::new(FrequentKeys::new(sampling, self.leaves as usize))),
+            },
+        };
+        Ok(Routes { rule, ..self })
+    }
+
+    pub fn leaves(&self) -> usize {
+        self.leaves as usize
+    }
+
+    /// The frequent keys whose rows stayed, each with the position of this leaf.
+    pub fn kept_keys(&self) -> Result<Vec<RecordBatch>> {
+        let Rule::Skewed { here, frequent: Some(frequent), .. } = &self.rule else { return Ok(vec![]) };
+        frequent.kept(*here).map_err(|error| malformed(&error))
     }
 
     /// The rows of some batches for each leaf.
     pub fn split(&self, batches: &[RecordBatch]) -> Result<Vec<RecordBatch>> {
-        let all = in_one_batch(batches)?;
+        let mut all = in_one_batch(batches)?;
         let key =
             |key: &usize| all.columns().get(*key).map(with_one_nan).ok_or_else(|| malformed("its key column does not exist"));
         let keys: Vec<ArrayRef> = self.keys.iter().map(key).collect::<Result<_>>()?;
-        let owners = &self.owners[..];
-        let leaves: Vec<u32> = self.hasher.hashes(&keys).iter().map(|hash| owners[partition_of(*hash, owners.len())]).collect();
+        if let Rule::Addressed = self.rule {
+            let leaves = keys[0].as_primitive_opt::<UInt32Type>().map(|leaves| &leaves.values()[..]);
+            let leaves = leaves.filter(|leaves| leaves.iter().all(|leaf| *leaf < self.leaves));
+            all.remove_column(self.keys[0]);
+            return Ok(rows_by_part(&all, leaves.ok_or_else(|| malformed("a row targets an unknown leaf"))?, self.leaves)?);
+        }
+        let (owners, hashes) = (&self.owners[..], self.hasher.hashes(&keys));
+        let mut leaves: Vec<u32> = hashes.iter().map(|hash| owners[partition_of(*hash, owners.len())]).collect();
+        if let Rule::Skewed { here, nulls, frequent } = &self.rule {
+            for valid in keys.iter().filter(|_| *nulls).filter_map(Array::logical_nulls) {
+                (!valid.inner()).set_indices().for_each(|row| leaves[row] = *here);
+            }
+            if let Some(frequent) = frequent {
+                frequent.keep(&keys, &hashes, &mut leaves, *here).map_err(|error| malformed(&error))?;
+            }
+        }
         Ok(rows_by_part(&all, &leaves, self.leaves)?)
     }
 }
@@ -49,7 +101,7 @@ fn with_one_nan(key: &ArrayRef) -> ArrayRef {
     }
 }
 
-fn malformed(why: &(impl std::fmt::Display + ?Sized)) -> Failure {
+pub(crate) fn malformed(why: &(impl std::fmt::Display + ?Sized)) -> Failure {
     Failure::new(FailureKind::Fatal, format!("a shuffle is malformed: {why}"))
 }
 

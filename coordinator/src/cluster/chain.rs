@@ -2,10 +2,14 @@
 //! place of a round trip for each exchange.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use stoa_exec::{Destination, Fragment};
+use arrow::array::RecordBatch;
+use stoa_exec::{Destination, Fragment, row_bytes};
 use stoa_plan::SubplanKind;
-use stoa_rpc::leaf::{Awaited, FilterMembers, FragmentRequest, MAX_CHAIN};
+use stoa_plan::distribute::{Net, relay_limit};
+use stoa_rpc::ipc::{CHUNK_BYTES, RowForm, write_rows};
+use stoa_rpc::leaf::{Awaited, FilterMembers, FragmentRequest, MAX_CHAIN, Relay};
 
 /// Bytes of requests from which on a chain goes out by itself.
 const MOST_BYTES: usize = 16 << 20;
@@ -15,19 +19,65 @@ const MOST_BYTES: usize = 16 << 20;
 pub(super) struct Chain {
     /// For each fragment, the requests for the first so many leaves.
     requests: Vec<Vec<FragmentRequest>>,
-    /// How many leaves deliver the rows under a number, of all chains of the query.
-    senders: HashMap<u32, u32>,
+    /// The deliveries that make up the rows under a number, of all chains of the query.
+    deliveries: HashMap<u32, Vec<Awaited>>,
+    /// The leaf that relays the latest exchanges, and their numbers. Exchanges that do not depend on each other share its messages.
+    relay: Option<(String, Vec<u32>)>,
+    /// How many exchanges have been relayed.
+    relayed: u32,
 }
 
 impl Chain {
-    /// Adds a fragment with the requests for its leaves.
-    pub fn push(&mut self, fragment: &Fragment, requests: Vec<FragmentRequest>) {
-        self.senders.extend(match fragment.destination {
-            Destination::Caller | Destination::Client | Destination::Write { .. } => None,
-            Destination::Stay(number) => Some((number, 1)),
-            Destination::Leaves(number) | Destination::Shuffle { number, .. } => Some((number, requests.len() as u32)),
-        });
+    /// Adds a fragment with the requests for its leaves. `net` is `None` if they cannot relay rows.
+    pub fn push(&mut self, fragment: &Fragment, mut requests: Vec<FragmentRequest>, leaves: &[&String], net: Option<Net>) {
+        let senders = requests.len() as u32;
+        let from = |number, senders| Awaited { number, senders, part_of: None };
+        match fragment.destination {
+            Destination::Caller | Destination::Client | Destination::Write { .. } => {}
+            Destination::Stay(number) => self.expect(number, [from(number, 1)]),
+            Destination::SkewedShuffle { number, .. } => self.expect(number, [from(number, senders)]),
+            Destination::Leaves(number) | Destination::Shuffle { number, .. } | Destination::Addressed { number, .. } => {
+                let is_broadcast = matches!(fragment.destination, Destination::Leaves(_));
+                if let Some(max_bytes) =
+                    net.filter(|_| senders > 1).and_then(|net| relay_limit(&fragment.query, is_broadcast, net))
+                {
+                    // The executor counts its numbers up from those of the plan.
+                    self.relayed += 1;
+                    let direct = u32::MAX - 2 * self.relayed;
+                    let address = self.relay_for(number, &requests[0], leaves);
+                    let relay = Relay { address, senders, collected: direct + 1, max_bytes, direct };
+                    requests.iter_mut().for_each(|request| request.relay = Some(relay.clone()));
+                    self.expect(number, [from(number, 1), from(direct, 0)]);
+                } else {
+                    self.expect(number, [from(number, senders)]);
+                }
+            }
+        }
+        match fragment.destination {
+            Destination::Addressed { number, extends, .. } => {
+                self.expect(number, self.deliveries.get(&extends).cloned().unwrap_or_default())
+            }
+            Destination::SkewedShuffle { kept_keys: Some(number), .. } => self.expect(number, [from(number, 1)]),
+            _ => {}
+        }
         self.requests.push(requests);
+    }
+
+    /// Adds deliveries to the rows under a number.
+    fn expect(&mut self, number: u32, deliveries: impl IntoIterator<Item = Awaited>) {
+        let part = |delivery: Awaited| Awaited { part_of: (delivery.number != number).then_some(number), ..delivery };
+        self.deliveries.entry(number).or_default().extend(deliveries.into_iter().map(part));
+    }
+
+    /// Chooses the relay of an exchange by its plan: different queries spread the load, and a repeated one reuses its connections.
+    fn relay_for(&mut self, number: u32, request: &FragmentRequest, leaves: &[&String]) -> String {
+        self.relay.take_if(|(_, numbers)| request.awaited.iter().any(|rows| numbers.contains(&rows.number)));
+        let (address, numbers) = self.relay.get_or_insert_with(|| {
+            let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&request.plan);
+            (leaves[hash as usize % leaves.len()].clone(), vec![])
+        });
+        numbers.push(number);
+        address.clone()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -42,10 +92,10 @@ impl Chain {
     /// The rows of chains that a fragment reads.
     pub fn awaited(&self, fragment: &Fragment) -> Vec<Awaited> {
         let awaited = fragment.query.subplans.iter().filter_map(|subplan| match subplan.kind {
-            SubplanKind::Received(number) => Some(Awaited { number, senders: *self.senders.get(&number)? }),
+            SubplanKind::Received(number) => self.deliveries.get(&number),
             _ => None,
         });
-        awaited.collect()
+        awaited.flatten().copied().collect()
     }
 
     /// Moves the fragments into the requests for leaves, and adds requests for those that have none: how many leaves run each fragment.
@@ -65,4 +115,16 @@ fn bytes(request: &FragmentRequest) -> usize {
         FilterMembers::Bits(words) | FilterMembers::Bloom(words) => size_of_val(&words[..]),
     });
     request.plan.len() + request.files.len() + filters.sum::<usize>()
+}
+
+/// Rows as one chunk, if they are few. It takes one call per leaf, where a stream takes three.
+pub(super) fn small_output(batches: &[RecordBatch]) -> stoa_rpc::Result<Option<Vec<u8>>> {
+    let mut chunks = vec![];
+    if batches.iter().map(row_bytes).sum::<usize>() <= CHUNK_BYTES / 4 {
+        write_rows(batches, RowForm::Packed, &mut |chunk| {
+            chunks.push(chunk);
+            Ok(())
+        })?;
+    }
+    Ok(chunks.pop().filter(|_| chunks.is_empty()))
 }

@@ -16,13 +16,15 @@ use stoa_exec::context::profile::Profile;
 use stoa_exec::scheduler::blocking;
 use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
+use stoa_plan::distribute::Net;
 use stoa_rpc::ipc::write_rows;
 use stoa_rpc::leaf::{
-    Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QueryLimits, QuerySetup, RowDestination, common_form,
+    Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QueryLimits, QuerySetup, Routing, RowDestination,
+    SmallOutput, common_form,
 };
 use stoa_rpc::{Failure, FailureKind, Gather, RemoteProgress, Running};
 
-use super::chain::Chain;
+use super::chain::{Chain, small_output};
 use super::read_time::ReadTime;
 use super::reader::Reader;
 use super::transaction::Participants;
@@ -214,6 +216,11 @@ impl QueryOnLeaves<'_> {
             awaited: self.chain.lock().awaited(fragment),
             codes,
             packed: true,
+            routing: match fragment.destination {
+                Destination::SkewedShuffle { nulls, kept_keys, .. } => Routing::Skewed { nulls, kept_keys },
+                Destination::Addressed { .. } => Routing::Addressed,
+                _ => Routing::Hashed,
+            },
             ..FragmentRequest::default()
         };
         let leaves = if fragment.once { 1 } else { addresses.len() };
@@ -283,7 +290,10 @@ impl QueryOnLeaves<'_> {
             Destination::Write { write, step } => RowDestination::Write { write: *write, step: *step },
             Destination::Stay(number) => RowDestination::Leaves { number: *number, addresses: addresses(&leaves[place..=place]) },
             Destination::Leaves(number) => RowDestination::Leaves { number: *number, addresses: addresses(leaves) },
-            Destination::Shuffle { number, keys } => {
+            Destination::Addressed { number, leaf, .. } => {
+                self.destination(&Destination::Shuffle { number: *number, keys: vec![*leaf] }, leaves, place)
+            }
+            Destination::Shuffle { number, keys } | Destination::SkewedShuffle { number, keys, .. } => {
                 let place = |master: &Option<String>| leaves.iter().position(|leaf| Some(*leaf) == master.as_ref());
                 // A partition that the query does not read: what would meet its rows may be anywhere, but all of it in one place.
                 let owner = |(ordinal, master)| place(master).unwrap_or(ordinal % leaves.len().max(1)) as u32;
@@ -365,13 +375,15 @@ impl Fragments for QueryOnLeaves<'_> {
         let _waits = blocking();
         let leaves = self.leaves(ctx)?;
         let requests = self.requests(fragment, &addresses(&leaves), true)?;
-        let mut chain = self.chain.lock();
-        if chain.is_full() || !leaves.iter().all(|leaf| leaf.service.runs_chains()) {
-            drop(chain);
+        if !leaves.iter().all(|leaf| leaf.service.runs_chains()) {
             return self.run_to_leaves(requests, ctx);
         }
-        chain.push(fragment, requests);
-        Ok(Profile::default())
+        let is_full = self.chain.lock().is_full();
+        let earlier = if is_full { self.run_to_leaves(vec![], ctx)? } else { Profile::default() };
+        let can_relay = self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1;
+        let net = Net { leaves: leaves.len(), always_shuffle: ctx.settings.always_shuffle };
+        self.chain.lock().push(fragment, requests, &addresses(&leaves), can_relay.then_some(net));
+        Ok(earlier)
     }
 
     fn run_deferred(&self, ctx: &QueryContext) -> stoa_exec::Result<Vec<Profile>> {
@@ -383,6 +395,12 @@ impl Fragments for QueryOnLeaves<'_> {
         ctx.cancel.check()?;
         let leaves = self.leaves(ctx)?;
         let give = || {
+            if let Some(chunk) = small_output(batches)?.filter(|_| leaves.iter().all(|leaf| leaf.service.runs_chains())) {
+                let deliver =
+                    |leaf: &OneLeaf| leaf.service.deliver(self.number(), vec![SmallOutput { number, chunk: chunk.clone() }]);
+                let sent: Vec<_> = leaves.iter().map(|leaf| (&leaf.address, deliver(leaf))).collect();
+                return all_or_worst(sent.into_iter().map(|(address, arrived)| arrived().map_err(|e| at(address, e))));
+            }
             let open = |leaf: &OneLeaf| leaf.service.receive(self.number(), number);
             let mut deliveries = leaves.iter().map(open).collect::<Result<Vec<_>, _>>()?;
             write_rows(batches, common_form(&mut deliveries)?, &mut |chunk| {

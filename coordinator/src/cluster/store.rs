@@ -26,6 +26,15 @@ use super::fragments::{at, in_parallel};
 use super::load::ClusterRows;
 use super::transaction::ClusterTransaction;
 
+/// The statistics of the tables that a session sees.
+struct Statistics<'a>(&'a Cluster);
+
+impl stoa_plan::StatisticsSource for Statistics<'_> {
+    fn table(&self, name: &str) -> Option<TableStatistics> {
+        self.0.statistics(name)
+    }
+}
+
 impl Store for Cluster {
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
         match self.elsewhere(name) {
@@ -233,7 +242,7 @@ impl Store for Cluster {
         if self.shared.admin.catalog().feature_level < stoa_catalog::FeatureLevel::V1 {
             return distribute::distribute_over_old_leaves(query, self.net());
         }
-        distribute::distribute_over_leaves(query, self.net())
+        distribute::distribute_with_statistics(query, self.net(), &Statistics(self))
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {

@@ -1,7 +1,8 @@
 //! Decides whether a query runs on the calling thread, because waking a worker would take longer than its work.
 
-use stoa_plan::{Node, Plan, Query, Scan};
+use stoa_plan::{Node, Plan, Query, Scan, SubplanKind};
 
+use crate::context::held::{Held, rows};
 use crate::operators::scan::{Effort, ScanInput, ScanSource};
 use crate::pipeline::run::SMALL_SOURCE;
 use crate::query::executor::Executor;
@@ -13,7 +14,8 @@ impl Executor<'_> {
     /// Whether the query is certain to process few rows. If that is due to indexes or zone maps, its scans become selective.
     pub fn plan_inline(&mut self, query: &Query) -> bool {
         let mut selective = false;
-        let inline = self.leaves.is_none() && query.subplans.is_empty() && self.most_rows(&query.root, &mut selective).is_some();
+        let only_receives = query.subplans.iter().all(|subplan| matches!(subplan.kind, SubplanKind::Received(_)));
+        let inline = self.leaves.is_none() && only_receives && self.most_rows(&query.root, &mut selective).is_some();
         self.selective = inline && selective;
         inline
     }
@@ -27,6 +29,10 @@ impl Executor<'_> {
             | Node::Project { input, .. }
             | Node::Limit { input, .. }
             | Node::Exchange { input, .. } => return rows_of(input),
+            Node::SubplanScan(scan) => {
+                let batches = &self.shared.get(&scan.subplan)?.batches;
+                (!batches.iter().any(Held::is_on_disk)).then(|| rows(batches))?
+            }
             Node::Values(values) => values.rows.len(),
             Node::Join(join) => (rows_of(&join.left)? + 1) * (rows_of(&join.right)? + 1),
             Node::Aggregate(aggregate) => rows_of(&aggregate.input)?.max(1) * aggregate.grouping_sets.len().max(1),

@@ -24,6 +24,7 @@ pub(crate) mod required;
 pub(crate) mod rounds;
 mod scan;
 mod sent;
+mod skew;
 pub(crate) mod small;
 pub(crate) mod sort;
 pub(crate) mod stream;

@@ -4,7 +4,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType as Arrow, SchemaRef};
 use stoa_plan::Field;
 
-use crate::batch::codes::{ReceivedBytes, are_codes, repeats_entries};
+use crate::batch::codes::{ReceivedBytes, are_codes, repeats_entries, with_columns};
 use crate::context::held::{Held, Rows};
 use crate::{Batch, Bounds, Error, Layout, QueryContext, Reservation, Result};
 
@@ -38,6 +38,18 @@ impl ReceivedRows {
     #[must_use]
     pub fn in_memory(&self) -> &[RecordBatch] {
         &self.in_memory
+    }
+
+    /// All of them, including those on disk. The caller knows that they are few.
+    ///
+    /// # Errors
+    /// If the disk cannot be read.
+    pub fn load(mut self) -> Result<Vec<RecordBatch>> {
+        for stored in &self.on_disk {
+            let Batch { columns, rows } = stored.rows.load()?;
+            self.in_memory.push(with_columns(&stored.schema, columns, rows)?);
+        }
+        Ok(self.in_memory)
     }
 
     /// Adds further rows of the sender.

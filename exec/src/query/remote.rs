@@ -76,6 +76,26 @@ pub enum Destination {
         /// Positions among the fragment's columns.
         keys: Vec<u32>,
     },
+    /// As `Shuffle`, but some rows stay on their leaf.
+    SkewedShuffle {
+        /// The number.
+        number: u32,
+        /// Positions among the fragment's columns.
+        keys: Vec<u32>,
+        /// Rows with a NULL key stay.
+        nulls: bool,
+        /// Rows with frequent keys stay. Each leaf receives these keys and its position under this number.
+        kept_keys: Option<u32>,
+    },
+    /// Each to the leaf that one of its columns names.
+    Addressed {
+        /// The number.
+        number: u32,
+        /// The column with the position of the leaf. It is not sent.
+        leaf: u32,
+        /// Readers of `number` also get the rows of this number.
+        extends: u32,
+    },
 }
 
 /// The leaves that have a query's partitions, and run its fragments.

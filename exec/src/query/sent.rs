@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 
+use stoa_plan::distribute::is_in_place;
 use stoa_plan::distribute::shared::{keeps, kept};
 use stoa_plan::{
     ColumnId, ExchangeKind, Expr, Field, Node, NodeId, Plan, Query, Side, Subplan, SubplanKind, SubplanScan, Values,
@@ -15,11 +16,11 @@ use crate::context::held::{Held, Rows};
 use crate::query::executor::Executor;
 use crate::query::outer_filters::FilterSource;
 use crate::query::record_batches;
-use crate::query::remote::{Destination, Fragment, Leaves, of_leaves};
+use crate::query::remote::{Destination, Leaves, of_leaves};
 use crate::{Error, Result};
 
 /// The number of nodes that run beside those of the plan, and that EXPLAIN does not show.
-const UNSHOWN: NodeId = NodeId(u32::MAX);
+pub(super) const UNSHOWN: NodeId = NodeId(u32::MAX);
 
 /// Rows that leaves have been sent, or will be by a deferred fragment.
 #[derive(Default)]
@@ -29,6 +30,8 @@ pub(super) struct Sent {
     plans: Vec<SentPlan>,
     /// Columns of shuffles that all leaves have as a whole.
     keys: HashMap<(NodeId, ColumnId), KnownRows>,
+    /// The number of the frequent keys that each leaf kept, by the number of a skewed shuffle.
+    pub kept_keys: HashMap<u32, u32>,
 }
 
 struct SentPlan {
@@ -42,19 +45,19 @@ struct SentPlan {
 /// Rows that leaves have under a number: their columns, and those that an exchange reads under its names.
 #[derive(Clone)]
 pub(super) struct KnownRows {
-    number: u32,
-    fields: Vec<Field>,
-    columns: Vec<(ColumnId, Field)>,
+    pub number: u32,
+    pub fields: Vec<Field>,
+    pub columns: Vec<(ColumnId, Field)>,
 }
 
 impl KnownRows {
     /// All columns, under their own names.
-    fn whole(number: u32, fields: Vec<Field>) -> KnownRows {
+    pub fn whole(number: u32, fields: Vec<Field>) -> KnownRows {
         KnownRows { number, columns: fields.iter().map(|field| (field.id, field.clone())).collect(), fields }
     }
 
     /// A scan of them, in a fragment with these subplans.
-    fn scan(self, subplans: &mut Vec<Subplan>) -> Node {
+    pub fn scan(self, subplans: &mut Vec<Subplan>) -> Node {
         if !subplans.iter().any(|subplan| subplan.kind == SubplanKind::Received(self.number)) {
             let plan = Plan::new(Node::Values(Values { fields: self.fields, rows: vec![] }));
             subplans.push(Subplan { kind: SubplanKind::Received(self.number), plan });
@@ -89,6 +92,11 @@ impl Leaves<'_> {
     /// Takes the exchanges out of a plan: the rows below each are sent first, and read where it was.
     pub(super) fn cut(&self, exec: &Executor<'_>, plan: &mut Plan, subplans: &mut Vec<Subplan>) -> Result<()> {
         exec.ctx.cancel.check()?;
+        if let Node::Join(join) = &mut plan.node
+            && let Some(copied) = join.copied_side()
+        {
+            return self.cut_skewed(exec, join, copied, subplans);
+        }
         let kept = kept(plan).and_then(|number| self.kept.lock().get(&number).cloned());
         let rows = match (&plan.node, kept) {
             (Node::Exchange { input, .. }, Some((number, fields))) => {
@@ -146,13 +154,11 @@ impl Leaves<'_> {
         let (mut sent, name) = (self.sent.lock(), (source.exchange, source.key));
         let Some(share) = sent.column(source).filter(|_| !sent.keys.contains_key(&name)) else { return Ok(()) };
         let (output, mut subplans) = (vec![share.columns[0].1.clone()], vec![]);
-        let root = Plan { id: UNSHOWN, ..Plan::new(share.scan(&mut subplans)) };
-        let query = Query { subplans, root, output };
+        let root = Plan::new(share.scan(&mut subplans));
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let fragment = Fragment { query, once: false, only: false, destination: Destination::Leaves(number), filters: vec![] };
-        exec.recorder.add_all(&self.fragments.defer(&fragment, exec.ctx)?);
+        self.defer_unshown(exec, Query { subplans, root, output: output.clone() }, Destination::Leaves(number))?;
         exec.recorder.note(source.exchange, "keys broadcast for a run-time filter".into());
-        sent.keys.insert(name, KnownRows::whole(number, fragment.query.output));
+        sent.keys.insert(name, KnownRows::whole(number, output));
         Ok(())
     }
 
@@ -177,8 +183,14 @@ impl Leaves<'_> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let destination = match &exchange.node {
             Node::Exchange { kind: ExchangeKind::Broadcast, .. } => Destination::Leaves(number),
+            Node::Exchange { kind: ExchangeKind::Shuffle(by), .. } if is_in_place(input, by) => Destination::Stay(number),
             Node::Exchange { kind: ExchangeKind::Shuffle(by), .. } => {
                 Destination::Shuffle { number, keys: positions(by, fields)? }
+            }
+            Node::Exchange { kind: ExchangeKind::SkewedShuffle(by, skew), .. } => {
+                let kept_keys = skew.frequent.then(|| self.next.fetch_add(1, Ordering::Relaxed));
+                self.sent.lock().kept_keys.extend(kept_keys.map(|kept_keys| (number, kept_keys)));
+                Destination::SkewedShuffle { number, keys: positions(by, fields)?, nulls: skew.nulls, kept_keys }
             }
             _ => return Err(Error::Internal("a gather is not below another exchange".into())),
         };

@@ -9,6 +9,8 @@ type Rows = f64;
 type Count = u64;
 /// A number of aggregate calls.
 type Calls = usize;
+/// A number of leaves.
+type Leaves = usize;
 /// An estimated size.
 type Bytes = f64;
 /// The quotient of two quantities with the same unit.
@@ -118,6 +120,20 @@ cost_model! {
     /// The largest lookup whose rows the coordinator writes.
     max_gathered_write: Rows = 1_000.0;
 
+    // Exchanges
+    /// With fewer leaves, a relay saves too few messages to justify its additional hop.
+    min_relay_leaves: Leaves = 8, forced 2;
+    /// The shuffle output of one leaf that a relay forwards in the time of one message.
+    max_relayed_output: Bytes = 16_384.0, forced 256.0;
+    /// The largest broadcast that one leaf sends to all others.
+    max_relayed_broadcast: Bytes = 262_144.0, forced 768.0;
+    /// Estimates are often too high, so a relay is tried up to this multiple of its limit.
+    max_relay_overestimate: Ratio = 4.0, forced f64::INFINITY;
+    /// The rows of one key, as a fraction of a leaf's average input, that a shuffle may send to one leaf.
+    max_leaf_excess: Ratio = 0.25;
+    /// One leaf joins fewer rows faster than their matches can be copied.
+    min_skewed_key: Rows = 50_000.0;
+
     // Distribution of joins
     /// One node joins this many rows as fast as the leaves would after a shuffle.
     max_gathered_join: Rows = 200_000.0;
@@ -133,6 +149,8 @@ cost_model! {
     // Distribution of aggregates
     /// More partial groups are merged on the leaves.
     max_gathered_groups: Rows = 400_000.0;
+    /// The coordinator merges this many partial groups in the time of an additional shuffle.
+    min_merge_saving: Rows = 40_000.0;
     /// The lower threshold for groups that the leaves process further, or that have few rows.
     min_shuffled_groups: Rows = 20_000.0, forced 0.0;
     /// Above this, leaves send rows instead of partial groups.

@@ -21,7 +21,9 @@ mod join_keys;
 pub(crate) mod joins;
 mod limits;
 mod old_leaves;
+mod relays;
 pub mod shared;
+mod skew;
 mod sums;
 #[cfg(test)]
 mod tests;
@@ -32,10 +34,14 @@ use std::mem::discriminant;
 use crate::functions::Function;
 use crate::optimizer::is_volatile;
 use crate::types::KeyColumn;
-use crate::{Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey};
+use crate::{
+    Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey,
+    StatisticsSource,
+};
 use aggregates::{Reader, place_aggregate};
 pub(crate) use hash_key::HashKey;
 pub use old_leaves::distribute_over_old_leaves;
+pub use relays::{is_in_place, relay_limit};
 
 /// The most keys of which leaves make a run-time filter for another fragment: one thread of each does that.
 pub const FILTER_KEYS: usize = 8 << 20;
@@ -98,11 +104,13 @@ struct Placing<'a> {
     always_shuffle: bool,
     /// Run-time filters whose keys will be sent to all leaves, so that they hold below shuffles too.
     sent_filters: &'a [FilterId],
+    /// Present if the leaves support relays and skewed shuffles.
+    statistics: Option<&'a dyn StatisticsSource>,
 }
 
 impl From<Net> for Placing<'_> {
     fn from(Net { leaves, always_shuffle }: Net) -> Self {
-        Placing { leaves, always_shuffle, sent_filters: &[] }
+        Placing { leaves, always_shuffle, sent_filters: &[], statistics: None }
     }
 }
 
@@ -122,23 +130,24 @@ impl Placing<'_> {
 /// Adds exchanges, splits aggregates into phases, numbers the nodes.
 #[must_use]
 pub fn distribute(query: Query) -> Query {
-    distribute_on(query, Net::ONE, false)
+    distribute_on(query, Net::ONE, false, None)
 }
 
 /// `keeps`: leaves may keep rows of shared subplans.
-fn distribute_on(mut query: Query, net: Net, keeps: bool) -> Query {
+fn distribute_on(mut query: Query, net: Net, keeps: bool, statistics: Option<&dyn StatisticsSource>) -> Query {
+    let placing = Placing { statistics, ..net.into() };
     if net.leaves > 1 {
         limits::run(&mut query);
     }
     for at in 0..query.subplans.len() {
-        let (placed, place) = place(query.subplans[at].plan.take(), net.into());
+        let (placed, place) = place(query.subplans[at].plan.take(), placing);
         if keeps && shared::is_kept(&query.subplans[at].kind, &placed, &place, net) {
             shared::keep(&mut query, at, placed, &place);
         } else {
             query.subplans[at].plan = merged(placed, &place);
         }
     }
-    let (placed, place) = place(query.root.take(), net.into());
+    let (placed, place) = place(query.root.take(), placing);
     query.root = merged(placed, &place);
     if net.leaves > 1 {
         sums::run(&mut query);
@@ -178,13 +187,23 @@ fn compute_keys(query: &mut Query) {
 
 /// As [`distribute`], for an engine whose merging fragment is not where the tables are: what it would read of them is gathered.
 #[must_use]
-pub fn distribute_over_leaves(mut query: Query, net: Net) -> Query {
+pub fn distribute_over_leaves(query: Query, net: Net) -> Query {
+    distribute_with(query, net, None)
+}
+
+/// As [`distribute_over_leaves`], with the statistics that reveal skewed keys.
+#[must_use]
+pub fn distribute_with_statistics(query: Query, net: Net, statistics: &dyn StatisticsSource) -> Query {
+    distribute_with(query, net, Some(statistics))
+}
+
+fn distribute_with(mut query: Query, net: Net, statistics: Option<&dyn StatisticsSource>) -> Query {
     join_keys::run(&mut query, net);
     let elsewhere = query.reads_elsewhere();
     if elsewhere {
         query.plans_mut().into_iter().for_each(|plan| databases::gather(plan, net));
     }
-    finish_for_leaves(distribute_on(query, net, !elsewhere), net)
+    finish_for_leaves(distribute_on(query, net, !elsewhere, statistics.filter(|_| !elsewhere)), net)
 }
 
 fn finish_for_leaves(mut query: Query, net: Net) -> Query {
@@ -241,7 +260,7 @@ pub(crate) fn partitioning(plan: &Plan) -> Place {
 pub fn runs_per_partition(plan: &Plan) -> bool {
     match &plan.node {
         Node::Scan(scan) => !scan.reference && !scan.is_external(),
-        Node::Exchange { kind, .. } => matches!(kind, ExchangeKind::Shuffle(_)),
+        Node::Exchange { kind, .. } => kind.shuffle_keys().is_some(),
         _ => plan.inputs().into_iter().any(runs_per_partition),
     }
 }

@@ -1,7 +1,7 @@
 //! The forms that plan version 2 added. Nodes below feature level 1 cannot run them.
 
 use crate::functions::{Function, OperatorFunction};
-use crate::{Expr, Node, Plan, Query};
+use crate::{ExchangeKind, Expr, Node, Plan, Query};
 
 impl Expr {
     pub(crate) fn needs_version_2(&self) -> bool {
@@ -35,6 +35,7 @@ impl Plan {
                 || match &node.node {
                     Node::Aggregate(aggregate) => aggregate.calls.iter().any(|(_, call)| call.ty.is_nested()),
                     Node::Window(window) => window.calls.iter().any(|(_, call)| call.key().is_some()),
+                    Node::Exchange { kind, .. } => matches!(kind, ExchangeKind::SkewedShuffle(..)),
                     _ => false,
                 };
         });

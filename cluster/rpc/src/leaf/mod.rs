@@ -14,7 +14,7 @@ use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::ipc::RowForm;
 pub use crate::query::{
     Awaited, Filter, FilterMembers, FragmentRequest, Freshness, LeafQuery, MAX_CHAIN, NodeProfile, QueryLimits, QuerySetup,
-    RowDestination, RunProfile, SmallOutput,
+    Relay, Routing, RowDestination, RunProfile, SmallOutput,
 };
 use crate::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest,

@@ -5,12 +5,12 @@ use std::time::Duration;
 use capnp::struct_list;
 use stoa_schema::common_capnp::node_profile;
 use stoa_schema::leaf_capnp::{
-    Freshness as SentFreshness, begun, filter, fragment, query, query_limits, query_setup, ran, small_output,
+    Freshness as SentFreshness, awaited, begun, filter, fragment, query, query_limits, query_setup, ran, small_output,
 };
 
 use super::{
-    Awaited, Filter, FilterMembers, FragmentRequest, Freshness, MAX_CHAIN, NodeProfile, QueryLimits, QuerySetup, RowDestination,
-    RunProfile, SmallOutput,
+    Awaited, Filter, FilterMembers, FragmentRequest, Freshness, MAX_CHAIN, NodeProfile, QueryLimits, QuerySetup, Relay, Routing,
+    RowDestination, RunProfile, SmallOutput,
 };
 use crate::messages::read_texts;
 use crate::{Failure, Result};
@@ -119,7 +119,14 @@ pub(crate) fn write_fragment(from: &FragmentRequest, mut to: fragment::Builder<'
         let mut to = awaited.reborrow().get(i);
         to.set_number(rows.number);
         to.set_senders(rows.senders);
+        if let Some(number) = rows.part_of {
+            to.set_part_of(number);
+        }
     }
+    if let Some(relay) = &from.relay {
+        relay.write(to.reborrow().init_relay());
+    }
+    from.routing.write(to.reborrow().init_routing());
     match &from.destination {
         RowDestination::Caller => to.init_destination().set_caller(()),
         RowDestination::Write { write, step } => {
@@ -174,8 +181,18 @@ fn read_one_fragment(from: fragment::Reader<'_>) -> capnp::Result<FragmentReques
     let filters = from.get_filters()?.iter().map(read_filter).collect::<capnp::Result<_>>()?;
     let (plan, files) = (from.get_plan()?.to_vec(), from.get_files()?.to_vec());
     let (codes, packed) = (from.get_codes(), from.get_packed());
-    let awaited = from.get_awaited()?.iter().map(|rows| Awaited { number: rows.get_number(), senders: rows.get_senders() });
-    Ok(FragmentRequest { plan, destination, filters, files, codes, packed, chain: vec![], awaited: awaited.collect() })
+    let awaited = from.get_awaited()?.iter().map(read_awaited).collect::<capnp::Result<_>>()?;
+    let relay = from.has_relay().then(|| Relay::read(from.get_relay()?)).transpose()?;
+    let routing = Routing::read(from.get_routing())?;
+    Ok(FragmentRequest { plan, destination, filters, files, codes, packed, chain: vec![], awaited, relay, routing })
+}
+
+fn read_awaited(from: awaited::Reader<'_>) -> capnp::Result<Awaited> {
+    let part_of = match from.which()? {
+        awaited::Separate(()) => None,
+        awaited::PartOf(number) => Some(number),
+    };
+    Ok(Awaited { number: from.get_number(), senders: from.get_senders(), part_of })
 }
 
 pub(crate) fn write_outputs(from: &[SmallOutput], mut to: struct_list::Builder<'_, small_output::Owned>) {
@@ -348,7 +365,9 @@ mod tests {
                 codes: true,
                 packed: true,
                 chain: vec![],
-                awaited: vec![Awaited { number: 4, senders: 5 }],
+                awaited: vec![Awaited { number: 4, senders: 5, part_of: Some(0) }],
+                relay: Some(Relay { address: "a:1".into(), senders: 2, collected: 6, max_bytes: 7, direct: 8 }),
+                routing: Routing::Skewed { nulls: true, kept_keys: Some(9) },
             };
             let sent = FragmentRequest { chain: vec![sent.clone(), FragmentRequest::default()], ..sent };
             let read =

@@ -2,11 +2,13 @@
 
 pub(crate) mod client;
 pub(crate) mod messages;
+mod routing;
 pub(crate) mod server;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::routing::{Relay, Routing};
 use crate::{ChunkSink, Result, Running};
 
 /// Fragments of a chain at most.
@@ -98,6 +100,10 @@ pub struct FragmentRequest {
     pub chain: Vec<FragmentRequest>,
     /// It begins when these rows have arrived.
     pub awaited: Vec<Awaited>,
+    /// The leaf through which few rows go. Only in a chain.
+    pub relay: Option<Relay>,
+    /// How a shuffle chooses the leaf of a row.
+    pub routing: Routing,
 }
 
 /// Rows of a fragment of a chain.
@@ -107,6 +113,8 @@ pub struct Awaited {
     pub number: u32,
     /// How many leaves deliver them, the receiver included.
     pub senders: u32,
+    /// The fragment reads them with the rows of this number.
+    pub part_of: Option<u32>,
 }
 
 /// All rows that a fragment on one leaf has for another leaf.

@@ -1,6 +1,6 @@
 //! Where groups are made: where their rows are, of shuffled rows, or of the partial groups of leaves, which are shuffled or gathered.
 
-use super::{Place, Placing, can_shuffle, exchange, has_whole_groups, place, project, sums};
+use super::{Place, Placing, can_shuffle, exchange, has_whole_groups, place_for, project, skew, sums};
 use crate::cost::COSTS;
 use crate::optimizer::two_steps::typed_columns;
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
@@ -11,13 +11,15 @@ pub(super) enum Reader<'a> {
     Join,
     /// Window functions that partition them by these columns.
     Window(&'a [ColumnId]),
+    /// An aggregation by these columns, which spread evenly.
+    Aggregate(&'a [ColumnId]),
     Other,
 }
 
 impl Reader<'_> {
-    /// The keys by which groups are best shuffled: those of a window, which then needs no shuffle of its own, or all.
+    /// The keys by which groups are best shuffled: those of the reader, which then needs no shuffle of its own, or all.
     fn keys<'k>(&self, keys: &'k [(Field, Expr)]) -> Option<Vec<&'k (Field, Expr)>> {
-        let Reader::Window(by) = self else { return None };
+        let (Reader::Window(by) | Reader::Aggregate(by)) = self else { return None };
         let key = |id: &ColumnId| keys.iter().find(|(field, key)| field.id == *id && key.as_column().is_some());
         by.iter().map(key).collect::<Option<Vec<_>>>().filter(|keys| !keys.is_empty())
     }
@@ -28,6 +30,28 @@ pub(crate) fn few_meet(groups: f64, rows: f64) -> bool {
     groups > COSTS.min_shuffled_groups.max(COSTS.max_groups_per_row * rows)
 }
 
+/// Whether the partial groups of all leaves are too many for the coordinator.
+fn merges_faster_on_leaves(groups: f64, rows: f64, net: Placing<'_>) -> bool {
+    let leaves = net.leaves as f64;
+    let partial = rows.min(groups * leaves);
+    // After a shuffle each leaf merges its share, and the coordinator may still receive every group once.
+    partial > COSTS.max_gathered_groups || partial - partial / leaves - groups > COSTS.min_merge_saving
+}
+
+/// Places the input. If that is an aggregation too, as for DISTINCT, one shuffle by the outer keys may serve both.
+fn place_input(outer: &mut Aggregate, groups: f64, net: Placing<'_>) -> (Plan, Place) {
+    let shared_keys = || {
+        let Node::Aggregate(inner) = &outer.input.node else { return None };
+        let by: Vec<ColumnId> = outer.keys.iter().map(|(_, key)| key.as_column()).collect::<Option<_>>()?;
+        let below: Vec<ColumnId> =
+            Reader::Aggregate(&by).keys(&inner.keys)?.iter().filter_map(|(_, key)| key.as_column()).collect();
+        let shuffles = outer.grouping_sets.is_empty() && merges_faster_on_leaves(groups, outer.input.rows, net);
+        (shuffles && skew::is_even(&inner.input, &below, net)).then_some(by)
+    };
+    let by = shared_keys();
+    place_for(outer.input.take(), by.as_deref().map_or(Reader::Other, Reader::Aggregate), net)
+}
+
 /// Places an aggregation that makes about so many groups.
 pub(super) fn place_aggregate(
     again: impl Fn(Node) -> Plan,
@@ -36,7 +60,7 @@ pub(super) fn place_aggregate(
     reader: Reader<'_>,
     net: Placing<'_>,
 ) -> (Plan, Place) {
-    let (input, place) = place(aggregate.input.take(), net);
+    let (input, place) = place_input(&mut aggregate, groups, net);
     let whole = aggregate.phase == Phase::Local || has_whole_groups(&aggregate, &place);
     let is_unsure = aggregate.phase == Phase::Unsure;
     let phase = if is_unsure || aggregate.phase == Phase::Local { Phase::Single } else { aggregate.phase };
@@ -54,11 +78,10 @@ pub(super) fn place_aggregate(
         let after = project(&place, &keys);
         return (build(input, phase), after);
     }
-    let of_window = reader.keys(&keys);
-    let is_read = of_window.is_some() || matches!(reader, Reader::Join);
-    let many_groups =
-        input.rows.min(groups * net.leaves as f64) > COSTS.max_gathered_groups || is_read && groups > COSTS.min_shuffled_groups;
-    let by = of_window.unwrap_or_else(|| keys.iter().collect());
+    let of_reader = reader.keys(&keys);
+    let is_read = of_reader.is_some() || matches!(reader, Reader::Join);
+    let many_groups = merges_faster_on_leaves(groups, input.rows, net) || is_read && groups > COSTS.min_shuffled_groups;
+    let by = of_reader.unwrap_or_else(|| keys.iter().collect());
     let routed = grouping_sets.is_empty() && !by.is_empty() && by.iter().all(|(field, _)| can_shuffle(field.ty));
     let spread = Place::Spread(vec![by.iter().map(|(field, _)| field.id.into()).collect()]);
     let any = |of: fn(&AggregateCall) -> bool| calls.iter().any(|(_, call)| of(call));

@@ -1,8 +1,8 @@
 //! Where a join runs, and which of its inputs move.
 
-use super::{FILTER_KEYS, HashKey, Place, Placing, Reader, can_route, equates, exchange, merged, place_for};
+use super::{FILTER_KEYS, HashKey, Place, Placing, Reader, can_route, equates, exchange, merged, place_for, skew};
 use crate::cost::COSTS;
-use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, NodeId, Plan, Side};
+use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, NodeId, Plan, Side, Skew};
 
 /// Keys that a place remembers at most; more would only cost time.
 const MAX_KEYS: usize = 16;
@@ -10,7 +10,8 @@ const MAX_KEYS: usize = 16;
 pub(super) fn place_join(id: NodeId, rows: f64, mut join: Join, net: Placing<'_>) -> (Plan, Place) {
     let (build, probe) = (join.build, join.build.other());
     let has_many_keys = net.leaves > 1 && (net.always_shuffle || join.side(build).rows > COSTS.max_selective_filter);
-    let own = join.publishes.iter().filter(|_| has_many_keys).map(|(id, _)| *id);
+    let is_relayed = |key: u32| net.has_relays() && join.keys(build).nth(key as usize).is_some_and(is_sendable_key);
+    let own = join.publishes.iter().filter(|(_, key)| has_many_keys || is_relayed(*key)).map(|(id, _)| *id);
     let sent_filters: Vec<FilterId> = net.sent_filters.iter().copied().chain(own).collect();
     let with_own = Placing { sent_filters: &sent_filters, ..net };
     let build_place = place_side(join.side_mut(build), net);
@@ -29,8 +30,35 @@ pub(super) fn place_join(id: NodeId, rows: f64, mut join: Join, net: Placing<'_>
         filtered,
         net,
     };
-    let place = add_exchanges(decide(&shape, &left, &right), &mut join, &left, &right);
+    let decision = decide(&shape, &left, &right);
+    let decision = with_skew(&decision, &shape, &join, &left, &right).unwrap_or(decision);
+    let place = add_exchanges(decision, &mut join, &left, &right);
     (Plan { id, rows, node: Node::Join(Box::new(join)) }, place)
+}
+
+/// Whether leaves can make a runtime filter of any number of values of this build key.
+fn is_sendable_key(key: &Expr) -> bool {
+    key.as_column().is_some() && key.data_type() != DataType::Utf8
+}
+
+/// A shuffle that keeps some rows local, if the decision would send too many to one leaf.
+fn with_skew(decision: &Decision, shape: &Shape<'_>, join: &Join, left: &Place, right: &Place) -> Option<Decision> {
+    match decision {
+        Decision::Shuffle(..) => {}
+        Decision::Route(..) if !shape.filtered => {}
+        _ => return None,
+    }
+    let keys = shuffle_keys(shape, left, right)?;
+    let local = skew::local_rows(join, [(left, &keys.exprs.0), (right, &keys.exprs.1)], shape.net);
+    // The result is still partitioned by the keys if none of the local rows reach it.
+    let is_hidden = |(side, skew): (Side, Skew)| {
+        !(skew.nulls && emits(shape.kind, side) || skew.frequent && shape.kind.searched() != Some(side))
+    };
+    let mut after = keys_after(shape, &[HashKey::columns(&keys.left)], &[HashKey::columns(&keys.right)]);
+    if ![Side::Left, Side::Right].into_iter().zip(local).all(is_hidden) {
+        after.clear();
+    }
+    (local != [Skew::default(); 2]).then_some(Decision::Shuffle(keys.exprs, local, Place::Spread(after)))
 }
 
 fn place_side(side: &mut Plan, net: Placing<'_>) -> Place {
@@ -42,6 +70,9 @@ fn place_side(side: &mut Plan, net: Placing<'_>) -> Place {
 /// Carries out a decision for sides in these places: where the join's rows are.
 fn add_exchanges(decision: Decision, join: &mut Join, left: &Place, right: &Place) -> Place {
     let send = |side: &mut Plan, kind| *side = exchange(side.take(), kind);
+    let is_there = |at: &Place, keys: &[Expr]| {
+        matches!(at, Place::Spread(_)) && is_key(at, &keys.iter().filter_map(Expr::as_column).collect::<Vec<_>>())
+    };
     match decision {
         Decision::Stay(place) => place,
         Decision::Broadcast(side, place) => {
@@ -55,14 +86,18 @@ fn add_exchanges(decision: Decision, join: &mut Join, left: &Place, right: &Plac
             place
         }
         Decision::Route(side, keys, place) => {
-            send(join.side_mut(side), ExchangeKind::Shuffle(keys));
+            if !is_there(if side == Side::Left { left } else { right }, &keys) || !join.publishes.is_empty() {
+                send(join.side_mut(side), ExchangeKind::Shuffle(keys));
+            }
             place
         }
-        Decision::Shuffle(keys, place) => {
-            for (side, at, keys) in [(Side::Left, left, keys.0), (Side::Right, right, keys.1)] {
-                let columns: Vec<ColumnId> = keys.iter().filter_map(Expr::as_column).collect();
-                let is_there = matches!(at, Place::Spread(_)) && is_key(at, &columns);
-                if !is_there || side == join.build && !join.publishes.is_empty() {
+        Decision::Shuffle(keys, local, place) => {
+            // Matches of frequent keys are copied from the rows of an exchange.
+            let has_copies = local.iter().any(|skew| skew.frequent);
+            for (side, at, keys, skew) in [(Side::Left, left, keys.0, local[0]), (Side::Right, right, keys.1, local[1])] {
+                if skew != Skew::default() {
+                    send(join.side_mut(side), ExchangeKind::SkewedShuffle(keys, skew));
+                } else if !is_there(at, &keys) || has_copies || side == join.build && !join.publishes.is_empty() {
                     send(join.side_mut(side), ExchangeKind::Shuffle(keys));
                 }
             }
@@ -119,15 +154,15 @@ enum Decision {
     Swap(Side, Place),
     /// The build side goes to the leaves that have the partitions of its keys, by which the other side is sharded.
     Route(Side, Vec<Expr>, Place),
-    /// Both sides go to the leaves that have the partitions of their keys.
-    Shuffle((Vec<Expr>, Vec<Expr>), Place),
+    /// Both sides go to the leaves that have the partitions of their keys, except for the rows that each keeps local.
+    Shuffle((Vec<Expr>, Vec<Expr>), [Skew; 2], Place),
     /// Both inputs go to the merging fragment.
     Merge,
 }
 
 /// Whether the join emits rows of `side` by themselves (unmatched, or once if marked): then each must be in one fragment only,
 /// together with all that may match it.
-fn emits(kind: &JoinKind, side: Side) -> bool {
+pub(super) fn emits(kind: &JoinKind, side: Side) -> bool {
     match kind {
         JoinKind::Inner => false,
         JoinKind::Full => true,
@@ -172,6 +207,11 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
         && is_key(probe, columns)
         && !shape.net.always_shuffle
     {
+        // The keys would be broadcast for the runtime filter anyway, after the shuffle.
+        let filters_shuffle = shape.publishes && matches!(probe, Place::Spread(_));
+        if filters_shuffle && shape.net.has_relays() && shape.bytes(*side) <= COSTS.max_relayed_broadcast {
+            return otherwise;
+        }
         let exprs = if *side == Side::Left { keys.exprs.0 } else { keys.exprs.1 };
         return Decision::Route(*side, exprs, place.clone());
     }
@@ -190,7 +230,7 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
     let is_cheaper = !shape.filtered && 2.0 * shuffled < cost;
     if shape.net.always_shuffle || is_cheaper || otherwise == Decision::Merge && is_too_large_to_merge(shape) {
         let place = Place::Spread(keys_after(shape, &[HashKey::columns(&keys.left)], &[HashKey::columns(&keys.right)]));
-        return Decision::Shuffle(keys.exprs, place);
+        return Decision::Shuffle(keys.exprs, [Skew::default(); 2], place);
     }
     otherwise
 }

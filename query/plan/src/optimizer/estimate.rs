@@ -451,13 +451,22 @@ fn aggregate_estimate(aggregate: &Aggregate, input: &Estimate) -> Estimate {
         columns.insert(field.id, column);
     }
     for (field, call) in &aggregate.calls {
-        use AggregateFunction::{AnyValue, FirstValue, LastValue, Max, Min};
-        // Some functions give one of the values of their argument.
-        let picked = call.args.first().filter(|_| matches!(call.function, Min | Max | AnyValue | FirstValue | LastValue));
-        let distinct = picked.map_or(rows, |value| input.distinct(value).min(rows));
+        let distinct = call_values(call, input, rows).min(rows);
         columns.insert(field.id, ColumnEstimate { mean: call_mean(call, input, rows), ..ColumnEstimate::of(distinct) });
     }
     Estimate { rows, unfiltered: rows, columns }
+}
+
+/// The most distinct results of a call.
+fn call_values(call: &AggregateCall, input: &Estimate, groups: f64) -> f64 {
+    use AggregateFunction::{AnyValue, Count, FirstValue, LastValue, Max, Min, Sum};
+    match (call.function, call.args.first()) {
+        (Min | Max | AnyValue | FirstValue | LastValue, Some(value)) => input.distinct(value),
+        // n different counts need n * (n - 1) / 2 rows.
+        (Count, _) => (2.0 * input.rows).sqrt() + 1.0,
+        (Sum, Some(value)) => (input.distinct(value) + 1.0).powf((input.rows / groups.max(1.0)).max(1.0)),
+        _ => groups,
+    }
 }
 
 fn call_mean(call: &AggregateCall, input: &Estimate, groups: f64) -> Option<f64> {

@@ -276,7 +276,7 @@ fn push(plan: &mut Plan, filter: Pushed, column: ColumnId) -> bool {
         Node::Window(window) if window.partition_by.iter().any(|key| key.as_column() == Some(column)) => {
             push(&mut window.input, filter, column)
         }
-        Node::Exchange { input, kind: ExchangeKind::Shuffle(_) } if filter.below_shuffles => push(input, filter, column),
+        Node::Exchange { input, kind } if filter.below_shuffles && kind.shuffle_keys().is_some() => push(input, filter, column),
         Node::Generate(generate) => push(&mut generate.input, filter, column),
         Node::Union { inputs, fields } => {
             let Some(at) = fields.iter().position(|f| f.id == column) else { return false };

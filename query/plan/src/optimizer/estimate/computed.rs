@@ -34,7 +34,7 @@ pub fn most_values(expr: &Expr, input: &Estimate) -> Option<f64> {
             }
             (Function::Text(TextFunction::Length | TextFunction::OctetLength), _) => Some(LENGTHS),
             (Function::Text(TextFunction::Left | TextFunction::Right), [_, length])
-            | (Function::Text(TextFunction::Substring), [_, _, length]) => {
+            | (Function::Text(TextFunction::Substring | TextFunction::Mid), [_, _, length]) => {
                 number(length).filter(|length| *length >= 0.0).map(|length| CHARACTERS.powf(length))
             }
             _ => Some(args.iter().map(|arg| input.distinct(arg)).product()),
