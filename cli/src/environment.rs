@@ -75,7 +75,7 @@ pub const VARIABLES: [Variable; 35] = [
     test("STOA_SERIALIZE_STATES", Takes::Switch, "0", "Serialize and deserialize partial aggregate states"),
     test("STOA_SPILL", Takes::Switch, "0", "Force operators to spill to disk"),
     test("STOA_NO_FAST_PATHS", Takes::Switch, "0", "Decode columns instead of operating on encoded data"),
-    test("STOA_ALWAYS_SHUFFLE", Takes::Switch, "0", "Shuffle both inputs of distributed joins"),
+    test("STOA_ALWAYS_SHUFFLE", Takes::Switch, "0", "Force shuffles, relays and skew handling"),
     test("STOA_CHAOS_SECONDS", Takes::Number, "0", "Minimum duration of the chaos test, in seconds"),
     test("STOA_CHAOS_SEED", Takes::Number, "1", "Seed of the chaos test"),
     test("STOA_KILL_ROUNDS", Takes::Number, "set by each test", "Number of kill rounds in the failover and durability tests"),

@@ -22,7 +22,7 @@ fn cluster() -> (Leaves, TempDir) {
     (cluster, folder)
 }
 
-fn numbers(cluster: &Leaves, sql: &str) -> Vec<i64> {
+pub fn numbers(cluster: &Leaves, sql: &str) -> Vec<i64> {
     let mut numbers = vec![];
     let mut take = |outcome| {
         if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {

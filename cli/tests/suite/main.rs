@@ -25,6 +25,7 @@ mod ddl;
 mod detach;
 mod durability;
 mod encryption;
+mod exchanges;
 mod failover;
 mod faults;
 mod fencing;

@@ -1,6 +1,7 @@
 //! The interfaces as others see them: clients and nodes of other programs and versions, on real connections.
 
 mod commits;
+mod exchanges;
 mod golden;
 mod leaves;
 mod locks;
