@@ -137,8 +137,8 @@ impl Catalog {
         if let (Some(running), Some(wanted)) = (database.job, job)
             && running != wanted
         {
-            let way_out = format!("wait for it, or run CANCEL REBALANCE ON {}", database.name);
-            let what = format!("a rebalance of database '{}' is already running: {way_out}", database.name);
+            let way_out = format!("wait for it, or run CANCEL REBALANCE ON {}", database.sql_name());
+            let what = format!("a rebalance of database '{}' is already running: {way_out}", database.sql_name());
             return Err(CatalogError::Refused(what));
         }
         database.job = job;
