@@ -53,6 +53,7 @@ mod lost_coordinators;
 mod lost_disks;
 mod lost_partitions;
 mod merge_status;
+mod metadata;
 mod mutated_messages;
 mod native_files;
 mod network;

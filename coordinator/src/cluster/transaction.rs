@@ -120,8 +120,8 @@ pub(super) struct ClusterTransaction {
     touched: BTreeSet<Place>,
     /// The number of inserted rows.
     inserted: u64,
-    /// The tables whose statistics the commit outdates.
-    loaded: BTreeSet<String>,
+    /// Inserted less deleted rows by table, for statistics. Undone statements stay counted.
+    growth: BTreeMap<String, i64>,
     /// The copies of the REFERENCE tables, once it changes them.
     copies: OnceLock<Vec<Place>>,
     /// A leaf did not go back to where a statement began: all that is left is to roll back.
@@ -177,7 +177,7 @@ impl ClusterTransaction {
             client_transactions,
             touched: BTreeSet::new(),
             inserted: 0,
-            loaded: BTreeSet::new(),
+            growth: BTreeMap::new(),
             copies: OnceLock::new(),
             broken: None,
             files: FileTables::default(),
@@ -237,6 +237,11 @@ impl ClusterTransaction {
         let newest = || is_temporary(own).then(|| self.shared.admin.database(&self.database().name))?.ok();
         let def = find(self.database()).or_else(|| find(&*newest()?));
         Ok(def.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(table.to_owned()))?)
+    }
+
+    fn note_growth(&mut self, def: &TableDef, added: u64, removed: u64) {
+        let rows = self.growth.entry(def.name.clone()).or_default();
+        *rows = rows.saturating_add_unsigned(added).saturating_sub_unsigned(removed);
     }
 
     fn usable(&self) -> Result<()> {
@@ -415,7 +420,9 @@ impl Transaction for ClusterTransaction {
         }
         let committed = self.commit_in_two_phases(cancel);
         self.release_locks(self.participants.clock.tick());
-        self.loaded.iter().for_each(|table| self.shared.summaries.forget(&self.database().name, table));
+        for (table, rows) in self.growth.iter().filter(|_| committed.is_ok()) {
+            self.shared.summaries.note_growth(&self.database().name, table, *rows);
+        }
         committed
     }
 }

@@ -113,10 +113,16 @@ pub(crate) fn stored(database: &Database) -> BTreeSet<String> {
     tables.chain(views).chain([FIRST.to_owned()]).collect()
 }
 
+/// Whether [`all`] has this name. An existing database is usually found without listing the tables.
+pub(crate) fn exists(database: &Database, name: &str) -> bool {
+    let has_entry = || DroppedName::decode(name).is_none() && database.view(&entry_key(name)).is_some();
+    name == FIRST || has_entry() || all(database).contains(name)
+}
+
 /// The database of a name must be there.
 pub(crate) fn check(database: &Database, kept: &str) -> Result<()> {
     match TableName::decode(kept).database {
-        Some(name) if !all(database).contains(name) => Err(missing(name)),
+        Some(name) if !exists(database, name) => Err(missing(name)),
         _ => Ok(()),
     }
 }
@@ -156,8 +162,7 @@ pub(crate) fn set_collation(database: &Arc<Database>, name: &str, collation: &st
 
 /// The default collation of a database; `None`: binary.
 pub(crate) fn collation(database: &Database, name: &str) -> Option<Collation> {
-    let key = entry_key(name);
-    let (_, text) = database.views().into_iter().find(|(view, _)| *view == key)?;
+    let text = database.view(&entry_key(name))?;
     Collation::split(&text).1.filter(|collation| !collation.is_binary())
 }
 

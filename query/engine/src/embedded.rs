@@ -201,7 +201,7 @@ impl Store for Embedded {
 
     fn in_database(&self, name: &str) -> Result<Arc<dyn Store>> {
         let key = name.to_lowercase();
-        if key != information_schema::NAME && !databases::all(&self.database).contains(&key) {
+        if key != information_schema::NAME && !databases::exists(&self.database, &key) {
             return Err(databases::missing(name));
         }
         Ok(Arc::new(self.on(&key)))

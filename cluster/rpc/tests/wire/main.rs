@@ -7,6 +7,7 @@ mod leaves;
 mod locks;
 #[path = "../messages/mod.rs"]
 mod messages;
+mod metadata;
 mod previous_minor;
 mod raw;
 mod relayed;

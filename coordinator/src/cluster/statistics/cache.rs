@@ -25,6 +25,8 @@ const BATCH_DELAY: Duration = Duration::from_millis(200);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The relative change of a count from which cached plans are replaced.
 const DRIFT: f64 = 0.2;
+/// Fewer new or deleted rows do not cause a fetch, unless the table was empty.
+const MIN_GROWTH: u64 = 100;
 
 /// The statistics of some tables by name in lower case; `None` if a leaf did not answer.
 type Fetch<'a> = &'a dyn Fn(&[String]) -> Option<BTreeMap<String, TableSummary>>;
@@ -57,6 +59,8 @@ struct Entry {
     changed: Option<Instant>,
     /// `None`: they must be fetched before use.
     fetched: Option<Instant>,
+    /// Rows that this coordinator has added, less those it deleted, since the last fetch began.
+    growth: i64,
     is_fetching: bool,
     /// The running fetch began before the last bulk write.
     is_overtaken: bool,
@@ -116,7 +120,7 @@ impl Cache {
         if state.failed.is_none_or(|failed| failed.elapsed() >= RETRY_DELAY) {
             for key in &names {
                 let entry = state.tables.entry(key.clone()).or_default();
-                (entry.is_fetching, entry.is_overtaken) = (true, false);
+                (entry.is_fetching, entry.is_overtaken, entry.growth) = (true, false, 0);
             }
             // A panic must not leave other statements waiting.
             found = MutexGuard::unlocked(&mut state, || catch_unwind(AssertUnwindSafe(|| fetch(&names))).ok()?);
@@ -136,6 +140,16 @@ impl Cache {
         state
     }
 
+    fn note_growth(&self, key: &str, rows: i64) {
+        let mut state = self.state.lock();
+        let Some(entry) = state.tables.get_mut(key) else { return };
+        entry.growth = entry.growth.saturating_add(rows);
+        let (known, growth) = (entry.summary.as_ref().map_or(0, |summary| summary.statistics.rows), entry.growth.unsigned_abs());
+        if growth as f64 > DRIFT * known as f64 && (known == 0 || growth >= MIN_GROWTH) {
+            (entry.fetched, entry.is_overtaken) = (None, true);
+        }
+    }
+
     fn forget(&self, key: &str) {
         let mut state = self.state.lock();
         state.failed = None;
@@ -146,6 +160,13 @@ impl Cache {
 }
 
 impl Summaries {
+    /// Notes the net number of rows that a commit added. Once these add up, the next use of the table fetches its statistics.
+    pub(in crate::cluster) fn note_growth(&self, database: &str, table: &str, rows: i64) {
+        if let Some(cache) = self.0.lock().get(database) {
+            cache.note_growth(&table.to_lowercase(), rows);
+        }
+    }
+
     /// Makes the next use of a table fetch its statistics. `database` is a storage name.
     pub(in crate::cluster) fn forget(&self, database: &str, table: &str) {
         if let Some(cache) = self.0.lock().get(database) {
@@ -256,6 +277,17 @@ mod tests {
         let fixture = Fixture::new();
         let changed = [1000, 1100, 1200, 1300].map(|rows| fixture.read(Duration::ZERO, || Some(rows)).1.is_some());
         assert_eq!(changed, [false, false, false, true]);
+    }
+
+    #[test]
+    fn small_commits_add_up_to_a_fetch() {
+        let fixture = Fixture::new();
+        let fetches = [0, 150, -150, 150, 150, 150].map(|rows| {
+            fixture.cache.note_growth("t", rows);
+            fixture.read(Duration::MAX, || Some(1000));
+            fixture.requested.lock().len()
+        });
+        assert_eq!(fetches, [1, 1, 1, 1, 2, 2]);
     }
 
     #[test]

@@ -64,9 +64,7 @@ impl ClusterTransaction {
             self.touch(ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
             counts += WriteCounts { proposed, inserted, updated, removed, unchanged };
         }
-        if counts.inserted >= ROWS_AT_ONCE as u64 {
-            self.loaded.insert(def.name.clone());
-        }
+        self.note_growth(&def, counts.inserted, counts.removed.saturating_sub(counts.updated));
         Ok(Some(counts))
     }
 

@@ -55,6 +55,7 @@ impl ClusterTransaction {
             })?;
             self.inserted += batch.num_rows() as u64;
         }
+        self.note_growth(&def, all.num_rows() as u64, 0);
         Ok(all.num_rows() as u64)
     }
 
@@ -94,6 +95,7 @@ impl ClusterTransaction {
             };
             deleted.map_err(|e| at(address, e))
         })?;
+        self.note_growth(&def, 0, rows.len());
         Ok(rows.len())
     }
 

@@ -9,7 +9,7 @@ use super::{Dropped, RecycleBin, objects, original_key, purge_automatically};
 /// Free disk space above which nothing is purged for space. Spilling needs half of it.
 const RESERVE: u64 = 2 << 30;
 const MAX_PER_NAME: usize = 20;
-/// On a cluster, the cost of DDL and of statistics grows with the number of tables.
+/// Dropped tables stay in the catalog and in every checkpoint.
 const MAX_TABLES: usize = 500;
 /// Each partition of a dropped database keeps its threads and open files.
 const MAX_DATABASES: usize = 50;
