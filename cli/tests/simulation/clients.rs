@@ -26,7 +26,7 @@ pub struct Clients {
     /// The writes that were acknowledged or read, by partition.
     pub acknowledged: [Rows; PARTITIONS as usize],
     /// The two partitions of each distributed write.
-    distributed: Vec<(u64, [u32; 2])>,
+    pub distributed: Vec<(u64, [u32; 2])>,
     /// The next phases of distributed writes, each with its partition.
     phases: VecDeque<(u32, Operation)>,
     /// When each write was prepared.
@@ -167,6 +167,7 @@ impl World {
                 continue;
             }
             if let Some(Ok(found)) = self.read_on_leaf(id, &[partition], Freshness::Latest, 1) {
+                assert!(!self.is_split, "{id:?} serves partition {partition} after the split");
                 assert_fresh(&self.clients.acknowledged[partition as usize], &found[0], partition, id);
                 self.clients.acknowledged[partition as usize] = found.into_iter().next().unwrap();
             } else if self.partition(partition).copies.master != Some(id) {

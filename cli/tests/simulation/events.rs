@@ -31,10 +31,12 @@ pub enum Event {
     DistributedWrite,
     Read,
     RestartedRead,
+    AbortedSplit,
+    Split,
 }
 
 /// A sample of seeds must have each of these.
-pub const REQUIRED: [Event; 23] = {
+pub const REQUIRED: [Event; 25] = {
     use Event::*;
     [
         Crash,
@@ -60,6 +62,8 @@ pub const REQUIRED: [Event; 23] = {
         DistributedWrite,
         Read,
         RestartedRead,
+        AbortedSplit,
+        Split,
     ]
 };
 

@@ -40,7 +40,7 @@ impl World {
     pub fn change(&mut self, command: &Command) {
         let masters = |world: &World| Vec::from_iter((0..PARTITIONS).map(|ordinal| world.partition(ordinal).copies.master));
         let before = masters(self);
-        if self.catalog.apply(command).is_ok() {
+        if !self.is_split && self.catalog.apply(command).is_ok() {
             self.trace(command);
         }
         if masters(self) != before {
@@ -69,6 +69,7 @@ impl World {
             version: self.catalog.version,
             processed: self.leader.processed.get(&leaf).copied().unwrap_or_default(),
             copies: orders(&self.catalog, leaf),
+            splits: self.catalog.split_orders(),
             roster: Some(self.catalog.roster(leaf)),
             timestamp: self.coordinators[&from].clock.tick(),
             ..Orders::default()

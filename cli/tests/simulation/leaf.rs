@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use stoa_catalog::NodeId;
 use stoa_columnstore::disk::Disk;
-use stoa_columnstore::{Database, Integrity, Options, Result};
+use stoa_columnstore::{Database, Fence, Integrity, Options, Result, Splitter};
 use stoa_leaf::{Lineage, Promises, ReadClock, is_lost, report_lost};
 use stoa_rpc::replication::{CopyOrder, Identity, Orders, Report, Roster};
 
@@ -23,6 +23,8 @@ pub struct Stored {
     /// How many changes of REFERENCE tables it has; `None`: it has lost them.
     pub reference: Option<u64>,
     lineages: BTreeMap<u32, Lineage>,
+    /// The attempt of a split for which it has built the new partitions.
+    pub split: Option<u64>,
 }
 
 /// What a leaf forgets when it crashes.
@@ -38,6 +40,9 @@ pub struct Process {
     pub roster: Roster,
     /// Orders to lead partitions whose data is missing.
     lost: Vec<CopyOrder>,
+    /// The running attempt of a split.
+    pub split: Option<u64>,
+    pub splitters: BTreeMap<u32, Splitter>,
 }
 
 pub struct Leaf {
@@ -161,6 +166,9 @@ impl Leaf {
                 }
             }
         }
+        if self.stored.split.is_some() {
+            self.set_fence(Fence::Closed);
+        }
         errors
     }
 
@@ -179,6 +187,7 @@ impl Leaf {
     }
 
     fn follow(&mut self, orders: Orders, tenure: u64, now: Duration) {
+        self.settle_split(&orders);
         let processed = if orders.processed.0 == self.incarnation { orders.processed.1 } else { 0 };
         (self.process.version, self.process.roster) = (orders.version, orders.roster.unwrap());
         self.process.compared |= processed > 0;

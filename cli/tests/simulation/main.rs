@@ -21,6 +21,7 @@ mod message;
 mod reference;
 mod replication;
 mod scenario;
+mod split;
 mod storage;
 mod three_copies;
 mod world;

@@ -64,6 +64,7 @@ impl World {
                 Reply::Tail(Shipment::read(&copy.database, after.lsn).filter(|_| copy.database.has(*after).unwrap_or(false)))
             }),
             _ if copy.feeder != call.session || !matches!(copy.role, Role::Replica) => Some(Reply::Refused),
+            _ if copy.database.check_readable().is_err() => Some(Reply::Refused),
             Request::Replace(_) if copy.follows => None,
             Request::Replace(shipment) => {
                 leaf.clear_copy(call.partition);

@@ -31,6 +31,7 @@ impl World {
             self.restart_all();
         }
         self.recover();
+        self.split();
     }
 
     pub fn steps(&mut self, count: usize) {
@@ -116,7 +117,7 @@ impl World {
         self.recover();
     }
 
-    fn is_online(&self) -> bool {
+    pub fn is_online(&self) -> bool {
         LEAVES.into_iter().all(|id| {
             self.serves_reference(id)
                 && self.leaves[&id].address == self.address(id)

@@ -71,7 +71,12 @@ fn insert(database: &Arc<Database>, number: u64) -> Result<Transaction> {
     if database.table(TABLE).is_none() {
         let (name, ty, sql_type) = ("number".to_owned(), DataType::Int64, "BIGINT".to_owned());
         let column = ColumnDef { name, ty, nullable: false, bitmap_index: BitmapIndex::None, sql_type };
-        database.create_table(TableDef { name: TABLE.into(), columns: vec![column], ..TableDef::default() })?;
+        database.create_table(TableDef {
+            name: TABLE.into(),
+            columns: vec![column],
+            shard_key: vec![0],
+            ..TableDef::default()
+        })?;
     }
     let mut transaction = database.begin();
     let schema = database.table(TABLE).unwrap().def.schema();
@@ -85,7 +90,10 @@ pub fn rows(snapshot: &Snapshot) -> Rows {
     let mut all = Vec::new();
     for scanned in snapshot.table(TABLE).iter().flat_map(|table| table.scanned(0).unwrap()) {
         let values = scanned.segment.values(0, 0, scanned.segment.rows(), None).unwrap();
-        all.extend_from_slice(values.as_primitive::<Int64Type>().values());
+        let numbered = (0..).zip(values.as_primitive::<Int64Type>().values());
+        all.extend(
+            numbered.filter(|(row, _)| scanned.deleted.as_ref().is_none_or(|rows| !rows.contains(*row))).map(|(_, value)| *value),
+        );
     }
     let rows: Rows = all.iter().map(|row| *row as u64).collect();
     assert_eq!(rows.len(), all.len(), "duplicate rows: {all:?}");

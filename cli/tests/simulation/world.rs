@@ -63,6 +63,8 @@ pub struct World {
     pub reference: u64,
     /// Whether random faults are injected. Messages are delayed and reordered in any case.
     pub faulty: bool,
+    /// A split has committed, so `catalog` is outdated and no longer changes.
+    pub is_split: bool,
     pub events: Events,
     last_unique: u64,
 }
@@ -99,6 +101,7 @@ impl World {
             clock_offsets: BTreeMap::new(),
             reference: 0,
             faulty: false,
+            is_split: false,
             events: Events::default(),
             last_unique: 0,
             catalog,

@@ -82,6 +82,7 @@ mod s3;
 mod scheduling;
 mod serve;
 mod small_disk;
+mod split;
 mod streaming;
 mod system_tables;
 mod tpch;

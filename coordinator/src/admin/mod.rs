@@ -337,9 +337,6 @@ pub(crate) fn invalid(error: impl Into<CatalogError>) -> Error {
 }
 
 fn view_of(catalog: &Catalog, name: &str) -> Result<cluster::Database> {
-    if let Some(now) = catalog.split_from(name) {
-        return Err(Error::retryable(format!("the partitions of database '{}' were split: try again", now.sql_name())));
-    }
     catalog.database(name).map(|database| view(catalog, database)).map_err(invalid)
 }
 

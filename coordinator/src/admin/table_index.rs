@@ -101,6 +101,12 @@ impl ClusterAdmin {
         if seen.len() > catalog.databases.len() {
             seen.retain(|name, _| catalog.databases.contains_key(name));
         }
+        if let Some(now) = catalog.split_from(name) {
+            return Err(stoa_engine::Error::retryable(format!(
+                "the partitions of database '{}' were split: try again",
+                now.sql_name()
+            )));
+        }
         let stored = catalog.database(name).map_err(invalid)?;
         let indexed = seen.entry(key).or_default();
         indexed.update(&catalog, stored);

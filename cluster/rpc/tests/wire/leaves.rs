@@ -9,7 +9,8 @@ use stoa_rpc::leaf::{
     QuerySetup, SegmentFindings, SegmentRequest, StorageRequest, TransactionSetup,
 };
 use stoa_rpc::replication::{
-    CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, Record, ReferenceState, Report,
+    CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, Record, ReferenceState, Report, SplitReply,
+    SplitRequest,
 };
 use stoa_rpc::{Failure, FailureKind, Result, RowOrigin};
 
@@ -118,6 +119,10 @@ impl LeafService for Scribe {
 
     fn check_segments(&self, database: &str, ordinal: u32, table: Option<&str>, first: u64) -> Result<SegmentFindings> {
         self.note((database, ordinal, table, first)).map(|()| relayed::findings())
+    }
+
+    fn split(&self, request: SplitRequest) -> Result<SplitReply> {
+        self.note(&request).map(|()| SplitReply { remaining: 4, sealed: request.copies })
     }
 
     fn renew_leases(&self, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {

@@ -9,7 +9,7 @@ use capnp_rpc::new_client;
 use stoa_rpc::leaf::{SegmentFindings, SegmentRequest};
 use stoa_rpc::replication::{
     CopyHistory, FailingLink, FeatureLevel, Identity, LeaseRequest, NodeInfo, Orders, Position, ReferenceCommit, ReferenceState,
-    Report, Roster,
+    Report, Roster, SplitReply, SplitRequest, SplitStep,
 };
 use stoa_rpc::{Cause, Failure, FailureKind, Io, LeafPool, Limits, Security, serve_leaf};
 use stoa_schema::admin_capnp::admin;
@@ -107,6 +107,7 @@ impl leaf::Server for Relay {
     relay!(read_segment, read_segment_request, ReadSegmentParams, ReadSegmentResults, "leaf-read-segment");
     relay!(reference_manifest, reference_manifest_request, ReferenceManifestParams, ReferenceManifestResults, "leaf-manifest");
     relay!(check_segments, check_segments_request, CheckSegmentsParams, CheckSegmentsResults, "leaf-check-segments");
+    relay!(split, split_request, SplitParams, SplitResults, "leaf-split");
     relay!(renew_leases, renew_leases_request, RenewLeasesParams, RenewLeasesResults, "leaf-renew-leases");
     relay!(copy_history, copy_history_request, CopyHistoryParams, CopyHistoryResults, "leaf-copy-history");
     relay!(reference_states, reference_states_request, ReferenceStatesParams, ReferenceStatesResults, "leaf-reference-states");
@@ -153,6 +154,11 @@ fn calls_and_results_arrive_as_golden_messages() {
     assert_eq!(leaf.reference_states(), Ok(reference_states()));
     assert_eq!(leaf.follow_reference(reference_states()), Ok(()));
     received(&reference_states());
+
+    let copies = [(1, HISTORY.position)].into();
+    let split = SplitRequest { database: "d".into(), attempt: 2, partitions: 3, step: SplitStep::Build, copies };
+    assert_eq!(leaf.split(split.clone()), Ok(SplitReply { remaining: 4, sealed: split.copies.clone() }));
+    received(&split);
 }
 
 #[test]

@@ -1,0 +1,92 @@
+//! ALTER DATABASE ... SPLIT PARTITIONS on real processes.
+
+use std::time::{Duration, Instant};
+
+use stoa_client::{Cancelled, Client, Failure, FailureKind};
+
+use crate::coordinators::leader;
+use crate::load::under_load;
+use crate::nodes::{Cluster, text};
+use crate::rebalance::begin;
+
+const SPLIT: &str = "ALTER DATABASE stoa SPLIT PARTITIONS";
+
+fn run(client: &Client, sql: &str) -> Result<(), Failure> {
+    client.execute(sql, &Cancelled::default(), &mut |_| Ok(()))
+}
+
+fn wait_until(what: &str, pause_ms: u64, mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < Duration::from_secs(120), "timed out waiting until {what}");
+        std::thread::sleep(Duration::from_millis(pause_ms));
+    }
+}
+
+/// The database folders of the first leaf.
+fn folders(cluster: &Cluster) -> Vec<std::path::PathBuf> {
+    std::fs::read_dir(cluster.path().join("leaf1/databases")).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
+#[test]
+fn a_split_keeps_every_kind_of_object() {
+    let cluster = Cluster::start(2);
+    cluster.wait_for_replicas(2);
+    cluster.ok("CREATE TABLE t (a BIGINT PRIMARY KEY, b BIGINT, KEY (b)); INSERT INTO t SELECT i, i FROM range(10000) r(i); \
+         CREATE TABLE words (w TEXT COLLATE nocase PRIMARY KEY); INSERT INTO words SELECT 'Word' || a FROM t WHERE a < 100; \
+         CREATE TABLE keyless (a BIGINT); INSERT INTO keyless SELECT a FROM t; \
+         CREATE REFERENCE TABLE r (a BIGINT); INSERT INTO r VALUES (1), (2); CREATE SEQUENCE s; SELECT nextval('s'); \
+         OPTIMIZE TABLE t FLUSH; OPTIMIZE TABLE words FLUSH; OPTIMIZE TABLE keyless FLUSH; OPTIMIZE TABLE r FLUSH; \
+         UPDATE t SET b = -b WHERE a % 100 = 0; INSERT INTO keyless VALUES (1), (2), (3); \
+         CREATE TABLE dropped AS SELECT a FROM t WHERE a < 10; DROP TABLE dropped; \
+         CREATE VIEW totals AS SELECT count(*), sum(b) FROM t UNION ALL SELECT count(*), sum(a) FROM keyless \
+         UNION ALL SELECT count(*), sum(a) FROM r");
+    let totals = "SELECT * FROM totals ORDER BY 1";
+    let (before, session, open) = (cluster.ok(totals), cluster.client(), cluster.client());
+    run(&session, "CREATE TEMPORARY TABLE mine (a BIGINT PRIMARY KEY); INSERT INTO mine VALUES (7)").unwrap();
+    run(&open, "BEGIN; INSERT INTO t VALUES (-1, 1), (-2, 1), (-3, 1)").unwrap();
+    assert_eq!(cluster.ok(&format!("EXPLAIN {SPLIT}")).matches("into partitions 2 and 3").count(), 2);
+
+    cluster.ok(&format!("{SPLIT}; {SPLIT}"));
+    cluster.wait_for_replicas(8);
+    assert_eq!(run(&open, "COMMIT").unwrap_err().kind, FailureKind::Retryable);
+    assert_eq!(run(&session, "INSERT INTO mine VALUES (7)").unwrap_err().kind, FailureKind::DuplicateKey);
+    // A key in the wrong partition would be inserted again.
+    cluster.ok("INSERT IGNORE INTO t SELECT i, 0 FROM range(10000) r(i); \
+         INSERT IGNORE INTO words SELECT 'WORD' || i FROM range(100) r(i); UNDROP TABLE dropped");
+    assert_eq!(cluster.ok(totals), before);
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM words, dropped"), "n\n1000\n");
+    assert_eq!(cluster.ok("SELECT a FROM t WHERE b = 4321"), "a\n4321\n");
+    assert_eq!(cluster.ok("SELECT nextval('s') > 1 AS later"), "later\ntrue\n");
+    wait_until("the old partitions are deleted", 20, || folders(&cluster).len() == 1);
+
+    cluster.signal(1, "KILL");
+    assert_eq!(cluster.ok(totals), before);
+    assert!(cluster.ok(&format!("EXPLAIN {SPLIT}")).contains("is not online"));
+}
+
+#[test]
+fn a_split_under_load_survives_the_loss_of_a_leaf_and_of_the_leader() {
+    let cluster = Cluster::with(3, 2);
+    cluster.wait_for_replicas(2);
+    let all = Vec::from_iter((0..3).map(|node| cluster.address(node))).join(",");
+    let ok = |sql: &str| {
+        let output = cluster.command_at(&all, &["sql", "--format", "csv", "-c", sql]).output().unwrap();
+        assert!(output.status.success(), "{sql}: {}", text(&output));
+        String::from_utf8(output.stdout).unwrap()
+    };
+    under_load(&ok, || {
+        for (partitions, kills_leader) in [(4, false), (8, true)] {
+            wait_until("the old partitions are deleted", 20, || folders(&cluster).len() == 1);
+            wait_until("all copies are in sync", 100, || !ok(&format!("EXPLAIN {SPLIT}")).contains("WARNING"));
+            let (victim, before) = (if kills_leader { leader(&cluster, &all) } else { 3 }, folders(&cluster));
+            let mut statement = begin(&cluster, &all, SPLIT);
+            wait_until("the new partitions are being built", 1, || folders(&cluster) != before);
+            cluster.signal(victim, "KILL");
+            cluster.start_again();
+            cluster.wait_for_replicas(partitions);
+            statement.wait().unwrap();
+        }
+    });
+    cluster.wait_for_replicas(8);
+}
