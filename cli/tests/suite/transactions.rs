@@ -218,7 +218,7 @@ fn an_acknowledged_commit_is_complete_for_other_coordinators() {
     let clients = [0, 1].map(|node| cluster.client_at(vec![cluster.address(node)]));
     let run = |client: usize, sql: &str| {
         let client = &clients[client % 2];
-        client.execute(sql, &|| false, &mut |_| Ok(())).unwrap_or_else(|error| panic!("{sql}: {error}"));
+        client.execute(sql, &std::sync::Arc::default(), &mut |_| Ok(())).unwrap_or_else(|error| panic!("{sql}: {error}"));
         client.changed_rows()
     };
     let count = |client: usize, sql: &str| -> usize {
@@ -241,7 +241,7 @@ fn an_acknowledged_commit_is_complete_for_other_coordinators() {
 fn a_transaction_survives_the_loss_of_a_leaf_that_it_does_not_touch() {
     let cluster = Cluster::start(2);
     cluster.ok("CREATE DATABASE single PARTITIONS 2 REDUNDANCY 1; CREATE TABLE single.t (id BIGINT PRIMARY KEY, v INT)");
-    let run = |client: &stoa_client::Client, sql: &str| client.execute(sql, &|| false, &mut |_| Ok(()));
+    let run = |client: &stoa_client::Client, sql: &str| client.execute(sql, &std::sync::Arc::default(), &mut |_| Ok(()));
     let clients = Vec::from_iter((0..8).map(|_| cluster.client()));
     for (id, client) in clients.iter().enumerate() {
         run(client, &format!("USE single; BEGIN; INSERT INTO t VALUES ({id}, 0)")).unwrap();
