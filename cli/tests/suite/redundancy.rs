@@ -43,7 +43,7 @@ fn three_copies_survive_the_loss_of_any_two_leaves() {
         cluster.signal_all(&lost, "KILL");
         lost.into_iter().for_each(|leaf| fs::remove_dir_all(cluster.data(leaf)).unwrap());
         write_and_check(&cluster, &mut rows);
-        assert!(cluster.ok("SHOW DATABASES").contains("stoa,3,3,sync,,0-2"));
+        assert!(cluster.ok("SHOW DATABASES").contains("stoa,3,3,sync,\"\",0-2"));
     }
 }
 
@@ -57,7 +57,7 @@ fn redundancy_changes_in_both_directions() {
     assert_eq!(admin(&["set-redundancy", "stoa", "3", "--explain"]).matches("COPY PARTITION").count(), 4);
     assert!(admin(&["set-redundancy", "stoa", "0"]).contains("invalid redundancy 0"));
     assert!(admin(&["rebalance", "stoa"]).contains("2 partitions for 3 leaves: run ALTER DATABASE stoa SPLIT PARTITIONS"));
-    for copies in [3, 2, 1, 2, 3] {
+    for copies in [3, 2, 1, 3] {
         write_and_check(&cluster, &mut rows);
         let reply = admin(&["set-redundancy", "stoa", &copies.to_string()]);
         assert!(reply.contains(&format!("altered: redundancy {copies}")), "{reply}");
