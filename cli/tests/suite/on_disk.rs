@@ -94,6 +94,14 @@ fn the_first_rows_of_partitions_larger_than_memory_are_found() {
 }
 
 #[test]
+fn a_window_partition_larger_than_memory_is_computed_in_chunks() {
+    let rows_of = "SELECT i * 7919 % 150000 AS k, repeat('x', 40) || i AS s FROM range(150000) AS r(i)";
+    let all = "rank() OVER w = k + 1 AND 2 * sum(k) OVER w = k * (k + 1) AND lag(k, 1, -1) OVER w = k - 1";
+    let sql = format!("SELECT s FROM ({rows_of}) AS t WINDOW w AS (ORDER BY k) QUALIFY {all}");
+    assert_eq!(streamed_rows(8 << 20, &sql), 150_000);
+}
+
+#[test]
 fn a_million_strings_are_grouped_sorted_and_joined_in_64_mib() {
     let folder = tempfile::tempdir().unwrap();
     let large = engine(folder.path(), 4 << 30);

@@ -28,7 +28,7 @@ impl Argument {
         }
     }
 
-    fn expanded(&self, rows: usize) -> Result<ArrayRef> {
+    pub(crate) fn expanded(&self, rows: usize) -> Result<ArrayRef> {
         match self {
             Argument::Column(array) => Ok(array.clone()),
             Argument::Constant(array) if rows == 1 => Ok(array.clone()),

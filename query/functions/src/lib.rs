@@ -25,6 +25,7 @@ mod number;
 mod operator;
 mod parse;
 mod pattern;
+mod ranges;
 mod regexp;
 mod results;
 mod text;

@@ -8,7 +8,7 @@ use stoa_plan::Collation;
 use stoa_plan::functions::OperatorFunction;
 
 use crate::arguments::Arguments;
-use crate::{Result, Zone, digits, hash, json, keys, refused_for, text, time, zone};
+use crate::{Result, Zone, digits, hash, json, keys, ranges, refused_for, text, time, zone};
 
 /// The error of a scalar subquery with more than one row.
 pub const SEVERAL_ROWS: &str = "more than one row returned by a subquery used as an expression";
@@ -60,6 +60,9 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::SortKey => keys::to_bytes(&expanded()?[0], keys::encode),
         OperatorFunction::ToBytes => keys::to_bytes(&expanded()?[0], keys::serialize),
         OperatorFunction::FromBytes => keys::from_bytes(arguments.array(0), &expanded()?[1]),
+        OperatorFunction::RangeKey => ranges::key(arguments),
+        OperatorFunction::RangeBounds => ranges::bounds(arguments),
+        OperatorFunction::RangeNumber => ranges::number(arguments),
         OperatorFunction::KeyHash => hash::of_keys(arguments),
         OperatorFunction::SingleRow => single_row(arguments, &expanded()?),
     }

@@ -162,6 +162,24 @@ cost_model! {
     /// Enough groups to give every leaf states to merge.
     min_parallel_groups: Rows = 100.0;
 
+    // Multi-stage plans
+    /// More partial groups of grouping sets are merged on the leaves.
+    max_gathered_set_groups: Rows = 100_000.0;
+    /// Quantiles of more rows are found by distributed selection.
+    max_gathered_quantile: Rows = 500_000.0;
+    /// With more groups per leaf, a shuffle by the group keys spreads quantiles well enough.
+    max_selected_groups: Ratio = 2.0;
+    /// Larger windows without PARTITION BY are partitioned by range.
+    max_gathered_window: Rows = 200_000.0;
+    /// Ranges go to leaves by hash, so an even load needs many per leaf.
+    ranges_per_leaf: Ratio = 48.0;
+    /// Every leaf receives one bound and one row of offsets per range.
+    max_ranges: Rows = 4_096.0;
+    /// The sample size per range.
+    samples_per_range: Rows = 8.0;
+    /// The largest fraction of a window's rows that is gathered for frames that cross the end of a range.
+    max_edge_rows: Ratio = 0.02;
+
     // Distribution of limits, windows and subplans
     /// The largest LIMIT for which every fragment sends its first rows to one node.
     max_gathered_limit: Count = 100_000;

@@ -24,6 +24,7 @@ mod old_leaves;
 mod relays;
 pub mod shared;
 mod skew;
+mod stages;
 mod sums;
 #[cfg(test)]
 mod tests;
@@ -38,7 +39,7 @@ use crate::{
     Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey,
     StatisticsSource,
 };
-use aggregates::{Reader, place_aggregate};
+use aggregates::{Reader, compute_keys, place_aggregate};
 pub(crate) use hash_key::HashKey;
 pub use old_leaves::distribute_over_old_leaves;
 pub use relays::{is_in_place, relay_limit};
@@ -104,7 +105,7 @@ struct Placing<'a> {
     always_shuffle: bool,
     /// Run-time filters whose keys will be sent to all leaves, so that they hold below shuffles too.
     sent_filters: &'a [FilterId],
-    /// Present if the leaves support relays and skewed shuffles.
+    /// Present if the leaves support relays, skewed shuffles and multi-stage plans.
     statistics: Option<&'a dyn StatisticsSource>,
 }
 
@@ -139,14 +140,22 @@ fn distribute_on(mut query: Query, net: Net, keeps: bool, statistics: Option<&dy
     if net.leaves > 1 {
         limits::run(&mut query);
     }
-    for at in 0..query.subplans.len() {
-        let (placed, place) = place(query.subplans[at].plan.take(), placing);
-        if keeps && shared::is_kept(&query.subplans[at].kind, &placed, &place, net) {
-            shared::keep(&mut query, at, placed, &place);
-        } else {
-            query.subplans[at].plan = merged(placed, &place);
-        }
+    let mut stages = (statistics.is_some() && net.leaves > 1).then(|| stages::Stages::new(&query, placing));
+    let mut rewrite = |plan: &mut Plan| stages.as_mut().map_or_else(Vec::new, |stages| stages.rewrite(plan));
+    let mut later = std::mem::take(&mut query.subplans).into_iter();
+    while let Some(mut subplan) = later.next() {
+        query.subplans.extend(rewrite(&mut subplan.plan));
+        let (placed, place) = place(subplan.plan, placing);
+        subplan.plan = match subplan.kind {
+            crate::SubplanKind::Shared(number) if keeps && shared::is_kept(&placed, &place, net) => {
+                let readers = later.as_mut_slice().iter_mut().map(|subplan| &mut subplan.plan);
+                shared::keep(number, placed, &place, readers.chain([&mut query.root]))
+            }
+            _ => merged(placed, &place),
+        };
+        query.subplans.push(subplan);
     }
+    query.subplans.extend(rewrite(&mut query.root));
     let (placed, place) = place(query.root.take(), placing);
     query.root = merged(placed, &place);
     if net.leaves > 1 {
@@ -157,41 +166,13 @@ fn distribute_on(mut query: Query, net: Net, keeps: bool, statistics: Option<&dy
     query
 }
 
-/// Computes group keys by which rows are shuffled before they are sent.
-fn compute_keys(query: &mut Query) {
-    let mut next = query.next_column().0;
-    for plan in query.plans_mut() {
-        plan.walk_mut(&mut |node| {
-            if let Node::Aggregate(aggregate) = &mut node.node
-                && let Node::Exchange { input, kind: ExchangeKind::Shuffle(by) } = &mut aggregate.input.node
-                && by.iter().any(|key| key.as_column().is_none())
-            {
-                // Exchanges below send no column that only this projection would name.
-                let bare = aggregate.keys.iter().filter_map(|(_, key)| key.as_column());
-                let read: Vec<ColumnId> =
-                    aggregate.calls.iter().flat_map(|(_, call)| call.expressions()).flat_map(Expr::columns).chain(bare).collect();
-                let passed = input.fields().into_iter().filter(|field| read.contains(&field.id));
-                let mut exprs: Vec<_> = passed.map(|f| (f.clone(), Expr::Column(f.id, f.ty))).collect();
-                for (by, (field, key)) in by.iter_mut().zip(&mut aggregate.keys).filter(|(by, _)| by.as_column().is_none()) {
-                    let field = Field { id: ColumnId(next), ..field.clone() };
-                    next += 1;
-                    *by = Expr::Column(field.id, field.ty);
-                    exprs.push((field, std::mem::replace(key, by.clone())));
-                }
-                let (rows, below) = (input.rows, input.take());
-                **input = Plan { rows, ..Plan::new(Node::Project { input: Box::new(below), exprs }) };
-            }
-        });
-    }
-}
-
 /// As [`distribute`], for an engine whose merging fragment is not where the tables are: what it would read of them is gathered.
 #[must_use]
 pub fn distribute_over_leaves(query: Query, net: Net) -> Query {
     distribute_with(query, net, None)
 }
 
-/// As [`distribute_over_leaves`], with the statistics that reveal skewed keys.
+/// As [`distribute_over_leaves`], with multi-stage plans and the statistics that reveal skewed keys.
 #[must_use]
 pub fn distribute_with_statistics(query: Query, net: Net, statistics: &dyn StatisticsSource) -> Query {
     distribute_with(query, net, Some(statistics))

@@ -39,7 +39,7 @@ mod split_distinct_aggregates;
 mod sum_rewrite;
 pub(crate) mod two_steps;
 mod union_pushdown;
-mod window_to_join;
+pub(crate) mod window_to_join;
 mod window_top_n;
 
 use std::time::{Duration, Instant};

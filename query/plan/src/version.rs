@@ -1,7 +1,7 @@
 //! The forms that plan version 2 added. Nodes below feature level 1 cannot run them.
 
 use crate::functions::{Function, OperatorFunction};
-use crate::{ExchangeKind, Expr, Node, Plan, Query};
+use crate::{ExchangeKind, Expr, Node, Phase, Plan, Query};
 
 impl Expr {
     pub(crate) fn needs_version_2(&self) -> bool {
@@ -19,7 +19,7 @@ fn is_new(function: Function) -> bool {
         Function::Operator(O::CollationKey | O::CollationFold | O::SortKey | O::ToBytes | O::FromBytes) => true,
         Function::Operator(O::AddInZone | O::TruncateInZone | O::InstantToChar | O::UtcOffset | O::IntervalToText) => true,
         Function::Operator(O::TruncateInterval | O::IntervalToChar | O::ScientificField | O::GeneralField | O::PadField) => true,
-        Function::Operator(O::ConcatMembers | O::JsonMinus) => true,
+        Function::Operator(O::ConcatMembers | O::JsonMinus | O::RangeKey | O::RangeBounds | O::RangeNumber) => true,
         _ => matches!(function, Function::Nested(_)),
     }
 }
@@ -33,7 +33,11 @@ impl Plan {
                 || node.defines().iter().any(|field| field.ty.is_nested())
                 || node.expressions().into_iter().any(Expr::needs_version_2)
                 || match &node.node {
-                    Node::Aggregate(aggregate) => aggregate.calls.iter().any(|(_, call)| call.ty.is_nested()),
+                    Node::Aggregate(aggregate) => {
+                        let is_shuffled = aggregate.phase == Phase::Final && matches!(aggregate.input.node, Node::SubplanScan(_));
+                        is_shuffled && !aggregate.grouping_sets.is_empty()
+                            || aggregate.calls.iter().any(|(_, call)| call.ty.is_nested())
+                    }
                     Node::Window(window) => window.calls.iter().any(|(_, call)| call.key().is_some()),
                     Node::Exchange { kind, .. } => matches!(kind, ExchangeKind::SkewedShuffle(..)),
                     _ => false,

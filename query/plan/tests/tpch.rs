@@ -202,3 +202,27 @@ fn strings_that_are_grouped_by_meet_groups_in_place_of_rows() {
     assert!(last_join.contains("c_custkey"), "{titles:?}");
     assert!(titles[first("Inner join")..].iter().any(|title| title.starts_with("Aggregate")), "{titles:?}");
 }
+
+#[test]
+fn large_operators_send_few_rows_to_the_coordinator() {
+    use stoa_plan::distribute::{Net, distribute_over_old_leaves, distribute_with_statistics};
+    let (tables, net) = (Tables::tpch(), Net { leaves: 8, always_shuffle: false });
+    for inner in [
+        "median(l_extendedprice) AS v FROM lineitem",
+        "sum(l_tax) AS v FROM lineitem GROUP BY ROLLUP (l_partkey, l_shipmode)",
+        "stddev(l_tax) AS v FROM lineitem GROUP BY CUBE (l_partkey, l_shipmode)",
+        "rank() OVER (ORDER BY o_totalprice) AS v FROM orders",
+        "lag(o_custkey) OVER (ORDER BY o_totalprice) AS v FROM orders",
+    ] {
+        let optimized = tables.optimize(&format!("SELECT max(v) FROM (SELECT {inner}) AS t"), net.leaves);
+        assert_eq!(distribute_over_old_leaves(optimized.clone(), net).version(), 1, "{inner}");
+        let query = distribute_with_statistics(optimized, net, &tables);
+        stoa_plan::validate::validate(&query).unwrap();
+        for plan in query.plans() {
+            plan.walk(&mut |plan| {
+                let gathers = matches!(plan.node, stoa_plan::Node::Exchange { kind: stoa_plan::ExchangeKind::Gather, .. });
+                assert!(!gathers || plan.rows < 10_000.0, "{inner}: {}", plan.rows);
+            });
+        }
+    }
+}

@@ -105,7 +105,12 @@ impl GroupedAggregation {
     }
 
     /// What leaves the aggregation of a merged state.
-    pub(crate) fn rows(&self, state: AggregateState) -> Result<Vec<Batch>> {
+    pub(crate) fn rows(&self, mut state: AggregateState) -> Result<Vec<Batch>> {
+        if self.phase == Phase::Partial && !self.sets.is_empty() {
+            // After a shuffle, no leaf could tell that the whole input was empty.
+            state.fill_sets()?;
+            state.grand_totals()?;
+        }
         if self.phase == Phase::Partial { state.into_partial() } else { state.finish() }
     }
 }

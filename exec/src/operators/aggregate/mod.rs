@@ -86,6 +86,8 @@ pub struct GroupedAggregation {
     sets: Vec<GroupingSet>,
     /// Whether the number of the grouping set is an output column.
     grouping_id: bool,
+    /// Whether it merges one leaf's share of shuffled states. The grand total may then be on another leaf.
+    is_share: bool,
     functions: Vec<AggregateFunction>,
     /// Distinct arguments of calls.
     lists: Vec<DistinctList>,
@@ -163,6 +165,7 @@ impl GroupedAggregation {
             keys,
             sets,
             grouping_id: aggregate.grouping_id.is_some(),
+            is_share: aggregate.phase == Phase::Final && matches!(aggregate.input.node, stoa_plan::Node::SubplanScan(_)),
             functions: aggregate.calls.iter().map(|(_, c)| c.function).collect(),
             choice,
             phase: aggregate.phase,
@@ -184,6 +187,7 @@ impl GroupedAggregation {
             keys,
             sets: vec![],
             grouping_id: false,
+            is_share: false,
             functions: vec![],
             choice: choice.clone(),
             phase: Phase::Single,

@@ -350,8 +350,8 @@ impl AggregateState {
     }
 
     /// The empty grouping set has a row also over no rows.
-    fn grand_totals(&mut self) -> Result<()> {
-        if self.used && self.groups.len() > 0 {
+    pub(super) fn grand_totals(&mut self) -> Result<()> {
+        if self.plan.is_share && !self.plan.sets.is_empty() || self.used && self.groups.len() > 0 {
             return Ok(());
         }
         for set in self.plan.clone().sets.iter().filter(|s| s.kept.iter().all(|k| !k)) {

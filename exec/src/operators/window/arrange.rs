@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, UInt32Array};
+use arrow::compute::SortOptions;
 use arrow::row::{RowConverter, SortField};
 use rayon::prelude::*;
 
@@ -71,7 +72,7 @@ fn by_keys(
     let first = compiled.first;
     let (order, arranged) = match packed(compiled, rows)? {
         Some(keys) => sorted(partitioned, first, &keys, cancel)?,
-        None => sorted(partitioned, first, &order_keys(compiled, rows, cancel)?, cancel)?,
+        None => sorted(partitioned, first, &order_keys(compiled, &compiled.order_by, rows, cancel)?, cancel)?,
     };
     let is_own = is_own && order.len() == rows.rows && order.is_sorted();
     Ok(((!is_own).then_some(order), arranged))
@@ -233,9 +234,14 @@ fn select(
     Ok(starts)
 }
 
-fn order_keys(compiled: &Compiled, rows: &Batch, cancel: &CancelToken) -> Result<OrderKeys> {
+pub(super) fn order_keys(
+    compiled: &Compiled,
+    keys: &[(usize, SortOptions)],
+    rows: &Batch,
+    cancel: &CancelToken,
+) -> Result<OrderKeys> {
     let (mut fields, mut columns) = (vec![], vec![]);
-    for (at, options) in &compiled.order_by {
+    for (at, options) in keys {
         let ty = compiled.layout.columns[*at].field.ty;
         fields.push(SortField::new_with_options(ty.to_arrow(), *options));
         columns.push(one_zero(canonical(&rows.columns[*at], ty)?));

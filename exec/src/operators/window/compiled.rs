@@ -23,6 +23,7 @@ pub(crate) struct Compiled {
 }
 
 /// A call whose arguments are columns.
+#[derive(Clone)]
 pub(crate) struct Call {
     pub function: WindowFunction,
     pub args: Vec<usize>,

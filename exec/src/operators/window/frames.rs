@@ -43,6 +43,15 @@ impl Frames {
         Ok(Frames { starts, ends, excluded: excluded(frame.exclude, sorted) })
     }
 
+    /// Empties the frames outside a non-empty range of rows, so that they cost nothing and cannot overflow.
+    pub fn restrict(&mut self, rows: Range<usize>) {
+        let (first, last) = (self.starts[rows.start], self.ends[rows.end - 1]);
+        for bounds in [&mut self.starts, &mut self.ends] {
+            bounds[..rows.start].fill(first);
+            bounds[rows.end..].fill(last);
+        }
+    }
+
     /// The whole frame of a row.
     #[inline]
     pub fn range(&self, row: usize) -> Range<usize> {
@@ -88,7 +97,13 @@ fn excluded(exclude: FrameExclusion, sorted: &Sorted<'_>) -> Option<Excluded> {
 }
 
 /// One bound for every row: the first row of the frame, or with `end` the one behind the last.
-fn bound(bound: &FrameBound, units: FrameUnits, compiled: &Compiled, sorted: &Sorted<'_>, end: bool) -> Result<Vec<u32>> {
+pub(super) fn bound(
+    bound: &FrameBound,
+    units: FrameUnits,
+    compiled: &Compiled,
+    sorted: &Sorted<'_>,
+    end: bool,
+) -> Result<Vec<u32>> {
     let rows = sorted.rows.rows;
     let (offset, following) = match bound {
         FrameBound::UnboundedPreceding | FrameBound::UnboundedFollowing => {

@@ -4,10 +4,13 @@
 //! pipeline reads it: its rows are put in order ([`arrange`]), the frames of the calls become ranges of rows ([`frames`]), and every call
 //! makes a column from them. What it keeps true: the cost of a row does not depend on the width of its frame, and no value is taken out of a
 //! floating-point sum again.
+//!
+//! A partition that exceeds the memory limit is sorted on disk ([`chunks`]) and computed chunk by chunk ([`spilled`]).
 
 mod aggregates;
 mod arrange;
 mod bags;
+mod chunks;
 mod compiled;
 mod frames;
 mod lists;
@@ -16,6 +19,8 @@ mod parts;
 mod picks;
 mod ranks;
 mod sliding;
+mod spilled;
+mod summaries;
 #[cfg(test)]
 mod tests;
 mod whole;
@@ -26,7 +31,7 @@ use std::time::Instant;
 use arrow::array::ArrayRef;
 use stoa_plan::{NodeId, WindowFunction};
 
-use crate::batch::columns::{distinct_bytes, gather_batch};
+use crate::batch::columns::gather_batch;
 use crate::context::OperatorContext;
 use crate::context::profile::LocalCounts;
 use crate::operators::Each;
@@ -34,6 +39,7 @@ use crate::{Batch, QueryContext, Result};
 use arrange::Arranged;
 pub(crate) use compiled::{Call, Compiled};
 use frames::Frames;
+use parts::Partitions;
 pub(crate) use parts::Parts;
 
 /// Memory of a part by that of its rows: the rows in order, and keys and frames, take about as much each.
@@ -60,12 +66,8 @@ impl LaterWindow {
     /// The rows of a part.
     pub fn part(&self, context: OperatorContext<'_>, index: usize, each: &mut Each<'_>) -> Result<()> {
         let vector_size = context.query.settings.vector_size.max(1);
-        self.parts.take(index, &mut |rows| {
-            let started = Instant::now();
-            let mut reservation = context.query.memory.reserve("a window");
-            reservation.grow(distinct_bytes(&rows).saturating_mul(ROOM))?;
-            let all = self.compiled.compute(&rows, context.query)?;
-            drop(rows);
+        let mut started = Instant::now();
+        let mut emit = |all: Batch| {
             let batches = all.rows.div_ceil(vector_size) as u64;
             let nanos = started.elapsed().as_nanos() as u64;
             context.recorder.add(self.node, &LocalCounts { rows: all.rows as u64, batches, nanos });
@@ -77,7 +79,16 @@ impl LaterWindow {
                     return Ok(false);
                 }
             }
+            started = Instant::now();
             Ok(true)
+        };
+        self.parts.take(index, &mut |partitions| match partitions {
+            Partitions::Loaded(rows, _memory) => {
+                let all = self.compiled.compute(&rows, context.query)?;
+                drop(rows);
+                emit(all)
+            }
+            Partitions::Oversized(rows) => chunks::compute(&self.compiled, (context, self.node), rows, &mut emit),
         })
     }
 }

@@ -13,6 +13,7 @@ use stoa_plan::DataType;
 
 use super::arrange::arrange;
 use super::compiled::Compiled;
+use super::{ROOM, spilled};
 use crate::batch::codes::is_coded;
 use crate::batch::columns::{concat_typed, distinct_bytes, gather_batch};
 use crate::context::held::Held;
@@ -49,6 +50,21 @@ pub(crate) struct Gathered {
     batches: Vec<Batch>,
     rows: usize,
     bytes: usize,
+}
+
+/// The rows of whole partitions.
+pub(super) enum Partitions<'a> {
+    /// With the memory to compute them.
+    Loaded(Batch, Reservation),
+    /// Too many for memory.
+    Oversized(&'a mut dyn Iterator<Item = Result<Batch>>),
+}
+
+enum Load {
+    Done(Batch, Reservation),
+    /// Further bits of the hash may separate the partitions.
+    Divide,
+    Spill,
 }
 
 impl Sink for Parts {
@@ -185,7 +201,7 @@ impl Parts {
     }
 
     /// Gives the rows of a part to `each`, whole partitions at a time; a part that is too large is cut by further bits of the hash.
-    pub fn take(&self, part: usize, each: &mut dyn FnMut(Batch) -> Result<bool>) -> Result<()> {
+    pub(super) fn take(&self, part: usize, each: &mut dyn FnMut(Partitions<'_>) -> Result<bool>) -> Result<()> {
         // The parts that workers compute take up to half of the memory.
         if self.memory.lock().bytes() > self.ctx.memory.limit() / 2 {
             self.store_all()?;
@@ -195,12 +211,14 @@ impl Parts {
             return Ok(());
         }
         let on_disk = held.iter().any(Held::is_on_disk);
-        let mut work = |share, held: &Vec<Held>| {
-            let Some(mut rows) = self.share(held, share, on_disk && !self.compiled.partition_by.is_empty())? else {
-                return Ok(None);
-            };
-            rows.columns.truncate(self.types.len() - usize::from(!self.compiled.partition_by.is_empty()));
-            Ok(Some(rows.rows == 0 || each(rows)?))
+        let mut work = |share: Share, held: &Vec<Held>| {
+            let divisible = on_disk && !self.compiled.partition_by.is_empty() && share.is_divisible();
+            match self.load(held, share, divisible)? {
+                Load::Done(rows, _) if rows.rows == 0 => Ok(Some(true)),
+                Load::Done(rows, memory) => each(Partitions::Loaded(rows, memory)).map(Some),
+                Load::Divide => Ok(None),
+                Load::Spill => each(Partitions::Oversized(&mut held.iter().map(|held| self.read(held, share)))).map(Some),
+            }
         };
         let rewrite = |share: Share, held: &Vec<Held>| {
             share.rewritten(&self.ctx, held.iter().map(Held::load), last_hashes, |batch| self.store(batch))
@@ -208,28 +226,43 @@ impl Parts {
         Share::default().each(&held, &mut work, &rewrite).map(drop)
     }
 
-    /// The rows of a share of a part; `None` if they are too many.
-    fn share(&self, held: &[Held], share: Share, divisible: bool) -> Result<Option<Batch>> {
+    /// The rows of a share in one batch, without their hashes.
+    fn read(&self, held: &Held, share: Share) -> Result<Batch> {
+        self.ctx.cancel.check()?;
+        let mut batch = held.load()?;
+        let chosen = if share.bits > 0 { share.rows(&last_hashes(&batch)?) } else { None };
+        batch.columns.truncate(self.compiled.layout.columns.len());
+        chosen.map_or(Ok(batch.clone()), |chosen| gather_batch(&batch, &chosen))
+    }
+
+    /// Loads a share of a part, if it fits.
+    fn load(&self, held: &[Held], share: Share, divisible: bool) -> Result<Load> {
         let (mut batches, mut bytes, mut rows) = (vec![], 0, 0);
+        let can_spill = self.ctx.memory.space().is_some() && spilled::is_supported(&self.compiled);
+        // The operators that read the window need some memory too.
+        let available = self.ctx.memory.limit().saturating_sub(self.ctx.memory.used()) / 8 * 7;
         for held in held {
-            self.ctx.cancel.check()?;
-            let mut batch = held.load()?;
-            if share.bits > 0
-                && let Some(chosen) = share.rows(&last_hashes(&batch)?)
-            {
-                batch = gather_batch(&batch, &chosen)?;
-            }
+            let batch = self.read(held, share)?;
             bytes += distinct_bytes(&batch);
             rows += batch.rows;
             batches.push(batch);
-            if divisible && share.is_divisible() && self.is_too_large(share, rows, bytes) {
-                return Ok(None);
+            if divisible && self.is_too_large(share, rows, bytes) {
+                return Ok(Load::Divide);
+            }
+            let is_forced = self.ctx.settings.spill && rows > FEW;
+            if can_spill && (is_forced || bytes.saturating_mul(ROOM) > available || u32::try_from(rows).is_err()) {
+                return Ok(Load::Spill);
             }
         }
         if u32::try_from(rows).is_err() {
             return Err(Error::Unsupported("4 billion rows in one partition of a window".into()));
         }
-        concat_typed(&batches, &self.types).map(Some)
+        let rows = concat_typed(&batches, &self.types[..self.compiled.layout.columns.len()])?;
+        let mut memory = self.ctx.memory.reserve("a window");
+        match memory.grow(distinct_bytes(&rows).saturating_mul(ROOM)) {
+            Err(_) if can_spill => Ok(Load::Spill),
+            grown => grown.map(|()| Load::Done(rows, memory)),
+        }
     }
 
     fn is_too_large(&self, share: Share, rows: usize, bytes: usize) -> bool {
@@ -238,7 +271,7 @@ impl Parts {
         }
         // Every worker computes a part.
         let workers = rayon::current_num_threads().max(1);
-        bytes.saturating_mul(super::ROOM + 1) > self.ctx.memory.limit() / 2 / workers
+        bytes.saturating_mul(ROOM + 1) > self.ctx.memory.limit() / 2 / workers
     }
 }
 

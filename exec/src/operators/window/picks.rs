@@ -95,6 +95,14 @@ fn nth(parts: &[Range<usize>], n: i64) -> Result<Option<usize>> {
     Ok(None)
 }
 
+/// How many candidates before and after its row a call of LAG or LEAD may pick.
+pub(super) fn reach(call: &Call, sorted: &Sorted<'_>) -> Result<(usize, usize)> {
+    let widen = |(least, most): (i64, i64), offset: i64| (least.min(offset), most.max(offset));
+    let (least, most) = integers(call, 1, sorted)?.map_or((0, 1), |offsets| offsets.iter().flatten().fold((0, 0), widen));
+    let (against, along) = (least.unsigned_abs() as usize, most as usize);
+    Ok(if call.function == WindowFunction::Lag { (along, against) } else { (against, along) })
+}
+
 /// LAG and LEAD.
 pub(super) fn beside(call: &Call, sorted: &Sorted<'_>) -> Result<ArrayRef> {
     let value = &sorted.rows.columns[call.args[0]];

@@ -31,10 +31,42 @@ pub(super) fn column(call: &Call, sorted: &Sorted<'_>) -> Result<ArrayRef> {
             });
             return Ok(boxed(Float64Array::from(shares)));
         }
-        Ntile => return ntile(call, sorted),
+        Ntile => return ntile(call, sorted, None),
         other => return Err(Error::Internal(format!("{} is not a rank", other.name()))),
     }
     from_i64(ranks, None, call.ty)
+}
+
+/// The position of a chunk in its spilled partition.
+pub(super) struct Position {
+    /// Its first row.
+    pub row: usize,
+    /// The number of peer groups before that of its first row.
+    pub groups: usize,
+    /// Its rows and all their peers.
+    pub peers: Range<usize>,
+    /// The number of rows in the partition.
+    pub total: usize,
+}
+
+/// As [`column`], for one chunk of a partition.
+pub(super) fn of_chunk(call: &Call, chunk: &Sorted<'_>, at: &Position) -> Result<ArrayRef> {
+    use WindowFunction::{CumeDist, DenseRank, Ntile, PercentRank, Rank, RowNumber};
+    let rows = chunk.rows.rows;
+    let groups = chunk.places.peers().zip(at.groups..).flat_map(|(own, before)| {
+        let peers = if own.len() == rows { at.peers.clone() } else { at.row + own.start..at.row + own.end };
+        std::iter::repeat_n((peers, before), own.len())
+    });
+    let fractions = |values: Vec<f64>| Ok(boxed(Float64Array::from(values)));
+    match call.function {
+        RowNumber => from_i64((at.row as i64 + 1..).take(rows).collect(), None, call.ty),
+        Rank => from_i64(groups.map(|(peers, _)| peers.start as i64 + 1).collect(), None, call.ty),
+        DenseRank => from_i64(groups.map(|(_, before)| before as i64 + 1).collect(), None, call.ty),
+        PercentRank => fractions(groups.map(|(peers, _)| peers.start as f64 / (at.total - 1).max(1) as f64).collect()),
+        CumeDist => fractions(groups.map(|(peers, _)| peers.end as f64 / at.total as f64).collect()),
+        Ntile => ntile(call, chunk, Some(at)),
+        other => Err(Error::Internal(format!("{} is not a rank", other.name()))),
+    }
 }
 
 /// Calls `run` for every group of peers, with its partition and the number of groups before it.
@@ -51,13 +83,13 @@ fn each(sorted: &Sorted<'_>, mut run: impl FnMut(&Range<usize>, Range<usize>, us
 }
 
 /// Buckets of about equal size, the larger ones first.
-fn ntile(call: &Call, sorted: &Sorted<'_>) -> Result<ArrayRef> {
+fn ntile(call: &Call, sorted: &Sorted<'_>, chunk: Option<&Position>) -> Result<ArrayRef> {
     let counts = arrow::compute::cast(&sorted.rows.columns[call.args[0]], &arrow::datatypes::DataType::Int64)?;
     let counts = counts.as_primitive::<Int64Type>();
     let mut tiles: Vec<Option<i64>> = Vec::with_capacity(counts.len());
     for partition in sorted.places.partitions() {
-        let rows = partition.len() as i64;
-        for (at, row) in partition.enumerate() {
+        let (first, rows) = chunk.map_or((0, partition.len() as i64), |chunk| (chunk.row, chunk.total as i64));
+        for (at, row) in (first..).zip(partition) {
             if counts.is_null(row) {
                 tiles.push(None);
                 continue;

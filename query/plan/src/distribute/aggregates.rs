@@ -3,7 +3,9 @@
 use super::{Place, Placing, can_shuffle, exchange, has_whole_groups, place_for, project, skew, sums};
 use crate::cost::COSTS;
 use crate::optimizer::two_steps::typed_columns;
-use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
+use crate::{
+    Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan, Query,
+};
 
 /// What reads the groups.
 #[derive(Clone, Copy)]
@@ -160,4 +162,32 @@ fn keeps_rows(call: &AggregateCall) -> bool {
     let keeps =
         matches!(call.function, Median | PercentileCont | PercentileDisc | Mode | StringAgg | Product | Skewness | Kurtosis);
     (keeps || call.function == AggregateFunction::ArrayAgg) && !call.distinct
+}
+
+/// Computes group keys by which rows are shuffled before they are sent.
+pub(super) fn compute_keys(query: &mut Query) {
+    let mut next = query.next_column().0;
+    for plan in query.plans_mut() {
+        plan.walk_mut(&mut |node| {
+            if let Node::Aggregate(aggregate) = &mut node.node
+                && let Node::Exchange { input, kind: ExchangeKind::Shuffle(by) } = &mut aggregate.input.node
+                && by.iter().any(|key| key.as_column().is_none())
+            {
+                // Exchanges below send no column that only this projection would name.
+                let bare = aggregate.keys.iter().filter_map(|(_, key)| key.as_column());
+                let read: Vec<ColumnId> =
+                    aggregate.calls.iter().flat_map(|(_, call)| call.expressions()).flat_map(Expr::columns).chain(bare).collect();
+                let passed = input.fields().into_iter().filter(|field| read.contains(&field.id));
+                let mut exprs: Vec<_> = passed.map(|f| (f.clone(), Expr::Column(f.id, f.ty))).collect();
+                for (by, (field, key)) in by.iter_mut().zip(&mut aggregate.keys).filter(|(by, _)| by.as_column().is_none()) {
+                    let field = Field { id: ColumnId(next), ..field.clone() };
+                    next += 1;
+                    *by = Expr::Column(field.id, field.ty);
+                    exprs.push((field, std::mem::replace(key, by.clone())));
+                }
+                let (rows, below) = (input.rows, input.take());
+                **input = Plan { rows, ..Plan::new(Node::Project { input: Box::new(below), exprs }) };
+            }
+        });
+    }
 }

@@ -5,26 +5,24 @@
 
 use super::{HashKey, Net, Place, exchange};
 use crate::cost::COSTS;
-use crate::{ColumnId, DataType, ExchangeKind, Expr, Node, Plan, Query, SubplanKind};
+use crate::{ColumnId, DataType, ExchangeKind, Expr, Node, Plan};
 
 /// Whether leaves keep the rows of a subplan.
-pub(super) fn is_kept(kind: &SubplanKind, placed: &Plan, place: &Place, net: Net) -> bool {
+pub(super) fn is_kept(placed: &Plan, place: &Place, net: Net) -> bool {
     let many = net.leaves > 1 && placed.rows > COSTS.max_gathered_subplan;
-    matches!(kind, SubplanKind::Shared(_)) && place.is_apart() && (many || net.always_shuffle)
+    place.is_apart() && (many || net.always_shuffle)
 }
 
-/// Has leaves keep the rows of the subplan at a position.
-pub(super) fn keep(query: &mut Query, at: usize, placed: Plan, place: &Place) {
-    let SubplanKind::Shared(number) = query.subplans[at].kind else { return };
+/// Has leaves keep the rows of a subplan: marks its scans in `readers`, and returns its plan.
+pub(super) fn keep<'a>(number: u32, placed: Plan, place: &Place, readers: impl IntoIterator<Item = &'a mut Plan>) -> Plan {
     let fields = placed.fields();
     let column = |key: &HashKey| fields.iter().find(|field| *key == field.id.into()).map(|field| (field.id, field.ty));
     let key =
         place.keys().iter().filter(|key| !key.is_empty()).find_map(|key| key.iter().map(column).collect::<Option<Vec<_>>>());
     let key = key.unwrap_or_default();
     let by = key.iter().map(|(id, ty)| Expr::Column(*id, *ty)).collect();
-    query.subplans[at].plan = exchange(placed, ExchangeKind::Shuffle(by));
-    let later = query.subplans[at + 1..].iter_mut().map(|subplan| &mut subplan.plan);
-    later.chain([&mut query.root]).for_each(|plan| read(plan, number, &key));
+    readers.into_iter().for_each(|plan| read(plan, number, &key));
+    exchange(placed, ExchangeKind::Shuffle(by))
 }
 
 /// Marks the scans of a subplan that leaves keep.

@@ -39,6 +39,10 @@ fn without_states(plan: &mut Plan, next: &mut ColumnId) {
     let partless = last.keys.is_empty() || !last.grouping_sets.is_empty();
     let (fields, keys, calls) = (last.fields(), last.keys.clone(), last.calls.clone());
     let Some((kind, partial)) = below(last) else { return };
+    // Coarser sets cannot be derived from one leaf's share of the finest.
+    if !partial.grouping_sets.is_empty() && *kind != ExchangeKind::Gather {
+        return;
+    }
     let mut sums = Sums::new(next, partless, &partial.input);
     if !has_finest || !sums.split(&calls) {
         return;
@@ -98,24 +102,24 @@ impl AggregateCall {
 }
 
 /// The calls below and above the exchange, and what is computed of the latter.
-struct Sums<'a> {
+pub(super) struct Sums<'a> {
     next: &'a mut ColumnId,
     /// Whether a group may have no parts.
     partless: bool,
     /// Columns that are sums of parts already.
     of_parts: Vec<ColumnId>,
-    below: Vec<(Field, AggregateCall)>,
-    above: Vec<(Field, AggregateCall)>,
-    computed: Vec<(Field, Expr)>,
+    pub below: Vec<(Field, AggregateCall)>,
+    pub above: Vec<(Field, AggregateCall)>,
+    pub computed: Vec<(Field, Expr)>,
 }
 
 impl<'a> Sums<'a> {
-    fn new(next: &'a mut ColumnId, partless: bool, input: &Plan) -> Sums<'a> {
+    pub fn new(next: &'a mut ColumnId, partless: bool, input: &Plan) -> Sums<'a> {
         Sums { next, partless, of_parts: sums_of_parts(input), below: vec![], above: vec![], computed: vec![] }
     }
 
     /// Splits calls; false if one of them needs a state.
-    fn split(&mut self, calls: &[(Field, AggregateCall)]) -> bool {
+    pub fn split(&mut self, calls: &[(Field, AggregateCall)]) -> bool {
         calls.iter().all(|(field, of)| self.call(field, of).is_some())
     }
 

@@ -50,6 +50,12 @@ family! {
             "Decodes a nested value of the first argument's type.";
         KeyHash "key hash" (key: Any, place: Integer) -> Gives::INT, [own_nulls],
             "A hash of a group key, another one for each place among the keys. All nodes give the same.";
+        RangeKey "range key" (directions: Text, key: Value) -> Gives::BINARY, [repeats, own_nulls],
+            "An abbreviated sort key for range partitioning. All nodes compute the same bytes.";
+        RangeBounds "range bounds" (sample: Value, ranges: Integer) -> Gives::BINARY, [],
+            "The bounds that divide a list of range keys into ranges of equal size.";
+        RangeNumber "range number" (bounds: Bytes, directions: Text, key: Value) -> Gives::INT, [repeats, own_nulls],
+            "The range of a row, from 0. NULL bounds give a single range.";
         TruncateInterval "truncate interval" (unit: Text, interval: Interval) -> Gives::INTERVAL, [fallible],
             "`date_trunc` of an INTERVAL.";
         AddInZone "add in zone" (instant: Time, interval: Interval, zone: Text) -> Gives::TIMESTAMP, [fallible],

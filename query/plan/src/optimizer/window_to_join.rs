@@ -70,7 +70,7 @@ fn totals(window: &Window, estimator: &Estimator<'_>, next: &mut ColumnId) -> Op
 }
 
 /// The call of an aggregation that has the same value, if the frame is the whole partition.
-fn of_partition(call: &WindowCall, window: &Window, ty: DataType) -> Option<AggregateCall> {
+pub(crate) fn of_partition(call: &WindowCall, window: &Window, ty: DataType) -> Option<AggregateCall> {
     let WindowFunction::Aggregate(function) = call.function else { return None };
     let are_peers = window.order_by.is_empty() && call.frame.units != FrameUnits::Rows;
     let reaches = |bound: &FrameBound, end| *bound == end || are_peers && *bound == FrameBound::CurrentRow;
