@@ -84,6 +84,10 @@ impl LeafWrite {
         self
     }
 
+    fn moves_joined_rows(&self) -> bool {
+        !self.0.in_place && self.0.operator.steps.iter().any(|step| matches!(step.kind, WriteKind::Update { joined: true, .. }))
+    }
+
     /// Runs it. `None`: nothing has changed, and the session must run the operator. `queries` are the inputs that yield new rows.
     pub fn run(
         &self,
@@ -100,6 +104,11 @@ impl LeafWrite {
         transaction.see_files(&session.files);
         let error = match written {
             Err(error) if may_be_failed_cast(&error) => error,
+            // The cause may be a join that gave one row several shard keys, which no single partition can see.
+            Err(error) if error.kind() == FailureKind::DuplicateKey && self.moves_joined_rows() => {
+                transaction.undo();
+                return Ok(None);
+            }
             done => return done,
         };
         transaction.undo();
