@@ -212,9 +212,13 @@ const MOST_COPIED: usize = 32;
 
 /// Whether both sides of a dependent join read the left one from a shared subplan.
 pub(super) fn is_shared(join: &Join, ids: &[ColumnId]) -> bool {
-    let mut copied = 0;
-    source(join, ids).walk(&mut |_| copied += 1);
-    copied > MOST_COPIED || !is_repeatable(&join.left)
+    let (mut copied, mut has_window) = (0, false);
+    source(join, ids).walk(&mut |plan| {
+        copied += 1;
+        // A copy of a window may order ties differently.
+        has_window |= matches!(plan.node, Node::Window(_));
+    });
+    copied > MOST_COPIED || has_window || !is_repeatable(&join.left)
 }
 
 /// Whether a plan gives the same rows whenever it runs.
