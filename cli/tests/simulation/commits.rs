@@ -64,8 +64,11 @@ fn a_lazy_resolution_is_durable_once_it_is_confirmed() {
     assert_eq!(loses_resolution(|_, _| ()), [true; 2]);
     assert_eq!(loses_resolution(|master, _| master.resolve(1, Some(2)).unwrap()), [false; 2]);
     let after_new_tenure = loses_resolution(|master, link| {
-        master.become_master(1, link).unwrap();
+        let lsn = master.lsn();
+        master.become_master(1, link.clone()).unwrap();
+        link.replica.sync_replica().unwrap();
         master.resolve(1, Some(2)).unwrap();
+        assert_eq!(master.lsn(), lsn);
     });
     assert_eq!(after_new_tenure, [false; 2]);
 }

@@ -149,6 +149,7 @@ impl Copy {
         };
         if accepts {
             self.become_replica();
+            self.database.sync_replica().unwrap();
             self.promises.fence(term);
             (self.term, self.feeder, self.follows) = (term, session, false);
         }

@@ -64,9 +64,9 @@ use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::leaf::{
-    CatalogReply, CatalogUpdate, Change, DatabaseStatus, Delivery, Freshness, InDoubt, LeafQuery, LeafService, LeafTransaction,
-    Load, LockWait, MergeStatus, OptimizeHow, QuerySetup, Resolution, ResolveRequest, SegmentFindings, SegmentRequest,
-    StorageRequest, TransactionSetup,
+    CatalogReply, CatalogUpdate, Change, DatabaseStatus, Delivery, InDoubt, LeafQuery, LeafService, LeafTransaction, Load,
+    LockWait, MergeStatus, OptimizeHow, QuerySetup, Resolution, ResolveRequest, SegmentFindings, SegmentRequest, StorageRequest,
+    TransactionSetup,
 };
 use stoa_rpc::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest,
@@ -208,26 +208,6 @@ impl Leaf {
         Some(self.heard.lock().fault.clone()).filter(|fault| !fault.is_empty())
     }
 
-    /// The timestamp at which to read some partitions and the REFERENCE tables.
-    fn read_timestamp(
-        &self,
-        database: &str,
-        ordinals: &[u32],
-        tables: &[String],
-        freshness: Freshness,
-        timestamp: u64,
-    ) -> Result<u64> {
-        self.clock.admit(freshness, timestamp, |through| {
-            let parts = self.databases.parts(database)?;
-            let later = |newest: u64, ordinal: &u32| {
-                let copy =
-                    parts.get(database, *ordinal).map_err(|failure| self.databases.explain(database, *ordinal, failure))?;
-                Ok(newest.max(copy.settled_timestamp(tables, through, databases::CATCH_UP)?))
-            };
-            ordinals.iter().try_fold(parts.reference.settled_timestamp(tables, through, databases::CATCH_UP)?, later)
-        })
-    }
-
     /// The copies that cannot be opened or were set aside as orphans, a line each.
     #[must_use]
     pub fn copy_warnings(&self) -> Vec<String> {
@@ -348,6 +328,10 @@ impl LeafService for Leaf {
     }
 
     fn forget(&self, database: &str, ordinal: u32, transactions: &[u64]) -> Result<()> {
+        // The record would count as a write, and turn the more complete copy into an orphan.
+        if self.databases.find(database, ordinal).is_some_and(|copy| copy.may_yield()) {
+            return Ok(());
+        }
         self.databases.partition(database, ordinal)?.forget(transactions).map_err(Failure::from)
     }
 

@@ -325,6 +325,7 @@ impl Partition {
         }
         let database = self.database();
         database.become_replica()?;
+        database.sync_replica()?;
         Ok((state.feeder, sent(database.position())))
     }
 

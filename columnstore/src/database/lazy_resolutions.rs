@@ -1,7 +1,7 @@
 //! Resolutions that are published and replicated, but may not be on disk yet.
 //!
 //! The next record that all copies sync makes them durable. A power failure before that leaves their transactions in doubt again, so
-//! the deciders must keep the decisions until then.
+//! the deciders must keep the decisions until then. A new master has none: it syncs its log, and so does each replica that it connects to.
 
 use crate::log::Change;
 
@@ -15,15 +15,9 @@ pub(super) fn lazily_resolved(record: &[Change]) -> Option<u64> {
 pub(super) struct LazyResolutions {
     /// LSN and transaction, in log order.
     records: Vec<(u64, u64)>,
-    /// The end of the log when this copy became the master. Any record up to there may be a lazy resolution.
-    inherited: Option<u64>,
 }
 
 impl LazyResolutions {
-    pub fn of_new_master(lsn: u64) -> LazyResolutions {
-        LazyResolutions { records: Vec::new(), inherited: Some(lsn) }
-    }
-
     pub fn push(&mut self, lsn: u64, transaction: u64) {
         self.records.push((lsn, transaction));
     }
@@ -31,11 +25,10 @@ impl LazyResolutions {
     /// Notes that all required copies have synced a record.
     pub fn synced(&mut self, lsn: u64) {
         self.records.retain(|(lazy, _)| *lazy > lsn);
-        self.inherited.take_if(|end| *end < lsn);
     }
 
-    pub fn may_contain(&self, transaction: u64) -> bool {
-        self.inherited.is_some() || self.records.iter().any(|(_, lazy)| *lazy == transaction)
+    pub fn contains(&self, transaction: u64) -> bool {
+        self.records.iter().any(|(_, lazy)| *lazy == transaction)
     }
 
     pub fn first_lsn(&self) -> Option<u64> {

@@ -52,6 +52,14 @@ impl Database {
         Ok(self.position())
     }
 
+    /// Makes a replica's log durable. Call it when a master connects, which cannot know what its predecessor left unsynced.
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub fn sync_replica(&self) -> Result<()> {
+        self.sync().or_else(|_| self.replace_failed_log(&mut self.head.lock()))
+    }
+
     fn apply_record(&self, head: &mut Head, record: &LogRecord, removed: &mut Vec<Arc<Segment>>) -> Result<()> {
         let Position { lsn, term, .. } = self.position();
         if record.lsn != lsn + 1 || record.term < term {

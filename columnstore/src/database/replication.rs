@@ -74,7 +74,7 @@ impl Database {
             }
         }
         head.role = Role::Master(replication);
-        *self.lazy_resolutions.lock() = LazyResolutions::of_new_master(head.catalog.sequence);
+        *self.lazy_resolutions.lock() = LazyResolutions::default();
         self.snapshots.reset();
         Ok(())
     }

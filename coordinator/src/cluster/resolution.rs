@@ -1,6 +1,6 @@
 //! Tells the participants of a two-phase commit its outcome, with one call per leaf.
 //!
-//! Partitions apply a commit without a sync, so a power failure can leave it in doubt again. About a second later it is *confirmed*: resolved
+//! Partitions apply a commit without a sync, so a power failure can leave it in doubt again. A few seconds later it is *confirmed*: resolved
 //! once more, durably, which is free where a later commit has synced the log. Only then may the decider forget the decision.
 
 use std::collections::{BTreeMap, HashMap};
@@ -16,6 +16,11 @@ use stoa_rpc::parallel;
 use super::outcome::ASK;
 use super::transaction::Place;
 use super::{Database, Shared};
+
+/// Rounds for which a commit waits for later ones to sync its resolution.
+const CONFIRM_ROUNDS: u32 = 8;
+/// With more unconfirmed commits it waits one round: the logs are synced often then, and kept decisions slow down their partitions.
+const BUSY_COMMITS: usize = 64;
 
 /// A decided transaction.
 #[derive(Clone)]
@@ -94,22 +99,26 @@ fn resolve(shared: &Shared, all: &mut [Decided], lazy: bool) {
     }
 }
 
-/// The commits whose resolution may not be durable everywhere, by number, each with whether the next round confirms it.
+/// The commits whose resolution may not be durable everywhere, by number, each with its age in rounds.
 #[derive(Default)]
-pub(super) struct Unconfirmed(Mutex<HashMap<u64, (Decided, bool)>>);
+pub(super) struct Unconfirmed(Mutex<HashMap<u64, (Decided, u32)>>);
 
 impl Unconfirmed {
     pub fn add(&self, decided: Decided) {
-        self.0.lock().insert(decided.transaction, (decided, false));
+        self.0.lock().insert(decided.transaction, (decided, 0));
     }
 
     pub fn contains(&self, transaction: u64) -> bool {
         self.0.lock().contains_key(&transaction)
     }
 
-    /// Confirms the commits that were added before the previous round.
+    /// Ends a round, and confirms the commits that are old enough.
     pub fn confirm(&self, shared: &Shared) {
-        let is_due = |(decided, due): &mut (Decided, bool)| std::mem::replace(due, true).then(|| decided.clone());
+        let rounds = if self.0.lock().len() > BUSY_COMMITS { 1 } else { CONFIRM_ROUNDS };
+        let is_due = |(decided, age): &mut (Decided, u32)| {
+            *age += 1;
+            (*age > rounds).then(|| decided.clone())
+        };
         let mut due: Vec<Decided> = self.0.lock().values_mut().filter_map(is_due).collect();
         due.sort_unstable_by(|a, b| (&a.database, a.commit).cmp(&(&b.database, b.commit)));
         for of_database in due.chunk_by_mut(|a, b| a.database == b.database) {
@@ -120,7 +129,7 @@ impl Unconfirmed {
             if decided.places.is_empty() {
                 all.remove(&decided.transaction);
             } else {
-                all.insert(decided.transaction, (decided, true));
+                all.insert(decided.transaction, (decided, CONFIRM_ROUNDS));
             }
         }
     }

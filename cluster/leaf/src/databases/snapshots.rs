@@ -4,9 +4,10 @@ use std::time::{Duration, Instant};
 
 use stoa_columnstore::Database;
 use stoa_rpc::Result;
-use stoa_rpc::leaf::REFERENCE;
+use stoa_rpc::leaf::{Freshness, REFERENCE};
 
 use super::{CATCH_UP, Databases};
+use crate::Leaf;
 use crate::tables::Tables;
 
 /// How long an operation without a timestamp waits for resolutions. They take longer only after a failure.
@@ -36,5 +37,27 @@ impl Databases {
         for (_, master) in parts.all().filter(|(ordinal, _)| *ordinal != REFERENCE) {
             let _ = master.settled_timestamp(tables, now, deadline.saturating_duration_since(Instant::now()));
         }
+    }
+}
+
+impl Leaf {
+    /// The timestamp at which to read some partitions and the REFERENCE tables.
+    pub(crate) fn read_timestamp(
+        &self,
+        database: &str,
+        ordinals: &[u32],
+        tables: &[String],
+        freshness: Freshness,
+        timestamp: u64,
+    ) -> Result<u64> {
+        self.clock.admit(freshness, timestamp, |through| {
+            let parts = self.databases.parts(database)?;
+            let later = |newest: u64, ordinal: &u32| {
+                let copy =
+                    parts.get(database, *ordinal).map_err(|failure| self.databases.explain(database, *ordinal, failure))?;
+                Ok(newest.max(copy.settled_timestamp(tables, through, CATCH_UP)?))
+            };
+            ordinals.iter().try_fold(parts.reference.settled_timestamp(tables, through, CATCH_UP)?, later)
+        })
     }
 }

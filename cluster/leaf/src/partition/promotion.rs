@@ -42,6 +42,12 @@ pub(crate) fn read_lineage(folder: &Path) -> Lineage {
 }
 
 impl Partition {
+    /// Whether a more complete copy could still take over, because this one has led without a comparison but written nothing.
+    pub fn may_yield(&self) -> bool {
+        let fork = self.state.lock().lineage.fork;
+        fork.is_some_and(|fork| self.database().position().lsn <= fork.unchanged)
+    }
+
     /// How complete the copy is.
     pub fn history(&self) -> CopyHistory {
         let state = self.state.lock();

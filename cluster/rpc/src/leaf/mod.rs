@@ -7,6 +7,7 @@ pub(crate) mod messages;
 mod metadata;
 mod repair;
 pub(crate) mod server;
+mod storage;
 
 use std::sync::Arc;
 
@@ -27,6 +28,7 @@ use crate::{ChunkSink, Result, RowOrigin, Running};
 pub use metadata::{CatalogReply, CatalogUpdate};
 pub use repair::{SegmentFindings, SegmentRequest};
 pub use stoa_replication::REFERENCE;
+pub use storage::{MergeStatus, OptimizeHow, StorageDetail, StorageRequest};
 
 /// A leaf.
 pub trait LeafService: Send + Sync {
@@ -332,65 +334,6 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If it cannot be read.
     fn holdings(&self) -> Result<Holdings>;
-}
-
-/// What is done to a table by [`LeafService::optimize`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OptimizeHow {
-    /// What the background would merge by and by.
-    Merge,
-    /// All segments of a partition into one run.
-    Full,
-    /// Rows in memory go to segments.
-    Flush,
-}
-
-/// What is listed by [`LeafService::storage`]. Without names of tables or columns all are.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StorageRequest {
-    /// The database.
-    pub database: String,
-    /// The partitions; [`REFERENCE`]: the REFERENCE tables.
-    pub ordinals: Vec<u32>,
-    /// What a row is about.
-    pub detail: StorageDetail,
-    /// Names of tables.
-    pub tables: Vec<String>,
-    /// Names of columns.
-    pub columns: Vec<String>,
-}
-
-/// What a row of a [`StorageRequest`] is about.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum StorageDetail {
-    /// A column: sums over its segments.
-    #[default]
-    Columns,
-    /// A segment.
-    Segments,
-    /// A column of a segment.
-    ColumnSegments,
-}
-
-/// How a partition of a table stands.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MergeStatus {
-    /// The table.
-    pub table: String,
-    /// The partition, or [`REFERENCE`].
-    pub ordinal: u32,
-    /// Its segments.
-    pub segments: u64,
-    /// Those that are to be merged.
-    pub to_merge: u64,
-    /// Rows that are in memory only.
-    pub rows_in_memory: u64,
-    /// Rows that are deleted and still take room.
-    pub deleted_rows: u64,
-    /// What happens to it: idle, flushing, merging, waiting, failed; empty if the leaf does not report it.
-    pub state: String,
-    /// Why what was tried last failed; empty if it did not.
-    pub error: String,
 }
 
 /// Waits until rows have arrived at a leaf.

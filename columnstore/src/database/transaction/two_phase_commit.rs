@@ -87,7 +87,7 @@ impl Database {
             }
             // Another call has just resolved it: wait until that record is durable.
             let just_now = self.catalog().prepared.contains_key(&transaction);
-            let unsynced = !lazy && commit.is_some() && self.lazy_resolutions.lock().may_contain(transaction);
+            let unsynced = !lazy && commit.is_some() && self.lazy_resolutions.lock().contains(transaction);
             Ok((if just_now || unsynced { vec![Change::Forget(vec![])] } else { vec![] }, vec![]))
         };
         let ordered = |head: &mut Head| {
