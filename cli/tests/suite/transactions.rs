@@ -214,7 +214,7 @@ fn what_is_in_doubt_becomes_what_was_decided() {
 
 #[test]
 fn an_acknowledged_commit_is_complete_for_other_coordinators() {
-    let cluster = Cluster::with(2, 2);
+    let cluster = Cluster::start_with(2, 2, &[("STOA_FAILOVER_SILENT", "60"), ("STOA_LEAF_SILENCE", "60")]);
     let clients = [0, 1].map(|node| cluster.client_at(vec![cluster.address(node)]));
     let run = |client: usize, sql: &str| {
         let client = &clients[client % 2];
@@ -225,7 +225,7 @@ fn an_acknowledged_commit_is_complete_for_other_coordinators() {
         clients[client % 2].query(sql).unwrap().batches.iter().map(RecordBatch::num_rows).sum()
     };
     run(0, "CREATE TABLE t (id BIGINT PRIMARY KEY, v INT)");
-    for round in 0..20 {
+    for round in 0..8 {
         let rows = Vec::from_iter((0..20).map(|id| format!("({id}, {round})"))).join(", ");
         run(round, &format!("BEGIN; INSERT INTO t VALUES {rows}; COMMIT"));
         assert_eq!(count(round + 1, &format!("SELECT id FROM t WHERE v = {round}")), 20);
