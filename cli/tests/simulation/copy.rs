@@ -82,7 +82,9 @@ impl Copy {
             master.gate.end();
             self.releases.extend(master.sessions.into_keys().map(|address| (address, self.tenure)));
             if let Some((operation, thread)) = master.running {
-                assert!(thread.join().unwrap().is_err(), "a deposed master acknowledged {operation:?}");
+                // A power failure shows only in a sync, and a lazy resolution has none.
+                let is_lazy = matches!(operation, Operation::ResolveLazily { .. });
+                assert!(thread.join().unwrap().is_err() || is_lazy, "a deposed master acknowledged {operation:?}");
             }
         }
     }
