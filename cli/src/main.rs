@@ -29,6 +29,10 @@ fn main() -> ExitCode {
     let server_limit = match &cli.command {
         #[cfg(feature = "cluster")]
         Command::Serve(args) => args.engine.memory_limit,
+        #[cfg(feature = "cluster")]
+        Command::Leaf(args) => args.node.memory_limit,
+        #[cfg(feature = "cluster")]
+        Command::Coordinator(args) => args.node.memory_limit,
         _ => None,
     };
     // SAFETY: no other thread is there yet.
