@@ -187,8 +187,9 @@ fn loads_and_truncates_in_doubt_become_what_was_decided() {
     let in_doubt = |change: Begin, decided: Option<u64>, not: Option<u64>| {
         let [waits, decides] = leaves();
         let (own, decider) = (ordinal(&waits), ordinal(&decides));
-        let prepare = |number| change(&*waits, own, number).prepare(&[own], decider).unwrap();
-        let prepared: Vec<u64> = decided.into_iter().chain(not).map(prepare).collect();
+        // All begin first: one that begins later waits for those in doubt, which the leader aborts meanwhile.
+        let begun: Vec<_> = decided.into_iter().chain(not).map(|number| change(&*waits, own, number)).collect();
+        let prepared: Vec<u64> = begun.into_iter().map(|transaction| transaction.prepare(&[own], decider).unwrap()).collect();
         if let Some(number) = decided {
             change(&*decides, decider, number).commit(decider, true, prepared[0]).unwrap();
         }
