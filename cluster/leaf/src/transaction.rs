@@ -318,7 +318,9 @@ impl LeafTransaction for Transaction {
     fn load(&self, table: &str, ordinal: u32) -> Result<Box<dyn Load>> {
         let part = self.changed(ordinal)?;
         // An acknowledged delete may have freed keys that the load adds.
-        part.database.settled_timestamp(&[table.to_owned()], self.began, LOAD_WAIT)?;
+        if part.database.table(table).is_some_and(|table| !table.def.unique_keys.is_empty()) {
+            part.database.settled_timestamp(&[table.to_owned()], self.began, LOAD_WAIT)?;
+        }
         let _scope = self.workers.task().enter();
         let writer = part.database.writer(table).map_err(refused)?;
         let writers = if ordinal == REFERENCE { 1 } else { self.partitions.len() };
