@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use crate::chains::numbers;
 use crate::leaves::Leaves;
-use crate::profile::run;
+use crate::profile::{rows_of, run};
 
 /// The smallest cluster that uses relays.
 fn cluster(tables: &str, settings: &Settings) -> (Leaves, TempDir) {
@@ -58,4 +58,15 @@ fn leaves_share_the_rows_of_frequent_and_null_keys() {
     let rows = of_leaves(&plan, "Gather", "rows=");
     assert_eq!(rows.iter().sum::<u64>(), 220_000, "{plan}");
     assert!(rows.iter().all(|rows| *rows < 220_000 / 8 * 11 / 10), "{plan}");
+}
+
+#[test]
+fn a_shuffle_waits_for_a_runtime_filter_that_depends_on_a_subquery() {
+    let tables = "
+        CREATE TABLE f (SHARD KEY (id)) AS SELECT i AS id, i % 50000 AS k FROM generate_series(1, 250000) s(i);
+        CREATE TABLE d (SHARD KEY (k)) AS SELECT i AS k, i AS n FROM generate_series(1, 100) s(i)";
+    let (cluster, _folder) = cluster(tables, &Settings::default());
+    let sql = "SELECT count(*) FROM d WHERE n > (SELECT avg(n) FROM d) AND NOT EXISTS (SELECT 1 FROM f WHERE f.k = d.k)";
+    let plan = run(&cluster.session, &format!("EXPLAIN ANALYZE {sql}")).unwrap();
+    assert!(plan.contains("Shuffle") && rows_of(&plan, "Scan f") == 250, "{plan}");
 }

@@ -22,8 +22,8 @@ struct Ready<'a, 'p> {
     leaves: &'a Leaves<'a>,
     /// Run-time filters that the merging fragment publishes, later on.
     published: HashSet<FilterId>,
-    /// How many exchanges run up to the end of each one that was found.
-    levels: HashMap<NodeId, usize>,
+    /// How many exchanges run up to the end of each one that was visited; `None`: it cannot run yet.
+    levels: HashMap<NodeId, Option<usize>>,
     found: Vec<(usize, &'p Plan)>,
 }
 
@@ -108,10 +108,11 @@ impl<'p> Ready<'_, 'p> {
         }
         let waits = match &plan.node {
             Node::Exchange { input, .. } if of_leaves(input) => {
-                let before = self.inside(input)?;
-                self.found.push((before, plan));
-                self.levels.insert(plan.id, before + 1);
-                return Some(before + 1);
+                let before = self.inside(input);
+                self.found.extend(before.map(|before| (before, plan)));
+                let level = before.map(|before| before + 1);
+                self.levels.insert(plan.id, level);
+                return level;
             }
             Node::Exchange { input, .. } => {
                 self.merging(input, false);
@@ -130,7 +131,8 @@ impl<'p> Ready<'_, 'p> {
             Node::Join(join) => (Some(0), vec![join.side(join.build), join.side(join.build.other())]),
             Node::Scan(scan) => {
                 let sources = scan.runtime_filters.iter().filter_map(|(id, _)| self.leaves.source(*id, plan.rows));
-                (sources.filter_map(|source| self.levels.get(&source.exchange).copied()).chain([0]).max(), vec![])
+                let mut levels = sources.filter_map(|source| self.levels.get(&source.exchange).copied());
+                (levels.try_fold(0, |most, level| Some(level?.max(most))), vec![])
             }
             _ => (Some(0), plan.inputs()),
         };
