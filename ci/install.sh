@@ -59,6 +59,7 @@ install_dashboard() { unpack prometheus && install_flight; }
 install_wheel() { pip_install "$tools/main" maturin==1.16.0; }
 install_python() { pip_install "$tools/user" pytest==9.2.0 pandas polars pyarrow matplotlib; }
 install_packages() { have dpkg-shlibdeps dpkg-dev && pip_install "$tools/main" maturin==1.16.0 PyYAML==6.0.5 "${drivers[@]}"; }
+install_kubernetes() { have curl curl && pip_install "$tools/main" PyYAML==6.0.5 kubernetes-validate==1.37.0; }
 install_plans() { pip_install "$tools/main" "${drivers[@]}" duckdb==1.4.4 duckdb-ext-tpcds; }
 
 install_tests() {

@@ -38,6 +38,7 @@ step_mysql() {
         "$python" ci/clients.py --stoa "$stoa"
 }
 
+step_kubernetes() { "$python" ci/packages/manifests.py --stoa "$stoa"; }
 step_manual() { python3 ci/manual.py --stoa "$stoa"; }
 step_flight() { "$python" ci/flight.py --stoa "$stoa"; }
 step_statements() { "$python" ci/statements.py --stoa "$stoa"; }

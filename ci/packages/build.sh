@@ -18,7 +18,7 @@ mkdir -p "$out"
 name="stoa-$version-linux-$machine"
 install -D -m 755 "$stoa" "$work/$name/stoa"
 strip "$work/$name/stoa"
-cp -r LICENSE README.md CHANGELOG.md docs ci/packages/container "$work/$name"
+cp -r LICENSE README.md CHANGELOG.md docs ci/packages/{container,kubernetes} "$work/$name"
 tar --create --gzip --owner=0 --group=0 --file "$out/$name.tar.gz" --directory "$work" "$name"
 
 architecture=$(dpkg --print-architecture)
