@@ -251,3 +251,15 @@ fn a_failed_load_names_its_line_and_keeps_nothing() {
         assert_eq!(run(&cluster, "SELECT count(*) FROM t").unwrap(), ["0"]);
     }
 }
+
+#[test]
+fn only_load_data_has_the_defaults_of_mysql() {
+    let root = tempfile::tempdir().unwrap();
+    let mut cluster = with_marked_files(root.path(), "id,note\n1,\"a,\\t\"\n");
+    run(&cluster, "CREATE TABLE t (id INT, note TEXT); CREATE TABLE whole (line TEXT)").unwrap();
+    cluster.session = cluster.session.clone().for_mysql();
+    run(&cluster, "COPY t FROM 'year=2024/a.csv' (HEADER)").unwrap();
+    assert_eq!(run(&cluster, "SELECT id, note FROM t").unwrap(), ["1|a,\\t"]);
+    run(&cluster, "LOAD DATA INFILE 'year=2024/a.csv' INTO TABLE whole").unwrap();
+    assert_eq!(run(&cluster, "SELECT line FROM whole").unwrap(), ["1,\"a,\t\"", "id,note"]);
+}

@@ -219,7 +219,7 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
     let stop = Cancel(cancel.flag().clone());
     let paths =
         if of_client.is_some() { vec![PathBuf::from(&copy.path)] } else { session.file_access()?.expand(&copy.path, &stop)? };
-    let named = if session.mysql { as_mysql(&copy.options) } else { copy.options.clone() };
+    let named = if session.mysql && copy.load_data { as_mysql(&copy.options) } else { copy.options.clone() };
     let given = Options { cancel: stop, ..file_options(&named)? };
     let load = Load {
         def: &def,
@@ -265,7 +265,7 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
     })
 }
 
-/// The options of a file for a client of MySQL, where nothing about it is found out: what it leaves out has MySQL's default.
+/// The options of LOAD DATA for a MySQL client. Nothing is detected: omitted options have MySQL's defaults.
 fn as_mysql(given: &FileOptions) -> FileOptions {
     let is_given = |name: &str| given.iter().any(|(known, _)| known == name);
     let last = |name: &str, default: &str| {

@@ -197,7 +197,7 @@ pub(super) fn load_data(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
             .because(Cause::NotSupported));
     }
     cursor.expect_end()?;
-    Ok(Statement::Copy(Copy::From(CopyFrom { table, columns, path, options, local, on_duplicate })))
+    Ok(Statement::Copy(Copy::From(CopyFrom { table, columns, path, options, load_data: true, local, on_duplicate })))
 }
 
 /// Backslashes are text in SQL strings here, and these stand for what they do in MySQL.

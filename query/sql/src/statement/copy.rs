@@ -32,6 +32,8 @@ pub struct CopyFrom {
     pub path: String,
     /// How it is written.
     pub options: FileOptions,
+    /// The statement is `LOAD DATA`, whose options have MySQL's defaults for a MySQL client.
+    pub load_data: bool,
     /// It is the client's, which sends it: `LOAD DATA LOCAL`.
     pub local: bool,
     /// What becomes of a row whose key is in the table already.
