@@ -263,3 +263,13 @@ fn only_load_data_has_the_defaults_of_mysql() {
     run(&cluster, "LOAD DATA INFILE 'year=2024/a.csv' INTO TABLE whole").unwrap();
     assert_eq!(run(&cluster, "SELECT line FROM whole").unwrap(), ["1,\"a,\t\"", "id,note"]);
 }
+
+#[test]
+fn a_value_that_only_the_table_refuses_is_named_by_its_line() {
+    let root = tempfile::tempdir().unwrap();
+    let cluster = with_marked_files(root.path(), "id,kind\n1,a\n2,c\n");
+    run(&cluster, "CREATE TABLE t (id INT, kind ENUM('a', 'b'))").unwrap();
+    let error = run(&cluster, "COPY t FROM '*/a.csv'").unwrap_err();
+    assert!(error.contains("a.csv") && error.contains("column 'kind', line 3"), "{error}");
+    assert_eq!(run(&cluster, "SELECT count(*) FROM t").unwrap(), ["0"]);
+}

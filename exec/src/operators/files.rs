@@ -99,6 +99,8 @@ struct LoadedRows {
 impl ExternalRows for LoadedRows {
     fn next(&self) -> Result<Option<RecordBatch>> {
         let Some(rows) = self.rows.any()? else { return Ok(None) };
-        Ok(Some(conform(&self.def, &rows, RowNames::default())?.project(&self.columns)?))
+        // A value that does not fit is the file's fault, whereas a storage error in a query is fatal.
+        let refused = |error: stoa_columnstore::Error| Error::because(error.cause(), error.to_string());
+        Ok(Some(conform(&self.def, &rows, RowNames::default()).map_err(refused)?.project(&self.columns)?))
     }
 }
