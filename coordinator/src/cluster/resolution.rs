@@ -99,13 +99,20 @@ fn resolve(shared: &Shared, all: &mut [Decided], lazy: bool) {
     }
 }
 
-/// The commits whose resolution may not be durable everywhere, by number, each with its age in rounds.
+/// The commits whose resolution may not be durable everywhere, by number.
 #[derive(Default)]
-pub(super) struct Unconfirmed(Mutex<HashMap<u64, (Decided, u32)>>);
+pub(super) struct Unconfirmed(Mutex<HashMap<u64, Confirmation>>);
+
+struct Confirmation {
+    decided: Decided,
+    /// Rounds since the commit or the last attempt.
+    age: u32,
+    is_retry: bool,
+}
 
 impl Unconfirmed {
     pub fn add(&self, decided: Decided) {
-        self.0.lock().insert(decided.transaction, (decided, 0));
+        self.0.lock().insert(decided.transaction, Confirmation { decided, age: 0, is_retry: false });
     }
 
     pub fn contains(&self, transaction: u64) -> bool {
@@ -114,23 +121,64 @@ impl Unconfirmed {
 
     /// Ends a round, and confirms the commits that are old enough.
     pub fn confirm(&self, shared: &Shared) {
-        let rounds = if self.0.lock().len() > BUSY_COMMITS { 1 } else { CONFIRM_ROUNDS };
-        let is_due = |(decided, age): &mut (Decided, u32)| {
-            *age += 1;
-            (*age > rounds).then(|| decided.clone())
-        };
-        let mut due: Vec<Decided> = self.0.lock().values_mut().filter_map(is_due).collect();
-        due.sort_unstable_by(|a, b| (&a.database, a.commit).cmp(&(&b.database, b.commit)));
-        for of_database in due.chunk_by_mut(|a, b| a.database == b.database) {
-            resolve(shared, of_database, false);
-        }
-        let mut all = self.0.lock();
-        for decided in due {
-            if decided.places.is_empty() {
-                all.remove(&decided.transaction);
-            } else {
-                all.insert(decided.transaction, (decided, CONFIRM_ROUNDS));
+        self.confirm_with(|batch| resolve(shared, batch, false));
+    }
+
+    fn confirm_with(&self, send: impl Fn(&mut [Decided])) {
+        // A call to a leaf fails as a whole, so a retry that keeps failing must not share one with new commits.
+        for mut due in [self.due(false), self.due(true)] {
+            due.chunk_by_mut(|a, b| a.database == b.database).for_each(&send);
+            let mut all = self.0.lock();
+            for decided in due {
+                if decided.places.is_empty() {
+                    all.remove(&decided.transaction);
+                } else {
+                    all.insert(decided.transaction, Confirmation { decided, age: 0, is_retry: true });
+                }
             }
         }
+    }
+
+    /// Ages the first attempts or the retries by a round. Returns those that are due, by database and in commit order.
+    fn due(&self, is_retry: bool) -> Vec<Decided> {
+        let mut all = self.0.lock();
+        let waiting: Vec<&mut Confirmation> = all.values_mut().filter(|one| one.is_retry == is_retry).collect();
+        let rounds = if !is_retry && waiting.len() > BUSY_COMMITS { 1 } else { CONFIRM_ROUNDS };
+        let mut due: Vec<Decided> = Vec::new();
+        for one in waiting {
+            one.age += 1;
+            if one.age > rounds {
+                due.push(one.decided.clone());
+            }
+        }
+        drop(all);
+        due.sort_unstable_by(|a, b| (&a.database, a.commit).cmp(&(&b.database, b.commit)));
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failing_confirmation_does_not_hold_back_later_ones() {
+        let unconfirmed = Unconfirmed::default();
+        let rounds = |failing: u64| {
+            for _ in 0..=CONFIRM_ROUNDS {
+                unconfirmed.confirm_with(|batch| {
+                    if batch.iter().all(|decided| decided.transaction != failing) {
+                        batch.iter_mut().for_each(|decided| decided.places.clear());
+                    }
+                });
+            }
+        };
+        for transaction in [1, 2] {
+            unconfirmed.add(Decided { database: "d".into(), transaction, commit: Some(2), places: vec![("leaf".into(), 1)] });
+            rounds(1);
+        }
+        assert!(unconfirmed.contains(1) && !unconfirmed.contains(2));
+        rounds(0);
+        assert!(!unconfirmed.contains(1));
     }
 }
