@@ -3,6 +3,9 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use stoa_rpc::leaf::{Resolution, ResolveRequest};
+use stoa_rpc::{Io, LeafPool, Security};
+
 use crate::faults::{DiskSnapshot, Link, truncate};
 use crate::nodes::{Cluster, Node, text};
 
@@ -26,7 +29,8 @@ fn orphans(cluster: &Cluster) -> usize {
 fn with_snapshot(variables: &[(&str, &str)]) -> (Cluster, DiskSnapshot) {
     let cluster = Cluster::start_with(1, 2, variables);
     cluster.wait_for_replicas(2);
-    cluster.ok(&format!("{TABLES}; {INSERT}"));
+    // The query waits for the resolution, which follows the reply to the INSERT.
+    cluster.ok(&format!("{TABLES}; {INSERT}; {COUNT}"));
     let snapshot = DiskSnapshot::take(&cluster.data(1));
     cluster.ok(INSERT);
     (cluster, snapshot)
@@ -93,6 +97,21 @@ fn a_complete_copy_that_returns_late_leads_or_becomes_an_orphan() {
         assert_eq!((&*cluster.ok(COUNT), orphans(&cluster)), if writes { ("n\n0\n", 3) } else { ("n\n40\n", 0) });
         assert_eq!(cluster.ok("SELECT a FROM r"), if writes { "a\n2\n" } else { "a\n1\n" });
     }
+}
+
+#[test]
+fn a_master_that_may_still_yield_confirms_no_commit() {
+    let (cluster, snapshot) = with_snapshot(&[]);
+    let _early = roll_back_unnoticed(&cluster, &snapshot);
+    let pool = LeafPool::new(Io::start("test-io").unwrap(), Security::new(cluster.secret()));
+    let leaf = pool.leaf(&cluster.address(1)).unwrap();
+    let confirm = || {
+        let resolutions = vec![Resolution { transaction: 1, commit: Some(2), ordinals: vec![1] }];
+        leaf.resolve_all(ResolveRequest { database: "stoa".into(), resolutions, lazy: false })
+    };
+    assert!(confirm().is_err());
+    cluster.ok("DELETE FROM t");
+    wait("the confirmation", || confirm().is_ok());
 }
 
 #[test]

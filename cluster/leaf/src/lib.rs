@@ -316,11 +316,11 @@ impl LeafService for Leaf {
 
     fn resolve(&self, database: &str, ordinal: u32, transaction: u64, commit: Option<u64>) -> Result<()> {
         let resolutions = vec![Resolution { transaction, commit, ordinals: vec![ordinal] }];
-        self.resolve_all(ResolveRequest { database: database.to_owned(), resolutions, lazy: false })
+        resolution::resolve(&self.databases, &ResolveRequest { database: database.to_owned(), resolutions, lazy: false }, false)
     }
 
     fn resolve_all(&self, request: ResolveRequest) -> Result<()> {
-        resolution::resolve(&self.databases, &request)
+        resolution::resolve(&self.databases, &request, !request.lazy)
     }
 
     fn outcome(&self, database: &str, ordinal: u32, transaction: u64) -> Result<Option<u64>> {

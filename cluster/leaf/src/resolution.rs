@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stoa_rpc::leaf::{REFERENCE, Resolution, ResolveRequest};
-use stoa_rpc::{Result, parallel};
+use stoa_rpc::{Failure, FailureKind, Result, parallel};
 
 use crate::databases::Databases;
 
@@ -11,8 +11,8 @@ use crate::databases::Databases;
 pub(crate) const PARALLEL_PARTITIONS: usize = 32;
 
 /// Applies the resolutions in every partition that can take them. Partitions start in ascending order: the transactions that one waits
-/// for are decided in lower ones.
-pub(crate) fn resolve(databases: &Databases, request: &ResolveRequest) -> Result<()> {
+/// for are decided in lower ones. `confirms`: success lets the deciders forget their decisions.
+pub(crate) fn resolve(databases: &Databases, request: &ResolveRequest, confirms: bool) -> Result<()> {
     let parts = databases.parts(&request.database)?;
     let mut partitions: BTreeMap<u32, Vec<&Resolution>> = BTreeMap::new();
     for resolution in &request.resolutions {
@@ -22,6 +22,11 @@ pub(crate) fn resolve(databases: &Databases, request: &ResolveRequest) -> Result
     }
     let resolved = parallel::map(partitions, PARALLEL_PARTITIONS, |(ordinal, resolutions)| {
         let copy = if ordinal == REFERENCE { parts.reference.clone() } else { parts.get(&request.database, ordinal)? };
+        // Its disk may predate the prepare, while the copy that will take over has lost only the lazy resolution.
+        if confirms && databases.find(&request.database, ordinal).is_some_and(|partition| partition.may_yield()) {
+            let what = format!("partition {ordinal} of '{}' is unverified and cannot confirm commits", request.database);
+            return Err(Failure::new(FailureKind::Retryable, what));
+        }
         resolutions.into_iter().try_for_each(|&Resolution { transaction, commit, .. }| match (ordinal, commit) {
             (REFERENCE, Some(timestamp)) => parts.tracker.commit(transaction, timestamp),
             _ if request.lazy => Ok(copy.resolve_lazily(transaction, commit)?),
