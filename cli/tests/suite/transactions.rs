@@ -252,3 +252,23 @@ fn a_transaction_survives_the_loss_of_a_leaf_that_it_does_not_touch() {
     cluster.start_again();
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM single.t"), format!("n\n{}\n", survivors.len()));
 }
+
+#[test]
+fn queries_across_databases_wait_only_for_their_own_tables() {
+    let cluster = Cluster::start(1);
+    cluster.ok("CREATE DATABASE single PARTITIONS 1 REDUNDANCY 1; CREATE TABLE single.t (a BIGINT)");
+    cluster.ok("CREATE TABLE single.u AS SELECT 1 AS a; CREATE TABLE t AS SELECT 1 AS a");
+    let pool = LeafPool::new(Io::start("test-io").unwrap(), Security::new(cluster.secret()));
+    let leaf = pool.leaf(&cluster.address(1)).unwrap();
+    // The decider does not exist, so the transaction stays in doubt.
+    let bound = begin(&*leaf, 0, 1).prepare(&[0], 9).unwrap();
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM single.u"), "n\n1\n");
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM single.u, t"), "n\n1\n");
+    std::thread::scope(|scope| {
+        let read = scope.spawn(|| cluster.ok("SELECT count(*) AS n FROM single.t"));
+        // Longer than the wait for statistics, so that a query that did not wait would miss the row.
+        std::thread::sleep(Duration::from_millis(1500));
+        leaf.resolve("single", 0, 1, Some(bound.next_multiple_of(2))).unwrap();
+        assert_eq!(read.join().unwrap(), "n\n1\n");
+    });
+}

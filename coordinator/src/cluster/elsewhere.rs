@@ -118,7 +118,7 @@ impl<'a> QueryOnDatabases<'a> {
         (query, files): (&Query, &'a FileTables),
         shared: &'a Shared,
     ) -> Result<QueryOnDatabases<'a>> {
-        let mut all = BTreeMap::new();
+        let mut all: BTreeMap<Option<String>, QueryOnLeaves<'a>> = BTreeMap::new();
         for scan in query.scans() {
             let name = scan.name().database;
             if all.contains_key(&name.map(str::to_owned)) {
@@ -154,7 +154,14 @@ impl<'a> QueryOnDatabases<'a> {
             }
             _ => None,
         };
-        all.values_mut().for_each(|leaves| leaves.pinned.clone_from(&time));
+        for (database, leaves) in &mut all {
+            leaves.pinned.clone_from(&time);
+            // A transaction reads its timestamp again, and commits can be backdated to it while any transaction is prepared.
+            if within.is_none() {
+                let scans = query.scans().into_iter().filter(|scan| scan.name().database == database.as_deref());
+                leaves.tables = scans.map(|scan| scan.name().table.to_owned()).collect();
+            }
+        }
         Ok(QueryOnDatabases { all, sent: Mutex::default() })
     }
 
