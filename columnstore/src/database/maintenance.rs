@@ -33,9 +33,6 @@ const SLOWDOWN_POLL: Duration = Duration::from_millis(1);
 const MERGE_POLL: Duration = Duration::from_millis(20);
 /// Writers flush a table themselves when a partition has this many times the rows that make a flush due.
 const BACKPRESSURE_FACTOR: usize = 8;
-/// Above this many segments to merge in a partition, queries suffer more from the segments than from merges, which are not
-/// throttled then.
-const URGENT_SEGMENTS: usize = 64;
 /// How many tables one call of [`Database::resume_maintenance`] examines on average.
 const RESUMED_TABLES: usize = 32;
 
@@ -355,23 +352,21 @@ impl MaintenanceLoop {
             let due = catalog
                 .table_of(id)
                 .and_then(|table| Some(due_merge(&table.def, table.partitions.get(partition)?, &database.options)));
-            let permit = match due.map_or(Ok(0), |due| due.map(|due| due.pending)) {
-                Ok(0) if !database.has_failed(task) => {
+            let permit = match due.map_or(Ok((0, false)), |due| due.map(|due| (due.pending, due.is_urgent))) {
+                Ok((0, _)) if !database.has_failed(task) => {
                     self.merges.remove(&(id, partition));
                     continue;
                 }
                 // No merge is due: running the task clears the error of the failed one.
-                Ok(0) => None,
+                Ok((0, _)) => None,
                 _ if !database.may_start(task) => continue,
-                Ok(waiting) if (1..=URGENT_SEGMENTS).contains(&waiting) => {
-                    match database.options.merge_throttle.acquire(Instant::now()) {
-                        Ok(permit) => Some(permit),
-                        Err(at) => {
-                            again = Some(at);
-                            continue;
-                        }
+                Ok((_, false)) => match database.options.merge_throttle.acquire(Instant::now()) {
+                    Ok(permit) => Some(permit),
+                    Err(at) => {
+                        again = Some(at);
+                        continue;
                     }
-                }
+                },
                 _ => None,
             };
             self.last_merged = (id, partition);

@@ -18,6 +18,8 @@ use crate::table::{Partition, Stored};
 const FAN_IN: usize = 8;
 /// Rows of the smallest size class; each next class has [`FAN_IN`] times as many.
 const MIN_CLASS_ROWS: u64 = 1 << 13;
+/// Above this many small segments to merge in a partition, queries suffer more from the segments than from merges.
+const URGENT_SEGMENTS: usize = 64;
 /// A merge holds its rows as read, as sorted and as encoded.
 const COPIES: u64 = 3;
 /// The size of a string view.
@@ -32,6 +34,9 @@ pub(super) struct DueMerge {
     pub segments: Vec<u64>,
     /// How many segments have to be merged, by this merge and later ones.
     pub pending: usize,
+    /// Whether it bypasses the throttle. Rewrites for deleted rows do not: a split makes them due in all partitions at once, and each
+    /// may take half of the memory limit.
+    pub is_urgent: bool,
 }
 
 /// The next merge of a partition: segments that are due for their deleted rows, and size classes with [`FAN_IN`] or more segments in
@@ -48,7 +53,7 @@ pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, 
     // Empty segments go first and alone, because that needs no disk space.
     let empty: Vec<u64> = part.segments.iter().filter(|stored| stored.rows() == 0).map(|stored| stored.segment.id()).collect();
     if !empty.is_empty() {
-        return Ok(DueMerge { pending: empty.len(), segments: empty });
+        return Ok(DueMerge { pending: empty.len(), is_urgent: empty.len() > URGENT_SEGMENTS, segments: empty });
     }
     let windows = TimeWindows::of(def, part)?;
     let (mut all, mut small) = (Vec::new(), BTreeMap::<Option<i64>, Classes<'_>>::new());
@@ -61,18 +66,20 @@ pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, 
             small.entry(window).or_default().entry(class).or_default().push(stored);
         }
     }
+    let reclaimed = all.len();
     for classes in small.into_values() {
         all.extend(full_classes(def, classes, options)?);
     }
+    let is_urgent = all.len() - reclaimed > URGENT_SEGMENTS;
     let (mut segments, mut total) = (Vec::new(), 0.0);
-    for stored in &all {
+    for stored in all.iter().skip(if is_urgent { reclaimed } else { 0 }) {
         total += merge_share(def, stored, options)?;
         if total > 1.0 && !segments.is_empty() {
             break;
         }
         segments.push(stored.segment.id());
     }
-    Ok(DueMerge { segments, pending: all.len() })
+    Ok(DueMerge { segments, pending: all.len(), is_urgent })
 }
 
 /// Whether a quarter of a segment's rows are deleted, or any row of an old one. Deleted data thus leaves the disk within

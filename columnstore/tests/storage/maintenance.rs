@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use stoa_columnstore::{Database, Error, MergeState, MergeStatus, MergeThrottle, Options, RowNames, TableDef};
+use stoa_columnstore::{Database, Error, MergeState, MergeStatus, MergeThrottle, Options, RowNames, Splitter, TableDef};
 
 use crate::tables::{options, read_sorted, wide_rows, wide_table};
 
@@ -192,4 +192,26 @@ fn directories_with_one_throttle_take_turns() {
     add_segments(&second, "t", 0, 8);
     let waiting = wait_for(&second, "t", |status| status.to_merge == 8);
     assert_eq!(waiting.state, Some(MergeState::Waiting));
+}
+
+#[test]
+fn the_merges_after_a_split_are_throttled() {
+    let folder = tempfile::tempdir().unwrap();
+    // Each merge takes one segment.
+    let throttled =
+        Options { default_partitions: 1, merge_bytes: 1, merge_throttle: MergeThrottle::resting(1000.0), ..options(64) };
+    let parent = Database::open(folder.path().join("parent"), throttled.clone()).unwrap();
+    create(&parent, "t");
+    insert(&parent, "t", 0, 6400);
+    parent.flush_table("t").unwrap();
+    let (end, children) = (parent.position(), ["first", "second"].map(|name| folder.path().join(name)));
+    Splitter::halving(parent, 1, children.clone()).build(end, Instant::now() + Duration::from_secs(60)).unwrap();
+
+    let child = Database::open(&children[0], throttled).unwrap();
+    let backlog = status(&child, "t").to_merge;
+    assert!(backlog > 90, "{backlog}");
+    child.resume_maintenance();
+    wait_for(&child, "t", |status| status.to_merge < backlog);
+    std::thread::sleep(Duration::from_millis(500));
+    assert!(status(&child, "t").to_merge > backlog - 12);
 }
