@@ -31,7 +31,6 @@ mod storage;
 mod store;
 mod transaction;
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,8 +66,8 @@ pub struct Cluster {
     principal: Arc<Principal>,
     shared: Shared,
     client_transactions: Arc<ClientTransactions>,
-    /// The partitions that queries read, if some are left out.
-    there: Mutex<Option<BTreeSet<usize>>>,
+    /// If queries leave out some partitions: whether each was online when the session asked for that.
+    there: Mutex<Option<Vec<bool>>>,
 }
 
 /// What the sessions of a coordinator share.

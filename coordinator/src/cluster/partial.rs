@@ -19,7 +19,7 @@ impl Cluster {
         if left_out && there.is_empty() {
             return Err(Error::retryable(format!("all partitions of database '{}' are offline", self.database)));
         }
-        *self.there.lock() = left_out.then(|| there.into_iter().collect());
+        *self.there.lock() = left_out.then(|| database.masters.iter().map(Option::is_some).collect());
         if !left_out {
             return Ok(format!("queries read all partitions of database '{}'", self.database));
         }
@@ -31,8 +31,14 @@ impl Cluster {
     /// The database as queries outside of transactions read it.
     pub(super) fn readable(&self) -> Result<Arc<Database>> {
         let database = self.view()?;
-        Ok(self.there.lock().as_ref().map_or_else(|| database.clone(), |there| Arc::new(database.only(there))))
+        let read = self.there.lock().as_ref().map(|online| descendants(online, database.masters.len()));
+        Ok(read.map_or_else(|| database.clone(), |read| Arc::new(database.only(&read))))
     }
+}
+
+/// The ordinals that have the rows of the `online` partitions, after splits into `partitions` of them.
+fn descendants(online: &[bool], partitions: usize) -> BTreeSet<usize> {
+    (0..partitions).filter(|ordinal| online[ordinal * online.len() / partitions]).collect()
 }
 
 impl Database {
@@ -45,5 +51,17 @@ impl Database {
             Some(there) => there & read,
         };
         Database { read: Some(both), ..self.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_skips_the_same_rows_after_a_split() {
+        let online = [true, false, true];
+        assert_eq!(descendants(&online, 3), BTreeSet::from([0, 2]));
+        assert_eq!(descendants(&online, 6), BTreeSet::from([0, 1, 4, 5]));
     }
 }
