@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use stoa_catalog::decisions::steps;
-use stoa_catalog::{Command, Job, Leaf, LeafState, NodeId};
+use stoa_catalog::{Catalog, Command, Job, Leaf, LeafState, NodeId};
 use stoa_engine::{Error, Outcome, Result, count, text_table};
 use stoa_exec::CancelToken;
 use stoa_rpc::leaf::LeafService;
@@ -315,11 +315,7 @@ impl ClusterAdmin {
                 {
                     continue;
                 }
-                let fails =
-                    |other: &CopyReport| other.database == name && other.ordinal == copy.ordinal && !other.failure.is_empty();
-                let online = |master: NodeId| reports.get(&master).is_some_and(|report| !report.copies.iter().any(fails));
-                let last = partition.is_some_and(|p| !p.copies.master.is_some_and(online));
-                let done = match (last, explain) {
+                let done = match (may_be_last_copy(&catalog, &reports, name, copy.ordinal), explain) {
                     (true, _) => "kept: the partition has no master that is online".to_owned(),
                     (false, true) => "to be removed".to_owned(),
                     (false, false) => {
@@ -332,5 +328,43 @@ impl ClusterAdmin {
             }
         }
         text_table(&["Host", "Port", "Database_Name", "Bytes", "Status"], &rows)
+    }
+}
+
+/// Whether a partition, or one that it was split into, has no healthy master.
+fn may_be_last_copy(catalog: &Catalog, reports: &BTreeMap<NodeId, Report>, stored: &str, ordinal: u32) -> bool {
+    let (name, mut ordinals) = catalog.descendants(stored, ordinal);
+    let Some(database) = catalog.databases.get(&name) else { return false };
+    ordinals.any(|ordinal| {
+        let fails = |copy: &CopyReport| copy.database == name && copy.ordinal == ordinal && !copy.failure.is_empty();
+        let is_healthy = |master: NodeId| reports.get(&master).is_some_and(|report| !report.copies.iter().any(fails));
+        database.partitions.get(ordinal as usize).is_some_and(|p| !p.copies.master.is_some_and(is_healthy))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use stoa_catalog::SplitChange;
+    use stoa_catalog::placement::PlacementKind;
+
+    use super::*;
+
+    #[test]
+    fn an_orphan_from_before_a_split_stays_while_one_half_is_lost() {
+        let (mut catalog, placement) = (Catalog::default(), PlacementKind::LoadBalanced);
+        let split = |change| Command::Split { database: "d".into(), change };
+        let create = Command::CreateDatabase { name: "d".into(), partitions: 2, redundancy: 1, placement, asynchronous: false };
+        for command in [Command::AddLeaf { address: "a:1".into(), group: None }, create, split(SplitChange::Request)] {
+            catalog.apply(&command).unwrap();
+        }
+        let plan = catalog.plan_split(&catalog.databases["d"]).unwrap();
+        catalog.apply(&split(SplitChange::Commit(plan))).unwrap();
+
+        let lost =
+            CopyReport { database: catalog.current_name("d"), ordinal: 3, failure: "lost".into(), ..CopyReport::default() };
+        let reports = BTreeMap::from([(catalog.leaf("a:1").unwrap().0, Report { copies: vec![lost], ..Report::default() })]);
+        assert!(may_be_last_copy(&catalog, &reports, "d", 1));
+        assert!(!may_be_last_copy(&catalog, &reports, "d", 0));
+        assert!(!may_be_last_copy(&catalog, &reports, "purged", 1));
     }
 }
