@@ -87,6 +87,8 @@ impl ClusterAdmin {
     /// Has a job done for a database, and waits for it; how many steps it had.
     fn run_job(&self, name: &str, job: Job, cancel: &CancelToken) -> Result<usize> {
         let catalog = self.catalog();
+        // It may have been split while the statement moved other databases.
+        let name = &catalog.current_name(name);
         let planned = steps(&catalog, catalog.database(name).map_err(invalid)?, job).map_err(invalid)?;
         if planned.is_empty() {
             return Ok(0);
