@@ -149,6 +149,7 @@ fn check_steps(cluster: &Cluster, leaves: &[Node; 2]) {
         assert!(["0", "1"].contains(&&*row["Ordinal"]) && (copy || row["Estimated_Time_Remaining_Ms"] == "0"), "{row:?}");
     }
     assert_eq!(all.iter().filter(|row| row["Action"] == "COPY PARTITION").count(), 2, "{planned}");
+    assert!(all[0]["Details"].contains("2 partitions for 4 leaves: run ALTER DATABASE stoa SPLIT PARTITIONS"), "{planned}");
     let of_all = cluster.ok("EXPLAIN REBALANCE ALL DATABASES");
     assert_eq!(of_all.lines().next(), Some(&*format!("Database,{EXPLAINED}")));
     assert!(rows(&of_all).iter().all(|row| row["Database"] == "stoa"), "{of_all}");

@@ -23,6 +23,8 @@ impl ClusterAdmin {
         let mut rows = Vec::new();
         for name in self.databases_named(database)? {
             let found = catalog.database(&name).map_err(invalid)?;
+            // The hint has no row of its own, because scripts take an empty plan to mean that the database is balanced.
+            let mut hint = warnings::split_hint(catalog, found).filter(|_| matches!(job, Job::Rebalance | Job::RebalanceFull));
             for step in steps(catalog, found, job).map_err(invalid)? {
                 let [action, ordinal, host, port, phase] = described(catalog, &step);
                 let bytes = bytes(&reports, found, &name.to_lowercase(), &step);
@@ -36,7 +38,7 @@ impl ClusterAdmin {
                     phase,
                     time,
                     bytes.to_string(),
-                    String::new(),
+                    hint.take().unwrap_or_default(),
                 ]);
             }
             for warning in [warnings::offline(catalog, found), warnings::unused(catalog, found)].into_iter().flatten() {
@@ -195,7 +197,7 @@ pub(super) fn check_room(
             let what = format!("leaf {address} needs {wanted} bytes for new copies, but its disk has {free} free");
             return Err(Error::Invalid(format!(
                 "{what}: free disk space, or add a leaf. No partitions of '{}' were moved",
-                database.name
+                database.sql_name()
             )));
         }
     }

@@ -26,7 +26,7 @@ pub(super) fn unused(catalog: &Catalog, database: &Database) -> Option<String> {
 }
 
 /// Suggests a split if some leaves cannot get a master. Replicas serve no queries.
-fn split_hint(catalog: &Catalog, database: &Database) -> Option<String> {
+pub(super) fn split_hint(catalog: &Catalog, database: &Database) -> Option<String> {
     let (leaves, partitions) =
         (catalog.leaves.keys().filter(|leaf| catalog.is_online(**leaf)).count(), database.partitions.len());
     (leaves > partitions && partitions * 2 <= MAX_PARTITIONS as usize).then(|| {
