@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use stoa_engine::{Result, Store, repair_interrupted_ddl, roll_back_abandoned_ddl};
 
+use crate::access::CLUSTER;
 use crate::admin::TableClass;
 use crate::cluster::{Cluster, Shared};
 
@@ -29,15 +30,25 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
             for database in
                 shared.admin.catalog().databases.keys().filter(|name| shared.admin.has_tables(name, TableClass::Unfinished))
             {
-                succeeded(database, roll_back_abandoned_ddl(&Cluster::internal(database, shared)));
+                succeeded(database, roll_back_abandoned_ddl(&store_of(database, shared)));
             }
-            pending.retain(|database| !succeeded(database, repair(Cluster::internal(database, shared))));
+            pending.retain(|database| !succeeded(database, repair(store_of(database, shared))));
         }
         if is_due {
             // The answers are remembered, for DDL while a coordinator is down.
             shared.admin.all_apply_batches();
         }
         std::thread::sleep(INTERVAL);
+    }
+}
+
+/// A database by its storage name. Statements hold their DDL locks under its SQL name, so under any other they would seem abandoned.
+fn store_of(stored: &str, shared: &Shared) -> Cluster {
+    let catalog = shared.admin.catalog();
+    let stored = catalog.current_name(stored);
+    match catalog.database(&stored) {
+        Ok(database) if database.dropped().is_none() => Cluster::named(database.sql_name(), CLUSTER, shared),
+        _ => Cluster::internal(&stored, shared),
     }
 }
 

@@ -90,3 +90,24 @@ fn a_split_under_load_survives_the_loss_of_a_leaf_and_of_the_leader() {
     });
     cluster.wait_for_replicas(8);
 }
+
+#[test]
+fn slow_ddl_in_a_split_database_is_not_rolled_back() {
+    let cluster = Cluster::start_with(1, 1, &[("STOA_FAILOVER_SILENT", "120"), ("STOA_LEAF_SILENCE", "120")]);
+    cluster.ok(&format!("{SPLIT}; CREATE TABLE t (a BIGINT)"));
+    // The replacement is a second table until it is complete.
+    let tables = || -> Option<Vec<String>> {
+        let catalog = stoa_catalog::Catalog::decode_copy(&stoa_leaf::kept_catalog(&cluster.data(1))?).ok()?;
+        Some(catalog.resolve("stoa").ok()?.tables.keys().cloned().collect())
+    };
+    let endless = "CREATE OR REPLACE TABLE t AS SELECT max(md5(concat(i))) AS m FROM range(1000000000000) r(i)";
+    let mut statement = begin(&cluster, &cluster.address(0), endless);
+    wait_until("the replacement is staged", 20, || tables().is_some_and(|names| names.len() == 2));
+    let before = tables();
+    // DDL recovery runs every second.
+    std::thread::sleep(Duration::from_secs(3));
+    let after = tables();
+    statement.kill().unwrap();
+    statement.wait().unwrap();
+    assert_eq!(before, after);
+}
