@@ -212,6 +212,7 @@ fn large_operators_send_few_rows_to_the_coordinator() {
         "sum(l_tax) AS v FROM lineitem GROUP BY ROLLUP (l_partkey, l_shipmode)",
         "stddev(l_tax) AS v FROM lineitem GROUP BY CUBE (l_partkey, l_shipmode)",
         "rank() OVER (ORDER BY o_totalprice) AS v FROM orders",
+        "lead(o_custkey IGNORE NULLS) OVER (ORDER BY o_totalprice) AS v FROM orders",
         "lag(o_custkey) OVER (ORDER BY o_totalprice) AS v FROM orders",
     ] {
         let optimized = tables.optimize(&format!("SELECT max(v) FROM (SELECT {inner}) AS t"), net.leaves);

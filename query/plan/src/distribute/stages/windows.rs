@@ -92,7 +92,8 @@ impl<'a, 'n> Calls<'a, 'n> {
             _ if call.distinct || call.key().is_some() || !is_scalar(ty) => None,
             W::FirstValue | W::LastValue => self.pick(call, ty),
             W::Aggregate(function) => self.running(function, call, ty),
-            W::Lag | W::Lead | W::NthValue => None,
+            W::Lag | W::Lead => self.nearest_value(call, ty),
+            W::NthValue => None,
         }
     }
 
@@ -193,6 +194,22 @@ impl<'a, 'n> Calls<'a, 'n> {
             };
         }
         Some(value)
+    }
+
+    /// `lag` or `lead` by one row with IGNORE NULLS: the last value before the current row, or the first one after it.
+    fn nearest_value(&mut self, call: &WindowCall, ty: DataType) -> Option<Expr> {
+        let offset = call.args.get(1).map_or(Some(1), constant).filter(|_| call.ignore_nulls)?;
+        let (function, span) = match (call.function, offset) {
+            (W::Lag, 1) | (W::Lead, -1) => (W::LastValue, Span::Before),
+            (W::Lead, 1) | (W::Lag, -1) => (W::FirstValue, Span::After),
+            _ => return None,
+        };
+        let nearest = WindowCall { ignore_nulls: true, ..over(function, vec![call.args.first()?.clone()], span.frame()) };
+        let value = self.pick(&nearest, ty)?;
+        Some(match call.args.get(2) {
+            Some(default) => coalesce(value, default.clone()),
+            None => value,
+        })
     }
 
     /// The rows of each range that are gathered to recompute its edges.
