@@ -8,7 +8,7 @@ use sqlparser::ast::{
     Cte, Expr as Ast, Ident, ObjectName, ObjectNamePart, Query, SetExpr, Spanned, TableAlias, TableFactor, Visit, Visitor, With,
 };
 use stoa_plan::functions::{Function, Volatility};
-use stoa_plan::{ColumnId, Expr, Field, Node, Plan, Subplan, SubplanKind, SubplanScan};
+use stoa_plan::{ColumnId, Expr, Field, FrameUnits, Node, Plan, Subplan, SubplanKind, SubplanScan, WindowCall, WindowFunction};
 
 use super::recursion::reads_itself;
 use super::scope::matches;
@@ -110,7 +110,8 @@ impl Binder<'_> {
         let repeated = named.reused || self.scopes.len() > named.depth || self.rounds.len() > named.rounds;
         let plans = || self.subplans.iter().skip(subplans).map(|subplan| &subplan.plan).chain([&relation.plan]);
         let volatile = repeated && plans().any(is_volatile);
-        if !volatile && !is_marked(&named.query.query) {
+        let copies_differ = volatile || named.reused && depends_on_tie_order(&relation.plan);
+        if !copies_differ && !is_marked(&named.query.query) {
             return Ok(relation);
         }
         if named.rounds > 0 || !stoa_plan::unnest::free_columns(&relation.plan).is_empty() {
@@ -204,6 +205,23 @@ pub(super) fn is_volatile(plan: &Plan) -> bool {
         found |= matches!(expr, Expr::Function { function, .. } if function.signature().volatility == Volatility::Volatile);
     };
     plan.walk(&mut |node| node.expressions().into_iter().for_each(|expr| expr.walk_with_bodies(&mut check)));
+    found
+}
+
+/// Whether a plan has a window without PARTITION BY whose values depend on the order of ties, which differs between runs.
+/// No filter moves below such a window, so a copy of it would not read fewer rows.
+fn depends_on_tie_order(plan: &Plan) -> bool {
+    let separates_peers = |call: &WindowCall| match call.function {
+        WindowFunction::Rank | WindowFunction::DenseRank | WindowFunction::PercentRank | WindowFunction::CumeDist => false,
+        WindowFunction::Aggregate(_) => call.frame.units == FrameUnits::Rows,
+        _ => true,
+    };
+    let mut found = false;
+    plan.walk(&mut |node| {
+        if let Node::Window(window) = &node.node {
+            found |= window.partition_by.is_empty() && window.calls.iter().any(|(_, call)| separates_peers(call));
+        }
+    });
     found
 }
 
