@@ -189,11 +189,13 @@ impl<'a> QueryOnDatabases<'a> {
     /// The leaves of a fragment, and the fragment as they know its tables.
     fn located(&self, fragment: &Fragment) -> stoa_exec::Result<(&QueryOnLeaves<'a>, Fragment)> {
         let database = self.database(fragment)?;
-        if let Destination::Leaves(number) | Destination::Stay(number) | Destination::Shuffle { number, .. } =
-            fragment.destination
-        {
-            self.sent.lock().insert(number, database.clone());
-        }
+        let numbers = match fragment.destination {
+            Destination::Caller | Destination::Client | Destination::Write { .. } => [None, None],
+            Destination::Leaves(number) | Destination::Stay(number) => [Some(number), None],
+            Destination::Shuffle { number, .. } | Destination::Addressed { number, .. } => [Some(number), None],
+            Destination::SkewedShuffle { number, kept_keys, .. } => [Some(number), kept_keys],
+        };
+        self.sent.lock().extend(numbers.into_iter().flatten().map(|number| (number, database.clone())));
         let missing = || stoa_exec::Error::Internal("a fragment references a database that the query does not read".into());
         let leaves = self.all.get(&database).ok_or_else(missing)?;
         let mut fragment = fragment.clone();

@@ -64,7 +64,7 @@ impl ClusterTransaction {
             self.touch(ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
             counts += WriteCounts { proposed, inserted, updated, removed, unchanged };
         }
-        self.note_growth(&def, counts.inserted, counts.removed.saturating_sub(counts.updated));
+        self.note_growth(def, counts.inserted, counts.removed.saturating_sub(counts.updated));
         Ok(Some(counts))
     }
 
