@@ -225,6 +225,10 @@ fn leaves_load_ranges_of_one_file() {
     assert_eq!(ok("SELECT node FROM '*/a.csv' WHERE id IN (1, 12000)").windows(2).filter(|pair| pair[0] == pair[1]).count(), 1);
     ok("CREATE TABLE made AS SELECT * FROM '*/a.csv'");
     check("made", "1|2");
+    ok("CREATE DATABASE other PARTITIONS 3; CREATE TABLE other.loaded AS SELECT * FROM '*/a.csv'");
+    check("other.loaded", "1|2");
+    ok("CREATE TABLE other.made LIKE made; CREATE TABLE other.copied AS SELECT * FROM made");
+    check("other.copied", "1|2");
     ok("CREATE TABLE t (id INT PRIMARY KEY, node INT, note TEXT, year INT, d INT DEFAULT 7, CHECK (id > 0))");
     for (load, nodes) in [
         ("COPY t FROM '*/a.csv'", "1|2"),

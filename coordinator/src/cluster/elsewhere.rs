@@ -8,12 +8,14 @@ use parking_lot::Mutex;
 use stoa_columnstore::TableDef;
 use stoa_engine::{Error, FileTables, Result, Rows, renamed};
 use stoa_exec::context::profile::Profile;
-use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, LeafBatches, QueryContext, ReadLeaves};
+use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, LeafBatches, Progress, QueryContext, ReadLeaves};
 use stoa_plan::names::{Reads, TableName, qualified, relative};
+use stoa_plan::write::DistributedWrite;
 use stoa_plan::{Query, SubplanKind};
 use stoa_rpc::session::StatementOutcome;
 
 use super::fragments::QueryOnLeaves;
+use super::load::{ClusterRows, Home};
 use super::read_time::ReadTime;
 use super::transaction::Participants;
 use super::{Cluster, Database, Shared, routing};
@@ -50,9 +52,11 @@ impl Cluster {
     }
 
     /// Rows for a table of another database, whose definition this one's sessions see.
-    pub(super) fn seen_rows(&self, rows: Box<dyn Rows>, database: &str) -> Box<dyn Rows> {
-        let def = self.seen(rows.table(), database);
-        Box::new(SeenRows { rows, def })
+    pub(super) fn seen_rows(&self, database: &str, load: impl FnOnce(Home<'_>) -> Result<ClusterRows>) -> Result<Box<dyn Rows>> {
+        // A client can send rows without a current database.
+        let home = self.view().ok();
+        let rows = Box::new(load(home.as_ref())?);
+        Ok(Box::new(SeenRows { def: self.seen(rows.table(), database), rows, runs_queries: home.is_some() }))
     }
 
     /// The outcome of a statement that may have changed any database.
@@ -81,6 +85,7 @@ pub(super) fn plain(def: &TableDef) -> TableDef {
 struct SeenRows {
     rows: Box<dyn Rows>,
     def: Arc<TableDef>,
+    runs_queries: bool,
 }
 
 impl Rows for SeenRows {
@@ -94,6 +99,16 @@ impl Rows for SeenRows {
 
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         self.rows.push(batch)
+    }
+
+    fn write_on_leaves(
+        &mut self,
+        write: &DistributedWrite,
+        files: &FileTables,
+        cancel: &CancelToken,
+        progress: &Progress,
+    ) -> Result<bool> {
+        Ok(self.runs_queries && self.rows.write_on_leaves(write, files, cancel, progress)?)
     }
 
     fn finish(self: Box<Self>) -> Result<u64> {

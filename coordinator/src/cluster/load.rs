@@ -8,7 +8,7 @@ use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_catalog::{Command, Definition, FeatureLevel};
 use stoa_columnstore::{RowNames, TableDef};
-use stoa_engine::{Error, FileTables, Result, Rows, Transaction, conform};
+use stoa_engine::{Error, FileTables, Result, Rows, Transaction, conform, writable};
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::write::DistributedWrite;
 use stoa_rpc::ipc::{RowForm, row_bytes};
@@ -17,7 +17,7 @@ use stoa_rpc::{Failure, FailureKind};
 use self::senders::{Round, Route, Senders};
 use super::fragments::{at, in_parallel};
 use super::transaction::{ClusterTransaction, Place};
-use super::{ClientTransactions, Database, Shared, Summaries};
+use super::{Cluster, Database, Summaries};
 use crate::ClusterAdmin;
 use crate::admin::Claim;
 
@@ -51,15 +51,39 @@ pub(super) struct ClusterRows {
     creates: Option<(Arc<ClusterAdmin>, Claim)>,
 }
 
+/// The database of the unqualified tables in a query that feeds a load. `None`: that of the loaded table.
+pub(super) type Home<'a> = Option<&'a Arc<Database>>;
+
+impl Cluster {
+    /// Begins a load that also creates its table.
+    pub(super) fn load_new_table(&self, def: TableDef, home: Home<'_>) -> Result<ClusterRows> {
+        let def = self.newest(def);
+        let claim = self.shared.admin.claim(&self.database, &def.name)?;
+        let begin = || ClusterRows::begin(self, self.create_on_leaves(&def)?, Arc::new(def.clone()), home);
+        Ok(self.shared.retry_limit.retry(&CancelToken::default(), begin)?.creating(self.shared.admin.clone(), claim))
+    }
+
+    /// Begins a load into an existing table.
+    pub(super) fn load_table(&self, table: &str, home: Home<'_>) -> Result<ClusterRows> {
+        let open = || {
+            writable(self, table, CancelToken::default)?;
+            let mut database = self.view()?;
+            let def = database.tables.get(&self.key(table)).cloned();
+            let def = def.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(table.to_owned()))?;
+            if def.reference {
+                database = self.shared.ready_for_reference(&database.name)?;
+            }
+            Ok((database, def))
+        };
+        let (database, def) = self.shared.retry_limit.retry(&CancelToken::default(), open)?;
+        ClusterRows::begin(self, database, def, home)
+    }
+}
+
 impl ClusterRows {
-    pub fn begin(
-        database: Arc<Database>,
-        def: Arc<TableDef>,
-        shared: &Shared,
-        client_transactions: &Arc<ClientTransactions>,
-    ) -> Result<ClusterRows> {
-        let (name, transaction) =
-            (database.name.clone(), Arc::new(ClusterTransaction::blind(database, shared, client_transactions)));
+    fn begin(cluster: &Cluster, database: Arc<Database>, def: Arc<TableDef>, home: Home<'_>) -> Result<ClusterRows> {
+        let (shared, name, home) = (&cluster.shared, database.name.clone(), home.unwrap_or(&database).clone());
+        let transaction = Arc::new(ClusterTransaction::blind(database, shared, &cluster.client_transactions).seen_from(home));
         let places = transaction.homes(&def)?;
         let form = if shared.admin.catalog().feature_level >= FeatureLevel::V1 { RowForm::Packed } else { RowForm::Canonical };
         let memory = shared.query_memory.min(shared.admission.memory().limit());

@@ -9,7 +9,7 @@ use stoa_catalog::{Command, Definition, Privilege, Scope};
 use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
 use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
-    RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, Transaction, existing, writable,
+    RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, Transaction, existing,
 };
 use stoa_exec::{
     Admission, CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery, Tables,
@@ -23,7 +23,6 @@ use stoa_sql::Optimize;
 use super::Cluster;
 use super::elsewhere::plain;
 use super::fragments::{at, in_parallel};
-use super::load::ClusterRows;
 use super::transaction::ClusterTransaction;
 
 /// The statistics of the tables that a session sees.
@@ -140,15 +139,10 @@ impl Store for Cluster {
     }
 
     fn create_table_rows(&self, def: TableDef) -> Result<Box<dyn Rows>> {
-        if let Some((other, _)) = self.elsewhere(&def.name) {
-            return Ok(self.seen_rows(other.create_table_rows(plain(&def))?, &other.database));
+        match self.elsewhere(&def.name) {
+            Some((other, _)) => self.seen_rows(&other.database, |home| other.load_new_table(plain(&def), home)),
+            None => Ok(Box::new(self.load_new_table(def, None)?)),
         }
-        let def = self.newest(def);
-        let claim = self.shared.admin.claim(&self.database, &def.name)?;
-        let begin =
-            || ClusterRows::begin(self.create_on_leaves(&def)?, Arc::new(def.clone()), &self.shared, &self.client_transactions);
-        let rows = self.shared.retry_limit.retry(&CancelToken::default(), begin)?;
-        Ok(Box::new(rows.creating(self.shared.admin.clone(), claim)))
     }
 
     fn drop_table(&self, name: &str, if_exists: bool) -> Result<()> {
@@ -269,21 +263,10 @@ impl Store for Cluster {
     }
 
     fn rows(&self, table: &str) -> Result<Box<dyn Rows>> {
-        if let Some((other, table)) = self.elsewhere(table) {
-            return Ok(self.seen_rows(other.rows(table)?, &other.database));
+        match self.elsewhere(table) {
+            Some((other, table)) => self.seen_rows(&other.database, |home| other.load_table(table, home)),
+            None => Ok(Box::new(self.load_table(table, None)?)),
         }
-        let open = || {
-            writable(self, table, CancelToken::default)?;
-            let mut database = self.view()?;
-            let def = database.tables.get(&self.key(table)).cloned();
-            let def = def.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(table.to_owned()))?;
-            if def.reference {
-                database = self.shared.ready_for_reference(&database.name)?;
-            }
-            Ok((database, def))
-        };
-        let (database, def) = self.shared.retry_limit.retry(&CancelToken::default(), open)?;
-        Ok(Box::new(ClusterRows::begin(database, def, &self.shared, &self.client_transactions)?))
     }
 
     fn begin(&self) -> Result<Box<dyn Transaction>> {
