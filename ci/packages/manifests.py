@@ -141,6 +141,7 @@ def install_and_replace(pods: Pods) -> None:
         pods.stop(pod)
         assert not pods.passes(pod, "livenessProbe")
         assert pods.sql("SELECT sum(n) AS s FROM t").split() == ["s", "4950"]
+    wait_for("a new leader", lambda: any("leader" in row and pods.hosts[FIRST] not in row for row in pods.sql("SHOW AGGREGATORS").splitlines()))
     shutil.rmtree(pods.folder / FIRST)
     for pod in lost:
         pods.start(pod)
