@@ -39,7 +39,9 @@ pub fn embedded_and_on_leaves(test: impl Fn(&Session)) {
 pub fn run(session: &Session, sql: &str) -> Result<Vec<String>, Error> {
     let mut rows = vec![];
     session.run(sql, &CancelToken::default(), &Progress::default(), &mut |outcome| {
-        if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
+        if let Outcome::Plan(text) = outcome {
+            rows.push(text);
+        } else if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
             for batch in batches {
                 let row =
                     |row| batch.columns().iter().map(|column| array_value_to_string(column, row).unwrap()).collect::<Vec<_>>();
