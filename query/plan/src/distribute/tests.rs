@@ -118,12 +118,12 @@ fn what_is_much_to_merge_is_merged_on_the_leaves() {
     use AggregateFunction::{Count, Median, Sum};
     let (rows, few) = (COSTS.max_state_values * 2.0, COSTS.min_parallel_groups);
     let of = |rows, groups, call| exchanges(grouped(scan(rows), groups, 1, call), 3);
-    assert_eq!(of(1e9, COSTS.max_gathered_groups / 4.0, (Sum, false)), ["gather"]);
-    assert_eq!(
-        of(1e9, COSTS.max_gathered_groups / 2.0, (Sum, false)),
-        ["gather", "shuffle"],
-        "each of three leaves may have all groups"
-    );
+    // Each leaf may have all groups. A shuffle saves merging them once with three leaves, and nothing with two.
+    for (leaves, most) in [(3, COSTS.min_merge_saving), (2, COSTS.max_gathered_groups / 2.0)] {
+        let sums = |groups| exchanges(grouped(scan(1e9), groups, 1, (Sum, false)), leaves);
+        assert_eq!(sums(most), ["gather"]);
+        assert_eq!(sums(most + 1.0), ["gather", "shuffle"]);
+    }
     // States that keep values are as large as these are many.
     for call in [(Count, true), (Median, false)] {
         assert_eq!(of(rows, few * 2.0, call), ["gather", "shuffle"]);
