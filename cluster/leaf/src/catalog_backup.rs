@@ -100,7 +100,7 @@ impl CatalogBackup {
             }
             (Some(_), Some(_)) if update.version == version => {}
             (Some(base), Some(log)) if base == version && self.append(log, &record).unwrap_or(false) => {
-                log.length += record.len() as u64
+                log.length += record.len() as u64;
             }
             _ => return Ok(CatalogReply::NeedsFull),
         }

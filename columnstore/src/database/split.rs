@@ -64,8 +64,8 @@ pub struct Splitter {
 impl Splitter {
     /// Splits one of `partitions` partitions into new folders.
     #[must_use]
-    pub fn halving(parent: Arc<Database>, partitions: u32, folders: [PathBuf; 2]) -> Splitter {
-        Splitter::new(parent, Some(2 * partitions as usize), &folders)
+    pub fn halving(parent: Arc<Database>, partitions: u32, [lower, upper]: [PathBuf; 2]) -> Splitter {
+        Splitter::new(parent, Some(2 * partitions as usize), &[lower, upper])
     }
 
     /// Gives all rows to one new folder, as REFERENCE tables need.

@@ -55,7 +55,7 @@ impl Chain {
         }
         match fragment.destination {
             Destination::Addressed { number, extends, .. } => {
-                self.expect(number, self.deliveries.get(&extends).cloned().unwrap_or_default())
+                self.expect(number, self.deliveries.get(&extends).cloned().unwrap_or_default());
             }
             Destination::SkewedShuffle { kept_keys: Some(number), .. } => self.expect(number, [from(number, 1)]),
             _ => {}

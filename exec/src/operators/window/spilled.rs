@@ -18,6 +18,9 @@ use crate::batch::columns::{concat_batches, distinct_bytes};
 use crate::operators::Each;
 use crate::{Batch, Error, QueryContext, Reservation, Result};
 
+/// Whether the given rows need more rows before and after the loaded ones.
+type Lacks<'a> = dyn Fn(&Sorted<'_>, &Range<usize>) -> Result<(bool, bool)> + 'a;
+
 /// Whether no call needs a whole partition in memory.
 pub(super) fn is_supported(compiled: &Compiled) -> bool {
     compiled.calls.iter().all(|call| {
@@ -118,7 +121,7 @@ impl<'a> Partition<'a> {
         &self,
         own: &Loaded<'a>,
         mut chunks: Range<usize>,
-        lacks: &dyn Fn(&Sorted<'_>, &Range<usize>) -> Result<(bool, bool)>,
+        lacks: &Lacks<'_>,
         evaluate: &dyn Fn(&Loaded<'_>) -> Result<ArrayRef>,
     ) -> Result<ArrayRef> {
         loop {
@@ -182,7 +185,7 @@ impl<'a> Partition<'a> {
                 return call.column(&loaded.sorted, Some(&frames));
             };
             let before = covered.start.min(loaded.chunks.start)..loaded.chunks.start;
-            summaries.column(&loaded.sorted, &frames, rows, [before, loaded.chunks.end..covered.end.max(loaded.chunks.end)])
+            summaries.column(&loaded.sorted, &frames, rows, &[before, loaded.chunks.end..covered.end.max(loaded.chunks.end)])
         };
         self.with_neighbours(own, if summaries.is_some() { own.chunks.clone() } else { covered.clone() }, &lacks, &evaluate)
     }

@@ -70,12 +70,12 @@ impl Summaries {
         loaded: &Sorted<'_>,
         frames: &Frames,
         wanted: Range<usize>,
-        outside: [Range<usize>; 2],
+        outside: &[Range<usize>; 2],
     ) -> Result<ArrayRef> {
-        let (values, from) = (self.values.column(loaded, frames, &wanted, &outside)?, self.values.merge.ty);
+        let (values, from) = (self.values.column(loaded, frames, &wanted, outside)?, self.values.merge.ty);
         let exact = values.as_primitive_opt::<Decimal128Type>();
         if let Some(counts) = &self.counts {
-            let (counts, unit) = (counts.column(loaded, frames, &wanted, &outside)?, 10f64.powi(bounds::scale(from)));
+            let (counts, unit) = (counts.column(loaded, frames, &wanted, outside)?, 10f64.powi(bounds::scale(from)));
             let sums = exact.map_or_else(|| values.as_primitive::<Float64Type>().clone(), |sums| sums.unary(|sum| sum as f64));
             let both = sums.iter().zip(counts.as_primitive::<Int64Type>());
             let averages: Float64Array = both.map(|(sum, count)| Some(sum? / (unit * count? as f64))).collect();

@@ -108,7 +108,7 @@ fn over_one_input(node: &Node, mut input: Columns, context: &Context) -> Check<C
             generate.defines().try_for_each(|field| add(&mut input, field))?;
         }
         Node::Exchange { kind: ExchangeKind::Shuffle(keys) | ExchangeKind::SkewedShuffle(keys, _), .. } => {
-            expressions(keys, scope)?
+            expressions(keys, scope)?;
         }
         Node::Window(window) => {
             super::window::check(window, scope)?;

@@ -167,7 +167,7 @@ impl World {
             // It may be refused: another runs.
             Event::Ask(job) => drop(self.catalog.apply(&Command::SetJob { database: NAME.into(), job: Some(job) })),
             Event::SetRedundancy(redundancy) => {
-                drop(self.catalog.apply(&Command::SetRedundancy { database: NAME.into(), redundancy }))
+                drop(self.catalog.apply(&Command::SetRedundancy { database: NAME.into(), redundancy }));
             }
             Event::Cancel => self.decide(&Command::SetJob { database: NAME.into(), job: None })?,
         }
