@@ -6,11 +6,6 @@ use clap::CommandFactory;
 use stoa::args::{Cli, Command};
 use stoa::{commands, config, environment};
 
-mod allocator;
-
-#[global_allocator]
-static ALLOCATOR: allocator::Allocator = allocator::Allocator;
-
 /// 0: done; 1: failed, the reason is on standard error; 2: wrong usage (by clap).
 fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
@@ -36,7 +31,7 @@ fn main() -> ExitCode {
         _ => None,
     };
     // SAFETY: no other thread is there yet.
-    unsafe { allocator::configure(server_limit) };
+    unsafe { stoa_allocator::configure(server_limit) };
     let outcome = match &cli.command {
         Command::Sql(args) => commands::sql::run(args),
         Command::Load(args) => commands::load::run(args),

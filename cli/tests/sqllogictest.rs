@@ -7,6 +7,7 @@ use std::process::{Command, ExitCode};
 use libtest_mimic::{Arguments, Failed, Trial};
 use sqllogictest::{DBOutput, DefaultColumnType, Record};
 use stoa::engine::{Engine, Outcome, Setup};
+use stoa_allocator as _;
 use stoa_exec::{CancelToken, Progress, Settings};
 use stoa_plan::optimizer::PASSES;
 

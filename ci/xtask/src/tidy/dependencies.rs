@@ -4,7 +4,7 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 36] = [
+const LAYERS: [(&str, &[&str]); 37] = [
     ("kernels", &[]),
     ("base/nested", &[]),
     ("base/json", &["kernels"]),
@@ -12,6 +12,7 @@ const LAYERS: [(&str, &[&str]); 36] = [
     ("schema", &[]),
     ("base/error", &["schema"]),
     ("base/admin", &[]),
+    ("base/allocator", &[]),
     ("base/replication", &[]),
     ("base/scheduler", &[]),
     ("base/types", &[]),
@@ -48,6 +49,7 @@ const LAYERS: [(&str, &[&str]); 36] = [
 
 /// What the programs may use.
 const ALL: &[&str] = &[
+    "allocator",
     "kernels",
     "schema",
     "error",

@@ -1,6 +1,8 @@
 //! The allocator of the program: mimalloc behind a thread cache, which it fills by mimalloc's plain functions.
 //!
 //! The crate `mimalloc` asks for every block by the aligned functions, which take more than twice the instructions.
+//!
+//! Naming this crate installs the allocator, so only executables may do that. It is a separate crate so that debug builds can optimize it.
 
 mod cache;
 
@@ -26,7 +28,10 @@ const MIN_LIMIT_TO_POOL: usize = 128 << 20;
 
 static AVOIDS_POOLS: AtomicBool = AtomicBool::new(false);
 
-pub struct Allocator;
+struct Allocator;
+
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
 
 /// Sets the options. `MIMALLOC_PURGE_DELAY` in the environment still wins.
 ///
