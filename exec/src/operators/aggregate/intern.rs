@@ -43,9 +43,6 @@ impl Interner {
         if stoa_kernels::elementwise::fold(out, 0, u32::max) == UNKNOWN {
             let strings = crate::batch::canonical(entries, stoa_plan::DataType::Utf8)?;
             let strings = strings.as_string_view();
-            // Loads the new entries into the cache together: each lookup would wait for its own.
-            let unknown = out.iter().zip(keys.values()).filter(|(code, _)| **code == UNKNOWN);
-            std::hint::black_box(unknown.filter_map(|(_, key)| strings.value(*key as usize).bytes().last()).fold(0, u8::max));
             for (code, key) in out.iter_mut().zip(keys.values()).filter(|(code, _)| **code == UNKNOWN) {
                 let known = &mut map[*key as usize];
                 if *known == UNKNOWN {
