@@ -28,6 +28,12 @@ def free_port() -> int:
         return int(listener.getsockname()[1])
 
 
+def image_environment() -> dict[str, str]:
+    """The variables that the Containerfile sets."""
+    lines = re.findall(r"^ENV (.+)$", (FILES / "Containerfile").read_text(), re.MULTILINE)
+    return dict(pair.split("=") for line in lines for pair in line.split())
+
+
 class Containers:
     """Services of a compose file, each with a folder in the place of its volumes."""
 
@@ -38,9 +44,7 @@ class Containers:
         (self.programs / "stoa").symlink_to(stoa.resolve())
         shutil.copy(FILES / "stoa-container", self.programs)
         self.ports: dict[str, int] = {}
-        text = (FILES / "Containerfile").read_text()
-        settings = re.findall(r"^ENV (.+)$", text, re.MULTILINE)
-        self.environment = dict(pair.split("=") for line in settings for pair in line.split())
+        self.environment = image_environment()
         self.running: list[subprocess.Popen[bytes]] = []
 
     def here(self, service: str, text: str) -> str:

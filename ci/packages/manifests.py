@@ -16,6 +16,7 @@ from typing import Any
 
 import kubernetes_validate
 import yaml
+from containers import image_environment
 
 PACKAGES = Path(__file__).resolve().parent
 KUBERNETES_VERSION = "1.32"
@@ -28,7 +29,8 @@ def load() -> list[Manifest]:
     folder = PACKAGES / "kubernetes"
     files = yaml.safe_load((folder / "kustomization.yaml").read_text())["resources"]
     assert {*files, "kustomization.yaml"} == {file.name for file in folder.iterdir()}
-    return [manifest for file in files for manifest in yaml.safe_load_all((folder / file).read_text())]
+    documents = [document for file in files for document in yaml.safe_load_all((folder / file).read_text())]
+    return [manifest for document in documents for manifest in document.get("items", [document])]
 
 
 def specs(manifests: list[Manifest], kind: str) -> dict[str, Manifest]:
@@ -80,8 +82,7 @@ class Pods:
         return re.sub(r"^/(data|certificates)", lambda found: str(self.folder / (pod if found[1] == "data" else found[1])), text)
 
     def environment(self, pod: str) -> dict[str, str]:
-        image = re.findall(r"^ENV (.+)$", (PACKAGES / "container/Containerfile").read_text(), re.MULTILINE)
-        values = dict(pair.split("=") for line in image for pair in line.split())
+        values = image_environment()
         for source in self.containers[pod].get("envFrom", []):
             values |= self.config_maps[source["configMapRef"]["name"]]
         for variable in self.containers[pod]["env"]:
