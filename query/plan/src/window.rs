@@ -84,7 +84,7 @@ pub struct Frame {
 pub enum FrameUnits {
     /// Rows.
     Rows,
-    /// Differences to the value of the only order key.
+    /// Differences to the value of the first order key. SQL allows no other keys with an offset, but plans may add some to order ties.
     Range,
     /// Groups of peers: rows with equal order keys.
     Groups,
@@ -116,6 +116,14 @@ pub enum FrameExclusion {
     Group,
     /// The peers of the current row, but not itself.
     Ties,
+}
+
+impl Frame {
+    /// Whether it extends to the start or the end of the partition.
+    #[must_use]
+    pub fn is_unbounded(&self) -> bool {
+        self.start == FrameBound::UnboundedPreceding || self.end == FrameBound::UnboundedFollowing
+    }
 }
 
 impl Default for Frame {
@@ -174,9 +182,47 @@ impl WindowFunction {
         use WindowFunction::{Aggregate, FirstValue, LastValue, NthValue};
         matches!(self, FirstValue | LastValue | NthValue | Aggregate(_))
     }
+
+    /// Whether it is a variance, covariance or regression.
+    #[must_use]
+    pub fn uses_moments(self) -> bool {
+        use AggregateFunction as F;
+        let WindowFunction::Aggregate(function) = self else { return false };
+        matches!(function, F::VarPop | F::VarSamp | F::StddevPop | F::StddevSamp | F::CovarPop | F::CovarSamp | F::Corr)
+            || matches!(function, F::RegrSlope | F::RegrIntercept | F::RegrR2 | F::RegrCount | F::RegrAvgx | F::RegrAvgy)
+            || matches!(function, F::RegrSxx | F::RegrSyy | F::RegrSxy)
+    }
+
+    /// For a DISTINCT aggregate whose frame has an unbounded side, the plain function that gives the same result if each value keeps only
+    /// the occurrence nearest to that side.
+    #[must_use]
+    pub fn over_unique_values(self, distinct: bool, frame: &Frame) -> Option<WindowFunction> {
+        use AggregateFunction as F;
+        match self {
+            _ if !frame.is_unbounded() || frame.exclude != FrameExclusion::NoOthers => None,
+            // Windows count exactly.
+            WindowFunction::Aggregate(F::ApproxDistinct) => Some(WindowFunction::Aggregate(F::Count)),
+            WindowFunction::Aggregate(
+                F::Count | F::Sum | F::Avg | F::Min | F::Max | F::BoolAnd | F::BoolOr | F::BitAnd | F::BitOr | F::BitXor,
+            ) => distinct.then_some(self),
+            _ => (distinct && self.uses_moments()).then_some(self),
+        }
+    }
 }
 
 impl WindowCall {
+    /// Whether its results can change with the order of peers.
+    #[must_use]
+    pub fn depends_on_tie_order(&self) -> bool {
+        use AggregateFunction::{AnyValue, ArrayAgg, StringAgg};
+        match self.function {
+            WindowFunction::Rank | WindowFunction::DenseRank | WindowFunction::PercentRank | WindowFunction::CumeDist => false,
+            WindowFunction::Aggregate(AnyValue | ArrayAgg | StringAgg) => true,
+            WindowFunction::Aggregate(_) => self.frame.units == FrameUnits::Rows,
+            _ => true,
+        }
+    }
+
     /// For an aggregate that picks a value by order, the position of an optional last argument: a key to compare instead of the value.
     #[must_use]
     pub fn key_position(&self) -> Option<usize> {
@@ -222,9 +268,9 @@ impl Window {
         keys.chain(self.calls.iter_mut().flat_map(|(_, call)| call.args.iter_mut().chain(&mut call.filter))).collect()
     }
 
-    /// The type of the only order key, which ranges with offsets need.
+    /// The type of the first order key, which ranges with offsets need.
     #[must_use]
     pub fn order_type(&self) -> Option<DataType> {
-        if let [key] = &self.order_by[..] { Some(key.expr.data_type()) } else { None }
+        self.order_by.first().map(|key| key.expr.data_type())
     }
 }

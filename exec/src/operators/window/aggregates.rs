@@ -53,7 +53,7 @@ pub(super) fn column(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Fra
         }
         F::Mode | F::PercentileDisc | F::Product | F::Skewness | F::Kurtosis => Err(unsupported(call, function)),
         F::FirstValue | F::LastValue => Err(Error::Internal("a value of a frame is not an aggregate".into())),
-        _ => moments(call, function, sorted, frames, &taken),
+        _ => statistics(function, &moments(call, sorted, frames, &taken)?, call.ty),
     }
 }
 
@@ -242,7 +242,16 @@ fn floats(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken:
 }
 
 /// Variances, covariances and regressions.
-fn moments(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Result<ArrayRef> {
+pub(super) fn statistics(function: F, moments: &[Moments], ty: DataType) -> Result<ArrayRef> {
+    as_type(boxed(moments.iter().map(|moments| statistic(function, moments)).collect::<Float64Array>()), ty)
+}
+
+/// The moments of each frame.
+pub(super) fn frame_moments(call: &Call, sorted: &Sorted<'_>, frames: &Frames) -> Result<Vec<Moments>> {
+    moments(call, sorted, frames, &Taken::new(call, sorted, frames)?)
+}
+
+fn moments(call: &Call, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Result<Vec<Moments>> {
     let column = |at: usize| sorted.rows.columns[call.args[at.min(call.args.len() - 1)]].as_primitive::<Float64Type>();
     let (x, y) = (column(0), column(1));
     let one = |row: usize| Moments { n: 1.0, mean_x: x.value(row), mean_y: y.value(row), ..Moments::default() };
@@ -252,9 +261,7 @@ fn moments(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken
         a.merge(&b);
         a
     };
-    let results = combined(call, sorted, frames, taken, &Fold { values, empty: Moments::default(), combine })?;
-    let values: Float64Array = results.iter().map(|moments| statistic(function, moments)).collect();
-    as_type(boxed(values), call.ty)
+    combined(call, sorted, frames, taken, &Fold { values, empty: Moments::default(), combine })
 }
 
 /// The first value that is there.

@@ -46,8 +46,17 @@ pub(super) fn compute(
     let keys = [&partition_by[..], &compiled.order_by[..]].concat();
     let workers = if partition_by.is_empty() { 1 } else { rayon::current_num_threads().max(1) };
     let memory = ctx.memory.limit() / workers;
-    let mut chunker =
-        Chunker { compiled, ctx, partition_by, memory, chunks: vec![], pending: None, continues: false, written: 0 };
+    let mut chunker = Chunker {
+        compiled,
+        ctx,
+        operator: (context, node),
+        partition_by,
+        memory,
+        chunks: vec![],
+        pending: None,
+        continues: false,
+        written: 0,
+    };
     let mut more = true;
     if keys.is_empty() {
         in_pieces(compiled, ctx, rows, memory / CHUNKS_IN_MEMORY, &mut |piece| chunker.push(&piece, each).map(drop))?;
@@ -125,6 +134,7 @@ pub(super) fn equal_runs(
 struct Chunker<'a> {
     compiled: &'a Compiled,
     ctx: &'a QueryContext,
+    operator: (OperatorContext<'a>, NodeId),
     partition_by: Vec<(usize, SortOptions)>,
     /// This worker's share of the memory limit.
     memory: usize,
@@ -190,6 +200,6 @@ impl Chunker<'_> {
             return Ok(true);
         }
         self.store_pending(true)?;
-        spilled::compute(self.compiled, &std::mem::take(&mut self.chunks), self.ctx, each)
+        spilled::compute(self.compiled, &std::mem::take(&mut self.chunks), self.operator, each)
     }
 }

@@ -14,6 +14,7 @@ mod chunks;
 mod compiled;
 mod frames;
 mod lists;
+mod occurrences;
 mod offsets;
 mod parts;
 mod picks;
@@ -44,6 +45,8 @@ pub(crate) use parts::Parts;
 
 /// Memory of a part by that of its rows: the rows in order, and keys and frames, take about as much each.
 const ROOM: usize = 3;
+/// The working memory of a percentile per row: its value, its rank and the two values around its result.
+const PERCENTILE_BYTES: usize = 96;
 
 /// The rows of a window, computed part by part.
 pub(crate) struct LaterWindow {
@@ -101,6 +104,15 @@ struct Sorted<'a> {
 }
 
 impl Compiled {
+    /// The memory needed to compute rows of this total size.
+    fn room(&self, rows: usize, bytes: usize) -> usize {
+        use stoa_plan::AggregateFunction::{ApproxPercentile, Median, PercentileCont};
+        let is_percentile =
+            |call: &Call| matches!(call.function, WindowFunction::Aggregate(Median | PercentileCont | ApproxPercentile));
+        let working = if self.calls.iter().any(is_percentile) { rows.saturating_mul(PERCENTILE_BYTES) } else { 0 };
+        bytes.saturating_mul(ROOM).saturating_add(working)
+    }
+
     /// The output columns of whole partitions.
     fn compute(&self, rows: &Batch, ctx: &QueryContext) -> Result<Batch> {
         ctx.cancel.check()?;

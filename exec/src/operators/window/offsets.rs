@@ -16,7 +16,7 @@ use crate::{Error, Result};
 
 const MICROS_PER_DAY: i64 = 86_400_000_000;
 
-/// The values of the only ORDER BY key, in order.
+/// The values of the first ORDER BY key, in order.
 pub(super) struct Offsets {
     keys: Keys,
     nulls: Option<NullBuffer>,
@@ -32,8 +32,8 @@ enum Keys {
 
 impl Offsets {
     pub fn new(compiled: &Compiled, sorted: &Sorted<'_>) -> Result<Offsets> {
-        let [(at, options)] = compiled.order_by[..] else {
-            return Err(Error::Internal("a frame of RANGE with an offset has several keys".into()));
+        let [(at, options), ..] = compiled.order_by[..] else {
+            return Err(Error::Internal("a frame of RANGE with an offset has no key".into()));
         };
         let column = &sorted.rows.columns[at];
         let ints = || Ints::<i64>::of(&Evaluated::Array(column.clone()));

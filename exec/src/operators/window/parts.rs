@@ -13,7 +13,7 @@ use stoa_plan::DataType;
 
 use super::arrange::arrange;
 use super::compiled::Compiled;
-use super::{ROOM, spilled};
+use super::spilled;
 use crate::batch::codes::is_coded;
 use crate::batch::columns::{concat_typed, distinct_bytes, gather_batch};
 use crate::context::held::Held;
@@ -241,6 +241,7 @@ impl Parts {
         let can_spill = self.ctx.memory.space().is_some() && spilled::is_supported(&self.compiled);
         // The operators that read the window need some memory too.
         let available = self.ctx.memory.limit().saturating_sub(self.ctx.memory.used()) / 8 * 7;
+        let mut memory = self.ctx.memory.reserve("a window");
         for held in held {
             let batch = self.read(held, share)?;
             bytes += distinct_bytes(&batch);
@@ -250,16 +251,19 @@ impl Parts {
                 return Ok(Load::Divide);
             }
             let is_forced = self.ctx.settings.spill && rows > FEW;
-            if can_spill && (is_forced || bytes.saturating_mul(ROOM) > available || u32::try_from(rows).is_err()) {
+            if can_spill && (is_forced || self.compiled.room(rows, bytes) > available || u32::try_from(rows).is_err()) {
                 return Ok(Load::Spill);
+            }
+            if !can_spill && !divisible {
+                // Fails before the rest of an oversized partition is read.
+                memory.resize(bytes)?;
             }
         }
         if u32::try_from(rows).is_err() {
             return Err(Error::Unsupported("4 billion rows in one partition of a window".into()));
         }
         let rows = concat_typed(&batches, &self.types[..self.compiled.layout.columns.len()])?;
-        let mut memory = self.ctx.memory.reserve("a window");
-        match memory.grow(distinct_bytes(&rows).saturating_mul(ROOM)) {
+        match memory.resize(self.compiled.room(rows.rows, distinct_bytes(&rows))) {
             Err(_) if can_spill => Ok(Load::Spill),
             grown => grown.map(|()| Load::Done(rows, memory)),
         }
@@ -271,7 +275,7 @@ impl Parts {
         }
         // Every worker computes a part.
         let workers = rayon::current_num_threads().max(1);
-        bytes.saturating_mul(ROOM + 1) > self.ctx.memory.limit() / 2 / workers
+        self.compiled.room(rows, bytes).saturating_add(bytes) > self.ctx.memory.limit() / 2 / workers
     }
 }
 

@@ -5,16 +5,17 @@
 
 use std::ops::Range;
 
-use arrow::array::{Array, ArrayRef};
-use stoa_plan::{Frame, FrameBound, FrameUnits, WindowFunction};
+use arrow::array::{Array, ArrayRef, BooleanArray};
+use stoa_plan::{Frame, FrameBound, FrameUnits, NodeId, WindowFunction};
 
 use super::arrange::Arranged;
 use super::chunks::{Chunk, equal_runs};
 use super::frames::{Frames, bound};
 use super::ranks::{self, Position};
 use super::summaries::Summaries;
-use super::{Call, Compiled, ROOM, Sorted, number, picks};
+use super::{Call, Compiled, Sorted, column, number, occurrences, picks};
 use crate::batch::columns::{concat_batches, distinct_bytes};
+use crate::context::OperatorContext;
 use crate::operators::Each;
 use crate::{Batch, Error, QueryContext, Reservation, Result};
 
@@ -25,20 +26,19 @@ type Lacks<'a> = dyn Fn(&Sorted<'_>, &Range<usize>) -> Result<(bool, bool)> + 'a
 pub(super) fn is_supported(compiled: &Compiled) -> bool {
     compiled.calls.iter().all(|call| {
         let Some(frame) = call.frame.map(|at| &compiled.frames[at]) else { return true };
-        !is_unbounded(frame) && (frame.units == FrameUnits::Rows || !compiled.order_by.is_empty())
-            || Summaries::new(call, frame).is_some()
+        !frame.is_unbounded() && (frame.units == FrameUnits::Rows || !compiled.order_by.is_empty())
+            || Summaries::new(occurrences::without_distinct(compiled, call).as_ref().unwrap_or(call), frame).is_some()
     })
 }
 
-fn is_unbounded(frame: &Frame) -> bool {
-    frame.start == FrameBound::UnboundedPreceding || frame.end == FrameBound::UnboundedFollowing
-}
-
 /// Passes the output of each chunk to `each`. Returns false once that does.
-pub(super) fn compute(compiled: &Compiled, chunks: &[Chunk], ctx: &QueryContext, each: &mut Each<'_>) -> Result<bool> {
-    let mut starts = vec![0];
-    chunks.iter().for_each(|chunk| starts.push(starts[starts.len() - 1] + chunk.rows.rows()));
-    let partition = Partition { compiled, chunks, starts, ctx };
+pub(super) fn compute(
+    compiled: &Compiled,
+    chunks: &[Chunk],
+    operator: (OperatorContext<'_>, NodeId),
+    each: &mut Each<'_>,
+) -> Result<bool> {
+    let partition = Partition::new(compiled, chunks, operator)?;
     let summaries = partition.summaries()?;
     let (mut first, mut groups) = (0, 0);
     for linked in chunks.chunk_by(|_, next| next.groups == 0) {
@@ -49,7 +49,7 @@ pub(super) fn compute(compiled: &Compiled, chunks: &[Chunk], ctx: &QueryContext,
             let position =
                 Position { row: starts[at], groups, peers: starts[peers.start]..starts[peers.end], total: starts[chunks.len()] };
             let mut columns = own.sorted.rows.columns[..compiled.payload].to_vec();
-            for (call, summaries) in compiled.calls.iter().zip(&summaries) {
+            for (call, summaries) in partition.calls.iter().zip(&summaries) {
                 columns.push(match (call.frame, call.function) {
                     (Some(frame), _) => partition.framed(call, &compiled.frames[frame], summaries.as_ref(), &own, &peers)?,
                     (None, WindowFunction::Lag | WindowFunction::Lead) => partition.shifted(call, &own)?,
@@ -70,7 +70,12 @@ struct Partition<'a> {
     chunks: &'a [Chunk],
     /// The first row of each chunk, and the end.
     starts: Vec<usize>,
+    /// The calls, with `filters` in place of DISTINCT where possible.
+    calls: Vec<Call>,
+    /// Columns for the whole partition, which follow the stored ones in loaded rows.
+    filters: Vec<BooleanArray>,
     ctx: &'a QueryContext,
+    _memory: Reservation,
 }
 
 /// Consecutive chunks in memory.
@@ -81,6 +86,21 @@ struct Loaded<'a> {
 }
 
 impl<'a> Partition<'a> {
+    fn new(compiled: &'a Compiled, chunks: &'a [Chunk], operator: (OperatorContext<'a>, NodeId)) -> Result<Self> {
+        let (ctx, mut starts) = (operator.0.query, vec![0]);
+        chunks.iter().for_each(|chunk| starts.push(starts[starts.len() - 1] + chunk.rows.rows()));
+        let (mut calls, mut filters, mut memory) = (compiled.calls.clone(), vec![], ctx.memory.reserve("a window"));
+        for call in &mut calls {
+            if let Some(plain) = occurrences::without_distinct(compiled, call) {
+                memory.grow(starts[chunks.len()].div_ceil(8))?;
+                let filter = Some(compiled.layout.columns.len() + filters.len());
+                filters.push(occurrences::find(compiled, call, chunks, operator)?);
+                *call = Call { filter, ..plain };
+            }
+        }
+        Ok(Partition { compiled, chunks, starts, calls, filters, ctx, _memory: memory })
+    }
+
     fn load(&self, chunks: Range<usize>) -> Result<Loaded<'a>> {
         if i32::try_from(self.starts[chunks.end] - self.starts[chunks.start]).is_err() {
             return Err(Error::Unsupported("2 billion rows in one frame of a window".into()));
@@ -89,11 +109,12 @@ impl<'a> Partition<'a> {
         for chunk in &self.chunks[chunks.clone()] {
             self.ctx.cancel.check()?;
             let batch = chunk.rows.load()?;
-            memory.grow(distinct_bytes(&batch).saturating_mul(ROOM))?;
+            memory.grow(self.compiled.room(batch.rows, distinct_bytes(&batch)))?;
             batches.push(batch);
         }
-        let rows = concat_batches(&batches, &self.compiled.layout)?;
+        let mut rows = concat_batches(&batches, &self.compiled.layout)?;
         let groups = equal_runs(self.compiled, &self.compiled.order_by, &rows, self.ctx)?;
+        rows.columns.extend(self.filters.iter().map(|filter| column(filter.slice(self.starts[chunks.start], rows.rows))));
         let peers = groups.iter().map(|group| group.start).chain([rows.rows]).map(number).collect();
         let places = Arranged { partitions: vec![0, number(rows.rows)], peers };
         Ok(Loaded { chunks, sorted: Sorted { rows, places, ctx: self.ctx }, _memory: memory })
@@ -103,9 +124,9 @@ impl<'a> Partition<'a> {
     fn summaries(&self) -> Result<Vec<Option<Summaries>>> {
         let new = |call: &Call| {
             let frame = &self.compiled.frames[call.frame?];
-            Summaries::new(call, frame).filter(|_| is_unbounded(frame) || frame.units != FrameUnits::Rows)
+            Summaries::new(call, frame).filter(|_| frame.is_unbounded() || frame.units != FrameUnits::Rows)
         };
-        let mut all: Vec<_> = self.compiled.calls.iter().map(new).collect();
+        let mut all: Vec<_> = self.calls.iter().map(new).collect();
         if all.iter().any(Option::is_some) {
             for at in 0..self.chunks.len() {
                 let chunk = self.load(at..at + 1)?;

@@ -1,7 +1,8 @@
 //! One value per chunk of a spilled partition, which replaces the chunk in frames that cover all of it.
 //!
 //! A call is split into a step that maps each row to a value, and a step that merges such values: `count` maps to 0 or 1 and merges
-//! with `sum`. Summaries are then merged as additional rows before and after the loaded ones.
+//! with `sum`. Summaries are then merged as additional rows before and after the loaded ones. Variances, covariances and regressions
+//! merge their moments instead.
 
 use std::iter::repeat_n;
 use std::ops::Range;
@@ -10,6 +11,7 @@ use arrow::array::{Array, ArrayRef, AsArray, Float64Array};
 use arrow::datatypes::{Decimal128Type, Float64Type, Int64Type};
 use stoa_plan::{AggregateFunction as F, DataType, Frame, FrameExclusion, WindowFunction as W};
 
+use super::aggregates::{frame_moments, statistics};
 use super::arrange::Arranged;
 use super::frames::Frames;
 use super::{Call, Sorted, column as boxed, number};
@@ -17,11 +19,65 @@ use crate::batch::canonical;
 use crate::batch::columns::{concat_arrays, gather};
 use crate::context::piece::compact;
 use crate::expression::{bounds, from_i64};
-use crate::operators::aggregate::{as_type, integers};
+use crate::operators::aggregate::{Moments, as_type, integers};
 use crate::{Batch, Bounds, Result};
 
 /// The summaries of one call.
-pub(super) struct Summaries {
+pub(super) enum Summaries {
+    Folds(Box<Folds>),
+    Moments(F, Call, Vec<Moments>),
+}
+
+impl Summaries {
+    /// Empty summaries, if the call has any.
+    pub fn new(call: &Call, frame: &Frame) -> Option<Summaries> {
+        match call.function {
+            _ if call.distinct || frame.exclude != FrameExclusion::NoOthers => None,
+            W::Aggregate(function) if call.function.uses_moments() => Some(Summaries::Moments(function, call.clone(), vec![])),
+            _ => Folds::new(call).map(|folds| Summaries::Folds(Box::new(folds))),
+        }
+    }
+
+    /// Adds the summary of the next chunk.
+    pub fn push(&mut self, chunk: &Sorted<'_>) -> Result<()> {
+        match self {
+            Summaries::Folds(folds) => folds.push(chunk)?,
+            Summaries::Moments(_, call, chunks) => chunks.push(frame_moments(call, chunk, &whole_chunk(chunk))?[0]),
+        }
+        Ok(())
+    }
+
+    /// The call's column, which is meaningful for the rows `wanted`. Their frames also cover the chunks `outside`, which are before
+    /// and after the loaded rows.
+    pub fn column(
+        &self,
+        loaded: &Sorted<'_>,
+        frames: &Frames,
+        wanted: Range<usize>,
+        outside: &[Range<usize>; 2],
+    ) -> Result<ArrayRef> {
+        match self {
+            Summaries::Folds(folds) => folds.column(loaded, frames, wanted, outside),
+            Summaries::Moments(function, call, chunks) => {
+                let (mut moments, mut rest) = (frame_moments(call, loaded, frames)?, Moments::default());
+                outside.iter().cloned().flatten().for_each(|at| rest.merge(&chunks[at]));
+                moments[wanted].iter_mut().for_each(|moments| moments.merge(&rest));
+                statistics(*function, &moments, call.ty)
+            }
+        }
+    }
+}
+
+/// Frames of which the first covers a whole chunk, and the others are empty.
+fn whole_chunk(chunk: &Sorted<'_>) -> Frames {
+    let rows = chunk.rows.rows;
+    let mut frames = Frames { starts: vec![0; rows], ends: vec![number(rows); rows], excluded: None };
+    frames.restrict(0..1);
+    frames
+}
+
+/// Summaries that are SQL values.
+pub(super) struct Folds {
     function: W,
     ty: DataType,
     values: Fold,
@@ -36,12 +92,10 @@ struct Fold {
     summaries: ArrayRef,
 }
 
-impl Summaries {
-    /// Empty summaries, if the call has any.
-    pub fn new(call: &Call, frame: &Frame) -> Option<Summaries> {
+impl Folds {
+    fn new(call: &Call) -> Option<Folds> {
         let (sum, count) = (W::Aggregate(F::Sum), W::Aggregate(F::Count));
         let values = match call.function {
-            _ if call.distinct || frame.exclude != FrameExclusion::NoOthers => return None,
             W::Aggregate(F::Count) => Fold::new(call, count, sum, DataType::Int64),
             // A comparison key would need a summary of its own.
             _ if call.args.len() != 1 => return None,
@@ -55,17 +109,14 @@ impl Summaries {
             _ => return None,
         };
         let counts = (call.function == W::Aggregate(F::Avg)).then(|| Fold::new(call, count, sum, DataType::Int64));
-        Some(Summaries { function: call.function, ty: call.ty, values, counts })
+        Some(Folds { function: call.function, ty: call.ty, values, counts })
     }
 
-    /// Adds the summary of the next chunk.
-    pub fn push(&mut self, chunk: &Sorted<'_>) -> Result<()> {
+    fn push(&mut self, chunk: &Sorted<'_>) -> Result<()> {
         self.counts.iter_mut().chain([&mut self.values]).try_for_each(|fold| fold.push(chunk))
     }
 
-    /// The call's column, which is meaningful for the rows `wanted`. Their frames also cover the chunks `outside`, which are before
-    /// and after the loaded rows.
-    pub fn column(
+    fn column(
         &self,
         loaded: &Sorted<'_>,
         frames: &Frames,
@@ -100,9 +151,7 @@ impl Fold {
     }
 
     fn push(&mut self, chunk: &Sorted<'_>) -> Result<()> {
-        let (rows, ty) = (chunk.rows.rows, self.map.ty);
-        let mut frames = Frames { starts: vec![0; rows], ends: vec![number(rows); rows], excluded: None };
-        frames.restrict(0..1);
+        let (frames, ty) = (whole_chunk(chunk), self.map.ty);
         let summary = gather(&self.map.column(chunk, Some(&frames))?, &vec![0].into())?;
         // A string would keep the buffers of its chunk.
         self.summaries = concat_arrays(&[self.summaries.clone(), compact(&canonical(&summary, ty)?)?], ty)?;
