@@ -214,6 +214,12 @@ fn large_operators_send_few_rows_to_the_coordinator() {
         "rank() OVER (ORDER BY o_totalprice) AS v FROM orders",
         "lead(o_custkey IGNORE NULLS) OVER (ORDER BY o_totalprice) AS v FROM orders",
         "lag(o_custkey) OVER (ORDER BY o_totalprice) AS v FROM orders",
+        "lag(o_custkey, 2 IGNORE NULLS) OVER (ORDER BY o_totalprice) AS v FROM orders",
+        "avg(o_totalprice) OVER (ORDER BY o_orderdate RANGE INTERVAL 7 DAY PRECEDING) AS v FROM orders",
+        "first_value(o_custkey) OVER (ORDER BY o_orderdate GROUPS 2 PRECEDING) AS v FROM orders",
+        "stddev(o_totalprice) OVER (ORDER BY o_orderdate) AS v FROM orders",
+        "count(DISTINCT o_custkey) OVER (ORDER BY o_orderdate) AS v FROM orders",
+        "median(o_totalprice) OVER (ORDER BY o_orderdate) AS v FROM orders",
     ] {
         let optimized = tables.optimize(&format!("SELECT max(v) FROM (SELECT {inner}) AS t"), net.leaves);
         assert_eq!(distribute_over_old_leaves(optimized.clone(), net).version(), 1, "{inner}");

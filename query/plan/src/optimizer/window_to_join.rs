@@ -79,7 +79,8 @@ pub(crate) fn of_partition(call: &WindowCall, window: &Window, ty: DataType) -> 
         && call.frame.exclude == FrameExclusion::NoOthers;
     // Other functions depend on the order of rows, or are exact only in windows.
     let is_alike = matches!(function, F::Count | F::Sum | F::Avg | F::Min | F::Max | F::BoolAnd | F::BoolOr | F::Median)
-        || matches!(function, F::VarPop | F::VarSamp | F::StddevPop | F::StddevSamp | F::ArrayAgg);
+        || function == F::ArrayAgg
+        || call.function.uses_moments() && (call.args.len() == 1 || !call.distinct);
     // A window would hold a copy of the list for every row, while a join makes the copies batch by batch.
     let order_by = if function == F::ArrayAgg { window.order_by.clone() } else { vec![] };
     let is_alike = is_alike && (order_by.is_empty() || !call.distinct);

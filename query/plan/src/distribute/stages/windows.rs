@@ -1,321 +1,108 @@
-//! Windows without PARTITION BY, by range partitioning.
+//! Windows without PARTITION BY.
 //!
-//! Rows are shuffled by their range of the ORDER BY keys, and each range is computed as a partition. Peers share a range. Three small
-//! results then correct the local values:
-//!
-//! - *Offsets* combine one summary row per range, for ranks and for frames with an unbounded side.
-//! - *Edges* are the rows whose bounded frame leaves their range. They are recomputed from the first and last rows of all ranges.
-//! - *Totals* are ordinary aggregates, for frames that cover all rows.
+//! A first pass computes the calls that can be split into disjoint [`ranges`] of the ORDER BY keys. Later passes add the moving frames
+//! that need [`overlap`] between ranges, and running [`distinct`] aggregates. They order ties by the row number of the first pass, so
+//! all calls see one order. A window with any other call runs on one leaf.
 
-use super::build::{Span, aggregate, ascending, binary, case, coalesce, columns, count, double, extend, filter, grouping};
-use super::build::{integer, is_not_null, lookup, node, over, project, window};
-use super::{Stages, is_scalar, quantiles, random};
-use crate::BinaryOp::{Add, And, BitAnd, BitOr, BitXor, Div, Gt, Lt, LtEq, Mod, Mul, Or, Sub};
-use crate::DataType::{Float64, Int32, Int64};
+mod distinct;
+mod moments;
+mod overlap;
+mod ranges;
+
+use super::build::{ascending, columns, extend, integer, node, over, project};
+use super::{Stages, is_scalar};
 use crate::cost::COSTS;
+use crate::functions::{Function, NumberFunction};
 use crate::optimizer::is_volatile;
-use crate::optimizer::two_steps::{average, average_sum_type, call, column, sum_type};
-use crate::optimizer::window_to_join::of_partition;
-use crate::{AggregateCall, AggregateFunction as F, DataType, Expr, Field, Frame, FrameBound, FrameExclusion, FrameUnits};
-use crate::{JoinKind, Literal, Node, Plan, Value, Window, WindowCall, WindowFunction as W};
+use crate::optimizer::two_steps::{as_it_is, column, sum_type};
+use crate::{AggregateFunction, DataType, Expr, Frame, Node, Plan, SortKey, Window, WindowCall, WindowFunction};
 
 pub(super) fn plan(stages: &mut Stages<'_>, all: &Window) -> Option<Plan> {
-    let (net, rows) = (stages.net, all.input.rows);
     let is_top_n = all.first.is_some_and(|first| first.rank <= COSTS.max_gathered_limit);
-    if !all.partition_by.is_empty()
-        || is_top_n
-        || !net.always_shuffle && rows <= COSTS.max_gathered_window
-        || !all.order_by.iter().all(|key| is_scalar(key.expr.data_type()))
+    let is_small = !stages.net.always_shuffle && all.input.rows <= COSTS.max_gathered_window;
+    if !all.partition_by.is_empty() || is_top_n || is_small || !stages.is_distributed(&all.input) {
+        return None;
+    }
+    let staged = in_passes(stages, all).unwrap_or_else(|| on_one_leaf(stages, all));
+    Some(project(staged, all.fields().into_iter().map(as_it_is).collect()))
+}
+
+fn in_passes(stages: &mut Stages<'_>, all: &Window) -> Option<Plan> {
+    if !all.order_by.iter().all(|key| is_scalar(key.expr.data_type()))
         || all.calls.iter().flat_map(|(_, call)| call.expressions()).any(is_volatile)
-        || !stages.is_distributed(&all.input)
     {
         return None;
     }
-    let mut calls = Calls::new(stages);
-    let mut outputs = columns(&all.input);
+    let (mut inputs, mut order_by) = (columns(&all.input), all.order_by.clone());
+    for key in &mut order_by {
+        key.expr = stages.define(&mut inputs, "sort key", key.expr.data_type(), key.expr.clone());
+    }
+    let input = project(all.input.clone(), inputs);
+    let mut first = FirstPass { stages, window: Window { input, partition_by: vec![], order_by, calls: vec![], first: None } };
+    let (mut moving, mut running) = (vec![], vec![]);
     for (field, call) in &all.calls {
-        outputs.push((field.clone(), calls.split(all, call, field.ty)?.cast(field.ty)));
-    }
-    let affordable = rows * COSTS.max_edge_rows / calls.edge_rows().max(1.0);
-    if affordable < net.leaves as f64 && !net.always_shuffle {
-        return None;
-    }
-    let ranges = calls.stages.ranges(affordable.min(COSTS.ranges_per_leaf * net.leaves as f64));
-    Some(project(calls.plan(all, ranges), outputs))
-}
-
-/// The calls of each stage.
-struct Calls<'a, 'n> {
-    stages: &'a mut Stages<'n>,
-    local: Vec<(Field, WindowCall)>,
-    summaries: Vec<(Field, AggregateCall)>,
-    offsets: Vec<(Field, WindowCall)>,
-    edges: Vec<(Field, WindowCall)>,
-    totals: Vec<(Field, AggregateCall)>,
-    /// How many rows before and after the current one the calls in `edges` read.
-    reach: (i64, i64),
-    /// The number of an edge row within its range, and NULL for other rows.
-    edge: Field,
-}
-
-impl<'a, 'n> Calls<'a, 'n> {
-    fn new(stages: &'a mut Stages<'n>) -> Self {
-        let edge = stages.field("edge", Int64);
-        Calls { stages, local: vec![], summaries: vec![], offsets: vec![], edges: vec![], totals: vec![], reach: (0, 0), edge }
-    }
-
-    /// The value of a call in terms of the stages, if it can be split.
-    fn split(&mut self, all: &Window, call: &WindowCall, ty: DataType) -> Option<Expr> {
-        if let Some(total) = of_partition(call, all, ty).filter(|_| call.args.iter().all(|arg| is_scalar(arg.data_type()))) {
-            return is_scalar(ty).then(|| self.stages.define(&mut self.totals, "total", ty, total));
-        }
-        match call.function {
-            W::RowNumber => Some(self.position(W::RowNumber)),
-            W::Ntile => Some(self.ntile(constant(call.args.first()?).filter(|tiles| *tiles > 0)?)),
-            // Without ORDER BY, peers are in different ranges.
-            _ if all.order_by.is_empty() => None,
-            W::Rank => Some(self.position(W::Rank)),
-            W::DenseRank => {
-                let local = self.local(call.clone(), Int64);
-                let before = self.sum(Span::Before, self::call(F::Max, vec![local.clone()], Int64));
-                Some(binary(before, Add, local))
-            }
-            W::PercentRank => {
-                let [before, others] = [self.position(W::Rank), self.sum(Span::All, count())].map(|n| binary(n, Sub, integer(1)));
-                let others = case(binary(others.clone(), Gt, integer(0)), others, integer(1));
-                Some(binary(before.cast(Float64), Div, others.cast(Float64)))
-            }
-            W::CumeDist => {
-                Some(binary(self.position(W::Aggregate(F::Count)).cast(Float64), Div, self.sum(Span::All, count()).cast(Float64)))
-            }
-            _ if let Some(reach) = reach(call) => Some(self.bounded(call, ty, reach)),
-            _ if call.distinct || call.key().is_some() || !is_scalar(ty) => None,
-            W::FirstValue | W::LastValue => self.pick(call, ty),
-            W::Aggregate(function) => self.running(function, call, ty),
-            W::Lag | W::Lead => self.nearest_value(call, ty),
-            W::NthValue => None,
-        }
-    }
-
-    fn local(&mut self, call: WindowCall, ty: DataType) -> Expr {
-        self.stages.define(&mut self.local, "local", ty, call)
-    }
-
-    /// Combines the summaries of the ranges in a span with a window call.
-    fn offset(&mut self, summary: AggregateCall, combine: impl FnOnce(Expr) -> WindowCall) -> Expr {
-        let ty = summary.ty;
-        let summary = self.stages.define(&mut self.summaries, "summary", ty, summary);
-        self.stages.define(&mut self.offsets, "offset", ty, combine(summary))
-    }
-
-    /// The sum of a BIGINT summary over a span, or 0.
-    fn sum(&mut self, span: Span, summary: AggregateCall) -> Expr {
-        coalesce(self.offset(summary, |summary| span.sum(summary)), integer(0))
-    }
-
-    /// A function that counts rows from the start of the window.
-    fn position(&mut self, function: W) -> Expr {
-        binary(self.sum(Span::Before, count()), Add, self.local(over(function, vec![], Frame::default()), Int64))
-    }
-
-    /// The first `rows % tiles` tiles have one more row than the others.
-    fn ntile(&mut self, tiles: i64) -> Expr {
-        let (at, rows) = (binary(self.position(W::RowNumber), Sub, integer(1)), self.sum(Span::All, count()));
-        let (small, larger) = (binary(rows.clone(), Div, integer(tiles)), binary(rows, Mod, integer(tiles)));
-        let large = binary(small.clone(), Add, integer(1));
-        let is_in_larger = binary(at.clone(), Lt, binary(larger.clone(), Mul, large.clone()));
-        let tile = case(is_in_larger, binary(at.clone(), Div, large), binary(binary(at, Sub, larger), Div, small));
-        binary(tile, Add, integer(1))
-    }
-
-    fn bounded(&mut self, call: &WindowCall, ty: DataType, reach: (i64, i64)) -> Expr {
-        // A frame that is cut off at the end of a range may overflow where the whole frame does not.
-        let is_sum = call.function == W::Aggregate(F::Sum);
-        let ty = call.args.first().filter(|_| is_sum).and_then(sum_type).unwrap_or(ty);
-        let local = self.local(call.clone(), ty);
-        if reach == (0, 0) {
-            return local;
-        }
-        self.reach = (self.reach.0.max(reach.0), self.reach.1.max(reach.1));
-        case(is_not_null(column(&self.edge)), self.stages.define(&mut self.edges, "at edge", ty, call.clone()), local)
-    }
-
-    /// An aggregate over a frame with an unbounded side.
-    fn running(&mut self, function: F, call: &WindowCall, ty: DataType) -> Option<Expr> {
-        let summary = |ty| AggregateCall { filter: call.filter.clone(), ..self::call(function, call.args.clone(), ty) };
-        let (op, ty) = match function {
-            _ if call.args.iter().any(|arg| !is_scalar(arg.data_type()) || arg.data_type() == DataType::Interval) => return None,
-            F::Avg => {
-                let sum = self.running(F::Sum, call, average_sum_type(&summary(ty))?)?;
-                return Some(average(sum, self.running(F::Count, call, Int64)?));
-            }
-            F::Count => (Add, ty),
-            F::Sum => (Add, sum_type(call.args.first()?)?),
-            F::Min => (Lt, ty),
-            F::Max => (Gt, ty),
-            F::BoolAnd => (And, ty),
-            F::BoolOr => (Or, ty),
-            F::BitAnd => (BitAnd, ty),
-            F::BitOr => (BitOr, ty),
-            F::BitXor => (BitXor, ty),
-            _ => return None,
-        };
-        let merge = W::Aggregate(if function == F::Count { F::Sum } else { function });
-        let mut value = self.local(WindowCall { function: W::Aggregate(function), ..call.clone() }, ty);
-        for span in spans(&call.frame)? {
-            let other = self.offset(summary(ty), |summary| over(merge, vec![summary], span.frame()));
-            let both = binary(value.clone(), op, other.clone());
-            value = match op {
-                Lt | Gt => case(both, value.clone(), coalesce(other, value)),
-                _ => coalesce(both, coalesce(value, other)),
-            };
-        }
-        Some(value)
-    }
-
-    /// `first_value` or `last_value` over a frame with an unbounded side.
-    fn pick(&mut self, call: &WindowCall, ty: DataType) -> Option<Expr> {
-        let preferred = if call.function == W::FirstValue { Span::Before } else { Span::After };
-        let mut value = self.local(call.clone(), ty);
-        let of_range = self.local(WindowCall { frame: Span::All.frame(), ..call.clone() }, ty);
-        let mut spans = spans(&call.frame)?;
-        spans.sort_by_key(|span| *span == preferred);
-        for span in spans {
-            let summary = self::call(F::AnyValue, vec![of_range.clone()], ty);
-            let other = self.offset(summary, |summary| WindowCall { args: vec![summary], frame: span.frame(), ..call.clone() });
-            let (first, second) = if span == preferred { (other, value) } else { (value, other) };
-            value = if call.ignore_nulls {
-                coalesce(first, second)
-            } else if span == preferred {
-                case(binary(self.sum(span, count()), Gt, integer(0)), first, second)
-            } else {
-                let rows = self.local(over(W::Aggregate(F::Count), vec![], call.frame.clone()), Int64);
-                case(binary(rows, Gt, integer(0)), first, second)
-            };
-        }
-        Some(value)
-    }
-
-    /// `lag` or `lead` by one row with IGNORE NULLS: the last value before the current row, or the first one after it.
-    fn nearest_value(&mut self, call: &WindowCall, ty: DataType) -> Option<Expr> {
-        let offset = call.args.get(1).map_or(Some(1), constant).filter(|_| call.ignore_nulls)?;
-        let (function, span) = match (call.function, offset) {
-            (W::Lag, 1) | (W::Lead, -1) => (W::LastValue, Span::Before),
-            (W::Lead, 1) | (W::Lag, -1) => (W::FirstValue, Span::After),
-            _ => return None,
-        };
-        let nearest = WindowCall { ignore_nulls: true, ..over(function, vec![call.args.first()?.clone()], span.frame()) };
-        let value = self.pick(&nearest, ty)?;
-        Some(match call.args.get(2) {
-            Some(default) => coalesce(value, default.clone()),
-            None => value,
-        })
-    }
-
-    /// The rows of each range that are gathered to recompute its edges.
-    fn edge_rows(&self) -> f64 {
-        2.0 * (self.reach.0 + self.reach.1) as f64
-    }
-
-    /// The input rows with the columns of all stages.
-    fn plan(mut self, all: &Window, ranges: f64) -> Plan {
-        let range = self.stages.field("range", Int32);
-        let numbering = (!self.edges.is_empty()).then(|| {
-            [W::RowNumber, W::Aggregate(F::Count)].map(|function| self.local(over(function, vec![], Span::All.frame()), Int64))
-        });
-        let rows =
-            if self.local.is_empty() { self.stages.rereadable(all.input.clone()) } else { self.by_range(all, &range, ranges) };
-        let mut result = rows.clone();
-        if let Some([number, size]) = numbering {
-            let near_ends = |first: i64, last: i64| {
-                let is_last = binary(number.clone(), Gt, binary(size.clone(), Sub, integer(last)));
-                binary(binary(number.clone(), LtEq, integer(first)), Or, is_last)
-            };
-            let (gathered, width) = (ranges * self.edge_rows(), self.reach.0 + self.reach.1);
-            let own = self.stages.field("range", Int32);
-            let on = vec![(column(&range), column(&own)), (number.clone(), column(&self.edge))];
-            let mut outputs = vec![(own, column(&range)), (self.edge, number.clone())];
-            outputs.extend(self.edges.iter().map(|(field, _)| (field.clone(), column(field))));
-            let order = vec![ascending(column(&range)), ascending(number.clone())];
-            let edges = window(filter(rows.clone(), near_ends(width, width), gathered), vec![], order, self.edges);
-            let edges = project(filter(edges, near_ends(self.reach.0, self.reach.1), gathered / 2.0), outputs);
-            result = lookup(JoinKind::Left, result, edges, on);
-        }
-        if !self.offsets.is_empty() {
-            let own = self.stages.field("range", Int32);
-            let summaries = aggregate(rows.clone(), vec![(own.clone(), column(&range))], self.summaries, ranges);
-            let offsets = window(summaries, vec![], vec![ascending(column(&own))], self.offsets);
-            result = lookup(JoinKind::Inner, result, offsets, vec![(column(&range), column(&own))]);
-        }
-        if !self.totals.is_empty() {
-            let totals = grouping(rows, vec![], self.totals);
-            let totals =
-                quantiles::plan(self.stages, &totals, 1.0).unwrap_or_else(|| node(1.0, Node::Aggregate(Box::new(totals))));
-            result = lookup(JoinKind::Inner, result, totals, vec![]);
-        }
-        result
-    }
-
-    /// The input rows with their range and the local calls. They are materialized, so that all stages see ties in the same order.
-    fn by_range(&mut self, all: &Window, range: &Field, ranges: f64) -> Plan {
-        let (mut inputs, mut order) = (columns(&all.input), all.order_by.clone());
-        for key in &mut order {
-            key.expr = self.stages.define(&mut inputs, "sort key", key.expr.data_type(), key.expr.clone());
-        }
-        let (number, source) = if order.is_empty() {
-            (binary(random(), Mul, double(ranges)).cast(Int32), all.input.clone())
+        if first.supports(call, field.ty) {
+            first.window.calls.push((field.clone(), call.clone()));
+        } else if let Some(order) = distinct::order(&mut first, call, field.ty) {
+            add_call(&mut running, order, (field.clone(), call.clone()));
         } else {
-            let source = self.stages.rereadable(project(all.input.clone(), inputs));
-            (self.stages.range_number(&source, &order, ranges), source)
-        };
-        let local = window(extend(source, range.clone(), number), vec![column(range)], order, std::mem::take(&mut self.local));
-        self.stages.materialize(local)
+            let (axis, call) = overlap::prepare(&mut first, field, call)?;
+            add_call(&mut moving, axis, call);
+        }
+    }
+    let FirstPass { stages, window } = first;
+    let mut rows = if window.calls.is_empty() { window.input } else { ranges::plan(stages, &window)? };
+    for (axis, calls) in moving {
+        rows = overlap::plan(stages, rows, axis, calls);
+    }
+    running.into_iter().try_fold(rows, |rows, (order, calls)| distinct::plan(stages, rows, order, calls))
+}
+
+/// Calls with equal keys share a pass.
+fn add_call<K: PartialEq, C>(passes: &mut Vec<(K, Vec<C>)>, key: K, call: C) {
+    match passes.iter_mut().find(|(known, _)| *known == key) {
+        Some((_, calls)) => calls.push(call),
+        None => passes.push((key, vec![call])),
     }
 }
 
-/// An integer literal that is small enough for any arithmetic on row numbers.
-fn small(literal: &Literal) -> Option<i64> {
-    match literal.value {
-        Value::Int(value) => i32::try_from(value).ok().map(i64::from),
-        Value::UInt(value) => i32::try_from(value).ok().map(i64::from),
-        _ => None,
+/// A constant PARTITION BY key shuffles all rows to one leaf.
+fn on_one_leaf(stages: &mut Stages<'_>, all: &Window) -> Plan {
+    let (key, mut window) = (stages.field("single partition", DataType::Int64), all.clone());
+    window.partition_by = vec![column(&key)];
+    window.input = extend(window.input, key, integer(0));
+    node(all.input.rows, Node::Window(Box::new(window)))
+}
+
+/// The window of the first pass, to which later passes add the counters that they need. Its ORDER BY keys are columns.
+struct FirstPass<'a, 'n> {
+    stages: &'a mut Stages<'n>,
+    window: Window,
+}
+
+impl FirstPass<'_, '_> {
+    fn supports(&mut self, call: &WindowCall, ty: DataType) -> bool {
+        ranges::supports(self.stages, &self.window, call, ty)
+    }
+
+    /// The BIGINT result of a call as a sort key, if this pass can compute it.
+    fn counter(&mut self, call: WindowCall) -> Option<SortKey> {
+        let is_supported = self.supports(&call, DataType::Int64);
+        is_supported.then(|| ascending(self.stages.define(&mut self.window.calls, "counter", DataType::Int64, call)))
+    }
+
+    fn ranking(&mut self, function: WindowFunction) -> Option<SortKey> {
+        self.counter(over(function, vec![], Frame::default()))
     }
 }
 
-fn constant(expr: &Expr) -> Option<i64> {
-    if let Expr::Literal(literal) = expr { small(literal) } else { None }
+/// The result type for a frame that is cut off at the end of a range: its sum may overflow where that of the whole frame does not.
+fn partial_type(call: &WindowCall, ty: DataType) -> DataType {
+    let is_sum = call.function == WindowFunction::Aggregate(AggregateFunction::Sum);
+    call.args.first().filter(|_| is_sum).and_then(sum_type).unwrap_or(ty)
 }
 
-/// How many rows of earlier and of later ranges a call reads, if that is bounded.
-fn reach(call: &WindowCall) -> Option<(i64, i64)> {
-    let Frame { units, start, end, exclude } = &call.frame;
-    // Edges are recomputed in an order without ties.
-    let counts_rows = *units == FrameUnits::Rows && matches!(exclude, FrameExclusion::NoOthers | FrameExclusion::CurrentRow);
-    let distance = |bound: &FrameBound| match bound {
-        FrameBound::CurrentRow => Some(0),
-        FrameBound::Preceding(rows) if counts_rows => Some(-small(rows)?),
-        FrameBound::Following(rows) if counts_rows => small(rows),
-        _ => None,
-    };
-    let (first, last) = if call.function.has_frame() {
-        (distance(start)?, distance(end)?)
-    } else {
-        let rows = call.args.get(1).map_or(Some(1), constant).filter(|_| !call.ignore_nulls)?;
-        if call.function == W::Lag { (-rows, -rows) } else { (rows, rows) }
-    };
-    Some(((-first).max(0), last.max(0)))
-}
-
-/// The other ranges in a frame, if it covers each either completely or not at all.
-fn spans(frame: &Frame) -> Option<Vec<Span>> {
-    use FrameBound::{CurrentRow, Following, Preceding, UnboundedFollowing, UnboundedPreceding};
-    let is_adjacent = |offset: &Literal| frame.units != FrameUnits::Range && small(offset).is_some_and(|offset| offset <= 1);
-    match (&frame.start, &frame.end) {
-        (UnboundedPreceding, UnboundedFollowing) => Some(vec![Span::Before, Span::After]),
-        (UnboundedPreceding, CurrentRow) => Some(vec![Span::Before]),
-        (UnboundedPreceding, Preceding(offset)) if is_adjacent(offset) => Some(vec![Span::Before]),
-        (CurrentRow, UnboundedFollowing) => Some(vec![Span::After]),
-        (Following(offset), UnboundedFollowing) if is_adjacent(offset) => Some(vec![Span::After]),
-        _ => None,
-    }
+/// A function from DOUBLE to DOUBLE.
+fn math(function: NumberFunction, value: Expr) -> Expr {
+    Expr::Function { function: Function::Number(function), args: vec![value], ty: DataType::Float64 }
 }
