@@ -10,6 +10,8 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use crate::SnapshotHolds;
+
 /// The largest timestamp that is accepted: after a larger one the clock could not advance.
 pub const MAX_TIMESTAMP: u64 = 1 << 62;
 
@@ -25,6 +27,7 @@ pub struct Clock {
     /// How far a steady clock is ahead of its source.
     offset: AtomicU64,
     legacy_peers: AtomicBool,
+    holds: SnapshotHolds,
 }
 
 impl std::fmt::Debug for Clock {
@@ -49,6 +52,12 @@ impl Clock {
     #[must_use]
     pub fn with_source(source: impl Fn() -> u64 + Send + Sync + 'static) -> Clock {
         Clock { source: Some(Box::new(source)), ..Clock::default() }
+    }
+
+    /// The timestamps that stay readable beyond [`crate::Options::keep_snapshots`], unless that is zero.
+    #[must_use]
+    pub fn holds(&self) -> &SnapshotHolds {
+        &self.holds
     }
 
     /// Monotonic microseconds, for ages. Neither the wall clock nor observed timestamps affect them.

@@ -22,6 +22,7 @@ mod log;
 mod options;
 pub mod predicate;
 mod segment;
+mod snapshot_holds;
 mod table;
 mod values;
 
@@ -57,6 +58,7 @@ pub use options::merge_throttle::MergeThrottle;
 pub use options::{Durability, MAX_RECORD_BYTES, MAX_SEGMENT_ROWS, Options};
 pub use predicate::{Datum, KeySet, Predicate};
 pub use segment::{Column, ColumnInfo, FilterCounters, PreparedFilter, Segment, StoredColumn, VerifiedFile};
+pub use snapshot_holds::SnapshotHolds;
 pub use stoa_schema::names::DroppedName;
 pub use table::address::{address_in_partition, partition_of_address};
 pub use table::listing::{StorageDetail, StorageListing, StorageRequest, bound_text};

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use stoa_columnstore::{Database, Error, Options, Replication, TableDef};
+use stoa_columnstore::{Clock, Database, Error, Options, Replication, TableDef};
 
 use crate::disk::FaultyDisk;
 use crate::storage::{Operation, ROOT, rows};
@@ -28,7 +28,7 @@ impl Replication for Link {
 }
 
 fn open(disk: Arc<FaultyDisk>) -> Arc<Database> {
-    let options = Options { fsync: true, default_partitions: 1, ..Options::default() };
+    let options = Options { fsync: true, default_partitions: 1, clock: Some(Arc::new(Clock::steady())), ..Options::default() };
     Database::open_on(disk, Path::new(ROOT), options, Box::new(())).unwrap()
 }
 

@@ -42,7 +42,7 @@ impl Operation {
     pub fn is_ready(self, database: &Database) -> bool {
         let in_doubt = database.in_doubt();
         match self {
-            Operation::Insert { .. } | Operation::AskOutcome { .. } | Operation::Forget { .. } => true,
+            Operation::AskOutcome { .. } | Operation::Forget { .. } => true,
             Operation::Resolve { write, .. } | Operation::ResolveLazily { write, .. } | Operation::Confirm { write, .. } => {
                 in_doubt.iter().all(|(other, _)| *other == write)
             }

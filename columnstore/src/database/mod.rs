@@ -70,7 +70,7 @@ use head::Head;
 use lazy_resolutions::LazyResolutions;
 use lock_table::LockTable;
 use log_tail::LogTail;
-use snapshots::SnapshotHistory;
+use snapshots::{SnapshotHistory, View};
 use tasks::Maintenance;
 
 pub use backup::{BackupContents, BackupFile, BackupSegment, BackupSource, BackupTable, FetchFile};
@@ -262,7 +262,7 @@ impl Database {
     /// The newest published state of all tables, for a query that reads several.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
-        Snapshot(self.catalog())
+        Snapshot(View::of(self.catalog()))
     }
 
     /// All tables as of a timestamp ([`crate::Clock`]), for a query that reads several directories; 0: the newest state. Waits up
@@ -281,12 +281,14 @@ impl Database {
     /// # Errors
     /// As [`Database::snapshot_at`].
     pub fn snapshot_of(&self, tables: &[String], timestamp: u64, timeout: Duration) -> Result<Snapshot> {
-        Ok(Snapshot(self.catalog_at(tables, timestamp, timeout)?))
+        let view = self.view_at(timestamp)?;
+        view.settle(tables, timeout)?;
+        Ok(Snapshot(view))
     }
 
-    fn catalog_at(&self, tables: &[String], timestamp: u64, timeout: Duration) -> Result<Arc<Catalog>> {
+    fn view_at(&self, timestamp: u64) -> Result<View> {
         self.fence.check(Fence::Closed)?;
-        if timestamp == 0 { Ok(self.catalog()) } else { self.snapshots.at(tables, timestamp, timeout) }
+        if timestamp == 0 { Ok(View::of(self.catalog())) } else { self.snapshots.at(timestamp) }
     }
 
     /// The commit timestamp of the newest published state.
@@ -328,18 +330,18 @@ impl Database {
 
 /// A snapshot of the tables of a data directory.
 #[derive(Clone)]
-pub struct Snapshot(Arc<Catalog>);
+pub struct Snapshot(View);
 
 impl Snapshot {
     /// A table; its name is compared without regard to case.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<Arc<Table>> {
-        self.0.table(name).cloned()
+        self.0.table(name)
     }
 
     /// Every table, by name.
     #[must_use]
     pub fn tables(&self) -> Vec<Arc<Table>> {
-        self.0.tables.values().cloned().collect()
+        self.0.tables()
     }
 }

@@ -91,6 +91,7 @@ impl Database {
         }
         self.end_role(&mut head, "another copy is the master now")?;
         head.role = Role::Replica;
+        self.snapshots.become_replica();
         self.log_tail.lock().trim(u64::MAX);
         Ok(())
     }

@@ -10,6 +10,7 @@ mod maintenance;
 mod nested;
 mod replication;
 mod rows;
+mod snapshot_order;
 mod snapshots;
 mod tables;
 mod two_phase_commit;

@@ -1,16 +1,16 @@
 //! The end of a transaction: commit, prepare, or decide ([`super::two_phase_commit`]). Also its bulk changes, loads and
 //! truncation, which retry on a conflict because they are too expensive to run again.
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stoa_error::Cause;
 
-use super::Transaction;
+use super::{IN_DOUBT_TIMEOUT, Transaction};
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::removed_segments;
 use crate::database::head::Head;
+use crate::database::snapshots::CommitId;
 use crate::database::writer::{Load, TableWriter};
 use crate::log::Change;
 use crate::segment::Segment;
@@ -20,8 +20,6 @@ use crate::{Error, Result};
 const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for truncation: shorter, so that of two transactions that wait for each other one goes on.
 const TRUNCATE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a decision waits for transactions that come before it: longer than the recovery of one that was left in doubt takes.
-const DECIDE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a commit waits for a SERIALIZABLE transaction that has validated its tables. That one may in turn wait for this commit.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between two attempts.
@@ -97,7 +95,7 @@ impl Transaction {
         let (inserted, timeout, began) = (self.inserted()?, self.timeout(), Instant::now());
         self.validate_early()?;
         loop {
-            match self.try_commit(mode, inserted.clone()) {
+            match self.try_commit(mode, &inserted) {
                 Err(Error::Known(Cause::RowChanged, _)) if began.elapsed() < timeout.max(CLAIM_TIMEOUT) => {
                     std::thread::sleep(RETRY_INTERVAL);
                 }
@@ -107,49 +105,76 @@ impl Transaction {
         }
     }
 
-    fn try_commit(&self, mode: &CommitMode, rows: Vec<Change>) -> Result<u64> {
+    fn try_commit(&self, mode: &CommitMode, rows: &[Change]) -> Result<u64> {
         self.loads.iter().try_for_each(Load::catch_up)?;
-        let snapshots = &self.database.snapshots;
-        let decided = match mode {
-            CommitMode::Decide { transaction, prepared: prepared @ 1.. } => {
-                snapshots.decide(*transaction, self.changed_tables().collect(), *prepared, DECIDE_TIMEOUT)?
-            }
-            _ => 0,
-        };
-        let since = Cell::new(0);
-        let plan = |head: &Head| {
-            let changes = self.changes(head, rows)?;
-            self.check_locks(head, &changes)?;
-            self.check_reads(head, &changes)?;
-            let removed: Vec<Arc<Segment>> = match mode {
-                CommitMode::Prepare { .. } => vec![],
-                _ => changes.iter().flat_map(|change| removed_segments(&head.catalog, change)).collect(),
-            };
-            let records = mode.records(head, changes)?;
-            if let (CommitMode::Prepare { transaction, .. }, [_, ..]) = (mode, &records[..]) {
-                since.set(snapshots.prepare(*transaction, self.changed_tables().collect()));
-            }
-            Ok((records, removed))
-        };
-        let order = |head: &mut Head| match mode {
-            CommitMode::Decide { transaction, .. } if decided > 0 => snapshots.log_commit(*transaction, decided, &head.catalog),
-            _ => {}
-        };
-        match (self.database.commit_then(plan, order), mode) {
-            (Ok(removed), _) => removed.iter().for_each(|segment| segment.set_delete_on_drop(true)),
-            (Err(error), CommitMode::Prepare { transaction, .. } | CommitMode::Decide { transaction, .. }) => {
-                if since.get() + decided > 0 {
-                    snapshots.abort(*transaction);
-                }
-                return Err(error);
-            }
-            (Err(error), CommitMode::Commit) => return Err(error),
+        match *mode {
+            CommitMode::Prepare { transaction, .. } => self.try_prepare(mode, rows, transaction),
+            CommitMode::Decide { prepared: after @ 1.., .. } => self.commit_in_turn(mode, rows, after),
+            _ if self.commit_now(mode, rows)? => Ok(self.database.timestamp()),
+            _ => self.commit_in_turn(mode, rows, 0),
         }
-        Ok(match mode {
-            CommitMode::Prepare { .. } => since.get(),
-            _ if decided > 0 => decided,
-            _ => snapshots.timestamp(),
-        })
+    }
+
+    /// Validates the changes. Returns them as they are logged, and the segments that they remove.
+    fn plan(&self, head: &Head, mode: &CommitMode, rows: &[Change]) -> Result<(Vec<Change>, Vec<Arc<Segment>>)> {
+        let changes = self.changes(head, rows.to_vec())?;
+        self.check_locks(head, &changes)?;
+        self.check_reads(head, &changes)?;
+        let removed = changes.iter().flat_map(|change| removed_segments(&head.catalog, change)).collect();
+        Ok((mode.records(head, changes)?, removed))
+    }
+
+    fn try_prepare(&self, mode: &CommitMode, rows: &[Change], transaction: u64) -> Result<u64> {
+        let (snapshots, mut is_pending) = (&self.database.snapshots, false);
+        let prepared = self.database.commit(|head| {
+            let (records, _) = self.plan(head, mode, rows)?;
+            // A repeated number fails, and must not abort the transaction that has it.
+            is_pending = !records.is_empty() && !head.catalog.prepared.contains_key(&transaction);
+            if is_pending {
+                snapshots.begin_prepare(transaction, self.changed_tables());
+            }
+            Ok((records, ()))
+        });
+        if !is_pending {
+            return prepared.map(|()| 0);
+        }
+        prepared.inspect_err(|_| snapshots.abort(CommitId::Prepared(transaction)))?;
+        Ok(snapshots.end_prepare(transaction))
+    }
+
+    /// Commits, unless that would overtake a pending commit to the same table. Returns whether it did.
+    fn commit_now(&self, mode: &CommitMode, rows: &[Change]) -> Result<bool> {
+        let removed = self.database.commit(|head| {
+            let (records, removed) = self.plan(head, mode, rows)?;
+            if self.database.snapshots.would_overtake(records.iter().filter_map(Change::modified_table)) {
+                // A conflict is reported without the wait.
+                return head.catalog.check_prepared(&records).map(|()| (vec![], None));
+            }
+            Ok((records, Some(removed)))
+        })?;
+        removed.iter().flatten().for_each(|segment| segment.set_delete_on_drop(true));
+        Ok(removed.is_some())
+    }
+
+    /// Reserves a timestamp later than `after`, and commits once the earlier commits to the same tables are logged.
+    fn commit_in_turn(&self, mode: &CommitMode, rows: &[Change], after: u64) -> Result<u64> {
+        let snapshots = &self.database.snapshots;
+        let timestamp = snapshots.reserve(&self.database.head.lock(), self.changed_tables(), after);
+        let (id, mut decided) = (CommitId::Reserved(timestamp), None);
+        let logged = |head: &mut Head| {
+            snapshots.log_commit(id, timestamp, &head.catalog);
+            if let CommitMode::Decide { transaction, .. } = *mode {
+                snapshots.note_decision(transaction, timestamp);
+                decided = Some(transaction);
+            }
+        };
+        let turn = snapshots.wait_to_log(id, IN_DOUBT_TIMEOUT);
+        let committed = turn.and_then(|()| self.database.commit_then(|head| self.plan(head, mode, rows), logged));
+        // Also after a success, which may have had nothing to log.
+        snapshots.abort(id);
+        let removed = committed.inspect_err(|_| snapshots.forget(decided.as_slice()))?;
+        removed.iter().for_each(|segment| segment.set_delete_on_drop(true));
+        Ok(timestamp)
     }
 
     fn changed_tables(&self) -> impl Iterator<Item = u64> + Clone {

@@ -82,7 +82,8 @@ impl Transaction {
     /// [`Cause::RowLocked`] unless `skip_locked`; [`Cause::RowChanged`] if a row has changed since the snapshot.
     pub fn lock_rows(&self, name: &str, addresses: &[u64], skip_locked: bool) -> Result<BTreeSet<u64>> {
         let mut skipped = BTreeSet::new();
-        let Some(table) = self.lockable(name) else { return Ok(skipped) };
+        self.settle(name)?;
+        let Some(table) = &self.lockable(name) else { return Ok(skipped) };
         self.locks.note_definition(table);
         let mut committed: Vec<_> = (0..table.partitions.len()).map(|partition| (partition, RoaringTreemap::new())).collect();
         for address in addresses {
@@ -104,7 +105,7 @@ impl Transaction {
     }
 
     /// A table in the snapshot, unless only this session can change it.
-    fn lockable(&self, name: &str) -> Option<&Arc<Table>> {
+    fn lockable(&self, name: &str) -> Option<Arc<Table>> {
         self.snapshot.table(name).filter(|table| !table.def.is_temporary())
     }
 
@@ -132,7 +133,7 @@ impl Transaction {
         if self.locked_writes == LockedWrites::None {
             return Ok(());
         }
-        self.lockable(name).map_or(Ok(()), |table| self.lock_committed(table, rows))
+        self.lockable(name).map_or(Ok(()), |table| self.lock_committed(&table, rows))
     }
 
     fn lock_committed(&self, table: &Arc<Table>, rows: &[(usize, RoaringTreemap)]) -> Result<()> {
@@ -163,7 +164,7 @@ impl Transaction {
         if self.locked_writes == LockedWrites::None {
             return Ok(());
         }
-        let Some(table) = self.lockable(name) else { return Ok(()) };
+        let Some(table) = &self.lockable(name) else { return Ok(()) };
         let mut needed = key_locks(table, |column| Arc::clone(&columns[column as usize]));
         if self.exceeds_limit(table, needed.len() as u64) {
             let all = self.locks.table();
@@ -189,7 +190,7 @@ impl Transaction {
     fn newest(&self, table: &Table) -> Result<Option<Newest>> {
         let head = self.database.head.lock();
         self.locks.check_term(&head)?;
-        if !head.is_modified_since(&self.snapshot, table.id) {
+        if !head.is_modified_since(&self.snapshot.state_of(table.id), table.id) {
             return Ok(None);
         }
         let now = head.catalog.table_of(table.id).filter(|now| now.def.is_compatible_with(&table.def));
@@ -215,17 +216,21 @@ impl Transaction {
         self.database.check_locks(head, self.number, changes.iter().filter(|change| !is_locked(change)))
     }
 
-    /// Moves to the snapshot at a timestamp, or to the newest for 0. Keeps changes, savepoints and locks.
+    /// Moves to the snapshot at a timestamp, or to the newest for 0. Keeps changes, savepoints and locks. Waits up to `timeout` for
+    /// each changed table; the others are unsettled ([`crate::Database::begin_unsettled`]).
     ///
     /// # Errors
     /// Those of [`crate::Database::snapshot_at`]; a conflict that the commit would report; those of [`Locks::check`].
     pub fn refresh(&mut self, timestamp: u64, timeout: Duration) -> Result<()> {
-        let newer = self.database.catalog_at(&[], timestamp, timeout)?;
-        if newer.term != self.snapshot.term {
+        let newer = self.database.view_at(timestamp)?;
+        if newer.base.term != self.snapshot.base.term {
             self.locks.check()?;
         }
-        if newer.sequence > self.snapshot.sequence {
-            self.locks.check_definitions(&newer)?;
+        if newer.is_newer_than(&self.snapshot) {
+            self.changed.values().try_for_each(|changed| newer.settle(&[changed.base.name()], timeout))?;
+            if newer.base.sequence > self.snapshot.base.sequence {
+                self.locks.check_definitions(&newer.base)?;
+            }
             self.snapshot = newer;
         }
         self.rebase()
@@ -234,9 +239,9 @@ impl Transaction {
     /// Applies the changes to the current snapshot. Forwarding addresses are kept since the first one, for savepoints.
     pub(super) fn rebase(&mut self) -> Result<()> {
         for changed in self.changed.values_mut().filter(|changed| !changed.table.def.is_temporary()) {
-            if self.snapshot.table(changed.base.name()).is_none_or(|now| !Arc::ptr_eq(now, &changed.base)) {
+            if self.snapshot.table(changed.base.name()).is_none_or(|now| !Arc::ptr_eq(&now, &changed.base)) {
                 let forwards = self.database.head.lock().forwards.clone();
-                *changed = changed.rebased(&self.snapshot, &forwards)?;
+                *changed = changed.rebased(&self.snapshot.state_of(changed.base.id), &forwards)?;
             }
         }
         Ok(())

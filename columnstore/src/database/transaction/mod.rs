@@ -24,8 +24,8 @@ use super::Database;
 use super::head::Head;
 use super::insert::RecordBudget;
 use super::locks::Locks;
+use super::snapshots::View;
 use super::writer::Load;
-use crate::catalog::Catalog;
 use crate::definition::TableDef;
 use crate::definition::conform::{RowNumbers, canonical_columns};
 use crate::log::Change;
@@ -38,10 +38,13 @@ use commit_protocol::CommitMode;
 use locking::LockedWrites;
 use write_set::TableChanges;
 
+/// How long a transaction waits for commits that may come before it: longer than the recovery of one that was left in doubt takes.
+const IN_DOUBT_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// A transaction. It rolls back when it is dropped without [`Transaction::commit`].
 pub struct Transaction {
     number: u64,
-    snapshot: Arc<Catalog>,
+    snapshot: View,
     /// Temporary tables that were created after the snapshot, as they were when first used. Only its own session changes them.
     adopted: Mutex<Vec<Arc<Table>>>,
     /// Its changes of tables, by table id.
@@ -70,7 +73,8 @@ impl Database {
     /// Begins a transaction on the newest published state.
     #[must_use]
     pub fn begin(self: &Arc<Self>) -> Transaction {
-        self.begin_on(|| self.catalog())
+        let mut writers = self.writers.lock();
+        self.begin_on(&mut writers, View::of(self.catalog()))
     }
 
     /// Begins a transaction on the state at a timestamp, see [`Database::snapshot_at`].
@@ -78,18 +82,28 @@ impl Database {
     /// # Errors
     /// As [`Database::snapshot_at`].
     pub fn begin_at(self: &Arc<Self>, timestamp: u64, timeout: Duration) -> Result<Transaction> {
-        let state = self.catalog_at(&[], timestamp, timeout)?;
-        Ok(self.begin_on(|| state))
+        let transaction = self.begin_unsettled(timestamp)?;
+        transaction.snapshot.settle(&[] as &[&str], timeout)?;
+        Ok(transaction)
     }
 
-    fn begin_on(self: &Arc<Self>, state: impl FnOnce() -> Arc<Catalog>) -> Transaction {
-        let number = self.next_writer.fetch_add(1, Ordering::Relaxed);
+    /// As [`Database::begin_at`], but each table waits for its prepared transactions when it is first used. [`Transaction::table`] cannot
+    /// wait, so call [`Transaction::settle`] before reading rows from it.
+    ///
+    /// # Errors
+    /// [`Error::SnapshotExpired`].
+    pub fn begin_unsettled(self: &Arc<Self>, timestamp: u64) -> Result<Transaction> {
         let mut writers = self.writers.lock();
-        let snapshot = state();
-        writers.insert(number, snapshot.sequence);
+        Ok(self.begin_on(&mut writers, self.view_at(timestamp)?))
+    }
+
+    /// `writers` is locked before the snapshot is taken, which keeps its forwarding addresses.
+    fn begin_on(self: &Arc<Self>, writers: &mut BTreeMap<u64, u64>, snapshot: View) -> Transaction {
+        let number = self.next_writer.fetch_add(1, Ordering::Relaxed);
+        writers.insert(number, snapshot.base.sequence);
         Transaction {
             database: Arc::clone(self),
-            locks: Arc::new(Locks::new(self, number, snapshot.term)),
+            locks: Arc::new(Locks::new(self, number, snapshot.base.term)),
             locked_writes: LockedWrites::None,
             reads: None,
             number,
@@ -106,8 +120,16 @@ impl Transaction {
     /// A table as the transaction sees it; its name is compared without regard to case.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<Arc<Table>> {
-        let own = |table: &Arc<Table>| Arc::clone(self.changed.get(&table.id).map_or(table, |changed| &changed.table));
-        self.snapshot.table(name).map(own).or_else(|| self.adopt(name).as_ref().map(own))
+        let table = self.snapshot.table(name).or_else(|| self.adopt(name))?;
+        Some(self.changed.get(&table.id).map_or(table, |changed| Arc::clone(&changed.table)))
+    }
+
+    /// Waits for the commits to a table that may belong to the snapshot.
+    ///
+    /// # Errors
+    /// As [`Database::snapshot_at`].
+    pub fn settle(&self, name: &str) -> Result<()> {
+        self.snapshot.settle(&[name], IN_DOUBT_TIMEOUT)
     }
 
     fn adopt(&self, name: &str) -> Option<Arc<Table>> {
@@ -159,6 +181,7 @@ impl Transaction {
     }
 
     pub(super) fn existing(&self, name: &str) -> Result<Arc<Table>> {
+        self.settle(name)?;
         let table = self.table(name).ok_or_else(|| Error::NoSuchTable(name.into()))?;
         if self.loads.iter().any(|load| load.table() == table.id) {
             return Err(Error::Invalid(format!("a transaction that bulk loads table '{name}' cannot otherwise access it")));

@@ -41,6 +41,7 @@ impl Transaction {
     /// # Errors
     /// [`Error::Conflict`], [`Error::NotMaster`].
     pub fn claim_reads(&self, names: &[String]) -> Result<()> {
+        names.iter().try_for_each(|name| self.settle(name))?;
         let reads: BTreeSet<u64> = names.iter().filter_map(|name| Some(self.snapshot.table(name)?.id)).collect();
         let writes: BTreeSet<u64> = self.changed.keys().copied().chain(self.loads.iter().map(Load::table)).collect();
         let head = self.database.head.lock();
@@ -73,7 +74,7 @@ impl Transaction {
     fn check_unmodified(&self, head: &Head, tables: &BTreeSet<u64>) -> Result<()> {
         for seen in tables.iter().filter_map(|id| self.snapshot.table_of(*id)) {
             let is_replaced = head.catalog.table(seen.name()).is_none_or(|now| now.id != seen.id);
-            if !seen.def.is_temporary() && (is_replaced || head.is_modified_since(&self.snapshot, seen.id)) {
+            if !seen.def.is_temporary() && (is_replaced || head.is_modified_since(&self.snapshot.state_of(seen.id), seen.id)) {
                 return Err(Error::Conflict(format!("could not serialize access: table '{}' was changed", seen.name())));
             }
         }

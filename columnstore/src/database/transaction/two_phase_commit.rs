@@ -19,6 +19,7 @@ use crate::Result;
 use crate::catalog::segment_changes::removed_segments;
 use crate::database::Database;
 use crate::database::head::{Head, Role};
+use crate::database::snapshots::CommitId;
 use crate::log::Change;
 
 /// How long a decided transaction waits for those before it. The caller retries after that.
@@ -73,7 +74,8 @@ impl Database {
 
     fn resolve_as(self: &Arc<Self>, transaction: u64, commit: Option<u64>, lazy: bool) -> Result<()> {
         if let Some(timestamp) = commit {
-            self.snapshots.wait_to_log(transaction, timestamp, RESOLVE_TIMEOUT)?;
+            self.snapshots.set_timestamp(transaction, timestamp);
+            self.snapshots.wait_to_log(CommitId::Prepared(transaction), RESOLVE_TIMEOUT)?;
         }
         let resolves = Cell::new(false);
         let plan = |head: &Head| {
@@ -92,13 +94,13 @@ impl Database {
         };
         let ordered = |head: &mut Head| {
             if let Some(timestamp) = commit.filter(|_| resolves.get()) {
-                self.snapshots.log_commit(transaction, timestamp, &head.catalog);
+                self.snapshots.log_commit(CommitId::Prepared(transaction), timestamp, &head.catalog);
             }
         };
         let removed = self.commit_then(plan, ordered)?;
         removed.iter().for_each(|segment| segment.set_delete_on_drop(true));
         if resolves.get() && commit.is_none() {
-            self.snapshots.abort(transaction);
+            self.snapshots.abort(CommitId::Prepared(transaction));
         }
         Ok(())
     }
