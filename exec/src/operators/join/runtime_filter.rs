@@ -120,7 +120,8 @@ struct GrowingKeys {
     words: Vec<u64>,
     size: usize,
     range: Option<(i64, i64)>,
-    rows: usize,
+    /// The distinct keys of a bitmap, or the rows of a Bloom filter.
+    keys: usize,
 }
 
 impl GrowingFilters {
@@ -159,7 +160,7 @@ impl GrowingFilters {
 impl GrowingKeys {
     /// No keys yet, in so many words.
     fn new(first: Option<i64>, size: usize) -> GrowingKeys {
-        GrowingKeys { first, words: vec![], size, range: None, rows: 0 }
+        GrowingKeys { first, words: vec![], size, range: None, keys: 0 }
     }
 
     /// `None` if a key is beyond the bitmap.
@@ -170,25 +171,31 @@ impl GrowingKeys {
     /// The same of keys whose least and greatest are known.
     fn add_within(&mut self, integers: &Integers<'_>, (min, max): (i64, i64)) -> Option<()> {
         self.range = Some(self.range.map_or((min, max), |(low, high)| (low.min(min), high.max(max))));
-        self.rows += integers.values.len() - integers.valid.as_ref().map_or(0, NullBuffer::null_count);
         if self.words.is_empty() {
             self.words = vec![0; self.size];
         }
         let (keys, words) = (or_else(&integers.values, integers.valid.as_ref(), min), &mut self.words[..]);
         let size = words.len();
-        let mut set = |(word, bits): (usize, u64)| words.get_mut(word).map(|word| *word |= bits);
-        match self.first {
-            Some(first) => {
-                keys.iter().map(|key| key.wrapping_sub(first) as usize).try_for_each(|at| set((at / 64, 1 << (at % 64))))
+        self.keys += match self.first {
+            // Keys are counted here because a partition has few of them, while its bitmap spans the range of the whole table.
+            Some(first) => keys.iter().map(|key| key.wrapping_sub(first) as usize).try_fold(0, |new: usize, at| {
+                let (word, bit) = (words.get_mut(at / 64)?, 1u64 << (at % 64));
+                let is_new = *word & bit == 0;
+                *word |= bit;
+                Some(new + usize::from(is_new))
+            })?,
+            None => {
+                keys.iter().map(|key| KeySet::bloom_bits(*key, size)).for_each(|(word, bits)| words[word] |= bits);
+                keys.len() - integers.valid.as_ref().map_or(0, NullBuffer::null_count)
             }
-            None => keys.iter().try_for_each(|key| set(KeySet::bloom_bits(*key, size))),
-        }
+        };
+        Some(())
     }
 
     fn finish(self) -> KeySet {
         let Some((min, max)) = self.range else { return no_keys() };
-        let Some(first) = self.first else { return KeySet { min, max, keys: self.rows, members: KeyMembers::Bloom(self.words) } };
-        let keys: usize = self.words.iter().map(|word| word.count_ones() as usize).sum();
+        let keys = self.keys;
+        let Some(first) = self.first else { return KeySet { min, max, keys, members: KeyMembers::Bloom(self.words) } };
         if keys as u64 == max.abs_diff(min) + 1 {
             return KeySet { min, max, keys, members: KeyMembers::All };
         }
@@ -250,5 +257,13 @@ mod tests {
             assert!(grown(first, &[&[None]]).unwrap().is_empty());
         }
         assert!(grown(Some(0), &batches).is_none(), "a key is beyond the bitmap");
+    }
+
+    #[test]
+    fn duplicates_and_nulls_do_not_fill_a_gap() {
+        let gap = grown(Some(0), &[&[Some(1), None, Some(4)], &[Some(4), Some(2)]]).unwrap();
+        assert_eq!((gap.len(), gap.contains(3)), (3, false));
+        let full = grown(Some(0), &[&[Some(1), None, Some(3)], &[Some(3), Some(2)]]).unwrap();
+        assert!(matches!(full.members, KeyMembers::All));
     }
 }
