@@ -24,7 +24,7 @@ use crate::pipeline::later::{Later, LaterGroups};
 use crate::pipeline::source::BatchSource;
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::Storage;
-use crate::query::join::Built;
+use crate::query::join::{Built, most_rows};
 use crate::query::passing::{Passing, read_by};
 use crate::query::pre_aggregation;
 use crate::query::remote::Leaves;
@@ -342,11 +342,17 @@ impl<'a> Executor<'a> {
         self.grouped(plan, aggregate, self.aggregate_states(plan, aggregate, Some(scope))?)
     }
 
+    /// The estimated rows of a plan on this node. The plan's own estimate covers all leaves.
+    fn local_rows(&self, plan: &Plan) -> f64 {
+        let most = if plan.rows > MANY_ROWS { most_rows(self, plan) } else { None };
+        most.map_or(plan.rows, |most| plan.rows.min(most as f64))
+    }
+
     /// Runs the input of an aggregation into states, one per worker that took part: the input in a scope, or a fragment once a partition.
     pub fn aggregate_states(&self, plan: &Plan, aggregate: &Aggregate, scope: Option<&Scope>) -> Result<Grouped> {
         // A limit counts the groups in a table, and coarser grouping sets are made of them.
         let needs_table = self.passing.enough(plan) < usize::MAX || !aggregate.grouping_sets.is_empty();
-        let rows = Some(aggregate.input.rows).filter(|rows| *rows > MANY_ROWS && !needs_table);
+        let rows = Some(self.local_rows(&aggregate.input)).filter(|rows| *rows > MANY_ROWS && !needs_table);
         let parts = RadixPartitions::new(self.ctx, rows.map(|rows| rows as usize / rayon::current_num_threads()));
         let states = Mutex::new(Vec::new());
         let run = |scope: &Scope| self.aggregate_into(plan, aggregate, scope, &states, &parts);
@@ -385,7 +391,8 @@ impl<'a> Executor<'a> {
         let aggregation = match known {
             Some(known) => known,
             None => {
-                let new = GroupedAggregation::new(aggregate, &pipeline.layout, &self.parameters, self.ctx)?;
+                let rows = self.local_rows(&aggregate.input);
+                let new = GroupedAggregation::for_rows(aggregate, rows, &pipeline.layout, &self.parameters, self.ctx)?;
                 self.aggregations.lock().entry(plan.id).or_insert(new).clone()
             }
         };

@@ -319,6 +319,20 @@ mod tests {
     }
 
     #[test]
+    fn a_large_array_waits_for_enough_rows() {
+        let types = [(DataType::UInt32, Bounds { range: Some((0, 1_000_000)) })];
+        let choice = Choice { dense_bits: 20, pack: true, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+        let (mut reference, mut groups) = (Groups::wide(&types, &choice), Groups::new(&types, choice).unwrap());
+        for batch in 0..6 {
+            let key = UInt32Array::from_iter_values((0..1000).map(|row| (batch * 500 + row) * 7919 % 1_000_000));
+            let (keys, mut ids, mut expected) = ([Arc::new(key) as ArrayRef], vec![], vec![]);
+            groups.assign(&keys, 1000, &mut ids).unwrap();
+            reference.assign(&keys, 1000, &mut expected).unwrap();
+            assert_eq!((ids, groups.memory() > 4 << 20), (expected, batch >= 4), "batch {batch}");
+        }
+    }
+
+    #[test]
     fn zeros_are_one_group_and_so_are_nans() {
         let nan = f64::from_bits(f64::NAN.to_bits() | 1 << 63 | 5);
         let doubles: ArrayRef =

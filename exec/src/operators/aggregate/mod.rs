@@ -124,6 +124,17 @@ impl GroupedAggregation {
     /// # Errors
     /// If the plan is malformed or uses what cannot run.
     pub fn new(aggregate: &Aggregate, input: &Layout, parameters: &Parameters, ctx: &QueryContext) -> Result<Arc<Self>> {
+        Self::for_rows(aggregate, aggregate.input.rows, input, parameters, ctx)
+    }
+
+    /// As [`GroupedAggregation::new`], with a better estimate of the input rows than that of the plan.
+    pub(crate) fn for_rows(
+        aggregate: &Aggregate,
+        rows: f64,
+        input: &Layout,
+        parameters: &Parameters,
+        ctx: &QueryContext,
+    ) -> Result<Arc<Self>> {
         let _budget = ctx.budget().enter();
         let calls = Builder::build(aggregate, input, parameters, &ctx.settings)?;
         let mut keys = Vec::new();
@@ -143,7 +154,7 @@ impl GroupedAggregation {
             keys.push((DataType::UInt32, Bounds { range: Some((0, most.into())) }));
         }
         // A local aggregation hands on its groups before they are many.
-        let rows = if aggregate.phase == Phase::Local { 0.0 } else { aggregate.input.rows.max(0.0) };
+        let rows = if aggregate.phase == Phase::Local { 0.0 } else { rows };
         let worth = (rows * 4.0).max(1.0).log2() as u32;
         let dense_bits = if ctx.settings.no_fast_paths { 0 } else { worth.clamp(DENSE_BITS, MOST_DENSE_BITS) };
         let choice = Choice {

@@ -1,5 +1,6 @@
 //! Groups whose keys pack into 64 bits: found through a direct array where the bits are few, else through an open-addressing table.
 //! As long as the keys of rows ascend, neither is used: a row is of the last group or of a new one.
+//! A large array replaces the table only after enough rows have arrived to justify clearing it.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -43,6 +44,8 @@ pub(crate) struct PackedGroups {
     text: Vec<u32>,
     /// Largest number of bits for which the index is a direct array.
     dense_bits: u32,
+    /// The number of codes looked up so far.
+    rows: usize,
     /// Groups by dictionary entries, where all keys are such.
     entries: EntryGroups,
     cancel: CancelToken,
@@ -59,6 +62,8 @@ enum Index {
 const TEXT_BITS: u32 = 6;
 /// Groups up to which their order is not worth a mention.
 const FEW_ASCENDING: usize = 1024;
+/// The slots of a direct array that each row pays for. Hashing the first rows then costs a fraction of clearing the array.
+const SLOTS_PER_ROW: usize = 256;
 
 impl PackedGroups {
     /// `None` if the keys do not fit. A string key starts with few bits and widens.
@@ -91,6 +96,7 @@ impl PackedGroups {
             scratch: vec![],
             text: vec![],
             dense_bits: choice.dense_bits,
+            rows: 0,
             entries: EntryGroups::default(),
             cancel: choice.cancel.clone(),
         };
@@ -107,9 +113,15 @@ impl PackedGroups {
         self.parts.iter().map(|p| p.field.bits).sum()
     }
 
-    /// The bits of the direct array, if there is one over integers alone.
+    /// Whether the index should be a direct array by now.
+    fn wants_array(&self) -> bool {
+        let bits = self.total_bits();
+        bits <= self.dense_bits && bits <= self.rows.saturating_mul(SLOTS_PER_ROW).max(GROWS_UP_TO).ilog2()
+    }
+
+    /// The bits of the direct array over integers alone that these groups have, or will have after more rows.
     pub(crate) fn array_bits(&self) -> Option<u32> {
-        (matches!(self.index, Index::Dense(_)) && self.parts.iter().all(|part| part.strings.is_none())).then(|| self.total_bits())
+        (self.total_bits() <= self.dense_bits && self.parts.iter().all(|part| part.strings.is_none())).then(|| self.total_bits())
     }
 
     /// The codes of all groups, if these came in order. They compare with those of other groups by the same keys.
@@ -192,11 +204,14 @@ impl PackedGroups {
     pub(crate) fn assign_packed(&mut self, codes: &[u64], ids: &mut Vec<u32>) -> Result<()> {
         // All are overwritten.
         ids.resize(codes.len(), FREE);
+        self.rows += codes.len();
         if let Some(ascending) = &mut self.ascending {
             if ascending.assign(&mut self.codes, codes, ids) {
                 return Ok(());
             }
             self.ascending = None;
+            self.reindex()?;
+        } else if matches!(self.index, Index::Hash(_)) && self.wants_array() {
             self.reindex()?;
         }
         let bits = self.total_bits();
@@ -234,7 +249,7 @@ impl PackedGroups {
     }
 
     fn reindex(&mut self) -> Result<()> {
-        if self.total_bits() <= self.dense_bits {
+        if self.wants_array() {
             let mut map = Vec::new();
             let mut ids = vec![FREE; self.codes.len()];
             let codes = std::mem::take(&mut self.codes);

@@ -25,6 +25,7 @@ use crate::query::exchange::{build_side, probe_side};
 use crate::query::executor::{Executor, Scope};
 use crate::{Layout, LayoutColumn, Result};
 use build::Choice;
+pub(crate) use swap::most_rows;
 
 /// The build side of a join, complete.
 #[derive(Clone)]

@@ -52,7 +52,7 @@ pub(crate) fn is_better(exec: &Executor<'_>, join: &Join, rows: usize) -> bool {
 }
 
 /// The most rows that a plan can have, if that is known before it runs. A coordinator has no tables to look at.
-pub(super) fn most_rows(exec: &Executor<'_>, plan: &Plan) -> Option<usize> {
+pub(crate) fn most_rows(exec: &Executor<'_>, plan: &Plan) -> Option<usize> {
     match &plan.node {
         Node::Scan(scan) => usize::try_from(exec.storage.table(&scan.table).ok()?.rows()).ok(),
         Node::Values(values) => Some(values.rows.len()),
