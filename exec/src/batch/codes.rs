@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType as Arrow, FieldRef, Schema, SchemaRef, UInt32Type};
-use stoa_functions::masks::{or_else, passing, rows_of};
+use stoa_functions::masks::{or_else, passing};
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
@@ -60,16 +60,18 @@ pub fn in_one_batch(batches: &[RecordBatch]) -> Result<RecordBatch> {
 /// Those of arrow.
 pub fn rows_by_part(batch: &RecordBatch, of_rows: &[u32], parts: u32) -> Result<Vec<RecordBatch>> {
     let all = Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() };
-    let part = |part: u32| {
-        let mask = passing(of_rows, |own| own == part);
-        let rows = if parts <= FEW_PARTS {
-            filter_batch(&all, &BooleanArray::new(mask, None))?
-        } else {
-            gather_batch(&all, &rows_of(&mask).into())?
-        };
-        with_columns(batch.schema_ref(), rows.columns, rows.rows)
-    };
-    (0..parts).map(part).collect()
+    let named = |rows: Batch| with_columns(batch.schema_ref(), rows.columns, rows.rows);
+    if parts <= FEW_PARTS {
+        let mask = |part: u32| BooleanArray::new(passing(of_rows, |own| own == part), None);
+        return (0..parts).map(|part| named(filter_batch(&all, &mask(part))?)).collect();
+    }
+    let mut selections: Vec<Vec<u32>> = (0..parts).map(|_| Vec::with_capacity(2 * of_rows.len() / parts as usize)).collect();
+    for (row, part) in of_rows.iter().enumerate() {
+        if let Some(selection) = selections.get_mut(*part as usize) {
+            selection.push(row as u32);
+        }
+    }
+    selections.into_iter().map(|rows| named(gather_batch(&all, &rows.into())?)).collect()
 }
 
 /// Rows that are sent: with the codes of those strings that they repeat, or with none.
