@@ -6,7 +6,8 @@ mod round;
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::{Float64Type, Int64Type};
-use rand::Rng;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
 use stoa_plan::functions::NumberFunction;
 
 use crate::Result;
@@ -63,7 +64,7 @@ pub(crate) fn evaluate(function: NumberFunction, arguments: &Arguments<'_>) -> R
         }
         N::Pi => arguments.compute::<Float64Type>(|_| std::f64::consts::PI),
         N::Random => {
-            let mut random = rand::rng();
+            let mut random = SmallRng::from_rng(&mut rand::rng());
             arguments.compute::<Float64Type>(|_| random.random())
         }
     }
