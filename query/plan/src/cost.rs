@@ -155,6 +155,8 @@ cost_model! {
     min_shuffled_groups: Rows = 20_000.0, forced 0.0;
     /// Above this, leaves send rows instead of partial groups.
     max_groups_per_row: Ratio = 0.3;
+    /// The same limit for the groups of one leaf, whose table stays in the last-level cache.
+    max_leaf_groups_per_row: Ratio = 0.5;
     /// Above this, leaves send rows instead of states, which are serialized one by one.
     max_states_per_row: Ratio = 0.1;
     /// The largest input for sending states that contain all their values.

@@ -15,7 +15,7 @@ mod deferred_group_keys;
 mod distinct_aggregate_rewrite;
 mod eager_aggregation;
 mod empty_result;
-mod estimate;
+pub(crate) mod estimate;
 pub(crate) mod fallible;
 mod filter_pushdown;
 mod group_key_elimination;

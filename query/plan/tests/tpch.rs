@@ -204,6 +204,21 @@ fn strings_that_are_grouped_by_meet_groups_in_place_of_rows() {
 }
 
 #[test]
+fn grouping_sets_are_shuffled_by_an_even_common_key() {
+    use stoa_plan::distribute::{Net, distribute_with_statistics};
+    let (tables, net) = (Tables::tpch(), Net { leaves: 8, always_shuffle: false });
+    let shuffle_keys = |sets: &str| -> Vec<usize> {
+        let optimized = tables.optimize(&format!("SELECT sum(l_tax) FROM lineitem GROUP BY {sets}"), net.leaves);
+        let query = distribute_with_statistics(optimized, net, &tables);
+        stoa_plan::validate::validate(&query).unwrap();
+        starting_with(&query, "Shuffle").iter().map(|title| title.split(',').count()).collect()
+    };
+    assert_eq!(shuffle_keys("ROLLUP (l_partkey, l_shipmode)"), [1, 1]);
+    assert_eq!(shuffle_keys("ROLLUP (l_shipmode, l_partkey)"), [3, 2]);
+    assert_eq!(shuffle_keys("CUBE (l_partkey, l_shipmode)"), [3, 2]);
+}
+
+#[test]
 fn large_operators_send_few_rows_to_the_coordinator() {
     use stoa_plan::distribute::{Net, distribute_over_old_leaves, distribute_with_statistics};
     let (tables, net) = (Tables::tpch(), Net { leaves: 8, always_shuffle: false });

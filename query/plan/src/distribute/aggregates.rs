@@ -2,6 +2,7 @@
 
 use super::{Place, Placing, can_shuffle, exchange, has_whole_groups, place_for, project, skew, sums};
 use crate::cost::COSTS;
+use crate::optimizer::estimate::surviving;
 use crate::optimizer::two_steps::typed_columns;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan, Query,
@@ -40,17 +41,27 @@ fn merges_faster_on_leaves(groups: f64, rows: f64, net: Placing<'_>) -> bool {
     partial > COSTS.max_gathered_groups || partial - partial / leaves - groups > COSTS.min_merge_saving
 }
 
+/// Whether each leaf has too few rows of a group to preaggregate, if the rows are spread at random.
+fn few_meet_on_a_leaf(groups: f64, rows: f64, net: Placing<'_>) -> bool {
+    let leaves = net.leaves as f64;
+    if groups > COSTS.min_uncached_table {
+        return few_meet(groups * leaves, rows);
+    }
+    groups > COSTS.max_cached_table && surviving(groups, rows, rows / leaves) > COSTS.max_leaf_groups_per_row * rows / leaves
+}
+
+/// The columns of `keys`, if `input` is an aggregation whose own shuffle could use them without skew.
+pub(super) fn shared_keys(input: &Plan, keys: &[(Field, Expr)], net: Placing<'_>) -> Option<Vec<ColumnId>> {
+    let Node::Aggregate(inner) = &input.node else { return None };
+    let by: Vec<ColumnId> = keys.iter().map(|(_, key)| key.as_column()).collect::<Option<_>>()?;
+    let below: Vec<ColumnId> = Reader::Aggregate(&by).keys(&inner.keys)?.iter().filter_map(|(_, key)| key.as_column()).collect();
+    skew::is_even(&inner.input, &below, net).then_some(by)
+}
+
 /// Places the input. If that is an aggregation too, as for DISTINCT, one shuffle by the outer keys may serve both.
 fn place_input(outer: &mut Aggregate, groups: f64, net: Placing<'_>) -> (Plan, Place) {
-    let shared_keys = || {
-        let Node::Aggregate(inner) = &outer.input.node else { return None };
-        let by: Vec<ColumnId> = outer.keys.iter().map(|(_, key)| key.as_column()).collect::<Option<_>>()?;
-        let below: Vec<ColumnId> =
-            Reader::Aggregate(&by).keys(&inner.keys)?.iter().filter_map(|(_, key)| key.as_column()).collect();
-        let shuffles = outer.grouping_sets.is_empty() && merges_faster_on_leaves(groups, outer.input.rows, net);
-        (shuffles && skew::is_even(&inner.input, &below, net)).then_some(by)
-    };
-    let by = shared_keys();
+    let shuffles = outer.grouping_sets.is_empty() && merges_faster_on_leaves(groups, outer.input.rows, net);
+    let by = if shuffles { shared_keys(&outer.input, &outer.keys, net) } else { None };
     place_for(outer.input.take(), by.as_deref().map_or(Reader::Other, Reader::Aggregate), net)
 }
 
@@ -92,7 +103,7 @@ pub(super) fn place_aggregate(
     let many_states =
         groups > COSTS.min_shuffled_groups.max(COSTS.max_states_per_row * input.rows / net.leaves as f64) && any(has_state);
     // Rows of a group that lie apart are on different leaves, those that lie together meet in a small table.
-    let few_on_a_leaf = groups > COSTS.min_uncached_table && few_meet(groups * net.leaves as f64, input.rows);
+    let few_on_a_leaf = few_meet_on_a_leaf(groups, input.rows, net);
     let tries_groups = (is_unsure || few_on_a_leaf && !mostly_new) && sums::need_no_states(&calls, &input);
     let as_rows = (mostly_new || few_on_a_leaf && tries_groups || many_states && !reduces_strings(&keys, &calls))
         && !are_attributes(&keys, &input);

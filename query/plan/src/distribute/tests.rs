@@ -157,6 +157,16 @@ fn rows_are_sent_in_place_of_states_that_would_keep_them() {
 }
 
 #[test]
+fn preaggregation_is_adaptive_when_each_leaf_has_few_rows_of_a_group() {
+    for (leaves, groups, expected) in [(2, 9e5, Phase::Partial), (16, 9e5, Phase::Local), (16, 1.5e5, Phase::Partial)] {
+        let plan = grouped(scan(6e6), groups, 1, (AggregateFunction::Count, false));
+        let placed = place(plan, Net { leaves, always_shuffle: false }.into()).0;
+        let Node::Aggregate(first) = &placed.inputs()[0].inputs()[0].node else { panic!("{placed:?}") };
+        assert_eq!(first.phase, expected, "{groups} groups on {leaves} leaves");
+    }
+}
+
+#[test]
 fn groups_by_the_shard_key_are_whole_where_they_are() {
     let plan = grouped(scan(1e9), 1e9, 0, (AggregateFunction::Count, true));
     let (placed, place) = place(plan, Net { leaves: 3, always_shuffle: false }.into());

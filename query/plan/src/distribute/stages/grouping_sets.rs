@@ -2,12 +2,14 @@
 //! parts of each group together.
 //!
 //! If one set has all keys, its groups are completed first, so that the leaves derive the other sets from disjoint groups.
+//! Where all sets but the grand total share evenly spread keys, as in a ROLLUP, both shuffles use these, and the second moves only the total.
 
 use super::Stages;
 use super::build::{aggregate, grouping, node, project};
 use crate::cost::COSTS;
+use crate::distribute::aggregates::{Reader, shared_keys};
 use crate::distribute::sums::Sums;
-use crate::distribute::{can_shuffle, exchange, place};
+use crate::distribute::{can_shuffle, exchange, place_for};
 use crate::optimizer::two_steps::{as_it_is, call, column};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, DataType, ExchangeKind, Expr, Field, Node, Phase, Plan};
 
@@ -53,7 +55,9 @@ fn partial_values(stages: &mut Stages<'_>, sets: &Aggregate, mut calls: Vec<(Fie
             let function = if part.function == F::Count { F::Sum } else { part.function };
             *part = call(function, vec![stages.define(&mut finest_calls, &field.name, field.ty, part.clone())], field.ty);
         }
-        let finest = aggregate(input.clone(), finest_keys, finest_calls, groups.min(input.rows));
+        // The estimate counts the groups of the finest set once per set.
+        let finest_groups = (groups / sets.grouping_sets.len() as f64).min(input.rows);
+        let finest = aggregate(input.clone(), finest_keys, finest_calls, finest_groups);
         if stages.is_distributed(&finest) {
             (input, (keys, calls)) = (finest, finest_outputs);
         }
@@ -64,9 +68,15 @@ fn partial_values(stages: &mut Stages<'_>, sets: &Aggregate, mut calls: Vec<(Fie
 
 /// Runs an aggregation where its input is, and shuffles its groups.
 fn shuffled(stages: &Stages<'_>, mut partial: Aggregate, groups: f64) -> Option<Plan> {
-    let keys = partial.keys.iter().map(|(field, _)| field).filter(|field| can_shuffle(field.ty));
-    let by: Vec<Expr> = keys.chain(&partial.grouping_id).map(column).collect();
-    let (input, at) = place(partial.input.take(), stages.net);
+    let keys = partial.keys.iter().zip(0u32..).filter(|((field, _), _)| can_shuffle(field.ty));
+    let is_common = |key: &u32| partial.grouping_sets.iter().all(|set| set.is_empty() || set.contains(key));
+    let common: Vec<(Field, Expr)> = keys.clone().filter(|(_, at)| is_common(at)).map(|(key, _)| key.clone()).collect();
+    let shared = shared_keys(&partial.input, &common, stages.net);
+    let (reader, by): (_, Vec<Expr>) = match &shared {
+        Some(columns) => (Reader::Aggregate(columns), common.iter().map(|(field, _)| column(field)).collect()),
+        None => (Reader::Other, keys.map(|((field, _), _)| field).chain(&partial.grouping_id).map(column).collect()),
+    };
+    let (input, at) = place_for(partial.input.take(), reader, stages.net);
     partial.input = input;
     at.is_apart().then(|| exchange(node(groups, Node::Aggregate(Box::new(partial))), ExchangeKind::Shuffle(by)))
 }
