@@ -418,6 +418,7 @@ fn call(function: Function, mut args: Vec<Compiled>, ty: DataType) -> Result<Com
         }
         _ => {}
     }
+    let bounds = Call::bounds(function, &args);
     let mut known = Properties { volatile: false, fallible: false };
     let mut node = try_inner(args, ty, 60, |parts| {
         let (call, properties) = Call::compile(function, parts, ty)?;
@@ -426,6 +427,7 @@ fn call(function: Function, mut args: Vec<Compiled>, ty: DataType) -> Result<Com
     })?;
     node.fallible |= known.fallible;
     node.volatile |= known.volatile;
+    node.bounds = bounds.unwrap_or(node.bounds);
     Ok(node)
 }
 

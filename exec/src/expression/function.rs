@@ -1,14 +1,15 @@
 //! Calls of functions.
 
+use arrow::array::AsArray;
 use arrow::datatypes::DataType as Arrow;
 use stoa_functions::Argument;
 use stoa_plan::DataType;
-use stoa_plan::functions::{Function, Volatility};
+use stoa_plan::functions::{Function, OperatorFunction, Volatility};
 
 use super::cast::cast_array;
 use super::node::Compiled;
 use super::value::Evaluated;
-use crate::{Batch, Error, Result};
+use crate::{Batch, Bounds, Error, Result};
 
 /// A call of a function.
 #[derive(Debug)]
@@ -40,6 +41,14 @@ impl Call {
         let form = if let Function::Nested(_) = function { DataType::to_arrow } else { argument_type };
         let passed = types.into_iter().map(form).collect();
         Ok((Call { function, args, passed, ty }, properties))
+    }
+
+    /// The bounds of a result that constant arguments limit.
+    pub(crate) fn bounds(function: Function, args: &[Compiled]) -> Option<Bounds> {
+        let (Function::Operator(OperatorFunction::RangeNumber), [limits, ..]) = (function, args) else { return None };
+        // Each range after the first takes at least one byte of the argument.
+        let bytes = limits.constant()?.as_binary_opt::<i32>()?.value_data().len();
+        Some(Bounds { range: Some((0, bytes as i128)) })
     }
 
     pub(crate) fn args_mut(&mut self) -> &mut Vec<Compiled> {

@@ -17,13 +17,17 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, BinaryBuilder, Int32Array};
 use arrow::compute::{SortOptions, cast};
 use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type};
+use stoa_kernels::elementwise;
 
 use crate::arguments::Arguments;
+use crate::masks::{passing, rows_of};
 use crate::{Result, keys, refused};
 
 const MAX_KEY_BYTES: usize = 128;
 /// Binary searches that advance together, so that their loads overlap.
 const LANES: usize = 8;
+/// Standard deviations by which the quantile of a sample may miss that of all values. A miss only makes the selected range large.
+const DEVIATIONS: f64 = 6.0;
 
 enum RangeKeys {
     Words(Vec<u64>),
@@ -44,12 +48,14 @@ pub(crate) fn bounds(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let Some(samples) = samples.as_list_opt::<i32>().filter(|lists| lists.value_type() == DataType::Binary) else {
         return refused("range bounds require a list of range keys");
     };
+    let (from, to) = (arguments.values::<Float64Type>(2), arguments.values::<Float64Type>(3));
     arguments.write_bytes(|row, out| {
         let sample = samples.value(row);
         let mut keys: Vec<(u64, &[u8])> = sample.as_binary::<i32>().iter().flatten().map(|key| (prefix(key), key)).collect();
         keys.sort_unstable();
         let ranges = usize::try_from(ranges.at(row)).unwrap_or(0).min(keys.len());
-        let mut bounds: Vec<&[u8]> = (1..ranges).map(|range| abbreviated(keys[range * keys.len() / ranges].1)).collect();
+        let positions = bound_positions(keys.len(), ranges, from.at(row), to.at(row));
+        let mut bounds: Vec<&[u8]> = positions.map(|at| abbreviated(keys[at].1)).collect();
         bounds.dedup();
         for bound in bounds {
             out.push(bound.len() as u8);
@@ -57,6 +63,14 @@ pub(crate) fn bounds(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         }
         Ok(true)
     })
+}
+
+/// The positions in a sorted sample of the bounds of those ranges that may contain the fractions `from..=to` of all values.
+fn bound_positions(sample: usize, ranges: usize, from: f64, to: f64) -> impl Iterator<Item = usize> {
+    let size = sample as f64;
+    let margin = DEVIATIONS * size.sqrt() / 2.0 + size / ranges as f64;
+    let near = from * size - margin..=to * size + margin;
+    (1..ranges).map(move |range| range * sample / ranges).filter(move |at| near.contains(&(*at as f64)))
 }
 
 /// The kernel of `range number`: how many bounds are at most the key of each row.
@@ -90,7 +104,21 @@ pub(crate) fn number(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 /// For each word, the number of bounds that are at most that word.
-fn search(bounds: &[u64], mut words: Vec<u64>) -> Vec<i32> {
+fn search(bounds: &[u64], words: Vec<u64>) -> Vec<i32> {
+    let (Some(&first), Some(&last)) = (bounds.first(), bounds.last()) else { return vec![0; words.len()] };
+    let inside = passing(&words, move |word| (first..last).contains(&word));
+    if 2 * inside.count_set_bits() > words.len() {
+        return bisect(bounds, words);
+    }
+    let (rows, all) = (rows_of(&inside), bounds.len() as i32);
+    let mut numbers = elementwise::map(&words, move |word| select_unpredictable(word < first, 0, all));
+    let found = bisect(bounds, rows.iter().map(|row| words[*row as usize]).collect());
+    rows.iter().zip(found).for_each(|(row, number)| numbers[*row as usize] = number);
+    numbers
+}
+
+/// As [`search`], with a binary search for every word.
+fn bisect(bounds: &[u64], mut words: Vec<u64>) -> Vec<i32> {
     let (rows, mut padded) = (words.len(), bounds.to_vec());
     padded.resize((bounds.len() + 1).next_power_of_two(), u64::MAX);
     words.resize(rows.next_multiple_of(LANES), 0);
@@ -186,10 +214,18 @@ mod tests {
     fn search_counts_the_bounds_up_to_each_word() {
         let words: Vec<u64> = (0..40).chain([u64::MAX]).collect();
         for count in 0..18 {
-            let bounds: Vec<u64> = (0..count).map(|at| at / 2 * 3).collect();
+            let bounds: Vec<u64> = (0..count).map(|at| 5 + at / 2 * 3).collect();
             let expected: Vec<i32> = words.iter().map(|word| bounds.partition_point(|bound| bound <= word) as i32).collect();
             assert_eq!(search(&bounds, words.clone()), expected);
         }
+    }
+
+    #[test]
+    fn bounds_surround_the_wanted_fractions() {
+        assert!(bound_positions(10_000, 100, 0.0, 1.0).eq((100..10_000).step_by(100)));
+        assert!(bound_positions(10_000, 100, 0.5, 0.5).eq((4600..=5400).step_by(100)));
+        assert!(bound_positions(10_000, 100, 1.0, 1.0).eq((9600..10_000).step_by(100)));
+        assert_eq!(bound_positions(0, 0, 0.5, 0.5).count(), 0);
     }
 
     #[test]

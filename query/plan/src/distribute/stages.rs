@@ -115,6 +115,11 @@ impl<'a> Stages<'a> {
 
     /// An expression that assigns the rows of a [rereadable](Self::rereadable) plan to ranges of similar size. Peers share a range.
     fn range_number(&mut self, source: &Plan, keys: &[SortKey], ranges: f64) -> Expr {
+        self.range_number_near(source, keys, ranges, None)
+    }
+
+    /// The same. With two `fractions` of the non-NULL values, the ranges well before the first are one, and so are those after the second.
+    fn range_number_near(&mut self, source: &Plan, keys: &[SortKey], ranges: f64, fractions: Option<(f64, f64)>) -> Expr {
         let operator = |function, args, ty| Expr::Function { function: Function::Operator(function), args, ty };
         let direction = |key: &SortKey| {
             [if key.descending { "DESC" } else { "ASC" }, if key.nulls_first { " NULLS FIRST" } else { "" }].concat()
@@ -124,13 +129,18 @@ impl<'a> Stages<'a> {
 
         let size = ranges * COSTS.samples_per_range;
         let position = binary(random(), BinaryOp::Mul, self.row_count(source));
-        let sample = filter(source.clone(), binary(position, BinaryOp::Lt, double(size)), size);
+        let mut sample = filter(source.clone(), binary(position, BinaryOp::Lt, double(size)), size);
+        for key in keys.iter().filter(|_| fractions.is_some()) {
+            sample = filter(sample, build::is_not_null(key.expr.clone()), size);
+        }
         let key = self.field("range key", DataType::Binary);
         let sample = project(sample, vec![(key.clone(), operator(OperatorFunction::RangeKey, args.clone(), key.ty))]);
         let sample = node(size, Node::Limit { input: Box::new(sample), fetch: Some((size * SAMPLE_SLACK) as u64), skip: 0 });
 
         let list = self.field("sample", DataType::list(key.ty));
-        let bounds = operator(OperatorFunction::RangeBounds, vec![column(&list), integer(ranges as i64)], DataType::Binary);
+        let (from, to) = fractions.unwrap_or((0.0, 1.0));
+        let wanted = vec![column(&list), integer(ranges as i64), double(from), double(to)];
+        let bounds = operator(OperatorFunction::RangeBounds, wanted, DataType::Binary);
         let collect = call(AggregateFunction::ArrayAgg, vec![column(&key)], list.ty);
         args.insert(0, self.scalar("bounds", bounds, aggregate(sample, vec![], vec![(list, collect)], 1.0)));
         operator(OperatorFunction::RangeNumber, args, DataType::Int32)

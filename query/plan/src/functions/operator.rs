@@ -52,8 +52,8 @@ family! {
             "A hash of a group key, another one for each place among the keys. All nodes give the same.";
         RangeKey "range key" (directions: Text, key: Value) -> Gives::BINARY, [repeats, own_nulls],
             "An abbreviated sort key for range partitioning. All nodes compute the same bytes.";
-        RangeBounds "range bounds" (sample: Value, ranges: Integer) -> Gives::BINARY, [],
-            "The bounds that divide a list of range keys into ranges of equal size.";
+        RangeBounds "range bounds" (sample: Value, ranges: Integer, from: Double, to: Double) -> Gives::BINARY, [],
+            "The bounds that divide a list of range keys into ranges of equal size, without those far outside `from` to `to`.";
         RangeNumber "range number" (bounds: Bytes, directions: Text, key: Value) -> Gives::INT, [repeats, own_nulls],
             "The range of a row, from 0. NULL bounds give a single range.";
         TruncateInterval "truncate interval" (unit: Text, interval: Interval) -> Gives::INTERVAL, [fallible],

@@ -1,6 +1,7 @@
 //! Exact quantiles of few, large groups, by distributed selection.
 //!
-//! 1. A sample divides the values into ranges, and the leaves count the values of each group and range.
+//! 1. A sample divides the values into ranges, and the leaves count the values of each group and range. Without group keys,
+//!    only the values near the quantiles of the sample are divided, as in Floyd-Rivest selection.
 //! 2. Running totals of this histogram identify the ranges that contain the wanted positions.
 //! 3. The leaves count each distinct value of these ranges, and running totals identify the values.
 //!
@@ -157,7 +158,11 @@ impl Selection<'_, '_> {
         // This balances the size of the histograms against the rows in the selected ranges.
         let wanted = self.quantiles.len() as f64;
         let ranges = self.stages.ranges((wanted * source.rows / (self.groups * self.stages.net.leaves as f64)).sqrt());
-        let number = self.stages.range_number(source, std::slice::from_ref(self.order), ranges);
+        let fractions = self.quantiles.iter().map(|quantile| quantile.fraction);
+        let span = (fractions.clone().fold(1.0, f64::min), fractions.fold(0.0, f64::max));
+        // The quantile of one group may be anywhere among the values of all groups.
+        let span = if self.keys.is_empty() { span } else { (0.0, 1.0) };
+        let number = self.stages.range_number_near(source, std::slice::from_ref(self.order), ranges, Some(span));
         let range = self.stages.field("range", Int32);
         let values = extend(filter(source.clone(), is_not_null(self.order.expr.clone()), source.rows), range.clone(), number);
         let by: Vec<Expr> = self.keys.iter().cloned().chain([column(&range)]).collect();
