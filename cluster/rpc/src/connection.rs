@@ -172,8 +172,14 @@ pub(crate) struct Remote<C> {
 impl<C: Clone + 'static> Remote<C> {
     /// Takes an object; call it on the I/O thread.
     pub fn new(io: Io, object: C) -> Remote<C> {
+        Remote::from_response(io, object, ())
+    }
+
+    /// Takes an object and the response that returned it. Releasing both together takes one socket write instead of two.
+    pub fn from_response(io: Io, object: C, response: impl Sized + 'static) -> Remote<C> {
         let (jobs, mut queue) = unbounded_channel::<Job<C>>();
         tokio::task::spawn_local(async move {
+            let _response = response;
             while let Some(job) = queue.recv().await {
                 tokio::task::spawn_local(job(object.clone()));
             }

@@ -133,7 +133,7 @@ impl LeafService for RemoteLeaf {
             let mut request = leaf.begin_request();
             write_setup(&setup, request.get().init_setup())?;
             let response = request.send().promise.await?;
-            Ok(RemoteQuery::new(read_begun(response.get()?.get_result()?)?, number, io, liveness(leaf)))
+            Ok(RemoteQuery::new(read_begun(response.get()?.get_result()?)?, response, number, io, liveness(leaf)))
         });
         Box::new(|| Ok(Arc::new(query.blocking_recv().unwrap_or_else(|_| Err(gone()))?)))
     }
@@ -273,7 +273,7 @@ impl LeafService for RemoteLeaf {
             transaction_messages::write_setup(&setup, request.get().init_setup())?;
             let response = request.send().promise.await?;
             let transaction = transaction_messages::read_begun(response.get()?.get_result()?)?;
-            Ok(RemoteTransaction::new(io, transaction, liveness(leaf), silence))
+            Ok(RemoteTransaction::new(io, transaction, response, liveness(leaf), silence))
         })?;
         Ok(Arc::new(transaction))
     }

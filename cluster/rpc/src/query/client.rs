@@ -23,8 +23,8 @@ pub(crate) struct RemoteQuery {
 
 impl RemoteQuery {
     /// The query of this number that began on a leaf. Call it on the I/O thread.
-    pub fn new(query: query::Client, number: u64, io: Io, leaf: Liveness) -> RemoteQuery {
-        RemoteQuery { remote: Remote::new(io, (query, leaf)), number }
+    pub fn new(query: query::Client, response: impl Sized + 'static, number: u64, io: Io, leaf: Liveness) -> RemoteQuery {
+        RemoteQuery { remote: Remote::from_response(io, (query, leaf), response), number }
     }
 
     fn begin_fragment(&self, fragment: FragmentRequest) -> Running {

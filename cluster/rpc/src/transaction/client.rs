@@ -34,8 +34,14 @@ pub(crate) struct RemoteTransaction {
 
 impl RemoteTransaction {
     /// Call it on the I/O thread.
-    pub fn new(io: Io, transaction: transaction::Client, leaf: Liveness, silence: Duration) -> RemoteTransaction {
-        RemoteTransaction { remote: Remote::new(io, (transaction, leaf)), renewal: OnceLock::new(), silence }
+    pub fn new(
+        io: Io,
+        transaction: transaction::Client,
+        response: impl Sized + 'static,
+        leaf: Liveness,
+        silence: Duration,
+    ) -> RemoteTransaction {
+        RemoteTransaction { remote: Remote::from_response(io, (transaction, leaf), response), renewal: OnceLock::new(), silence }
     }
 
     fn add(&self, table: &str, ordinal: u32, rows: NumberedRows, keeps_keys: bool) -> Result<()> {
@@ -74,7 +80,7 @@ impl LeafTransaction for RemoteTransaction {
             request.get().set_query(query);
             write_limits(&limits, request.get().init_limits());
             let response = request.send().promise.await?;
-            Ok(RemoteQuery::new(read_begun(response.get()?.get_result()?)?, query, io, leaf))
+            Ok(RemoteQuery::new(read_begun(response.get()?.get_result()?)?, response, query, io, leaf))
         })?;
         Ok(Arc::new(query))
     }
