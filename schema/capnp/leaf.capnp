@@ -753,6 +753,7 @@ struct Fragment {
     }
     addressed @22 :Void;     # the only key is a UInt32 position in `to`, and is not sent
   }
+  blocking @23 :Bool;        # the caller needs rows of all leaves before it continues, so Leaf.query need not confirm the timestamp early
 }
 
 # One leaf collects the small outputs of all senders, and delivers them as the only sender.

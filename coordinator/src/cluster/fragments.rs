@@ -17,6 +17,7 @@ use stoa_exec::scheduler::blocking;
 use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
 use stoa_plan::distribute::Net;
+use stoa_plan::{Node, Phase, Plan};
 use stoa_rpc::ipc::write_rows;
 use stoa_rpc::leaf::{
     Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QueryLimits, QuerySetup, Routing, RowDestination,
@@ -216,6 +217,7 @@ impl QueryOnLeaves<'_> {
             awaited: self.chain.lock().awaited(fragment),
             codes,
             packed: true,
+            blocking: is_blocking(&fragment.query.root),
             routing: match fragment.destination {
                 Destination::SkewedShuffle { nulls, kept_keys, .. } => Routing::Skewed { nulls, kept_keys },
                 Destination::Addressed { .. } => Routing::Addressed,
@@ -338,6 +340,14 @@ impl QueryOnLeaves<'_> {
             profiles::of_leaves(started.addresses.iter().zip(&mut ran).collect(), started.leaves, &started.chain)
         };
         Ok(started.iter().map(of_fragment).collect())
+    }
+}
+
+/// Whether the merge of a fragment's rows needs those of all leaves before it produces any.
+fn is_blocking(root: &Plan) -> bool {
+    match &root.node {
+        Node::Aggregate(aggregate) => aggregate.phase == Phase::Partial,
+        node => matches!(node, Node::Sort { .. }),
     }
 }
 

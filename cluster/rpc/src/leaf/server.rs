@@ -94,7 +94,8 @@ impl leaf::Server for LeafServer {
         let setup = read_setup(params.get_setup()?)?;
         let (service, of_call) = (self.service.clone(), QueryOfCall::default());
         let begun = of_call.begun();
-        let (is_checked, (accept, accepted)) = (setup.freshness == Freshness::Checked, tokio::sync::oneshot::channel());
+        let confirms = setup.freshness == Freshness::Checked && !params.get_fragment()?.get_blocking();
+        let (accept, accepted) = tokio::sync::oneshot::channel();
         let begin = move || {
             let query = service.begin(setup)?;
             let _ = accept.send(());
@@ -103,7 +104,7 @@ impl leaf::Server for LeafServer {
         let (ran, rows) = tokio::select! {
             biased;
             ran = query_server::run(params.get_fragment()?, params.get_sink()?, begin) => ran?,
-            never = query_server::confirm(accepted, params.get_sink()?), if is_checked => match never {},
+            never = query_server::confirm(accepted, params.get_sink()?), if confirms => match never {},
         };
         write_ran(ran, results.get().init_result())?;
         results.get().set_rows(&rows);

@@ -105,6 +105,7 @@ pub(crate) fn write_fragment(from: &FragmentRequest, mut to: fragment::Builder<'
     to.set_rows_in_answer(true);
     to.set_codes(from.codes);
     to.set_packed(from.packed);
+    to.set_blocking(from.blocking);
     if !from.files.is_empty() {
         to.set_files(&from.files);
     }
@@ -180,11 +181,11 @@ fn read_one_fragment(from: fragment::Reader<'_>) -> capnp::Result<FragmentReques
     };
     let filters = from.get_filters()?.iter().map(read_filter).collect::<capnp::Result<_>>()?;
     let (plan, files) = (from.get_plan()?.to_vec(), from.get_files()?.to_vec());
-    let (codes, packed) = (from.get_codes(), from.get_packed());
+    let (codes, packed, blocking) = (from.get_codes(), from.get_packed(), from.get_blocking());
     let awaited = from.get_awaited()?.iter().map(read_awaited).collect::<capnp::Result<_>>()?;
     let relay = from.has_relay().then(|| Relay::read(from.get_relay()?)).transpose()?;
     let routing = Routing::read(from.get_routing())?;
-    Ok(FragmentRequest { plan, destination, filters, files, codes, packed, chain: vec![], awaited, relay, routing })
+    Ok(FragmentRequest { plan, destination, filters, files, codes, packed, blocking, chain: vec![], awaited, relay, routing })
 }
 
 fn read_awaited(from: awaited::Reader<'_>) -> capnp::Result<Awaited> {
@@ -364,6 +365,7 @@ mod tests {
                 files: vec![3],
                 codes: true,
                 packed: true,
+                blocking: true,
                 chain: vec![],
                 awaited: vec![Awaited { number: 4, senders: 5, part_of: Some(0) }],
                 relay: Some(Relay { address: "a:1".into(), senders: 2, collected: 6, max_bytes: 7, direct: 8 }),

@@ -96,6 +96,8 @@ pub struct FragmentRequest {
     pub codes: bool,
     /// Chunks for the caller may be packed.
     pub packed: bool,
+    /// The caller needs rows of all leaves before it continues, so the leaf need not confirm the timestamp early.
+    pub blocking: bool,
     /// Fragments whose rows go to leaves, which run first, in their order. They have no chains of their own.
     pub chain: Vec<FragmentRequest>,
     /// It begins when these rows have arrived.
