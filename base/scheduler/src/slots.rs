@@ -17,7 +17,7 @@ use crate::{DEFAULT_WEIGHT, Group, Task};
 /// The monitor's period while workers wait.
 const CONTENDED_TICK: Duration = Duration::from_millis(1);
 /// Its period otherwise, which only keeps CPU times current.
-const UNCONTENDED_TICK: Duration = Duration::from_millis(20);
+const UNCONTENDED_TICK: Duration = Duration::from_millis(100);
 /// It keeps ticking for this long after the last request, so that successive queries need not wake it.
 const LINGER: Duration = Duration::from_secs(1);
 /// How often a parked worker checks for cancellation.
