@@ -1,5 +1,6 @@
 //! Runs every file of `tests/slt/` on every shape of the engine: as shipped, and under hostile settings that make each collision,
 //! boundary and merge path run. Each file on each shape is a test of its own. The files of `tests/slt/large/` run on some shapes.
+//! `skipif` and `onlyif` take `embedded`, `cluster` or the name of a shape.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -305,6 +306,7 @@ fn float(text: &str) -> String {
 fn run_file(path: &Path, shape: &Shape) -> Result<(), Failed> {
     let mut runner = sqllogictest::Runner::new(|| async { Ok(Connection::open(shape)) });
     runner.add_label(if shape.leaves == 0 { "embedded" } else { "cluster" });
+    runner.add_label(shape.name);
     runner.run_file(path).map_err(|e| Failed::from(e.to_string()))
 }
 
