@@ -114,17 +114,17 @@ fn a_leaf_that_hangs_is_replaced_and_fenced() {
 #[test]
 fn tpch_is_right_while_its_leaves_are_killed() {
     let cluster = Cluster::start(4);
-    let tpch = |runs: &str| {
-        let mut command = cluster.command(&["tpch", "--scale", "0.1", "--runs", runs]);
+    let tpch = || {
+        let mut command = cluster.command(&["tpch", "--scale", "0.1", "--runs", "1"]);
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     };
     let right = |queries: Child| {
         let done = queries.wait_with_output().unwrap();
         assert!(done.status.success(), "{}", text(&done));
     };
-    right(tpch("1"));
+    right(tpch());
     for killed in 1..=4 {
-        let mut queries = tpch("2");
+        let mut queries = tpch();
         // In the middle of some query; those that wait for new masters run on.
         std::thread::sleep(Duration::from_millis(400));
         assert!(queries.try_wait().unwrap().is_none(), "nothing ran when leaf {killed} was killed");

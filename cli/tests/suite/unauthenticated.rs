@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use stoa_client::{Cancelled, Client, Failure, FailureKind, Login, Options, Security};
@@ -103,9 +104,12 @@ fn one_client_too_many_is_refused_and_unauthenticated_ones_keep_none_out() {
 fn a_flood_of_wrong_passwords_keeps_no_client_with_the_secret_out() {
     let cluster = Cluster::start(1);
     cluster.ok("CREATE USER boss IDENTIFIED BY 'of boss'");
+    let floods = AtomicBool::new(true);
     std::thread::scope(|scope| {
         for _ in 0..16 {
-            scope.spawn(|| (0..20).for_each(|_| drop(log_in(&cluster, "boss", "a guess"))));
+            scope.spawn(|| {
+                (0..20).take_while(|_| floods.load(Ordering::Relaxed)).for_each(|_| drop(log_in(&cluster, "boss", "a guess")));
+            });
         }
         std::thread::sleep(Duration::from_millis(200));
         for _ in 0..5 {
@@ -114,6 +118,7 @@ fn a_flood_of_wrong_passwords_keeps_no_client_with_the_secret_out() {
             assert_eq!(text(&command.env("STOA_PASSWORD", "of boss").output().unwrap()), "one\n1\n");
             assert!(began.elapsed() < Duration::from_secs(8), "{:?}", began.elapsed());
         }
+        floods.store(false, Ordering::Relaxed);
     });
     log_in(&cluster, "boss", "of boss").unwrap();
 }
