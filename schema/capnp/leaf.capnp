@@ -603,6 +603,24 @@ interface Write {
   # Applies the staged rows to the transaction, once. After a failure the caller must undo the statement.
   apply @0 () -> (result :Done, written :Written);
   cancel @1 () -> ();
+  # Rows that lack auto-increment values stay on the leaf that produced them. After the inputs, `countIds` counts them by column, and
+  # `assignIds` completes and routes them.
+  countIds @2 () -> (result :Done, demands :List(IdDemand));
+  assignIds @3 (ranges :List(IdRange)) -> (result :Done);
+  # After `apply`: the next rows for RETURNING, as Arrow IPC streams. None at the end.
+  returned @4 () -> (result :Done, chunks :List(Data));
+}
+
+struct IdDemand {
+  missing @0 :UInt64;
+  largest @1 :List(Int64);   # the largest explicit value, if any
+}
+
+struct IdRange {
+  first @0 :Int64;           # for all leaves
+  increment @1 :Int64;
+  count @2 :UInt64;
+  offset @3 :UInt64;         # the position of this leaf's first value
 }
 
 struct Written {
@@ -612,6 +630,7 @@ struct Written {
   updated @3 :UInt64;        # new row versions, or rows that an upsert replaced
   removed @4 :UInt64;        # deleted rows and the old versions of updated ones, except in upserts
   unchanged @5 :UInt64;      # updates that kept all values
+  ids @6 :List(Int64);       # of the auto-increment values that an upsert wrote: the smallest generated one, or else another, if any
 }
 
 struct LockRequest {

@@ -567,6 +567,7 @@ struct WriteOperator {
   affectsOnce @1 :Bool;      # changing a row twice is an error
   countsUnchanged @2 :Bool;
   bulk @3 :Bool;             # inserted rows go straight to segments
+  returned @4 :List(UInt32); # the columns of changed rows that RETURNING reads
 }
 
 struct WriteStep {
@@ -585,6 +586,14 @@ struct WriteStep {
   rules @6 :RowRules;
   assignments @7 :Data;      # the SET list of an upsert: a Query message over a row number, the existing row and the proposed row
   assignmentRules @8 :RowRules;
+  ids @9 :List(IdRule);      # of an insert or upsert: one for each auto-increment column
+}
+
+# When an auto-increment column gets a generated value.
+enum IdRule {
+  always @0;
+  ifNull @1;
+  ifNullOrZero @2;
 }
 
 enum ConflictAction {

@@ -209,13 +209,32 @@ fn large_changes_reach_the_replicas() {
     cluster.ok(&table(200_000));
     assert!(cluster.ok("EXPLAIN DELETE FROM t").contains("by segment bitmaps"));
     let on_leaves = |sql: &str| cluster.ok(&format!("EXPLAIN {sql}")).contains("on the leaves");
-    for sql in ["DELETE FROM t", "UPDATE t SET v = u.v FROM t u WHERE t.id = u.id", "REPLACE INTO t SELECT id + 1, v, s FROM t"] {
+    cluster.ok(
+        "CREATE TABLE numbered (n BIGINT AUTO_INCREMENT PRIMARY KEY, id BIGINT); CREATE TABLE sorted (v BIGINT, SORT KEY (v))",
+    );
+    for sql in [
+        "DELETE FROM t",
+        "DELETE FROM t RETURNING id",
+        "INSERT INTO numbered (id) SELECT id FROM t",
+        "INSERT INTO sorted SELECT id FROM t ORDER BY id",
+        "INSERT INTO t SELECT * FROM t ON CONFLICT (id) DO UPDATE SET id = excluded.id",
+        "UPDATE t SET v = u.v FROM t u WHERE t.id = u.id",
+        "REPLACE INTO t SELECT id + 1, v, s FROM t",
+    ] {
         assert!(on_leaves(sql), "{sql}");
     }
-    for sql in ["UPDATE t SET v = 1 WHERE id = 5", "DELETE FROM t RETURNING id", "REPLACE INTO t SELECT * FROM t ORDER BY v"] {
+    for sql in [
+        "UPDATE t SET v = 1 WHERE id = 5",
+        "INSERT INTO numbered (id) SELECT id FROM t ORDER BY id",
+        "INSERT INTO t SELECT * FROM t ON CONFLICT (id) DO UPDATE SET id = excluded.v",
+        "REPLACE INTO t SELECT * FROM t ORDER BY v",
+    ] {
         assert!(!on_leaves(sql), "{sql}");
     }
+    cluster.ok("INSERT INTO numbered (id) SELECT id FROM t");
+    assert_eq!(cluster.ok("DELETE FROM numbered WHERE n > 50000 RETURNING id").lines().count(), 1 + 150_000);
     cluster.ok("BEGIN; UPDATE t SET id = id + 1, v = 1; DELETE FROM t WHERE id % 2 = 1; COMMIT; DELETE FROM t WHERE id > 100000");
     cluster.signal(1, "KILL");
     assert!(cluster.ok(TOTALS).ends_with("\n50000,2500050000,50000\n"));
+    assert!(cluster.ok("SELECT count(*), sum(n) FROM numbered").ends_with("\n50000,1250025000\n"));
 }

@@ -203,7 +203,7 @@ impl Rows for ClusterRows {
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<bool> {
-        if self.rows > 0 || !self.transaction.can_write(write) {
+        if self.rows > 0 || write.operator.needs_ids() || !self.transaction.can_write(write) {
             return Ok(false);
         }
         std::mem::take(self.senders.as_mut().ok_or_else(over)?).finish().map_err(given_up)?;
@@ -211,7 +211,7 @@ impl Rows for ClusterRows {
         let idle = self.senders.take();
         let transaction = Arc::get_mut(&mut self.transaction).ok_or_else(over)?;
         transaction.see_files(files);
-        let counts = transaction.run_write(&self.def, write, cancel, progress)?;
+        let counts = transaction.run_write(&self.def, write, None, cancel, progress)?;
         self.rows = counts.ok_or_else(|| Error::retryable("a partition went offline: try again"))?.inserted;
         self.senders = idle;
         Ok(true)

@@ -25,7 +25,7 @@ use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_columnstore::{Clock, RowSet, TableDef};
-use stoa_engine::{Error, FileTables, LockWaiter, Result, Transaction, is_temporary};
+use stoa_engine::{Error, FileTables, LockWaiter, Result, Transaction, WriteSession, is_temporary};
 use stoa_exec::write::WriteCounts;
 use stoa_exec::{CancelToken, FoundResult, Profile, Progress, ResultSink, SmallQuery};
 use stoa_plan::names::TableName;
@@ -337,10 +337,11 @@ impl Transaction for ClusterTransaction {
     fn write_on_leaves(
         &mut self,
         write: &DistributedWrite,
+        session: &mut dyn WriteSession,
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<Option<WriteCounts>> {
-        self.run_write(&*self.def(&write.table)?, write, cancel, progress)
+        self.run_write(&*self.def(&write.table)?, write, Some(session), cancel, progress)
     }
 
     fn lock_writes(&mut self) -> Result<()> {

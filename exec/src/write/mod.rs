@@ -1,5 +1,6 @@
 //! Write operators ([`stoa_plan::write`]): they apply rows to one table of a transaction, through a [`WriteTarget`].
 
+mod ids;
 mod repeats;
 mod row_program;
 mod rules;
@@ -14,9 +15,10 @@ use stoa_columnstore::{RowSet, TableDef};
 
 use crate::{Error, MemoryBudget, Reservation, Settings};
 
+pub use ids::{IdColumn, IdDemand, IdRange, id_columns};
 pub use row_program::RowProgram;
 pub use rules::{check_violation_message, generated_column_message, value_text};
-pub use staged::{Routed, StagedWrite, WriteCounts, in_groups};
+pub use staged::{Applied, HeldRows, Routed, StagedWrite, WriteCounts, in_groups};
 pub use upsert::{Assign, Upsert, UpsertCounts};
 pub use writer::Writer;
 

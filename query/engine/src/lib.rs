@@ -65,6 +65,6 @@ pub use session::{
     Session, check_modifiable, definition, is_sequence, is_temporary, sql_type_name, text_table,
 };
 pub use stoa_error::count;
-pub use store::{NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, existing};
+pub use store::{NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, WriteSession, existing};
 pub use stored_values::conform;
 pub use ttl::{TtlOptions, TtlTimer, ttl_counters, ttl_warning};

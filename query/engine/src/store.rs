@@ -20,7 +20,7 @@ use crate::activity::Listed;
 use crate::retry::RetryLimit;
 use crate::session::{PlanBasis, Plans, Sequences};
 use crate::{ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, RecycleBin, Result};
-pub use transaction::Transaction;
+pub use transaction::{Transaction, WriteSession};
 
 /// Names of session variables, with their initial values on a server.
 pub type SessionDefaults = Arc<[(&'static str, String)]>;

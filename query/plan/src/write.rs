@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::explain::{Explained, tree};
 use crate::{ColumnId, DataType, ExchangeKind, Expr, Node, NodeId, Plan, Query, ROW_ADDRESS, SortKey};
 
-pub use distributed::{DistributedWrite, LeafOperator, RowRules, WriteStep, is_point_write, leaf_input};
+pub use distributed::{DistributedWrite, IdRule, LeafOperator, RowRules, WriteStep, is_point_write, leaf_input};
 
 /// Applies the rows of a query to a table.
 #[derive(Clone, Debug, PartialEq)]

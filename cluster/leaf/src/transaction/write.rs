@@ -1,28 +1,36 @@
 //! Applies the rows that a write operator has staged to the partitions of a transaction.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
+use parking_lot::Mutex;
 use stoa_columnstore::{RowNames, RowSet, TableDef};
-use stoa_exec::write::{WriteCounts, WriteTarget};
+use stoa_exec::CancelToken;
+use stoa_exec::scheduler::Workers;
+use stoa_exec::write::{Applied, IdDemand, IdRange, WriteCounts, WriteTarget};
 use stoa_plan::write::WriteKind;
-use stoa_rpc::leaf::{LeafWrite, WriteSetup, Written};
+use stoa_rpc::ipc::{CHUNK_BYTES, write_chunks};
+use stoa_rpc::leaf::{IdCount, IdSlice, LeafService, LeafWrite, WriteCall, WriteSetup, Written};
 use stoa_rpc::{Failure, Result};
 
 use super::{Part, Transaction, refused};
 use crate::load::WriterMemory;
-use crate::write::{BulkSink, Staging};
+use crate::write::{BulkSink, Node, Staging, WriteSink};
 
 /// The coordinator's handle of a write operator.
 pub(super) struct OpenWrite {
     transaction: Arc<Transaction>,
     staging: Arc<Staging>,
+    /// Encoded rows for RETURNING that did not fit the last reply.
+    unsent: Mutex<VecDeque<Vec<u8>>>,
 }
 
 impl OpenWrite {
     pub fn new(transaction: Arc<Transaction>, setup: WriteSetup) -> Result<OpenWrite> {
         let staging = transaction.runner.open_write(setup, transaction.setup.ordinals.clone())?;
-        let (operator, open) = (staging.write.operator(), OpenWrite { transaction, staging: staging.clone() });
+        let (operator, open) =
+            (staging.write.operator(), OpenWrite { transaction, staging: staging.clone(), unsent: Mutex::default() });
         if operator.bulk && operator.steps.iter().all(|step| step.kind == WriteKind::Insert) {
             let sink = open.bulk_sink()?;
             staging.bulk.get_or_init(|| sink);
@@ -66,29 +74,83 @@ impl OpenWrite {
         let (write, part) = (&self.staging.write, self.transaction.changed(ordinal)?);
         let def = write.def();
         // Addresses do not depend on the columns.
-        if write.operator().steps.iter().any(|step| step.kind != WriteKind::Delete) {
+        if !write.operator().only_deletes() || !write.operator().returned.is_empty() {
             part.table(&def.name).map_or(Ok(()), |seen| seen.def.check_revision(def.revision()))?;
         }
         Ok(Target { transaction: &self.transaction, part, def })
     }
-}
 
-impl LeafWrite for OpenWrite {
-    fn apply(&self) -> Result<Written> {
+    fn apply_staged(&self) -> Result<Written> {
         let Staging { write, workers, failure, .. } = &*self.staging;
         failure.get().cloned().map_or(Ok(()), Err)?;
         let attached = self.attach_segments()?;
-        let (mut counts, mut changed) = workers.run_small(|| write.apply(|ordinal| self.target(ordinal)))?;
+        let Applied { mut counts, mut changed, insert_id } = workers.run_small(|| write.apply(|ordinal| self.target(ordinal)))?;
         for (ordinal, rows) in attached {
             changed.insert(ordinal);
             counts += WriteCounts { proposed: rows, inserted: rows, ..WriteCounts::default() };
         }
         let WriteCounts { proposed, inserted, updated, removed, unchanged } = counts;
-        Ok(Written { ordinals: changed.into_iter().collect(), proposed, inserted, updated, removed, unchanged })
+        Ok(Written { ordinals: changed.into_iter().collect(), proposed, inserted, updated, removed, unchanged, insert_id })
+    }
+
+    fn next_chunks(&self) -> Result<Vec<Vec<u8>>> {
+        let (mut unsent, mut chunks, mut bytes) = (self.unsent.lock(), vec![], 0);
+        while bytes < CHUNK_BYTES {
+            if let Some(chunk) = unsent.pop_front() {
+                bytes += chunk.len();
+                chunks.push(chunk);
+                continue;
+            }
+            let Some(rows) = self.staging.write.next_returned()? else { break };
+            write_chunks(&[rows], &mut |chunk| {
+                unsent.push_back(chunk);
+                Ok(())
+            })?;
+        }
+        Ok(chunks)
+    }
+}
+
+impl Node for OpenWrite {
+    fn workers(&self) -> &Workers {
+        &self.staging.workers
+    }
+
+    fn cancel_token(&self) -> &CancelToken {
+        &self.staging.write.context().cancel
+    }
+
+    fn is_here(&self, address: &str) -> bool {
+        address == self.transaction.setup.address
+    }
+
+    fn peer(&self, address: &str) -> Result<Arc<dyn LeafService>> {
+        self.transaction.runner.peers.leaf(address)
+    }
+}
+
+impl LeafWrite for OpenWrite {
+    fn count_ids(&self) -> WriteCall<Vec<IdCount>> {
+        let demands = self.staging.write.id_demands().into_iter();
+        WriteCall::from(Ok(Vec::from_iter(demands.map(|IdDemand { missing, largest }| IdCount { missing, largest }))))
+    }
+
+    fn assign_ids(&self, slices: Vec<IdSlice>) -> WriteCall<()> {
+        let range = |IdSlice { first, increment, count, offset }| (IdRange { first, increment, count }, offset);
+        let held = self.staging.write.assign_ids(slices.into_iter().map(range).collect());
+        held.and_then(|held| WriteSink::release(self, &self.staging, &held)).into()
+    }
+
+    fn apply(&self) -> WriteCall<Written> {
+        self.apply_staged().into()
+    }
+
+    fn returned(&self) -> WriteCall<Vec<Vec<u8>>> {
+        self.next_chunks().into()
     }
 
     fn cancel(&self) {
-        self.staging.write.context().cancel.cancel();
+        self.cancel_token().cancel();
     }
 }
 

@@ -21,7 +21,7 @@ use stoa_rpc::leaf::{Delivery, WriteSetup};
 use stoa_rpc::{ChunkSink, Failure, FailureKind, Result};
 
 pub(crate) use bulk::BulkSink;
-pub(crate) use sink::WriteSink;
+pub(crate) use sink::{Node, WriteSink};
 
 /// The number under which leaves send bitmaps of deleted rows. New rows have the number of their step.
 const DELETED: u32 = u32::MAX;

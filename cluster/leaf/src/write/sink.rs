@@ -6,11 +6,11 @@ use arrow::array::{ArrayRef, BinaryArray, RecordBatch};
 use rayon::prelude::*;
 use stoa_columnstore::RowSet;
 use stoa_exec::batch::codes::in_one_batch;
-use stoa_exec::row_bytes;
-use stoa_exec::scheduler::step;
-use stoa_exec::write::{Routed, in_groups};
+use stoa_exec::scheduler::{Workers, step};
+use stoa_exec::write::{HeldRows, Routed, in_groups};
+use stoa_exec::{CancelToken, row_bytes};
 use stoa_rpc::ipc::RowForm;
-use stoa_rpc::leaf::Delivery;
+use stoa_rpc::leaf::{Delivery, LeafService};
 use stoa_rpc::{ChunkSink, Failure, FailureKind, Result};
 
 use super::{DELETED, Staging};
@@ -20,8 +20,34 @@ use crate::query::Query;
 /// Addresses in one bitmap, at about two bytes each at most.
 const BITMAP_ROWS: u64 = 1 << 20;
 
+/// The leaf on which a sink runs, as its query or its write operator sees it.
+pub(crate) trait Node: Sync {
+    fn workers(&self) -> &Workers;
+    fn cancel_token(&self) -> &CancelToken;
+    fn is_here(&self, address: &str) -> bool;
+    fn peer(&self, address: &str) -> Result<Arc<dyn LeafService>>;
+}
+
+impl Node for Query {
+    fn workers(&self) -> &Workers {
+        Query::workers(self)
+    }
+
+    fn cancel_token(&self) -> &CancelToken {
+        &self.context().cancel
+    }
+
+    fn is_here(&self, address: &str) -> bool {
+        Query::is_here(self, address)
+    }
+
+    fn peer(&self, address: &str) -> Result<Arc<dyn LeafService>> {
+        Query::peer(self, address)
+    }
+}
+
 pub(crate) struct WriteSink<'a> {
-    query: &'a Query,
+    node: &'a dyn Node,
     staging: Arc<Staging>,
     step: u32,
     outbox: Outbox<'a>,
@@ -35,26 +61,43 @@ impl<'a> WriteSink<'a> {
     pub fn new(query: &'a Query, write: u64, step: u32) -> Result<WriteSink<'a>> {
         let staging = query.writes().get(write)?;
         query.context().memory.leave_room_for_writes();
-        Ok(WriteSink { outbox: outbox(query, &staging, step), query, staging, step, deleted: RowSet::default(), rows: 0 })
+        Ok(WriteSink::on(query, staging, step))
+    }
+
+    fn on(node: &'a dyn Node, staging: Arc<Staging>, step: u32) -> WriteSink<'a> {
+        WriteSink { outbox: outbox(node, &staging, step), node, staging, step, deleted: RowSet::default(), rows: 0 }
+    }
+
+    /// Routes the rows that have waited for auto-increment values, and returns when they are staged.
+    pub fn release(node: &'a dyn Node, staging: &Arc<Staging>, held: &[HeldRows]) -> Result<()> {
+        held.chunk_by(|a, b| a.step == b.step).try_for_each(|held| {
+            let mut sink = WriteSink::on(node, staging.clone(), held[0].step);
+            sink.route_all(held, |rows| staging.write.route_held(rows))?;
+            sink.finish().map(drop)
+        })
     }
 
     /// The position of the leaf that has a partition; `None` for this leaf.
     fn owner(&self, ordinal: u32) -> Result<Option<usize>> {
         let unknown = || Failure::new(FailureKind::Fatal, format!("partition {ordinal} does not exist"));
         let owner = *self.staging.owners.get(ordinal as usize).ok_or_else(unknown)? as usize;
-        Ok((!self.query.is_here(&self.staging.addresses[owner])).then_some(owner))
+        Ok((!self.node.is_here(&self.staging.addresses[owner])).then_some(owner))
     }
 
     pub fn take(&mut self, batches: &[RecordBatch]) -> Result<()> {
-        let (staging, number, workers) = (self.staging.clone(), self.step, self.query.workers());
+        let (staging, number) = (self.staging.clone(), self.step);
         let mut groups = vec![];
         for group in in_groups(batches, staging.write.context(), |batch| (batch.num_rows(), row_bytes(batch))) {
             groups.push((self.rows + 1, group));
             self.rows += group.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
         }
-        let route = |(first, group): &(u64, &[RecordBatch])| staging.write.route(number, &in_one_batch(group)?, *first);
+        self.route_all(&groups, |(first, group)| staging.write.route(number, &in_one_batch(group)?, *first))
+    }
+
+    fn route_all<T: Sync>(&mut self, groups: &[T], route: impl Fn(&T) -> Result<Routed> + Sync) -> Result<()> {
+        let workers = self.node.workers();
         for groups in groups.chunks(workers.threads().max(1)) {
-            self.query.context().cancel.check()?;
+            self.node.cancel_token().check()?;
             let routed: Vec<Result<Routed>> = match groups {
                 [only] => vec![workers.run_small(|| route(only))],
                 _ => workers.install(|| groups.par_iter().map(|group| step(|| route(group))).collect()),
@@ -74,7 +117,7 @@ impl<'a> WriteSink<'a> {
 
     /// Waits until all rows are staged, and returns the bytes sent.
     pub fn finish(mut self) -> Result<u64> {
-        let mut bitmaps = outbox(self.query, &self.staging, DELETED);
+        let mut bitmaps = outbox(self.node, &self.staging, DELETED);
         self.deleted.compress();
         for (ordinal, rows) in self.deleted.by_partition() {
             let Some(leaf) = self.owner(ordinal)? else {
@@ -90,17 +133,17 @@ impl<'a> WriteSink<'a> {
     }
 }
 
-fn outbox<'a>(query: &'a Query, staging: &Staging, number: u32) -> Outbox<'a> {
-    let stream = |address: &String| Stream { query, address: address.clone(), write: staging.number, number, open: None };
+fn outbox<'a>(node: &'a dyn Node, staging: &Staging, number: u32) -> Outbox<'a> {
+    let stream = |address: &String| Stream { node, address: address.clone(), write: staging.number, number, open: None };
     Outbox::new(
-        query.workers(),
+        node.workers(),
         staging.addresses.iter().map(|address| Receiver::Leaves(vec![Box::new(stream(address))])).collect(),
     )
 }
 
 /// Rows for the operator on another leaf. It opens with its first chunk, because most statements send none.
 struct Stream<'a> {
-    query: &'a Query,
+    node: &'a dyn Node,
     address: String,
     write: u64,
     number: u32,
@@ -111,7 +154,7 @@ impl ChunkSink for Stream<'_> {
     fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
         match &mut self.open {
             Some(open) => open.write(chunk),
-            none => none.insert(self.query.peer(&self.address)?.receive(self.write, self.number)?).write(chunk),
+            none => none.insert(self.node.peer(&self.address)?.receive(self.write, self.number)?).write(chunk),
         }
     }
 }

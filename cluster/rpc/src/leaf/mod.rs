@@ -22,7 +22,7 @@ use crate::replication::{
 };
 pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};
 pub use crate::transaction::resolution::{Resolution, ResolveRequest};
-pub use crate::transaction::write::{LeafWrite, WriteSetup, Written};
+pub use crate::transaction::write::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup, Written};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
 pub use metadata::{CatalogReply, CatalogUpdate};

@@ -1,32 +1,91 @@
 //! The write operator of a statement on one leaf: its interface, client and server.
 
+use std::future::Future;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use capnp::capability::Rc;
 use stoa_schema::leaf_capnp::{write, write_setup};
+use tokio::sync::oneshot;
 
 use crate::Result;
 use crate::connection::Remote;
-use crate::io::blocking;
+use crate::fragments::within;
+use crate::io::{blocking, gone};
 use crate::liveness::Liveness;
 use crate::messages::{read_done, read_texts, write_done};
 use crate::query::QueryLimits;
 use crate::query::messages::{read_limits, write_limits};
 
-/// In effect no limit: the time grows with the rows, and status calls detect a hung leaf.
-const APPLY_TIME: Duration = Duration::from_secs(30 * 24 * 3600);
+/// How often [`WriteCall::wait`] calls back.
+const POLL: Duration = Duration::from_millis(20);
 
-/// An open write operator. Dropping it discards the rows that it has staged.
+/// An open write operator. Dropping it discards the rows that it has staged. After a failed call, the caller must undo the statement.
 pub trait LeafWrite: Send + Sync {
+    /// The demand of each auto-increment column, after the inputs have ended.
+    fn count_ids(&self) -> WriteCall<Vec<IdCount>>;
+
+    /// Completes the rows that lack auto-increment values, and stages them on the leaves that store them.
+    fn assign_ids(&self, slices: Vec<IdSlice>) -> WriteCall<()>;
+
     /// Applies the staged rows to the transaction.
+    fn apply(&self) -> WriteCall<Written>;
+
+    /// The next chunks of applied rows for RETURNING; none at the end.
+    fn returned(&self) -> WriteCall<Vec<Vec<u8>>>;
+
+    /// Makes running calls return soon.
+    fn cancel(&self);
+}
+
+/// A call that has started. One thread can start a call on every leaf before it waits for the first.
+#[must_use]
+pub struct WriteCall<T>(oneshot::Receiver<Result<T>>);
+
+impl<T> WriteCall<T> {
+    /// Waits for the result, and calls `meanwhile` at short intervals.
     ///
     /// # Errors
-    /// A violated constraint, a conflict or cancellation. The caller must undo the statement.
-    fn apply(&self) -> Result<Written>;
+    /// Those of the call: a violated constraint, a conflict, cancellation or a lost leaf.
+    pub fn wait(mut self, mut meanwhile: impl FnMut()) -> Result<T> {
+        loop {
+            match within(POLL, |cx| Pin::new(&mut self.0).poll(cx)) {
+                Some(result) => return result.unwrap_or_else(|_| Err(gone())),
+                None => meanwhile(),
+            }
+        }
+    }
+}
 
-    /// Makes [`LeafWrite::apply`] return soon.
-    fn cancel(&self);
+impl<T> From<Result<T>> for WriteCall<T> {
+    fn from(result: Result<T>) -> WriteCall<T> {
+        let (sender, receiver) = oneshot::channel();
+        drop(sender.send(result));
+        WriteCall(receiver)
+    }
+}
+
+/// The input of an auto-increment column on one leaf.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IdCount {
+    /// Rows without a value.
+    pub missing: u64,
+    /// The largest explicit value.
+    pub largest: Option<i64>,
+}
+
+/// The values that a statement generates for a column, and one leaf's share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IdSlice {
+    /// The statement's first value.
+    pub first: i64,
+    /// The distance between values.
+    pub increment: i64,
+    /// Their number on all leaves.
+    pub count: u64,
+    /// The position of the leaf's first value.
+    pub offset: u64,
 }
 
 /// Opens a write operator.
@@ -61,6 +120,8 @@ pub struct Written {
     pub removed: u64,
     /// Updates that kept all values.
     pub unchanged: u64,
+    /// Of the auto-increment values that an upsert wrote: the smallest generated one, or else the largest.
+    pub insert_id: Option<i64>,
 }
 
 impl WriteSetup {
@@ -87,23 +148,66 @@ impl WriteSetup {
 
 pub(super) struct RemoteWrite(pub Remote<(write::Client, Liveness)>);
 
+impl RemoteWrite {
+    fn start<T, F>(&self, call: impl FnOnce(write::Client) -> F + Send + 'static) -> WriteCall<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T>> + 'static,
+    {
+        WriteCall(self.0.start(move |(write, leaf)| async move { leaf.while_answering("it is writing rows", call(write)).await }))
+    }
+}
+
 impl LeafWrite for RemoteWrite {
-    fn apply(&self) -> Result<Written> {
-        self.0.call(APPLY_TIME, |(write, leaf)| async move {
-            let call = async {
-                let response = write.apply_request().send().promise.await?;
-                read_done(response.get()?.get_result()?)?;
-                let from = response.get()?.get_written()?;
-                Ok(Written {
-                    ordinals: from.get_ordinals()?.iter().collect(),
-                    proposed: from.get_proposed(),
-                    inserted: from.get_inserted(),
-                    updated: from.get_updated(),
-                    removed: from.get_removed(),
-                    unchanged: from.get_unchanged(),
-                })
-            };
-            leaf.while_answering("it is writing rows", call).await
+    fn count_ids(&self) -> WriteCall<Vec<IdCount>> {
+        self.start(|write| async move {
+            let response = write.count_ids_request().send().promise.await?;
+            read_done(response.get()?.get_result()?)?;
+            let mut counts = vec![];
+            for from in response.get()?.get_demands()? {
+                counts.push(IdCount { missing: from.get_missing(), largest: from.get_largest()?.iter().next() });
+            }
+            Ok(counts)
+        })
+    }
+
+    fn assign_ids(&self, slices: Vec<IdSlice>) -> WriteCall<()> {
+        self.start(move |write| async move {
+            let mut request = write.assign_ids_request();
+            let mut ranges = request.get().init_ranges(slices.len() as u32);
+            for (at, slice) in (0..).zip(slices) {
+                let mut to = ranges.reborrow().get(at);
+                to.set_first(slice.first);
+                to.set_increment(slice.increment);
+                to.set_count(slice.count);
+                to.set_offset(slice.offset);
+            }
+            read_done(request.send().promise.await?.get()?.get_result()?)
+        })
+    }
+
+    fn apply(&self) -> WriteCall<Written> {
+        self.start(|write| async move {
+            let response = write.apply_request().send().promise.await?;
+            read_done(response.get()?.get_result()?)?;
+            let from = response.get()?.get_written()?;
+            Ok(Written {
+                ordinals: from.get_ordinals()?.iter().collect(),
+                proposed: from.get_proposed(),
+                inserted: from.get_inserted(),
+                updated: from.get_updated(),
+                removed: from.get_removed(),
+                unchanged: from.get_unchanged(),
+                insert_id: from.get_ids()?.iter().next(),
+            })
+        })
+    }
+
+    fn returned(&self) -> WriteCall<Vec<Vec<u8>>> {
+        self.start(|write| async move {
+            let response = write.returned_request().send().promise.await?;
+            read_done(response.get()?.get_result()?)?;
+            Ok(response.get()?.get_chunks()?.iter().map(|chunk| chunk.map(<[u8]>::to_vec)).collect::<capnp::Result<Vec<_>>>()?)
         })
     }
 
@@ -123,10 +227,56 @@ impl Drop for WriteServer {
     }
 }
 
-impl write::Server for WriteServer {
-    async fn apply(self: Rc<Self>, _: write::ApplyParams, mut results: write::ApplyResults) -> capnp::Result<()> {
+impl WriteServer {
+    async fn call<T: Send + 'static>(&self, call: impl FnOnce(&dyn LeafWrite) -> WriteCall<T> + Send + 'static) -> Result<T> {
         let write = self.0.clone();
-        let applied = blocking(move || write.apply()).await;
+        blocking(move || call(&*write).wait(|| ())).await
+    }
+}
+
+impl write::Server for WriteServer {
+    async fn count_ids(self: Rc<Self>, _: write::CountIdsParams, mut results: write::CountIdsResults) -> capnp::Result<()> {
+        let counted = self.call(|write| write.count_ids()).await;
+        if let Ok(counts) = &counted {
+            let mut demands = results.get().init_demands(counts.len() as u32);
+            for (at, count) in (0..).zip(counts) {
+                let mut to = demands.reborrow().get(at);
+                to.set_missing(count.missing);
+                to.set_largest(count.largest.as_slice())?;
+            }
+        }
+        write_done(counted.map(drop), results.get().init_result());
+        Ok(())
+    }
+
+    async fn assign_ids(
+        self: Rc<Self>,
+        params: write::AssignIdsParams,
+        mut results: write::AssignIdsResults,
+    ) -> capnp::Result<()> {
+        let slices = Vec::from_iter(params.get()?.get_ranges()?.iter().map(|from| IdSlice {
+            first: from.get_first(),
+            increment: from.get_increment(),
+            count: from.get_count(),
+            offset: from.get_offset(),
+        }));
+        let assigned = self.call(move |write| write.assign_ids(slices)).await;
+        write_done(assigned, results.get().init_result());
+        Ok(())
+    }
+
+    async fn returned(self: Rc<Self>, _: write::ReturnedParams, mut results: write::ReturnedResults) -> capnp::Result<()> {
+        let returned = self.call(|write| write.returned()).await;
+        if let Ok(chunks) = &returned {
+            let mut to = results.get().init_chunks(chunks.len() as u32);
+            (0..).zip(chunks).for_each(|(at, chunk)| to.set(at, chunk));
+        }
+        write_done(returned.map(drop), results.get().init_result());
+        Ok(())
+    }
+
+    async fn apply(self: Rc<Self>, _: write::ApplyParams, mut results: write::ApplyResults) -> capnp::Result<()> {
+        let applied = self.call(|write| write.apply()).await;
         if let Ok(written) = &applied {
             let mut to = results.get().init_written();
             to.set_ordinals(&written.ordinals[..])?;
@@ -135,6 +285,7 @@ impl write::Server for WriteServer {
             to.set_updated(written.updated);
             to.set_removed(written.removed);
             to.set_unchanged(written.unchanged);
+            to.set_ids(written.insert_id.as_slice())?;
         }
         write_done(applied.map(drop), results.get().init_result());
         Ok(())

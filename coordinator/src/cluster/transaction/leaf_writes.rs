@@ -1,36 +1,35 @@
-//! Write operators on the leaves: the coordinator opens them, runs their inputs and applies them. It sees only counts.
+//! Write operators on the leaves: the coordinator opens them, runs their inputs and applies them. It sees only counts, and the
+//! columns that RETURNING reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::time::Duration;
 
 use stoa_columnstore::{TableDef, encode_definition};
-use stoa_engine::Result;
-use stoa_exec::write::WriteCounts;
+use stoa_engine::{Result, WriteSession};
+use stoa_exec::write::{IdDemand, IdRange, WriteCounts, id_columns};
 use stoa_exec::{CancelToken, Destination, Progress};
 use stoa_plan::Query;
 use stoa_plan::codec::encode_write;
 use stoa_plan::write::{DistributedWrite, WriteKind};
-use stoa_rpc::leaf::{LeafWrite, WriteSetup, Written};
+use stoa_rpc::ipc::read_rows;
+use stoa_rpc::leaf::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup, Written};
 use stoa_rpc::{Failure, FailureKind};
 
 use super::{ClusterTransaction, ROWS_AT_ONCE};
-use crate::cluster::fragments::{at, in_parallel, limits};
+use crate::cluster::fragments::{all_or_worst, at, in_parallel, limits};
 use crate::cluster::routing;
-
-/// How often a statement checks for cancellation while leaves apply its rows.
-const CANCEL_POLL: Duration = Duration::from_millis(20);
 
 /// The operator on the leaf with an address.
 type Open = (String, Arc<dyn LeafWrite>);
 
 impl ClusterTransaction {
     /// As [`stoa_engine::Transaction::write_on_leaves`]. The inputs of a blind transaction read committed data.
+    /// Auto-increment columns and RETURNING require a session.
     pub fn run_write(
         &mut self,
         def: &TableDef,
         write: &DistributedWrite,
+        mut session: Option<&mut dyn WriteSession>,
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<Option<WriteCounts>> {
@@ -52,19 +51,30 @@ impl ClusterTransaction {
             let (over, to) = ((self.home.clone(), (!own.blind).then_some(own)), Destination::Write { write: setup.write, step });
             self.shared.feed_write(over, (input, &self.files), cancel, progress, to)?;
         }
-        let written = cancellable(&open, cancel, || self.apply(&open));
+        if let Some(session) = session.as_mut().filter(|_| write.operator.needs_ids()) {
+            assign_ids(def, &open, &mut **session, cancel)?;
+        }
+        let written = self.apply(&open, cancel);
         match &written {
             Err(failure) if failure.kind == FailureKind::DuplicateKey => self.note_read(&own.database, &def.name)?,
             // A leaf that did not reply may still be applying rows, after the statement is undone.
             Err(failure) if is_in_doubt(failure) => self.broken = Some(failure.clone()),
             _ => {}
         }
-        let mut counts = WriteCounts::default();
-        for (address, Written { ordinals, proposed, inserted, updated, removed, unchanged }) in leaves.iter().zip(written?) {
+        let (mut counts, mut ids) = (WriteCounts::default(), vec![]);
+        for (address, written) in leaves.iter().zip(written?) {
+            let Written { ordinals, proposed, inserted, updated, removed, unchanged, insert_id } = written;
+            ids.extend(insert_id);
             self.touch(ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
             counts += WriteCounts { proposed, inserted, updated, removed, unchanged };
         }
         self.note_growth(def, counts.inserted, counts.removed.saturating_sub(counts.updated));
+        if let Some(session) = session {
+            session.note_upserted_ids(ids);
+            if !write.operator.returned.is_empty() {
+                fetch_returned(open, session, cancel)?;
+            }
+        }
         Ok(Some(counts))
     }
 
@@ -113,15 +123,15 @@ impl ClusterTransaction {
     }
 
     /// A statement that takes locks visits the leaves in turn until it proves to be large, so that concurrent ones meet at the first.
-    fn apply(&self, open: &[Open]) -> stoa_rpc::Result<Vec<Written>> {
-        let apply = |(address, write): &Open| write.apply().map_err(|e| at(address, e));
+    fn apply(&self, open: &[Open], cancel: &CancelToken) -> stoa_rpc::Result<Vec<Written>> {
+        let apply = |leaves: &[Open]| call_all(leaves, cancel, |_, write| write.apply());
         let (mut all, mut rows) = (vec![], 0);
         while self.participants.locks_writes && rows < ROWS_AT_ONCE as u64 && all.len() < open.len() {
-            let written = apply(&open[all.len()])?;
+            let written = apply(&open[all.len()..=all.len()]).remove(0)?;
             rows += written.proposed + written.removed;
             all.push(written);
         }
-        let mut rest = in_parallel(&open[all.len()..], |leaf| Ok(apply(leaf)))?;
+        let mut rest = apply(&open[all.len()..]);
         // A lost leaf takes precedence over the errors of the statement, after which the transaction would go on.
         if let Some(lost) = rest.iter().position(|written| written.as_ref().is_err_and(is_in_doubt)) {
             rest.swap(0, lost);
@@ -134,17 +144,52 @@ fn is_in_doubt(failure: &Failure) -> bool {
     matches!(failure.kind, FailureKind::Retryable | FailureKind::Fatal)
 }
 
-/// Runs `apply`, and passes a cancellation on to the leaves meanwhile.
-fn cancellable<T>(open: &[Open], cancel: &CancelToken, apply: impl FnOnce() -> T) -> T {
-    std::thread::scope(|scope| {
-        let (_running, ended) = channel::<()>();
-        scope.spawn(move || {
-            while ended.recv_timeout(CANCEL_POLL) == Err(RecvTimeoutError::Timeout) {
-                if cancel.check().is_err() {
-                    return open.iter().for_each(|(_, write)| write.cancel());
-                }
-            }
-        });
-        apply()
-    })
+/// Starts a call on each leaf, by its position, and waits for all of them. Passes a cancellation on to the leaves meanwhile.
+fn call_all<T>(
+    open: &[Open],
+    cancel: &CancelToken,
+    mut start: impl FnMut(usize, &dyn LeafWrite) -> WriteCall<T>,
+) -> Vec<stoa_rpc::Result<T>> {
+    let calls = Vec::from_iter(open.iter().enumerate().map(|(position, (_, write))| start(position, &**write)));
+    let mut running = open.iter();
+    let mut poll = || {
+        if cancel.check().is_err() {
+            running.by_ref().for_each(|(_, write)| write.cancel());
+        }
+    };
+    open.iter().zip(calls).map(|((address, _), call)| call.wait(&mut poll).map_err(|e| at(address, e))).collect()
+}
+
+/// Takes one range for each auto-increment column, and divides it among the leaves.
+fn assign_ids(def: &TableDef, open: &[Open], session: &mut dyn WriteSession, cancel: &CancelToken) -> Result<()> {
+    let counts = all_or_worst(call_all(open, cancel, |_, write| write.count_ids()).into_iter())?;
+    let (mut demands, mut offsets) = (vec![IdDemand::default(); id_columns(def).count()], vec![]);
+    for columns in counts {
+        offsets.push(Vec::from_iter(demands.iter().map(|sum| sum.missing)));
+        for (sum, IdCount { missing, largest }) in demands.iter_mut().zip(columns) {
+            *sum += IdDemand { missing, largest };
+        }
+    }
+    let ranges = session.allocate_ids(&demands)?;
+    if demands.iter().any(|sum| sum.missing > 0) {
+        let slice =
+            |(&IdRange { first, increment, count }, &offset): (&IdRange, &u64)| IdSlice { first, increment, count, offset };
+        let assigned =
+            call_all(open, cancel, |leaf, write| write.assign_ids(ranges.iter().zip(&offsets[leaf]).map(slice).collect()));
+        all_or_worst(assigned.into_iter())?;
+    }
+    Ok(())
+}
+
+/// Passes the rows for RETURNING to the session, about one chunk per leaf at a time.
+fn fetch_returned(mut open: Vec<Open>, session: &mut dyn WriteSession, cancel: &CancelToken) -> Result<()> {
+    while !open.is_empty() {
+        cancel.check()?;
+        let replies = all_or_worst(call_all(&open, cancel, |_, write| write.returned()).into_iter())?;
+        open = open.into_iter().zip(&replies).filter(|(_, chunks)| !chunks.is_empty()).map(|(leaf, _)| leaf).collect();
+        for chunk in replies.into_iter().flatten() {
+            read_rows(chunk)?.iter().try_for_each(|rows| session.take_returned(rows))?;
+        }
+    }
+    Ok(())
 }

@@ -6,14 +6,30 @@
 use std::collections::BTreeSet;
 use std::ops::AddAssign;
 
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::{ArrayRef, AsArray, RecordBatch};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Int64Type};
 use stoa_columnstore::{RowNames, address_in_partition, partition_of_address};
 use stoa_error::Failure;
 use stoa_plan::write::{OnConflict, WriteKind};
 
-use super::spool::{Spool, with_address};
+use super::spool::{Spool, Spooled, with_address};
 use super::{Result, Staged, StagedWrite, Step, malformed};
-use crate::write::{Upsert, UpsertCounts, WriteTarget, addresses, equal_rows, without_address};
+use crate::Error;
+use crate::write::{Upsert, UpsertCounts, WriteTarget, addresses, equal_rows, id_columns, unnamed, without_address};
+
+/// Deleted rows that are read at a time for RETURNING.
+const READ_ROWS: usize = 8192;
+
+/// The result of [`StagedWrite::apply`].
+pub struct Applied {
+    /// The changed rows.
+    pub counts: WriteCounts,
+    /// The changed partitions.
+    pub changed: BTreeSet<u32>,
+    /// The [`crate::write::IdRange::insert_id`] of the rows that an upsert wrote.
+    pub insert_id: Option<i64>,
+}
 
 /// The effects of a write operator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,18 +57,16 @@ impl AddAssign for WriteCounts {
 }
 
 impl StagedWrite {
-    /// Applies the changes, once, and returns the changed partitions. `open` returns the table in a partition, where all addresses have
+    /// Applies the changes, once. `open` returns the table in a partition, where all addresses have
     /// ordinal 0. After an error the caller must roll the statement back.
     ///
     /// # Errors
     /// Those of the targets; if a join gives a row different values; if the statement is cancelled.
-    pub fn apply<T: WriteTarget<Error = Failure>>(
-        &self,
-        open: impl Fn(u32) -> Result<T>,
-    ) -> Result<(WriteCounts, BTreeSet<u32>)> {
+    pub fn apply<T: WriteTarget<Error = Failure>>(&self, open: impl Fn(u32) -> Result<T>) -> Result<Applied> {
         let Staged { mut deleted, rows } = self.staged.lock().take().ok_or_else(Failure::cancelled)?;
         let (mut counts, mut changed) = (WriteCounts { removed: deleted.len(), ..WriteCounts::default() }, BTreeSet::new());
-        let mut spools = vec![];
+        let (mut spools, mut insert_id) = (vec![], None);
+        self.waiting.memory.lock().resize(0)?;
         for ((ordinal, step), mut spool) in rows {
             let step = self.steps.get(step as usize).ok_or_else(|| malformed("an unknown step"))?;
             if let WriteKind::Update { joined, .. } = step.kind {
@@ -68,18 +82,49 @@ impl StagedWrite {
         deleted.compress();
         for (ordinal, rows) in deleted.by_partition() {
             self.ctx.cancel.check()?;
-            open(ordinal)?.delete(&rows.in_partition(0))?;
+            let (mut target, rows) = (open(ordinal)?, rows.in_partition(0));
+            if self.operator.only_deletes() && !self.operator.returned.is_empty() {
+                rows.chunks(READ_ROWS).try_for_each(|addresses| self.keep_returned(&unnamed(target.read(&addresses)?)?))?;
+            }
+            target.delete(&rows)?;
             changed.insert(ordinal);
         }
         // Unchecked rows go first, so that the other rows are checked against them.
         spools.sort_by_key(|(ordinal, step, _)| (*ordinal, !matches!(step.kind, WriteKind::Update { keeps_keys: true, .. })));
         for (ordinal, step, spool) in spools {
-            let written = self.write(&mut open(ordinal)?, step, &spool)?;
+            let written = self.write(&mut open(ordinal)?, step, &spool, &mut insert_id)?;
             changed.extend((written.inserted + written.updated > 0).then_some(ordinal));
             counts += written;
         }
         self.memory.lock().resize(0)?;
-        Ok((counts, changed))
+        Ok(Applied { counts, changed, insert_id })
+    }
+
+    fn keep_returned(&self, rows: &RecordBatch) -> Result<()> {
+        if !self.operator.returned.is_empty() && rows.num_rows() > 0 {
+            self.ctx.cancel.check()?;
+            let ((kept, memory), columns) =
+                (&self.returned, Vec::from_iter(self.operator.returned.iter().map(|at| *at as usize)));
+            kept.lock().push_back(Spooled::new(&rows.project(&columns).map_err(Error::from)?, &self.ctx, memory)?);
+        }
+        Ok(())
+    }
+
+    /// Takes the next batch of applied rows, with the columns that RETURNING reads.
+    ///
+    /// # Errors
+    /// If a temporary file cannot be read, or the statement is cancelled.
+    pub fn next_returned(&self) -> Result<Option<RecordBatch>> {
+        Ok(self.returned.0.lock().pop_front().map(|rows| rows.load(&self.ctx)).transpose()?)
+    }
+
+    fn note_insert_id(&self, written: &RecordBatch, insert_id: &mut Option<i64>) -> Result<()> {
+        if let Some(ordinal) = id_columns(&self.def).next() {
+            let ids = cast(written.column(ordinal), &DataType::Int64).map_err(Error::from)?;
+            let (range, _) = self.ids.get().and_then(|ranges| ranges.first().copied()).unwrap_or_default();
+            *insert_id = range.insert_id(ids.as_primitive::<Int64Type>().iter().flatten().chain(*insert_id));
+        }
+        Ok(())
     }
 
     /// A row that comes from another partition has a new shard key, and needs no comparison.
@@ -92,23 +137,35 @@ impl StagedWrite {
         spool.batches(&self.ctx).map(count).sum()
     }
 
-    fn write(&self, target: &mut dyn WriteTarget<Error = Failure>, step: &Step, spool: &Spool) -> Result<WriteCounts> {
+    fn write(
+        &self,
+        target: &mut dyn WriteTarget<Error = Failure>,
+        step: &Step,
+        spool: &Spool,
+        insert_id: &mut Option<i64>,
+    ) -> Result<WriteCounts> {
         let (count, none, mut numbers) = (spool.count(), WriteCounts::default(), 1..);
         let mut batches = spool.batches(&self.ctx).filter(|rows| !rows.as_ref().is_ok_and(|rows| rows.num_rows() == 0));
         match step.kind {
             WriteKind::Insert => {
-                batches.try_for_each(|rows| target.insert(&rows?, &mut numbers))?;
+                for rows in batches {
+                    let rows = rows?;
+                    target.insert(&rows, &mut numbers)?;
+                    self.keep_returned(&rows)?;
+                }
                 Ok(WriteCounts { proposed: count, inserted: count, ..none })
             }
             WriteKind::Update { keeps_keys, .. } => {
                 for rows in batches {
                     let rows = without_address(&rows?);
                     if keeps_keys { target.reinsert(&rows) } else { target.insert(&rows, &mut numbers) }?;
+                    self.keep_returned(&rows)?;
                 }
                 Ok(WriteCounts { updated: count, ..none })
             }
             WriteKind::Upsert(on_conflict) => {
-                let UpsertCounts { added, changed, unchanged } = self.upsert(target, step, on_conflict, &mut batches)?;
+                let UpsertCounts { added, changed, unchanged } =
+                    self.upsert(target, step, on_conflict, &mut batches, insert_id)?;
                 Ok(WriteCounts { proposed: count, inserted: added, updated: changed, unchanged, ..none })
             }
             WriteKind::Delete => Err(malformed("new rows for a DELETE")),
@@ -121,6 +178,7 @@ impl StagedWrite {
         step: &Step,
         on_conflict: OnConflict,
         input: &mut dyn Iterator<Item = crate::Result<RecordBatch>>,
+        insert_id: &mut Option<i64>,
     ) -> Result<UpsertCounts> {
         let assign = |columns: Vec<ArrayRef>| {
             let (program, rules) = step.assignments.as_ref().ok_or_else(|| malformed("no SET list"))?;
@@ -130,6 +188,7 @@ impl StagedWrite {
                 _ => Ok(rows),
             }
         };
-        Upsert { on_conflict, assign: &assign, ctx: &self.ctx }.run(target, &self.def, input, &mut |_| Ok(()))
+        let mut written = |rows: RecordBatch| self.note_insert_id(&rows, insert_id).and_then(|()| self.keep_returned(&rows));
+        Upsert { on_conflict, assign: &assign, ctx: &self.ctx }.run(target, &self.def, input, &mut written)
     }
 }

@@ -5,25 +5,28 @@
 //! check its keys alone.
 
 mod apply;
+mod held;
 mod spool;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array, UInt64Array};
 use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_columnstore::{RowNames, RowSet, TableDef, conform, partition_of_address};
 use stoa_error::{Failure, FailureKind};
-use stoa_plan::write::{LeafOperator, RowRules, WriteKind, WriteStep};
+use stoa_plan::write::{IdRule, LeafOperator, RowRules, WriteKind, WriteStep};
 
 use super::rules::CompiledRules;
-use super::{RowProgram, add_addresses, addresses, merged_twice_message, unnamed, without_address};
+use super::{IdRange, RowProgram, add_addresses, addresses, merged_twice_message, unnamed, without_address};
 use crate::{Error, QueryContext, Reservation};
+use held::Waiting;
 use spool::{Spool, Spooled};
 
-pub use apply::WriteCounts;
+pub use apply::{Applied, WriteCounts};
+pub use held::HeldRows;
 pub use spool::in_groups;
 
 /// Unlike [`Error`], a failure keeps storage errors that are the user's.
@@ -47,6 +50,11 @@ pub struct StagedWrite {
     memory: Mutex<Reservation>,
     /// `None` once it is applied.
     staged: Mutex<Option<Staged>>,
+    waiting: Waiting,
+    /// See [`StagedWrite::assign_ids`].
+    ids: OnceLock<Vec<(IdRange, u64)>>,
+    /// Applied rows for RETURNING, and their memory.
+    returned: (Mutex<VecDeque<Spooled>>, Mutex<Reservation>),
 }
 
 #[derive(Default)]
@@ -61,6 +69,7 @@ struct Step {
     kind: WriteKind,
     rules: Option<CompiledRules>,
     assignments: Option<(RowProgram, Option<CompiledRules>)>,
+    ids: Vec<IdRule>,
 }
 
 /// What a batch of input changes.
@@ -81,13 +90,16 @@ impl Step {
         if matches!(step.kind, WriteKind::Upsert(on) if on.key.is_some_and(|key| key >= def.unique_keys.len())) {
             return Err(malformed("an unknown unique key"));
         }
+        if !step.ids.is_empty() && !matches!(step.kind, WriteKind::Insert | WriteKind::Upsert(_)) {
+            return Err(malformed("auto-increment rules for existing rows"));
+        }
         let compile = |rules: &Option<RowRules>| rules.as_ref().map(|rules| CompiledRules::new(rules, def, ctx)).transpose();
         let width = def.columns.len();
         let assignments = match &step.assignments {
             Some((query, rules)) => Some((RowProgram::with_columns(query, 1 + 2 * width, 1 + width, ctx)?, compile(rules)?)),
             None => None,
         };
-        Ok(Step { kind: step.kind.clone(), rules: compile(&step.rules)?, assignments })
+        Ok(Step { kind: step.kind.clone(), rules: compile(&step.rules)?, assignments, ids: step.ids.clone() })
     }
 
     /// The number of columns before those of the table.
@@ -115,7 +127,21 @@ impl StagedWrite {
         let steps = operator.steps.iter().map(|step| Step::compile(step, &def, &ctx)).collect::<Result<_>>()?;
         let (memory, staged) = (Mutex::new(ctx.memory.reserve("changed rows")), Mutex::new(Some(Staged::default())));
         let spread = AtomicU64::new(u64::from(seed) * ROUND_ROBIN_ROWS);
-        Ok(StagedWrite { def, operator, steps, ctx, partitions, own, spread, memory, staged })
+        let (waiting, returned) = (Waiting::new(&def, &ctx), (Mutex::default(), Mutex::new(ctx.memory.reserve("RETURNING"))));
+        Ok(StagedWrite {
+            def,
+            operator,
+            steps,
+            ctx,
+            partitions,
+            own,
+            spread,
+            memory,
+            staged,
+            waiting,
+            ids: OnceLock::new(),
+            returned,
+        })
     }
 
     /// The table.
@@ -142,11 +168,16 @@ impl StagedWrite {
             .ok_or_else(|| malformed("unexpected columns"))
     }
 
-    /// Completes and checks input rows, and assigns them to partitions. Errors count rows from `first`.
+    /// Completes and checks input rows, and assigns them to partitions. Errors count rows from `first`. A batch that lacks
+    /// auto-increment values is kept for [`StagedWrite::assign_ids`] instead.
     ///
     /// # Errors
     /// If a value does not fit its column or violates a constraint.
     pub fn route(&self, step: u32, input: &RecordBatch, first: u64) -> Result<Routed> {
+        if self.hold(step, input, first)? { Ok(Routed::default()) } else { self.route_numbered(step, input, first) }
+    }
+
+    fn route_numbered(&self, step: u32, input: &RecordBatch, first: u64) -> Result<Routed> {
         let (step, names, mut routed) = (self.step(step, input)?, RowNames { first, ..RowNames::default() }, Routed::default());
         if step.prefix() > 0 {
             add_addresses(&mut routed.deleted, input)?;

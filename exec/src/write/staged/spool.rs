@@ -53,7 +53,7 @@ impl Spooled {
         Ok(Spooled { rows: if fits { batch.into() } else { Held::store(&ctx.file()?, &batch)? }, bytes })
     }
 
-    fn load(&self, ctx: &QueryContext) -> Result<RecordBatch> {
+    pub fn load(&self, ctx: &QueryContext) -> Result<RecordBatch> {
         ctx.cancel.check()?;
         unnamed(self.rows.load()?.columns)
     }

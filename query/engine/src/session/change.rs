@@ -90,12 +90,12 @@ pub(super) fn insert(
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
         session.forget_generated_ids();
-        if let (Given::Query(query), None) = (&source.given, &returning)
-            && let Some(write) = LeafWrite::insert(session, def, query.physical(), &insert.columns, on_key.as_ref())
-            && let Some(counts) = write.run(session, transaction, def, &[query], cancel)?
+        if let Given::Query(query) = &source.given
+            && let Some(write) = LeafWrite::insert(session, def, query.physical(), Some(insert), on_key.as_ref())
+            && let Some((counts, returned)) = write.run(session, transaction, def, &[query], returning.as_ref(), cancel)?
         {
             let written = UpsertCounts { added: counts.inserted, changed: counts.updated, unchanged: counts.unchanged };
-            return Ok((report(session, insert.on_duplicate, &written, counts.proposed), None));
+            return Ok((report(session, insert.on_duplicate, &written, counts.proposed), returned));
         }
         let ctx = session.store.write_context(cancel);
         let kind = write::insert_kind(on_key.as_ref());
@@ -150,7 +150,7 @@ fn report(
 /// The rows of an INSERT that is a transaction of its own; how many.
 fn insert_alone(session: &Session, insert: &Insert, def: &TableDef, source: &Source, cancel: &CancelToken) -> Result<u64> {
     if let Given::Query(query) = &source.given
-        && let Some(write) = LeafWrite::insert(session, def, query.physical(), &insert.columns, None)
+        && let Some(write) = LeafWrite::insert(session, def, query.physical(), Some(insert), None)
         && let Some(rows) = insert_on_leaves(session, def, write, &[query], cancel)?
     {
         return Ok(rows);
@@ -179,7 +179,7 @@ pub(super) fn insert_on_leaves(
     let write = if session.open.lock().is_none() { write.in_bulk() } else { write };
     within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
-        Ok(write.run(session, transaction, def, queries, cancel)?.map(|counts| counts.inserted))
+        Ok(write.clone().run(session, transaction, def, queries, None, cancel)?.map(|(counts, _)| counts.inserted))
     })
 }
 

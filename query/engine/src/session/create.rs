@@ -86,7 +86,7 @@ fn is_skipped(session: &Session, create: &CreateTable) -> bool {
 /// The query of a temporary table runs in the open transaction, if there is one. It must not begin one, which would not see the table.
 fn write_query(session: &Session, plan: &Query, rows: &mut dyn Rows, cancel: &CancelToken) -> Result<()> {
     if session.open.lock().is_none()
-        && let Some(LeafWrite(write)) = LeafWrite::insert(session, rows.table(), plan, &[], None).map(LeafWrite::in_bulk)
+        && let Some(LeafWrite(write)) = LeafWrite::insert(session, rows.table(), plan, None, None).map(LeafWrite::in_bulk)
         && rows
             .write_on_leaves(&write, &session.files.feeding_insert(), cancel, &session.progress())
             .map_err(Error::after_delivery)?

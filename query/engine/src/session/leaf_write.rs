@@ -1,22 +1,25 @@
 //! Decides whether the write operator of a statement runs on the leaves, and plans it there.
 //!
-//! It stays in the session for point writes, reference tables, RETURNING and sequences, and if the coordinator computes its input.
+//! It stays in the session for point writes, reference tables and sequence functions, and if the coordinator computes its input.
 
+use arrow::array::RecordBatch;
 use arrow::datatypes::DataType;
 use stoa_columnstore::{TableDef, TableKind};
 use stoa_error::{Cause, FailureKind};
-use stoa_exec::CancelToken;
-use stoa_exec::write::{RowProgram, WriteCounts};
+use stoa_exec::write::{IdDemand, IdRange, RowProgram, WriteCounts, id_columns};
+use stoa_exec::{CancelToken, QueryResult};
 use stoa_plan::Query;
-use stoa_plan::write::{DistributedWrite, LeafOperator, RowRules, WriteKind, WriteStep, is_point_write, leaf_input};
+use stoa_plan::write::{DistributedWrite, IdRule, LeafOperator, RowRules, WriteKind, WriteStep, is_point_write, leaf_input};
+use stoa_sql::Insert;
 
-use super::Session;
 use super::cast_errors::CastQuery;
-use super::rules::Rules;
+use super::returning::{Returned, Returning};
+use super::rules::{Rules, is_named};
 use super::upsert::OnKey;
 use super::write::{input, insert_kind, may_change};
+use super::{Session, numbers};
 use crate::stored_values::needs_cast;
-use crate::{Error, Result, Transaction};
+use crate::{Error, Result, Transaction, WriteSession};
 
 /// One input of a statement.
 pub(super) struct Input<'a> {
@@ -24,9 +27,29 @@ pub(super) struct Input<'a> {
     pub query: &'a Query,
     /// The columns that an INSERT names or an UPDATE assigns.
     pub columns: &'a [String],
+    /// The statement has a RETURNING clause.
+    pub returning: bool,
+}
+
+impl Input<'_> {
+    /// Whether the order of the rows has no effect. An insert stores them in that order unless the table has a sort key.
+    fn ignores_order(&self, def: &TableDef) -> bool {
+        match self.kind {
+            WriteKind::Insert => !def.sort_key.is_empty() && id_columns(def).next().is_none() && !self.returning,
+            WriteKind::Update { joined, .. } => *joined,
+            WriteKind::Upsert(_) | WriteKind::Delete => false,
+        }
+    }
+
+    fn id_rules(&self, session: &Session, def: &TableDef) -> Vec<IdRule> {
+        let rule =
+            |at: usize| if is_named(self.columns, &def.columns[at]) { numbers::rule(session, def, at) } else { IdRule::Always };
+        id_columns(def).filter(|_| matches!(self.kind, WriteKind::Insert | WriteKind::Upsert(_))).map(rule).collect()
+    }
 }
 
 /// A write operator that runs on the leaves.
+#[derive(Clone)]
 pub(super) struct LeafWrite(pub DistributedWrite);
 
 impl LeafWrite {
@@ -36,16 +59,20 @@ impl LeafWrite {
         if inputs.iter().all(|input| is_point_write(input.query)) || !cluster.writes_on_leaves() {
             return None;
         }
-        let queries = inputs.iter().map(|input| leaf_input(input.query, input.kind)).collect::<Option<_>>()?;
+        let queries = inputs.iter().map(|input| leaf_input(input.query, input.ignores_order(def))).collect::<Option<_>>()?;
         let step = |input: &Input<'_>| {
             let rules = match input.kind {
                 WriteKind::Delete => None,
                 WriteKind::Update { .. } => rules(session, def, input.query, None).ok()?,
                 WriteKind::Insert | WriteKind::Upsert(_) => rules(session, def, input.query, Some(input.columns)).ok()?,
             };
-            Some(WriteStep { kind: input.kind.clone(), rules, assignments: None })
+            Some(WriteStep { kind: input.kind.clone(), rules, assignments: None, ids: input.id_rules(session, def) })
         };
         let operator = LeafOperator { steps: inputs.iter().map(step).collect::<Option<_>>()?, ..LeafOperator::default() };
+        // A leaf cannot tell the rows that a MERGE deletes from the old versions of those that it updates.
+        if !operator.only_deletes() && inputs.iter().any(|input| input.returning && *input.kind == WriteKind::Delete) {
+            return None;
+        }
         let in_place = inputs.iter().all(|input| match input.kind {
             WriteKind::Delete => true,
             WriteKind::Update { .. } => !may_change(def, input.columns, &def.shard_key),
@@ -54,18 +81,20 @@ impl LeafWrite {
         Some(LeafWrite(DistributedWrite { table: def.name.clone(), operator, inputs: queries, in_place }))
     }
 
-    /// As [`LeafWrite::plan`], for an INSERT or upsert that names these columns.
+    /// As [`LeafWrite::plan`], for an INSERT or upsert. Without a statement, the query has all columns.
     pub fn insert(
         session: &Session,
         def: &TableDef,
         query: &Query,
-        columns: &[String],
+        statement: Option<&Insert>,
         on_key: Option<&OnKey>,
     ) -> Option<LeafWrite> {
-        // An upsert depends on the order of a file's rows.
-        let lifted = on_key.is_none().then(|| query.with_files_on_leaves(&|name| session.files.is_shared(name))).flatten();
+        let (columns, returning) = statement.map_or((&[][..], false), |insert| (&insert.columns[..], insert.returning));
+        // Upserts, generated ids and RETURNING follow the order of a file's rows.
+        let is_unordered = on_key.is_none() && id_columns(def).next().is_none() && !returning;
+        let lifted = is_unordered.then(|| query.with_files_on_leaves(&|name| session.files.is_shared(name))).flatten();
         let query = lifted.as_ref().unwrap_or(query);
-        let mut write = LeafWrite::plan(session, def, &[Input { kind: &insert_kind(on_key), query, columns }])?;
+        let mut write = LeafWrite::plan(session, def, &[Input { kind: &insert_kind(on_key), query, columns, returning }])?;
         if let Some(on_key) = on_key
             && let Some(set_list) = on_key.set_list()
         {
@@ -88,36 +117,104 @@ impl LeafWrite {
         !self.0.in_place && self.0.operator.steps.iter().any(|step| matches!(step.kind, WriteKind::Update { joined: true, .. }))
     }
 
-    /// Runs it. `None`: nothing has changed, and the session must run the operator. `queries` are the inputs that yield new rows.
+    /// Runs it, and returns its counts and the result of RETURNING. `None`: nothing has changed, and the session must run the operator.
+    /// `queries` are the inputs that yield new rows.
     pub fn run(
-        &self,
+        mut self,
         session: &Session,
         transaction: &mut dyn Transaction,
         def: &TableDef,
         queries: &[&CastQuery],
+        returning: Option<&Returning>,
         cancel: &CancelToken,
-    ) -> Result<Option<WriteCounts>> {
+    ) -> Result<Option<(WriteCounts, Option<QueryResult>)>> {
+        self.0.operator.returned = returning.map(Returning::columns).unwrap_or_default();
+        let ctx = session.store.write_context(cancel);
+        let mut host =
+            Host { session, def, cancel, returned: Returned::new(returning, session, def, &ctx), ids: None, upserted: vec![] };
         if self.0.operator.steps.iter().all(|step| step.kind == WriteKind::Insert) {
             transaction.see_files(&session.files.feeding_insert());
         }
-        let written = transaction.write_on_leaves(&self.0, cancel, &session.progress());
+        let written = transaction.write_on_leaves(&self.0, &mut host, cancel, &session.progress());
         transaction.see_files(&session.files);
         let error = match written {
+            Ok(None) => return Ok(None),
+            Ok(Some(counts)) => {
+                host.report_ids(self.0.operator.steps.iter().any(|step| matches!(step.kind, WriteKind::Upsert(_))));
+                return Ok(Some((counts, host.returned.finish()?)));
+            }
+            // Rows that wait for their ids need temporary space, whereas the session streams them.
+            Err(error)
+                if error.kind() == FailureKind::Memory
+                    && self.0.operator.bulk
+                    && self.0.operator.needs_ids()
+                    && host.ids.is_none() =>
+            {
+                transaction.undo();
+                return Ok(None);
+            }
             Err(error) if may_be_failed_cast(&error) => error,
             // The cause may be a join that gave one row several shard keys, which no single partition can see.
             Err(error) if error.kind() == FailureKind::DuplicateKey && self.moves_joined_rows() => {
                 transaction.undo();
                 return Ok(None);
             }
-            done => return done,
+            Err(error) => return Err(error),
         };
         transaction.undo();
         if self.0.operator.steps.iter().any(|step| step.assignments.is_some()) {
             // Only the session can find the column of a SET list that a value does not fit.
+            session.forget_generated_ids();
             return Ok(None);
         }
         let run = input(session, transaction, cancel);
         Err(queries.iter().fold(error, |error, query| query.explain_error(error, session, def, &run)))
+    }
+}
+
+/// Serves one run of an operator.
+struct Host<'a> {
+    session: &'a Session,
+    def: &'a TableDef,
+    cancel: &'a CancelToken,
+    returned: Returned<'a>,
+    /// Of the first auto-increment column, once its values are allocated.
+    ids: Option<(IdDemand, IdRange)>,
+    upserted: Vec<i64>,
+}
+
+impl Host<'_> {
+    /// Sets the insert id. Values that an upsert generated but did not write do not count.
+    fn report_ids(&self, is_upsert: bool) {
+        let Some((demand, range)) = self.ids else { return };
+        let mut diagnostics = self.session.diagnostics.lock();
+        diagnostics.explicit_id = demand.largest;
+        if is_upsert {
+            let id = range.insert_id(self.upserted.iter().copied());
+            diagnostics.generated = Vec::from_iter(id.filter(|id| range.contains(*id)).map(|id| id..=id));
+            diagnostics.explicit_id = id;
+        }
+    }
+}
+
+impl WriteSession for Host<'_> {
+    fn allocate_ids(&mut self, demands: &[IdDemand]) -> Result<Vec<IdRange>> {
+        self.session.forget_generated_ids();
+        let mut ranges = vec![];
+        for (ordinal, demand) in id_columns(self.def).zip(demands) {
+            let range = numbers::allocate(self.session, self.def, ordinal, *demand, self.cancel)?;
+            self.ids.get_or_insert((*demand, range));
+            ranges.push(range);
+        }
+        Ok(ranges)
+    }
+
+    fn note_upserted_ids(&mut self, ids: Vec<i64>) {
+        self.upserted = ids;
+    }
+
+    fn take_returned(&mut self, rows: &RecordBatch) -> Result<()> {
+        self.returned.push_projected(rows)
     }
 }
 

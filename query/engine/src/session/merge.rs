@@ -24,10 +24,19 @@ pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> R
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
         if let Some(write) = on_leaves(session, merge, def, &steps)
-            && let Some(counts) =
-                write.run(session, transaction, def, &Vec::from_iter(steps.iter().map(|step| &step.query)), cancel)?
+            && let Some((counts, returned)) = write.run(
+                session,
+                transaction,
+                def,
+                &Vec::from_iter(steps.iter().map(|step| &step.query)),
+                returning.as_ref(),
+                cancel,
+            )?
         {
-            return Ok((report(session, counts.inserted, counts.updated, counts.removed.saturating_sub(counts.updated)), None));
+            return Ok((
+                report(session, counts.inserted, counts.updated, counts.removed.saturating_sub(counts.updated)),
+                returned,
+            ));
         }
         let ctx = session.store.write_context(cancel);
         let (mut returned, mut writer) = (Returned::new(returning.as_ref(), session, def, &ctx), Writer::new(ctx.clone()));
@@ -71,8 +80,9 @@ fn on_leaves(session: &Session, merge: &Merge, def: &TableDef, steps: &[Step<'_>
         kind,
         query: query.physical(),
         columns: if *kind == WriteKind::Insert { &named[..] } else { &merge.assigned[..] },
+        returning: merge.returning,
     });
-    let mut write = (!merge.returning).then(|| LeafWrite::plan(session, def, &inputs.collect::<Vec<_>>()))??;
+    let mut write = LeafWrite::plan(session, def, &inputs.collect::<Vec<_>>())?;
     write.0.operator.affects_once = true;
     Some(write)
 }

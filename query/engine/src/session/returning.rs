@@ -1,19 +1,19 @@
 //! RETURNING: a query over the rows that a statement has written or deleted.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::compute::concat_batches;
 use arrow::datatypes::Schema;
 use stoa_columnstore::{BitmapIndex, ColumnDef, RowNames, RowSet, Table, TableDef, conform};
 use stoa_exec::{CancelToken, QueryContext, QueryResult, Reservation};
-use stoa_plan::Query;
+use stoa_plan::{Query, ROW_ADDRESS};
 
-use super::change::check_same;
 use super::{Outcome, Session};
 use crate::{Result, Transaction};
 
-/// Deleted rows that are read at a time.
+/// Rows that are read at a time.
 const READ_ROWS: usize = 8192;
 
 /// A planned RETURNING.
@@ -41,8 +41,19 @@ impl Returning {
         let rows = rows.iter().map(|batch| conform(def, batch, RowNames::default()));
         let rows = rows.collect::<std::result::Result<Vec<_>, _>>()?;
         let all = concat_batches(&def.schema(), &rows).map_err(stoa_exec::Error::from)?;
+        self.run_over(session, def, all.columns().to_vec(), cancel)
+    }
+
+    /// The ordinals of the columns that it reads. There is at least one, which carries the number of rows.
+    pub fn columns(&self) -> Vec<u32> {
+        let read = self.0.scans().into_iter().flat_map(|scan| scan.columns.iter().chain(&scan.filter_columns));
+        let read: BTreeSet<u32> = read.map(|column| column.ordinal).filter(|ordinal| *ordinal != ROW_ADDRESS).collect();
+        if read.is_empty() { vec![0] } else { read.into_iter().collect() }
+    }
+
+    fn run_over(&self, session: &Session, def: &TableDef, rows: Vec<ArrayRef>, cancel: &CancelToken) -> Result<QueryResult> {
         let columns = def.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
-        session.store.execute_over(&self.0, rows_table(def, stoa_sql::CHANGED, columns, all.columns().to_vec())?, cancel)
+        session.store.execute_over(&self.0, rows_table(def, stoa_sql::CHANGED, columns, rows)?, cancel)
     }
 }
 
@@ -64,7 +75,26 @@ impl<'a> Returned<'a> {
     /// Adds rows of the table.
     pub fn push(&mut self, rows: impl FnOnce() -> RecordBatch) -> Result<()> {
         let Some(returning) = self.returning else { return Ok(()) };
-        let more = returning.run(self.session, self.def, &[rows()], self.cancel)?;
+        self.append(returning.run(self.session, self.def, &[rows()], self.cancel)?)
+    }
+
+    /// Adds rows that have only the [`Returning::columns`].
+    pub fn push_projected(&mut self, rows: &RecordBatch) -> Result<()> {
+        let Some(returning) = self.returning else { return Ok(()) };
+        let read = returning.columns();
+        for first in (0..rows.num_rows()).step_by(READ_ROWS) {
+            let rows = rows.slice(first, READ_ROWS.min(rows.num_rows() - first));
+            let columns = (0u32..).zip(&self.def.columns).map(|(ordinal, column)| {
+                let values = read.binary_search(&ordinal).ok().and_then(|at| rows.columns().get(at).cloned());
+                values.unwrap_or_else(|| new_null_array(&column.ty, rows.num_rows()))
+            });
+            let more = returning.run_over(self.session, self.def, columns.collect(), self.cancel)?;
+            self.append(more)?;
+        }
+        Ok(())
+    }
+
+    fn append(&mut self, more: QueryResult) -> Result<()> {
         self.memory.grow(more.batches.iter().map(stoa_exec::row_bytes).sum())?;
         let Some(result) = &mut self.result else {
             self.result = Some(more);
@@ -82,7 +112,6 @@ impl<'a> Returned<'a> {
         if self.returning.is_none() {
             return Ok(());
         }
-        check_same(transaction, self.def)?;
         rows.chunks(READ_ROWS).try_for_each(|addresses| {
             let columns = transaction.read(&self.def.name, &addresses)?;
             let rows = RecordBatch::try_new(self.def.schema(), columns).map_err(stoa_exec::Error::from)?;

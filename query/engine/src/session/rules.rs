@@ -125,7 +125,8 @@ impl Rules {
         for (ordinal, column) in self.def.columns.iter().enumerate() {
             let is_given = named.map(|named| is_named(named, column) && types[ordinal] != DataType::Null);
             match (self.def.computed(ordinal), is_given) {
-                (Some(Computed::Numbered { .. }), Some(_)) => return Err(NeedsSession),
+                // The operator has filled the column before the rules apply.
+                (Some(Computed::Numbered { .. }), _) => {}
                 // The session warns that it ignores the values.
                 (Some(Computed::Generated(_)), Some(true)) if session.mysql => return Err(NeedsSession),
                 (Some(Computed::Generated(_)), None) | (Some(_), Some(false)) => {
@@ -275,7 +276,7 @@ fn condition(check: &Check) -> &str {
 }
 
 /// Whether an INSERT with this column list supplies a column.
-fn is_named(named: &[String], column: &ColumnDef) -> bool {
+pub(super) fn is_named(named: &[String], column: &ColumnDef) -> bool {
     named.is_empty() || named.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
 }
 

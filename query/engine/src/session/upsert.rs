@@ -9,8 +9,8 @@ use arrow::datatypes::DataType;
 use stoa_columnstore::TableDef;
 use stoa_exec::write::{RowProgram, Upsert, UpsertCounts};
 use stoa_exec::{CancelToken, QueryContext};
-use stoa_plan::Query;
 use stoa_plan::write::{ConflictAction, OnConflict};
+use stoa_plan::{ColumnId, Node, Plan, Query};
 use stoa_sql::{Insert, OnDuplicate};
 
 use super::Session;
@@ -42,7 +42,7 @@ impl OnKey {
                 None => CastQuery::plan(session, bind()?.0)?,
             };
             let action = if insert.conflict_key.is_some() { ConflictAction::UpdateOnce } else { ConflictAction::Update };
-            let moves_rows = may_change(def, &insert.assigned, &def.shard_key);
+            let moves_rows = moves_rows(def, &insert.assigned, query.physical());
             planned = Some(OnKey {
                 on_conflict: OnConflict { action, key: None },
                 moves_rows,
@@ -92,6 +92,26 @@ impl OnKey {
             }
         };
         Upsert { on_conflict: self.on_conflict, assign: &assign, ctx }.run(&mut target, def, input, written)
+    }
+}
+
+/// Whether a SET list can change the shard key. `k = k` does not, and neither does `k = excluded.k`, since conflicting rows share that key.
+fn moves_rows(def: &TableDef, assigned: &[String], set_list: &Query) -> bool {
+    let is_kept = |ordinal: usize| {
+        let source = set_list.output.get(1 + ordinal).and_then(|field| copied_column(&set_list.root, field.id));
+        source == Some(1 + ordinal) || source == Some(1 + def.columns.len() + ordinal)
+    };
+    let changed = Vec::from_iter(assigned.iter().filter(|name| !def.ordinal(name).is_some_and(is_kept)).cloned());
+    may_change(def, &changed, &def.shard_key)
+}
+
+/// The ordinal of the scanned column that a plan passes on unchanged.
+fn copied_column(plan: &Plan, id: ColumnId) -> Option<usize> {
+    match &plan.node {
+        Node::Scan(scan) => scan.columns.iter().find(|column| column.field.id == id).map(|column| column.ordinal as usize),
+        Node::Project { input, exprs } => copied_column(input, exprs.iter().find(|(field, _)| field.id == id)?.1.as_column()?),
+        Node::Filter { input, .. } | Node::Exchange { input, .. } => copied_column(input, id),
+        _ => None,
     }
 }
 

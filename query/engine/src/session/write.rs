@@ -111,8 +111,7 @@ pub(super) fn plan(
             let insert = by_name.as_ref().unwrap_or(insert);
             let input = Arc::new(optimize(stoa_sql::bind_insert(insert, &view)?)?);
             let on_key = OnKey::plan(session, insert, None, &def)?;
-            let on_leaves =
-                LeafWrite::insert(session, &def, &input, &insert.columns, on_key.as_ref()).filter(|_| !insert.returning);
+            let on_leaves = LeafWrite::insert(session, &def, &input, Some(insert), on_key.as_ref());
             (Write { table: insert.table.clone(), kind: insert_kind(on_key.as_ref()), input }, on_leaves)
         }
         Statement::Update(update) => {
@@ -126,7 +125,7 @@ pub(super) fn plan(
         Statement::Delete(delete) => {
             let def = session.existing(&delete.table)?;
             let write = delete_plan(session, &delete.table, Arc::new(optimize(stoa_sql::bind_delete(delete, &session.view())?)?));
-            let on_leaves = delete_on_leaves(session, &def, &write).filter(|_| !delete.returning);
+            let on_leaves = delete_on_leaves(session, &def, &write, delete.returning);
             (write, on_leaves)
         }
         _ => return Err(Error::Invalid("EXPLAIN supports only queries, INSERT, UPDATE and DELETE".into())),
@@ -138,13 +137,13 @@ pub(super) fn plan(
 
 fn update_on_leaves(session: &Session, def: &TableDef, update: &Update, kind: &WriteKind, query: &Query) -> Option<LeafWrite> {
     let mut write =
-        (!update.returning).then(|| LeafWrite::plan(session, def, &[Input { kind, query, columns: &update.assigned }]))??;
+        LeafWrite::plan(session, def, &[Input { kind, query, columns: &update.assigned, returning: update.returning }])?;
     write.0.operator.counts_unchanged = session.skips_unchanged_rows();
     Some(write)
 }
 
-fn delete_on_leaves(session: &Session, def: &TableDef, write: &Write) -> Option<LeafWrite> {
-    LeafWrite::plan(session, def, &[Input { kind: &write.kind, query: &write.input, columns: &[] }])
+fn delete_on_leaves(session: &Session, def: &TableDef, write: &Write, returning: bool) -> Option<LeafWrite> {
+    LeafWrite::plan(session, def, &[Input { kind: &write.kind, query: &write.input, columns: &[], returning }])
 }
 
 pub(super) fn update(session: &Session, update: &Update, cancel: &CancelToken) -> Result<Outcome> {
@@ -164,11 +163,11 @@ pub(super) fn update_table(session: &Session, def: &TableDef, update: &Update, c
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
         if let Some(write) = update_on_leaves(session, def, update, &kind, query.physical())
-            && let Some(counts) = write.run(session, transaction, def, &[&query], cancel)?
+            && let Some((counts, returned)) = write.run(session, transaction, def, &[&query], returning.as_ref(), cancel)?
         {
             if counts.updated == counts.removed {
                 session.set_updated_rows(counts.updated, counts.unchanged);
-                return Ok((format!("{} updated", count(counts.updated, "row")), None));
+                return Ok((format!("{} updated", count(counts.updated, "row")), returned));
             }
             // A join gave a row several shard keys. No partition has seen both versions, so the session finds and reports them.
             transaction.undo();
@@ -221,11 +220,13 @@ pub(super) fn delete_rows(
         check().map(|()| format!("{} deleted", count(deleted, "row")))
     };
     let done = within(session, &def.name, cancel, &|transaction| {
-        if returning.is_none()
-            && let Some(write) = delete_on_leaves(session, def, &write)
-            && let Some(counts) = write.run(session, transaction, def, &[], cancel)?
+        if returning.is_some() {
+            check_same(transaction, def)?;
+        }
+        if let Some(write) = delete_on_leaves(session, def, &write, returning.is_some())
+            && let Some((counts, returned)) = write.run(session, transaction, def, &[], returning, cancel)?
         {
-            return Ok((report(counts.removed)?, None));
+            return Ok((report(counts.removed)?, returned));
         }
         let ctx = session.store.write_context(cancel);
         let (mut returned, mut writer) = (Returned::new(returning, session, def, &ctx), Writer::new(ctx.clone()));

@@ -5,12 +5,30 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowSet, TableDef};
-use stoa_exec::write::WriteCounts;
+use stoa_exec::write::{IdDemand, IdRange, WriteCounts};
 use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, QueryResult, ResultSink, SmallQuery};
 use stoa_plan::write::DistributedWrite;
 use stoa_plan::{Literal, ParameterId, Query};
 
 use crate::{Error, FileTables, Result};
+
+/// The session's part in [`Transaction::write_on_leaves`].
+pub trait WriteSession {
+    /// Takes a range for each auto-increment column from its sequence.
+    ///
+    /// # Errors
+    /// If a sequence is exhausted, or its values do not fit the column.
+    fn allocate_ids(&mut self, demands: &[IdDemand]) -> Result<Vec<IdRange>>;
+
+    /// Receives the [`IdRange::insert_id`] of each leaf on which an upsert wrote rows.
+    fn note_upserted_ids(&mut self, ids: Vec<i64>);
+
+    /// Receives changed rows, with the columns that RETURNING reads.
+    ///
+    /// # Errors
+    /// Those of its expressions; if the result exceeds the memory limit.
+    fn take_returned(&mut self, rows: &RecordBatch) -> Result<()>;
+}
 
 /// Statements that change rows, which others see together or not at all. Dropped before [`Transaction::commit`], nothing has happened.
 pub trait Transaction: Send {
@@ -117,6 +135,7 @@ pub trait Transaction: Send {
     fn write_on_leaves(
         &mut self,
         _write: &DistributedWrite,
+        _session: &mut dyn WriteSession,
         _cancel: &CancelToken,
         _progress: &Progress,
     ) -> Result<Option<WriteCounts>> {

@@ -2,10 +2,10 @@
 
 use capnp::serialize;
 use stoa_schema::limits::{self, MAX_PLAN_BYTES};
-use stoa_schema::plan_capnp::{ConflictAction as Sent, row_rules, write_operator, write_step};
+use stoa_schema::plan_capnp::{ConflictAction as Sent, IdRule as SentRule, row_rules, write_operator, write_step};
 
 use super::{CodecError, budget, decode, encode, newer};
-use crate::write::{ConflictAction, LeafOperator, OnConflict, RowRules, WriteKind, WriteStep};
+use crate::write::{ConflictAction, IdRule, LeafOperator, OnConflict, RowRules, WriteKind, WriteStep};
 
 /// The message of a write operator.
 ///
@@ -17,6 +17,7 @@ pub fn encode_write(operator: &LeafOperator) -> Result<Vec<u8>, CodecError> {
     root.set_affects_once(operator.affects_once);
     root.set_counts_unchanged(operator.counts_unchanged);
     root.set_bulk(operator.bulk);
+    root.set_returned(&operator.returned[..])?;
     let mut steps = root.init_steps(budget::list("write steps", operator.steps.len())?);
     (0..).zip(&operator.steps).try_for_each(|(at, step)| encode_step(step, steps.reborrow().get(at)))?;
     let bytes = serialize::write_message_to_words(&message);
@@ -31,6 +32,15 @@ fn encode_step(step: &WriteStep, mut to: write_step::Builder<'_>) -> Result<(), 
     if let Some((query, rules)) = &step.assignments {
         to.set_assignments(&encode(query)?);
         rules.iter().try_for_each(|rules| encode_rules(rules, to.reborrow().init_assignment_rules()))?;
+    }
+    let mut ids = to.reborrow().init_ids(budget::list("auto-increment columns", step.ids.len())?);
+    for (at, rule) in (0..).zip(&step.ids) {
+        let rule = match rule {
+            IdRule::Always => SentRule::Always,
+            IdRule::IfNull => SentRule::IfNull,
+            IdRule::IfNullOrZero => SentRule::IfNullOrZero,
+        };
+        ids.set(at, rule);
     }
     match step.kind {
         WriteKind::Insert => to.set_insert(()),
@@ -75,6 +85,7 @@ pub fn decode_write(bytes: &[u8]) -> Result<LeafOperator, CodecError> {
         affects_once: from.get_affects_once(),
         counts_unchanged: from.get_counts_unchanged(),
         bulk: from.get_bulk(),
+        returned: from.get_returned()?.iter().collect(),
     })
 }
 
@@ -96,7 +107,14 @@ fn decode_step(from: write_step::Reader<'_>) -> Result<WriteStep, CodecError> {
     let rules = from.has_rules().then(|| decode_rules(from.get_rules()?)).transpose()?;
     let assignment_rules = from.has_assignment_rules().then(|| decode_rules(from.get_assignment_rules()?)).transpose()?;
     let assignments = from.has_assignments().then(|| decode(from.get_assignments()?)).transpose()?;
-    Ok(WriteStep { kind, rules, assignments: assignments.map(|query| (query, assignment_rules)) })
+    let ids = from.get_ids()?.iter().map(|rule| match rule {
+        Ok(SentRule::Always) => Ok(IdRule::Always),
+        Ok(SentRule::IfNull) => Ok(IdRule::IfNull),
+        Ok(SentRule::IfNullOrZero) => Ok(IdRule::IfNullOrZero),
+        Err(unknown) => Err(newer("auto-increment rule", unknown)),
+    });
+    let ids = ids.collect::<Result<_, _>>()?;
+    Ok(WriteStep { kind, rules, ids, assignments: assignments.map(|query| (query, assignment_rules)) })
 }
 
 fn decode_rules(from: row_rules::Reader<'_>) -> Result<RowRules, CodecError> {
@@ -118,9 +136,10 @@ mod tests {
         let rules = Some(RowRules { omitted: vec![1], program: program.clone(), conditions: vec!["a > 0".into()] });
         let upsert = WriteKind::Upsert(OnConflict { action: ConflictAction::UpdateOnce, key: Some(0) });
         let plain = [WriteKind::Insert, WriteKind::Delete, WriteKind::Update { joined: true, keeps_keys: false }];
-        let mut steps = Vec::from(plain.map(|kind| WriteStep { kind, rules: None, assignments: None }));
-        steps.push(WriteStep { kind: upsert, rules: rules.clone(), assignments: Some((program, rules)) });
-        let operator = LeafOperator { steps, affects_once: true, ..LeafOperator::default() };
+        let mut steps = Vec::from(plain.map(|kind| WriteStep { kind, rules: None, assignments: None, ids: vec![] }));
+        let ids = vec![IdRule::Always, IdRule::IfNull, IdRule::IfNullOrZero];
+        steps.push(WriteStep { kind: upsert, rules: rules.clone(), assignments: Some((program, rules)), ids });
+        let operator = LeafOperator { steps, affects_once: true, returned: vec![2], ..LeafOperator::default() };
         let bytes = encode_write(&operator).unwrap();
         assert_eq!(decode_write(&bytes).unwrap(), operator);
         for at in 0..bytes.len() {

@@ -32,6 +32,8 @@ pub struct LeafOperator {
     pub counts_unchanged: bool,
     /// Inserted rows may go straight to segments.
     pub bulk: bool,
+    /// The columns that RETURNING reads, of the deleted rows if all steps delete, and otherwise of the new ones.
+    pub returned: Vec<u32>,
 }
 
 /// What happens to the rows of one input.
@@ -43,6 +45,33 @@ pub struct WriteStep {
     pub rules: Option<RowRules>,
     /// The SET list of an upsert, and the rules for its results.
     pub assignments: Option<(Query, Option<RowRules>)>,
+    /// For an insert or upsert, the rule of each auto-increment column.
+    pub ids: Vec<IdRule>,
+}
+
+/// When an auto-increment column gets a generated value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IdRule {
+    /// The statement omits the column.
+    Always,
+    /// In place of NULL.
+    IfNull,
+    /// In place of NULL or 0.
+    IfNullOrZero,
+}
+
+impl LeafOperator {
+    /// Whether it inserts into auto-increment columns.
+    #[must_use]
+    pub fn needs_ids(&self) -> bool {
+        self.steps.iter().any(|step| !step.ids.is_empty())
+    }
+
+    /// Whether it writes no new rows.
+    #[must_use]
+    pub fn only_deletes(&self) -> bool {
+        self.steps.iter().all(|step| step.kind == WriteKind::Delete)
+    }
 }
 
 /// The computed defaults, generated columns and CHECK constraints of a table.
@@ -57,11 +86,12 @@ pub struct RowRules {
 }
 
 /// The input of a write operator on the leaves: a query whose root is a gather. `None` if the coordinator computes or orders the rows.
+/// `ignores_order` drops a final sort.
 #[must_use]
-pub fn leaf_input(query: &Query, kind: &WriteKind) -> Option<Query> {
+pub fn leaf_input(query: &Query, ignores_order: bool) -> Option<Query> {
     let (gather, fragment) = match &query.root.node {
         Node::Exchange { input, kind: ExchangeKind::Gather } => (&query.root, &**input),
-        Node::Sort { input, keys, fetch: None, skip: 0 } if matches!(kind, WriteKind::Update { joined: true, .. }) => {
+        Node::Sort { input, keys, fetch: None, skip: 0 } if ignores_order => {
             (&**input, *sorted_below(input, keys)?.inputs().first()?)
         }
         _ => return None,

@@ -30,7 +30,7 @@ impl Load<'_> {
         let files = Files::for_load(self.paths.clone(), &self.options, self.target()?, self.zone);
         let files = FileTables::of_load(INPUT, files, options, &session.file_access()?);
         let session = &Session { files: files.shared_by(&*session.store, &self.options.cancel), ..session.clone() };
-        let Some(write) = LeafWrite::insert(session, def, &scan(def), &[], None) else { return Ok(None) };
+        let Some(write) = LeafWrite::insert(session, def, &scan(def), None, None) else { return Ok(None) };
         match insert_on_leaves(session, def, write, &[], cancel) {
             Err(error) if is_data_error(&error) => {
                 tracing::info!(%error, "leaves could not load the files: reading them on the coordinator");
