@@ -50,13 +50,13 @@ impl Sink for FileRows<'_> {
 }
 
 /// An error of rows of a file. Errors of a cluster name the file themselves: it may be an earlier one.
-fn in_file(error: Error, file: &Path) -> Error {
+pub(crate) fn in_file(error: Error, file: &Path) -> Error {
     match error {
         Error::Node(failure) if failure.kind == FailureKind::User => Error::Known(failure.cause, failure.message),
         error if error.kind() == FailureKind::DuplicateKey => {
             Error::Node(Failure::new(FailureKind::DuplicateKey, format!("{}: {error}", file.display())))
         }
-        error if error.is_conflict() => error,
+        error if error.is_conflict() || error.is_lost_node() => error,
         error => Error::Known(error.cause(), format!("{}: {error}", file.display())),
     }
 }

@@ -20,14 +20,14 @@ use stoa_plan::Query;
 use stoa_sql::{Copy, CopyFrom, FileOptions, FileTable, QueryText, Statement, Zone};
 
 use super::consumer::Out;
-use super::load::PendingRows;
+use super::load::{PendingRows, insert_named};
 use super::rules::Rules;
 use super::upsert::OnKey;
 use super::write::Target;
 use super::{Outcome, Session, View, change, text_table};
 use crate::file_access::FileAccess;
 use crate::file_tables::{FileTables, WithFiles, file_options};
-use crate::{Error, FileRows, GivenTable, Result, Rows, Transaction, count, file_table, with_folders};
+use crate::{Error, FileRows, GivenTable, Result, Rows, Transaction, conform, count, file_table, with_folders};
 
 /// Opens a file that the client of a session has, by its name.
 pub type ClientFiles = Arc<dyn Fn(&str) -> std::io::Result<Box<dyn Read + Send>> + Send + Sync>;
@@ -242,18 +242,25 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
         change::within(session, &def.name, cancel, &|transaction| {
             change::check_same(transaction, &def)?;
             let (rules, on_key) = (rules.as_ref(), on_key.as_ref());
-            let mut rows = Within { transaction, def: &def, rules, on_key, session, cancel, rows: 0 };
+            let mut rows = Within { transaction, def: &def, rules, on_key, session, cancel, rows: 0, names: RowNames::default() };
             let rejected = match &received {
-                Some(received) => received.replay(&mut |batch| rows.push(batch)).map(|()| left_out.clone())?,
+                Some(received) => received.replay(&mut |batch, names| rows.write(batch, names)).map(|()| left_out.clone())?,
                 None => load.run(&mut rows)?,
             };
             Ok((rows.rows, rejected))
         })?
     } else {
-        let rows = if copy.local { session.load_stream(&def.name, cancel) } else { session.load(&def.name) }?;
-        let mut rows = Watched { rows, cancel };
-        let rejected = load.run(&mut rows)?;
-        (rows.rows.finish()?, rejected)
+        // A client's file or a pipe can be read only once.
+        let is_repeatable = of_client.is_none() && load.paths.iter().all(|path| path.is_file() || !path.exists());
+        let attempt = || -> Result<_> {
+            let rows = if copy.local { session.load_stream(&def.name, cancel) } else { session.load(&def.name) }?;
+            rows.table().check_revision(def.revision())?;
+            let mut rows = Watched { rows, cancel };
+            let rejected = load.run(&mut rows)?;
+            Ok((rows.rows.finish()?, rejected))
+        };
+        session
+            .rewriting(cancel, || attempt().map_err(|e| if is_repeatable && e.is_lost_node() { e.after_delivery() } else { e }))?
     };
     session.set_changed_rows(rows);
     let loaded = format!("{} loaded into {}", count(rows, "row"), def.name);
@@ -364,6 +371,8 @@ struct Within<'a> {
     session: &'a Session,
     cancel: &'a CancelToken,
     rows: u64,
+    /// Of the next batch.
+    names: RowNames,
 }
 
 impl Rows for Within<'_> {
@@ -371,28 +380,37 @@ impl Rows for Within<'_> {
         self.def
     }
 
-    fn number_rows(&mut self, _: &str, _: &'static str, _: u64) {}
+    fn number_rows(&mut self, _: &str, unit: &'static str, first: u64) {
+        self.names = RowNames { unit, first };
+    }
 
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.cancel.check()?;
-        if batch.num_rows() == 0 {
-            return Ok(());
-        }
-        let kept = self.rules.map(|rules| rules.keep(self.session, batch, RowNames::default(), self.cancel)).transpose()?;
-        let rows = kept.as_ref().unwrap_or(batch);
-        self.rows += match self.on_key {
-            None => self.transaction.insert(&self.def.name, rows)?,
-            Some(on_key) => {
-                let target = Target { transaction: &mut *self.transaction, def: self.def };
-                let ctx = self.session.store.write_context(self.cancel);
-                let written = on_key.run(self.session, target, &ctx, &mut std::iter::once(Ok(rows.clone())), &mut |_| Ok(()))?;
-                written.added + written.changed
-            }
-        };
-        Ok(())
+        self.write(batch, self.names)
     }
 
     fn finish(self: Box<Self>) -> Result<u64> {
         Ok(self.rows)
+    }
+}
+
+impl Within<'_> {
+    fn write(&mut self, batch: &RecordBatch, names: RowNames) -> Result<()> {
+        self.cancel.check()?;
+        if batch.num_rows() == 0 {
+            return Ok(());
+        }
+        let kept = self.rules.map(|rules| rules.keep(self.session, batch, names, self.cancel)).transpose()?;
+        let rows = kept.as_ref().unwrap_or(batch);
+        self.rows += match self.on_key {
+            None => insert_named(self.transaction, self.def, rows, names)?,
+            Some(on_key) => {
+                let rows = conform(self.def, rows, names)?;
+                let target = Target { transaction: &mut *self.transaction, def: self.def };
+                let ctx = self.session.store.write_context(self.cancel);
+                let written = on_key.run(self.session, target, &ctx, &mut std::iter::once(Ok(rows)), &mut |_| Ok(()))?;
+                written.added + written.changed
+            }
+        };
+        Ok(())
     }
 }

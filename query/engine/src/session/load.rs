@@ -2,13 +2,14 @@
 
 use std::borrow::Cow;
 use std::cell::RefCell;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::{ColumnDef, RowNames, TableDef};
-use stoa_error::Cause;
+use stoa_error::{Cause, FailureKind};
 use stoa_exec::{CancelToken, KeptRows, Progress};
 use stoa_plan::write::DistributedWrite;
 
@@ -16,7 +17,8 @@ use super::kinds::{Operation, or_view};
 use super::rules::Rules;
 use super::timeouts::Busy;
 use super::{Session, Workload, change};
-use crate::{Error, FileTables, Result, Rows, conform};
+use crate::files::in_file;
+use crate::{Error, FileTables, Result, Rows, Transaction, conform};
 
 /// Bytes of a load that wait in memory for its transaction; the rest is spilled.
 const PENDING_BYTES: usize = 16 << 20;
@@ -107,24 +109,63 @@ pub(super) struct PendingRows {
     rows: RefCell<KeptRows>,
     rules: Option<Rules>,
     names: RowNames,
+    count: u64,
+    /// Wherever the numbering restarts: the position of the row, its file and its name.
+    origins: Vec<(u64, String, RowNames)>,
+}
+
+/// Inserts rows of a load, which errors name by their place in the input.
+pub(super) fn insert_named(
+    transaction: &mut dyn Transaction,
+    def: &TableDef,
+    rows: &RecordBatch,
+    names: RowNames,
+) -> Result<u64> {
+    let number = |row: u64| u32::try_from(names.first.saturating_add(row)).unwrap_or(u32::MAX);
+    let numbers = Vec::from_iter((0..rows.num_rows() as u64).map(number));
+    transaction.insert_numbered(&def.name, &conform(def, rows, names)?, &numbers).map_err(|error| {
+        if error.kind() != FailureKind::DuplicateKey || names.unit == RowNames::ROWS {
+            return error;
+        }
+        // Partitions receive the numbers without their unit.
+        let mut failure = error.into_failure();
+        failure.message = failure.message.replacen("', row ", &format!("', {} ", names.unit), 1);
+        failure.into()
+    })
 }
 
 impl PendingRows {
     pub fn new(session: &Session, def: Arc<TableDef>) -> PendingRows {
         let rows = RefCell::new(KeptRows::new(PENDING_BYTES, session.store.temporary_space()));
         let _busy = Busy::new(Cow::Owned(session.clone()));
-        PendingRows { _busy, session: session.clone(), rules: Rules::of(&def), def, rows, names: RowNames::default() }
+        PendingRows {
+            _busy,
+            session: session.clone(),
+            rules: Rules::of(&def),
+            def,
+            rows,
+            names: RowNames::default(),
+            count: 0,
+            origins: vec![(0, String::new(), RowNames::default())],
+        }
     }
 
     /// Hands on all rows and keeps them, since a statement restarts after a lock wait.
-    pub fn replay(&self, take: &mut dyn FnMut(&RecordBatch) -> Result<()>) -> Result<()> {
+    pub fn replay(&self, take: &mut dyn FnMut(&RecordBatch, RowNames) -> Result<()>) -> Result<()> {
         let mut rows = self.rows.replace(KeptRows::new(PENDING_BYTES, self.session.store.temporary_space()));
-        let mut taken = Ok(());
+        let (mut taken, mut position) = (Ok(()), 0);
         while let Some(batch) = rows.pop()? {
             let names = self.def.columns.iter().map(|column| &column.name);
             let batch = RecordBatch::try_from_iter(names.zip(batch.columns)).map_err(stoa_exec::Error::from)?;
             self.rows.borrow_mut().push(&batch)?;
-            taken = taken.and_then(|()| take(&batch));
+            let (start, file, names) = &self.origins[self.origins.partition_point(|(start, ..)| *start <= position) - 1];
+            let names = RowNames { first: names.first.saturating_add(position - start), ..*names };
+            let located = |error: Error| match error.kind() {
+                FailureKind::DuplicateKey if !file.is_empty() => in_file(error, Path::new(file)),
+                _ => error,
+            };
+            taken = taken.and_then(|()| take(&batch, names).map_err(located));
+            position += batch.num_rows() as u64;
         }
         taken
     }
@@ -134,9 +175,9 @@ impl PendingRows {
         change::within(&self.session, &self.def.name, cancel, &|transaction| {
             change::check_same(transaction, &self.def)?;
             let mut inserted = 0;
-            self.replay(&mut |batch| {
+            self.replay(&mut |batch, names| {
                 cancel.check()?;
-                transaction.insert(&self.def.name, batch).map(|rows| inserted += rows)
+                insert_named(transaction, &self.def, batch, names).map(|rows| inserted += rows)
             })?;
             Ok(inserted)
         })
@@ -148,8 +189,11 @@ impl Rows for PendingRows {
         &self.def
     }
 
-    fn number_rows(&mut self, _file: &str, unit: &'static str, first: u64) {
-        self.names = RowNames { unit, first };
+    fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
+        if (unit, first) != (self.names.unit, self.names.first) || self.origins.last().is_some_and(|(_, last, _)| last != file) {
+            self.names = RowNames { unit, first };
+            self.origins.push((self.count, file.to_owned(), self.names));
+        }
     }
 
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
@@ -160,6 +204,7 @@ impl Rows for PendingRows {
             self.rules.as_ref().map(|rules| rules.keep(&self.session, batch, self.names, &CancelToken::default())).transpose()?;
         self.rows.get_mut().push(&conform(&self.def, kept.as_ref().unwrap_or(batch), self.names)?)?;
         self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
+        self.count += batch.num_rows() as u64;
         Ok(())
     }
 
@@ -188,6 +233,7 @@ impl Rows for RestartableRows {
 
     fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
         self.rows.number_rows(file, unit, first);
+        self.copy.iter_mut().for_each(|copy| copy.number_rows(file, unit, first));
     }
 
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
