@@ -273,7 +273,14 @@ fn a_value_that_only_the_table_refuses_is_named_by_its_line() {
     let root = tempfile::tempdir().unwrap();
     let cluster = with_marked_files(root.path(), "id,kind\n1,a\n2,c\n");
     run(&cluster, "CREATE TABLE t (id INT, kind ENUM('a', 'b'))").unwrap();
-    let error = run(&cluster, "COPY t FROM '*/a.csv'").unwrap_err();
-    assert!(error.contains("a.csv") && error.contains("column 'kind', line 3"), "{error}");
+    run(&cluster, "CREATE TABLE keyed (id INT PRIMARY KEY, kind TEXT); INSERT INTO keyed VALUES (2, '')").unwrap();
+    for (load, place) in [
+        ("COPY t FROM '*/a.csv'", "column 'kind', line 3"),
+        ("BEGIN; COPY t FROM '*/a.csv'", "column 'kind', line 3"),
+        ("COPY keyed FROM '*/a.csv'", "line 3: duplicate key"),
+    ] {
+        let error = run(&cluster, load).unwrap_err();
+        assert!(error.contains("a.csv") && error.contains(place), "{load}: {error}");
+    }
     assert_eq!(run(&cluster, "SELECT count(*) FROM t").unwrap(), ["0"]);
 }

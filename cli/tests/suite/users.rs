@@ -175,6 +175,16 @@ fn privileges_are_granted_and_revoked_one_by_one() {
     users.ok("boss", "GRANT CREATE, DROP ON stoa.* TO ada");
     users.ok_soon("ada", "CREATE TABLE made (a BIGINT)");
     users.ok("ada", "CREATE VIEW seen AS SELECT a FROM made; DROP VIEW seen; DROP TABLE made");
+    // CREATE TABLE AS needs CREATE in the target's database, and SELECT in the source's.
+    let copy = "CREATE TABLE far.copied AS SELECT a FROM s";
+    users.ok("boss", "CREATE DATABASE far PARTITIONS 1");
+    users.fails("ada", copy, "may not use CREATE on far.");
+    users.ok("boss", "GRANT CREATE, SELECT ON far.* TO ada");
+    users.ok_soon("ada", "CREATE TABLE far.s (a BIGINT)");
+    users.fails("ada", copy, "may not use SELECT on stoa.s");
+    users.ok("boss", "GRANT SELECT ON stoa.* TO ada");
+    users.ok_soon("ada", copy);
+    users.fails("ada", "CREATE OR REPLACE TABLE far.copied AS SELECT a FROM s", "may not use DROP on far.");
     users.fails("ada", "CREATE DATABASE d", "may not use CREATE on d.*");
     users.ok("boss", "GRANT CREATE ON *.* TO ada");
     users.ok_soon("ada", "CREATE DATABASE d PARTITIONS 1");
