@@ -179,6 +179,13 @@ impl FedCopies {
         self.copies.values().map(|copy| copy.acknowledged).min().unwrap_or(u64::MAX)
     }
 
+    /// Whether orders name exactly the current copies and all are in sync, so that [`FedCopies::keep`] would change nothing.
+    pub(super) fn is_settled(&self, in_sync: &[String], feed: &[String]) -> bool {
+        feed.is_empty()
+            && in_sync.iter().all(|address| self.is_in_sync(address))
+            && self.copies.iter().all(|(address, copy)| !copy.leaving && in_sync.contains(address))
+    }
+
     /// Keeps to orders that were made when the report of the number `processed` had been dealt with; the copies that are new.
     pub fn keep(&mut self, in_sync: &[String], feed: &[String], processed: u64) -> Vec<String> {
         let new: Vec<String> = in_sync.iter().chain(feed).filter(|address| !self.has(address)).cloned().collect();
@@ -262,6 +269,21 @@ mod tests {
     fn reported(copies: &mut FedCopies) -> (FedState, String, (u64, u64)) {
         let FedReport { state, failure, copied, .. } = copies.report(1).remove(0);
         (state, failure, copied)
+    }
+
+    #[test]
+    fn only_copies_in_sync_under_the_same_orders_are_settled() {
+        let (mut copies, both) = (FedCopies::new(9), ["a".to_owned(), "b".to_owned()]);
+        copies.keep(&both, &[], 0);
+        for address in &both {
+            assert!(!copies.is_settled(&both, &[]));
+            copies.acknowledge(address, 9);
+        }
+        assert!(copies.is_settled(&both, &[]));
+        assert!(!copies.is_settled(&both[..1], &[]) && !copies.is_settled(&both, &["c".into()]));
+        copies.report(1);
+        copies.keep(&both[..1], &[], 0);
+        assert!(copies.counts("b") && !copies.is_settled(&both, &[]) && !copies.is_settled(&both[..1], &[]));
     }
 
     #[test]

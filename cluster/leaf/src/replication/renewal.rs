@@ -79,7 +79,9 @@ impl ReplicaSender {
             let sent = uptime();
             // Log shipping reports a leaf that does not answer.
             let granted = self.peers.leaf(address).and_then(|leaf| leaf.renew_leases(requests)).unwrap_or_default();
-            masters.iter().zip(granted).filter(|(_, granted)| *granted).for_each(|(master, _)| master.granted(address, sent));
+            for (index, master) in masters.iter().enumerate() {
+                if granted.get(index) == Some(&true) { master.granted(address, sent) } else { master.refused() }
+            }
             std::thread::park_timeout((sent + PERIOD).saturating_sub(uptime()));
         }
     }

@@ -55,6 +55,8 @@ struct State {
     /// Each copy's thread, by address.
     threads: BTreeMap<String, u64>,
     last_thread: u64,
+    /// Counts the requests to probe idle copies early.
+    probes: u64,
     /// Why this copy is not the master any more.
     over: Option<String>,
     lineage: Lineage,
@@ -68,8 +70,17 @@ impl Shipping {
     /// For the master of a term whose log ends with a record.
     pub fn new(target: Target, head: u64, lineage: Lineage) -> Arc<Shipping> {
         let (log, copies) = (Weak::new(), FedCopies::new(head));
-        let state =
-            State { log, copies, threads: BTreeMap::new(), last_thread: 0, over: None, lineage, behind: None, failure: None };
+        let state = State {
+            log,
+            copies,
+            threads: BTreeMap::new(),
+            last_thread: 0,
+            probes: 0,
+            over: None,
+            lineage,
+            behind: None,
+            failure: None,
+        };
         let holder = RandomState::new().hash_one(head).max(1);
         Arc::new(Shipping { target, state: Mutex::new(state), changed: Condvar::new(), holder })
     }
@@ -130,6 +141,12 @@ impl Shipping {
         }
     }
 
+    /// A copy has refused the lease or has not answered. A probe finds out why.
+    pub fn refused(&self) {
+        self.state.lock().probes += 1;
+        self.changed.notify_all();
+    }
+
     /// The more complete copy for which this master stepped down.
     pub fn behind(&self) -> Option<String> {
         self.state.lock().behind.clone()
@@ -183,6 +200,10 @@ impl Shipping {
     /// Keeps to orders that were made when this leaf's report of the number `processed` had been dealt with.
     pub fn keep(self: &Arc<Self>, in_sync: &[String], feed: &[String], processed: u64) {
         let mut state = self.state.lock();
+        if state.copies.is_settled(in_sync, feed) {
+            return;
+        }
+        state.probes += 1;
         for address in state.copies.keep(in_sync, feed, processed) {
             state.last_thread += 1;
             let thread = state.last_thread;
@@ -252,14 +273,6 @@ impl Shipping {
             update(&mut state.copies);
         }
         self.changed.notify_all();
-    }
-
-    /// Waits until there is more than a record.
-    fn wait_for_more(&self, lsn: u64) {
-        let mut state = self.state.lock();
-        if state.over.is_none() && state.copies.head() <= lsn {
-            self.changed.wait_for(&mut state, IDLE);
-        }
     }
 }
 
@@ -337,15 +350,19 @@ impl Session<'_> {
         sender.keep_lease(self.address, self.shipping)?;
         self.paced = if position.lsn == 0 { self.log.position().lsn } else { 0 };
         let mut at = if known { position.lsn } else { self.replace_copy(copy)? };
+        let mut probed = None;
         while self.shipping.wants(self.address, self.thread) {
             match unless_damaged(self.log.records_after(at, BATCH))? {
-                None => at = self.replace_copy(copy)?,
+                None => (at, probed) = (self.replace_copy(copy)?, None),
                 Some(records) if records.is_empty() => {
-                    // Also finds out whether it is still there.
+                    if probed.is_some_and(|probes| !self.wait_until_probe(at, probes)) {
+                        continue;
+                    }
+                    probed = Some(self.shipping.state.lock().probes);
+                    // An empty write tells the copy that it has caught up, and finds out whether it is still there.
                     at = self.stands(copy.write(vec![])?, at)?;
                     self.shipping.update(self.address, self.thread, |copies| copies.acknowledge(self.address, at));
                     self.fed = true;
-                    self.shipping.wait_for_more(at);
                 }
                 Some(records) => {
                     at = self.send(copy, &records)?;
@@ -355,6 +372,15 @@ impl Session<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Waits until the next probe is due. Returns false earlier if there are records after `lsn` or the session is over.
+    fn wait_until_probe(&self, lsn: u64, probes: u64) -> bool {
+        let is_idle = |state: &State| state.wants(self.address, self.thread) && state.copies.head() <= lsn;
+        let mut state = self.shipping.state.lock();
+        // The acknowledgements of other copies also wake this thread.
+        self.shipping.changed.wait_while_for(&mut state, |state| is_idle(state) && state.probes == probes, IDLE);
+        is_idle(&state)
     }
 
     fn stands(&self, position: Position, expected: u64) -> Result<u64> {
