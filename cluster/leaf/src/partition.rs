@@ -14,7 +14,7 @@ use stoa_rpc::replication::{CopyOrder, CopyReport, CopyRole, Position, RoleOrder
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::orphans::Orphans;
-use crate::replication::{Election, Lineage, Promises, ReplicaSender, Shipping, Verdict, report_behind, sent, uptime};
+use crate::replication::{Election, Lineage, Promises, ReplicaSender, Shipping, report_behind, sent, uptime};
 use promotion::Grants;
 pub(crate) use promotion::read_lineage;
 
@@ -180,10 +180,8 @@ impl Partition {
             }
             Role::Replica | Role::None { given_up: true } => Ok(None),
             Role::Candidate(election) => {
-                let Verdict::Wait(other) = election.verdict(uptime()) else { return Err(self.elsewhere()) };
-                let what = format!("{} is waiting for leaf {other}, which may have a more complete copy", self.name());
-                let way_out = "start that leaf, or use REMOVE LEAF with FORCE if it is permanently lost";
-                Err(Failure::new(FailureKind::Retryable, format!("{what}: {way_out}")))
+                let why = election.explain_wait(uptime()).ok_or_else(|| self.elsewhere())?;
+                Err(Failure::new(FailureKind::Retryable, format!("{} {why}", self.name())))
             }
             _ => Err(self.elsewhere()),
         }

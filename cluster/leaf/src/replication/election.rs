@@ -215,6 +215,17 @@ impl Election {
         }
     }
 
+    /// Why the term has not begun, as a predicate about the partition. Only the comparison with an in-sync copy can need an operator.
+    pub(crate) fn explain_wait(&self, now: Duration) -> Option<String> {
+        let Verdict::Wait(other) = self.verdict(now) else { return None };
+        let hint = if self.own.is_some() && self.in_sync.contains(&other) {
+            "start that leaf, or use REMOVE LEAF with FORCE if it is permanently lost"
+        } else {
+            "try again"
+        };
+        Some(format!("is waiting for leaf {other}, which may have a more complete copy: {hint}"))
+    }
+
     /// The `failure` and the `fed` of the copy's report, in which its role is master.
     #[must_use]
     pub fn report(&self, now: Duration) -> (String, Vec<FedReport>) {
@@ -253,6 +264,7 @@ mod tests {
             let mut election = Election::new(Some(at(2, 10)), Duration::ZERO);
             assert_eq!(election.keep(&["b".into()], &[]), ["b"]);
             assert_eq!(election.verdict(PATIENCE), Verdict::Wait("b".into()));
+            assert!(election.explain_wait(PATIENCE).unwrap().contains("FORCE"));
             election.answer("b", other);
             assert_eq!(election.verdict(PATIENCE), *verdict);
         }
@@ -266,6 +278,7 @@ mod tests {
         election.keep(&others[1..], &[]);
         election.fetched("replica", false, Duration::ZERO);
         assert_eq!(election.verdict(PATIENCE), Verdict::Wait("replica".into()));
+        assert!(election.explain_wait(PATIENCE).unwrap().ends_with("try again"));
         election.fetched("replica", false, PATIENCE);
         assert_eq!(election.verdict(PATIENCE), Verdict::Lead { forks: false });
     }
