@@ -161,8 +161,8 @@ impl PeerService for Coordinator {
     }
 
     fn decide_with_warnings(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<(Decided, Vec<String>)> {
-        // A fenced leader is about to be replaced.
-        if !self.membership.consensus().map_err(Error::into_failure)?.is_leader() || self.shared.admin.wait_for_clock().is_err() {
+        // A leader that is fenced or has lost its disk is about to be replaced, so the caller must retry.
+        if !self.shared.admin.leads() || self.shared.admin.wait_for_clock().is_err() {
             return Ok((Decided::NotLeader, vec![]));
         }
         let store = Cluster::named(&statement.database, &statement.user, &self.shared);

@@ -5,6 +5,8 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use stoa_client::{Cancelled, Client, Login, Options, Security};
+use stoa_rpc::peer::{Decided, ForLeader};
+use stoa_rpc::{Io, PeerPool};
 
 use crate::binary::stoa;
 use crate::nodes::{Cluster, Node, text};
@@ -89,6 +91,10 @@ fn any_coordinator_serves_and_a_minority_may_go() {
     assert!(started.status.success(), "{}", text(&started));
     leader(&cluster, &address[2]);
     fails(&cluster, &address[1], "SELECT 1", "has not joined a cluster yet");
+    // Followers that still take it for the leader get the reply after which they retry.
+    let peers = PeerPool::new(Io::start("test-io").unwrap(), Security::new(cluster.secret()));
+    let forwarded = ForLeader { user: "root".into(), database: "stoa".into(), sql: "DROP TABLE u".into() };
+    assert_eq!(peers.peer(&address[1]).unwrap().decide(&forwarded, &Cancelled::default()), Ok(Decided::NotLeader));
     ok(&cluster, &address[2], &format!("ADD AGGREGATOR '{}'", address[1]));
     fails(&cluster, &address[2], &format!("ADD COORDINATOR '{}'", address[1]), "already exists");
     assert_eq!(ok(&cluster, &address[1], "SELECT sum(b) AS s FROM u"), "s\n9\n");
