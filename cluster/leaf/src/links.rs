@@ -70,7 +70,7 @@ impl Links {
     }
 }
 
-/// Each probe has a thread, because connecting over a silent link blocks. Returns whether it started.
+/// Each probe runs on a thread of the pool, because connecting over a silent link blocks. Returns whether it started.
 fn start_probe(pool: Arc<LeafPool>, address: String, link: Arc<Mutex<Link>>) -> bool {
     let probe = move || {
         let reply = pool.leaf(&address).and_then(|leaf| leaf.exchange_clocks(0)());
@@ -83,5 +83,5 @@ fn start_probe(pool: Arc<LeafPool>, address: String, link: Arc<Mutex<Link>>) -> 
             }
         }
     };
-    std::thread::Builder::new().name("stoa-link".to_owned()).spawn(probe).is_ok()
+    stoa_rpc::parallel::detach(probe)
 }

@@ -53,10 +53,13 @@ pub struct Jobs(Arc<Latch>);
 impl Jobs {
     /// Starts a job. It runs on the calling thread if no other can be started.
     pub fn spawn(&self, run: impl FnOnce() + Send + 'static) {
-        let idle = IDLE.lock().pop();
-        let Some(mailbox) = idle.or_else(start_thread) else { return run() };
+        let Some(mailbox) = take_thread() else { return run() };
+        self.assign(&mailbox, Box::new(run));
+    }
+
+    fn assign(&self, mailbox: &Mailbox, run: Box<dyn FnOnce() + Send>) {
         *self.0.running.lock() += 1;
-        *mailbox.job.lock() = Some(Job { run: Box::new(run), latch: self.0.clone() });
+        *mailbox.job.lock() = Some(Job { run, latch: self.0.clone() });
         mailbox.filled.notify_one();
     }
 
@@ -74,6 +77,18 @@ impl Drop for Scope {
         let Jobs(latch) = &self.0;
         latch.finished.wait_while(&mut latch.running.lock(), |running| *running > 0);
     }
+}
+
+/// Starts a job that must not block the caller. Returns false if there is no thread for it.
+pub fn detach(run: impl FnOnce() + Send + 'static) -> bool {
+    let Some(mailbox) = take_thread() else { return false };
+    Jobs::default().assign(&mailbox, Box::new(run));
+    true
+}
+
+fn take_thread() -> Option<Arc<Mailbox>> {
+    let idle = IDLE.lock().pop();
+    idle.or_else(start_thread)
 }
 
 fn start_thread() -> Option<Arc<Mailbox>> {

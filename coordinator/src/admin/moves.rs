@@ -16,7 +16,6 @@ use stoa_rpc::leaf::LeafService;
 use stoa_rpc::replication::{CopyReport, Orders, Report};
 
 use super::joining::COPY_LIMIT;
-use super::probes::unasked;
 use super::steps::check_room;
 use super::{ClusterAdmin, invalid};
 use crate::cluster::Shared;
@@ -85,7 +84,7 @@ impl ClusterAdmin {
     }
 
     /// Has a job done for a database, and waits for it; how many steps it had.
-    fn run_job(&self, name: &str, job: Job, cancel: &CancelToken) -> Result<usize> {
+    pub(super) fn run_job(&self, name: &str, job: Job, cancel: &CancelToken) -> Result<usize> {
         let catalog = self.catalog();
         // It may have been split while the statement moved other databases.
         let name = &catalog.current_name(name);
@@ -280,14 +279,9 @@ impl ClusterAdmin {
         question: impl Fn(&dyn LeafService) -> stoa_rpc::Result<T> + Sync,
     ) -> Vec<(NodeId, Leaf, stoa_rpc::Result<T>)> {
         let catalog = self.catalog();
-        let ask = |leaf: &Leaf| self.leaves.leaf(&leaf.address).and_then(|leaf| question(&*leaf));
-        std::thread::scope(|scope| {
-            let ask = &ask;
-            let asked = catalog.leaves.iter().filter(|(_, leaf)| which(leaf));
-            let threads: Vec<_> = asked.map(|(id, leaf)| (id, leaf, scope.spawn(move || ask(leaf)))).collect();
-            let reply = |thread: std::thread::ScopedJoinHandle<'_, _>| thread.join().unwrap_or_else(|_| Err(unasked()));
-            threads.into_iter().map(|(id, leaf, thread)| (*id, leaf.clone(), reply(thread))).collect()
-        })
+        let asked: Vec<_> = catalog.leaves.iter().filter(|(_, leaf)| which(leaf)).collect();
+        let replies = stoa_rpc::parallel::map(&asked, asked.len(), |(_, leaf)| question(&*self.leaves.leaf(&leaf.address)?));
+        asked.into_iter().zip(replies).map(|((id, leaf), reply)| (*id, leaf.clone(), reply)).collect()
     }
 
     /// What leaves report, asked now.

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use stoa_catalog::{Leaf, LeafState, NodeId};
 use stoa_rpc::peer::PeerStatus;
 use stoa_rpc::replication::{Orders, Report};
-use stoa_rpc::{Failure, FailureKind};
 
 use super::ClusterAdmin;
 
@@ -121,11 +120,6 @@ impl ClusterAdmin {
     }
 }
 
-/// A leaf that was not asked to the end.
-pub(super) fn unasked() -> Failure {
-    Failure::new(FailureKind::Fatal, "it was not asked")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -148,6 +142,6 @@ mod tests {
         let ahead = reply.ahead.unwrap();
         assert!((3590.0..=3600.1).contains(&ahead), "{ahead}");
         assert_eq!(timed(|| Ok(0), |time| *time).unwrap().ahead, None);
-        assert!(timed(|| Err::<u64, _>(unasked()), |time| *time).is_err());
+        assert!(timed(|| Err::<u64, _>(stoa_rpc::Failure::cancelled()), |time| *time).is_err());
     }
 }

@@ -136,7 +136,7 @@ impl ClusterAdmin {
                 let (answers, answer) = mpsc::channel();
                 // Connecting to a node that hangs takes longer than the limit, so it has a thread. Without one there is no reply.
                 let ask = move || drop(answers.send(membership.peers().peer(&to).and_then(|peer| question(&*peer))));
-                let _ = std::thread::Builder::new().name("stoa-ask".to_owned()).spawn(ask);
+                stoa_rpc::parallel::detach(ask);
                 (address, answer)
             })
             .collect();
