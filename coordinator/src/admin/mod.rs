@@ -298,7 +298,10 @@ impl ClusterAdmin {
 impl ClusterAdmin {
     /// The database that a name in a statement refers to.
     pub(crate) fn resolve(&self, name: &str) -> Result<Arc<cluster::Database>> {
-        let catalog = self.catalog();
+        self.resolve_in(&self.catalog(), name)
+    }
+
+    fn resolve_in(&self, catalog: &Catalog, name: &str) -> Result<Arc<cluster::Database>> {
         let stored = &catalog.resolve(name).map_err(invalid)?.name;
         // A split may commit between the two lookups, and callers take an error for a missing table.
         self.database(stored).or_else(|_| self.database(&self.catalog().current_name(stored)))

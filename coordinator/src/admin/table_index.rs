@@ -113,3 +113,36 @@ impl ClusterAdmin {
         Ok(read(indexed))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use stoa_catalog::placement::PlacementKind;
+    use stoa_catalog::{Command, Job, SplitChange};
+    use stoa_exec::CancelToken;
+    use stoa_rpc::{Io, LeafPool, PeerPool, Security};
+
+    use super::*;
+    use crate::Membership;
+
+    #[test]
+    fn lookups_follow_a_split_that_commits_after_they_begin() {
+        let (folder, io) = (tempfile::tempdir().unwrap(), Io::start("test-io").unwrap());
+        let peers = Arc::new(PeerPool::new(io.clone(), Security::default()));
+        let membership = Arc::new(Membership::open(folder.path(), peers, stoa_consensus::Options::default()).unwrap());
+        // Only the catalog is used: nothing connects to these addresses.
+        membership.begin("coordinator.invalid:1").unwrap();
+        membership.bootstrap().unwrap();
+        let admin = ClusterAdmin::new(membership.clone(), Arc::new(LeafPool::new(io, Security::default())), Arc::default());
+        let apply = |command: Command| membership.consensus().unwrap().propose(&command).unwrap();
+        apply(Command::AddLeaf { address: "leaf.invalid:1".into(), group: None });
+        let placement = PlacementKind::LoadBalanced;
+        apply(Command::CreateDatabase { name: "d".into(), partitions: 2, redundancy: 1, placement, asynchronous: false });
+        let before = apply(Command::Split { database: "d".into(), change: SplitChange::Request });
+        assert_eq!(admin.resolve_in(&before, "d").unwrap().masters.len(), 2);
+        let change = SplitChange::Commit(before.plan_split(&before.databases["d"]).unwrap());
+        apply(Command::Split { database: "d".into(), change });
+        assert!(admin.database("d").is_err());
+        assert_eq!(admin.resolve_in(&before, "d").unwrap().masters.len(), 4);
+        assert_eq!(admin.run_job("d", Job::Rebalance, &CancelToken::default()).unwrap(), 0);
+    }
+}

@@ -1,6 +1,8 @@
 //! Tables of other databases than the session's: their names have the database before them, and their partitions are its own.
 
-use std::collections::{BTreeMap, HashMap};
+mod locations;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -8,10 +10,10 @@ use parking_lot::Mutex;
 use stoa_columnstore::TableDef;
 use stoa_engine::{Error, FileTables, Result, Rows, renamed};
 use stoa_exec::context::profile::Profile;
-use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, LeafBatches, Progress, QueryContext, ReadLeaves};
-use stoa_plan::names::{Reads, TableName, qualified, relative};
+use stoa_exec::{CancelToken, Fragment, Fragments, HowFar, LeafBatches, Progress, QueryContext, ReadLeaves};
+use stoa_plan::Query;
+use stoa_plan::names::{TableName, qualified, relative};
 use stoa_plan::write::DistributedWrite;
-use stoa_plan::{Query, SubplanKind};
 use stoa_rpc::session::StatementOutcome;
 
 use super::fragments::QueryOnLeaves;
@@ -121,8 +123,7 @@ impl Rows for SeenRows {
 pub(super) struct QueryOnDatabases<'a> {
     /// By the database, `None` for the session's.
     all: BTreeMap<Option<String>, QueryOnLeaves<'a>>,
-    /// On whose leaves the rows under a number are.
-    sent: Mutex<HashMap<u32, Option<String>>>,
+    sent: Mutex<locations::Locations>,
 }
 
 impl<'a> QueryOnDatabases<'a> {
@@ -185,32 +186,10 @@ impl<'a> QueryOnDatabases<'a> {
         Arc::new(move || all.iter().map(|one| one()).fold((0, 0), |sum, now| (sum.0 + now.0, sum.1 + now.1)))
     }
 
-    /// The database whose leaves run a fragment: that of its tables, or where the rows are that it received.
-    fn database(&self, fragment: &Fragment) -> stoa_exec::Result<Option<String>> {
-        let received = || {
-            let sent = self.sent.lock();
-            fragment.query.subplans.iter().find_map(|subplan| match subplan.kind {
-                SubplanKind::Received(number) => sent.get(&number).cloned(),
-                _ => None,
-            })
-        };
-        match Reads::of(&fragment.query.root) {
-            Reads::One(name) => Ok(name.map(str::to_owned)),
-            Reads::Nothing => Ok(received().unwrap_or_else(|| self.all.keys().next().cloned().flatten())),
-            Reads::Several => Err(stoa_exec::Error::Internal("a fragment reads tables of several databases".into())),
-        }
-    }
-
     /// The leaves of a fragment, and the fragment as they know its tables.
     fn located(&self, fragment: &Fragment) -> stoa_exec::Result<(&QueryOnLeaves<'a>, Fragment)> {
-        let database = self.database(fragment)?;
-        let numbers = match fragment.destination {
-            Destination::Caller | Destination::Client | Destination::Write { .. } => [None, None],
-            Destination::Leaves(number) | Destination::Stay(number) => [Some(number), None],
-            Destination::Shuffle { number, .. } | Destination::Addressed { number, .. } => [Some(number), None],
-            Destination::SkewedShuffle { number, kept_keys, .. } => [Some(number), kept_keys],
-        };
-        self.sent.lock().extend(numbers.into_iter().flatten().map(|number| (number, database.clone())));
+        let first = self.all.keys().next().and_then(Option::as_deref);
+        let database = self.sent.lock().locate(&fragment.query, &fragment.destination, first)?;
         let missing = || stoa_exec::Error::Internal("a fragment references a database that the query does not read".into());
         let leaves = self.all.get(&database).ok_or_else(missing)?;
         let mut fragment = fragment.clone();
