@@ -62,7 +62,13 @@ impl Clocks {
         self.samples.retain(|_, sample| now <= sample.sent + SAMPLE_LIFETIME);
         self.verdicts.retain(|node, _| self.samples.contains_key(node));
         let (samples, limit) = (&self.samples, self.max_offset.as_micros() as i128);
+        let latest = samples.values().map(|sample| sample.low).max().unwrap_or(0);
+        let earliest = samples.values().map(|sample| sample.high).min().unwrap_or(0);
         let opponents = |own: &Sample, limit: i128, since: Duration| {
+            // A clock that agrees with both extremes agrees with all, so a healthy cluster takes linear time.
+            if (latest - own.high).max(own.low - earliest) <= limit {
+                return 0;
+            }
             samples.values().filter(|other| other.sent >= since && own.offset_from(other).abs() > limit).count()
         };
         let supporters = |own: &Sample| samples.len() - opponents(own, limit, Duration::ZERO);
