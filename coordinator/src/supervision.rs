@@ -8,6 +8,7 @@
 
 mod catalog_copies;
 mod jobs;
+mod orders;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -16,17 +17,17 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use stoa_catalog::decisions::{self, Contact, LeafTimeouts, Line, MAX_CLOCK_OFFSET, is_gone};
-use stoa_catalog::{Catalog, Command, FeatureLevel, LeafState, NodeId, Partition};
+use stoa_catalog::{Catalog, Command, LeafState, NodeId, Partition};
 use stoa_engine::{Error, Result};
 use stoa_rpc::LeafPool;
 use stoa_rpc::identity::is_refusal;
-use stoa_rpc::replication::{Orders, Report};
+use stoa_rpc::replication::{OrderSender, Orders, Report};
 
 use crate::admin::ClusterAdmin;
 use crate::admin::fencing::{Monitor, SAMPLE_PERIOD, watch_clocks};
 use crate::admin::stale_reference::EXCLUSION_DELAY;
 use crate::cluster::Shared;
-use crate::verification::{DropChecks, repair_peers};
+use crate::verification::DropChecks;
 use catalog_copies::{CatalogSender, UpdateCache};
 
 /// How often a leaf is asked.
@@ -86,25 +87,9 @@ impl Known {
 }
 
 impl Supervision {
-    /// What a leaf is to have.
-    pub(crate) fn orders(&self, admin: &ClusterAdmin, leaf: NodeId) -> Arc<Orders> {
-        // Before the catalog is looked at: it has what came of this report.
-        let (processed, kept) = self.known.lock().get(&leaf).map_or(((0, 0), None), |k| (k.processed, Some(k.report.kept)));
-        let catalog = admin.catalog();
-        let copies = decisions::orders(&catalog, leaf);
-        // Older leaves take their copy of the catalog only from a heartbeat.
-        let outdated = kept.filter(|kept| *kept != catalog.version && catalog.feature_level < FeatureLevel::V1);
-        let keep = outdated.and_then(|_| serde_json::to_vec(&*catalog).ok());
-        Arc::new(Orders {
-            roster: Some(catalog.roster(leaf)),
-            version: catalog.version,
-            processed,
-            copies,
-            repair_peers: repair_peers(&catalog, leaf),
-            splits: catalog.split_orders(),
-            catalog: keep.unwrap_or_default(),
-            ..Orders::default()
-        })
+    /// Whether a leaf has reported within `age` that it has no prepared transactions.
+    pub(crate) fn has_none_prepared(&self, leaf: NodeId, age: Duration) -> bool {
+        self.known.lock().get(&leaf).is_some_and(|known| known.report.none_prepared && known.heard.elapsed() < age)
     }
 
     /// A leaf has answered another call, while there were no heartbeats.
@@ -306,20 +291,14 @@ impl Watch {
     /// Asks a leaf again and again.
     fn ask(&self, id: NodeId, ended: &AtomicBool) {
         let (monitor, clock, mut next_sample) = (self.shared.admin.monitor(), &self.shared.clock, Instant::now());
-        let mut sender = CatalogSender::default();
+        let (mut sender, mut orders) = (CatalogSender::default(), OrderSender::default());
         while !self.over() && !ended.load(Ordering::Relaxed) {
             let catalog = self.shared.admin.catalog();
             if self.shared.admin.leads()
                 && let Some(leaf) = catalog.leaves.get(&id)
             {
-                let mut orders = Arc::unwrap_or_clone(self.supervision().orders(&self.shared.admin, id));
-                monitor.complete(&mut orders, &catalog, id);
-                if self.is_misled(id) {
-                    let report = self.supervision().reports().remove(&id).unwrap_or_default();
-                    orders.supersedes = report.version;
-                }
-                let began = Instant::now();
-                match monitor.heartbeat(&self.leaves, (id, &leaf.address), clock, orders) {
+                let (supersedes, began) = (self.foreign_version(id).unwrap_or(0), Instant::now());
+                match self.send_orders(&mut orders, (id, &leaf.address), supersedes) {
                     Ok(mut report) => {
                         sender.update(&self.shared, &leaf.address, report.kept);
                         if !report.links.is_empty() {
@@ -359,13 +338,6 @@ impl Watch {
         }
     }
 
-    /// Whether a leaf has orders that no leader of this cluster can have given: another cluster uses it.
-    fn is_misled(&self, id: NodeId) -> bool {
-        let reported = self.supervision().known.lock().get(&id).map_or(0, |known| known.report.version);
-        let admin = &self.shared.admin;
-        reported > admin.catalog().version && admin.confirm().is_ok() && reported > admin.catalog().version
-    }
-
     /// A leaf has reported.
     fn hear(&self, id: NodeId, address: &str, report: &Report) {
         let (renewed, whole) = {
@@ -375,7 +347,7 @@ impl Watch {
             known.report = report.clone();
             (known.new_term.is_some_and(|at| at.elapsed() < NEW_TERM), known.whole == report.incarnation)
         };
-        match self.shared.admin.compare_reference(&self.leaves, id) {
+        match self.shared.admin.compare_reference(&self.leaves, id, &report.reference) {
             Ok(true) => {}
             Ok(false) => return,
             Err(error) => return tracing::debug!(leaf = address, %error, "cannot compare REFERENCE tables"),

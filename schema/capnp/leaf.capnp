@@ -287,6 +287,9 @@ struct Orders {
   peers @9 :List(Text);            # addresses of the leaves to which it tests its links; only with a version and a timestamp
   fault @10 :Text;                  # what is wrong with its clock or links; likewise
   splits @11 :List(SplitOrder);    # the attempts to split a database that have not aborted; since version 1.9
+  # With a version: the ID under which the leaf stores these orders. Without one: the stored orders to apply again, with this
+  # message's `incarnation`, `sequence` and `timestamp`. 0: neither. Since version 1.9.
+  id @12 :UInt64;
 
   struct Copy {
     database @0 :Text;
@@ -341,6 +344,10 @@ struct Report {
   damage @11 :List(Text);          # warnings about damaged and recently repaired files; since version 1.9
   timestamp @12 :UInt64;           # of its logical clock; 0: not sent
   links @13 :List(FailingLink);    # to the leaves that do not answer it
+  ordersId @14 :UInt64;            # of the orders that it stored or applied again; 0: none
+  unchanged @15 :Bool;             # `copies` and `reference` are omitted: they equal those of the last report for `ordersId`
+  reference @16 :List(ReferenceState);   # only for orders with an ID
+  nonePrepared @17 :Bool;          # no copy has a prepared transaction; false: one has, or it is not reported
 
   struct Copy {
     database @0 :Text;

@@ -10,7 +10,7 @@ use std::time::Duration;
 pub use history::{CopyHistory, LeaseRequest, ReferenceCommit, ReferenceState, orphan_database, orphan_name};
 
 pub use identity::{FeatureLevel, Identity, Mismatch, NodeInfo, Roster};
-pub use split::{SplitOrder, SplitReply, SplitRequest, SplitStep, split_name};
+pub use split::{SplitOrder, SplitReply, SplitRequest, SplitStep, parse_split_name, split_name};
 
 /// The `ordinal` that names the copy of REFERENCE tables.
 pub const REFERENCE: u32 = u32::MAX;
@@ -18,6 +18,8 @@ pub const REFERENCE: u32 = u32::MAX;
 /// What the catalog wants of a leaf's copies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Orders {
+    /// With a version: the ID under which the leaf stores these orders. Without one: the stored orders to apply again. 0: neither.
+    pub id: u64,
     /// The recipient and the other nodes; `None` in probes and from older coordinators.
     pub roster: Option<Roster>,
     /// Version of the catalog; a leaf keeps to the highest that it has seen.
@@ -102,6 +104,14 @@ pub struct Report {
     pub timestamp: u64,
     /// Its links to the leaves that do not answer it.
     pub links: Vec<FailingLink>,
+    /// The ID of the orders that it stored or applied again; 0: none.
+    pub orders_id: u64,
+    /// `copies` and `reference` are omitted: they equal those of the last report for `orders_id`.
+    pub unchanged: bool,
+    /// The state of its REFERENCE tables; empty: not reported.
+    pub reference: Vec<ReferenceState>,
+    /// No copy has a prepared transaction; false: one has, or it is not reported.
+    pub none_prepared: bool,
 }
 
 /// A link to another leaf whose probes get no answer.

@@ -57,10 +57,18 @@ pub struct SplitReply {
     pub sealed: BTreeMap<u32, Position>,
 }
 
+const MARK: &str = "__split";
+
+/// The base name and the attempt in a result of [`split_name`].
+#[must_use]
+pub fn parse_split_name(name: &str) -> Option<(&str, u32)> {
+    let (base, attempt) = name.rsplit_once(MARK).filter(|(base, _)| !base.is_empty())?;
+    Some((base, attempt.parse().ok()?))
+}
+
 /// The storage name that a database has after an attempt.
 #[must_use]
 pub fn split_name(database: &str, attempt: u64) -> String {
-    const MARK: &str = "__split";
     let base = database.rsplit_once(MARK).map_or(database, |(base, _)| base);
     format!("{base:.36}{MARK}{attempt}").to_lowercase()
 }

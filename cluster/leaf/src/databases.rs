@@ -230,6 +230,11 @@ impl Databases {
         damaged.into_iter().chain(self.orphans.report().iter().map(|orphan| format!("a copy was {}", orphan.failure))).collect()
     }
 
+    /// Whether any copy has a prepared transaction. Unlike [`Databases::in_doubt`], it does not wait for a replica's disk.
+    pub fn has_prepared(&self) -> bool {
+        self.open.read().values().flat_map(Parts::directories).any(|directory| !directory.in_doubt().is_empty())
+    }
+
     /// How current the REFERENCE tables of each database are.
     pub fn reference_states(&self) -> Vec<ReferenceState> {
         self.open.read().iter().map(|(name, parts)| parts.tracker.state(name)).collect()

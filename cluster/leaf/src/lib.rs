@@ -27,6 +27,7 @@ mod databases;
 mod deletion;
 mod destination;
 mod files;
+mod heartbeat;
 mod identity;
 mod identity_file;
 mod links;
@@ -54,8 +55,7 @@ use std::fs::File;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use stoa_columnstore::{Clock, Integrity, Options, lock_file};
@@ -76,8 +76,8 @@ use stoa_rpc::{Failure, FailureKind, LeafPool, PeerPool, Result};
 use catalog_backup::CatalogBackup;
 pub use catalog_backup::kept_catalog;
 use databases::Databases;
+use heartbeat::Heard;
 use identity::LeafIdentity;
-use links::Links;
 pub use partition::parse_folder;
 pub use read_clock::ReadClock;
 pub use replication::{
@@ -85,9 +85,6 @@ pub use replication::{
 };
 use replication::{Pace, Receiving, Renewals, ReplicaSender};
 use runner::Runner;
-
-/// After so many heartbeats without a timestamp, the coordinators are of a release that sends none.
-const LEGACY_HEARTBEATS: u64 = 25;
 
 /// How a leaf is set up.
 #[derive(Clone, Debug)]
@@ -126,22 +123,6 @@ pub struct Leaf {
     kept: Arc<CatalogBackup>,
     /// Locked as long as the leaf lives.
     _lock: File,
-}
-
-/// The state of the exchange of orders and reports with the leader.
-#[derive(Default)]
-struct Heard {
-    /// The version of the orders that are kept to.
-    version: u64,
-    /// The last report.
-    sequence: u64,
-    /// When it last got orders.
-    at: Option<Instant>,
-    /// 1 + the version that was kept to when REFERENCE tables were last to be changed; 0: they never were.
-    reference_changed: u64,
-    links: Links,
-    /// What the leader finds wrong with its clock or links.
-    fault: String,
 }
 
 impl Leaf {
@@ -373,61 +354,7 @@ impl LeafService for Leaf {
     }
 
     fn heartbeat(&self, orders: &Arc<Orders>) -> Result<Report> {
-        let mut heard = self.heard.lock();
-        if let Some(roster) = &orders.roster {
-            self.identity.check_unbound(roster, &orders.copies, || self.databases.held())?;
-            self.identity.accept(roster, orders.version < heard.version)?;
-        }
-        self.clock.set_feature_level(self.identity.local().level);
-        // Before the orders apply: the history of a new master must begin after the commits of the old one.
-        self.clock.exchange(orders.timestamp);
-        if heard.sequence == LEGACY_HEARTBEATS {
-            self.clock.fall_back_to(now());
-        }
-        if self.runner.changes_reference.swap(false, Ordering::Relaxed) {
-            heard.reference_changed = heard.version + 1;
-        }
-        let supersedes = orders.supersedes > 0 && orders.supersedes == heard.version;
-        if orders.version >= heard.version.max(1) || supersedes {
-            let (incarnation, sequence) = orders.processed;
-            let processed = if incarnation == self.incarnation { sequence } else { 0 };
-            self.repair.follow(orders);
-            self.databases.settle_splits(orders, || self.databases.order(orders, processed, &self.sender));
-            heard.version = orders.version;
-            if orders.timestamp > 0 {
-                heard.links.set_peers(&orders.peers);
-                heard.fault.clone_from(&orders.fault);
-            }
-            if !orders.catalog.is_empty() {
-                self.kept.keep(orders.version, orders.catalog.clone());
-            }
-        }
-        // Clock samples also come from removed coordinators. ADD LEAF must not take them for orders of another cluster.
-        if orders.version > 0 || orders.timestamp == 0 {
-            heard.at = Some(Instant::now());
-        }
-        heard.sequence += 1;
-        let (copies, damage) = (self.with_read_failures(self.databases.report(heard.sequence)), self.integrity.warnings());
-        let (free, rate, kept) = (self.databases.free(), self.sender.pace.rate(), self.kept.version());
-        let (incarnation, sequence, version, time) = (self.incarnation, heard.sequence, heard.version, now());
-        let (reference_changed, oldest, queries) = (heard.reference_changed.max(1), self.runner.oldest(), self.runner.running());
-        let (links, timestamp) = (heard.links.report(&self.runner.peers, &copies), self.clock.exchange(0));
-        Ok(Report {
-            timestamp,
-            links,
-            incarnation,
-            sequence,
-            version,
-            copies,
-            damage,
-            free,
-            rate,
-            kept,
-            reference_changed,
-            oldest,
-            queries,
-            time,
-        })
+        self.answer_heartbeat(orders)
     }
 
     fn feed(&self, database: &str, ordinal: u32, term: u64) -> Result<(Arc<dyn FedCopy>, Position)> {

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use stoa_catalog::decisions::{Fencing, LeafTimeouts};
-use stoa_catalog::{Catalog, FeatureLevel, LeafState, NodeId};
+use stoa_catalog::{Catalog, FeatureLevel, NodeId};
 use stoa_columnstore::Clock;
 use stoa_rpc::replication::{Orders, Report};
 use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
@@ -69,11 +69,9 @@ impl Monitor {
         fencing
     }
 
-    /// Tells a leaf which links to probe, and what to show in its `/health`.
-    pub fn complete(&self, orders: &mut Orders, catalog: &Catalog, leaf: NodeId) {
-        let peers = catalog.leaves.iter().filter(|(id, peer)| **id != leaf && peer.state != LeafState::Detached);
-        orders.peers = peers.map(|(_, peer)| peer.address.clone()).collect();
-        orders.fault = self.fencing.lock().fault(catalog, leaf).unwrap_or_default();
+    /// The fault that a leaf shows in its `/health`; empty if it has none.
+    pub fn fault(&self, catalog: &Catalog, leaf: NodeId) -> String {
+        self.fencing.lock().fault(catalog, leaf).unwrap_or_default()
     }
 
     /// Sends a heartbeat, exchanges logical clocks with it, and records the outcome.

@@ -11,7 +11,7 @@ use stoa_catalog::{Catalog, Command, LeafState, NodeId};
 use stoa_engine::{Error, Result};
 use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::LeafService;
-use stoa_rpc::replication::Report;
+use stoa_rpc::replication::{ReferenceState, Report};
 
 use super::moves::is_online;
 use super::probes::Majority;
@@ -40,11 +40,14 @@ impl ClusterAdmin {
     }
 
     /// Takes a leaf out if its REFERENCE tables were rolled back. Returns false while the leaf has to wait for that decision.
-    pub(crate) fn compare_reference(&self, leaves: &LeafPool, id: NodeId) -> Result<bool> {
+    pub(crate) fn compare_reference(&self, leaves: &LeafPool, id: NodeId, reported: &[ReferenceState]) -> Result<bool> {
         let catalog = self.catalog();
         let Some(leaf) = catalog.leaves.get(&id).filter(|leaf| self.has_reference(&catalog) && !leaf.behind) else {
             return Ok(true);
         };
+        if self.accept_reference(&catalog, id, reported) {
+            return Ok(true);
+        }
         let read = || -> Result<_> {
             // Read before the leaf's state, so that a concurrent commit is not mistaken for a lost one.
             let watermarks = self.watermarks.lock();
@@ -70,6 +73,18 @@ impl ClusterAdmin {
             tracing::warn!(leaf = leaf.address, "leaf restarted with outdated REFERENCE tables: copying them from other leaves");
         }
         Ok(!lost && (complete || !waiting))
+    }
+
+    /// Notes the states in a heartbeat if they raise no suspicion. They cannot prove a loss, because the watermarks may be newer.
+    fn accept_reference(&self, catalog: &Catalog, id: NodeId, states: &[ReferenceState]) -> bool {
+        let mut watermarks = self.watermarks.lock();
+        let commits = states.iter().any(|state| state.reopened).then(|| watermarks.reference_commits(catalog, id));
+        let commit = |state: &ReferenceState| commits.as_ref()?.get(&state.database).copied();
+        if states.is_empty() || states.iter().any(|state| state.waiting || commit(state).is_some_and(|last| state.lacks(&last))) {
+            return false;
+        }
+        watermarks.note_reference(id, states.to_vec());
+        true
     }
 
     fn note_reference(&self, leaves: &LeafPool, id: NodeId, address: &str) -> stoa_rpc::Result<()> {

@@ -130,7 +130,9 @@ type Doubts = BTreeMap<String, Vec<InDoubt>>;
 
 /// Resolves what has been in doubt for a while.
 fn resolve(shared: &Shared, since: &mut HashMap<(String, InDoubt), Instant>) {
-    let addresses: Vec<String> = shared.admin.catalog().leaves.values().map(|leaf| leaf.address.clone()).collect();
+    let catalog = shared.admin.catalog();
+    let leaves = catalog.leaves.iter().filter(|(id, _)| !shared.admin.supervision().has_none_prepared(**id, PERIOD));
+    let addresses: Vec<String> = leaves.map(|(_, leaf)| leaf.address.clone()).collect();
     // A leaf that does not answer is asked again the next time.
     let asked = in_parallel(&addresses, |address| Ok(shared.leaves.leaf(address).and_then(|leaf| leaf.in_doubt()).ok()));
     let Ok(asked) = asked else { return };

@@ -56,7 +56,7 @@ pub(super) struct Splits {
 }
 
 impl Parts {
-    fn directories(&self) -> impl Iterator<Item = Arc<stoa_columnstore::Database>> {
+    pub(super) fn directories(&self) -> impl Iterator<Item = Arc<stoa_columnstore::Database>> {
         self.partitions.values().map(|copy| copy.database()).chain([self.reference.clone()])
     }
 

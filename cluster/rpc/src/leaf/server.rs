@@ -309,8 +309,7 @@ impl leaf::Server for LeafServer {
         let orders = Arc::new(replication_messages::read_orders(params.get()?.get_orders()?)?);
         let service = self.service.clone();
         let report = urgent(move || service.heartbeat(&orders)).await;
-        replication_messages::write_heartbeat(report, results.get().init_result());
-        Ok(())
+        replication_messages::write_heartbeat(report, results.get().init_result())
     }
 
     async fn feed(self: Rc<Self>, params: leaf::FeedParams, mut results: leaf::FeedResults) -> capnp::Result<()> {

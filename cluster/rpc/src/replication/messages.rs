@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use stoa_schema::leaf_capnp::{failing_link, fed, fed_copy, heartbeat, holdings, orders, position, record, report, stands};
 
+use super::history::{read_reference_states, write_reference_states};
 use super::{
     CopyOrder, CopyReport, CopyRole, FailingLink, FedReport, FedState, HeldCopy, Holdings, Orders, Position, Record, Report,
     RoleOrder,
@@ -68,6 +69,7 @@ pub(super) fn read_record(from: record::Reader<'_>) -> capnp::Result<Record> {
 }
 
 pub(super) fn write_orders(from: &Orders, mut to: orders::Builder<'_>) -> capnp::Result<()> {
+    to.set_id(from.id);
     to.set_version(from.version);
     if !from.repair_peers.is_empty() {
         to.set_repair_peers(&from.repair_peers[..])?;
@@ -94,6 +96,7 @@ pub(crate) fn read_orders(from: orders::Reader<'_>) -> capnp::Result<Orders> {
     let (version, supersedes, catalog) = (from.get_version(), from.get_supersedes(), from.get_catalog()?.to_vec());
     let roster = if from.has_roster() { Some(read_roster(from.get_roster()?)?) } else { None };
     Ok(Orders {
+        id: from.get_id(),
         roster,
         version,
         processed: (from.get_incarnation(), from.get_sequence()),
@@ -136,10 +139,13 @@ fn read_order(from: orders::copy::Reader<'_>) -> capnp::Result<CopyOrder> {
 }
 
 /// Writes the report of a leaf.
-pub(crate) fn write_heartbeat(outcome: Result<Report>, to: heartbeat::Builder<'_>) {
+pub(crate) fn write_heartbeat(outcome: Result<Report>, to: heartbeat::Builder<'_>) -> capnp::Result<()> {
     let report = match outcome {
         Ok(report) => report,
-        Err(failure) => return failure.write(to.init_failure()),
+        Err(failure) => {
+            failure.write(to.init_failure());
+            return Ok(());
+        }
     };
     let mut to = to.init_report();
     to.set_incarnation(report.incarnation);
@@ -158,12 +164,19 @@ pub(crate) fn write_heartbeat(outcome: Result<Report>, to: heartbeat::Builder<'_
     to.set_queries(report.queries);
     to.set_time(report.time);
     to.set_timestamp(report.timestamp);
+    to.set_orders_id(report.orders_id);
+    to.set_unchanged(report.unchanged);
+    to.set_none_prepared(report.none_prepared);
+    if !report.reference.is_empty() {
+        write_reference_states(&report.reference, to.reborrow().init_reference(report.reference.len() as u32))?;
+    }
     if !report.links.is_empty() {
         let mut links = to.reborrow().init_links(report.links.len() as u32);
         (0u32..).zip(&report.links).for_each(|(i, link)| write_link(link, links.reborrow().get(i)));
     }
     let mut copies = to.init_copies(report.copies.len() as u32);
     (0u32..).zip(&report.copies).for_each(|(i, copy)| write_copy(copy, copies.reborrow().get(i)));
+    Ok(())
 }
 
 pub(super) fn read_heartbeat(from: heartbeat::Reader<'_>) -> Result<Report> {
@@ -185,6 +198,10 @@ pub(super) fn read_heartbeat(from: heartbeat::Reader<'_>) -> Result<Report> {
         queries: from.get_queries(),
         time: from.get_time(),
         timestamp: from.get_timestamp(),
+        orders_id: from.get_orders_id(),
+        unchanged: from.get_unchanged(),
+        reference: read_reference_states(from.get_reference()?)?,
+        none_prepared: from.get_none_prepared(),
         links: from.get_links()?.iter().map(read_link).collect::<capnp::Result<_>>()?,
     })
 }
@@ -328,6 +345,7 @@ mod tests {
         let master = RoleOrder::Master { in_sync: vec!["a:1".into()], feed: vec!["b:2".into(), "c:3".into()] };
         let copies = vec![order(RoleOrder::Replica), order(master)];
         let orders = Orders {
+            id: 9,
             roster: None,
             version: 3,
             processed: (4, 5),
@@ -374,9 +392,13 @@ mod tests {
             oldest: Duration::from_millis(8),
             queries: 9,
             time: 10,
+            orders_id: 11,
+            unchanged: true,
+            reference: vec![stoa_replication::ReferenceState::default()],
+            none_prepared: true,
         };
         for outcome in [Ok(report), Err(failure())] {
-            let read = round_trip::<heartbeat::Owned, _>(|to| write_heartbeat(outcome.clone(), to), read_heartbeat);
+            let read = round_trip::<heartbeat::Owned, _>(|to| write_heartbeat(outcome.clone(), to).unwrap(), read_heartbeat);
             assert_eq!(read, outcome);
         }
     }

@@ -3,6 +3,7 @@
 pub(crate) mod client;
 pub(crate) mod history;
 pub(crate) mod messages;
+mod repeat;
 pub(crate) mod server;
 pub(crate) mod split;
 mod tail;
@@ -15,6 +16,7 @@ pub use stoa_replication::{
     SplitReply, SplitRequest, SplitStep, orphan_database, orphan_name, split_name,
 };
 
+pub use repeat::{OrderReceiver, OrderSender};
 pub use tail::TailPart;
 
 /// A record of a log, or a part of one.
