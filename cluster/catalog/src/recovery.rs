@@ -7,14 +7,15 @@
 //!   behind the master's (log matching, as in [`stoa_columnstore::Replication`]). Others stay where they are, without a role;
 //! - terms and numbers of nodes are higher than all before, so that an old master, or an old coordinator's orders, count no more.
 
+mod inference;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use stoa_columnstore::{TableDef, decode_definition};
-use stoa_error::count;
 use stoa_replication::REFERENCE;
 use stoa_replication::{HeldCopy, Holdings, NodeInfo};
 
-use crate::placement::{Copies, PlacementKind};
+use crate::placement::Copies;
 use crate::{Catalog, Command, Database, Definition, Leaf, LeafState, NodeId, Partition};
 
 /// What would be done, or is to be known.
@@ -71,10 +72,8 @@ pub fn recover_identified(
     let kept = newest(held, &mut findings);
     let mut catalog = renumbered(readdressed(kept.clone().unwrap_or_default(), nodes, &mut findings), current);
     catalog.recover_splits(&Vec::from_iter(held.values()));
-    leaves(&mut catalog, held, &mut findings);
-    if kept.is_none() {
-        catalog.databases = databases(held, &mut findings);
-    }
+    let groups = if kept.is_none() { inference::infer(&mut catalog, held, &mut findings) } else { BTreeMap::new() };
+    leaves(&mut catalog, held, &groups, &mut findings);
     let ids: BTreeMap<&String, NodeId> =
         held.keys().filter_map(|address| catalog.leaf(address).map(|(id, _)| (address, id))).collect();
     for (address, node) in nodes.iter().filter(|(_, node)| node.identity.cluster != 0) {
@@ -112,7 +111,8 @@ fn newest(held: &BTreeMap<String, Holdings>, findings: &mut Vec<Finding>) -> Opt
         }
     }
     let Some((catalog, address)) = newest else {
-        let what = "no leaf keeps a catalog: users, views and redundancy are lost, definitions come from the partitions";
+        let what =
+            "no leaf keeps a catalog: users and views are lost; definitions, redundancy and groups come from the partitions";
         findings.push(Finding::of("WARNING", what));
         return None;
     };
@@ -175,9 +175,9 @@ fn renumbered(mut catalog: Catalog, current: &Catalog) -> Catalog {
 }
 
 /// Which leaves there are: those that were asked, and those that the catalog knows.
-fn leaves(catalog: &mut Catalog, held: &BTreeMap<String, Holdings>, findings: &mut Vec<Finding>) {
+fn leaves(catalog: &mut Catalog, held: &BTreeMap<String, Holdings>, groups: &BTreeMap<&String, u8>, findings: &mut Vec<Finding>) {
     for address in held.keys().filter(|address| catalog.leaf(address).is_none()).cloned().collect::<Vec<_>>() {
-        let added = catalog.apply(&Command::AddLeaf { address: address.clone(), group: None });
+        let added = catalog.apply(&Command::AddLeaf { address: address.clone(), group: groups.get(&address).copied() });
         let what = added.map_or_else(|e| format!("it cannot be added: {e}"), |()| "the catalog did not know it".to_owned());
         findings.push(Finding::of("ADD LEAF", what).on(&address));
     }
@@ -302,33 +302,6 @@ fn absent(place: &Place<'_>, before: &Partition, findings: &mut Vec<Finding>) ->
     };
     place.warn(findings, "OFFLINE", what);
     copies
-}
-
-/// The databases that partitions speak of, where no catalog does.
-fn databases(held: &BTreeMap<String, Holdings>, findings: &mut Vec<Finding>) -> BTreeMap<String, Database> {
-    let mut copies: BTreeMap<String, BTreeMap<u32, usize>> = BTreeMap::new();
-    for copy in held.values().flat_map(|holdings| &holdings.copies) {
-        let ordinals = copies.entry(copy.database.clone()).or_default();
-        if copy.ordinal != REFERENCE {
-            *ordinals.entry(copy.ordinal).or_default() += 1;
-        }
-    }
-    let mut databases = BTreeMap::new();
-    for (name, ordinals) in copies {
-        let Some(last) = ordinals.keys().max().filter(|last| **last < stoa_columnstore::MAX_PARTITIONS) else { continue };
-        let redundancy = if ordinals.values().any(|copies| *copies > 1) { 2 } else { 1 };
-        let partitions = vec![Partition::default(); *last as usize + 1];
-        let what =
-            format!("{}, redundancy {redundancy}: if it had more, their rows are missing", count(partitions.len(), "partition"));
-        findings.push(Finding::of("CREATE DATABASE", what).in_database(&name, None));
-        let (tables, views, placement) = (BTreeMap::new(), BTreeMap::new(), PlacementKind::LoadBalanced);
-        let (alias, collation, job, asynchronous, splits) = Default::default();
-        databases.insert(
-            name.clone(),
-            Database { name, alias, redundancy, placement, partitions, tables, views, job, asynchronous, collation, splits },
-        );
-    }
-    databases
 }
 
 /// Tables that every partition, or every leaf, has and the catalog does not: they were made after it was written.

@@ -2,10 +2,11 @@
 
 use proptest::prelude::*;
 use stoa_columnstore::{BitmapIndex, ColumnDef, encode_definition};
-use stoa_replication::Position;
+use stoa_replication::{FeatureLevel, Position};
 
 use super::*;
 use crate::PartitionChange;
+use crate::placement::PlacementKind;
 
 fn address(leaf: usize) -> String {
     format!("leaf{leaf}:1")
@@ -127,6 +128,41 @@ fn without_a_catalog_definitions_come_from_the_partitions() {
         (actions(&findings, "CREATE DATABASE"), actions(&findings, "ADD TABLE"), actions(&findings, "ADD LEAF")),
         (1, 2, 4)
     );
+}
+
+fn recover_without_catalog(mut held: BTreeMap<String, Holdings>) -> (Catalog, Vec<Finding>) {
+    held.values_mut().for_each(|holdings| holdings.catalog.clear());
+    recover(&Catalog { feature_level: FeatureLevel::V1, ..empty() }, &held)
+}
+
+#[test]
+fn without_a_catalog_all_copies_keep_a_role() {
+    for (redundancy, per_group, partitions) in [(2, 2, 8), (2, 5, 20), (3, 1, 2), (3, 2, 12), (3, 3, 18), (3, 5, 60)] {
+        for placement in [PlacementKind::LoadBalanced, PlacementKind::Paired] {
+            let mut before = Catalog::default();
+            for leaf in 0..redundancy * per_group {
+                before.apply(&Command::AddLeaf { address: address(leaf.into()), group: Some(1 + leaf / per_group) }).unwrap();
+            }
+            before.create_database("d", partitions, redundancy, placement, false).unwrap();
+            let (after, findings) = recover_without_catalog(held(&before, &[]));
+            assert_eq!(
+                (after.databases["d"].redundancy, actions(&findings, "KEEP")),
+                (redundancy, 0),
+                "{per_group} {placement:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn without_a_catalog_a_split_database_gets_its_name_unless_that_is_ambiguous() {
+    let copies = ["a__split42", "b", "b__split7", "c__split8", "c__split9", "d__splitter"]
+        .map(|name| HeldCopy { database: name.into(), ..copy(0, 1, 1, &[]) });
+    let (after, _) =
+        recover_without_catalog(BTreeMap::from([(address(0), Holdings { copies: copies.into(), ..Holdings::default() })]));
+    let names = Vec::from_iter(after.databases.values().map(Database::sql_name));
+    assert_eq!(names, ["a", "b", "b__split7", "c__split8", "c__split9", "d__splitter"]);
+    assert!(after.version >= 42);
 }
 
 #[test]
